@@ -2,6 +2,7 @@
 //!
 //! * `seeds.jsonl`: a line for each seed, written before its run starts, so that a run that takes the machine down with it
 //!   can be repeated. Older lines go when the file grows beyond [`SEEDS_BYTES_MAX`].
+//! * `failed-seeds.json`: the flags of seeds that have failed; see [`crate::sim_command::failed_seeds`].
 //! * `bugs/`: the saved failures, unless `--bugs` names another directory.
 //! * `.gitignore`: it keeps all that may hold secrets out of git.
 

@@ -14,7 +14,7 @@ use crate::{
     exit::Usage,
     files,
     seed::Seed,
-    sim_command::{CampaignConfig, planted, repeat},
+    sim_command::{CampaignConfig, failed_seeds::SeedRun, planted, repeat},
     subject::Subject,
     terminal::Terminal,
     view::export::found,
@@ -67,7 +67,17 @@ impl PlanArguments {
         let subject = self.run.subject(terminal, self.scenario.as_deref())?;
         let config = CampaignConfig::new(&subject, &self.run.profile_of(&subject), None, false)?.strict_if(self.strict);
         let plan = config.plan(&*subject.scenario()?, seed)?;
-        Ok((subject, NamedPlan { plan, known: None, found_on: None }))
+        let named = NamedPlan { plan, known: None, found_on: None };
+        let run = SeedRun {
+            seed: seed.0,
+            subject: &subject,
+            profile: named.plan.profile_name(),
+            engine: self.engine(&subject, &named),
+            is_strict: self.strict,
+            bug: self.bug.as_deref(),
+        };
+        run.check(terminal, self.scenario.is_none() && self.bug.is_none() && subject.is_example())?;
+        Ok((subject, named))
     }
 
     fn saved(&self, terminal: &Terminal, no_seed: &str) -> anyhow::Result<NamedPlan> {

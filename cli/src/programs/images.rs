@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use dacapo_programs::{Compose, ComposeOptions};
+use dacapo_programs::{Compose, ComposeError, ComposeOptions};
 
 use super::{Pins, Programs};
 use crate::{exit::Usage, sim_command::repeat};
@@ -16,10 +16,10 @@ impl Programs {
     }
 
     /// The same without any image.
-    pub(super) fn outline(&self) -> Option<Compose> {
+    pub(super) fn outline(&self) -> Result<Compose, ComposeError> {
         let mut options = self.options();
         options.is_outline = true;
-        Compose::read_as(&self.arguments.compose, &[], &options).ok()
+        Compose::read_as(&self.arguments.compose, &[], &options)
     }
 
     /// What each service runs, and what differs from containers.

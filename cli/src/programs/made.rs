@@ -187,8 +187,9 @@ pub(crate) fn properties() -> &'static [(&'static str, &'static str)] {
 
 /// What compose files say besides their programs.
 pub(super) fn composed(named: &Programs) -> Composed {
-    let Some(compose) = named.outline() else {
-        return Composed::default();
+    let compose = match named.outline() {
+        Ok(compose) => compose,
+        Err(error) => return Composed { mistake: Some(error.to_string()), ..Composed::default() },
     };
     let shape = ShapeArguments {
         customers: None,
@@ -201,7 +202,7 @@ pub(super) fn composed(named: &Programs) -> Composed {
         has_test: compose.test().is_named(),
         date_us: compose.date_us(),
         values: compose.notes_on_values(),
-
+        mistake: None,
         files: compose.files().to_vec(),
         links: compose.links().iter().cloned().collect(),
         name: Some(compose.name().to_owned()),

@@ -70,7 +70,8 @@ pub(crate) struct Programs {
 pub(crate) struct Composed {
     /// The size of a run and its faults, where no flag says otherwise.
     pub(crate) shape: ShapeArguments,
-
+    /// Why they cannot be read. All else is empty then.
+    pub(crate) mistake: Option<String>,
     pub(crate) accepted: Vec<Acceptance>,
     /// The names of the variables that they read.
     pub(crate) variables: Vec<String>,

@@ -10,9 +10,9 @@ use dacapo_harness::{
     simulation::Acceptance,
 };
 use dacapo_reporting::run::Blamed;
-use dacapo_sim::{Engine, Engines, Plan, bugbase::Added};
+use dacapo_sim::{Engine, Plan, bugbase::Added};
 
-use super::{accepted, host_logs, project, summary::CampaignInfo, summary_text::some_of};
+use super::{accepted, failed_seeds::SeedRun, host_logs, project, summary::CampaignInfo, summary_text::some_of};
 use crate::{
     bugs::state::State,
     subject::Subject,
@@ -195,21 +195,15 @@ pub(crate) fn engine_flag(subject: &Subject, engine: Engine, without: Engine) ->
 
 /// `replay 42`, with all options that are not the default.
 pub(crate) fn replay_of_seed(result: &SeedResult, info: &CampaignInfo<'_>) -> String {
-    let without = Engines::Both.of(result.seed);
-    let (engine, run) = (engine_flag(info.subject, result.engine, without), run_flags(info.subject, info.profile));
-    let bug = info.bug.map(|bug| format!(" --bug {}", word(bug))).unwrap_or_default();
     let left_out = result.left_out.iter().map(|fault| format!(" --without-fault {fault}")).collect::<Vec<_>>().concat();
-    let details = result.violated().and_then(|it| Plan::from_json(&it.plan).ok()).map(|plan| plan.details());
-    let is_strict = details.is_some_and(|it| it.strict_folders || it.trial.is_some_and(|trial| trial.is_strict));
-    let strict = if is_strict { " --strict" } else { "" };
-    format!("replay {}{engine}{run}{strict}{bug}{left_out}", result.seed)
+    format!("replay {}{}{left_out}", result.seed, SeedRun::of(result, info).flags().concat())
 }
 
 /// The flags with which a seed stands for a run of this scenario and profile, each with a space before it.
-pub(super) fn run_flags(subject: &Subject, profile: &str) -> String {
+pub(super) fn run_flags(subject: &Subject, profile: &str) -> [String; 2] {
     let is_default = subject.is_example() && project::is_none_here();
     let scenario = if is_default { String::new() } else { subject.scenario_flag() };
-    if profile == "swarm" { scenario } else { format!("{scenario} --profile {}", word(profile)) }
+    [scenario, if profile == "swarm" { String::new() } else { format!(" --profile {}", word(profile)) }]
 }
 
 fn code(result: &SeedResult, info: &CampaignInfo<'_>) -> String {

@@ -13,6 +13,7 @@ mod earlier;
 mod engine;
 pub(crate) mod explore;
 mod extent;
+pub(crate) mod failed_seeds;
 mod failure;
 mod findings_text;
 mod host_logs;

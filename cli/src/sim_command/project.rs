@@ -1,6 +1,6 @@
 //! The project in the current folder, as `dacapo new` lays it out: what a bare `dacapo sim` tests.
 
-use std::path::Path;
+use std::{fs, io, path::Path};
 
 use crate::{
     exit::Usage,
@@ -19,8 +19,7 @@ const FLAGS: &str = "-- sim:";
 pub(super) fn here(env_files: &[String]) -> anyhow::Result<Option<Subject>> {
     let (workload, services) = (Path::new(WORKLOAD), Path::new(SERVICES));
     if !workload.is_file() {
-        // With `--env-file`, the example cannot be meant.
-        return Ok(of_compose_files(env_files)?.filter(|subject| !env_files.is_empty() || subject.has_test()));
+        return composed_here(env_files);
     }
     let text = files::read(workload, "the workload")?;
     let flags: Vec<&str> = text.lines().filter_map(|line| line.trim().strip_prefix(FLAGS)).collect();
@@ -28,7 +27,32 @@ pub(super) fn here(env_files: &[String]) -> anyhow::Result<Option<Subject>> {
     match (flags.is_empty(), services.is_dir()) {
         (false, _) => Programs::of_workload(&flags.join(" "), workload).map(|it| Some(it.into())).map_err(wrong),
         (true, true) => Subject::scripts(services, Some(workload)).map(Some),
-        (true, false) => Ok(None),
+        (true, false) => composed_here(env_files),
+    }
+}
+
+/// The compose files here, if they name a test. If they cannot be read, they may name one: so that is an error where they mention Dacapo.
+fn composed_here(env_files: &[String]) -> anyhow::Result<Option<Subject>> {
+    let Some(subject) = of_compose_files(env_files)? else { return Ok(None) };
+    // With `--env-file`, the example cannot be meant.
+    if !env_files.is_empty() || subject.has_test() {
+        return Ok(Some(subject));
+    }
+    match subject.composed().mistake {
+        Some(mistake)
+            if mistake.contains("x-dacapo") || compose_files(env_files).iter().any(|file| may_mention_dacapo(file)) =>
+        {
+            Err(Usage::error(mistake))
+        }
+        _ => Ok(None),
+    }
+}
+
+fn may_mention_dacapo(file: &str) -> bool {
+    match fs::read(file) {
+        // Without zero bytes, the name is also found in UTF-16.
+        Ok(bytes) => String::from_utf8_lossy(&bytes).replace('\0', "").to_lowercase().contains("dacapo"),
+        Err(error) => error.kind() != io::ErrorKind::NotFound,
     }
 }
 

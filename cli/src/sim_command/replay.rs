@@ -242,7 +242,7 @@ fn typed(arguments: &ReplayArguments, subject: &Subject, plan: &Plan) -> String 
     let given = &arguments.plan;
     let mut command = format!("replay {}{}", word(&given.what), bugs::flag(&given.bugs));
     if given.what.parse::<Seed>().is_ok() {
-        command.push_str(&run_flags(subject, plan.profile_name()));
+        command.push_str(&run_flags(subject, plan.profile_name()).concat());
     } else if let Ok(Some(own)) = given.run.own_subject() {
         command.push_str(&own.own_flags());
     } else if given.run.change_scenario() {

@@ -19,6 +19,7 @@ use dacapo_harness::{
 
 use super::{
     campaign_page::{self, CampaignPage},
+    failed_seeds,
     failure::SavedFailure,
     findings_text,
     junit::Junit,
@@ -56,6 +57,9 @@ pub(super) fn report(
     if let [SeedResult { seed, failure: Some(SeedFailure::Unusable(reason)), .. }] = &tally.failed[..] {
         let which = if tally.seeds > 1 { format!("seed {seed}: ") } else { String::new() };
         return Err(Usage::error(which + reason));
+    }
+    if !info.is_replay {
+        failed_seeds::note(&tally.failed, info);
     }
     summary_text::write_counts(terminal, tally, info);
     let found = by_bug(terminal, saver, tally, info);

@@ -48,6 +48,7 @@ mod program_trees;
 mod program_trial;
 mod program_verdicts;
 mod programs;
+mod project;
 mod publish;
 mod readme;
 mod recorded_rivals;

@@ -1,0 +1,114 @@
+//! Keeps a seed that has failed from passing because its flags were forgotten.
+//!
+//! A seed names a run only together with the flags of its campaign. So a campaign notes the flags of its failed seeds, and a command
+//! that takes a seed compares its own with them:
+//!
+//! * If it would fall back to the example, and the seed has failed in another scenario, that is a usage error.
+//! * If it lacks other flags, it runs as it was told, and warns.
+//!
+//! The notes last until a campaign of another scenario ends. They are only advice: a file that cannot be used counts as empty.
+
+use std::{collections::BTreeMap, fs};
+
+use dacapo_harness::{Engine, Engines, Plan, campaign::result::SeedResult};
+use serde::{Deserialize, Serialize};
+
+use super::{
+    failure::{engine_flag, program, run_flags, word},
+    summary::CampaignInfo,
+};
+use crate::{
+    exit::Usage,
+    subject::Subject,
+    terminal::{Terminal, strong},
+};
+
+const FILE: &str = ".dacapo/failed-seeds.json";
+
+/// Far more failures than anyone replays by hand.
+const SEEDS_MAX: usize = 1_000;
+
+/// A seed, with all that decides which run it stands for.
+pub(crate) struct SeedRun<'a> {
+    pub(crate) seed: u64,
+    pub(crate) subject: &'a Subject,
+    pub(crate) profile: &'a str,
+    pub(crate) engine: Engine,
+    pub(crate) is_strict: bool,
+    pub(crate) bug: Option<&'a str>,
+}
+
+impl<'a> SeedRun<'a> {
+    pub(super) fn of(result: &SeedResult, info: &'a CampaignInfo<'_>) -> Self {
+        let details = result.violated().and_then(|it| Plan::from_json(&it.plan).ok()).map(|plan| plan.details());
+        let is_strict = details.is_some_and(|it| it.strict_folders || it.trial.is_some_and(|trial| trial.is_strict));
+        Self {
+            seed: result.seed,
+            subject: info.subject,
+            profile: info.profile,
+            engine: result.engine,
+            is_strict,
+            bug: info.bug,
+        }
+    }
+
+    /// The flags that are not the default, each with a space before it.
+    pub(super) fn flags(&self) -> Vec<String> {
+        let mut flags = vec![engine_flag(self.subject, self.engine, Engines::Both.of(self.seed))];
+        flags.extend(run_flags(self.subject, self.profile));
+        flags.extend(self.is_strict.then(|| " --strict".to_owned()));
+        flags.extend(self.bug.map(|bug| format!(" --bug {}", word(bug))));
+        flags.retain(|flag| !flag.is_empty());
+        flags
+    }
+
+    /// Says which flags it lacks, if its seed has failed here. `is_fallback`: it is of the example since nothing else was named.
+    pub(crate) fn check(&self, terminal: &Terminal, is_fallback: bool) -> anyhow::Result<()> {
+        let (failed, seed) = (FailedSeeds::read(), self.seed);
+        let Some(needed) = failed.flags.get(&seed) else { return Ok(()) };
+        let own = self.flags();
+        let lacking: String = needed.iter().filter(|flag| !own.contains(flag)).map(String::as_str).collect();
+        let command = format!("{} replay {seed}{}", program(), needed.concat());
+        if is_fallback && failed.scenario != self.subject.to_string() {
+            return Err(Usage::error(format!(
+                "seed {seed} has failed here with flags that this command lacks, so it would run the example bank instead \
+                 (for that, add --scenario bank); to repeat the failure:\n  {command}"
+            )));
+        }
+        if !lacking.is_empty() {
+            terminal.aside(format_args!(
+                "{}: this is not the run in which seed {seed} has failed here, since it lacks{lacking}; to repeat that one:\n  {command}",
+                strong("warning")
+            ));
+        }
+        Ok(())
+    }
+}
+
+/// Notes the failed seeds of a campaign, beside those of the same scenario's earlier campaigns.
+pub(super) fn note(results: &[SeedResult], info: &CampaignInfo<'_>) {
+    let (earlier, scenario) = (FailedSeeds::read(), info.subject.to_string());
+    let keeps_earlier = earlier.scenario == scenario && earlier.flags.len() + results.len() <= SEEDS_MAX;
+    let mut flags = if keeps_earlier { earlier.flags } else { BTreeMap::new() };
+    for result in results.iter().take(SEEDS_MAX) {
+        flags.insert(result.seed, SeedRun::of(result, info).flags());
+    }
+    // The report has the command of each failure, so advice that cannot be kept is no error.
+    if flags.is_empty() {
+        let _ = fs::remove_file(FILE);
+    } else if let Ok(json) = serde_json::to_vec(&FailedSeeds { scenario, flags }) {
+        let _ = fs::write(FILE, json);
+    }
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct FailedSeeds {
+    scenario: String,
+    flags: BTreeMap<u64, Vec<String>>,
+}
+
+impl FailedSeeds {
+    fn read() -> Self {
+        fs::read(FILE).ok().and_then(|json| serde_json::from_slice(&json).ok()).unwrap_or_default()
+    }
+}

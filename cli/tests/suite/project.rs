@@ -1,0 +1,70 @@
+//! The example bank never stands in for a project.
+
+use std::{fs, path::Path};
+
+use crate::support::{Scratch, code, run, stderr, stdout};
+
+const SHORT: &str = "--profile calm --operations 24 --lasting 2s";
+
+/// All that a command prints that ends with this code, with single spaces.
+#[track_caller]
+fn says(directory: &Path, line: &str, exit: i32) -> String {
+    let output =
+        run(directory, &shlex::split(line).expect("is a command").iter().map(String::as_str).collect::<Vec<_>>());
+    assert_eq!(code(&output), exit, "{line}: {output:?}");
+    (stdout(&output) + &stderr(&output)).split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn a_compose_file_that_mentions_dacapo_and_cannot_be_read_is_a_usage_error() {
+    const SERVICES: &str = "services:\n  app: { command: /bin/true }\n";
+    let scratch = Scratch::new("project-mistakes");
+    let save = |file: &str, text: &str| fs::write(scratch.join(file), text).expect("can be written");
+    for (mistake, named) in [
+        ("    ignores: [note]", "ignores"),
+        ("\treads: []", "compose.yaml"),
+        (
+            r#"  accept: [{ "property": "as_if_in_turn", "message": "POST /a was **", "reason": "" }]"#,
+            "its reason is empty",
+        ),
+    ] {
+        save("compose.yaml", &format!("{SERVICES}x-dacapo:\n  test:\n    command: ./test\n{mistake}\n"));
+        for command in ["sim", "replay 1", "shrink 1"] {
+            let said = says(&scratch, command, 2);
+            assert!(said.contains(named), "{said}");
+        }
+    }
+    save("workload.lua", "-- It names no programs.");
+    says(&scratch, "sim", 2);
+    says(&scratch, &format!("sim bank --seeds 1 {SHORT}"), 0);
+
+    save("compose.yaml", "services: [");
+    assert!(says(&scratch, &format!("replay 1 {SHORT}"), 0).contains("this is the example"));
+    save("compose.override.yaml", "x-dacapo: { test: ./test }");
+    says(&scratch, "sim", 2);
+}
+
+#[test]
+fn the_replay_of_a_failed_seed_names_the_flags_that_it_lacks() {
+    let scratch = Scratch::new("project-replay");
+    fs::create_dir(scratch.join("own")).expect("can be made");
+    fs::write(scratch.join("own/purses.lua"), include_str!("verdicts/purses.lua")).expect("can be written");
+    let workload = [include_str!("verdicts/workload.lua"), "bus:invariant('never', function() return false, 'no' end)"];
+    fs::write(scratch.join("asks.lua"), workload.concat()).expect("can be written");
+    let own = "--services own --workload asks.lua";
+    says(&scratch, &format!("sim {own} {SHORT} --seeds 1 --no-shrink --bugs elsewhere"), 1);
+
+    let refused = says(&scratch, "replay 1", 2);
+    let offered = &refused[refused.rfind("replay 1").expect("offers a command")..];
+    for complete in [offered, &format!("replay 1 {own} {SHORT}")] {
+        let repeated = says(&scratch, complete, 1);
+        assert!(repeated.contains("VIOLATED never") && !repeated.contains("lacks"), "{repeated}");
+    }
+    assert!(says(&scratch, &format!("replay 1 {own} --profile calm"), 1).contains("it lacks --profile"));
+
+    // Other seeds are the example's, and so is this one once the example has had a campaign.
+    says(&scratch, &format!("replay 2 {SHORT}"), 0);
+    says(&scratch, &format!("sim --seeds 1 {SHORT}"), 0);
+    assert!(!says(&scratch, &format!("replay 1 {SHORT}"), 0).contains("lacks"));
+}
