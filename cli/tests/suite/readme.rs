@@ -4,6 +4,7 @@
 
 #[expect(dead_code, clippy::print_stdout, reason = "that it compiles is what is tested")]
 mod client;
+mod commands;
 #[cfg(target_os = "linux")]
 mod compose;
 mod greeter;
@@ -24,7 +25,7 @@ use dacapo_properties::{Judge, Scenario as _};
 use greeter::Greeter;
 use pages::{Page, root};
 
-use crate::support::{self, Running, Scratch, code, run, stderr, stdout};
+use crate::support::{self, Scratch, code, run, stderr, stdout};
 
 const SUCCESS: &str = "dacapo sim";
 const FAILURE: &str = "dacapo sim --bug overdraft-unguarded";
@@ -50,7 +51,6 @@ fn the_table_of_planted_bugs_names_every_bug_and_how_it_was_measured() {
     let (_, commit) = measured.split_once("at commit `").expect("it says of which commit");
     let (commit, _) = commit.split_once('`').expect("the commit ends");
     assert!(commit.len() == 40 && commit.chars().all(|digit| digit.is_ascii_hexdigit()), "{commit}");
-    assert!(Page::of("README.md").text().contains(&format!("each of {} planted bugs", Bug::ALL.len())));
 }
 
 /// The property and the story of a failure.
@@ -108,6 +108,7 @@ fn the_failure_that_is_shown_names_the_promise_in_its_words() {
         short.update("failure in short", FAILURE, &in_short(&stdout(&shrunk)));
         assert_eq!(short.block("failure in short")[1..].join("\n"), in_short(&stdout(&shrunk)));
         picture::is_of_the_bug_in(scratch.path());
+        assert!(printed.contains("80 operations, 50 faults"), "the README has these numbers: {printed}");
         printed
     });
     let judged = Judge::new(&Limits::default(), dacapo_bank::bank().properties()).summary();
@@ -132,15 +133,14 @@ fn the_sources_that_are_shown_are_those_that_are_tested() {
         ("docs/RUST.md", "program", "cli/tests/suite/readme/program.rs"),
         ("docs/RUST.md", "client", "cli/tests/suite/readme/client.rs"),
         ("docs/TESTING.md", "test", "cli/tests/suite/readme/greeting.rs"),
-        ("README.md", "compose file", "examples/known/web/compose.yaml"),
         ("README.md", "test", "examples/known/web/test_bank.py"),
         ("docs/TUTORIAL.md", "file bank_app.py", "examples/known/web/bank_app.py"),
         ("docs/TUTORIAL.md", "file schema.sql", "examples/known/web/schema.sql"),
         ("docs/TUTORIAL.md", "file Dockerfile", "examples/known/web/Dockerfile"),
         ("docs/TUTORIAL.md", "file compose.yaml", "examples/known/web/compose.yaml"),
         ("docs/TUTORIAL.md", "file test_bank.py", "examples/known/web/test_bank.py"),
-        ("README.md", "server", "examples/tickets/tickets.py"),
-        ("README.md", "workload", "examples/tickets/workload.lua"),
+        ("docs/PROGRAMS.md", "server", "examples/tickets/tickets.py"),
+        ("docs/PROGRAMS.md", "tickets' workload", "examples/tickets/workload.lua"),
         ("docs/PROGRAMS.md", "test", "examples/shop/tests/suite/simulated/mod.rs"),
         ("docs/CALLS.md", "call", "examples/orders/src/lib.rs"),
         ("docs/CALLS.md", "provider", "examples/orders/tests/suite/provider.rs"),
@@ -226,67 +226,4 @@ fn only_unoptimised_builds_say_that_they_are() {
         stdout(&output.expect("starts")).contains("unoptimised, and slow; the fast one is `cargo run --release")
     });
     assert_eq!(says_so, [true, true, false]);
-}
-
-/// How a command of the README is tried here.
-enum Tried {
-    /// To its end, with these flags besides, which make it short; and its exit code.
-    ToItsEnd(&'static [&'static str], i32),
-    /// Until it serves, on free ports; then it is asked to end.
-    UntilItServes(&'static [&'static str]),
-    /// By the suite that installs packages; here its names are looked at.
-    Installing,
-    /// It is what runs these tests.
-    Testing,
-    /// By the modules `compose` and `tickets`, since it needs Python.
-    WithPython,
-}
-
-#[test]
-fn every_command_of_the_readme_works() {
-    const ANY: &str = "127.0.0.1:0";
-    let with_the_bug = if dacapo_core::planted::BUILT_IN { 1 } else { 2 };
-    let tried = [
-        ("cargo run --features as-tested -- sim --seeds 10", Tried::ToItsEnd(&[], 0)),
-        ("tools/test", Tried::Testing),
-        ("cargo install --locked --path cli --features planted-bugs", Tried::Installing),
-        ("dacapo sim --test pytest", Tried::WithPython),
-        (
-            "dacapo sim --program tickets=/usr/bin/python3 tickets.py --workload workload.lua --operations 20 --faults \
-             power-cut --seeds 10",
-            Tried::WithPython,
-        ),
-        (
-            "dacapo demo",
-            Tried::UntilItServes(&["--listen", ANY, "--page", ANY, "--viewer", ANY, "--service-port", "0"]),
-        ),
-        ("dacapo serve --db dacapo.db", Tried::UntilItServes(&["--listen", ANY])),
-        ("dacapo new service shop", Tried::ToItsEnd(&[], 0)),
-        ("dacapo sim --bug overdraft-unguarded", Tried::ToItsEnd(&["--no-shrink"], with_the_bug)),
-    ];
-    let commands = Page::of("README.md").commands();
-    let shown: Vec<String> = commands.iter().map(|command| command.words.join(" ")).collect();
-    assert_eq!(shown, tried.each_ref().map(|(line, _)| *line), "each command of the README is tried");
-
-    let scratch = Scratch::new("readme-tried");
-    for (command, (line, how)) in commands.iter().zip(&tried) {
-        let arguments = command.of_dacapo().unwrap_or_default();
-        match how {
-            Tried::ToItsEnd(besides, expected) => {
-                let output = run(scratch.path(), &[&arguments[..], besides].concat());
-                assert_eq!(code(&output), *expected, "{line}: {output:?}");
-            }
-            Tried::UntilItServes(besides) => {
-                let mut running = Running::start(scratch.path(), &[&arguments[..], besides].concat());
-                assert!(running.line()["kind"].is_string(), "{line} says where it listens");
-                assert_eq!(running.end(), Some(0), "{line}");
-            }
-            Tried::Testing => assert!(root().join(line).is_file(), "{line}"),
-            Tried::WithPython => {}
-            Tried::Installing => {
-                let manifest = fs::read_to_string(root().join("cli/Cargo.toml")).expect("is there");
-                assert!(manifest.contains("name = \"dacapo\"") && manifest.contains("planted-bugs = ["), "{line}");
-            }
-        }
-    }
 }

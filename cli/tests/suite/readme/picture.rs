@@ -1,4 +1,4 @@
-//! The README's picture: two instances that decide on the same state, drawn from the run that its command finds.
+//! The manual's picture: two instances that decide on the same state, drawn from the run that its command finds.
 
 use std::{fmt::Write as _, fs, path::Path};
 

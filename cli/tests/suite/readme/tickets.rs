@@ -1,4 +1,4 @@
-//! The README's example in Python, followed as a reader would: from its blocks, in an empty folder.
+//! The manual's ticket server in Python, followed as a reader would: from its blocks, in an empty folder.
 
 use std::{fs, process::Command};
 
@@ -6,7 +6,7 @@ use super::pages::Page;
 use crate::support::{code, run, scratch_for_programs, stderr, stdout};
 
 const PYTHON: &str = "/usr/bin/python3";
-/// The line that the README tells the reader to add.
+/// The line that the page tells the reader to add.
 const REMEDY: &str = r#"db.execute("PRAGMA synchronous = EXTRA")"#;
 
 /// Which seed and which ticket it is may depend on the versions of Python and SQLite.
@@ -21,11 +21,11 @@ fn a_ticket_is_sold_twice_until_the_line_is_added() {
         dacapo_testkit::skip(&format!("there is no {PYTHON} with sqlite3"));
         return;
     }
-    let (scratch, page) = (scratch_for_programs("readme-tickets"), Page::of("README.md"));
+    let (scratch, page) = (scratch_for_programs("readme-tickets"), Page::of("docs/PROGRAMS.md"));
     let save = |file: &str, lines: &[String]| fs::write(scratch.path().join(file), lines.join("\n")).expect("is saved");
     let mut server = page.block("server");
     save("tickets.py", &server);
-    save("workload.lua", &page.block("workload"));
+    save("workload.lua", &page.block("tickets' workload"));
     let commands = page.commands();
     let arguments = commands.iter().filter_map(super::pages::Command::of_dacapo).find(|all| all.contains(&"--program"));
     let arguments = [arguments.expect("the command is shown"), vec!["--no-shrink"]].concat();
