@@ -40,16 +40,12 @@ use crate::{
     refusals::Refusals,
     run_request::{Audit, Ending, Exit, Line, RunRequest, SecondStart, Task, can_lose_power, fold_report},
     runner::{EVERYTHING_ENDS, KEEPS_RUNNING, STARTS_AGAIN},
+    script::{REST_US, Script, Way, trunk},
     supervisor::supervise,
     swarm,
     system::SystemSpec,
     tables::fixtures::{Dump, RawReading},
-    trials::{
-        Runs,
-        runs::Observed,
-        script::{REST_US, Script, Way},
-        trunk,
-    },
+    trials::{Runs, runs::Observed},
 };
 
 /// Runs the programs of a scenario.

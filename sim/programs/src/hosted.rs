@@ -7,7 +7,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 
 use crate::{
     run_request::Ending,
-    trials::script::{Heard, Part, Stage},
+    script::{Heard, Part, Stage},
 };
 
 /// One such message. The supervisor gives each record its step and its time.

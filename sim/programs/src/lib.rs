@@ -53,6 +53,7 @@ mod run_request;
 mod runner;
 mod runtime;
 mod scenario;
+mod script;
 mod signal;
 mod simulation;
 mod swarm;

@@ -17,15 +17,11 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 
 use crate::{
     attendance::{Attendance, Stop},
+    script::{Access, Call, Heard, Hit, Moment, Script, Unloaded},
     system::{HostSpec, SystemSpec},
     tables::{
         copying::ServiceDisk,
         fixtures::{Dump, RawReading, Wanted},
-    },
-    trials::{
-        evidence::{Call, Hit},
-        footprint::Access,
-        script::{Heard, Moment, Script, Unloaded},
     },
 };
 
@@ -227,7 +223,7 @@ pub(crate) enum Line {
     Unloaded(u32, Unloaded),
     /// Something was sent at this time, in microseconds.
     Packet(u64, Packet),
-    /// The [hook](crate::trials::hooks) of a test has written this line at this time, in microseconds.
+    /// The hook of a test has written this line at this time, in microseconds.
     Hook(u64, String),
     Probed(Probed),
     /// The last record is that of a call to a provider which is made to fail.
@@ -249,7 +245,7 @@ pub(crate) struct SecondStart {
     pub(crate) readings: Vec<(Vec<usize>, RawReading)>,
 }
 
-/// What is known only at the end of a trial's run. See [`Played`](crate::trials::script::Played).
+/// What is known only at the end of a trial's run. See [`Played`](crate::script::Played).
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Probed {
     pub(crate) accesses: Vec<Access>,

@@ -7,7 +7,7 @@ use super::{
     fields::{Field, Fields},
     service::Service,
 };
-use crate::trials::{Test, service::InService};
+use crate::trials::{Test, record::service::InService};
 
 /// So many ports of a range are published.
 const RANGE_MAX: usize = 100;

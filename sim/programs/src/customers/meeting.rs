@@ -7,7 +7,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::{
     hosted::Hosted,
-    trials::script::{LONG_REST_US, REST_US},
+    script::{LONG_REST_US, REST_US},
 };
 
 /// So often the player looks whether a hold has begun or ended.

@@ -29,14 +29,13 @@ use crate::{
         secrets::{is_secret, masked},
     },
     run_request::RunRequest,
-    trials::{
-        exchange::{Answer, text_of},
-        flows::{filled, fixed_ids, secrets_in},
+    script::{
+        Answer, Heard, Move, Part, Script, Stage,
         places::{self, Places},
-        routes::called_in,
-        script::{Heard, Move, Part, Script, Stage},
-        settling::wait_us,
+        request::{called_in, filled, fixed_ids, secrets_in},
+        text_of,
         trunk::{self, Handover},
+        wait_us,
     },
 };
 

@@ -20,9 +20,9 @@ use super::{Engine, preparing::Basis, unjudged};
 use crate::{
     prepared::{Prepared, tell_once},
     run_request::{Preparation, RunRequest, SecondStart, Task},
+    script::{Role, Table},
     system::{HostSpec, SystemSpec},
     tables::has_time_of_day,
-    trials::evidence::{Role, Table},
 };
 
 /// The file in the result of a preparation that keeps its [`Verdict`].
@@ -166,7 +166,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::trials::evidence::Column;
+    use crate::script::Column;
 
     #[test]
     fn a_new_row_or_count_is_an_effect_and_a_new_time_is_none() {

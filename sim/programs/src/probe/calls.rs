@@ -20,7 +20,7 @@ use crate::{
         web::idempotency_key,
     },
     run_request::Packet,
-    trials::{evidence::Call, exchange::text_of, footprint::Resource, script::Part},
+    script::{Call, Part, Resource, text_of},
 };
 
 const CALLS_MAX: usize = 10_000;

@@ -10,7 +10,7 @@ use super::{
     sqlite::Databases,
     without_values,
 };
-use crate::trials::footprint::Resource;
+use crate::script::Resource;
 
 /// The points of steps, which plans store. The extension of the file follows after a dot.
 const POINTS: [(StepKind, &str); 9] = [

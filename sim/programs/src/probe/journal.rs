@@ -12,10 +12,7 @@ use dacapo_preload::observed::steps::StepKind;
 
 use crate::{
     run_request::Packet,
-    trials::{
-        footprint::{AccessKind, Resource},
-        script::{Moment, Part},
-    },
+    script::{AccessKind, Moment, Part, Resource},
 };
 
 /// Of events, and of moments. So many take about 150 MB.

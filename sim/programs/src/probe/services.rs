@@ -18,7 +18,7 @@ use crate::{
         conversation::{Conversation, Protocol, Said},
     },
     run_request::Packet,
-    trials::footprint::{AccessKind, Resource},
+    script::{AccessKind, Resource},
 };
 
 #[derive(Default)]

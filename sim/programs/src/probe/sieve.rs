@@ -15,11 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use dacapo_preload::observed::steps::StepKind;
 
 use super::journal::{CausedMoment, Event, EventId, Journal, Target};
-use crate::trials::{
-    evidence::Hit,
-    footprint::{Access, AccessKind, Resource},
-    script::{LONG_REST_US, Moment},
-};
+use crate::script::{Access, AccessKind, Hit, LONG_REST_US, Moment, Resource};
 
 /// For so long idle programs are watched. What they do each minute is seen twice.
 pub(crate) const QUIET_NS: u64 = 125_000_000_000;

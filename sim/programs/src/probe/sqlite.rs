@@ -15,7 +15,7 @@ use super::{
     journal::{Event, EventId, Journal, Target},
     pages::{FRAME_HEAD_BYTES, Pages},
 };
-use crate::trials::footprint::{AccessKind, Resource};
+use crate::script::{AccessKind, Resource};
 
 /// By host and path.
 #[derive(Default)]

@@ -5,10 +5,7 @@ use std::collections::BTreeSet;
 use dacapo_core::{NodeName, ServiceName};
 
 use super::*;
-use crate::trials::{
-    footprint::{Access, Resource},
-    script::{Moment, Part},
-};
+use crate::script::{Access, Moment, Part, Resource};
 
 const APP: usize = 0;
 const WORKER: usize = 1;

@@ -16,10 +16,7 @@ use super::{Run, SECOND_NS, US_NS};
 use crate::{
     probe::{EventId, Held, Sieve, call_of},
     run_request::{Line, Packet, Seen},
-    trials::{
-        evidence::Hit,
-        script::{Move, Part, SETTLE_US, Script},
-    },
+    script::{Hit, Move, Part, SETTLE_US, Script},
 };
 
 /// For so long a rival may take. One that takes longer probably waits for a lock of the held request.

@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{
     run_request::{Freeze, Line, RunRequest},
-    trials::trunk::{self, Handover, Leg},
+    script::trunk::{self, Handover, Leg},
 };
 
 /// How far a run is with its trunk.

@@ -10,7 +10,7 @@ use crate::{
     hosted::{Hosted, Note},
     refusals,
     run_request::{Audit, Ending, Line, Seen},
-    trials::hooks,
+    trials::record::hooks,
     warning::Warning,
 };
 

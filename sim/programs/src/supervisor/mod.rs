@@ -140,7 +140,7 @@ fn read_request(mut socket: &UnixStream) -> io::Result<RunRequest> {
 
 fn carry_out(socket: UnixStream) -> io::Result<()> {
     let request = read_request(&socket)?;
-    let (trunk, request) = (crate::trials::trunk::start(&request), request.with_allowed_exits());
+    let (trunk, request) = (crate::script::trunk::start(&request), request.with_allowed_exits());
     let mut run = Run::new(trunk.as_ref().unwrap_or(&request), socket)?;
     if trunk.is_some() {
         run.branching.follow(&request);

@@ -9,8 +9,8 @@ use super::{Run, trial::MOMENTS_MAX};
 use crate::{
     probe::{EventId, Probe, Program, QUIET_NS, Sieve},
     run_request::{Ending, Line, Packet, Probed, Task},
+    script::{Move, Part},
     system::HostSpec,
-    trials::script::{Move, Part},
 };
 
 impl Run<'_> {

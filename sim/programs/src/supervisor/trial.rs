@@ -17,11 +17,8 @@ use crate::{
     customers::Player,
     probe::EventId,
     run_request::{Ending, Line, Packet, Task},
-    trials::{
-        judge::Kind,
-        script::{Moment, Script, Stage},
-        strikes::{ANSWER, IDLE, MESSAGE},
-    },
+    script::{ANSWER, IDLE, MESSAGE, Moment, Script, Stage},
+    trials::judge::Kind,
 };
 
 /// So many moments of a request are told.

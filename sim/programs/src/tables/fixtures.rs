@@ -12,10 +12,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::{logins::Login, server::Server, values};
-use crate::trials::{
-    evidence::{Reading, Table},
-    script::Part,
-};
+use crate::script::{Part, Reading, Table};
 
 /// A reading as the supervisor tells it. The tables of servers are still missing in it.
 #[derive(Debug, Serialize, Deserialize)]

@@ -17,7 +17,7 @@ use super::{
     stream::{Failure, Link, Stream},
     too_many_rows, values,
 };
-use crate::trials::evidence::{Column, Role, Table};
+use crate::script::{Column, Role, Table};
 
 /// A table with a larger file is not read whole.
 const SMALL_BYTES_MAX: u64 = 256 << 10;

@@ -11,12 +11,8 @@ use crate::{
     Compose, ProgramScenario,
     engine::Engine,
     run_request::Task,
+    script::{Move, Part, Reading, Role, Script, blank},
     system::SystemSpec,
-    trials::{
-        evidence::{Reading, Role},
-        runs::blank,
-        script::{Move, Part, Script},
-    },
 };
 
 /// All servers understand these. `events` has more rows than could be read whole.

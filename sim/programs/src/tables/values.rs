@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, fmt::Write as _};
 use ring::digest::{SHA256, digest};
 use serde_json::Value;
 
-use crate::trials::evidence::{Column, Table};
+use crate::script::{Column, Table};
 
 /// A longer text is replaced by its digest.
 pub(super) const TEXT_BYTES_MAX: usize = 65_536;

@@ -1,82 +1,25 @@
 //! A test that a team already has, as the source of trials. The application is its own oracle: what reads show after a race or
 //! a crash must equal what they show in some calm, serial run.
 //!
-//! | module | content |
-//! |---|---|
-//! | `exchange`, `recording`, `har` | requests with their answers: from the simulated network, or from a file |
-//! | `context`, `scenes`, `cases` | the rows before a request; the requests that share them; which of a suite are kept |
-//! | `logs` | what services print while a test is recorded |
-//! | `places`, `flows` | the values that an answer offers, and those that later requests use |
-//! | `routes` | which requests only read, and which are alike |
-//! | `hooks` | the requests of test clients, which never reach the network |
-//! | `static_files`, `polls` | the requests that are left out of a recording |
-//! | `learning`, with the steps that it lists | calm runs of the whole recording |
-//! | `gist`, `variation`, `summary` | whether a request fares as usual; how calm runs differ; what was learned, in words |
-//! | `suite`, and the modules that it names | which trials exist, and their order |
-//! | `slice`, `conflicts` | the requests of a trial; which requests use the same state |
-//! | `script`, `runs` | what customers do in a trial and in its calm runs; who carries those out |
-//! | `trunk` | the beginning that runs share, in a snapshot |
-//! | `progress`, `estimate` | how far learning is; how long the trials will take |
-//! | `compare` | how the responses, rows and calls of two runs differ |
-//! | `judge`, `story` | the verdict, and its words |
+//! The steps are `record`, `learn`, `choose`, `compare` and `judge`. `runs` carries out the calm runs that they ask for.
 
-mod cases;
+mod choose;
 mod compare;
-mod conflicts;
-pub(crate) mod context;
-mod effects;
-mod equivalence;
-mod estimate;
-pub(crate) mod evidence;
-pub(crate) mod exchange;
-mod fixtures;
-pub(crate) mod flows;
-pub(crate) mod footprint;
-mod gist;
-mod har;
-mod holds;
-pub(crate) mod hooks;
 pub(crate) mod judge;
-mod learning;
-mod logs;
-mod looks;
-mod order;
-mod pairs;
-pub(crate) mod places;
-mod polls;
+mod learn;
 mod progress;
-mod providers;
-mod races;
-pub(crate) mod recording;
-mod replay;
-pub(crate) mod routes;
+pub(crate) mod record;
 pub(crate) mod runs;
-mod scenes;
-pub(crate) mod script;
-mod second_object;
-pub(crate) mod service;
-mod sessions;
-pub(crate) mod settling;
-mod slice;
-mod static_files;
-pub(crate) mod story;
-pub(crate) mod strikes;
-mod suite;
-mod summary;
-mod survey;
-mod targets;
 #[cfg(test)]
 mod tests;
-pub(crate) mod trunk;
-mod variation;
-mod webhooks;
 
 use std::path::{Path, PathBuf};
 
+use self::record::har;
 pub use self::{
+    choose::Suite,
     judge::{ALL_TRIAL_PROPERTIES, TRIAL_PROPERTIES},
     runs::Runs,
-    suite::Suite,
 };
 
 /// A passing test that speaks HTTP to the programs. Its requests are recorded once, and then raced and struck by crashes.

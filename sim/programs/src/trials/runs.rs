@@ -8,21 +8,17 @@ use std::{
 };
 
 use dacapo_core::digest::digest_of;
-use dacapo_harness::{
-    Plan, Settings,
-    finding::Place,
-    plan::{self, Linux, PlanDetails, StoreKind, Trial},
-};
+use dacapo_harness::{Plan, finding::Place, plan::Trial};
 
 use super::{
     Test,
     compare::Rules,
-    exchange::Exchange,
     judge::Examined,
     progress::Progress,
-    recording::{self, Recording},
-    scenes,
-    script::{Move, Part, Played, REST_US, Script, Way},
+    record::{
+        Exchange,
+        recording::{self, Recording},
+    },
 };
 use crate::{
     engine::{Branches, Engine},
@@ -30,12 +26,10 @@ use crate::{
     program::Program,
     run_request::Task,
     scenario::ProgramScenario,
+    script::{Move, Part, Played, REST_US, Script, Way, calm, staged},
     system::{HostSpec, SystemSpec},
     tables::copying::ServiceDisk,
 };
-
-/// A run ends with its script or its test, and after this time at the latest.
-const LASTING_US: u64 = 2 * 3_600_000_000;
 
 /// When the answers that are remembered take more bytes, all are forgotten.
 const KEPT_BYTES_MAX: usize = 128 << 20;
@@ -106,7 +100,7 @@ impl Runs {
     }
 
     pub(super) fn play(&self, plan: &Plan, mut script: Script) -> Result<Played, String> {
-        script = scenes::staged(script, &plan.details().trial.unwrap_or_default());
+        script = staged(script, &plan.details().trial.unwrap_or_default());
         self.expect_confirmation(plan, &mut script);
         Ok(self.progress.count(|| self.engine.observe(plan.clone(), Task::Play(script), None))?.played)
     }
@@ -170,30 +164,4 @@ impl fmt::Debug for Runs {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Runs").field("test", &self.test).finish_non_exhaustive()
     }
-}
-
-/// What all plans of a test have in common.
-pub(crate) fn blank(scenario: &str) -> Plan {
-    let (profile, mask, operations, faults, bug) = Default::default();
-    let settings = Settings { customers: 2, duration_us: LASTING_US, store: StoreKind::Disk, ..Settings::plain() };
-    let (version, scenario) = (plan::VERSION, scenario.to_owned());
-    let mut plan = Plan { version, seed: 0, scenario, profile, settings, mask, operations, faults, bug };
-    let mut details = PlanDetails::default();
-    (details.revision, details.whole_sectors, details.linux) = (plan::REVISION, true, Some(Linux::default()));
-    plan.set_details(&details);
-    plan
-}
-
-/// A plan with the requests of this trial, and without all in which its trials differ.
-pub(super) fn calm(plan: &Plan, trial: &Trial) -> Plan {
-    let (mut details, mut bare) = (plan.details(), Trial::default());
-    (bare.seed, bare.keeps_cookies, bare.asks_one_instance) =
-        (trial.seed, trial.keeps_cookies, trial.asks_one_instance);
-    bare.revision = trial.revision;
-    bare.requests.clone_from(&trial.requests);
-    bare.tables.clone_from(&trial.tables);
-    (details.trial, details.linux) = (Some(bare), Some(Linux::default()));
-    let mut calm = Plan { settings: plan.settings.clone(), ..blank("") };
-    calm.set_details(&details);
-    calm
 }

@@ -24,7 +24,7 @@ use self::{
 };
 use crate::{
     run_request::{Audit, Freeze, RunRequest, SNAPSHOTS_ARE_FULL},
-    trials::trunk,
+    script::trunk,
 };
 
 /// The numbers of the first branches that are compared with their cold runs, and the distance between later ones.

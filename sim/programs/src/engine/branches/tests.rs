@@ -9,7 +9,7 @@ use dacapo_harness::{
 };
 
 use super::*;
-use crate::{ProgramScenario, engine::Engine, system::SystemSpec, trials::runs::blank, try_executable};
+use crate::{ProgramScenario, engine::Engine, script::blank, system::SystemSpec, try_executable};
 
 /// Returns the request for a trial of `holder.py`, which is killed after so many writes, if any.
 fn trial(argument: &str, writes: Option<u64>) -> Option<RunRequest> {

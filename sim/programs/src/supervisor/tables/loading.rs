@@ -13,6 +13,7 @@ use crate::{
     disk::MachineFiles,
     hosted::{Hosted, Note},
     run_request::Line,
+    script::Unloaded,
     supervisor::{Run, SECOND_NS, US_NS, host, inbox::Heard, process::Code, snapshot},
     tables::{
         copying::{
@@ -21,7 +22,6 @@ use crate::{
         },
         sqlite,
     },
-    trials::script::Unloaded,
 };
 
 /// Clocks are set so far past the fixture's time. That is rounded, and nothing that the test has made may lie in the future.

@@ -22,6 +22,7 @@ use super::{Run, host, inbox::Heard};
 use crate::{
     disk::{MachineFiles, Store, Viewer},
     run_request::{Ending, Line, Task},
+    script::Part,
     system::{CodeSpec, HostSpec},
     tables::{
         copying::{Access, DatabaseName, SQLITE},
@@ -31,7 +32,6 @@ use crate::{
         sqlite,
         stream::Failure,
     },
-    trials::script::Part,
 };
 
 #[derive(Debug, Default)]

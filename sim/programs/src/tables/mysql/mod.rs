@@ -14,7 +14,7 @@ use super::{
     stream::{Failure, Stream},
     values::TEXT_BYTES_MAX,
 };
-use crate::trials::evidence::Column;
+use crate::script::Column;
 
 const SYSTEM_DATABASES: [&str; 3] = ["mysql", "performance_schema", "sys"];
 

@@ -16,7 +16,7 @@ use super::{
     stream::{Failure, Stream},
     values::TEXT_BYTES_MAX,
 };
-use crate::trials::evidence::Column;
+use crate::script::Column;
 
 /// From here on, `initdb` and `postgres --single` number their objects and files.
 const FIRST_SETUP_OID: usize = 12_000;

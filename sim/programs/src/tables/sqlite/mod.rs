@@ -21,7 +21,7 @@ use self::{
     snapshot::Snapshot,
 };
 use super::{FileState, Files, ROWS_MAX, too_many_rows, values};
-use crate::trials::evidence::{Reading, Role, Table};
+use crate::script::{Reading, Role, Table};
 
 /// The tables in which FTS and R*Tree keep the index of a virtual table. Their rows depend on the order of writes.
 const INDEX_SUFFIXES: [&str; 9] = ["data", "idx", "docsize", "segments", "segdir", "stat", "node", "parent", "rowid"];

@@ -4,8 +4,8 @@ use serde_json::Value;
 
 use crate::{
     protocols::sql::tokens,
+    script::{Column, Role},
     tables::values,
-    trials::evidence::{Column, Role},
 };
 
 /// The keywords that begin a constraint of a table, and those that only begin one of a column.

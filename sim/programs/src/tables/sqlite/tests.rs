@@ -8,7 +8,7 @@ use rusqlite::Connection;
 use serde_json::json;
 
 use super::*;
-use crate::trials::script::Part;
+use crate::script::Part;
 
 /// A database, and a copy of it with its fixtures.
 struct Sample {

@@ -16,19 +16,19 @@ use super::{
     Rules,
     diff::{self, Unmatched, digests, occurrences},
     difference::{CallExcess, Change, Difference, Origin},
-    identifiers::{is_hint, is_number, last_word},
+    identifiers::is_number,
     mapping::{Evidence, Kind, Kinds, Object},
     references::Comparison,
     sentence::telling,
-    tree::{NOISE, Node, Syntax, name_of},
-    words,
 };
 use crate::{
     protocols::multipart,
-    trials::{
-        evidence::Call,
+    script::{
+        Call, Part, Played,
         places::{LONG, decoded},
-        script::{Part, Played},
+        request::{is_hint, last_word},
+        tree::{NOISE, Node, Syntax, name_of},
+        words,
     },
 };
 

@@ -10,8 +10,8 @@ use dacapo_harness::plan::{FieldPath, PathStep};
 use super::{
     difference::Change,
     sentence::{is_secret_value, shown, shown_line, telling},
-    tree::{Detail, Node},
 };
+use crate::script::tree::{Detail, Node};
 
 /// Of the items that two lists do not share, so many on each side are examined and told. Any one is a difference.
 const ITEMS_MAX: usize = 200;

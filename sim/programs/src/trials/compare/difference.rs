@@ -5,7 +5,7 @@ use dacapo_harness::plan::{FieldPath, PathStep};
 use dacapo_picture::detail::meaning::{Differing, Store};
 use serde_json::Value;
 
-use crate::trials::script::{Part, Played};
+use crate::script::{Part, Played};
 
 #[derive(Debug, Clone, PartialEq)]
 pub(in crate::trials) struct Difference {

@@ -10,21 +10,14 @@ use std::{
 
 use dacapo_harness::plan::{FieldClass, FieldPath, FieldScope, PathStep, Piece, TrialRequest};
 
-use super::{
-    Rules,
-    released::was_name_of_id,
-    rows,
+use super::{Rules, released::was_name_of_id, rows};
+use crate::script::{
+    Heard, Part, Played,
+    places::LONG,
+    request::{self, HINTS, is_hint, last_word, plain, without_flows},
     tree::{ID, Leaf, Node, Syntax, name_of, replaced},
     words::AFTER_BYTES_MAX,
 };
-use crate::trials::{
-    flows::{plain, without_flows},
-    places::LONG,
-    routes,
-    script::{Heard, Part, Played},
-};
-
-const HINTS: [&str; 4] = ["id", "pk", "uid", "uuid"];
 
 /// A number in a text, or a word that is known to be an identifier.
 pub(super) struct Mention<'a> {
@@ -47,17 +40,6 @@ pub(super) enum Setting {
     /// It is written as no quantity is: `#7`, `order-7`, `0007`.
     Label,
     InText,
-}
-
-/// Whether the last word of a name is a hint, as in `id`, `user_ids` or `postID`, but not in `liquid` or `PAID`.
-pub(in crate::trials) fn is_hint(name: &str) -> bool {
-    let word = last_word(name).rsplit(['_', '-']).next().unwrap_or_default();
-    let word = word.strip_suffix(['s', 'S']).unwrap_or(word);
-    HINTS.iter().any(|hint| {
-        let Some((before, end)) = word.split_at_checked(word.len().saturating_sub(hint.len())) else { return false };
-        let begins_word = end.starts_with(char::is_uppercase) && !before.ends_with(char::is_uppercase);
-        end.eq_ignore_ascii_case(hint) && (before.is_empty() || begins_word)
-    })
 }
 
 /// The whole numbers of a text, and the identifiers in it that are `known`.
@@ -268,16 +250,12 @@ fn take_mentions(leaf: &mut Leaf, is_issued: impl Fn(&Mention<'_>) -> bool) {
 /// The names of the fields in which a request sends a number that does not flow.
 fn fields_with_own_numbers(request: &TrialRequest) -> Vec<String> {
     let message = without_flows(request);
-    let numbers = routes::fields(&message).into_iter().filter(|(_, value)| value.parse::<u64>().is_ok());
+    let numbers = request::fields(&message).into_iter().filter(|(_, value)| value.parse::<u64>().is_ok());
     numbers.map(|(path, _)| last_word(&path).to_owned()).collect()
 }
 
 fn is_of_word(sign: char) -> bool {
     sign.is_alphanumeric() || sign == '_' || sign == '-'
-}
-
-pub(super) fn last_word(text: &str) -> &str {
-    text.rsplit(|sign| !is_of_word(sign)).find(|word| !is_number(word)).unwrap_or_default()
 }
 
 /// The longest stretches of a text whose signs all are of one kind.

@@ -7,10 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use dacapo_harness::plan::{FieldPath, FieldScope};
 
-use super::{
-    identifiers::is_number,
-    tree::{Detail, Node},
-};
+use super::identifiers::is_number;
+use crate::script::tree::{Detail, Node};
 
 /// Among objects with equal content, each may stand for those that were made up to so many places from it.
 const TIE_DISTANCE_MAX: usize = 3;

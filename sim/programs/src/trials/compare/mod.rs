@@ -21,7 +21,6 @@ mod diff;
 mod difference;
 mod identifiers;
 mod mapping;
-mod markup;
 mod noise;
 mod places;
 mod references;
@@ -33,24 +32,19 @@ mod sentence;
 mod summary;
 #[cfg(test)]
 pub(super) mod tests;
-mod tree;
-mod words;
 
 use std::collections::BTreeSet;
 
 pub(super) use self::{
     difference::{CallExcess, Difference, Origin},
-    identifiers::is_hint,
-    markup::inputs,
     places::wrong_values,
-    responses::shape,
     rules::Rules,
 };
 use self::{
     mapping::{Evidence, Kinds, Mapping},
     references::Comparison,
 };
-use super::script::{Heard, Part, Played};
+use crate::script::{Heard, Part, Played};
 
 impl Rules {
     /// All differences from the look on, in the order of the run. Within a part come responses, rows, and then calls.

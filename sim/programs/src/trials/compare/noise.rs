@@ -11,10 +11,12 @@ use super::{
     Rules, calls,
     diff::{self, surplus},
     rows,
+};
+use crate::script::{
+    Heard, Part, Played,
     tree::{Leaf, Node, Syntax},
     words,
 };
-use crate::trials::script::{Heard, Part, Played};
 
 /// So often unstable parts are taken out of two trees, before all of them is given up.
 const ROUNDS_MAX: usize = 3;

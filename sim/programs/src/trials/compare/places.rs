@@ -7,16 +7,13 @@ use dacapo_harness::{
     plan::{FieldClass, FieldPath, FieldScope, PathStep, Trial},
 };
 
-use super::{
-    Difference, Origin, Rules, calls,
-    difference::Change,
-    rows,
-    sentence::path_in_words,
-    tree::{Node, dotted, name_of},
-};
+use super::{Difference, Origin, Rules, calls, difference::Change, rows, sentence::path_in_words};
 use crate::{
     protocols::secrets::masked,
-    trials::script::{Part, Played},
+    script::{
+        Part, Played,
+        tree::{Node, dotted, name_of},
+    },
 };
 
 /// Each wrong value with its places. Fields show one value if they have the same name, and are wrong in the same way.

@@ -16,8 +16,11 @@ use dacapo_harness::plan::{FieldClass, FieldPath, FieldScope, PathStep};
 use super::{
     Rules,
     diff::surplus,
-    identifiers::{Setting, is_hint, mentions},
+    identifiers::{Setting, mentions},
     mapping::{Evidence, Kind, Mapping, Pair},
+};
+use crate::script::{
+    request::is_hint,
     tree::{Leaf, Node, name_of, replaced},
 };
 

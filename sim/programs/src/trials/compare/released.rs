@@ -4,8 +4,10 @@ use std::collections::BTreeSet;
 
 use dacapo_harness::plan::PathStep;
 
-use super::tree::{ID, NOISE, dotted};
-use crate::trials::places::is_token;
+use crate::script::{
+    places::is_token,
+    tree::{ID, NOISE, dotted},
+};
 
 /// Names such as `now`, `updated.value`, `answer 7` and `text after value= token`.
 #[derive(Debug, Clone, Default)]

@@ -10,42 +10,13 @@ use super::{
     difference::{Change, Difference, Origin, Status},
     mapping::{Evidence, Kind, Kinds},
     references::Comparison,
+};
+use crate::script::{
+    Heard, Part, Played,
+    places::Places,
     tree::{Node, Syntax},
     words,
 };
-use crate::trials::{
-    exchange::Answer,
-    places::Places,
-    script::{Heard, Part, Played},
-};
-
-/// The status and the structure of a response, without its values.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(in crate::trials) struct Shape {
-    status: u16,
-    /// The paths at which it has something, each with the value if that is a boolean.
-    paths: BTreeSet<(FieldPath, Option<bool>)>,
-    /// The plain words of a redirect's target.
-    target: Vec<String>,
-}
-
-pub(in crate::trials) fn shape(answer: &Answer) -> Shape {
-    let mut shape = Shape { status: answer.status, paths: BTreeSet::new(), target: Vec::new() };
-    match answer.status {
-        200..300 => {
-            let mut tree = answer.json().map_or_else(|| Node::of_text(&answer.body), |body| Node::of_json(&body));
-            for (path, leaves) in tree.leaves() {
-                shape.paths.extend(leaves.iter().map(|leaf| (path.clone(), leaf.text.parse().ok())));
-            }
-        }
-        300..400 => {
-            let parts = answer.location().unwrap_or_default().split(['/', '?', '&', '=']);
-            shape.target = parts.filter(|part| words::form_of(part).is_none()).map(str::to_owned).collect();
-        }
-        _ => {}
-    }
-    shape
-}
 
 /// Each response of a trial with that to the same request in the same part of a calm run.
 pub(super) fn pairs([run, calm]: [&Played; 2]) -> Vec<[&Heard; 2]> {

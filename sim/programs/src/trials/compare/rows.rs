@@ -12,15 +12,15 @@ use super::{
     Rules,
     diff::{self, Unmatched, digests, occurrences, surplus},
     difference::{Change, Difference, Origin},
-    identifiers::{is_hint, take_whole},
+    identifiers::take_whole,
     mapping::{Evidence, Kind},
     references::Comparison,
     sentence::telling,
-    tree::{Detail, Leaf, Node, Syntax},
 };
-use crate::trials::{
-    evidence::{Column, Reading, Role, Table},
-    script::{Part, Played},
+use crate::script::{
+    Column, Part, Played, Reading, Role, Table,
+    request::is_hint,
+    tree::{Detail, Leaf, Node, Syntax},
 };
 
 /// Of a table with more changed rows, those that are the same in both runs are set aside before they become trees.

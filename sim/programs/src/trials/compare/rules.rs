@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use dacapo_core::ServiceName;
 use dacapo_harness::plan::{FieldClass, FieldPath, FieldRule, FieldScope, PathStep, Trial};
 
-use super::{
-    released::ReleasedNoise,
+use super::released::ReleasedNoise;
+use crate::script::{
     tree::{Node, Syntax, dotted},
     words,
 };

@@ -9,10 +9,14 @@ use serde_json::Value;
 use super::{
     calls::MAIL,
     difference::{Change, Difference, Origin, Status},
-    tree::{ID, NOISE, Node, Syntax, name_of},
-    words,
 };
-use crate::protocols::secrets::{MASK, is_secret, is_secret_column, masked};
+use crate::{
+    protocols::secrets::{MASK, is_secret, is_secret_column, masked},
+    script::{
+        tree::{ID, NOISE, Node, Syntax, name_of},
+        words,
+    },
+};
 
 const VALUE_CHARS_MAX: usize = 90;
 

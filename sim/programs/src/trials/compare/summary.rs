@@ -4,13 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use dacapo_harness::plan::{FieldClass, FieldRule, FieldScope, PathStep};
 
-use super::{Rules, calls, identifiers::is_hint, rows, sentence::path_in_words, tree::name_of};
+use super::{Rules, calls, rows, sentence::path_in_words};
 use crate::{
     protocols::secrets::masked,
-    trials::{
-        evidence::{Role, Table},
-        script::Played,
-    },
+    script::{Played, Role, Table, request::is_hint, tree::name_of},
 };
 
 /// A line names so many fields, and so many routes or tables of each. It counts the others.

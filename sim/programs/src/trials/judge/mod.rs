@@ -33,6 +33,7 @@
 
 mod providers;
 mod race;
+pub(crate) mod story;
 mod strike;
 #[cfg(test)]
 mod tests;
@@ -50,17 +51,17 @@ use dacapo_harness::{
     plan::{Aim, Hold, Trial},
 };
 
+use self::story::Story;
 pub use self::verdict::{ALL_TRIAL_PROPERTIES, TRIAL_PROPERTIES};
 pub(crate) use self::verdict::{Kind, checked_properties};
 pub(super) use self::verdict::{Severity, Verdict};
 use super::{
+    choose::strikes,
     compare::{Difference, Rules, wrong_values},
-    exchange::Answer,
-    runs::{Runs, calm},
-    script::{Heard, LONG_REST_US, Part, Played, REST_US, Script, Way},
-    story::{self, Story},
-    strikes, variation,
+    learn::variation,
+    runs::Runs,
 };
+use crate::script::{Answer, Heard, LONG_REST_US, Part, Played, REST_US, Script, Way, calm};
 
 /// Only the first tried request is sent, or both in the test's order, or both in the other.
 const ONLY_FIRST: Way = Way::InTurn(&[0]);

@@ -10,10 +10,9 @@
 use dacapo_harness::plan::Aim;
 
 use super::{Finding, Judge, Judgement, Mismatch, ONLY_FIRST, Verdict, weight::excess_of};
-use crate::trials::{
-    compare::{CallExcess, Difference},
-    footprint::{Footprint, Resource},
-    script::{Part, Played, Way},
+use crate::{
+    script::{Footprint, Part, Played, Resource, Way},
+    trials::compare::{CallExcess, Difference},
 };
 
 impl Judge<'_> {

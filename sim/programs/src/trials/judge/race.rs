@@ -8,9 +8,9 @@ use super::{
     Conditions, Finding, IN_ORDER, Judge, Judgement, Kind, Mismatch, ONLY_FIRST, REVERSED, Verdict,
     weight::{Fit, excess_of, is_of_response},
 };
-use crate::trials::{
-    compare::{CallExcess, Difference, shape},
-    script::{Heard, Part, Played, Way},
+use crate::{
+    script::{Heard, Part, Played, Way, shape},
+    trials::compare::{CallExcess, Difference},
 };
 
 const ONLY_SECOND: Way = Way::InTurn(&[1]);

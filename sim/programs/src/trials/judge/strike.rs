@@ -6,10 +6,9 @@ use super::{
     Conditions, Finding, Judge, Judgement, Kind, Mismatch, ONLY_FIRST, Verdict,
     weight::{Fit, excess_of, is_of_response},
 };
-use crate::trials::{
-    compare::shape,
-    script::{Heard, Part, Played, Way},
-    strikes,
+use crate::{
+    script::{Heard, Part, Played, Way, shape},
+    trials::choose::strikes,
 };
 
 impl Judge<'_> {

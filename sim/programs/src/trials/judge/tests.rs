@@ -7,11 +7,9 @@ use dacapo_harness::plan::{Piece, Step};
 use serde_json::{Value, json};
 
 use super::*;
-use crate::trials::{
-    compare::tests::{call, heard, table, trial},
-    evidence::{Call, Hit, Reading},
-    footprint::{Access, AccessKind, Resource},
-    runs::blank,
+use crate::{
+    script::{Access, AccessKind, Call, Hit, Reading, Resource, blank},
+    trials::compare::tests::{call, heard, table, trial},
 };
 
 /// Requests 1 and 2 change `seats`, and 3 reads it.

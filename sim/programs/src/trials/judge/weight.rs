@@ -11,11 +11,12 @@ use std::collections::BTreeSet;
 use dacapo_harness::plan::Trial;
 
 use super::{Finding, Judge, Kind, Mismatch, Verdict};
-use crate::trials::{
-    compare::{CallExcess, Difference, Origin},
-    footprint::Resource,
-    learning::{Learned, Step},
-    script::{Part, Played, Way},
+use crate::{
+    script::{Part, Played, Resource, Way},
+    trials::{
+        compare::{CallExcess, Difference, Origin},
+        learn::{Learned, Step},
+    },
 };
 
 /// How well a calm run, or the best of several, explains a trial.

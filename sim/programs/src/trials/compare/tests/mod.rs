@@ -12,11 +12,7 @@ use dacapo_harness::plan::{Piece, Trial, TrialRequest};
 use serde_json::Value;
 
 use super::Rules;
-use crate::trials::{
-    evidence::{Call, Column, Reading, Role, Table},
-    exchange::Answer,
-    script::{Heard, Part, Played},
-};
+use crate::script::{Answer, Call, Column, Heard, Part, Played, Reading, Role, Table};
 
 const NONE: [&str; 0] = [];
 

@@ -3,7 +3,10 @@
 use serde_json::json;
 
 use super::*;
-use crate::trials::compare::{inputs, is_hint, shape};
+use crate::{
+    script::{request::is_hint, shape},
+    trials::compare::inputs,
+};
 
 /// How a response differs from the first of two calm ones.
 fn differences(body: &str, calm: [&str; 2]) -> Vec<String> {

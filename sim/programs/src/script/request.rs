@@ -1,0 +1,176 @@
+//! The bytes of a request, and what they hold: fields, ids, secrets, and the procedure that it calls.
+
+use std::collections::BTreeSet;
+
+use base64::prelude::{BASE64_STANDARD, Engine as _};
+use dacapo_harness::plan::{Piece, TrialRequest};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+
+use super::places::{LONG, decoded, leaves};
+use crate::protocols::{http::Message, multipart, secrets};
+
+/// A POST reads if its procedure begins with one of these, or its path ends with one of the first five.
+pub(crate) const READING_WORDS: [&str; 9] =
+    ["search", "query", "lookup", "find", "preview", "get", "list", "read", "fetch"];
+
+/// Fields of a query or a form that choose the handler.
+pub(crate) const ACTIONS: [&str; 7] = ["controller", "action", "_action", ":action", "do", "op", "cmd"];
+
+/// Shorter secrets are masked only in their fields, since they would match other words.
+const SECRET_BYTES_MIN: usize = 5;
+
+const HINTS: [&str; 4] = ["id", "pk", "uid", "uuid"];
+
+/// The bytes of a path, a header or a body. `value` finds that of a flow.
+pub(crate) fn filled(pieces: &[Piece], value: &mut dyn FnMut(&[u32], &str) -> Option<String>) -> Vec<u8> {
+    let bytes = |piece: &Piece| match piece {
+        Piece::Text(text) => text.clone().into_bytes(),
+        Piece::Bytes { base64 } => BASE64_STANDARD.decode(base64).unwrap_or_default(),
+        Piece::Flow { from, place, is_encoded, or } => {
+            let value = value(from, place).unwrap_or_else(|| or.clone());
+            if *is_encoded { encoded(&value) } else { value }.into_bytes()
+        }
+        other => unreachable!("{other:?} is of a later version, whose plans are refused"),
+    };
+    pieces.iter().flat_map(bytes).collect()
+}
+
+/// The same as text, with the values that stand in.
+pub(crate) fn plain(pieces: &[Piece]) -> String {
+    String::from_utf8_lossy(&filled(pieces, &mut |_, _| None)).into_owned()
+}
+
+/// The numbers that a request sends as they were recorded, where ids stand: in its path, in fields for ids, and in arguments
+/// without a name.
+pub(crate) fn fixed_ids(request: &TrialRequest) -> BTreeSet<u64> {
+    let message = without_flows(request);
+    let fields = fields(&message);
+    let is_call = fields.iter().any(|(path, _)| path == ".jsonrpc");
+    let takes_ids = |path: &str| {
+        let name = path.rsplit('.').find(|name| name.parse::<u32>().is_err()).unwrap_or_default();
+        (ends_like_id(name) || name == "params") && !(is_call && path == ".id")
+    };
+    let values = fields.iter().filter(|(path, _)| takes_ids(path)).map(|(_, value)| value.as_str());
+    values.chain(path(&message).split('/')).filter_map(|word| word.parse().ok()).collect()
+}
+
+/// A request with `null` for each value that flows into its path or body.
+pub(crate) fn without_flows(request: &TrialRequest) -> Message {
+    let literal = |pieces| filled(pieces, &mut |_, _| Some("null".to_owned()));
+    Message {
+        target: String::from_utf8_lossy(&literal(&request.path)).into_owned(),
+        headers: request.headers.iter().map(|(name, value)| (name.clone(), plain(value))).collect(),
+        body: literal(&request.body),
+        ..Message::default()
+    }
+}
+
+/// The passwords, tokens and cookies that these requests send.
+pub(crate) fn secrets_in(requests: &[TrialRequest]) -> BTreeSet<String> {
+    let of_one = |request: &TrialRequest| {
+        let headers: Vec<_> = request.headers.iter().map(|(name, value)| (name.clone(), plain(value))).collect();
+        secrets_of(&plain(&request.path), &plain(&request.body), &headers)
+    };
+    requests.iter().flat_map(of_one).collect()
+}
+
+/// The passwords, tokens and cookies of one request.
+pub(crate) fn secrets_of(path: &str, body: &str, headers: &[(String, String)]) -> BTreeSet<String> {
+    let mut all = BTreeSet::new();
+    for text in [path, body] {
+        let values = secrets::find(text).into_iter().map(|range| &text[range]);
+        all.extend(values.flat_map(|value| [value.to_owned(), decoded(&value.replace('+', " "))]));
+    }
+    for (name, value) in headers.iter().filter(|(name, _)| secrets::is_secret(name)) {
+        if name == "cookie" {
+            all.extend(
+                value
+                    .split(';')
+                    .filter_map(|pair| Some(pair.split_once('=')?.1.to_owned()))
+                    .filter(|it| it.len() >= LONG),
+            );
+            continue;
+        }
+        let basic =
+            value.strip_prefix("Basic ").and_then(|it| String::from_utf8(BASE64_STANDARD.decode(it).ok()?).ok());
+        all.extend(basic.and_then(|pair| Some(pair.split_once(':')?.1.to_owned())));
+        all.extend(value.rsplit(' ').next().map(str::to_owned));
+    }
+    all.retain(|secret| secret.len() >= SECRET_BYTES_MIN);
+    all
+}
+
+pub(crate) fn encoded(text: &str) -> String {
+    const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
+    utf8_percent_encode(text, RESERVED).to_string()
+}
+
+pub(crate) fn ends_like_id(name: &str) -> bool {
+    is_hint(name) || name.ends_with("id")
+}
+
+/// Whether the last word of a name is a hint, as in `id`, `user_ids` or `postID`, but not in `liquid` or `PAID`.
+pub(crate) fn is_hint(name: &str) -> bool {
+    let word = last_word(name).rsplit(['_', '-']).next().unwrap_or_default();
+    let word = word.strip_suffix(['s', 'S']).unwrap_or(word);
+    HINTS.iter().any(|hint| {
+        let Some((before, end)) = word.split_at_checked(word.len().saturating_sub(hint.len())) else { return false };
+        let begins_word = end.starts_with(char::is_uppercase) && !before.ends_with(char::is_uppercase);
+        end.eq_ignore_ascii_case(hint) && (before.is_empty() || begins_word)
+    })
+}
+
+pub(crate) fn last_word(text: &str) -> &str {
+    text.rsplit(|sign| !is_of_word(sign)).find(|word| !is_number(word)).unwrap_or_default()
+}
+
+/// The names and values of its query, and of its form or JSON.
+pub(crate) fn fields(request: &Message) -> Vec<(String, String)> {
+    let mut all = form(request.target.split_once('?').map_or("", |(_, query)| query));
+    if let Ok(body) = serde_json::from_slice(&request.body) {
+        leaves(&body, "", &mut all);
+    } else if request.header("content-type").is_some_and(|kind| kind.contains("urlencoded")) {
+        all.extend(form(&String::from_utf8_lossy(&request.body)));
+    }
+    all
+}
+
+/// The same, with those of a form that can hold files.
+pub(crate) fn fields_with_uploads(request: &Message) -> Vec<(String, String)> {
+    let is_form = request.header("content-type").is_some_and(|kind| kind.contains("multipart/form-data"));
+    [fields(request), is_form.then(|| multipart::fields(&request.body)).flatten().unwrap_or_default()].concat()
+}
+
+pub(crate) fn path(request: &Message) -> &str {
+    request.target.split('?').next().unwrap_or_default()
+}
+
+/// ` (addOrder)`, if this body calls a procedure.
+pub(crate) fn called_in(body: Vec<u8>) -> String {
+    procedure(&Message { body, ..Message::default() }).map(|(name, _)| format!(" ({name})")).unwrap_or_default()
+}
+
+/// What a request calls where one path serves many procedures, and whether that reads.
+pub(crate) fn procedure(request: &Message) -> Option<(String, bool)> {
+    let fields = fields_with_uploads(request);
+    let field = |name: &str| fields.iter().find(|(own, _)| own == name).map(|(_, value)| value.as_str());
+    if let Some(query) = field(".query") {
+        let query = query.lines().filter(|line| !line.trim_start().starts_with('#')).collect::<Vec<_>>().join(" ");
+        let is_mutation = query.split('}').any(|part| part.trim_start().starts_with("mutation"));
+        if is_mutation || ["query", "{", "fragment"].iter().any(|begin| query.trim_start().starts_with(begin)) {
+            let first =
+                query.split_once('{')?.1.trim_start().split(|it: char| !it.is_alphanumeric() && it != '_').next();
+            return Some((field(".operationName").or(first)?.to_owned(), !is_mutation));
+        }
+    }
+    let actions: Vec<&str> =
+        field(".jsonrpc").and(field(".method")).into_iter().chain(ACTIONS.into_iter().filter_map(field)).collect();
+    let verb = actions.last()?.rsplit('.').next()?;
+    let begins = |word: &&str| verb.strip_prefix(*word).is_some_and(|rest| !rest.starts_with(char::is_lowercase));
+    Some((actions.join("."), READING_WORDS.iter().any(begins)))
+}
+
+fn form(text: &str) -> Vec<(String, String)> {
+    let pairs = text.split('&').filter_map(|pair| pair.split_once('='));
+    pairs.map(|(name, value)| (decoded(name), decoded(&value.replace('+', " ")))).collect()
+}

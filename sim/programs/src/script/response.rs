@@ -1,0 +1,147 @@
+//! A response, as the player hears it and as it is compared.
+
+use std::collections::BTreeSet;
+
+use dacapo_core::digest::digest_of;
+use dacapo_harness::plan::FieldPath;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::{tree::Node, words};
+use crate::protocols::http::Message;
+
+/// An answer as it is compared.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(crate) struct Answer {
+    /// 0 if none came.
+    pub(crate) status: u16,
+    pub(crate) headers: Vec<(String, String)>,
+    /// Of bytes that are no text, their number and digest.
+    pub(crate) body: String,
+}
+
+impl Answer {
+    /// The body of one that has not come, although the host has not refused the request.
+    pub(crate) const TOO_LATE: &str = "no answer in time";
+
+    pub(crate) fn of(message: &Message) -> Self {
+        let is_text = message.header("content-type").is_some_and(|kind| kind.starts_with("text/"));
+        Self { status: message.status, headers: message.headers.clone(), body: text_of(&message.body, is_text) }
+    }
+
+    pub(crate) fn json(&self) -> Option<Value> {
+        serde_json::from_str(&self.body).ok()
+    }
+
+    /// The path and query to which it leads.
+    pub(crate) fn location(&self) -> Option<&str> {
+        self.headers
+            .iter()
+            .find(|(name, _)| name == "location")
+            .map(|(_, url)| split_url(url).map_or(&**url, |it| it.1))
+    }
+
+    /// Whether its status is one with which a request is confirmed.
+    pub(crate) const fn is_success(&self) -> bool {
+        matches!(self.status, 200..400)
+    }
+
+    /// Whether it confirms its request, as far as its words say. GraphQL and JSON-RPC tell their errors in the body of a 200.
+    pub(crate) fn is_good(&self) -> bool {
+        let tells_error = |body: Value| {
+            body["errors"].as_array().is_some_and(|errors| !errors.is_empty())
+                || body.get("jsonrpc").is_some() && (!body["error"].is_null() || body["result"] == false)
+                || body["success"] == false
+                || body["ok"] == false
+        };
+        self.is_success() && !self.json().is_some_and(tells_error)
+    }
+
+    /// Whether its request has fared as it did when it got the recorded response. Replays send no conditional reads.
+    pub(crate) fn repeats(&self, recorded: &Self) -> bool {
+        recorded.status == 304 || (self.status, self.is_good()) == (recorded.status, recorded.is_good())
+    }
+
+    pub(crate) fn has_shape_of(&self, other: &Self) -> bool {
+        shape(self) == shape(other)
+    }
+
+    pub(crate) fn is_page(&self) -> bool {
+        self.status == 200 && self.headers.iter().any(|(name, kind)| name == "content-type" && kind.contains("html"))
+    }
+
+    /// Whether it is good, and has found something.
+    pub(crate) fn has_content(&self) -> bool {
+        let body = self.json().map(|body| body.get("result").or(body.get("data")).unwrap_or(&body).to_string());
+        self.is_good() && !matches!(body.as_deref(), Some("null" | "[]"))
+    }
+
+    /// Whether it only says that the same request is to be sent elsewhere.
+    pub(crate) const fn is_detour(status: u16) -> bool {
+        matches!(status, 307 | 308)
+    }
+
+    /// Whether none came, or an error of the server.
+    pub(crate) const fn has_failed(&self) -> bool {
+        matches!(self.status, 0 | 500..)
+    }
+
+    /// Whether it is what an unhandled error leaves: a 500, or no response at all.
+    pub(crate) const fn is_unhandled(&self) -> bool {
+        matches!(self.status, 0 | 500)
+    }
+
+    /// What tells a success from a refusal that has a good status too, as with a form that is shown again.
+    pub(crate) fn outline(&self) -> (u16, Vec<String>) {
+        let fields = self.json().and_then(|body| Some(body.as_object()?.keys().cloned().collect()));
+        let words =
+            || self.location().into_iter().flat_map(|it| it.split(['/', '?', '&', '='])).map(str::to_owned).collect();
+        let mut names: Vec<String> = fields.unwrap_or_else(words);
+        names.retain(|name| !name.contains(char::is_numeric));
+        (self.status, names)
+    }
+}
+
+/// The bytes as text; unless they are said to be one, their number and digest where they are no UTF-8.
+pub(crate) fn text_of(bytes: &[u8], is_text: bool) -> String {
+    if is_text || str::from_utf8(bytes).is_ok() {
+        String::from_utf8_lossy(bytes).into_owned()
+    } else {
+        format!("({} bytes, digest {:016x})", bytes.len(), digest_of(0, bytes))
+    }
+}
+
+/// The host of a URL with its port, and the rest.
+pub(crate) fn split_url(url: &str) -> Option<(&str, &str)> {
+    let rest = url.strip_prefix("http://").or_else(|| url.strip_prefix("https://"))?;
+    let (host, path) = rest.find('/').map_or((rest, "/"), |at| rest.split_at(at));
+    Some((host.rsplit('@').next()?, path.split('#').next()?))
+}
+
+/// The status and the structure of a response, without its values.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Shape {
+    status: u16,
+    /// The paths at which it has something, each with the value if that is a boolean.
+    paths: BTreeSet<(FieldPath, Option<bool>)>,
+    /// The plain words of a redirect's target.
+    target: Vec<String>,
+}
+
+pub(crate) fn shape(answer: &Answer) -> Shape {
+    let mut shape = Shape { status: answer.status, paths: BTreeSet::new(), target: Vec::new() };
+    match answer.status {
+        200..300 => {
+            let mut tree = answer.json().map_or_else(|| Node::of_text(&answer.body), |body| Node::of_json(&body));
+            for (path, leaves) in tree.leaves() {
+                shape.paths.extend(leaves.iter().map(|leaf| (path.clone(), leaf.text.parse().ok())));
+            }
+        }
+        300..400 => {
+            let parts = answer.location().unwrap_or_default().split(['/', '?', '&', '=']);
+            shape.target = parts.filter(|part| words::form_of(part).is_none()).map(str::to_owned).collect();
+        }
+        _ => {}
+    }
+    shape
+}

@@ -1,0 +1,151 @@
+//! The *trunk* of a run is what it does before its tried request: the start of the programs, and one *leg* for each request.
+//!
+//! Before each leg and after the last one lies a *branch point*. Runs that are equal up to such a point can share a snapshot there.
+//! A cold run too begins with only the request for its start, gets one leg at each point, and the whole request at the last. So
+//! nothing before a point can depend on how the run goes on. Variations, and faults that wait for a call, begin at the last.
+
+use std::{collections::BTreeSet, path::PathBuf};
+
+use dacapo_core::trace::{InProgram, What};
+use dacapo_harness::{
+    Plan, Trigger,
+    plan::{Trial, TrialRequest},
+};
+use serde::{Deserialize, Serialize};
+
+use super::{Move, Part, Script, calm, wait_us};
+use crate::{
+    protocols::secrets::masked,
+    run_request::{RunRequest, Task},
+    trials::judge::Kind,
+};
+
+/// A request, and all moves up to the next one. The first leg has no request.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(crate) struct Leg {
+    pub(crate) request: Option<TrialRequest>,
+    pub(crate) moves: Vec<Move>,
+}
+
+/// What the player gets at a branch point.
+#[derive(Serialize, Deserialize)]
+pub(crate) enum Handover {
+    Leg(Box<Leg>),
+    Whole(Box<RunRequest>),
+}
+
+impl Handover {
+    /// Returns its file on the customers' disk. Points are numbered from 0.
+    pub(crate) fn file(point: usize) -> PathBuf {
+        format!("/dacapo-handover-{point}.json").into()
+    }
+}
+
+/// Returns the request for the start of a run; none if the run has no trunk.
+pub(crate) fn start(request: &RunRequest) -> Option<RunRequest> {
+    let whole = &request.plan;
+    let (trial, mut bare) = (split(request).and_then(|_| whole.details().trial)?, Trial::default());
+    (bare.revision, bare.seed, bare.keeps_cookies) = (trial.revision, trial.seed, trial.keeps_cookies);
+    // The start waits for each service that is asked at any time.
+    let services: BTreeSet<_> = trial.requests.into_iter().map(|request| request.service).collect();
+    bare.requests.extend(services.into_iter().map(|service| TrialRequest::new(0, service, 0, String::new())));
+    let mut plan = Plan { seed: whole.seed, bug: whole.bug, ..calm(whole, &bare) };
+    if whole.faults.iter().any(|fault| !matches!(fault.trigger, Trigger::On { .. })) {
+        plan.faults.clone_from(&whole.faults);
+    }
+    let task = Task::Play(Script(vec![Move::BranchPoint]));
+    let mut start = RunRequest { plan, task, inspections: Vec::new(), allows_exits: false, ..request.clone() };
+    // Trials and calm runs differ in this, and neither uses it.
+    start.system.settle_us = 0;
+    Some(start)
+}
+
+/// Returns the legs of a run's trunk.
+pub(crate) fn legs(request: &RunRequest) -> Vec<Leg> {
+    let Some((trunk, _)) = split(request) else { return Vec::new() };
+    legs_of(trunk, &request.plan.details().trial.unwrap_or_default())
+}
+
+/// The pause before a request ends the leg before it. Programs are calmest there, and a trial of that request waits as long.
+fn legs_of(trunk: Script, trial: &Trial) -> Vec<Leg> {
+    let (mut legs, mut leg) = (Vec::new(), Leg::default());
+    for step in trunk.0 {
+        if let Move::Send(part, id) = step {
+            let mut request = trial.request(id).expect("scripts are made of their trial").clone();
+            if part == Part::Before {
+                let previous = leg.request.as_ref().filter(|_| matches!(leg.moves[..], [Move::Send(Part::Before, _)]));
+                let pause_us = std::mem::take(&mut request.pause_us).max(previous.map_or(0, wait_us));
+                leg.moves.push(Move::Rest(pause_us));
+            }
+            legs.push(std::mem::replace(&mut leg, Leg { request: Some(request), moves: Vec::new() }));
+        }
+        leg.moves.push(step);
+    }
+    legs.push(leg);
+    legs
+}
+
+/// Returns the moves of the trunk, and those after it.
+pub(crate) fn split(request: &RunRequest) -> Option<(Script, Script)> {
+    let Task::Play(Script(moves)) = &request.task else { return None };
+    let (trunk, sequel) = moves.split_at(moves.iter().position(|it| matches!(it, Move::BranchPoint))?);
+    // These stand first in a script, and change nothing before the tried request.
+    let (late, trunk): (Vec<_>, _) = trunk.iter().cloned().partition(|it| matches!(it, Move::Trace | Move::Expect(_)));
+    Some((Script(trunk), Script([&late, sequel].concat())))
+}
+
+/// Adds to a record what the trunk did not know: which trial this is, and the secrets of its later requests.
+pub(crate) fn complete(what: &mut What, trial: &Trial) {
+    match what {
+        What::Program(InProgram::Trial { route, is_race, untested }) => {
+            (*route, *is_race, *untested) = (trial.route.clone(), Kind::of(trial).is_race(), trial.untested.clone());
+        }
+        What::OperationSent { path, body, .. } => {
+            mask(path, trial);
+            mask(body, trial);
+        }
+        What::OperationAnswered { body: text, .. } | What::OperationUnknown { error: text, .. } => mask(text, trial),
+        _ => {}
+    }
+}
+
+/// Masks the secrets of a trial in a text that may have been cut in the middle of one.
+pub(crate) fn mask(text: &mut String, trial: &Trial) {
+    if trial.secrets.iter().any(|secret| text.contains(secret)) {
+        *text = masked(text, &trial.secrets);
+    }
+    let Some(kept) = text.strip_suffix('…') else { return };
+    let begins_secret = |at: &usize| trial.secrets.iter().any(|secret| secret.starts_with(&kept[*at..]));
+    if let Some(at) = kept.char_indices().map(|(at, _)| at).find(begins_secret) {
+        text.replace_range(at.., "…");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use dacapo_core::ServiceName;
+
+    use super::*;
+    use crate::script::{REST_US, Way};
+
+    #[test]
+    fn the_trunk_of_a_request_is_the_beginning_of_that_of_a_later_one() {
+        let [earlier, later] = [2, 4].map(|tried| {
+            let mut trial = Trial::default();
+            (trial.revision, trial.before, trial.tried) = (Trial::REVISION, (1..tried).collect(), vec![tried]);
+            trial.requests.extend((1..=4).map(|id| TrialRequest::new(id, ServiceName::of("app"), 80, String::new())));
+            let moves = Script::of(&trial, Way::AsTried, REST_US).0.into_iter();
+            legs_of(Script(moves.take_while(|it| !matches!(it, Move::BranchPoint)).collect()), &trial)
+        });
+        assert_eq!(format!("{earlier:?}"), format!("{:?}", &later[..2]));
+    }
+
+    #[test]
+    fn a_secret_of_a_later_request_is_masked_also_where_it_is_cut() {
+        let mut trial = Trial::default();
+        trial.secrets.insert("k7q2m9x4".to_owned());
+        let mut text = "use k7q2m9x4 or k7q2m…".to_owned();
+        mask(&mut text, &trial);
+        assert!(!text.contains("k7") && text.ends_with(" or …"), "{text}");
+    }
+}

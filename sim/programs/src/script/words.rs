@@ -1,0 +1,101 @@
+//! Reads a text or a URL as words, so that a time or a token in it hides nothing beside it.
+//!
+//! A word is known by its form, and by what leads from the last plain word to it, such as `Date: # ` or `amount=`.
+
+use std::{collections::BTreeSet, ops::Range};
+
+use dacapo_harness::plan::{FieldClass, WordForm};
+
+use super::{
+    places::is_token,
+    tree::{ID, NOISE, replaced},
+};
+
+/// A word is known by at most so many bytes before it.
+pub(crate) const AFTER_BYTES_MAX: usize = 40;
+
+/// A token of so many bytes may be a signature or a key.
+const OPAQUE_BYTES_MIN: usize = 24;
+
+pub(crate) struct Word<'a> {
+    pub(crate) text: &'a str,
+    pub(crate) after: String,
+    pub(crate) is_noise: bool,
+    range: Range<usize>,
+}
+
+/// The words of a text in a field of these classes.
+pub(crate) fn of<'a>(text: &'a str, classes: &BTreeSet<FieldClass>) -> Vec<Word<'a>> {
+    let (mut words, mut after, mut end) = (Vec::new(), String::new(), 0);
+    for range in ranges(text) {
+        after.push_str(&text[end..range.start]);
+        let excess = after.len().saturating_sub(AFTER_BYTES_MAX);
+        after.drain(..(excess..after.len()).find(|at| after.is_char_boundary(*at)).unwrap_or(0));
+        let has = |form| classes.contains(&FieldClass::NoisyWord { after: after.clone(), form });
+        if has(WordForm::Rest) {
+            words.push(Word { text: &text[range.start..], after, is_noise: true, range: range.start..text.len() });
+            break;
+        }
+        let word = &text[range.clone()];
+        let is_noise = form_of(word).is_some_and(has) || has(WordForm::Length(word.len()));
+        end = range.end;
+        words.push(Word { text: word, after: after.clone(), is_noise, range });
+        if is_noise || form_of(word).is_some() {
+            after.push_str(ID);
+        } else {
+            word.clone_into(&mut after);
+        }
+    }
+    words
+}
+
+pub(crate) fn without_noise(text: &str, classes: &BTreeSet<FieldClass>) -> String {
+    let noisy = of(text, classes).into_iter().filter(|word| word.is_noise);
+    replaced(text, &noisy.map(|word| (word.range, NOISE)).collect::<Vec<_>>())
+}
+
+/// The text with a sign for each word that may be a signature or a key.
+pub(crate) fn without_opaque(text: &str, sign: &str) -> String {
+    let is_opaque = |part: &str| part.len() >= OPAQUE_BYTES_MIN && is_token(part);
+    let opaque = ranges(text).into_iter().filter(|range| text[range.clone()].split(['.', ':']).any(is_opaque));
+    replaced(text, &opaque.map(|range| (range, sign)).collect::<Vec<_>>())
+}
+
+/// A plain word has no form.
+pub(crate) fn form_of(word: &str) -> Option<WordForm> {
+    let has_digits = word.contains(char::is_numeric);
+    if word.starts_with(char::is_numeric) && word.contains(':') {
+        Some(WordForm::Time)
+    } else if has_digits && !word.contains(char::is_alphabetic) {
+        Some(WordForm::Number)
+    } else {
+        (has_digits || is_token(word)).then_some(WordForm::Token)
+    }
+}
+
+pub(crate) fn is_link(text: &str) -> bool {
+    // One in 64 tokens of Base64 begins with a slash.
+    let is_base64 = text.len() >= OPAQUE_BYTES_MIN
+        && text.matches(char::is_uppercase).count() > text.len() / 6
+        && text.chars().all(|sign| sign.is_ascii_alphanumeric() || "+/=".contains(sign));
+    let begins_so = ["/", "http://", "https://"].iter().any(|begin| text.starts_with(begin));
+    begins_so && !is_base64 && !text.contains(char::is_whitespace)
+}
+
+fn ranges(text: &str) -> Vec<Range<usize>> {
+    let path_end = if is_link(text) { text.find(['?', '#']).unwrap_or(text.len()) } else { 0 };
+    let (mut all, mut start) = (Vec::new(), 0);
+    for (at, sign) in text.char_indices().chain([(text.len(), ' ')]) {
+        let goes_on = match sign {
+            '/' => at >= path_end,
+            // These end a label, but are part of a time or a token.
+            ':' | '=' => at - start > AFTER_BYTES_MAX || form_of(&text[start..at]).is_some(),
+            _ => sign.is_alphanumeric() || "_-.+%".contains(sign),
+        };
+        if !goes_on {
+            all.extend((start < at).then_some(start..at));
+            start = at + sign.len_utf8();
+        }
+    }
+    all
+}

@@ -1,0 +1,123 @@
+//! What a request uses, in a form that holds in every run, and whether two requests conflict.
+//!
+//! Two requests conflict if one writes a table, key or file that the other uses. Rows are not told apart, since that would miss
+//! inserts. A provider is no shared state: two requests do not conflict because both send a mail.
+
+use std::collections::BTreeSet;
+
+use dacapo_harness::plan::Trial;
+
+use crate::{
+    script::{Access, AccessKind, Footprint, Resource},
+    trials::learn::Learned,
+};
+
+/// The resources of a footprint, without the ids in their names.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Usage {
+    pub(crate) reads: BTreeSet<Resource>,
+    pub(crate) writes: BTreeSet<Resource>,
+}
+
+impl Learned {
+    /// That of a request in the replay of the whole test.
+    pub(super) fn usage(&self, id: u32) -> Usage {
+        self.usage_in(&self.step(id).footprint)
+    }
+
+    /// In a suite with fixtures, bookkeeping is left out too, since a race there only warns. If the request writes nothing else,
+    /// its last write counts: a rate limiter comes before the work, and the note that a mail was sent comes after it.
+    pub(super) fn usage_of_state(&self, trial: &Trial, footprint: &Footprint) -> Usage {
+        let all = self.usage_in(footprint);
+        if self.whole.tables.is_empty() {
+            return all;
+        }
+        let mut tables: BTreeSet<Resource> = self.state_tables(trial).into_iter().map(Resource::Table).collect();
+        if !all.with_tables(&tables).is_precise() {
+            let last_write = footprint.accesses.iter().rfind(|access| !access.writes.is_disjoint(&all.writes));
+            tables.extend(last_write.into_iter().flat_map(|access| access.writes.iter().cloned()));
+        }
+        let usage = all.with_tables(&tables);
+        if usage.is_precise() { usage } else { all }
+    }
+
+    /// What all requests write on the side, such as a log, is left out.
+    pub(super) fn usage_in(&self, footprint: &Footprint) -> Usage {
+        let (Usage { reads, writes }, housekeeping) = (Usage::of(footprint), shared_state(&self.housekeeping));
+        Usage { reads: &reads - &housekeeping, writes: &writes - &housekeeping }
+    }
+}
+
+impl Usage {
+    pub(crate) fn of(footprint: &Footprint) -> Self {
+        Self { reads: shared_state(footprint.reads()), writes: shared_state(footprint.writes()) }
+    }
+
+    pub(super) fn of_access(access: &Access) -> Self {
+        Self { reads: shared_state(&access.reads), writes: shared_state(&access.writes) }
+    }
+
+    pub(crate) fn add(&mut self, other: Self) {
+        self.reads.extend(other.reads);
+        self.writes.extend(other.writes);
+    }
+
+    /// Leaves out all other tables.
+    fn with_tables(&self, tables: &BTreeSet<Resource>) -> Self {
+        let mut usage = self.clone();
+        for resources in [&mut usage.reads, &mut usage.writes] {
+            resources.retain(|it| !matches!(it, Resource::Table(_)) || tables.contains(it));
+        }
+        usage
+    }
+
+    /// What one of the two writes, and the other uses.
+    pub(super) fn contested<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = &'a Resource> {
+        let written_here = self.writes.intersection(&other.writes).chain(self.writes.intersection(&other.reads));
+        written_here.chain(self.reads.intersection(&other.writes))
+    }
+
+    pub(super) fn conflicts_with(&self, other: &Self) -> bool {
+        self.contested(other).next().is_some()
+    }
+
+    /// Whether it tells what the request does. It does not for state in memory, in plain files, or behind an unknown protocol.
+    pub(super) fn is_precise(&self) -> bool {
+        self.writes.iter().any(|resource| matches!(resource, Resource::Table(_) | Resource::Key(_)))
+            && !self.writes.iter().any(|resource| matches!(resource, Resource::Opaque(_)))
+    }
+}
+
+impl Access {
+    pub(super) fn resources(&self) -> impl Iterator<Item = &Resource> {
+        self.reads.iter().chain(&self.writes)
+    }
+
+    pub(super) fn is_call_to_provider(&self) -> bool {
+        self.resources().any(|resource| matches!(resource, Resource::Provider(_)))
+    }
+
+    /// Whether others can see a change once it has happened.
+    pub(super) fn has_lasting_effect(&self) -> bool {
+        self.kind != AccessKind::PendingWrite && !self.writes.is_empty()
+    }
+}
+
+fn shared_state<'a>(resources: impl IntoIterator<Item = &'a Resource>) -> BTreeSet<Resource> {
+    let general = |resource: &Resource| match resource {
+        Resource::Provider(_) => None,
+        Resource::Key(name) => Some(Resource::Key(without_ids(name))),
+        Resource::File(name) => Some(Resource::File(without_ids(name))),
+        other => Some(other.clone()),
+    };
+    resources.into_iter().filter_map(general).collect()
+}
+
+/// Makes `cart:#:` of `cart:17`.
+fn without_ids(name: &str) -> String {
+    let mut general = String::new();
+    for word in name.split([':', '/', '.']) {
+        general.extend([if word.contains(char::is_numeric) { "#" } else { word }, ":"]);
+    }
+    general
+}

@@ -1,0 +1,199 @@
+//! The steps at which a request is held.
+//!
+//! A hold matters only between two accesses that conflict with the rival; elsewhere it equals a calm order. Two reads in a row
+//! need no hold between them. The likeliest places are before the first write of something that was read, before the first write
+//! of all, and before the commits of those. The work before the response and the work after it each have such places.
+//! Writes of what the rival uses come first, since every transaction of SQLite conflicts by its reads.
+
+use dacapo_core::NodeName;
+use dacapo_harness::plan::Hold;
+
+use super::{conflicts::Usage, races::LATER_HOLDS_MAX};
+use crate::script::{Access, AccessKind, Footprint, Resource};
+
+/// In a long request, the first writes of so many things that it has read are likely places.
+const LIKELY_CHECKS_MAX: usize = 3;
+
+/// From when on a rival can be served.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Earliest {
+    Start,
+    /// It is refused until the held request has changed something.
+    FirstEffect,
+    /// It uses a value of the response.
+    Response,
+}
+
+/// The holds of a request for one rival.
+#[derive(Debug, Default)]
+pub(super) struct Holds {
+    pub(super) likely: Vec<Hold>,
+    pub(super) later: Vec<Hold>,
+}
+
+/// The accesses of a request before its response, or those of its background work.
+pub(super) struct Phase {
+    pub(super) accesses: Vec<Access>,
+    is_background: bool,
+}
+
+/// Where a request with this footprint is held for a rival with this usage.
+pub(super) fn against(footprint: &Footprint, rival: &Usage, earliest: Earliest) -> Holds {
+    let mut holds = Holds::default();
+    for phase in Phase::both(footprint) {
+        let mut places = phase.places(rival);
+        let first_effect = phase.accesses.iter().position(Access::has_lasting_effect);
+        match earliest {
+            Earliest::Response if !phase.is_background => continue,
+            Earliest::FirstEffect if !phase.is_background => {
+                places.retain(|place| first_effect.is_some_and(|effect| effect < *place));
+            }
+            _ => {}
+        }
+        for place in phase.likeliest(&places, rival) {
+            holds.add(phase.hold(&phase.accesses[place]), true);
+        }
+        // Not all places of a long request get a hold, and its first write may be that of a rate limiter.
+        if places.len() > LATER_HOLDS_MAX {
+            for (nth, &place) in places.iter().filter(|place| phase.acts_on_a_read(**place)).enumerate() {
+                holds.add(phase.hold(&phase.accesses[place]), nth < LIKELY_CHECKS_MAX);
+            }
+        }
+        // The later a place is, the more the request has read by then.
+        for place in places.into_iter().rev() {
+            holds.add(phase.hold(&phase.accesses[place]), false);
+        }
+    }
+    holds
+}
+
+/// The holds without a rival. After a request has told a queue or a provider, its job or webhook may overtake its next write.
+/// That is unlikely to matter for a job that uses nothing of the rest of the request, such as one that only sends a mail.
+pub(super) fn alone(footprint: &Footprint) -> Holds {
+    let [foreground, background] = Phase::both(footprint);
+    let has_job = !background.accesses.is_empty();
+    let job = usage_of(&background.accesses);
+    let mut holds = Holds::default();
+    for phase in [foreground, background] {
+        for (place, told) in phase.accesses.iter().enumerate() {
+            let may_start_job = has_job && !phase.is_background;
+            if told.has_lasting_effect() && (may_start_job || told.is_call_to_provider()) {
+                let rest = &phase.accesses[place + 1..];
+                let is_likely = told.is_call_to_provider() || job.conflicts_with(&usage_of(rest));
+                let next_write = rest.iter().find(|next| host(next) == host(told) && !next.writes.is_empty());
+                holds.add(next_write.and_then(|next| phase.hold(next)), is_likely);
+            }
+        }
+    }
+    holds
+}
+
+impl Holds {
+    fn add(&mut self, hold: Option<Hold>, is_likely: bool) {
+        let new = hold.filter(|hold| !self.likely.contains(hold) && !self.later.contains(hold));
+        if is_likely { &mut self.likely } else { &mut self.later }.extend(new);
+    }
+}
+
+impl Phase {
+    /// Accesses with one step become one, since no hold can come between them.
+    pub(super) fn both(footprint: &Footprint) -> [Self; 2] {
+        let mut merged: Vec<Access> = Vec::new();
+        for access in footprint.accesses.iter().filter(|access| access.kind != AccessKind::Control) {
+            let Some(last) = merged.last_mut().filter(|last| last.step == access.step) else {
+                merged.push(access.clone());
+                continue;
+            };
+            if !access.writes.is_empty() && !last.has_lasting_effect() {
+                last.kind = access.kind;
+            }
+            last.reads.extend(access.reads.iter().cloned());
+            last.writes.extend(access.writes.iter().cloned());
+        }
+        let (background, foreground) = merged.into_iter().partition(|access| access.late_us.is_some());
+        [Self { accesses: foreground, is_background: false }, Self { accesses: background, is_background: true }]
+    }
+
+    /// The hold before one of its accesses, if that can be held.
+    pub(super) fn hold(&self, access: &Access) -> Option<Hold> {
+        let mut hold = Hold::of(access.step.clone()?);
+        if self.is_background {
+            hold.is_in_background = true;
+            hold.start_of_work = self.accesses.iter().find_map(|first| first.step.clone());
+        }
+        Some(hold)
+    }
+
+    /// Whether the access at this position is the first write of something that was read before.
+    fn acts_on_a_read(&self, place: usize) -> bool {
+        let earlier = &self.accesses[..place];
+        self.accesses[place].writes.iter().any(|written| {
+            earlier.iter().any(|it| it.reads.contains(written)) && !earlier.iter().any(|it| it.writes.contains(written))
+        })
+    }
+
+    /// The positions of the accesses before which a hold can matter.
+    fn places(&self, rival: &Usage) -> Vec<usize> {
+        let (mut places, mut previous) = (Vec::new(), None::<&Access>);
+        for (place, access) in self.accesses.iter().enumerate() {
+            let conflicts = Usage::of_access(access).conflicts_with(rival);
+            let writes = !access.writes.is_empty();
+            let matters = match previous {
+                Some(previous) => {
+                    access.is_call_to_provider() || conflicts && (writes || previous.has_lasting_effect())
+                }
+                // A job may write what its request has read, and a file may get what was read from memory.
+                None => conflicts && writes && (self.is_background || access.writes.iter().any(is_file)),
+            };
+            if matters && access.step.is_some() {
+                places.push(place);
+            }
+            if conflicts {
+                previous = Some(access);
+            }
+        }
+        places
+    }
+
+    fn likeliest(&self, places: &[usize], rival: &Usage) -> Vec<usize> {
+        let mut writing: Vec<usize> =
+            places.iter().copied().filter(|place| !self.accesses[*place].writes.is_empty()).collect();
+        writing.sort_by_key(|place| writes_aside(&self.accesses[*place], rival));
+        let writes = || writing.iter().copied();
+        let mut likeliest: Vec<usize> =
+            [writes().find(|place| self.writes_what_was_read(*place)), writes().next()].into_iter().flatten().collect();
+        for write in likeliest.clone() {
+            if self.accesses[write].kind == AccessKind::PendingWrite {
+                likeliest.extend(writes().find(|it| *it > write && self.accesses[*it].kind == AccessKind::Commit));
+            }
+        }
+        likeliest
+    }
+
+    fn writes_what_was_read(&self, place: usize) -> bool {
+        let mut reads = self.accesses[..place].iter().filter(|access| access.kind == AccessKind::Read);
+        reads.any(|read| !read.reads.is_disjoint(&self.accesses[place].writes))
+    }
+}
+
+fn usage_of(accesses: &[Access]) -> Usage {
+    let mut usage = Usage::default();
+    for access in accesses {
+        usage.add(Usage::of_access(access));
+    }
+    usage
+}
+
+/// Whether it writes only state that the rival does not use.
+fn writes_aside(access: &Access, rival: &Usage) -> bool {
+    let written = Usage::of_access(access).writes;
+    !written.is_empty() && written.is_disjoint(&rival.reads) && written.is_disjoint(&rival.writes)
+}
+
+fn host(access: &Access) -> Option<&NodeName> {
+    access.step.as_ref().map(|step| &step.host)
+}
+
+const fn is_file(resource: &Resource) -> bool {
+    matches!(resource, Resource::File(_))
+}

@@ -1,0 +1,108 @@
+//! The same request on a second object, such as the checkout of another basket with the same voucher.
+//!
+//! The object of a request is what an earlier change has made, and what its path or else its body names. A second one is made by
+//! sending that change again, with all that the test has done to the object since. The application may refuse that, as with a
+//! unique name. Then another object that the test has made by the same route serves, with the credentials of its maker.
+
+use std::collections::BTreeMap;
+
+use dacapo_harness::plan::{Piece, Trial, TrialRequest};
+
+use crate::{protocols::secrets::is_secret, trials::learn::Learned};
+
+/// The most requests that are repeated to prepare a second object, and the most reads of it.
+const CLONES_MAX: usize = 10;
+
+/// Adds requests to a trial that are about the second object.
+struct Cloner {
+    trial: Trial,
+    /// The request that takes the place of each original as a source of values.
+    replaced: BTreeMap<u32, u32>,
+    /// Headers that take the place of the originals' own.
+    credentials: Vec<(String, Vec<Piece>)>,
+    last_id: u32,
+}
+
+impl Learned {
+    /// Trials in which the tried request races with itself on a second object. The first that works is to be taken.
+    pub(super) fn with_second_object(&self, single: &Trial) -> Vec<Trial> {
+        let request = self.request(single.tried[0]);
+        let is_maker = |id: &u32| self.step(*id).changes && single.before.contains(id);
+        let mut sources = request.path.iter().rev().chain(&request.body).filter_map(Piece::source);
+        let Some(maker) = sources.find(is_maker).filter(|_| !request.is_signed) else { return Vec::new() };
+        let cloner = || Cloner {
+            trial: single.clone(),
+            replaced: BTreeMap::new(),
+            credentials: Vec::new(),
+            last_id: self.steps.len() as u32,
+        };
+
+        let mut anew = cloner();
+        anew.send_before(maker);
+        let mut trials = vec![anew.finish(single)];
+
+        let is_peer = |id: &&u32| **id != maker && is_maker(id) && self.step(**id).route == self.step(maker).route;
+        if let Some(peer) = single.before.iter().rfind(is_peer) {
+            let mut existing = cloner();
+            existing.replaced.insert(maker, *peer);
+            existing.credentials.extend(self.request(*peer).headers.iter().filter(|it| is_secret(&it.0)).cloned());
+            trials.push(existing.finish(single));
+        }
+        trials
+    }
+}
+
+impl Cloner {
+    fn finish(mut self, single: &Trial) -> Trial {
+        for id in &single.before {
+            let is_needed = !self.original(*id).is_read || self.is_source(*id);
+            if is_needed && self.names_object(*id) && self.replaced.len() < CLONES_MAX {
+                self.send_before(*id);
+            }
+        }
+        let rival = self.add_clone(single.tried[0]);
+        self.trial.tried.push(rival);
+        let reads: Vec<u32> = single.look.iter().copied().filter(|id| self.names_object(*id)).collect();
+        for read in reads.into_iter().take(CLONES_MAX) {
+            let clone = self.add_clone(read);
+            self.trial.look.push(clone);
+        }
+        self.trial
+    }
+
+    fn send_before(&mut self, id: u32) {
+        let clone = self.add_clone(id);
+        self.trial.before.push(clone);
+    }
+
+    /// Returns the id of the clone.
+    fn add_clone(&mut self, id: u32) -> u32 {
+        let mut clone = self.original(id).clone();
+        self.last_id += 1;
+        (clone.id, clone.fixture) = (self.last_id, None);
+        for piece in clone.pieces_mut() {
+            let Piece::Flow { from, .. } = piece else { continue };
+            for source in from {
+                *source = self.replaced.get(source).copied().unwrap_or(*source);
+            }
+        }
+        clone.headers.retain(|(name, _)| self.credentials.iter().all(|(other, _)| other != name));
+        clone.headers.extend_from_slice(&self.credentials);
+        self.trial.requests.push(clone);
+        self.replaced.entry(id).or_insert(self.last_id);
+        self.last_id
+    }
+
+    fn names_object(&self, id: u32) -> bool {
+        let TrialRequest { path, body, .. } = self.original(id);
+        path.iter().chain(body).filter_map(Piece::source).any(|source| self.replaced.contains_key(&source))
+    }
+
+    fn is_source(&self, id: u32) -> bool {
+        self.trial.requests.iter().flat_map(TrialRequest::pieces).any(|piece| piece.source() == Some(id))
+    }
+
+    fn original(&self, id: u32) -> &TrialRequest {
+        self.trial.request(id).expect("a trial has the requests that it sends")
+    }
+}

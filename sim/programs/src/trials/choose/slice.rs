@@ -1,0 +1,164 @@
+//! Which requests of a recording a trial sends. Of a long one, it sends those that the tried request needs, and the next few.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use dacapo_harness::plan::{Piece, Trial, TrialRequest};
+
+use crate::{
+    protocols::secrets::is_secret,
+    script::{Answer, SHORT, request::plain},
+    trials::learn::{Learned, routes::without_envelope},
+};
+
+/// Of a longer recording, so many follow the tried one.
+pub(crate) const AFTER_MAX: usize = 10;
+
+/// The most reads of a look, and the most of one route.
+const LOOK_MAX: usize = 40;
+const LOOK_OF_ROUTE_MAX: usize = 4;
+
+impl Learned {
+    /// Trials of a request with ever more requests before it. The last has them all.
+    pub(crate) fn slices(&self, id: u32) -> Vec<Trial> {
+        let (first, last) = self.scene(id).into_inner();
+        let count = (last + 1 - first) as usize;
+        let after: Vec<u32> = (id + 1..=last).take(if count <= SHORT { count } else { AFTER_MAX }).collect();
+        let needed = [&after[..], &[id]].concat();
+        let changing = (first..id).filter(|id| self.step(*id).changes).chain(needed.clone()).collect();
+        let mut befores = if count <= SHORT { vec![] } else { vec![self.needs(needed, id), self.needs(changing, id)] };
+        if first > 1 {
+            befores.push(self.needs((first..id).chain([id]).chain(after.clone()).collect(), id));
+        }
+        befores.push((1..id).collect());
+        befores.dedup();
+        befores.into_iter().map(|before| self.trial(before.into_iter().collect(), vec![id], after.clone())).collect()
+    }
+
+    /// The trial in which a later request is tried too. The sources of its values come before both.
+    pub(super) fn with_rival(&self, single: &Trial, rival: u32) -> Trial {
+        let sources = self.sources_between([single.tried[0], rival]).unwrap_or_default();
+        self.with_lifted(single, rival, sources)
+    }
+
+    /// As [`Self::with_rival`], after all that may prepare the rival, such as the filling of its basket.
+    pub(super) fn with_prepared_rival(&self, single: &Trial, rival: u32) -> Trial {
+        let id = single.tried[0];
+        let recent = (id + 1..rival).rev().filter(|other| self.step(*other).changes).take(AFTER_MAX);
+        let mut lifted = self.needs(recent.chain([rival]).collect(), rival).split_off(&(id + 1));
+        lifted.retain(|other| self.are_independent([id, *other]));
+        self.with_lifted(single, rival, lifted)
+    }
+
+    /// Whether the second request can be sent before the first.
+    pub(super) fn are_independent(&self, ids: [u32; 2]) -> bool {
+        self.scene(ids[0]).contains(&ids[1]) && !self.uses_response(ids) && self.sources_between(ids).is_some()
+    }
+
+    /// Whether the second request has a value of the first one's response.
+    pub(super) fn uses_response(&self, [first, second]: [u32; 2]) -> bool {
+        self.request(second).pieces().any(|piece| piece.source() == Some(first))
+    }
+
+    /// The requests between two from which the second has values, directly or not. None if one of those needs the first.
+    pub(super) fn sources_between(&self, [first, second]: [u32; 2]) -> Option<BTreeSet<u32>> {
+        let (mut wanted, mut found) = (vec![second], BTreeSet::new());
+        while let Some(id) = wanted.pop() {
+            let sources = self.request(id).pieces().filter_map(Piece::source);
+            wanted.extend(sources.filter(|source| *source > first && found.insert(*source)));
+        }
+        (!found.iter().any(|id| self.uses_response([first, *id]))).then_some(found)
+    }
+
+    fn with_lifted(&self, single: &Trial, rival: u32, lifted: BTreeSet<u32>) -> Trial {
+        let id = single.tried[0];
+        let mut before = self.needs(lifted.iter().copied().chain([rival]).collect(), id);
+        before.extend(single.before.iter().copied().chain(lifted));
+        let after = single.after.iter().copied().filter(|other| *other != rival && !before.contains(other)).collect();
+        let mut race = self.trial(before.into_iter().collect(), vec![id, rival], after);
+        for request in &mut race.requests {
+            if let Some(surveyed) = single.request(request.id) {
+                request.clone_from(surveyed);
+            }
+        }
+        race
+    }
+
+    /// The different reads of a request's scene whose paths can be formed once the requests in `done` are answered.
+    pub(crate) fn look(&self, id: u32, done: &dyn Fn(u32) -> bool, later: &[u32], most: usize) -> Vec<u32> {
+        let can_be_formed = |read: &&TrialRequest| {
+            read.path.iter().filter_map(Piece::source).all(done)
+                && read.pieces().filter_map(Piece::source).all(|source| done(source) || later.contains(&source))
+        };
+        let shows = |status| status < 500 && !Answer::is_detour(status);
+        let reads = self.scene(id).map(|id| self.request(id)).filter(|it| it.is_read && shows(self.step(it.id).status));
+        let mut reads: Vec<_> = reads.filter(|read| !self.is_for_provider(read.id)).filter(can_be_formed).collect();
+        // What the test reads next is likeliest to show the effect.
+        reads.sort_by_key(|read| if read.id > id { read.id - id } else { 3 * (id - read.id) });
+        let (mut seen, mut of_routes) = (BTreeSet::new(), BTreeMap::new());
+        reads.retain(|read| {
+            let users = read.headers.iter().filter(|(name, _)| is_secret(name)).flat_map(|(_, value)| value);
+            let user: Vec<_> = users.map(|piece| piece.source().ok_or(piece)).collect();
+            seen.insert((&read.service, &read.method, plain(&read.path), without_envelope(plain(&read.body)), user))
+                && (self.steps.len() <= SHORT
+                    || *of_routes.entry(&self.step(read.id).route).and_modify(|n| *n += 1).or_insert(1)
+                        <= LOOK_OF_ROUTE_MAX)
+        });
+        reads.into_iter().take(most).map(|read| read.id).collect()
+    }
+
+    fn trial(&self, before: Vec<u32>, tried: Vec<u32>, mut after: Vec<u32>) -> Trial {
+        // The calls to a provider are compared, and not what the test reads there.
+        let used: BTreeSet<u32> =
+            after.iter().flat_map(|id| self.request(*id).pieces()).filter_map(Piece::source).collect();
+        after.retain(|id| !(self.is_for_provider(*id) && self.request(*id).is_read) || used.contains(id));
+        let mut trial = self.whole.clone();
+        trial.look = self.look(tried[0], &|id| before.contains(&id) || tried.contains(&id), &after, LOOK_MAX);
+        trial.route.clone_from(&self.step(tried[0]).route);
+        (trial.before, trial.tried, trial.after) = (before, tried, after);
+        self.keep_true(&mut trial);
+        trial.tidy();
+        trial
+    }
+
+    /// The requests before `end` that these need, directly or not.
+    fn needs(&self, mut wanted: Vec<u32>, end: u32) -> BTreeSet<u32> {
+        let mut all = BTreeSet::new();
+        while let Some(id) = wanted.pop() {
+            if !all.insert(id) {
+                continue;
+            }
+            let request = self.request(id);
+            for piece in request.pieces() {
+                // A cookie comes of its first page and of the log-in. Other answers only renew it.
+                if let Piece::Flow { from, .. } = piece {
+                    wanted.extend(from.iter().rev().take(2));
+                }
+            }
+            let first = *self.scene(id).start();
+            wanted.extend(self.request(first).fixture.is_some().then_some(first));
+            let mut earlier = (first..id).filter(|other| self.step(*other).changes);
+            // What has changed the same object, and what has introduced a name that the test has chosen.
+            let object = request.path.iter().rev().find_map(Piece::source);
+            let is_of_object = |other: &u32| self.request(*other).path.iter().rev().find_map(Piece::source) == object;
+            wanted.extend(earlier.clone().filter(|other| object.is_some() && is_of_object(other)));
+            wanted.extend(
+                self.step(id)
+                    .names
+                    .iter()
+                    .filter_map(|name| earlier.clone().find(|it| self.step(*it).names.contains(name))),
+            );
+            // A session on the server needs its log-in, even if that has set no cookie.
+            let session = |id: u32| {
+                self.request(id)
+                    .headers
+                    .iter()
+                    .filter(|it| it.0 == "cookie")
+                    .flat_map(|it| &it.1)
+                    .find_map(Piece::source)
+            };
+            wanted.extend(earlier.find(|other| session(id).is_some() && session(*other) == session(id)));
+        }
+        all.retain(|id| *id < end);
+        all
+    }
+}

@@ -1,0 +1,195 @@
+//! The faults that strike a request, the likeliest first.
+//!
+//! A host is killed at each moment that leaves a state of its own, and the one that received the request also right after the
+//! response. Each message of the other hosts is lost in a reset. Hosts that wrote lose their power. A provider is never taken down,
+//! and of its messages only replies are lost: a real one would neither forget a call nor give up a webhook.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use dacapo_core::NodeName;
+use dacapo_harness::{Family, Fault, Harm, Trigger};
+
+use super::equivalence::Timeline;
+use crate::{
+    left_out,
+    script::{ANSWER, Footprint, IDLE, MESSAGE, Moment},
+    system::HostSpec,
+};
+
+/// The kinds of faults that trials have.
+pub(crate) const KINDS: [Family; 3] = [Family::CrashInstance, Family::Reset, Family::PowerCut];
+
+const DOWN_US: u64 = 200_000;
+
+/// After the response and the last access, most moments are those of timers. So many of each host are struck.
+const LATE_MOMENTS_MAX: usize = 6;
+
+/// Which faults a campaign has, and for which hosts.
+pub(crate) struct Allowed {
+    pub(crate) kinds: Vec<Family>,
+    pub(crate) hosts: Vec<HostSpec>,
+    pub(crate) providers: BTreeSet<NodeName>,
+}
+
+/// The strikes of one request.
+#[derive(Debug, Default)]
+pub(crate) struct Strikes {
+    pub(crate) likely: Vec<Fault>,
+    pub(crate) later: Vec<Fault>,
+}
+
+/// The kinds of strikes, the likeliest first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Rank {
+    /// Right after a response before which nothing was saved.
+    KillAfterPromise,
+    KillAfterEffect,
+    KillAfterResponse,
+    LostConfirmation,
+    PowerCutAfterResponse,
+    OtherKill,
+    OtherReset,
+    OtherPowerCut,
+}
+
+impl Allowed {
+    /// Whether the connections between two hosts may fail.
+    pub(super) fn can_reset(&self, host: &NodeName, peer: &NodeName) -> bool {
+        self.admits(&mut reset(host, peer, at(host, ANSWER, 1)))
+    }
+
+    fn admits(&self, strike: &mut Fault) -> bool {
+        let is_spared = self.hosts.iter().any(|host| host.is_spared && strike.what.hosts().contains(&&host.name));
+        self.kinds.contains(&strike.family) && !is_spared && left_out::narrow(strike, &self.hosts)
+    }
+}
+
+impl Moment {
+    /// The host that gets it, if it is a message.
+    pub(super) fn receiver(&self) -> Option<NodeName> {
+        self.point.strip_prefix(MESSAGE).map(NodeName::of)
+    }
+}
+
+/// The strikes of a request that is sent to `front`.
+pub(crate) fn of(front: &NodeName, moments: &[Moment], footprint: &Footprint, allowed: &Allowed) -> Strikes {
+    let mut ranked = ranked(front, moments, footprint, allowed);
+    ranked.sort_by_key(|(rank, _)| *rank);
+    let mut strikes = Strikes::default();
+    for (rank, mut strike) in ranked {
+        if allowed.admits(&mut strike) && !strikes.likely.contains(&strike) && !strikes.later.contains(&strike) {
+            if rank < Rank::OtherKill { &mut strikes.likely } else { &mut strikes.later }.push(strike);
+        }
+    }
+    strikes
+}
+
+fn ranked(front: &NodeName, moments: &[Moment], footprint: &Footprint, allowed: &Allowed) -> Vec<(Rank, Fault)> {
+    let can_reset = |moment: &Moment| moment.receiver().is_some_and(|peer| allowed.can_reset(&moment.host, &peer));
+    let kills = Timeline::of(moments, footprint).kills(&can_reset);
+    let effects =
+        footprint.accesses.iter().filter(|access| access.has_lasting_effect() || access.is_call_to_provider());
+    let effects: BTreeSet<usize> = effects.map(|access| access.moment).collect();
+    let has_saved = footprint.accesses.iter().any(|access| access.late_us.is_none() && access.has_lasting_effect());
+    let after_response = if has_saved { Rank::KillAfterResponse } else { Rank::KillAfterPromise };
+    let mut ranked = vec![(after_response, crash(front, at(front, ANSWER, 1)))];
+    // The senders and receivers of effects that still await their replies.
+    let mut unconfirmed = BTreeSet::new();
+    for (position, moment) in of_work(moments, footprint) {
+        let Moment { host, point, nth, .. } = moment;
+        let (trigger, is_provider) = (at(host, point, *nth), allowed.providers.contains(host));
+        if kills.contains(&position) && !is_provider {
+            let is_effect = effects.contains(&position) || point == "rename";
+            ranked
+                .push((if is_effect { Rank::KillAfterEffect } else { Rank::OtherKill }, crash(host, trigger.clone())));
+        }
+        if let Some(peer) = moment.receiver() {
+            if unconfirmed.remove(&(peer.clone(), host.clone())) {
+                ranked.push((Rank::LostConfirmation, reset(host, &peer, trigger)));
+            } else if host != front && !is_provider {
+                ranked.push((Rank::OtherReset, reset(host, &peer, trigger)));
+            }
+            unconfirmed.extend((effects.contains(&position) && !is_provider).then(|| (host.clone(), peer)));
+        } else if !is_provider {
+            ranked.push((Rank::PowerCutAfterResponse, power_cut(host, at(host, ANSWER, 1), 1_000)));
+            ranked.extend((point == "rename").then(|| (Rank::OtherPowerCut, power_cut(host, trigger, 0))));
+        }
+    }
+    ranked
+}
+
+/// The moments up to the end of the request's work, with their positions.
+fn of_work<'a>(moments: &'a [Moment], footprint: &Footprint) -> Vec<(usize, &'a Moment)> {
+    let last_access = footprint.accesses.iter().map(|access| access.moment).max();
+    let (mut beyond, mut kept) = (BTreeMap::<&NodeName, usize>::new(), Vec::new());
+    for (position, moment) in moments.iter().enumerate() {
+        let beyond = beyond.entry(&moment.host).or_default();
+        *beyond += usize::from(moment.is_late && Some(position) > last_access);
+        if *beyond <= LATE_MOMENTS_MAX {
+            kept.push((position, moment));
+        }
+    }
+    kept
+}
+
+/// A kill of the host that a strike takes down, but when it has nothing to do.
+pub(crate) fn idle_restart(strike: &Fault) -> Option<Fault> {
+    let (Harm::Crash { host, .. } | Harm::PowerCut { host, .. }) = &strike.what else { return None };
+    Some(when_idle(host))
+}
+
+pub(crate) fn when_idle(host: &NodeName) -> Fault {
+    crash(host, at(host, IDLE, 1))
+}
+
+/// `app was killed after its second message to db`
+pub(crate) fn describe(strike: &Fault) -> String {
+    let name = |host: &str| host.strip_suffix("-0").unwrap_or(host).to_owned();
+    let Trigger::On { host, point, nth, .. } = &strike.trigger else { return strike.describe() };
+    let call = match point.as_str() {
+        "write" => "write to a file".to_owned(),
+        "rename" => "rename or deletion of a file".to_owned(),
+        other => name(other),
+    };
+    let moment = if point == ANSWER {
+        "right after the response".to_owned()
+    } else {
+        format!("after its {} {call}", ordinal(*nth))
+    };
+    let host = name(host.as_str());
+    match strike.what {
+        Harm::Crash { .. } => format!("{host} was killed {moment}"),
+        Harm::PowerCut { .. } => format!("{host} lost its power {moment}"),
+        Harm::Reset { .. } => format!("a reset of the connection made {host} lose its {} {call}", ordinal(*nth)),
+        _ => strike.describe(),
+    }
+}
+
+fn ordinal(nth: u64) -> String {
+    match (nth, nth % 10, nth / 10 % 10) {
+        (1..=3, ..) => ["first", "second", "third"][nth as usize - 1].to_owned(),
+        (_, last @ 1..=3, 0 | 2..) => format!("{nth}{}", ["st", "nd", "rd"][last as usize - 1]),
+        _ => format!("{nth}th"),
+    }
+}
+
+fn at(host: &NodeName, point: &str, nth: u64) -> Trigger {
+    Trigger::On { host: host.clone(), point: point.to_owned(), identity: None, nth }
+}
+
+fn fault(family: Family, trigger: Trigger, duration_us: u64, what: Harm) -> Fault {
+    Fault { id: 1, family, trigger, duration_us, what }
+}
+
+fn reset(host: &NodeName, peer: &NodeName, trigger: Trigger) -> Fault {
+    fault(Family::Reset, trigger, 0, Harm::Reset { a: host.clone(), b: peer.clone() })
+}
+
+fn crash(host: &NodeName, trigger: Trigger) -> Fault {
+    fault(Family::CrashInstance, trigger, DOWN_US, Harm::Crash { host: host.clone(), silent: false })
+}
+
+fn power_cut(host: &NodeName, trigger: Trigger, entries_lost_permille: u32) -> Fault {
+    let what = Harm::PowerCut { host: host.clone(), written_permille: 0, torn_permille: 0, entries_lost_permille };
+    fault(Family::PowerCut, trigger, DOWN_US, what)
+}

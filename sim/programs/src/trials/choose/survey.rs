@@ -1,0 +1,185 @@
+//! The calm runs that show what one request does: which earlier requests it needs, its footprint, and whether its effect shows.
+
+use std::sync::Arc;
+
+use dacapo_harness::{
+    Plan,
+    plan::{Piece, Trial, TrialRequest},
+};
+
+use super::targets::Target;
+use crate::{
+    script::{Footprint, LONG_REST_US, Moment, Move, Part, Played, REST_US, Script, Stage, Way, calm, wait_us},
+    trials::{
+        compare::{Origin, Rules},
+        learn::{Learned, flows},
+        runs::Runs,
+    },
+};
+
+/// Why a request is untested.
+const NO_EFFECT: &str = "no read shows its effect";
+
+/// The calm run in which the one tried request is carried out.
+const DONE: Way = Way::InTurn(&[0]);
+
+/// Makes calm runs of parts of a test.
+pub(super) struct Surveyor {
+    pub(super) runs: Arc<Runs>,
+    pub(super) blank: Plan,
+    pub(super) learned: Learned,
+}
+
+/// What calm runs show of one request.
+pub(super) struct Survey {
+    /// It tries that request alone.
+    pub(super) trial: Trial,
+    pub(super) footprint: Footprint,
+    pub(super) moments: Vec<Moment>,
+}
+
+impl Surveyor {
+    /// The survey of the first request of a target whose effect shows, or else of its first.
+    pub(super) fn of_target(&self, target: &Target) -> Result<Survey, String> {
+        let first = self.of_request(target.requests[0])?;
+        if first.trial.untested.is_none() {
+            return Ok(first);
+        }
+        let mut others = target.candidates()[1..].iter().filter_map(|id| self.of_request(*id).ok());
+        Ok(others.find(|other| other.trial.untested.is_none()).unwrap_or(first))
+    }
+
+    /// The shortest trial of a request in which all fares as in the whole test.
+    pub(super) fn shortest_trial(&self, id: u32) -> Result<Trial, String> {
+        let mut slices = self.learned.slices(id);
+        let longest = slices.pop().expect("one slice has all earlier requests");
+        slices.into_iter().find(|slice| self.is_as_usual(slice)).map_or(Ok(longest), |it| self.with_fallbacks(it))
+    }
+
+    /// A traced run up to the end of the first tried request's work.
+    pub(super) fn trace(&self, trial: &Trial) -> Result<Arc<Played>, String> {
+        self.trace_for(trial, Way::AsTried, REST_US)
+    }
+
+    fn of_request(&self, id: u32) -> Result<Survey, String> {
+        let mut slices = self.learned.slices(id);
+        let longest = slices.pop().expect("one slice has all earlier requests");
+        for slice in slices.into_iter().filter(|slice| self.is_as_usual(slice)) {
+            let first = *self.learned.scene(id).start();
+            let has_whole_scene = (first..id).all(|earlier| slice.before.contains(&earlier));
+            let survey = self.of_slice(slice)?;
+            // A read may show nothing only because the slice lacks something.
+            if survey.trial.untested.is_none() || has_whole_scene {
+                return Ok(survey);
+            }
+        }
+        self.of_slice(longest)
+    }
+
+    fn of_slice(&self, slice: Trial) -> Result<Survey, String> {
+        let mut trial = self.with_fallbacks(slice)?;
+        let id = trial.tried[0];
+        let mut run = self.long_trace(&trial)?;
+        // In the whole test, later requests may have cut a job short.
+        if Footprint::of(&run, Part::Tried(0), id).work_us() > wait_us(tried(&mut trial)) {
+            match self.waiting_for_jobs(trial.clone())? {
+                Some(patient) => (run, trial) = (self.long_trace(&patient)?, patient),
+                None => run = self.trace(&trial)?,
+            }
+        }
+        trial.untested = (!self.shows_effect(&trial)?).then(|| NO_EFFECT.to_owned());
+        Ok(Survey { trial, footprint: Footprint::of(&run, Part::Tried(0), id), moments: run.moments.clone() })
+    }
+
+    /// The trial that waits for the jobs of earlier requests before its own request, and for that one's jobs after it. None if the
+    /// test cannot wait so long, as when the late work is the expiry of a reservation.
+    fn waiting_for_jobs(&self, mut trial: Trial) -> Result<Option<Trial>, String> {
+        if self.learned.step(trial.tried[0]).must_not_wait {
+            return Ok(None);
+        }
+        if let Some(&last) = trial.before.last() {
+            let without = self.trace_for(&trial, Way::Omitted, LONG_REST_US)?;
+            let earlier_work_us = Footprint::of(&without, Part::Before, last).work_us();
+            wait_for(request_mut(&mut trial, last), earlier_work_us);
+        }
+        let work_us = Footprint::of(&*self.long_trace(&trial)?, Part::Tried(0), trial.tried[0]).work_us();
+        wait_for(tried(&mut trial), work_us);
+        Ok((self.is_as_usual(&trial) && self.shows_effect(&trial)?).then_some(trial))
+    }
+
+    fn long_trace(&self, trial: &Trial) -> Result<Arc<Played>, String> {
+        let mut trial = trial.clone();
+        tried(&mut trial).work_us = 0;
+        self.trace_for(&trial, Way::AsTried, LONG_REST_US)
+    }
+
+    /// Whether a read, a row or a call differs if the request is left out. Bookkeeping does not count, since it only warns.
+    fn shows_effect(&self, trial: &Trial) -> Result<bool, String> {
+        let done = self.play(trial, DONE)?;
+        let Ok(omitted) = self.play(&without_credentials(trial), Way::Omitted) else { return Ok(true) };
+        let differences = Rules::of(trial, &self.runs.test.ignored).between(&done, &omitted);
+        let state_tables = self.learned.state_tables(trial);
+        Ok(differences.iter().any(|difference| match &difference.origin {
+            Origin::Response { is_read, .. } => *is_read,
+            Origin::Table { name, .. } => state_tables.contains(name),
+            Origin::Call { .. } => true,
+        }))
+    }
+
+    fn is_as_usual(&self, trial: &Trial) -> bool {
+        let Ok(run) = self.play(trial, DONE) else { return false };
+        let mut ids = trial.before.iter().chain(&trial.tried).chain(&trial.after);
+        ids.all(|id| run.answer_to(*id).is_some_and(|answer| self.learned.step(*id).is_like(answer)))
+    }
+
+    fn with_fallbacks(&self, mut trial: Trial) -> Result<Trial, String> {
+        let done = self.play(&trial, DONE)?;
+        flows::take_fallbacks(&mut trial.requests, &done);
+        Ok(trial)
+    }
+
+    /// The verdicts of strikes use the same runs.
+    pub(super) fn play(&self, trial: &Trial, way: Way) -> Result<Arc<Played>, String> {
+        self.runs.play_once(&calm(&self.blank, trial), Script::of(trial, way, REST_US))
+    }
+
+    /// All trials with the same beginning share this run.
+    fn trace_for(&self, trial: &Trial, way: Way, rest_us: u64) -> Result<Arc<Played>, String> {
+        let mut beginning = trial.clone();
+        beginning.tried.truncate(1);
+        beginning.look.clear();
+        beginning.after.clear();
+        beginning.tidy();
+        let moves = Script::of(&beginning, way, rest_us).traced().0.into_iter();
+        let script = Script(moves.take_while(|it| !matches!(it, Move::Reach(Stage::Idle))).collect());
+        self.runs.play_once(&calm(&self.blank, &beginning), script)
+    }
+}
+
+/// Work that the usual pause covers changes nothing, so that no calm run is made again.
+fn wait_for(request: &mut TrialRequest, work_us: u64) {
+    if work_us > wait_us(request) {
+        request.work_us = work_us.min(LONG_REST_US);
+    }
+}
+
+fn tried(trial: &mut Trial) -> &mut TrialRequest {
+    request_mut(trial, trial.tried[0])
+}
+
+fn request_mut(trial: &mut Trial, id: u32) -> &mut TrialRequest {
+    trial.requests.iter_mut().find(|request| request.id == id).expect("a trial has the requests that it sends")
+}
+
+/// The trial without stand-ins for what its request hands out for headers. Without its log-in, nobody would have those.
+fn without_credentials(trial: &Trial) -> Trial {
+    let mut bare = trial.clone();
+    for piece in bare.requests.iter_mut().flat_map(|it| &mut it.headers).flat_map(|(_, value)| value) {
+        if let Piece::Flow { from, or, .. } = piece
+            && from.contains(&trial.tried[0])
+        {
+            or.clear();
+        }
+    }
+    bare
+}

@@ -1,0 +1,119 @@
+//! Which requests of a test are webhooks, and how those are delivered.
+//!
+//! A provider delivers an event at least once, and in any order. So each event comes twice, and is swapped with the next one that
+//! conflicts with it. No run can tell a webhook from another request. It is one if the user names its route. It looks like one if
+//! it has a signature in a header, or "hook" in its path and no credentials; its findings then only warn.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use dacapo_harness::plan::{Aim, TrialRequest};
+
+use super::targets::message;
+use crate::trials::learn::{Learned, listed, routes};
+
+/// So many events of one route are tried.
+pub(super) const EVENTS_OF_ROUTE_MAX: usize = 12;
+
+/// The webhooks of a test.
+#[derive(Debug, Default)]
+pub(super) struct Webhooks {
+    pub(super) deliveries: Vec<Delivery>,
+    /// How many events are beyond the limit.
+    pub(super) left_out: usize,
+    /// Whether the user has named each route.
+    routes: BTreeMap<String, bool>,
+}
+
+/// Two events in the order of the test, or one twice.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Delivery {
+    pub(super) ids: [u32; 2],
+    pub(super) aim: Aim,
+}
+
+#[derive(Clone, Copy)]
+struct Event {
+    id: u32,
+    is_named: bool,
+}
+
+impl Webhooks {
+    /// The error says which of the user's patterns fits no request.
+    pub(super) fn of(learned: &Learned, patterns: &[String]) -> Result<Self, String> {
+        let (events, mut webhooks) = (events(learned, patterns)?, Self::default());
+        let mut tried: BTreeMap<&str, usize> = BTreeMap::new();
+        for (position, &Event { id, is_named }) in events.iter().enumerate() {
+            let route = &learned.step(id).route;
+            *webhooks.routes.entry(route.clone()).or_default() |= is_named;
+            let tried = tried.entry(route).or_default();
+            if *tried >= EVENTS_OF_ROUTE_MAX && !learned.targets.contains(&id) {
+                webhooks.left_out += 1;
+                continue;
+            }
+            *tried += 1;
+            webhooks.deliveries.push(Delivery { ids: [id, id], aim: Aim::Twice { is_named } });
+            if let Some(next) = events[position + 1..].iter().find(|next| can_swap(learned, [id, next.id])) {
+                let aim = Aim::Swapped { is_named: is_named && next.is_named };
+                webhooks.deliveries.push(Delivery { ids: [id, next.id], aim });
+            }
+        }
+        Ok(webhooks)
+    }
+
+    /// Lines for people: which routes are webhooks, and how to name the others.
+    pub(super) fn summary(&self) -> Vec<String> {
+        let [named, guessed] = [true, false].map(|wanted| {
+            let routes = self.routes.iter().filter(|(_, is_named)| **is_named == wanted);
+            routes.map(|(route, _)| route.clone()).collect::<BTreeSet<_>>()
+        });
+        let mut lines = Vec::new();
+        if !named.is_empty() {
+            lines.push(format!("{}: sent twice, and swapped", listed(named)));
+        }
+        if let Some(example) = guessed.first().cloned() {
+            lines.push(format!(
+                "perhaps {}: sent twice, and swapped, which only warns; to demand it, add --test-webhook {example:?}",
+                listed(guessed)
+            ));
+        }
+        lines
+    }
+}
+
+/// The different webhooks that change something.
+fn events(learned: &Learned, patterns: &[String]) -> Result<Vec<Event>, String> {
+    let fits = |pattern: &str, id| routes::is_named(pattern, &message(learned.request(id)), &learned.step(id).route);
+    let changing = || learned.own_requests().filter(|id| learned.step(*id).changes);
+    if let Some(pattern) = patterns.iter().find(|pattern| !learned.own_requests().any(|id| fits(pattern, id))) {
+        let known = listed(changing().map(|id| learned.step(id).route.clone()).collect());
+        return Err(format!("{pattern:?} is named as a webhook, but the test sends no such request; it has {known}"));
+    }
+    if let Some(pattern) = patterns.iter().find(|pattern| !changing().any(|id| fits(pattern, id))) {
+        return Err(format!(
+            "{pattern:?} is named as a webhook, but no such request changes something in a replay of the test; let the test \
+             send an event that is accepted, with a signature that does not expire"
+        ));
+    }
+    let mut events: Vec<Event> = Vec::new();
+    for id in changing() {
+        let is_named = patterns.iter().any(|pattern| fits(pattern, id));
+        let is_webhook = is_named || looks_like_webhook(learned.request(id));
+        if is_webhook && !events.iter().any(|earlier| learned.are_equal([earlier.id, id])) {
+            events.push(Event { id, is_named });
+        }
+    }
+    Ok(events)
+}
+
+fn looks_like_webhook(request: &TrialRequest) -> bool {
+    let has_header = |word: &str| request.headers.iter().any(|(name, _)| name.contains(word));
+    let has_credentials = has_header("authorization") || has_header("cookie");
+    let is_signed = has_header("signature") || has_header("hmac");
+    request.method == "POST" && (is_signed || request.route.contains("hook") && !has_credentials)
+}
+
+fn can_swap(learned: &Learned, ids: [u32; 2]) -> bool {
+    let [one, other] = ids.map(|id| learned.usage(id));
+    let may_conflict = one.conflicts_with(&other) || !one.is_precise() || !other.is_precise();
+    may_conflict && learned.are_independent(ids)
+}

@@ -1,0 +1,300 @@
+//! A finding in words: the request, what was done to it, and what then differs from calm runs.
+
+use dacapo_core::trace::InProgram;
+use dacapo_harness::{
+    Plan,
+    plan::{Aim, Hold, Trial},
+    tested::Routes,
+};
+use dacapo_picture::detail::meaning::Differing;
+use dacapo_properties::Violation;
+
+use super::{Finding, Kind, Severity, Verdict};
+use crate::{
+    script::{Heard, Hit, Part, Played, Role, Way},
+    trials::{
+        choose::strikes,
+        compare::{Difference, Origin},
+    },
+};
+
+/// So many differences are told of each calm run.
+const DIFFERENCES_MAX: usize = 3;
+
+pub(crate) struct Story {
+    verdict: Verdict,
+    severity: Severity,
+    /// The route or host by which warnings are grouped.
+    about: String,
+    text: String,
+    /// What the message of a violation has after the text.
+    last_line: String,
+    done: Vec<String>,
+    difference: Vec<String>,
+    steps: Vec<u64>,
+    pub(crate) differing: Vec<Differing>,
+}
+
+/// What was done to the first tried request: in short, and with bodies and statuses.
+struct Done {
+    short: String,
+    long: String,
+}
+
+/// The first differences from one calm run.
+struct Told<'a> {
+    condition: &'static str,
+    differences: Vec<&'a Difference>,
+}
+
+pub(super) fn of(plan: &Plan, trial: &Trial, run: &Played, finding: &Finding) -> Story {
+    let (verdict, severity) = (finding.verdict, finding.verdict.severity(trial));
+    let tried: Vec<&Heard> = [0, 1].into_iter().flat_map(|n| run.of(Part::Tried(n))).collect();
+    let done = match tried[..] {
+        _ if verdict == Verdict::StepIsMissed => done_in_vain(trial),
+        [first, second] => done_to_pair(trial, run, [first, second]),
+        _ => done_to_one(plan, trial, run),
+    };
+    let (mut summary, mut difference) = (Vec::new(), Vec::new());
+    let mut operations: Vec<u64> = tried.iter().map(|heard| heard.operation).collect();
+    for Told { condition, differences } in first_differences(trial, run, finding) {
+        let is_retried = run.of(Part::Retry).next().is_some();
+        let framed = |it: &Difference, words: String| format!("{}{words} {condition}", when(it, is_retried));
+        summary.extend((summary.len() < 2).then(|| framed(differences[0], differences[0].sentence(&trial.secrets))));
+        difference.extend(differences.iter().map(|it| format!("  {}", framed(it, it.evidence(&trial.secrets)))));
+        if let Origin::Response { operation, .. } = differences[0].origin {
+            operations.push(operation);
+        }
+    }
+    if let Some(outcome) = outcome(verdict, run, &tried) {
+        difference.push(format!("  {outcome}"));
+        summary.push(outcome);
+    }
+    difference.insert(0, "What followed fits no calm run:".to_owned());
+    if matches!(verdict, Verdict::TwiceAsOnce | Verdict::InAnyOrder) && severity == Severity::Warning {
+        let route = shlex::try_quote(&trial.route).unwrap_or_default();
+        summary.push(format!("if it is a webhook, demand this with --test-webhook {route}"));
+    }
+    let mut steps: Vec<u64> =
+        operations.iter().filter_map(|it| run.steps.get(it)).flatten().copied().chain(run.struck).collect();
+    steps.sort_unstable();
+    steps.dedup();
+    let is_about_host = matches!(verdict, Verdict::LostAtPowerCut | Verdict::ForgetsAtRestart | Verdict::StartsAgain);
+    let host = plan.faults.first().and_then(|fault| Some(fault.what.hosts().first()?.to_string()));
+    Story {
+        verdict,
+        severity,
+        last_line: finding.last_line(trial),
+        about: host.filter(|_| is_about_host).unwrap_or_else(|| trial.route.clone()),
+        text: format!("{} {}; {}", trial.route, done.short, summary.join("; ")),
+        done: tried.first().map(|heard| with_body(heard)).into_iter().chain([done.long]).collect(),
+        difference,
+        steps,
+        differing: differing(run, finding),
+    }
+}
+
+impl Story {
+    /// With how the run has ended, in the place of a difference.
+    pub(super) fn ending(mut self, how: &str) -> Self {
+        self.text.push_str(how.lines().next().unwrap_or_default());
+        self.difference.extend(how.lines().map(|line| format!("  {line}")));
+        self
+    }
+
+    /// Its record, which gets this step, and its violation if it is one.
+    pub(crate) fn at(self, step: u64) -> (InProgram, Option<Violation>) {
+        let Self { verdict, severity, about, text, last_line, done, difference, steps, .. } = self;
+        let (property, sentence) = verdict.words();
+        let heading = match severity {
+            Severity::Violation => None,
+            Severity::Finding => Some(format!("{property}{}{sentence}", Routes::ONLY_IF_STRICT)),
+            Severity::Warning if matches!(verdict, Verdict::TwiceAsOnce | Verdict::InAnyOrder) => {
+                Some(format!("{property} does not hold for what looks like a webhook: {sentence}"))
+            }
+            Severity::Warning => Some(format!("{property}: {sentence}")),
+        };
+        let violation = heading.is_none().then(|| Violation {
+            property,
+            sentence,
+            step,
+            message: text.clone() + &last_line,
+            steps,
+        });
+        (InProgram::Compared { warning: heading.map(|heading| (heading, about)), text, done, difference }, violation)
+    }
+}
+
+/// Where the search for the cause begins. What differs after the first difference mostly follows from it, but calls are
+/// compared only at the end.
+fn differing(run: &Played, finding: &Finding) -> Vec<Differing> {
+    let mut all = Vec::new();
+    for differences in finding.mismatches.iter().map(|mismatch| &mismatch.differences) {
+        let is_first =
+            |it: &&Difference| it.part == differences[0].part || !matches!(it.origin, Origin::Response { .. });
+        for difference in differences.iter().filter(is_first) {
+            let mut differing = difference.differing(run);
+            differing.is_late = differences[0].part > Part::Look || matches!(difference.origin, Origin::Call { .. });
+            all.push(differing);
+        }
+    }
+    all
+}
+
+fn done_in_vain(trial: &Trial) -> Done {
+    let aim = trial.aim.as_ref().map(Aim::to_string).unwrap_or_default();
+    let short = format!("was sent, but its aim ({aim}) was missed");
+    Done { long: format!("{short}."), short }
+}
+
+fn done_to_pair(trial: &Trial, run: &Played, [first, second]: [&Heard; 2]) -> Done {
+    let (got, is_copy) = (format!("{} and {}", status(first), status(second)), first.id == second.id);
+    let how = |rival: &str| match Kind::of(trial) {
+        Kind::Twice => "was sent twice in turn".to_owned(),
+        Kind::Swapped => format!("was overtaken by {rival}"),
+        _ if is_copy => "was sent twice at once".to_owned(),
+        _ => format!("was sent together with {rival}"),
+    };
+    let they = if is_copy { "" } else { "they " };
+    let mut long = format!("{}, and {they}got {got}.", how(&with_body(second)));
+    if let (Some(Aim::Hold(hold)), Some(hit)) = (&trial.aim, &run.hit) {
+        long.extend([" The second came ", &place_of_hold(hold, hit), "."]);
+    }
+    Done { short: how(&second.line), long }
+}
+
+/// `between the first one's SELECT of seats and its UPDATE of seats`
+fn place_of_hold(hold: &Hold, Hit { access, previous, .. }: &Hit) -> String {
+    let whose = if hold.is_in_background { "the background work's" } else { "the first one's" };
+    match previous {
+        _ if hold.lead_us > 0 => format!("when {whose} {access} had taken {} s", hold.lead_us / 1_000_000),
+        Some(previous) => format!("between {whose} {previous} and its {access}"),
+        None => format!("before {whose} {access}"),
+    }
+}
+
+fn done_to_one(plan: &Plan, trial: &Trial, run: &Played) -> Done {
+    let access = run.hit.as_ref().map_or("", |hit| &hit.access);
+    let harm = match Kind::of(trial) {
+        Kind::Delay => format!("its {access} was delayed"),
+        Kind::Unavailable => format!("the provider was unavailable for its {access}"),
+        Kind::Silence => format!("its {access} was carried out, but never answered"),
+        _ => plan.faults.first().map(strikes::describe).unwrap_or_default(),
+    };
+    let short = format!("was sent, and {harm}");
+    let got = run.of(Part::Tried(0)).next().map_or_else(|| "no response".to_owned(), status);
+    let refused = run.of(Part::Retry).last().filter(|retry| !retry.answer.is_success());
+    let retry = refused.map(|retry| format!(" Its retry failed with {}.", status(retry))).unwrap_or_default();
+    Done { long: format!("{short}. It got {got}.{retry}"), short }
+}
+
+/// Of each calm run: a difference in responses, one in rows and one in calls, and then more of the first part that differs.
+fn first_differences<'a>(trial: &Trial, run: &Played, finding: &'a Finding) -> Vec<Told<'a>> {
+    let mut told: Vec<Told<'_>> = Vec::new();
+    let mut mismatches: Vec<_> = finding.mismatches.iter().collect();
+    // Only one order of two copies is told. The farther one also differs by whose cookies later requests carry.
+    if let [first, second, ..] = mismatches[..]
+        && trial.revision > 0
+        && is_copy(trial)
+        && second.way == Way::InTurn(&[1, 0])
+        && second.differences.len() < first.differences.len()
+    {
+        mismatches.swap(0, 1);
+    }
+    for mismatch in mismatches {
+        let (all, mut differences) = (&mismatch.differences, Vec::<&Difference>::new());
+        for difference in all {
+            let kind = std::mem::discriminant(&difference.origin);
+            if differences.iter().all(|other| std::mem::discriminant(&other.origin) != kind) {
+                differences.push(original_duplicate(run, difference, all).unwrap_or(difference));
+            }
+        }
+        // Acceptances may quote the difference of a response.
+        differences.sort_by_key(|it| !matches!(it.origin, Origin::Response { .. }));
+        let next = all.iter().find(|it| it.part == differences[0].part && !differences.contains(it));
+        differences.extend(next.filter(|_| differences.len() < DIFFERENCES_MAX));
+        let condition = condition(mismatch.way, trial);
+        if told.iter().all(|other| other.differences != differences && other.condition != condition) {
+            told.push(Told { condition, differences });
+        }
+    }
+    if let [only] = &mut told[..]
+        && finding.mismatches.len() > 1
+        && !is_copy(trial)
+    {
+        only.condition = "in any calm run";
+    }
+    told
+}
+
+/// A row that is made twice brings those along that refer to it, so the table with the fewest references says most.
+/// None unless `first` is a duplicate.
+fn original_duplicate<'a>(run: &Played, first: &Difference, all: &'a [Difference]) -> Option<&'a Difference> {
+    first.table_with_duplicate()?;
+    let references = |difference: &Difference| {
+        let name = difference.table_with_duplicate()?;
+        let table = run.readings.iter().flat_map(|reading| &reading.tables).find(|table| table.name == name)?;
+        Some(table.columns.iter().filter(|column| matches!(column.role, Role::Reference { .. })).count())
+    };
+    all.iter().filter(|it| it.part == first.part && references(it).is_some()).min_by_key(|it| references(it))
+}
+
+/// What is wrong, for the verdicts that rest on no difference.
+fn outcome(verdict: Verdict, run: &Played, tried: &[&Heard]) -> Option<String> {
+    match verdict {
+        Verdict::NoErrorInRace => {
+            let failed = tried.iter().find(|heard| heard.answer.is_unhandled())?;
+            let how = if failed.answer.status == 0 { "gets no response" } else { "answers 500" };
+            Some(format!("{} {how}, but never if they are sent in turn", failed.line))
+        }
+        Verdict::StepIsMissed => Some("if the application has changed, run the campaign again".to_owned()),
+        Verdict::RowsUnread => {
+            let stores: Vec<_> = run.unread().iter().map(|(store, why)| format!("{store} ({why})")).collect();
+            Some(format!("only responses were judged for {}", stores.join(", ")))
+        }
+        Verdict::CallTimesOut => Some("the caller still waits after 2 minutes; give the call a timeout".to_owned()),
+        _ => None,
+    }
+}
+
+const fn when(difference: &Difference, is_retried: bool) -> &'static str {
+    let is_of_calls = matches!(difference.origin, Origin::Call { .. });
+    match difference.part {
+        _ if is_of_calls && is_retried => "after a retry, ",
+        _ if is_of_calls => "",
+        Part::Retry => "the retry of ",
+        Part::LookAgain => "after a retry, ",
+        Part::After => "later in the test, ",
+        _ => "",
+    }
+}
+
+fn condition(way: Way, trial: &Trial) -> &'static str {
+    match way {
+        Way::Lost | Way::Omitted => "if the request never arrives",
+        _ if Kind::of(trial) == Kind::Delay => "without the delay",
+        Way::AsTried | Way::Unanswered => "if the request is carried out",
+        _ if trial.tried.len() == 1 => "if the request is carried out",
+        Way::BeforeWork => "if the second comes before the background work",
+        Way::InTurn([]) => "if neither is sent",
+        Way::InTurn([_]) if is_copy(trial) => "if it is sent once",
+        Way::InTurn(_) if is_copy(trial) => "if they are sent in turn",
+        Way::InTurn([0]) => "if only the first is sent",
+        Way::InTurn([_]) => "if only the second is sent",
+        Way::InTurn(_) if Kind::of(trial) == Kind::Swapped => "in the test's order",
+        Way::InTurn([0, _]) => "if they are sent in this order",
+        Way::InTurn(_) => "if they are sent in the other order",
+    }
+}
+
+fn is_copy(trial: &Trial) -> bool {
+    trial.tried.first() == trial.tried.get(1)
+}
+
+fn with_body(heard: &Heard) -> String {
+    format!("{} {}", heard.line, heard.sent).trim_end().to_owned()
+}
+
+fn status(heard: &Heard) -> String {
+    if heard.answer.status == 0 { "no response".to_owned() } else { heard.answer.status.to_string() }
+}

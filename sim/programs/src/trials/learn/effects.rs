@@ -1,0 +1,172 @@
+//! Which requests change something, which only read, and which were refused. The footprint decides, whatever the method.
+//!
+//! * Housekeeping is no effect: a log that nobody reads, or what the reads of several routes write, such as a session.
+//! * A seeming read with an effect is a change if it shows nothing, or if others fare otherwise without it. So one that fills a
+//!   cache stays a read. So does one that shows what the test has written, although it may count its views.
+//! * A POST that shows data from a store and writes none is a read if nobody fares otherwise without it.
+//! * A 2xx is a refusal only if it has no effect, and another structure than the responses of its route that have one.
+//!
+//! State in memory leaves no footprint. There the hints of [`routes::is_read`](super::routes::is_read) and [`Answer::is_good`]
+//! decide. A route that the user names is always a read.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use dacapo_harness::plan::{Piece, TrialRequest};
+
+use super::{
+    Learned,
+    replay::{Replay, in_order},
+    settling::PROMPT_US,
+};
+use crate::script::{AccessKind, Answer, Played, Resource, shape};
+
+/// Who uses a resource.
+#[derive(Default)]
+struct Users<'a> {
+    is_read: bool,
+    /// The reads that use it, and those of them that write it.
+    reads: BTreeSet<u32>,
+    writing_reads: BTreeSet<u32>,
+    routes_of_writing_reads: BTreeSet<&'a str>,
+}
+
+impl Learned {
+    pub(super) fn find_housekeeping(&self) -> BTreeSet<Resource> {
+        let mut all: BTreeMap<&Resource, Users<'_>> = BTreeMap::new();
+        for (step, request) in self.steps.iter().zip(&self.whole.requests) {
+            for access in &step.footprint.accesses {
+                let is_of_read = request.is_read && access.late_us <= Some(PROMPT_US);
+                for resource in access.reads.union(&access.writes) {
+                    let users = all.entry(resource).or_default();
+                    users.is_read |= access.reads.contains(resource);
+                    users.reads.extend(is_of_read.then_some(request.id));
+                    if is_of_read && access.kind != AccessKind::PendingWrite && access.writes.contains(resource) {
+                        users.writing_reads.insert(request.id);
+                        users.routes_of_writing_reads.insert(&step.route);
+                    }
+                }
+            }
+        }
+        all.retain(|resource, users| match (resource, users.routes_of_writing_reads.len()) {
+            (Resource::Provider(_) | Resource::Opaque(_), _) | (_, 0) => false,
+            // The whole suite has shown otherwise.
+            (Resource::Table(name), _) if self.steps.iter().any(|step| step.written.contains(name)) => false,
+            (_, 1) => !users.is_read && matches!(resource, Resource::File(_)),
+            _ => 4 * users.writing_reads.len() >= 3 * users.reads.len(),
+        });
+        all.into_keys().cloned().collect()
+    }
+
+    /// Corrects what method and words have suggested. That takes one run if a footprint contradicts them.
+    pub(super) fn find_effects(&mut self, replay: &Replay<'_>) -> Result<(), String> {
+        let (doubtful, mut victims) = (self.doubtful(&replay.run), Vec::new());
+        if !doubtful.is_empty() {
+            let without = replay.play(&self.whole, in_order(self.ids().filter(|id| !doubtful.contains(id))))?;
+            victims.extend(replay.deviations(&without).into_iter().map(|(id, _)| id));
+        }
+        self.classify(&replay.run, &doubtful, &victims);
+        Ok(())
+    }
+
+    /// The requests of which only a run without them can tell whether they change something.
+    pub(super) fn doubtful(&self, replay: &Played) -> BTreeSet<u32> {
+        let pieces = self.whole.requests.iter().flat_map(TrialRequest::pieces);
+        let sources: BTreeSet<u32> = pieces.filter_map(Piece::source).collect();
+        let (mut doubtful, mut certain_routes) = (BTreeSet::new(), BTreeSet::new());
+        for (request, heard) in self.whole.requests.iter().zip(&replay.heard) {
+            let (id, answer) = (request.id, &heard.answer);
+            let is_contradicted =
+                if request.is_read { self.is_writing_read(id) } else { self.is_reading_post(id, answer) };
+            if is_contradicted && !sources.contains(&id) && !(request.is_read && self.shows_written(id, answer)) {
+                doubtful.insert(id);
+            } else if is_contradicted || !request.is_read && answer.is_success() {
+                certain_routes.insert(&request.route);
+            }
+        }
+        doubtful.retain(|id| !certain_routes.contains(&self.step(*id).route));
+        doubtful
+    }
+
+    /// `victims` have fared otherwise in a run without the `doubtful` requests.
+    pub(crate) fn classify(&mut self, replay: &Played, doubtful: &BTreeSet<u32>, victims: &[u32]) {
+        let (mut changing, mut reading) = (BTreeSet::new(), BTreeSet::new());
+        for heard in &replay.heard {
+            let (id, route) = (heard.id, self.step(heard.id).route.clone());
+            if doubtful.contains(&id) && victims.iter().any(|victim| self.may_miss(*victim, id)) {
+                changing.insert(route);
+            } else if doubtful.contains(&id) {
+                reading.insert(route);
+            }
+        }
+        for heard in &replay.heard {
+            let (id, route) = (heard.id, &self.step(heard.id).route);
+            let is_blank = heard.answer.location().is_some() || heard.answer.status == 204;
+            let changes = changing.contains(route)
+                || !self.request(id).is_read && !self.step(id).written.is_empty()
+                || is_blank && self.is_writing_read(id);
+            let is_read = !changes && (reading.contains(route) || self.request(id).is_read);
+            self.request_mut(id).is_read = is_read;
+        }
+        self.find_refusals(replay);
+    }
+
+    /// What a request changes for good, as far as that can be seen.
+    pub(crate) fn effects(&self, id: u32) -> BTreeSet<&Resource> {
+        let footprint = &self.step(id).footprint;
+        let (mut writes, reads) = (footprint.writes(), footprint.reads());
+        // Each message in an unknown protocol counts as a read and a write, which says nothing.
+        writes
+            .retain(|it| !(self.housekeeping.contains(it) || matches!(it, Resource::Opaque(_)) && reads.contains(it)));
+        writes
+    }
+
+    fn find_refusals(&mut self, replay: &Played) {
+        let mut confirmations: BTreeMap<String, Vec<_>> = BTreeMap::new();
+        for heard in replay.heard.iter().filter(|it| it.answer.is_success() && !self.effects(it.id).is_empty()) {
+            confirmations.entry(self.step(heard.id).route.clone()).or_default().push(shape(&heard.answer));
+        }
+        for heard in &replay.heard {
+            let (id, answer) = (heard.id, &heard.answer);
+            let would_change = !self.request(id).is_read && !Answer::is_detour(answer.status);
+            let step = self.step_mut(id);
+            let is_confirmed = match confirmations.get(&step.route) {
+                Some(shapes) => shapes.contains(&shape(answer)),
+                None => answer.is_good(),
+            };
+            let counts = would_change && step.unrepeatable.is_none() && step.status == step.recorded;
+            (step.changes, step.is_refused) = (counts && is_confirmed, counts && !is_confirmed);
+        }
+    }
+
+    /// Whether a seeming read has an effect, other than to keep in a key or a file what it has read from tables.
+    fn is_writing_read(&self, id: u32) -> bool {
+        let (step, effects) = (self.step(id), self.effects(id));
+        let fills_cache = step.footprint.reads().iter().any(|it| matches!(it, Resource::Table(_)))
+            && effects.iter().all(|it| matches!(it, Resource::Key(_) | Resource::File(_)));
+        self.request(id).is_read && !step.is_named_read && step.status < 400 && !effects.is_empty() && !fills_cache
+    }
+
+    fn is_reading_post(&self, id: u32, answer: &Answer) -> bool {
+        let footprint = &self.step(id).footprint;
+        // A bare acknowledgement is that of a change, and a form that is shown again has refused one.
+        let has_data =
+            answer.body.contains(|sign: char| sign == '[' || sign.is_numeric()) || self.shows_written(id, answer);
+        let shows = answer.status == 200 && answer.has_content() && has_data && !answer.is_page();
+        let only_reads = !footprint.reads().is_empty()
+            && footprint.accesses.iter().all(|access| access.writes.is_subset(&self.housekeeping));
+        self.request(id).method == "POST" && shows && only_reads
+    }
+
+    /// Whether a response has a text that an earlier change has sent, and its own request has not.
+    fn shows_written(&self, id: u32, answer: &Answer) -> bool {
+        let earlier = self.steps[..id as usize - 1].iter().filter(|step| step.changes);
+        earlier.flat_map(|step| step.names.difference(&self.step(id).names)).any(|name| answer.body.contains(name))
+    }
+
+    /// Whether the victim may have fared otherwise for lack of this request.
+    fn may_miss(&self, victim: u32, id: u32) -> bool {
+        let (effects, footprint) = (self.effects(id), &self.step(victim).footprint);
+        let is_used = !effects.is_disjoint(&footprint.reads()) || !effects.is_disjoint(&footprint.writes());
+        victim > id && self.scene(id).contains(&victim) && (effects.is_empty() || is_used)
+    }
+}

@@ -1,0 +1,300 @@
+//! What calm runs of a whole recording show. Three runs are always made, and each further one only on some evidence.
+//!
+//! | step | finds | further runs if |
+//! |---|---|---|
+//! | `replay` | that the test can be repeated, and its footprints | a request fares otherwise than recorded |
+//! | `settling` | how long background work goes on | some comes late |
+//! | `effects` | what changes, reads, or was refused | a footprint contradicts the method |
+//! | `fixtures` | ids that only seem to flow | an id does not name its source |
+//! | `looks` | noise, and reads that disturb | the test notices Dacapo's reads |
+//! | `sessions` | log-ins to repeat after a restart | the test logs in |
+
+mod effects;
+mod fixtures;
+pub(super) mod flows;
+pub(super) mod gist;
+mod looks;
+pub(super) mod replay;
+pub(super) mod routes;
+pub(super) mod scenes;
+mod sessions;
+mod settling;
+mod summary;
+pub(super) mod variation;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use dacapo_core::ServiceName;
+use dacapo_harness::{
+    Plan,
+    plan::{Trial, TrialRequest},
+};
+use dacapo_picture::words::clipped;
+
+use self::{gist::Deviation, replay::Replay};
+use super::{
+    record::{Exchange, Resized, polls},
+    runs::Runs,
+};
+use crate::{
+    protocols::secrets::masked,
+    script::{Answer, Footprint, Part, Played, Resource, SETTLE_US, places::decoded, request},
+};
+
+/// The seed of all trials and their calm runs, unless requests are signed.
+pub(super) const SEED: u64 = 1;
+
+/// The grain and the limit of recorded pauses.
+const PAUSE_GRAIN_US: u64 = 100_000;
+const PAUSE_MAX_US: u64 = 600_000_000;
+
+/// A recording, ready for trials.
+#[derive(Default)]
+pub(super) struct Learned {
+    /// All requests, and the noise.
+    pub(super) whole: Trial,
+    pub(super) steps: Vec<Step>,
+    /// The requests that are tried: one of each route and footprint.
+    pub(super) targets: Vec<u32>,
+    /// The services that stand in for the outside.
+    pub(super) providers: BTreeSet<ServiceName>,
+    /// What requests write whatever they ask for, such as an access log.
+    pub(super) housekeeping: BTreeSet<Resource>,
+    /// What the reads of a suite use that are not among the steps.
+    pub(super) read_elsewhere: BTreeSet<Resource>,
+    /// The routes of the reads that disturb the test if they are sent more often, and how they do.
+    pub(super) intrusions: BTreeMap<String, Deviation>,
+    /// For the summary: items by their labels, and whole lines on what comparisons leave out.
+    pub(super) remarks: BTreeSet<(&'static str, String)>,
+    pub(super) left_out: Vec<(&'static str, String)>,
+}
+
+/// What is known of a request.
+#[derive(Default)]
+#[expect(clippy::struct_excessive_bools, reason = "they are separate facts")]
+pub(super) struct Step {
+    pub(super) route: String,
+    /// The user has named it as a read.
+    pub(super) is_named_read: bool,
+    /// It is no read, and is confirmed.
+    pub(super) changes: bool,
+    /// It would change something, and was refused in the test.
+    pub(super) is_refused: bool,
+    /// Waiting for its late work changes what the test sees, as when a reservation expires.
+    pub(super) must_not_wait: bool,
+    /// In the recording, and in a replay.
+    pub(super) recorded: u16,
+    pub(super) status: u16,
+    /// Whether its answer in the replay has found something.
+    pub(super) has_content: bool,
+    /// Whether its response in the recording has a body.
+    pub(super) has_body: bool,
+    /// Why it is not tried, although it has changed something in the recording.
+    pub(super) unrepeatable: Option<String>,
+    /// The texts in its fields, and the segments of its path that are not those of its route.
+    pub(super) names: BTreeSet<String>,
+    /// The tables that a hook has seen it change in the recording.
+    pub(super) written: BTreeSet<String>,
+    pub(super) resized: Resized,
+    /// In the replay of the whole test.
+    pub(super) footprint: Footprint,
+}
+
+impl Step {
+    fn as_recorded(Exchange { request, answer, context, .. }: &Exchange, route: String, is_read: bool) -> Self {
+        let segments = request::path(request).split('/');
+        let segments = segments.filter(|segment| request.method == "PUT" || !route.contains(segment)).map(decoded);
+        let names = request::fields(request).into_iter().map(|(_, value)| value).chain(segments);
+        let names = names.filter(|name| (3..100).contains(&name.len())).collect();
+        let (status, is_good) = (answer.status, Answer::of(answer).is_good());
+        let (changes, is_refused) = (!is_read && is_good && !Answer::is_detour(status), !is_read && !is_good);
+        Self {
+            route,
+            changes,
+            is_refused,
+            recorded: status,
+            status,
+            has_body: !answer.body.is_empty(),
+            names,
+            written: context.written(),
+            resized: context.client.as_ref().map(|client| client.resized.clone()).unwrap_or_default(),
+            ..Self::default()
+        }
+    }
+
+    /// Whether the request has fared as in the replay of the whole test, or better: as in the recording. A limit of the rate may
+    /// refuse in the whole what it allows in a part.
+    pub(super) fn is_like(&self, answer: &Answer) -> bool {
+        if answer.status == self.status {
+            answer.has_content() || !self.has_content
+        } else {
+            answer.status == self.recorded
+        }
+    }
+}
+
+impl Learned {
+    pub(super) fn of(
+        exchanges: Vec<Exchange>,
+        read_elsewhere: BTreeSet<Resource>,
+        runs: &Runs,
+        blank: &mut Plan,
+    ) -> Result<Self, String> {
+        if exchanges.is_empty() {
+            return Ok(Self::default());
+        }
+        let (mut learned, exchanges) = Self::with_polls_as_waits(exchanges, &runs.test.reads)?;
+        learned.read_elsewhere = read_elsewhere;
+        let has_cookies =
+            exchanges.iter().any(|it| it.request.header("cookie").or(it.answer.header("set-cookie")).is_some());
+        learned.whole.keeps_cookies = !has_cookies && runs.test.har().is_some() && learned.whole.tables.is_empty();
+        let failed = |why| format!("a calm replay of the test has failed: {why}");
+        let recorded: Vec<Answer> = exchanges.iter().map(|exchange| Answer::of(&exchange.answer)).collect();
+        let mut replay = Replay::of(&mut learned.whole, &recorded, runs, blank).map_err(failed)?;
+        blank.clone_from(&replay.blank);
+        learned.take_replay(&replay.run, runs.test.har().is_some())?;
+        learned.settle(&mut replay).map_err(failed)?;
+        flows::take_fallbacks(&mut learned.whole.requests, &replay.run);
+        learned.find_effects(&replay).map_err(failed)?;
+        learned.find_fixtures(&replay, &recorded);
+        learned.choose_targets(&runs.hosts);
+        if learned.targets.is_empty() {
+            return Ok(learned);
+        }
+        let (rules, run) = learned.learn_noise(&replay).map_err(failed)?;
+        learned.left_out = rules.summary(&run);
+        learned.remark_on_evidence(&run, &runs.test.ignored);
+        learned.find_lost_log_ins(&replay);
+        Ok(learned)
+    }
+
+    /// Also returns the exchanges that are left.
+    pub(super) fn with_polls_as_waits(all: Vec<Exchange>, named: &[String]) -> Result<(Self, Vec<Exchange>), String> {
+        let reads = seeming_reads(&all, &routes::of(&all), named);
+        let (exchanges, waits): (Vec<Exchange>, Vec<u64>) = polls::as_waits(all, &reads).into_iter().unzip();
+        let mut learned = Self::as_recorded(&exchanges, named)?;
+        for (request, wait_us) in learned.whole.requests.iter_mut().zip(waits) {
+            request.work_us = wait_us.min(PAUSE_MAX_US);
+        }
+        Ok((learned, exchanges))
+    }
+
+    pub(super) fn as_recorded(exchanges: &[Exchange], named: &[String]) -> Result<Self, String> {
+        let routes = routes::of(exchanges);
+        let pairs = || exchanges.iter().zip(&routes);
+        if let Some(pattern) =
+            named.iter().find(|name| !pairs().any(|(it, route)| routes::is_named(name, &it.request, route)))
+        {
+            let others = routes.iter().filter(|route| !route.starts_with("GET ")).cloned().collect();
+            return Err(format!(
+                "{pattern:?} is named as a read, but the test sends no such request; it has {}",
+                listed(others)
+            ));
+        }
+        let (reads, mut whole) = (seeming_reads(exchanges, &routes, named), Trial::default());
+        (whole.seed, whole.requests) = (SEED, flows::requests(exchanges, &reads));
+        whole.revision = Trial::REVISION;
+        for (n, request) in whole.requests.iter_mut().enumerate() {
+            request.route.clone_from(&routes[n]);
+            let before = n.checked_sub(1);
+            let waited_us = exchanges[n].sent_us.saturating_sub(before.map_or(0, |it| exchanges[it].answered_us));
+            let least_us = if before.is_some_and(|before| reads[before]) { 0 } else { SETTLE_US };
+            request.pause_us =
+                ((waited_us + PAUSE_GRAIN_US / 2) / PAUSE_GRAIN_US * PAUSE_GRAIN_US).clamp(least_us, PAUSE_MAX_US);
+        }
+        scenes::attach(&mut whole, exchanges);
+        let mut steps = Vec::new();
+        for ((exchange, route), is_read) in pairs().zip(reads) {
+            let is_named_read = is_named(exchange, route, named);
+            steps.push(Step { is_named_read, ..Step::as_recorded(exchange, route.clone(), is_read) });
+        }
+        Ok(Self { whole, steps, ..Self::default() })
+    }
+
+    pub(super) fn ids(&self) -> impl Iterator<Item = u32> + use<> {
+        1..=self.steps.len() as u32
+    }
+
+    pub(super) fn step(&self, id: u32) -> &Step {
+        &self.steps[id as usize - 1]
+    }
+
+    pub(super) fn request(&self, id: u32) -> &TrialRequest {
+        &self.whole.requests[id as usize - 1]
+    }
+
+    pub(super) fn step_mut(&mut self, id: u32) -> &mut Step {
+        &mut self.steps[id as usize - 1]
+    }
+
+    pub(super) fn request_mut(&mut self, id: u32) -> &mut TrialRequest {
+        &mut self.whole.requests[id as usize - 1]
+    }
+
+    pub(super) fn take_footprints(&mut self, replay: &Played) {
+        for (id, step) in (1..).zip(&mut self.steps) {
+            step.footprint = Footprint::of(replay, Part::Before, id);
+        }
+        self.housekeeping = self.find_housekeeping();
+    }
+
+    /// A few requests that fare otherwise than in the recording are left untested. If most do, trials would say nothing.
+    fn take_replay(&mut self, replay: &Played, is_har: bool) -> Result<(), String> {
+        for (step, heard) in self.steps.iter_mut().zip(&replay.heard) {
+            (step.status, step.has_content) = (heard.answer.status, heard.answer.has_content());
+            if step.changes && (step.status != step.recorded || !heard.answer.is_good()) {
+                let got = if step.status == step.recorded { "an error".to_owned() } else { step.status.to_string() };
+                (step.changes, step.unrepeatable) =
+                    (false, Some(format!("it got {}, and {got} in a replay", step.recorded)));
+            }
+        }
+        let mut lost =
+            self.steps.iter().zip(&replay.heard).filter_map(|(step, heard)| Some((step.unrepeatable.as_ref()?, heard)));
+        if lost.clone().count() > self.steps.iter().filter(|step| step.changes).count()
+            && let Some((how, heard)) = lost.next()
+        {
+            let advice = if is_har {
+                "Record against services that have just started, from the log-in on, and save the file with its contents and \
+                 sensitive data"
+            } else {
+                "Only requests of HTTP are repeated, with the values that they copy from responses. What the test computes from \
+                 a response, or writes to a cache or a file, is not; put such data into a `prepare` step"
+            };
+            let advice = replay.unloaded.values().next().map_or(advice, |unloaded| &unloaded.why);
+            let secrets = request::secrets_in(&self.whole.requests);
+            let [line, said] = [&heard.line, &heard.answer.body].map(|text| clipped(&masked(text, &secrets), 300));
+            return Err(format!(
+                "the test cannot be repeated from its request {} on, {line}: {how}\n  {said}\n{advice}",
+                heard.id
+            ));
+        }
+        for unloaded in replay.unloaded.values() {
+            self.remark("note", format!("a fixture is not whole: {}", unloaded.why));
+        }
+        self.take_footprints(replay);
+        Ok(())
+    }
+}
+
+/// Which requests only read, as far as can be told without a run.
+fn seeming_reads(exchanges: &[Exchange], routes: &[String], named: &[String]) -> Vec<bool> {
+    let is_read = |it: &Exchange, route| routes::is_read(it, route) && it.context.written().is_empty();
+    exchanges.iter().zip(routes).map(|(it, route)| is_read(it, route) || is_named(it, route, named)).collect()
+}
+
+fn is_named(exchange: &Exchange, route: &str, named: &[String]) -> bool {
+    named.iter().any(|name| routes::is_named(name, &exchange.request, route))
+}
+
+pub(super) fn listed(items: BTreeSet<String>) -> String {
+    const SHOWN_MAX: usize = 8;
+    let (all, shown) = (items.len(), items.into_iter().take(SHOWN_MAX).collect::<Vec<_>>().join(" · "));
+    match all {
+        0 => "none".to_owned(),
+        1..=SHOWN_MAX => shown,
+        _ => format!("{shown} and {} more", all - SHOWN_MAX),
+    }
+}
+
+#[cfg(test)]
+mod tests;

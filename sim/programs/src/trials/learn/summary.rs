@@ -1,0 +1,116 @@
+//! What was learned from a test, in a few lines for people.
+
+use std::collections::BTreeSet;
+
+use dacapo_harness::plan::{Piece, TrialRequest};
+use dacapo_picture::words::count;
+
+use super::{Learned, listed};
+use crate::script::{Played, Resource, SETTLE_US, places::COOKIE};
+
+/// The labels of the lines in their order, each with the words before its list.
+const LINES: [(&str, &str); 15] = [
+    ("flows", ""),
+    ("signed", "they repeat only under the recording's seed: "),
+    ("reads", ""),
+    ("changes", ""),
+    ("refused", "in spite of their status: "),
+    ("differs", ""),
+    ("sessions", ""),
+    ("jobs", ""),
+    ("looks", "sent less often, since they change what the test sees: "),
+    ("rows", "compared in "),
+    ("bookkeeping", "differences only warn in "),
+    ("calls", "compared for "),
+    ("stores", "only responses were judged for "),
+    ("hints", ""),
+    ("note", ""),
+];
+
+impl Learned {
+    /// Labels and lines.
+    pub(crate) fn summary(&self) -> Vec<(&'static str, String)> {
+        let requests = &self.whole.requests;
+        let all = count(requests.len() as u64, "request", "requests");
+        let reading = requests.iter().filter(|request| request.is_read).count();
+        let changing = self.steps.iter().filter(|step| step.changes).count();
+        let tried = self.targets.iter().filter(|id| self.step(**id).changes).count();
+        let alike =
+            if tried < changing { format!(", of which {tried} differ in route or footprint") } else { String::new() };
+        let mut lines = vec![("test", format!("{all}: {reading} reading, {changing} changing{alike}"))];
+        let mut remarks = self.remarks.clone();
+        remarks.extend(requests.iter().flat_map(|request| self.remarks_on(request)));
+        for (label, lead) in LINES {
+            let items: BTreeSet<String> = remarks.iter().filter(|it| it.0 == label).map(|it| it.1.clone()).collect();
+            if !items.is_empty() {
+                lines.push((label, format!("{lead}{}", listed(items))));
+            }
+        }
+        lines.extend_from_slice(&self.left_out);
+        lines
+    }
+
+    /// Adds an item to a line of the summary.
+    pub(super) fn remark(&mut self, label: &'static str, item: String) {
+        debug_assert!(LINES.iter().any(|line| line.0 == label), "{label} is no line");
+        self.remarks.insert((label, item));
+    }
+
+    /// Says what trials compare besides responses, by a run that has read the tables.
+    pub(super) fn remark_on_evidence(&mut self, run: &Played, ignored: &[String]) {
+        let state = self.state_tables(&self.whole);
+        for reading in &run.readings {
+            let others = reading.tables.iter().filter(|table| !state.contains(&table.name));
+            self.remarks.extend(others.map(|table| ("bookkeeping", format!("`{}`", table.name))));
+            self.remarks.extend(reading.tables.iter().map(|table| ("rows", table.store.clone())));
+            self.remarks.extend(reading.unread.iter().map(|(store, why)| ("stores", format!("{store} ({why})"))));
+        }
+        self.remarks.extend(run.gaps.iter().map(|gap| ("note", format!("not compared: {gap}"))));
+        for call in run.calls.iter().filter(|call| call.method != "GET") {
+            if !ignored.iter().any(|name| name == call.provider.as_str()) {
+                self.remark("calls", call.provider.to_string());
+            }
+        }
+    }
+
+    fn remarks_on(&self, request: &TrialRequest) -> Vec<(&'static str, String)> {
+        let (step, route) = (self.step(request.id), &request.route);
+        let facts = [
+            ("signed", request.is_signed),
+            ("reads", request.is_read && request.method == "POST"),
+            ("changes", step.changes && request.method == "GET"),
+            ("refused", step.is_refused && step.status < 400),
+            ("looks", request.is_read && request.is_intrusive),
+        ];
+        let mut remarks: Vec<_> = facts.iter().filter(|fact| fact.1).map(|fact| (fact.0, route.clone())).collect();
+        remarks.extend(request.pieces().filter_map(|piece| Some(("flows", self.name_of_flow(piece)?))));
+        if step.status != step.recorded && step.recorded != 304 {
+            remarks.push(("differs", format!("{route} got {}, and {} in a replay", step.recorded, step.status)));
+        }
+        if self.whole.log_ins.contains(&request.id) && request.method != "GET" {
+            remarks.push(("sessions", format!("a restart ends them, so {route} is repeated")));
+        }
+        if request.work_us > SETTLE_US {
+            remarks.push(("jobs", format!("{route} gets {} s", request.work_us.div_ceil(1_000_000))));
+        }
+        for resource in step.footprint.writes().into_iter().filter(|it| !self.housekeeping.contains(it)) {
+            match resource {
+                Resource::Key(_) => remarks.push(("stores", "Redis".to_owned())),
+                Resource::File(_) => remarks.push(("stores", "files".to_owned())),
+                Resource::Opaque(service) => remarks.push(("stores", service.to_string())),
+                Resource::Table(_) | Resource::Provider(_) => {}
+            }
+        }
+        remarks
+    }
+
+    fn name_of_flow(&self, piece: &Piece) -> Option<String> {
+        let Piece::Flow { place, .. } = piece else { return None };
+        let name = match place.split_once(COOKIE) {
+            Some((_, name)) => format!("cookie {name}"),
+            None if place.starts_with("code.") => "a code".to_owned(),
+            None => place.rsplit('.').find(|part| part.parse::<u32>().is_err())?.to_owned(),
+        };
+        Some(format!("{name} of {}", self.step(piece.source()?).route))
+    }
+}

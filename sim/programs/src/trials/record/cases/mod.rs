@@ -1,0 +1,148 @@
+//! Makes a short test that the real service repeats out of a large and imperfect suite.
+//!
+//! | step | what it does |
+//! |---|---|
+//! | `front` | finds the service that serves what a test client has served in the test's own process |
+//! | `selection` | chooses [scenes](super::scenes), without any run, so that each kind of request occurs once |
+//! | `check` | sends those to the service, and says why a request does not repeat |
+//!
+//! Selection and check take turns, so that another scene can stand in for one that does not repeat. Cases that have failed are
+//! left out. The requests of a test from outside are all kept, since no hook has told what they write.
+
+mod check;
+mod front;
+mod selection;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use dacapo_harness::Plan;
+use dacapo_picture::words::count;
+
+use self::{
+    check::{Miss, Reason},
+    selection::Selection,
+};
+use super::{Exchange, REQUESTS_MAX};
+use crate::{
+    script::Resource,
+    trials::{learn::listed, runs::Runs},
+};
+
+/// So many runs check scenes.
+const ROUNDS_MAX: usize = 4;
+
+/// Makes the runs that decide what is kept of a recording.
+pub(crate) struct Checker<'a> {
+    pub(crate) runs: &'a Runs,
+    pub(crate) blank: &'a Plan,
+    /// It gets labels and lines for people.
+    pub(crate) tell: &'a dyn Fn(&str, &str),
+}
+
+/// What is left of a recording.
+#[derive(Default)]
+pub(crate) struct Kept {
+    pub(crate) exchanges: Vec<Exchange>,
+    /// The routes of which no change repeats, each with the reason.
+    pub(crate) lost_routes: BTreeMap<String, String>,
+    /// What the reads use that are not kept. Those tables are no bookkeeping.
+    pub(crate) read_elsewhere: BTreeSet<Resource>,
+}
+
+impl Checker<'_> {
+    /// Selects and checks. The error says why nothing can be tried.
+    pub(crate) fn keep(&self, mut all: Vec<Exchange>) -> Result<Kept, String> {
+        let has_tables = all.iter().flat_map(|it| &it.context.fixture).any(|rows| !rows.is_empty());
+        for exchange in all.iter_mut().filter(|_| !has_tables) {
+            exchange.context.fixture = None;
+        }
+        let (inside, mut outside): (Vec<_>, Vec<_>) = all.into_iter().partition(|it| it.context.client.is_some());
+        self.decide_on_borrowing(&mut outside)?;
+        if inside.is_empty() {
+            return Ok(Kept { exchanges: outside, ..Kept::default() });
+        }
+        let mut selection =
+            Selection::of(self.without_failed_cases(inside), REQUESTS_MAX.saturating_sub(outside.len()));
+        for _ in 0..ROUNDS_MAX {
+            let attempts = selection.next_attempts();
+            if attempts.is_empty() {
+                break;
+            }
+            let exchanges: Vec<Exchange> = attempts.iter().flat_map(|it| selection.exchanges_of(it)).collect();
+            selection.take(attempts, self.check(&exchanges)?);
+        }
+        selection.summary().iter().for_each(|(label, line)| (self.tell)(label, line));
+        let read_elsewhere = self.read_by(&selection.other_reads()).unwrap_or_else(|why| {
+            (self.tell)("note", &format!("a table that only other cases read counts as bookkeeping, since {why}"));
+            BTreeSet::new()
+        });
+        let mut kept = Kept { read_elsewhere, ..selection.finish() };
+        kept.exchanges.splice(..0, outside);
+        if kept.exchanges.is_empty() && !kept.lost_routes.is_empty() {
+            return Err(
+                "the service repeats no change of the test's client; the lines `differs` say what to do".to_owned()
+            );
+        }
+        Ok(kept)
+    }
+
+    /// Lets the scenes of a test from outside borrow, if more of its requests repeat then.
+    fn decide_on_borrowing(&self, exchanges: &mut Vec<Exchange>) -> Result<(), String> {
+        if exchanges.iter().skip(1).all(|it| it.context.fixture.is_none()) {
+            return Ok(());
+        }
+        let misses = self.check(exchanges)?.iter().flatten().count();
+        if misses > 0 {
+            let mut borrowing = exchanges.clone();
+            for exchange in &mut borrowing {
+                exchange.context.borrows = true;
+            }
+            if self.check(&borrowing)?.iter().flatten().count() < misses {
+                *exchanges = borrowing;
+            }
+        }
+        Ok(())
+    }
+
+    fn without_failed_cases(&self, mut all: Vec<Exchange>) -> Vec<Exchange> {
+        let cases: BTreeSet<&String> = all.iter().map(|it| &it.context.case).filter(|it| !it.is_empty()).collect();
+        let within = if cases.is_empty() {
+            String::new()
+        } else {
+            format!(" in {}", count(cases.len() as u64, "case", "cases"))
+        };
+        (self.tell)("suite", &format!("{} of a test client{within}", requests(all.len())));
+        let failed = || all.iter().filter(|it| it.context.case_has_failed);
+        if failed().next().is_some() {
+            let names = listed(failed().map(|it| it.context.case.clone()).collect());
+            (self.tell)(
+                "note",
+                &format!("left out: {} of cases that have failed: {names}", requests(failed().count())),
+            );
+        }
+        all.retain(|it| !it.context.case_has_failed);
+        all
+    }
+}
+
+/// One line for each reason: how many requests have it, an example, and what to do. Each miss comes with its route.
+fn lines_on_misses<'a>(misses: impl Iterator<Item = (&'a String, &'a Miss)>) -> Vec<String> {
+    let mut by_reason: BTreeMap<Reason, Vec<_>> = BTreeMap::new();
+    for (route, miss) in misses {
+        by_reason.entry(miss.reason).or_default().push((route, miss));
+    }
+    let mut lines = Vec::new();
+    for (reason, all) in by_reason {
+        let ((route, Miss { how, .. }), [name, advice]) = (all[0], reason.words());
+        let names: BTreeSet<String> = all.iter().flat_map(|(_, miss)| miss.names.iter().cloned()).collect();
+        let names = if names.is_empty() { String::new() } else { format!(": {}", listed(names)) };
+        lines.push(format!("{} with {name}, such as {route}: {how}. {advice}{names}", requests(all.len())));
+    }
+    lines
+}
+
+fn requests(number: usize) -> String {
+    count(number as u64, "request", "requests")
+}

@@ -1,0 +1,341 @@
+//! Chooses the scenes of a suite by what its hooks have seen.
+//!
+//! Requests are of one *kind* if they have the same route, status and written tables, let the same tables grow and shrink, and
+//! follow a change of the same route. So a case in which two changes meet is kept for its rival.
+//! Plain reads, and refusals that follow no change and write nothing,
+//! have no kind: they are kept only within the scenes of others.
+//!
+//! A kind first gets the scene with the fewest mocks, and one with a later read if there is any. If its request does not repeat
+//! there, it is sent with its own rows, then after the request that has issued its credentials, and then in the next scene.
+
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet},
+    ops::Range,
+};
+
+use super::{Kept, check::Miss, lines_on_misses, requests};
+use crate::{
+    protocols::http::Message,
+    script::{Answer, request::secrets_of},
+    trials::{
+        choose::{slice::AFTER_MAX, targets::TARGETS_OF_ROUTE_MAX},
+        learn::{listed, routes, scenes::has_value},
+        record::{Exchange, InProcess, Resized},
+    },
+};
+
+/// The most kinds of one route. Some are refusals, or differ only in the change before them.
+const KINDS_OF_ROUTE_MAX: usize = 2 * TARGETS_OF_ROUTE_MAX;
+
+/// The most reads that are sent only to see which tables they use.
+const OTHER_READS_MAX: usize = 100;
+
+/// Numbers are positions in the recording.
+pub(super) struct Selection {
+    all: Vec<Exchange>,
+    routes: Vec<String>,
+    /// The scene of each request, without an end that brings nothing new.
+    scenes: Vec<Range<usize>>,
+    /// The requests of each kind, the best first.
+    kinds: Vec<Vec<usize>>,
+    /// How many more requests may be kept.
+    room: usize,
+    attempted: Vec<Attempt>,
+    /// What repeats of those.
+    kept: Vec<Attempt>,
+    repeated: BTreeSet<usize>,
+    misses: BTreeMap<usize, Miss>,
+    /// How many kinds there are, with those beyond the limit of their route.
+    all_kinds: usize,
+    /// The tables that most reads write.
+    housekeeping: BTreeSet<String>,
+}
+
+/// Requests of one scene that are sent together. The first one gets its rows.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Attempt {
+    pub(super) requests: Vec<usize>,
+    /// The request of an earlier scene that has issued their credentials. It is sent before them.
+    pub(super) lender: Option<usize>,
+}
+
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct Kind<'a> {
+    route: &'a str,
+    status: u16,
+    written: &'a BTreeSet<String>,
+    resized: &'a Resized,
+    follows: Option<&'a str>,
+}
+
+impl Selection {
+    /// All exchanges are those of a test client.
+    pub(super) fn of(mut all: Vec<Exchange>, room: usize) -> Self {
+        let routes = routes::of(&all);
+        let housekeeping = forget_housekeeping(&mut all, &routes);
+        let (mut kinds, mut scenes) = (BTreeMap::<Kind<'_>, Vec<usize>>::new(), Vec::new());
+        for scene in all.chunk_by(|_, next| next.context.fixture.is_none()) {
+            let first = scenes.len();
+            let (mut follows, mut last_new) = (None, first);
+            for (at, exchange) in (first..).zip(scene) {
+                let (route, InProcess { written, resized, .. }) = (routes[at].as_str(), client(exchange));
+                let would_change = !written.is_empty() || !routes::is_read(exchange, route);
+                let status = exchange.answer.status;
+                if would_change
+                    && !Answer::is_detour(status)
+                    && (status < 400 || follows.is_some() || !written.is_empty())
+                {
+                    // A test often follows the redirect of a form to a page that writes on the side.
+                    let rival = follows.filter(|_| exchange.request.method != "GET");
+                    let alike = kinds.entry(Kind { route, status, written, resized, follows: rival }).or_default();
+                    if alike.last().is_none_or(|other| *other < first) {
+                        alike.push(at);
+                        last_new = at;
+                    }
+                    follows = if status < 400 { Some(route) } else { follows };
+                }
+            }
+            let end = first + scene.len();
+            scenes.resize(end, first..end.min(last_new + 1 + AFTER_MAX).min(first + room));
+        }
+        drop_refused_forms(&mut kinds);
+        let (all_kinds, mut kinds) = (kinds.len(), within_limits(kinds));
+        for alike in &mut kinds {
+            alike.sort_by_key(|at| (client(&all[*at]).obstacles(), at + 1 == scenes[*at].end, scenes[*at].len()));
+        }
+        let (attempted, kept, repeated, misses) = Default::default();
+        Self { all, routes, scenes, kinds, room, attempted, kept, repeated, misses, all_kinds, housekeeping }
+    }
+
+    /// One attempt for each kind that has not repeated yet, in the order of the suite.
+    pub(super) fn next_attempts(&self) -> Vec<Attempt> {
+        let (mut attempts, mut covered, mut room) = (Vec::new(), self.repeated.clone(), self.room);
+        for alike in &self.kinds {
+            if alike.iter().any(|at| covered.contains(at)) {
+                continue;
+            }
+            let mut candidates = alike.iter().flat_map(|at| self.attempts_at(*at));
+            if let Some(attempt) = candidates.find(|it| it.len() <= room && !self.attempted.contains(it)) {
+                room -= attempt.len();
+                covered.extend(&attempt.requests);
+                attempts.push(attempt);
+            }
+        }
+        attempts.sort();
+        attempts
+    }
+
+    pub(super) fn exchanges_of(&self, Attempt { requests, lender }: &Attempt) -> Vec<Exchange> {
+        let mut exchanges = Vec::new();
+        for &at in lender.iter().chain(requests) {
+            let mut exchange = self.all[at].clone();
+            if at <= requests[0] && self.has_fixture(at) {
+                exchange.context.fixture = Some(client(&exchange).rows.clone());
+                exchange.context.borrows = lender.is_some_and(|lender| lender != at);
+            }
+            exchanges.push(exchange);
+        }
+        exchanges
+    }
+
+    /// Takes the result of each request of these attempts. A scene ends where a request that writes does not repeat.
+    pub(super) fn take(&mut self, attempts: Vec<Attempt>, results: Vec<Option<Miss>>) {
+        let mut results = results.into_iter();
+        for attempt in attempts {
+            let mut own: Vec<_> = results.by_ref().take(attempt.len()).collect();
+            let is_unlent = attempt.lender.is_some() && own.remove(0).is_some();
+            if self.expect_queued(&attempt.requests, &own) {
+                continue;
+            }
+            let mut rest = Attempt { requests: Vec::new(), lender: attempt.lender };
+            for (&at, result) in attempt.requests.iter().zip(own).filter(|_| !is_unlent) {
+                let Some(miss) = result else {
+                    rest.requests.push(at);
+                    continue;
+                };
+                self.misses.entry(at).or_insert(miss);
+                if !client(&self.all[at]).written.is_empty() {
+                    break;
+                }
+            }
+            let is_useful = self.open_kinds().flatten().any(|at| rest.requests.contains(at));
+            self.repeated.extend(&rest.requests);
+            if is_useful {
+                self.room -= rest.len();
+                self.kept.push(rest);
+            }
+            self.attempted.push(attempt);
+        }
+    }
+
+    /// A suite often runs jobs at once, where the service queues them and answers 202. Such a change is checked again with
+    /// that status, and nothing flows from its response. Returns whether there is one.
+    fn expect_queued(&mut self, requests: &[usize], results: &[Option<Miss>]) -> bool {
+        let mut has_one = false;
+        for (&at, result) in requests.iter().zip(results) {
+            let exchange = &mut self.all[at];
+            let was_done = matches!(exchange.answer.status, 200 | 201 | 204) && !client(exchange).written.is_empty();
+            if was_done && result.as_ref().is_some_and(|miss| miss.status == 202) {
+                exchange.answer = Message { status: 202, ..Message::default() };
+                has_one = true;
+            }
+        }
+        has_one
+    }
+
+    /// Labels and lines for people.
+    pub(super) fn summary(&self) -> Vec<(&'static str, String)> {
+        let Some(Exchange { service, port, .. }) = self.all.first() else { return Vec::new() };
+        let misses = || self.misses.iter().filter(|(at, _)| !self.repeated.contains(at));
+        let (repeated, checked) = (self.repeated.len(), requests(self.repeated.len() + misses().count()));
+        let reached = self.writing_routes(self.repeated.iter().copied()).len();
+        let routes = match self.writing_routes(0..self.all.len()).len() {
+            0 => String::new(),
+            all => format!(", and reach {reached} of the {all} routes that write rows"),
+        };
+        let mut lines = vec![("checked", format!("{checked} chosen; {repeated} repeat at {service}:{port}{routes}"))];
+        let reasons = lines_on_misses(misses().map(|(at, miss)| (&self.routes[*at], miss)));
+        lines.extend(reasons.into_iter().map(|line| ("differs", line)));
+        if !self.housekeeping.is_empty() {
+            let tables = listed(self.housekeeping.clone());
+            lines.push(("note", format!("most reads write these tables, and are not raced for that: {tables}")));
+        }
+        let unchecked = self.open_kinds().filter(|alike| !alike.iter().any(|at| self.misses.contains_key(at)));
+        let left_out = self.all_kinds - self.kinds.len() + unchecked.count();
+        if left_out > 0 {
+            let line = format!(
+                "left out: {left_out} of {} kinds of requests; run a part of the suite to try them",
+                self.all_kinds
+            );
+            lines.push(("note", line));
+        }
+        lines
+    }
+
+    pub(super) fn finish(mut self) -> Kept {
+        self.kept.sort();
+        let mut lost_routes = BTreeMap::new();
+        for at in self.open_kinds().flatten().filter(|at| self.all[**at].answer.status < 400) {
+            if let Some(miss) = self.misses.get(at) {
+                let why = format!("the service does not repeat it: {}; {}", miss.reason.words()[0], miss.how);
+                lost_routes.entry(self.routes[*at].clone()).or_insert(why);
+            }
+        }
+        let exchanges = self.kept.iter().flat_map(|it| self.exchanges_of(it)).collect();
+        Kept { exchanges, lost_routes, ..Kept::default() }
+    }
+
+    /// One read of each route that no kept scene has, with its rows. The longest response has likely used most tables.
+    pub(super) fn other_reads(&self) -> Vec<Exchange> {
+        let kept = self.kept.iter().flat_map(|attempt| &attempt.requests);
+        let mut known: BTreeSet<&String> = kept.map(|at| &self.routes[*at]).collect();
+        let mut reads: Vec<usize> = (0..self.all.len()).collect();
+        reads.retain(|&at| {
+            self.has_fixture(at)
+                && self.all[at].answer.status == 200
+                && routes::is_read(&self.all[at], &self.routes[at])
+        });
+        reads.sort_by_key(|&at| (client(&self.all[at]).obstacles(), Reverse(self.all[at].answer.body.len())));
+        reads.retain(|&at| known.insert(&self.routes[at]));
+        reads.truncate(OTHER_READS_MAX);
+        reads.sort_unstable();
+        reads.into_iter().flat_map(|at| self.exchanges_of(&Attempt { requests: vec![at], lender: None })).collect()
+    }
+
+    /// The kinds of which no request has repeated.
+    fn open_kinds(&self) -> impl Iterator<Item = &Vec<usize>> {
+        self.kinds.iter().filter(|alike| !alike.iter().any(|at| self.repeated.contains(at)))
+    }
+
+    fn writing_routes(&self, among: impl Iterator<Item = usize>) -> BTreeSet<&String> {
+        let writes = |at: &usize| self.all[*at].answer.status < 400 && !client(&self.all[*at]).written.is_empty();
+        among.filter(writes).map(|at| &self.routes[at]).collect()
+    }
+
+    fn has_fixture(&self, at: usize) -> bool {
+        self.all[self.scenes[at].start].context.fixture.is_some()
+    }
+
+    /// The ways to send a request, the best first.
+    fn attempts_at(&self, at: usize) -> Vec<Attempt> {
+        let scene = &self.scenes[at];
+        if !scene.contains(&at) {
+            return Vec::new();
+        }
+        let mut attempts = vec![Attempt { requests: scene.clone().collect(), lender: None }];
+        if self.has_fixture(at) && self.attempted.contains(&attempts[0]) {
+            let requests: Vec<usize> = (at..scene.end).collect();
+            attempts.push(Attempt { requests: requests.clone(), lender: None });
+            attempts.extend(self.lender_of(at).map(|lender| Attempt { requests, lender: Some(lender) }));
+        }
+        attempts
+    }
+
+    /// The earlier request whose response has credentials of this one that are in no row.
+    fn lender_of(&self, at: usize) -> Option<usize> {
+        let mut credentials = secrets_of("", "", &self.all[at].request.headers);
+        credentials.retain(|secret| !has_value(&client(&self.all[at]).rows, secret));
+        let has_one = |text: &str| credentials.iter().any(|secret| text.contains(secret));
+        self.all[..at].iter().rposition(|Exchange { request, answer, .. }| {
+            !request.headers.iter().any(|(_, value)| has_one(value))
+                && (answer.headers.iter().any(|(_, value)| has_one(value))
+                    || str::from_utf8(&answer.body).is_ok_and(has_one))
+        })
+    }
+}
+
+impl Attempt {
+    fn len(&self) -> usize {
+        self.requests.len() + usize::from(self.lender.is_some())
+    }
+}
+
+fn client(exchange: &Exchange) -> &InProcess {
+    exchange.context.client.as_ref().expect("only requests of a test client are selected")
+}
+
+/// A form that writes nothing and gets 200 was refused, if its route otherwise writes and redirects.
+fn drop_refused_forms(kinds: &mut BTreeMap<Kind<'_>, Vec<usize>>) {
+    let accepted = kinds.keys().filter(|kind| matches!(kind.status, 302 | 303) && !kind.written.is_empty());
+    let forms: BTreeSet<&str> = accepted.map(|kind| kind.route).collect();
+    kinds.retain(|it, _| {
+        !(it.status == 200 && it.written.is_empty() && it.follows.is_none() && forms.contains(it.route))
+    });
+}
+
+/// Each route has its turn before any has another. Kinds that follow a change come first in a turn, since they bring that along.
+fn within_limits(kinds: BTreeMap<Kind<'_>, Vec<usize>>) -> Vec<Vec<usize>> {
+    let mut kinds = Vec::from_iter(kinds);
+    kinds.sort_by_key(|(kind, _)| (kind.status >= 400, kind.written.is_empty(), kind.follows.is_some()));
+    let (mut turns, mut chosen) = (BTreeMap::new(), Vec::new());
+    for (kind, alike) in kinds {
+        let turn: &mut usize = turns.entry(kind.route).or_default();
+        *turn += 1;
+        if *turn <= KINDS_OF_ROUTE_MAX {
+            chosen.push((*turn, kind.follows.is_none(), alike));
+        }
+    }
+    chosen.sort();
+    chosen.into_iter().map(|(.., alike)| alike).collect()
+}
+
+/// A table that most reads write, on several routes, tells nothing about a request. A session is often such a table.
+/// Returns their names.
+fn forget_housekeeping(all: &mut [Exchange], routes: &[String]) -> BTreeSet<String> {
+    let (mut reads, mut writers) = (0, BTreeMap::<String, Vec<&String>>::new());
+    for (exchange, route) in
+        all.iter().zip(routes).filter(|(it, route)| it.answer.status == 200 && routes::is_read(it, route))
+    {
+        reads += 1;
+        for table in &client(exchange).written {
+            writers.entry(table.clone()).or_default().push(route);
+        }
+    }
+    writers.retain(|_, routes| 2 * routes.len() > reads && routes.iter().any(|route| *route != routes[0]));
+    for client in all.iter_mut().filter_map(|it| it.context.client.as_mut()) {
+        client.written.retain(|table| !writers.contains_key(table));
+        client.resized.retain(|table, _| !writers.contains_key(table));
+    }
+    writers.into_keys().collect()
+}

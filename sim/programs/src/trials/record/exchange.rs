@@ -1,0 +1,38 @@
+//! A request with its answer.
+
+use dacapo_core::ServiceName;
+
+use super::Context;
+use crate::protocols::http::Message;
+
+/// The most requests of a recording, the largest body, and the most bytes of all bodies.
+pub(crate) const REQUESTS_MAX: usize = 5_000;
+pub(crate) const BODY_BYTES_MAX: usize = 8 << 20;
+pub(crate) const BYTES_MAX: usize = 256 << 20;
+
+/// One of a recording. Bodies are not compressed.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct Exchange {
+    pub(crate) service: ServiceName,
+    pub(crate) port: u16,
+    pub(crate) request: Message,
+    pub(crate) answer: Message,
+    /// Since the recording began.
+    pub(crate) sent_us: u64,
+    pub(crate) answered_us: u64,
+    pub(crate) context: Context,
+}
+
+/// Refuses a recording that has grown to so many requests and bytes with this message.
+pub(crate) fn check_size(requests: usize, bytes: usize, message: &Message) -> Result<(), String> {
+    let limit = if requests > REQUESTS_MAX {
+        format!("more than {REQUESTS_MAX} requests")
+    } else if message.body_bytes > BODY_BYTES_MAX as u64 {
+        format!("a body of more than {} MiB", BODY_BYTES_MAX >> 20)
+    } else if bytes > BYTES_MAX {
+        format!("more than {} MiB of bodies", BYTES_MAX >> 20)
+    } else {
+        return Ok(());
+    };
+    Err(format!("the test has {limit}, which is the limit; name a part of it, such as one file of the suite"))
+}

@@ -1,0 +1,256 @@
+//! Records the exchanges of a test from what its host sends and receives, and from its [hooks].
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use dacapo_core::ServiceName;
+use dacapo_harness::plan::TableRows;
+use dacapo_picture::words::count;
+
+use super::{
+    BODY_BYTES_MAX, Context, Exchange, check_size,
+    hooks::{self, Cases},
+    logs::Logs,
+    static_files,
+};
+use crate::{
+    authority,
+    program::{Program, ProgramSpec},
+    protocols::http::{Message, Parser},
+    run_request::Packet,
+    script::split_url,
+    system::{CodeSpec, HostSpec},
+    trials::Test,
+};
+
+/// So many of its last lines are shown if a test fails.
+const LINES_MAX: usize = 30;
+
+/// So many static files do not count as requests.
+const STATIC_FILES_MAX: usize = 50_000;
+
+/// What is known of a test while it runs.
+#[derive(Debug, Default)]
+pub(crate) struct Recording {
+    /// In the order of the requests. One without an answer has the status 0.
+    exchanges: Vec<Exchange>,
+    connections: BTreeMap<u64, Connection>,
+    /// What else the test speaks, and to whom.
+    others: BTreeSet<(Speech, String)>,
+    /// The places of the exchanges that are left out as static files. Only their statuses are kept.
+    static_files: BTreeSet<usize>,
+    cases: Cases,
+    /// For each exchange, the place of its case.
+    case_places: Vec<Option<usize>>,
+    /// Whether the test has changed a database since its last request.
+    has_new_rows: bool,
+    bytes: usize,
+    lines: VecDeque<String>,
+    pub(crate) logs: Logs,
+}
+
+#[derive(Debug)]
+struct Connection {
+    parser: Parser,
+    /// The places of its exchanges that wait for an answer.
+    open: VecDeque<usize>,
+    /// What it is unless it is HTTP/1.
+    speech: Speech,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Speech {
+    Tls,
+    Http2,
+    Upgraded,
+    Unknown,
+}
+
+/// The host on which a test runs.
+pub(crate) fn host(test: &Test, others: &[HostSpec]) -> HostSpec {
+    let name = if others.iter().any(|host| host.service.as_str() == "test") { "dacapo-test" } else { "test" };
+    let code = CodeSpec::Command(["/bin/sh", "-c", &test.command].map(str::to_owned).into());
+    let mut spec = ProgramSpec::new(ServiceName::of(name), 1, code);
+    let own = std::env::vars_os().filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
+    // No proxy and no temporary folder of the real machine is there.
+    spec.variables = own.filter(|(name, _)| !name.to_lowercase().ends_with("_proxy") && name != "TMPDIR").collect();
+    (spec.is_test, spec.may_exit) = (true, true);
+    let spec = test.in_service(Program { spec }.directory(&test.directory).spec);
+    let mut host = Program { spec }.hosts().next().expect("it has one instance");
+    if authority::is_needed(others) {
+        host.program.variables.retain(|(name, _)| !authority::VARIABLES.contains(&name.as_str()));
+        authority::furnish(&mut host);
+    }
+    hooks::furnish(&mut host.program);
+    host
+}
+
+impl Recording {
+    /// Takes what some host has sent. It is an error if the test passes a limit.
+    pub(crate) fn take(&mut self, at_us: u64, packet: &Packet, hosts: &[HostSpec]) -> Result<(), String> {
+        let [Some(caller), Some(listener)] = packet.hosts.map(|n| hosts.get(n)) else { return Ok(()) };
+        if !caller.is_test || listener.is_test {
+            return Ok(());
+        }
+        let connection = self.connections.entry(packet.connection).or_insert_with(|| {
+            let speech = match packet.bytes[..] {
+                [0x16, 3, ..] => Speech::Tls,
+                [b'P', b'R', b'I', b' ', ..] => Speech::Http2,
+                _ => Speech::Unknown,
+            };
+            Connection { parser: Parser::new(BODY_BYTES_MAX), open: VecDeque::new(), speech }
+        });
+        let (service, port) = (&listener.service, packet.ports[1] as u16);
+        for mut message in connection.parser.feed(packet.way, &packet.bytes) {
+            message.decompress(BODY_BYTES_MAX);
+            if let Some(&place) = connection.open.front().filter(|_| packet.way == 1)
+                && static_files::is_left_out(&self.exchanges[place].request, &message, &self.exchanges[..place])
+            {
+                message = Message { status: message.status, ..Message::default() };
+                self.static_files.insert(place);
+            }
+            self.bytes += message.body.len();
+            check_size(self.exchanges.len() - self.static_files.len().min(STATIC_FILES_MAX), self.bytes, &message)?;
+            if packet.way == 0 {
+                message.target = split_url(&message.target).map(|(_, path)| path.to_owned()).unwrap_or(message.target);
+                connection.open.push_back(self.exchanges.len());
+                let (service, request, answer) = (service.clone(), message, Message::default());
+                let mut context = Context::default();
+                if std::mem::take(&mut self.has_new_rows) {
+                    context.fixture = self.cases.rows_of_services();
+                }
+                self.case_places.push(self.cases.running());
+                let (sent_us, answered_us) = (at_us, at_us);
+                self.exchanges.push(Exchange { service, port, request, answer, sent_us, answered_us, context });
+            } else if message.status == 101 {
+                connection.speech = Speech::Upgraded;
+            } else if let Some(place) = connection.open.pop_front() {
+                (self.exchanges[place].answer, self.exchanges[place].answered_us) = (message, at_us);
+            }
+        }
+        if connection.parser.is_foreign() {
+            self.others.insert((connection.speech, format!("{service}:{port}")));
+        }
+        Ok(())
+    }
+
+    /// Takes the line of a hook.
+    pub(crate) fn take_event(&mut self, at_us: u64, line: &str) {
+        self.cases.take(at_us, line);
+    }
+
+    /// Takes the tables that have changed since the last dump.
+    pub(crate) fn take_rows(&mut self, tables: Vec<TableRows>) {
+        self.has_new_rows = true;
+        self.cases.take_dump(tables);
+    }
+
+    pub(crate) fn take_note(&mut self, text: String) {
+        self.cases.note(text);
+    }
+
+    /// How many cases have ended, and how many requests were sent.
+    pub(crate) const fn progress(&self) -> (usize, usize) {
+        let (cases, requests) = self.cases.progress();
+        (cases, requests + self.exchanges.len())
+    }
+
+    /// Takes a line of the test's output.
+    pub(crate) fn hear(&mut self, line: &str) {
+        if self.lines.len() == LINES_MAX {
+            self.lines.pop_front();
+        }
+        self.lines.push_back(format!("\n  | {line}"));
+    }
+
+    /// What helps to see why the test has failed.
+    pub(crate) fn advice(&self, hosts: &[HostSpec]) -> String {
+        let advice = match self.others.first() {
+            Some((speech @ (Speech::Tls | Speech::Http2), whom)) => speech.note(whom),
+            _ if self.progress().1 == 0 => {
+                let ports: BTreeSet<u16> =
+                    hosts.iter().flat_map(|host| &host.published).map(|(port, _)| *port).collect();
+                let ports = ports.iter().map(u16::to_string).collect::<Vec<_>>().join(", ");
+                format!(
+                    "No request has reached a service. The test finds services by their names, and at localhost by the \
+                     `ports` of the compose file ({}); a service has to listen at 0.0.0.0.",
+                    if ports.is_empty() { "it has none" } else { &ports }
+                )
+            }
+            _ => {
+                "The test has to pass against services that have just started, with only the data that `prepare` gives \
+                 them. To try what was recorded anyway, append `|| true` to the command."
+                    .to_owned()
+            }
+        };
+        let cause = self.logs.explain(&self.exchanges).map(|cause| cause + "\n").unwrap_or_default();
+        format!("{}\n{cause}{advice}", self.lines.iter().map(String::as_str).collect::<String>())
+    }
+
+    /// The exchanges of a test that has passed, and notes about what else it did.
+    pub(crate) fn finish(mut self) -> Result<(Vec<Exchange>, Vec<String>), String> {
+        for (exchange, case) in self.exchanges.iter_mut().zip(&self.case_places) {
+            if let Some(case) = case {
+                self.cases.assign(*case, &mut exchange.context);
+            }
+        }
+        let dumped = self.cases.rows_of_services().unwrap_or_default();
+        let (of_hooks, mut notes) = self.cases.finish();
+        let of_cases = notes.len();
+        for (speech, whom) in &self.others {
+            // An application in the test's process talks to its stores, and fixtures repeat what a test writes to a database.
+            let is_expected =
+                !of_hooks.is_empty() || dumped.iter().any(|it| whom.split(':').next() == Some(it.service.as_str()));
+            if !is_expected {
+                notes.push(speech.note(whom));
+            }
+        }
+        if let Some(Exchange { request, .. }) = self.exchanges.iter().find(|it| it.answer.status == 0) {
+            let path = request.target.split('?').next().unwrap_or_default();
+            notes.push(format!("requests without a whole response are left out, such as {} {path}", request.method));
+        }
+        if !self.static_files.is_empty() {
+            let requests = count(self.static_files.len() as u64, "request", "requests");
+            notes.push(format!("left out: {requests} for static files"));
+        }
+        let (mut kept, mut fixture) = (Vec::new(), None);
+        for (place, mut exchange) in self.exchanges.into_iter().enumerate() {
+            // A request that is left out passes its fixture on.
+            fixture = exchange.context.fixture.take().or(fixture);
+            if exchange.answer.status != 0 && !self.static_files.contains(&place) {
+                exchange.context.fixture = fixture.take();
+                kept.push(exchange);
+            }
+        }
+        kept.extend(of_hooks);
+        let why = match self.others.first() {
+            _ if !kept.is_empty() => return Ok((kept, notes)),
+            _ if !self.static_files.is_empty() => "it asks only for static files, which are left out".to_owned(),
+            Some((speech, whom)) if *speech != Speech::Unknown => speech.note(whom),
+            _ => "if it calls the application in its own process, only the clients of Django, Starlette, FastAPI, httpx, Flask \
+                  and supertest are recorded, and only if no script replaces PYTHONPATH or NODE_OPTIONS. That takes \
+                  at least Python 3.8 or Node 16. Point another client at the running service, such as \
+                  http://localhost:8000; or click through the application in a browser, and pass the saved HAR file"
+                .to_owned(),
+        };
+        let lines = [format!("the test has passed, but has sent no request of HTTP/1 that got a response: {why}")];
+        Err([&lines[..], &notes[..of_cases]].concat().join("\n"))
+    }
+}
+
+impl Speech {
+    fn note(self, whom: &str) -> String {
+        match self {
+            Self::Tls => {
+                format!("the test speaks TLS to {whom}, which cannot be read; let it use http:// and a plain port")
+            }
+            Self::Http2 => format!("the test speaks HTTP/2 to {whom}, which is not recorded; let it use HTTP/1.1"),
+            Self::Upgraded => {
+                format!("what the test and {whom} send after an upgrade, as over a WebSocket, is not recorded")
+            }
+            Self::Unknown => format!(
+                "the test also talks to {whom} directly, not by HTTP. Trials repeat only the rows that it writes to \
+                 PostgreSQL, MySQL, MariaDB or SQLite. Put other data into a `prepare` step"
+            ),
+        }
+    }
+}
