@@ -7,23 +7,19 @@ pub(crate) mod engine {
 
     use crate::{
         error::ForkServerError,
-        run_request::Task,
+        run_request::Listener,
+        script::{ParsedPlan, Played, Receipt, Script},
         system::{HostSpec, SystemSpec},
-        trials::{Runs, runs::Observed},
     };
 
     /// There is none.
     pub(crate) struct Engine<S> {
         pub(crate) scenario: S,
         pub(crate) branches: std::sync::Arc<Branches>,
-        pub(crate) recorded: std::sync::Mutex<(usize, usize)>,
     }
 
     #[derive(Default)]
     pub(crate) struct Branches;
-
-    #[derive(Debug)]
-    pub(crate) enum Receipt {}
 
     #[expect(clippy::unused_self, reason = "as on Linux")]
     impl Branches {
@@ -51,11 +47,15 @@ pub(crate) mod engine {
             Err(ForkServerError::Unsupported)
         }
 
-        pub(crate) fn sharing(self, _: std::sync::Arc<Runs>) -> Self {
+        pub(crate) fn sharing<T>(self, _: T) -> Self {
             self
         }
 
-        pub(crate) fn observe(&self, _: Plan, _: Task, _: Option<HostSpec>) -> Result<Observed, String> {
+        pub(crate) fn record(&self, _: ParsedPlan, _: HostSpec, _: Listener<'_>) -> Result<Option<String>, String> {
+            unreachable!("there is no engine here, so nobody has one")
+        }
+
+        pub(crate) fn play(&self, _: ParsedPlan, _: Script) -> Result<Played, String> {
             unreachable!("there is no engine here, so nobody has one")
         }
     }

@@ -17,7 +17,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 
 use crate::{
     attendance::{Attendance, Stop},
-    script::{Access, Call, Heard, Hit, Moment, Script, Unloaded},
+    script::{Access, Call, Heard, Hit, Moment, ParsedPlan, Script, Unloaded},
     system::{HostSpec, SystemSpec},
     tables::{
         copying::ServiceDisk,
@@ -29,7 +29,7 @@ use crate::{
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct RunRequest {
     #[serde(serialize_with = "write_plan", deserialize_with = "read_plan")]
-    pub(crate) plan: Plan,
+    pub(crate) plan: ParsedPlan,
     pub(crate) system: SystemSpec,
     /// What customers ask at the end.
     pub(crate) inspections: Vec<Operation>,
@@ -122,7 +122,7 @@ pub(crate) fn prepared_hosts(hosts: &[HostSpec]) -> &[HostSpec] {
 
 impl RunRequest {
     /// A run that nobody watches, and in which no machine loses its power.
-    pub(crate) const fn plain(plan: Plan, system: SystemSpec, preparation: Preparation, task: Task) -> Self {
+    pub(crate) const fn plain(plan: ParsedPlan, system: SystemSpec, preparation: Preparation, task: Task) -> Self {
         Self {
             plan,
             system,
@@ -187,6 +187,12 @@ impl RunRequest {
         self.branch.map(|(after_step, seed)| Branch { after_step, seed })
     }
 }
+
+/// It takes the lines from which a test is recorded: output, packets, hooks and rows. An error ends the run.
+pub(crate) type Listener<'a> = &'a mut dyn FnMut(Line) -> Result<(), String>;
+
+/// How the text of a [`Line::Hook`] begins.
+pub(crate) const HOOK_LINE: &str = r#"{"dacapo_test":"#;
 
 /// What the supervisor tells.
 #[derive(Debug, Serialize, Deserialize)]
@@ -329,9 +335,15 @@ fn write_plan<S: Serializer>(plan: &Plan, serializer: S) -> Result<S::Ok, S::Err
     serializer.serialize_str(&plan.to_json())
 }
 
-fn read_plan<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Plan, D::Error> {
-    Plan::from_json(&String::deserialize(deserializer)?).map_err(D::Error::custom)
+fn read_plan<'de, D: Deserializer<'de>>(deserializer: D) -> Result<ParsedPlan, D::Error> {
+    Plan::from_json(&String::deserialize(deserializer)?).map(ParsedPlan::new).map_err(D::Error::custom)
 }
+
+// The properties that an ending can violate, with their sentences.
+pub(crate) const KEEPS_RUNNING: (&str, &str) =
+    ("keeps_running", "a program ends with an error only because of a fault, or if it is meant to");
+pub(crate) const STARTS_AGAIN: (&str, &str) = ("starts_again", "a program that was stopped can start again");
+pub(crate) const EVERYTHING_ENDS: (&str, &str) = ("everything_ends", "once faults stop, every request gets a response");
 
 /// How a run ended.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -13,20 +13,15 @@ use dacapo_harness::{
 use dacapo_properties::Scenario;
 
 use crate::{
-    engine::Engine,
     fork_server::ForkServerError,
     left_out,
     program::Program,
+    run_request::{EVERYTHING_ENDS, KEEPS_RUNNING, STARTS_AGAIN},
     simulation::ASKED_FOR,
     swarm::{self, FAMILIES},
     system::SystemSpec,
-    trials::Runs,
+    trials::{Runs, TrialRunner},
 };
-
-pub(crate) const KEEPS_RUNNING: (&str, &str) =
-    ("keeps_running", "a program ends with an error only because of a fault, or if it is meant to");
-pub(crate) const STARTS_AGAIN: (&str, &str) = ("starts_again", "a program that was stopped can start again");
-pub(crate) const EVERYTHING_ENDS: (&str, &str) = ("everything_ends", "once faults stop, every request gets a response");
 
 /// What is checked in every run of programs, besides the properties of its scenario: names and sentences.
 #[doc(hidden)]
@@ -39,7 +34,7 @@ pub fn can_meet(family: Family) -> bool {
 }
 
 /// Carries out the plans of a scenario whose hosts are programs. Tests use [`Simulation`](crate::Simulation).
-pub struct ProgramRunner<S>(Engine<S>);
+pub struct ProgramRunner<S>(TrialRunner<S>);
 
 // Released programs may rely on these. The scenario of the calm runs would take them away, although no run changes it.
 impl<S: UnwindSafe> UnwindSafe for ProgramRunner<S> {}
@@ -60,7 +55,7 @@ impl<S: Scenario> ProgramRunner<S> {
         settling: Duration,
         recovery: Duration,
     ) -> Result<Self, ForkServerError> {
-        Engine::start(scenario, SystemSpec::of(programs, settling, recovery)).map(Self)
+        TrialRunner::start(scenario, SystemSpec::of(programs, settling, recovery)).map(Self)
     }
 
     /// Lets its trials share their calm runs with those of other runners.

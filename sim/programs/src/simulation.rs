@@ -20,13 +20,12 @@ use dacapo_properties::{Operation, Property, Scenario, ServiceSpec, of_programs,
 
 use crate::{
     compose::{Compose, Origin},
-    engine::Engine,
     entry::{self, AnyError},
     fork_server::ForkServerError,
     program::{self, Program},
     swarm::{LASTING, USUAL_RUN_US},
     system::SystemSpec,
-    trials::Test,
+    trials::{Test, TrialRunner},
 };
 
 /// What programs do by themselves when all is over has this long.
@@ -359,8 +358,8 @@ impl Simulation {
         definition.validate(&cast, of_bus.map(|promise| promise.name).collect())?;
         let programs: Vec<Program> = self.programs.iter().map(|it| it.clone().without(self.without.clone())).collect();
         let system = SystemSpec { client: self.client, ..SystemSpec::of(&programs, self.settle, self.recovery) };
-        let engine = match Engine::start(Composed(self.clone()), system.clone()) {
-            Ok(engine) => engine,
+        let runner = match TrialRunner::start(Composed(self.clone()), system.clone()) {
+            Ok(runner) => runner,
             Err(ForkServerError::Unsupported) => {
                 #[expect(clippy::print_stderr, reason = "whoever reads the test's output has to know")]
                 {
@@ -376,10 +375,10 @@ impl Simulation {
         }
         if self.test.is_named() {
             return self
-                .check_trials(&self.test, (engine, system), which, environment)
+                .check_trials(&self.test, (runner, system), which, environment)
                 .and_then(|checked| self.judge_substitutes(checked));
         }
-        let attended = crate::hold::of_test(&engine)?;
+        let attended = crate::hold::of_test(&runner)?;
         let check = Check {
             change: &|plan: &mut Plan| {
                 self.set_details(plan);
@@ -388,7 +387,7 @@ impl Simulation {
             },
             profile: &profile,
             jobs: std::thread::available_parallelism().map_or(1, usize::from),
-            ..self.definition.check(attended.as_deref().unwrap_or(&engine))
+            ..self.definition.check(attended.as_deref().unwrap_or(&runner))
         };
         self.judge_substitutes(check.run(which, environment)?)
     }

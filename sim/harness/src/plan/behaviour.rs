@@ -99,7 +99,12 @@ impl Plan {
     /// Derives the behaviour from the signs of the plan's age. Nothing else looks at those.
     #[doc(hidden)]
     pub fn behaviour(&self) -> Behaviour {
-        let details = self.details();
+        self.behaviour_with(&self.details())
+    }
+
+    /// Its behaviour, for a caller that has parsed its details.
+    #[doc(hidden)]
+    pub fn behaviour_with(&self, details: &super::PlanDetails) -> Behaviour {
         let (version_3, has_linux, revision_1) = (self.version >= 3, details.linux.is_some(), details.revision >= 1);
         let (version_4, revision_2) = (self.version >= 4, details.revision >= 2);
         Behaviour {

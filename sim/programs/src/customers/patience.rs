@@ -5,7 +5,9 @@
 
 use std::ops::Range;
 
-use dacapo_harness::{Plan, Trigger, fault::points};
+use dacapo_harness::{Trigger, fault::points};
+
+use crate::script::ParsedPlan;
 
 /// How long a customer waits where no fault is on. After that it waits twice as long.
 const CALM_US: u64 = 60_000_000;
@@ -22,7 +24,7 @@ pub(crate) struct Patience {
 
 impl Patience {
     #[expect(clippy::single_range_in_vec_init, reason = "it is a list of stretches of time")]
-    pub(crate) fn of(plan: &Plan) -> Self {
+    pub(crate) fn of(plan: &ParsedPlan) -> Self {
         let (default_us, end_us) = (plan.settings.attempt_deadline_us, plan.settings.duration_us);
         let begins = |fault: &dacapo_harness::Fault| match fault.trigger {
             Trigger::At { us } if us <= end_us => Some(us..us.saturating_add(fault.duration_us).min(end_us) + 1),

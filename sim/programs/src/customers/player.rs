@@ -134,7 +134,7 @@ impl Player {
             point += 1;
         };
         let (_, sequel) = trunk::split(&whole).expect("it has this trunk");
-        let trial = whole.plan.details().trial.unwrap_or_default();
+        let trial = whole.plan.trial().cloned().unwrap_or_default();
         self.state.borrow_mut().secrets.extend(trial.secrets.iter().cloned());
         Self { state: self.state, recovery: self.recovery, ..Self::of(&whole, trial) }.play(&sequel.0).await;
     }

@@ -99,8 +99,8 @@ impl Observer {
             services: hosts.iter().map(|it| (it.service.to_string(), !it.network.public_names.is_empty())).collect(),
             capture: Capture::since(request.plan.details().epoch_us()),
             bus: hosts.iter().position(|host| host.is_bus),
-            secrets: request.plan.details().trial.map(|trial| trial.secrets).unwrap_or_default(),
-            racer: request.plan.details().trial.map(|_| hosts.len()),
+            secrets: request.plan.trial().map(|trial| trial.secrets.clone()).unwrap_or_default(),
+            racer: request.plan.trial().map(|_| hosts.len()),
             ..Self::default()
         };
         observer.secrets.extend(given_secrets(hosts, &request.plan));

@@ -14,6 +14,7 @@ use crate::{
     prepared::{self, Prepared},
     program::ProgramSpec,
     run_request::prepared_hosts,
+    script::ParsedPlan,
     system::{CodeSpec, HostSpec, Stage, SystemSpec},
 };
 
@@ -22,8 +23,8 @@ const SEED: u64 = u64::from_be_bytes(*b"database");
 
 impl<S: Scenario> Engine<S> {
     /// Notes in the system from which results its databases begin, and returns those. `plan` is that of the preparation.
-    pub(super) fn prepare_databases(&self, system: &mut SystemSpec, plan: &Plan) -> io::Result<Vec<Prepared>> {
-        let (plan, mut results) = (Plan { seed: SEED, ..plan.clone() }, Vec::new());
+    pub(super) fn prepare_databases(&self, system: &mut SystemSpec, plan: &ParsedPlan) -> io::Result<Vec<Prepared>> {
+        let (plan, mut results) = (ParsedPlan::new(Plan { seed: SEED, ..Plan::clone(plan) }), Vec::new());
         for n in 0..system.hosts.len() {
             if !may_start_alone(&system.hosts[n], &system.hosts) {
                 continue;

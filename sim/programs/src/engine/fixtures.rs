@@ -5,13 +5,14 @@ use std::{
     sync::{Arc, Mutex, PoisonError},
 };
 
-use dacapo_harness::{Plan, RunOptions, verify::Calls};
+use dacapo_harness::RunOptions;
 use dacapo_properties::Scenario;
 
-use super::{Engine, Run, unjudged};
+use super::{Engine, Run};
 use crate::{
     prepared::Variant,
     run_request::{RunRequest, Task},
+    script::ParsedPlan,
     tables::fixtures::{Fixtures, Wanted},
 };
 
@@ -22,19 +23,19 @@ const KEPT_ROWS_MAX: usize = 200_000;
 pub(super) type KeptFixtures = Mutex<BTreeMap<(Variant, Wanted), Fixtures>>;
 
 impl<S: Scenario> Engine<S> {
-    pub(super) fn finish_readings(&self, plan: &Plan, run: &mut Run) {
+    pub(super) fn finish_readings(&self, plan: &ParsedPlan, run: &mut Run) {
         for raw in std::mem::take(&mut run.raw_readings) {
-            run.observed.played.readings.push(raw.finish(&|wanted| self.fixtures(plan, &wanted)));
+            run.played.readings.push(raw.finish(&|wanted| self.fixtures(plan, &wanted)));
         }
     }
 
-    fn fixtures(&self, plan: &Plan, wanted: &Wanted) -> Fixtures {
+    fn fixtures(&self, plan: &ParsedPlan, wanted: &Wanted) -> Fixtures {
         let mut kept = self.fixtures.lock().unwrap_or_else(PoisonError::into_inner);
         if kept.values().flatten().map(|dump| dump.row_count()).sum::<usize>() > KEPT_ROWS_MAX {
             kept.clear();
         }
         let read = || {
-            let calm = self.request(Plan { faults: Vec::new(), ..plan.clone() }, &RunOptions::default());
+            let calm = self.request(plan.clone().without_faults(), &RunOptions::default());
             self.read_fixtures(calm, wanted).map_err(|why| format!("when it starts alone, {why}"))
         };
         kept.entry((self.variant(plan), wanted.clone())).or_insert_with(read).clone()
@@ -43,8 +44,7 @@ impl<S: Scenario> Engine<S> {
     /// Reads them from the disks with which a run without faults begins.
     pub(super) fn read_fixtures(&self, calm: RunRequest, wanted: &Wanted) -> Fixtures {
         let request = RunRequest { task: Task::ReadFixtures(wanted.clone()), attendance: None, ..calm };
-        let mut run =
-            self.carry_out(&request, &mut unjudged(), &mut Calls::default(), None).map_err(|it| it.to_string())?;
+        let mut run = self.run_unjudged(&request, None).map_err(|it| it.to_string())?;
         run.fixtures.take().map(Arc::new).ok_or_else(|| run.why_it_ended())
     }
 }

@@ -10,6 +10,7 @@ use dacapo_harness::{Plan, recorder::Recorded};
 use crate::{
     protocols::secrets::{self, PlanSecrets, is_distinctive, is_secret, without},
     root::MountSource,
+    script::ParsedPlan,
     system::HostSpec,
 };
 
@@ -40,15 +41,15 @@ pub(crate) fn given_secrets(hosts: &[HostSpec], plan: &Plan) -> BTreeSet<String>
     all
 }
 
-pub(super) fn mask_run(recorded: &mut Recorded, hosts: &[HostSpec], plan: &Plan) {
+pub(super) fn mask_run(recorded: &mut Recorded, hosts: &[HostSpec], plan: &ParsedPlan) {
     if recorded.records.is_empty() && recorded.violation.is_none() {
         return;
     }
     let mut known = given_secrets(hosts, plan);
     if let Some(violation) = &mut recorded.violation {
         // Findings are grouped and accepted by the route at the start of their message.
-        let route = plan.details().trial.map(|trial| trial.route).filter(|it| violation.message.starts_with(it));
-        let (route, rest) = violation.message.split_at(route.map_or(0, |route| route.len()));
+        let route = plan.trial().map(|trial| trial.route.as_str()).filter(|it| violation.message.starts_with(it));
+        let (route, rest) = violation.message.split_at(route.map_or(0, str::len));
         violation.message = format!("{route}{}", without(rest, &known));
     }
     known.extend(path_tokens(&recorded.records, hosts).into_iter().take(PATH_TOKENS_MAX));
@@ -57,7 +58,7 @@ pub(super) fn mask_run(recorded: &mut Recorded, hosts: &[HostSpec], plan: &Plan)
     }
 }
 
-pub(super) fn mask_record(what: &mut What, known: &BTreeSet<String>) {
+pub(crate) fn mask_record(what: &mut What, known: &BTreeSet<String>) {
     let mask = |text: &mut String| *text = without(text, known);
     match what {
         What::Said { text }

@@ -2,13 +2,14 @@
 
 use std::{io, path::Path, sync::PoisonError};
 
-use dacapo_harness::{Plan, PlanError, Settings, plan, verify::Calls};
+use dacapo_harness::{Plan, PlanError, Settings, plan};
 use dacapo_properties::Scenario;
 
-use super::{Engine, unjudged};
+use super::Engine;
 use crate::{
     prepared::{Prepared, Variant},
     run_request::{Ending, Preparation, RunRequest, Task, prepared_hosts},
+    script::ParsedPlan,
     system::SystemSpec,
 };
 
@@ -24,13 +25,13 @@ pub(super) struct Basis {
 
 impl<S: Scenario> Engine<S> {
     /// Has the steps of preparation run, unless that was done.
-    pub(super) fn prepare(&self, plan: &Plan) -> Result<(), PlanError> {
+    pub(super) fn prepare(&self, plan: &ParsedPlan) -> Result<(), PlanError> {
         if prepared_hosts(&self.system.hosts).is_empty() {
             return Ok(());
         }
         let variant = self.variant(plan);
         let make = || {
-            let plan = plan_of(variant);
+            let plan = ParsedPlan::new(plan_of(variant));
             let basis = self.basis_of(self.system.clone(), &plan)?;
             if plan.behaviour().single_start { self.started_once(basis, &plan) } else { Ok(basis) }
         };
@@ -40,7 +41,7 @@ impl<S: Scenario> Engine<S> {
     }
 
     /// The system and the preparation for the request of a run.
-    pub(super) fn beginning(&self, plan: &Plan) -> (SystemSpec, Preparation) {
+    pub(super) fn beginning(&self, plan: &ParsedPlan) -> (SystemSpec, Preparation) {
         let all = self.prepared.lock().unwrap_or_else(PoisonError::into_inner);
         let Some(Ok(Basis { system, prepared })) = all.get(&self.variant(plan)) else {
             return (self.system.clone(), Preparation::None);
@@ -49,7 +50,7 @@ impl<S: Scenario> Engine<S> {
     }
 
     /// Installed programs are prepared as they were for the oldest plans, unless `driver_opts` change their disks. Images came with revision 1.
-    pub(super) fn variant(&self, plan: &Plan) -> Variant {
+    pub(super) fn variant(&self, plan: &ParsedPlan) -> Variant {
         let (details, has_images) = (plan.details(), self.system.hosts.iter().any(|host| host.root.is_some()));
         let has_drivers = self.system.hosts.iter().any(|host| !host.plain_volumes.is_empty());
         let follows_plan = has_images || has_drivers && plan.behaviour().compose_keys;
@@ -57,7 +58,7 @@ impl<S: Scenario> Engine<S> {
     }
 
     /// Prepares a system, or finds its result in the cache. `plan` is that of the preparation.
-    pub(super) fn basis_of(&self, system: SystemSpec, plan: &Plan) -> io::Result<Basis> {
+    pub(super) fn basis_of(&self, system: SystemSpec, plan: &ParsedPlan) -> io::Result<Basis> {
         if prepared_hosts(&system.hosts).is_empty() {
             return Ok(Basis { system, prepared: None });
         }
@@ -70,10 +71,10 @@ impl<S: Scenario> Engine<S> {
         Ok(Basis { system, prepared: Some(prepared) })
     }
 
-    pub(super) fn run_steps(&self, system: &SystemSpec, plan: &Plan, result: &Path) -> io::Result<()> {
+    pub(super) fn run_steps(&self, system: &SystemSpec, plan: &ParsedPlan, result: &Path) -> io::Result<()> {
         let request =
             RunRequest::plain(plan.clone(), system.clone(), Preparation::Make(result.to_owned()), Task::Workload);
-        let run = self.carry_out(&request, &mut unjudged(), &mut Calls::default(), None);
+        let run = self.run_unjudged(&request, None);
         let run = run.map_err(|error| io::Error::other(format!("the preparation failed: {error}")))?;
         match run.ending {
             Some(Ending::Done) => Ok(()),
@@ -89,7 +90,7 @@ fn plan_of(variant: Variant) -> Plan {
     let (scenario, profile, mask, operations, faults, bug) = Default::default();
     let (version, seed, settings) = (plan::VERSION, PREPARATION_SEED, Settings::plain());
     let mut plan = Plan { version, seed, scenario, profile, settings, mask, operations, faults, bug };
-    let mut details = plan.details();
+    let mut details = plan::PlanDetails::default();
     (details.date_us, details.revision) = (variant.date_us, variant.revision);
     plan.set_details(&details);
     plan

@@ -11,16 +11,16 @@ use std::{
     fs, io,
 };
 
-use dacapo_harness::{Plan, verify::Calls};
+use dacapo_harness::Plan;
 use dacapo_properties::Scenario;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::{Engine, preparing::Basis, unjudged};
+use super::{Engine, preparing::Basis};
 use crate::{
     prepared::{Prepared, tell_once},
     run_request::{Preparation, RunRequest, SecondStart, Task},
-    script::{Role, Table},
+    script::{ParsedPlan, Role, Table},
     system::{HostSpec, SystemSpec},
     tables::has_time_of_day,
 };
@@ -40,7 +40,7 @@ struct Verdict {
 
 impl<S: Scenario> Engine<S> {
     /// Postpones services until no second start has an effect. `plan` is that of the preparation.
-    pub(super) fn started_once(&self, mut basis: Basis, plan: &Plan) -> io::Result<Basis> {
+    pub(super) fn started_once(&self, mut basis: Basis, plan: &ParsedPlan) -> io::Result<Basis> {
         while let Some(prepared) = basis.prepared.as_ref().filter(|_| basis.system.hosts.iter().any(is_by_default)) {
             let verdict = self.verdict(&basis.system, prepared, plan)?;
             let Some(system) = verdict.postponing(&basis.system) else {
@@ -57,12 +57,13 @@ impl<S: Scenario> Engine<S> {
         Ok(basis)
     }
 
-    fn verdict(&self, system: &SystemSpec, prepared: &Prepared, plan: &Plan) -> io::Result<Verdict> {
+    fn verdict(&self, system: &SystemSpec, prepared: &Prepared, plan: &ParsedPlan) -> io::Result<Verdict> {
         let file = prepared.folder.join(VERDICT);
         if let Ok(kept) = serde_json::from_slice(&fs::read(&file).unwrap_or_default()) {
             return Ok(kept);
         }
-        let (plan, preparation) = (Plan { seed: SEED, ..plan.clone() }, Preparation::Made(prepared.folder.clone()));
+        let (plan, preparation) =
+            (ParsedPlan::new(Plan { seed: SEED, ..Plan::clone(plan) }), Preparation::Made(prepared.folder.clone()));
         let verdict = self.start_again(&RunRequest::plain(plan, system.clone(), preparation, Task::StartAgain))?;
         // Whoever does not find the file whole comes to the same verdict again.
         let _ = fs::write(file, serde_json::to_vec(&verdict)?);
@@ -71,7 +72,7 @@ impl<S: Scenario> Engine<S> {
 
     fn start_again(&self, request: &RunRequest) -> io::Result<Verdict> {
         let failed = |why: String| io::Error::other(format!("the second start in the preparation failed: {why}"));
-        let run = self.carry_out(request, &mut unjudged(), &mut Calls::default(), None);
+        let run = self.run_unjudged(request, None);
         let run = run.map_err(|error| failed(error.to_string()))?;
         let Some(SecondStart { mut effects, calls, readings }) = run.second_start else {
             return Err(failed(run.why_it_ended()));

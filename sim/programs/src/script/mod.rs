@@ -20,7 +20,7 @@ use serde::{Deserialize, Serialize};
 pub(crate) use self::{
     evidence::{Call, Column, Hit, Reading, Role, Table},
     footprint::{Access, AccessKind, Footprint, Resource},
-    plans::{blank, calm},
+    plans::{ParsedPlan, blank, calm},
     response::{Answer, shape, split_url, text_of},
 };
 use crate::refusals::Refusals;
@@ -152,12 +152,15 @@ pub(crate) struct Unloaded {
     pub(crate) why: String,
 }
 
+/// What the engine needs to compare a branch with its cold run later. Nobody else reads it.
+pub(crate) type Receipt = Box<dyn std::any::Any + Send + Sync>;
+
 /// What came of a script.
 #[derive(Debug, Default)]
 pub(crate) struct Played {
     pub(crate) heard: Vec<Heard>,
     /// Only of a branch that was not compared with its cold run.
-    pub(crate) receipt: Option<crate::engine::Receipt>,
+    pub(crate) receipt: Option<Receipt>,
     /// Only of a run without faults.
     pub(crate) moments: Vec<Moment>,
     /// Only of a run that is traced.

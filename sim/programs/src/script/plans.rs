@@ -1,12 +1,61 @@
-//! The plans of the runs beside trials.
+//! A plan that is parsed once, and the plans of the runs beside trials.
+
+use std::{
+    ops::Deref,
+    sync::{Arc, OnceLock},
+};
 
 use dacapo_harness::{
     Plan, Settings,
-    plan::{self, Linux, PlanDetails, StoreKind, Trial},
+    plan::{self, Behaviour, Linux, PlanDetails, StoreKind, Trial},
 };
 
 /// A run ends with its script or its test, and after this time at the latest.
 const LASTING_US: u64 = 2 * 3_600_000_000;
+
+/// A plan that parses its details once, also for its copies. They hold its trial with all fixtures, as JSON.
+#[derive(Debug, Clone)]
+pub(crate) struct ParsedPlan {
+    plan: Plan,
+    details: Arc<OnceLock<PlanDetails>>,
+}
+
+impl ParsedPlan {
+    pub(crate) fn new(plan: Plan) -> Self {
+        Self { plan, details: Arc::default() }
+    }
+
+    pub(crate) fn details(&self) -> &PlanDetails {
+        self.details.get_or_init(|| self.plan.details())
+    }
+
+    pub(crate) fn trial(&self) -> Option<&Trial> {
+        self.details().trial.as_ref()
+    }
+
+    pub(crate) fn behaviour(&self) -> Behaviour {
+        self.plan.behaviour_with(self.details())
+    }
+
+    /// The plan as it runs. The seed of a plan with a trial is only its number, and the trial has that of the run.
+    pub(crate) fn with_seed_of_trial(mut self) -> Self {
+        self.plan.seed = self.trial().map_or(self.seed, |trial| trial.seed);
+        self
+    }
+
+    pub(crate) fn without_faults(mut self) -> Self {
+        self.plan.faults.clear();
+        self
+    }
+}
+
+impl Deref for ParsedPlan {
+    type Target = Plan;
+
+    fn deref(&self) -> &Plan {
+        &self.plan
+    }
+}
 
 /// What all plans of a test have in common.
 pub(crate) fn blank(scenario: &str) -> Plan {
@@ -22,14 +71,18 @@ pub(crate) fn blank(scenario: &str) -> Plan {
 
 /// A plan with the requests of this trial, and without all in which its trials differ.
 pub(crate) fn calm(plan: &Plan, trial: &Trial) -> Plan {
-    let (mut details, mut bare) = (plan.details(), Trial::default());
+    calm_with(&plan.settings, plan.details(), trial)
+}
+
+pub(super) fn calm_with(settings: &Settings, mut details: PlanDetails, trial: &Trial) -> Plan {
+    let mut bare = Trial::default();
     (bare.seed, bare.keeps_cookies, bare.asks_one_instance) =
         (trial.seed, trial.keeps_cookies, trial.asks_one_instance);
     bare.revision = trial.revision;
     bare.requests.clone_from(&trial.requests);
     bare.tables.clone_from(&trial.tables);
     (details.trial, details.linux) = (Some(bare), Some(Linux::default()));
-    let mut calm = Plan { settings: plan.settings.clone(), ..blank("") };
+    let mut calm = Plan { settings: settings.clone(), ..blank("") };
     calm.set_details(&details);
     calm
 }

@@ -13,7 +13,7 @@ use dacapo_harness::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::{Move, Part, Script, calm, wait_us};
+use super::{Move, ParsedPlan, Part, Script, plans::calm_with, wait_us};
 use crate::{
     protocols::secrets::masked,
     run_request::{RunRequest, Task},
@@ -44,16 +44,17 @@ impl Handover {
 /// Returns the request for the start of a run; none if the run has no trunk.
 pub(crate) fn start(request: &RunRequest) -> Option<RunRequest> {
     let whole = &request.plan;
-    let (trial, mut bare) = (split(request).and_then(|_| whole.details().trial)?, Trial::default());
+    let (trial, mut bare) = (split(request).and_then(|_| whole.trial())?, Trial::default());
     (bare.revision, bare.seed, bare.keeps_cookies) = (trial.revision, trial.seed, trial.keeps_cookies);
     // The start waits for each service that is asked at any time.
-    let services: BTreeSet<_> = trial.requests.into_iter().map(|request| request.service).collect();
+    let services: BTreeSet<_> = trial.requests.iter().map(|request| request.service.clone()).collect();
     bare.requests.extend(services.into_iter().map(|service| TrialRequest::new(0, service, 0, String::new())));
-    let mut plan = Plan { seed: whole.seed, bug: whole.bug, ..calm(whole, &bare) };
+    let mut plan =
+        Plan { seed: whole.seed, bug: whole.bug, ..calm_with(&whole.settings, whole.details().clone(), &bare) };
     if whole.faults.iter().any(|fault| !matches!(fault.trigger, Trigger::On { .. })) {
         plan.faults.clone_from(&whole.faults);
     }
-    let task = Task::Play(Script(vec![Move::BranchPoint]));
+    let (plan, task) = (ParsedPlan::new(plan), Task::Play(Script(vec![Move::BranchPoint])));
     let mut start = RunRequest { plan, task, inspections: Vec::new(), allows_exits: false, ..request.clone() };
     // Trials and calm runs differ in this, and neither uses it.
     start.system.settle_us = 0;
@@ -63,7 +64,7 @@ pub(crate) fn start(request: &RunRequest) -> Option<RunRequest> {
 /// Returns the legs of a run's trunk.
 pub(crate) fn legs(request: &RunRequest) -> Vec<Leg> {
     let Some((trunk, _)) = split(request) else { return Vec::new() };
-    legs_of(trunk, &request.plan.details().trial.unwrap_or_default())
+    legs_of(trunk, request.plan.trial().unwrap_or(&Trial::default()))
 }
 
 /// The pause before a request ends the leg before it. Programs are calmest there, and a trial of that request waits as long.

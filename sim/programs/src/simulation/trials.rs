@@ -11,13 +11,12 @@ use dacapo_properties::Scenario;
 
 use super::{Composed, Simulation};
 use crate::{
-    engine::Engine,
     system::SystemSpec,
-    trials::{Runs, Suite, Test},
+    trials::{Runs, Suite, Test, TrialRunner},
 };
 
 struct Trials {
-    engine: Engine<Composed>,
+    runner: TrialRunner<Composed>,
     /// A saved plan needs none.
     suite: Option<Suite>,
     is_strict: bool,
@@ -27,20 +26,20 @@ impl Simulation {
     pub(super) fn check_trials(
         &self,
         test: &Test,
-        (engine, system): (Engine<Composed>, SystemSpec),
+        (runner, system): (TrialRunner<Composed>, SystemSpec),
         mut which: Which,
         environment: Environment,
     ) -> Result<Checked, CheckError> {
         let wrong = |why: String| SetupError::Plan { whose: "the test".to_owned(), error: PlanError::Malformed(why) };
         let runs = Runs::start(system, test.clone(), Arc::default()).map_err(|error| wrong(error.to_string()))?;
         let is_strict = self.details.strict_folders;
-        let mut trials = Trials { engine: engine.sharing(Arc::clone(&runs)), suite: None, is_strict };
+        let mut trials = Trials { runner: runner.sharing(Arc::clone(&runs)), suite: None, is_strict };
         #[expect(clippy::print_stderr, reason = "it is the output of a test")]
         let tell = |label: &str, line: &str| eprintln!("{label}: {line}");
         if let Which::Seeds(seeds) = &mut which {
             let (name, profile) = (self.definition.name, &self.definition.profile);
-            let suite =
-                Suite::learn(runs, name, profile, &|plan| self.set_details(plan), &tell, &|_| {}).map_err(wrong)?;
+            let suite = Suite::learn(Arc::clone(&runs), name, profile, &|plan| self.set_details(plan), &tell, &|_| {})
+                .map_err(wrong)?;
             seeds.retain(|seed| suite.has(*seed));
             if !suite.has(1) {
                 return Err(CheckError::Inconclusive { missed: vec![Suite::EMPTY.to_owned()], seeds: 0 });
@@ -57,7 +56,7 @@ impl Simulation {
             tell(label, &line);
         }
         let checked = checked?;
-        if trials.engine.branches.are_in_doubt() {
+        if runs.branches().are_in_doubt() {
             return Err(CheckError::Inconclusive { missed: vec![Suite::DOUBT.to_owned()], seeds: checked.seeds.len() });
         }
         Ok(checked)
@@ -66,7 +65,7 @@ impl Simulation {
 
 impl Runner for Trials {
     fn scenario(&self) -> &dyn Scenario {
-        self.engine.scenario()
+        self.runner.scenario()
     }
 
     /// `DACAPO_SEEDS` is meant for all tests of a package, and may go beyond the last trial. Those seeds begin anew.
@@ -78,10 +77,10 @@ impl Runner for Trials {
     }
 
     fn run(&self, plan: &Plan, options: &RunOptions) -> Result<Outcome, PlanError> {
-        self.engine.run(plan, options)
+        self.runner.run(plan, options)
     }
 
     fn run_audited(&self, plan: &Plan, options: &RunOptions, calls: &mut Calls) -> Result<Outcome, PlanError> {
-        self.engine.run_audited(plan, options, calls)
+        self.runner.run_audited(plan, options, calls)
     }
 }

@@ -9,8 +9,7 @@ use super::{Run, folds, inbox::Heard};
 use crate::{
     hosted::{Hosted, Note},
     refusals,
-    run_request::{Audit, Ending, Line, Seen},
-    trials::record::hooks,
+    run_request::{Audit, Ending, HOOK_LINE, Line, Seen},
     warning::Warning,
 };
 
@@ -86,7 +85,7 @@ impl Run<'_> {
     fn take(&mut self, n: usize, heard: Heard) -> io::Result<()> {
         match heard {
             Heard::Report(line) if line.starts_with(folds::BEGIN) => self.take_fold(n, &line),
-            Heard::Report(line) if line.starts_with(hooks::BEGIN) && self.specs.get(n).is_some_and(|it| it.is_test) => {
+            Heard::Report(line) if line.starts_with(HOOK_LINE) && self.specs.get(n).is_some_and(|it| it.is_test) => {
                 self.dump_for_hook(&line)?;
                 self.tell(&Line::Hook(self.plan_us(), line))
             }

@@ -163,7 +163,7 @@ fn carry_out(socket: UnixStream) -> io::Result<()> {
 struct Run<'a> {
     request: &'a RunRequest,
     specs: &'a [HostSpec],
-    details: PlanDetails,
+    details: &'a PlanDetails,
     behaviour: Behaviour,
     out: BufWriter<UnixStream>,
     chance: Chance,

@@ -1,9 +1,7 @@
 //! What depends on the length of an outage: the time for recovery, and the waits of programs that end during it.
 
-use dacapo_harness::Plan;
-
 use super::{Run, SECOND_NS, US_NS, starts::RESTART_NS};
-use crate::swarm::is_outage;
+use crate::{script::ParsedPlan, swarm::is_outage};
 
 /// The time for recovery after short outages, unless the user allows more. Fail-overs take their time.
 const RECOVERY_NS: u64 = 60 * SECOND_NS;
@@ -16,7 +14,7 @@ const STABLE_NS: u64 = 10 * SECOND_NS;
 
 /// What a plan adds to each time for recovery. Who doubles a wait after each failure may wait for as long again as the outage
 /// has lasted, and with jitter for longer.
-pub(super) fn grace_ns(plan: &Plan) -> u64 {
+pub(super) fn grace_ns(plan: &ParsedPlan) -> u64 {
     let outages = plan.faults.iter().filter(|fault| is_outage(&fault.what)).map(|fault| fault.duration_us);
     let longest_ns = outages.max().unwrap_or_default().min(plan.settings.duration_us) * US_NS;
     if plan.behaviour().long_outages && longest_ns > SHORT_OUTAGE_NS { 2 * longest_ns } else { 0 }

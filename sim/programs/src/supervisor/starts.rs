@@ -98,11 +98,8 @@ struct Failing {
 impl Start {
     pub(super) fn of(request: &RunRequest, spec: &HostSpec) -> Self {
         let is_asked = request.plan.operations.iter().chain(&request.inspections).any(|it| it.service == spec.service);
-        let is_tried = request
-            .plan
-            .details()
-            .trial
-            .is_some_and(|trial| trial.requests.iter().any(|it| it.service == spec.service));
+        let is_tried =
+            request.plan.trial().is_some_and(|trial| trial.requests.iter().any(|it| it.service == spec.service));
         let is_asked = is_asked || is_tried || spec.is_bus || request.is_of_test() && !spec.published.is_empty();
         Self {
             awaits_health: spec.health.is_some() && !spec.is_client,

@@ -1,7 +1,7 @@
 //! A test that a team already has, as the source of trials. The application is its own oracle: what reads show after a race or
 //! a crash must equal what they show in some calm, serial run.
 //!
-//! The steps are `record`, `learn`, `choose`, `compare` and `judge`. `runs` carries out the calm runs that they ask for.
+//! The steps are `record`, `learn`, `choose`, `compare` and `judge`. `runner` carries out a trial, and `runs` all calm runs.
 
 mod choose;
 mod compare;
@@ -9,18 +9,24 @@ pub(crate) mod judge;
 mod learn;
 mod progress;
 pub(crate) mod record;
-pub(crate) mod runs;
+#[cfg(all(target_os = "linux", not(elsewhere)))]
+mod runner;
+mod runs;
 #[cfg(test)]
 mod tests;
 
 use std::path::{Path, PathBuf};
 
 use self::record::har;
+#[cfg(all(target_os = "linux", not(elsewhere)))]
+pub(crate) use self::runner::TrialRunner;
 pub use self::{
     choose::Suite,
     judge::{ALL_TRIAL_PROPERTIES, TRIAL_PROPERTIES},
     runs::Runs,
 };
+#[cfg(any(not(target_os = "linux"), elsewhere))]
+pub(crate) use crate::engine::Engine as TrialRunner;
 
 /// A passing test that speaks HTTP to the programs. Its requests are recorded once, and then raced and struck by crashes.
 ///

@@ -14,11 +14,13 @@ use super::runs::Runs;
 const TIMES_MAX: usize = 16;
 
 #[derive(Default)]
-pub(super) struct Progress(Mutex<State>);
+pub(crate) struct Progress(Mutex<State>);
 
 #[derive(Default)]
 struct State {
     stage: String,
+    /// How many cases and requests the hooks of a running test have told.
+    recorded: (usize, usize),
     runs: u64,
     /// The real times of the latest runs.
     times: VecDeque<Duration>,
@@ -27,9 +29,8 @@ struct State {
 impl Runs {
     /// Says in a few words how far learning is.
     pub fn progress(&self) -> String {
-        let (cases, requests) = *self.engine.recorded.lock().unwrap_or_else(PoisonError::into_inner);
         match &*self.progress.state() {
-            State { runs: 0, .. } if cases + requests > 0 => {
+            State { runs: 0, recorded: (cases, requests), .. } if cases + requests > 0 => {
                 format!("recording case {}, request {requests}", cases + 1)
             }
             State { stage, runs: 0, .. } => stage.clone(),
@@ -41,6 +42,10 @@ impl Runs {
 impl Progress {
     pub(super) fn set_stage(&self, stage: impl Into<String>) {
         self.state().stage = stage.into();
+    }
+
+    pub(super) fn set_recorded(&self, recorded: (usize, usize)) {
+        self.state().recorded = recorded;
     }
 
     /// Makes a run, and counts it.

@@ -24,11 +24,9 @@ use crate::{
     engine::{Branches, Engine},
     error::ForkServerError,
     program::Program,
-    run_request::Task,
     scenario::ProgramScenario,
-    script::{Move, Part, Played, REST_US, Script, Way, calm, staged},
+    script::{Move, ParsedPlan, Part, Played, REST_US, Script, Way, calm, staged},
     system::{HostSpec, SystemSpec},
-    tables::copying::ServiceDisk,
 };
 
 /// When the answers that are remembered take more bytes, all are forgotten.
@@ -39,20 +37,10 @@ pub(super) const RECORDING_SEED: u64 = 7;
 
 type Kept = Arc<OnceLock<Result<Arc<Played>, String>>>;
 
-/// What the engine keeps of a run that records or plays a test.
-#[derive(Debug, Default)]
-pub(crate) struct Observed {
-    pub(crate) recording: Recording,
-    /// How the test has failed, if it has.
-    pub(crate) test_failure: Option<String>,
-    pub(crate) service_disk: Option<ServiceDisk>,
-    pub(crate) played: Played,
-}
-
 /// An engine of its own, whose runs nobody watches.
 #[doc(hidden)]
 pub struct Runs {
-    pub(crate) engine: Engine<ProgramScenario>,
+    pub(super) engine: Engine<ProgramScenario>,
     pub(super) hosts: Vec<HostSpec>,
     pub(super) test: Test,
     pub(super) examined: Examined,
@@ -86,23 +74,32 @@ impl Runs {
 
     /// Runs the test. Returns its exchanges, and notes.
     pub(super) fn record(&self, blank: &Plan) -> Result<(Vec<Exchange>, Vec<String>), String> {
-        let plan = Plan { seed: RECORDING_SEED, ..blank.clone() };
+        let plan = ParsedPlan::new(Plan { seed: RECORDING_SEED, ..blank.clone() });
         let host = recording::host(&self.test, &self.hosts);
-        let mut run = self.engine.observe(plan.clone(), Task::Record, Some(host.clone()))?;
-        if let Some(disk) = run.service_disk.take() {
-            run = self.engine.observe(plan, Task::Record, Some(disk.receive(host, &self.hosts)))?;
+        let (mut recording, mut failure) = self.record_on(host.clone(), &plan)?;
+        if let Some(disk) = recording.service_disk.take() {
+            (recording, failure) = self.record_on(disk.receive(host, &self.hosts), &plan)?;
         }
         let may_fail = self.test.service().is_ok_and(|named| named.is_some_and(|it| it.may_fail));
-        match run.test_failure.filter(|_| !may_fail) {
-            Some(how) => Err(format!("the test fails without any fault: {how}{}", run.recording.advice(&self.hosts))),
-            None => run.recording.finish(),
+        match failure.filter(|_| !may_fail) {
+            Some(how) => Err(format!("the test fails without any fault: {how}{}", recording.advice(&self.hosts))),
+            None => recording.finish(),
         }
     }
 
-    pub(super) fn play(&self, plan: &Plan, mut script: Script) -> Result<Played, String> {
-        script = staged(script, &plan.details().trial.unwrap_or_default());
-        self.expect_confirmation(plan, &mut script);
-        Ok(self.progress.count(|| self.engine.observe(plan.clone(), Task::Play(script), None))?.played)
+    /// Runs the test once. Also returns how it has failed, if it has.
+    fn record_on(&self, host: HostSpec, plan: &ParsedPlan) -> Result<(Recording, Option<String>), String> {
+        let (mut recording, hosts) = (Recording::default(), [&self.hosts, std::slice::from_ref(&host)].concat());
+        let failure =
+            self.engine.record(plan.clone(), host, &mut |line| recording.take(line, &hosts, &self.progress))?;
+        Ok((recording, failure))
+    }
+
+    pub(super) fn play(&self, plan: &Plan, script: Script) -> Result<Played, String> {
+        let plan = ParsedPlan::new(plan.clone());
+        let mut script = staged(script, plan.trial().unwrap_or(&Trial::default()));
+        self.expect_confirmation(&plan, &mut script);
+        self.progress.count(|| self.engine.play(plan, script))
     }
 
     /// The same, unless it was played before.
@@ -150,9 +147,9 @@ impl Runs {
     }
 
     /// Adds the calm confirmation to the script of a plan that tries one request. The judge reports it if that run fails.
-    pub(crate) fn expect_confirmation(&self, plan: &Plan, script: &mut Script) {
-        if let Some(trial) = plan.details().trial.filter(|trial| trial.revision > 0 && trial.tried.len() == 1)
-            && let Ok(calm) = self.play_in_turn(plan, &trial)
+    pub(crate) fn expect_confirmation(&self, plan: &ParsedPlan, script: &mut Script) {
+        if let Some(trial) = plan.trial().filter(|trial| trial.revision > 0 && trial.tried.len() == 1)
+            && let Ok(calm) = self.play_in_turn(plan, trial)
             && let Some(heard) = calm.of(Part::Tried(0)).next()
         {
             script.0.insert(0, Move::Expect(heard.answer.clone()));

@@ -17,6 +17,7 @@ use std::{
 };
 
 use dacapo_core::digest::digest_of;
+use dacapo_harness::Plan;
 
 use self::{
     frozen::{Frozen, Transcript},
@@ -24,7 +25,7 @@ use self::{
 };
 use crate::{
     run_request::{Audit, Freeze, RunRequest, SNAPSHOTS_ARE_FULL},
-    script::trunk,
+    script::{ParsedPlan, Receipt, trunk},
 };
 
 /// The numbers of the first branches that are compared with their cold runs, and the distance between later ones.
@@ -64,9 +65,8 @@ struct State {
     forgets_contents: bool,
 }
 
-/// What it takes to compare a branch with its cold run later.
-#[derive(Debug)]
-pub(crate) struct Receipt {
+/// The content of a [`Receipt`].
+struct Branched {
     request: RunRequest,
     digest: u64,
 }
@@ -99,10 +99,12 @@ impl Branches {
             self.state().pool.note_cost(keys[point], us);
         }
         self.state().pool.put_back(frozen.key, frozen.bytes, frozen);
-        let receipt = Receipt { request, digest: branch.digest(Audit::None) };
+        // Receipts are kept for long, and parsed fixtures are large.
+        let request = RunRequest { plan: ParsedPlan::new(Plan::clone(&request.plan)), ..request };
+        let receipt = Branched { request, digest: branch.digest(Audit::None) };
         if !is_verified && !is_sampled && branch.is_done() {
             self.state().has_used_unchecked = true;
-            return Some((branch.0, Some(receipt)));
+            return Some((branch.0, Some(Box::new(receipt))));
         }
         let with_calls = (receipt.request.audit == Audit::Hash).then(|| branch.digest(Audit::Hash));
         let cold = self.compare(&receipt, with_calls)?;
@@ -120,6 +122,7 @@ impl Branches {
             return;
         }
         for receipt in receipts {
+            let receipt: &Branched = receipt.downcast_ref().expect("only `run` makes receipts");
             let key = key_of(&receipt.request);
             if !self.are_trusted() || self.state().equal.contains(&key) {
                 continue;
@@ -219,7 +222,7 @@ impl Branches {
     }
 
     /// Makes the cold run of a branch, and returns it. `with_calls` is the branch's digest with its system calls.
-    fn compare(&self, receipt: &Receipt, with_calls: Option<u64>) -> Option<Transcript> {
+    fn compare(&self, receipt: &Branched, with_calls: Option<u64>) -> Option<Transcript> {
         let Some(cold) = Transcript::of_cold_run(&receipt.request) else {
             self.state().distrust("the cold run that was to check a branch has failed");
             return None;

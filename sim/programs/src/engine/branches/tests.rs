@@ -39,7 +39,7 @@ fn trial(argument: &str, writes: Option<u64>) -> Option<RunRequest> {
         let what = Harm::Crash { host, silent: false };
         plan.faults.push(Fault { id: 1, family: Family::CrashInstance, trigger, duration_us: 1_000, what });
     }
-    Some(engine.request(plan, &RunOptions::default()))
+    Some(engine.request(ParsedPlan::new(plan), &RunOptions::default()))
 }
 
 fn branches(bytes_max: u64, forgets_contents: bool) -> Branches {

@@ -2,7 +2,7 @@
 
 use dacapo_harness::plan::{Aim, Trial};
 
-use crate::{runner::STARTS_AGAIN, script::Played};
+use crate::{run_request::STARTS_AGAIN, script::Played};
 
 /// A name and its sentence.
 type Words = (&'static str, &'static str);

@@ -5,7 +5,7 @@ pub(super) mod cases;
 mod context;
 mod exchange;
 pub(super) mod har;
-pub(crate) mod hooks;
+mod hooks;
 mod logs;
 pub(super) mod polls;
 pub(super) mod recording;

@@ -2,8 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use dacapo_core::ServiceName;
-use dacapo_harness::plan::TableRows;
+use dacapo_core::{
+    ServiceName,
+    trace::{Record, What},
+};
 use dacapo_picture::words::count;
 
 use super::{
@@ -16,10 +18,11 @@ use crate::{
     authority,
     program::{Program, ProgramSpec},
     protocols::http::{Message, Parser},
-    run_request::Packet,
+    run_request::{Line, Packet},
     script::split_url,
     system::{CodeSpec, HostSpec},
-    trials::Test,
+    tables::copying::ServiceDisk,
+    trials::{Test, progress::Progress},
 };
 
 /// So many of its last lines are shown if a test fails.
@@ -45,7 +48,8 @@ pub(crate) struct Recording {
     has_new_rows: bool,
     bytes: usize,
     lines: VecDeque<String>,
-    pub(crate) logs: Logs,
+    logs: Logs,
+    pub(crate) service_disk: Option<ServiceDisk>,
 }
 
 #[derive(Debug)]
@@ -85,8 +89,33 @@ pub(crate) fn host(test: &Test, others: &[HostSpec]) -> HostSpec {
 }
 
 impl Recording {
-    /// Takes what some host has sent. It is an error if the test passes a limit.
-    pub(crate) fn take(&mut self, at_us: u64, packet: &Packet, hosts: &[HostSpec]) -> Result<(), String> {
+    /// Takes what the supervisor tells. It is an error if the test passes a limit.
+    pub(crate) fn take(&mut self, line: Line, hosts: &[HostSpec], progress: &Progress) -> Result<(), String> {
+        match line {
+            Line::Packet(at_us, packet) => self.take_packet(at_us, &packet, hosts)?,
+            Line::Hook(at_us, event) => {
+                self.cases.take(at_us, &event);
+                progress.set_recorded(self.progress());
+            }
+            Line::Rows(changed) => {
+                self.has_new_rows = true;
+                self.cases.take_dump(changed);
+            }
+            Line::NoteOnRows(text) => self.cases.note(text),
+            Line::ServiceDisk(disk) => self.service_disk = Some(disk),
+            Line::Record(Record { at, node, what: What::Said { text }, .. }) => {
+                match hosts.iter().rfind(|host| host.name == node) {
+                    Some(host) if host.is_test => self.hear(&text),
+                    Some(host) => self.logs.hear(at.0, &host.service, &text),
+                    None => {}
+                }
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn take_packet(&mut self, at_us: u64, packet: &Packet, hosts: &[HostSpec]) -> Result<(), String> {
         let [Some(caller), Some(listener)] = packet.hosts.map(|n| hosts.get(n)) else { return Ok(()) };
         if !caller.is_test || listener.is_test {
             return Ok(());
@@ -133,29 +162,14 @@ impl Recording {
         Ok(())
     }
 
-    /// Takes the line of a hook.
-    pub(crate) fn take_event(&mut self, at_us: u64, line: &str) {
-        self.cases.take(at_us, line);
-    }
-
-    /// Takes the tables that have changed since the last dump.
-    pub(crate) fn take_rows(&mut self, tables: Vec<TableRows>) {
-        self.has_new_rows = true;
-        self.cases.take_dump(tables);
-    }
-
-    pub(crate) fn take_note(&mut self, text: String) {
-        self.cases.note(text);
-    }
-
     /// How many cases have ended, and how many requests were sent.
-    pub(crate) const fn progress(&self) -> (usize, usize) {
+    const fn progress(&self) -> (usize, usize) {
         let (cases, requests) = self.cases.progress();
         (cases, requests + self.exchanges.len())
     }
 
     /// Takes a line of the test's output.
-    pub(crate) fn hear(&mut self, line: &str) {
+    fn hear(&mut self, line: &str) {
         if self.lines.len() == LINES_MAX {
             self.lines.pop_front();
         }

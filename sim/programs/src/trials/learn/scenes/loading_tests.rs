@@ -12,8 +12,7 @@ use dacapo_testkit::{Scratch, skip};
 use crate::{
     Compose, ProgramScenario,
     engine::Engine,
-    run_request::Task,
-    script::{Move, Part, Played, Script, blank},
+    script::{Move, ParsedPlan, Part, Played, Script, blank},
     system::SystemSpec,
     trials::{Runs, Test},
 };
@@ -106,7 +105,7 @@ impl Recorded {
         let mut details = plan.details();
         details.trial = Some(trial);
         plan.set_details(&details);
-        self.engine.observe(plan, Task::Play(Script(moves)), None).unwrap().played
+        self.engine.play(ParsedPlan::new(plan), Script(moves)).unwrap()
     }
 
     /// The fixture makes its tables, replaces later rows also under another name, and outlasts a refused one and a power cut.

@@ -5,9 +5,6 @@ use dacapo_harness::plan::TableRows;
 use serde::{Deserialize, Deserializer, de::Error as _};
 use serde_json::Value;
 
-/// How each line begins.
-pub(crate) const BEGIN: &str = r#"{"dacapo_test":"#;
-
 #[derive(Debug, Deserialize)]
 pub(super) struct Line {
     /// The process or thread. Each runs one case at a time.

@@ -14,7 +14,6 @@ use std::path::Path;
 use dacapo_preload::output::ASSERTIONS;
 
 pub(super) use self::cases::Cases;
-pub(crate) use self::events::BEGIN;
 use crate::{program::ProgramSpec, system::CodeSpec};
 
 const FOLDER: &str = "/etc/dacapo/hooks";

@@ -7,7 +7,7 @@ use dacapo_testkit::{Scratch, skip};
 use serde_json::{Value, json};
 
 use super::*;
-use crate::trials::record::Exchange;
+use crate::{run_request::HOOK_LINE, trials::record::Exchange};
 
 fn read(lines: &[Value]) -> (Vec<Exchange>, Vec<String>) {
     let mut cases = Cases::default();
@@ -94,7 +94,7 @@ fn run(script: &str) -> (String, Vec<Exchange>) {
     let output = shell.env(EVENTS_VARIABLE, &events).env("TMPDIR", scratch.path()).output().expect("there is a shell");
     let mut cases = Cases::default();
     for line in fs::read_to_string(events).expect("is text").lines() {
-        assert!(line.starts_with(BEGIN), "{line}");
+        assert!(line.starts_with(HOOK_LINE), "{line}");
         let time_ms = serde_json::from_str::<Value>(line).expect("is JSON")["time_ms"].as_u64();
         cases.take(time_ms.unwrap_or(0) * 1_000, line);
     }
@@ -209,7 +209,7 @@ fn a_projects_own_sitecustomize_still_runs() {
 #[test]
 fn the_example_of_the_manual_is_a_request_with_its_fixture() {
     let page = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/HOOKS.md")).expect("is there");
-    let lines: Result<Vec<Value>, _> = page.lines().filter(|it| it.starts_with(BEGIN)).map(str::parse).collect();
+    let lines: Result<Vec<Value>, _> = page.lines().filter(|it| it.starts_with(HOOK_LINE)).map(str::parse).collect();
     let (all, notes) = read(&lines.expect("is JSON"));
     assert_eq!((fixture(&all[0]), &*all[0].answer.body, notes.len()), (json!([[["1", "5"]]]), &b"{}"[..], 0));
 }

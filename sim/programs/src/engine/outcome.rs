@@ -1,0 +1,116 @@
+//! The steps from a plan to its outcome, in their order: the request, the run, what its ending violates, and the outcome.
+
+use dacapo_core::{Limits, Timestamp};
+use dacapo_harness::{
+    Outcome, PlanError, RunOptions,
+    engine::{Carried, phases},
+    recorder::Recorder,
+    verify::Calls,
+};
+use dacapo_properties::{
+    Judge, Scenario, Violation,
+    of_programs::{folds::Folds, ticks},
+};
+
+use super::{Engine, Receivers, Run, masking};
+use crate::{
+    hold,
+    run_request::{Audit, EVERYTHING_ENDS, Ending, Exit, KEEPS_RUNNING, RunRequest, STARTS_AGAIN},
+    script::ParsedPlan,
+};
+
+impl<S: Scenario> Engine<S> {
+    /// Checks a plan, and prepares its system.
+    pub(crate) fn admit(&self, plan: &ParsedPlan, options: &RunOptions, audit: Audit) -> Result<RunRequest, PlanError> {
+        plan.check(&self.scenario)?;
+        self.prepare(plan)?;
+        if let Some(bug) = plan.bug.filter(|_| !self.scenario.has_programs_on_bus()) {
+            return Err(PlanError::Malformed(format!("{bug} is a bug of the bus, and there is none; add --with-bus")));
+        }
+        Ok(RunRequest { audit, attendance: hold::of_plan(), ..self.request(plan.clone(), options) })
+    }
+
+    /// Makes a run whose records the scenario's properties see. The recorder still takes more.
+    pub(crate) fn run(&self, request: &RunRequest, options: &RunOptions, calls: &mut Calls) -> (Run, Recorder) {
+        let judge = if self.scenario.has_programs_on_bus() {
+            // Trials may have strict folders in any campaign.
+            let is_strict = request.plan.trial().map_or(request.plan.details().strict_folders, |trial| trial.is_strict);
+            Judge::of_programs(&Limits::default(), ticks::added_to(self.scenario.properties(), is_strict))
+        } else {
+            Judge::without_bus(self.scenario.properties())
+        };
+        let mut recorder =
+            Recorder::new(judge, options.keep, options.until, options.tamper.clone()).tapped_by(options.tap.clone());
+        let mut folds = Folds::default();
+        let receivers = Receivers { recorder: &mut recorder, calls, folds: Some(&mut folds), listener: None };
+        match self.carry_out(request, receivers) {
+            Ok(run) => (Run { folds, ..run }, recorder),
+            Err(error) => (Run { folds, ending: Some(Ending::Broken(error.to_string())), ..Run::default() }, recorder),
+        }
+    }
+
+    /// Excuses a violation that may be the simulator's doing, and masks secrets.
+    pub(crate) fn outcome(&self, plan: &ParsedPlan, run: &Run, mut carried: Carried, options: &RunOptions) -> Outcome {
+        let recorded = &mut carried.recorded;
+        if let Some(violation) = recorded.violation.as_deref_mut().filter(|it| it.property != phases::BEYOND_LIMITS)
+            && let Some(excuse) = run.refusals.excuse(&format!("{}: {}", violation.property, violation.message))
+        {
+            *violation = phases::beyond_limits(violation.step, excuse);
+        }
+        masking::mask_run(recorded, &self.system.hosts, plan);
+        Outcome::judged(plan, carried, options)
+    }
+}
+
+impl Run {
+    /// Closes the recorder, with what the ending violates.
+    pub(crate) fn end(&mut self, request: &RunRequest, mut recorder: Recorder) -> Result<Carried, PlanError> {
+        let (mut panicked, mut stuck) = (false, false);
+        let violation =
+            |(property, sentence), step, message| Violation { property, sentence, step, message, steps: Vec::new() };
+        let step = recorder.step();
+        match &self.ending {
+            None => {}
+            Some(Ending::Done) => recorder.finish(),
+            Some(Ending::Panicked(node, how)) => {
+                panicked = true;
+                recorder.accuse(phases::panicked(step, format!("{node}: {how}")));
+            }
+            Some(Ending::Exited(Exit { host, code, said, .. })) => {
+                let said = if said.is_empty() { String::new() } else { format!(": {said}") };
+                recorder.accuse(violation(
+                    KEEPS_RUNNING,
+                    step,
+                    format!("{host} ended by itself with code {code}{said}"),
+                ));
+            }
+            Some(Ending::Asserted(how)) => recorder.accuse(violation(KEEPS_RUNNING, step, how.clone())),
+            Some(Ending::DoesNotRestart(how)) => recorder.accuse(violation(STARTS_AGAIN, step, how.clone())),
+            Some(Ending::Stuck(locks)) => {
+                recorder.finish();
+                stuck = true;
+                recorder.accuse(violation(EVERYTHING_ENDS, 0, self.stuck(request, locks)));
+            }
+            Some(Ending::Unusable(why) | Ending::TestFailed(why)) => match self.refusals.excuse(why) {
+                Some(excuse) => recorder.accuse(phases::beyond_limits(step, excuse)),
+                None => return Err(PlanError::Malformed(why.clone())),
+            },
+            Some(Ending::Broken(why)) => {
+                recorder.accuse(phases::beyond_limits(step, format!("the simulator has failed: {why}")));
+            }
+            Some(Ending::BeyondLimits(why)) => {
+                recorder.accuse(phases::beyond_limits(step, format!("at {}, {why}", Timestamp(self.now_us))));
+            }
+        }
+        let mut recorded = recorder.into_parts();
+        // A checker lacks its last read because the client is stuck, and that is what to tell.
+        if let (Some(Ending::Stuck(locks)), Some(undecided)) = (&self.ending, recorded.violation.as_deref_mut())
+            && undecided.property == phases::BEYOND_LIMITS
+        {
+            *undecided = violation(EVERYTHING_ENDS, 0, self.stuck(request, locks));
+        }
+        recorded.judged.extend(std::mem::take(&mut self.assertions).into_judged().chain(self.folds.judged()));
+        let operations = (self.succeeded, self.refused, self.skipped);
+        Ok(Carried { recorded, simulated_us: self.now_us, events: self.events, operations, panicked, stuck })
+    }
+}

@@ -1,0 +1,79 @@
+//! Runs that record a test or play a script, and the evidence that they leave.
+
+use std::collections::BTreeSet;
+
+use dacapo_core::trace::{InProgram, What};
+use dacapo_harness::{RunOptions, secrets::masked};
+use dacapo_properties::{Moment, Scenario};
+
+use super::{Engine, Run};
+use crate::{
+    run_request::{Ending, Exit, Listener, Probed, RunRequest, Task},
+    script::{ParsedPlan, Played, Script},
+    system::HostSpec,
+};
+
+impl<S: Scenario> Engine<S> {
+    /// Runs a test on a further host. Returns how the test has failed, if it has.
+    pub(crate) fn record(&self, plan: ParsedPlan, test: HostSpec, to: Listener<'_>) -> Result<Option<String>, String> {
+        let mut request = RunRequest { captures: true, ..self.request_for(plan, Task::Record)? };
+        request.system.hosts.push(test);
+        let run = self.run_to_end(&request, Some(to))?;
+        Ok(if let Some(Ending::TestFailed(how)) = run.ending { Some(how) } else { None })
+    }
+
+    pub(crate) fn play(&self, plan: ParsedPlan, script: Script) -> Result<Played, String> {
+        let request = RunRequest { allows_exits: true, ..self.request_for(plan, Task::Play(script))? };
+        self.run_to_end(&request, None).map(|run| Played { refusals: run.refusals, ..run.played })
+    }
+
+    fn request_for(&self, plan: ParsedPlan, task: Task) -> Result<RunRequest, String> {
+        self.prepare(&plan).map_err(|error| error.to_string())?;
+        Ok(RunRequest { task, ..self.request(plan, &RunOptions::default()) })
+    }
+
+    /// The error says how the run has ended before its test or script.
+    fn run_to_end(&self, request: &RunRequest, listener: Option<Listener<'_>>) -> Result<Run, String> {
+        let run = self.run_unjudged(request, listener).map_err(|error| error.to_string())?;
+        let why = match run.ending {
+            Some(Ending::Done | Ending::TestFailed(_)) | None => return Ok(run),
+            Some(Ending::Panicked(host, how)) => format!("{host}: {how}"),
+            Some(Ending::Exited(Exit { host, code, said, .. })) => format!("{host} ended with code {code}: {said}"),
+            Some(
+                Ending::Stuck(why)
+                | Ending::Asserted(why)
+                | Ending::DoesNotRestart(why)
+                | Ending::Unusable(why)
+                | Ending::BeyondLimits(why)
+                | Ending::Broken(why),
+            ) => why,
+        };
+        Err(run.refusals.excuse(&why).unwrap_or(why))
+    }
+}
+
+impl Played {
+    pub(super) fn take(&mut self, Probed { accesses, moments, calls, hit, gaps }: Probed) {
+        (self.accesses, self.calls, self.hit, self.gaps) = (accesses, calls, hit, gaps);
+        self.moments.extend(moments);
+    }
+
+    /// Takes the record that gets this step and time, and masks the secrets in it.
+    pub(super) fn see(&mut self, Moment { step, at }: Moment, what: &mut What, secrets: &BTreeSet<String>) {
+        match what {
+            What::Said { text }
+            | What::Message { text, .. }
+            | What::Program(InProgram::Warning { text, .. } | InProgram::Exited { said: text, .. }) => {
+                *text = masked(text, secrets);
+            }
+            What::OperationSent { operation, .. }
+            | What::OperationUnknown { operation, .. }
+            | What::OperationAnswered { operation, .. } => {
+                self.steps.entry(*operation).or_default().push(step);
+                self.answered_us.insert(*operation, at.0);
+            }
+            What::FaultBegun { .. } => self.struck = Some(step),
+            _ => {}
+        }
+    }
+}

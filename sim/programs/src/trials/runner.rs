@@ -1,0 +1,155 @@
+//! Carries out a trial: the engine runs its script, and the judge compares the evidence with that of calm runs.
+//!
+//! The branches on which a violation rests are confirmed by cold runs. A plan without a trial only passes through the engine.
+
+use std::sync::{Arc, OnceLock};
+
+use dacapo_core::{Timestamp, digest::digest_of, trace::What};
+use dacapo_harness::{
+    Outcome, Plan, PlanError, Profile, RunOptions, Runner, engine::phases, recorder::Recorder, secrets::masked,
+    verify::Calls,
+};
+use dacapo_properties::{Judged, Scenario};
+
+use super::{Runs, Test, judge};
+use crate::{
+    engine::{Engine, Run, masking},
+    error::ForkServerError,
+    run_request::{Audit, Ending, Task},
+    script::ParsedPlan,
+    swarm,
+    system::SystemSpec,
+};
+
+pub(crate) struct TrialRunner<S> {
+    engine: Engine<S>,
+    /// The first trial starts them, unless they are shared.
+    calm_runs: OnceLock<Result<Arc<Runs>, String>>,
+}
+
+impl<S: Scenario> Runner for TrialRunner<S> {
+    fn scenario(&self) -> &dyn Scenario {
+        &self.engine.scenario
+    }
+
+    fn draw_plan(&self, seed: u64, profile: &Profile) -> Plan {
+        swarm::draw(&self.engine.scenario, &self.engine.system.hosts, seed, profile)
+            .unwrap_or_else(|mistake| panic!("{mistake}"))
+    }
+
+    fn run(&self, plan: &Plan, options: &RunOptions) -> Result<Outcome, PlanError> {
+        self.judged(plan, options, Audit::None, &mut Calls::default())
+    }
+
+    fn run_audited(&self, plan: &Plan, options: &RunOptions, calls: &mut Calls) -> Result<Outcome, PlanError> {
+        let audit = if calls.wants_detail() { Audit::Detail } else { Audit::Hash };
+        self.judged(plan, options, if calls.wants_list() { Audit::List } else { audit }, calls)
+    }
+}
+
+impl<S: Scenario> TrialRunner<S> {
+    pub(crate) fn start(scenario: S, system: SystemSpec) -> Result<Self, ForkServerError> {
+        Ok(Self { engine: Engine::start(scenario, system)?, calm_runs: OnceLock::new() })
+    }
+
+    /// Lets its trials share these calm runs, with their snapshots and fixtures.
+    pub(crate) fn sharing(self, runs: Arc<Runs>) -> Self {
+        Self { engine: self.engine.sharing(&runs.engine), calm_runs: Ok(runs).into() }
+    }
+
+    fn calm_runs(&self) -> Result<Arc<Runs>, String> {
+        let start = || Runs::start(self.engine.system.clone(), Test::default(), Arc::clone(&self.engine.branches));
+        self.calm_runs.get_or_init(|| start().map_err(|error| error.to_string())).clone()
+    }
+
+    fn judged(&self, plan: &Plan, options: &RunOptions, audit: Audit, calls: &mut Calls) -> Result<Outcome, PlanError> {
+        let plan = &ParsedPlan::new(plan.clone());
+        let were_trusted = self.engine.branches.are_trusted();
+        let outcome = self.judged_once(plan, options, audit, calls);
+        if were_trusted == self.engine.branches.are_trusted() {
+            return outcome;
+        }
+        // The verdict may rest on a wrong branch. The calls are those of a cold run, if anybody wants them.
+        self.judged_once(plan, options, Audit::None, &mut Calls::default())
+    }
+
+    fn judged_once(
+        &self,
+        plan: &ParsedPlan,
+        options: &RunOptions,
+        audit: Audit,
+        calls: &mut Calls,
+    ) -> Result<Outcome, PlanError> {
+        let mut request = self.engine.admit(plan, options, audit)?;
+        if let Task::Play(script) = &mut request.task
+            && let Ok(runs) = self.calm_runs()
+        {
+            runs.expect_confirmation(plan, script);
+        }
+        let (mut run, mut recorder) = self.engine.run(&request, options, calls);
+        let compared = self.compare(plan, &mut run, &mut recorder, calls);
+        self.clear_usual_refusals(plan, &mut run);
+        let mut carried = run.end(&request, recorder)?;
+        carried.recorded.judged.extend(compared);
+        if let Some((trial, violation)) = plan.trial().zip(carried.recorded.violation.as_deref_mut()) {
+            self.engine.branches.confirm(&[digest_of(0, &(&trial.route, violation.property))], &run.played.receipt);
+            if !violation.message.starts_with(&trial.route) {
+                violation.message = masked(&violation.message, &trial.secrets);
+            }
+        }
+        self.engine.outcome(plan, &run, carried, options).unless_mistaken()
+    }
+
+    /// What the simulator refuses in a calm run too cannot be why a trial differs from that.
+    fn clear_usual_refusals(&self, plan: &ParsedPlan, run: &mut Run) {
+        if let Some(trial) = plan.trial().filter(|_| !run.refusals.is_empty())
+            && let Some(Ending::Done | Ending::DoesNotRestart(_) | Ending::Panicked(..)) = run.ending
+            && let Ok(calm) = self.calm_runs().and_then(|runs| runs.play_in_turn(plan, trial))
+        {
+            run.refusals.clear_those_of(&calm.refusals);
+        }
+    }
+
+    /// Compares a trial that has run with calm runs, and records what that finds. Returns what was judged.
+    fn compare(&self, plan: &ParsedPlan, run: &mut Run, recorder: &mut Recorder, calls: &mut Calls) -> Vec<Judged> {
+        let Some(trial) = plan.trial() else { return Vec::new() };
+        let played = &run.played;
+        let story = match &run.ending {
+            Some(Ending::Done) => self.calm_runs().and_then(|runs| judge::judge(&runs, plan, trial, played)),
+            Some(ending @ (Ending::DoesNotRestart(how) | Ending::Panicked(_, how))) => {
+                // A program that panics before anything was asked of it does not start either.
+                let is_unasked = played.steps.values().all(|steps| steps.first().copied() < played.struck);
+                let is_at_start = matches!(ending, Ending::DoesNotRestart(_)) || is_unasked;
+                Ok(judge::after_power_cut(plan, trial, played, is_at_start, &masked(how, &trial.secrets)))
+            }
+            _ => return Vec::new(),
+        };
+        let step = recorder.step();
+        match story {
+            Ok(None) => {}
+            Ok(Some(story)) => {
+                calls.set_differing(story.differing.clone());
+                let (compared, violation) = story.at(step + 1);
+                let mut what = What::Program(compared);
+                // Warnings are counted as they are recorded.
+                masking::mask_record(&mut what, &masking::given_secrets(&self.engine.system.hosts, plan));
+                recorder.record(Timestamp(run.now_us), &phases::simulator(), what);
+                if let Some(violation) = violation {
+                    recorder.accuse(violation);
+                }
+                run.ending = Some(Ending::Done);
+            }
+            Err(why) => {
+                recorder.accuse(phases::beyond_limits(step, format!("a calm run to compare with has failed: {why}")));
+            }
+        }
+        let judged = |((name, sentence), is_checked)| Judged {
+            name,
+            sentence,
+            source: "docs/YOUR-TEST.md",
+            checks: u64::from(is_checked),
+            sometimes: Vec::new(),
+        };
+        judge::checked_properties(trial, played).map(judged).collect()
+    }
+}
