@@ -192,8 +192,8 @@ impl Drawing<'_> {
                 let (host, extra_us, fails) = (self.instance(), self.ms(50, 3_000), self.stream.chance(500));
                 (at, self.ms(200, 3_000), Harm::Lookup { host, extra_us, fails })
             }
-            // Whatever else there is was taken out of the mask.
-            _ => (at, self.ms(200, 2_000), Harm::Isolate { host: self.instance() }),
+            Family::Isolate => (at, self.ms(200, 2_000), Harm::Isolate { host: self.instance() }),
+            _ => unreachable!("programs can meet {family}, so it needs an arm in `Drawing::fault`"),
         }
     }
 }

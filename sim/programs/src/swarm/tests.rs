@@ -16,11 +16,15 @@ use super::{
 };
 use crate::{Program, ProgramScenario, program};
 
-/// The longest of many partitions in a run that lasts so long, in seconds.
-fn longest_outage(seconds: u64) -> u64 {
+fn two_shops() -> Struck {
     let programs = Cast { services: vec![(ServiceName::of("shop"), 2)], customers: 0 };
     let (clients, inner_links, outer_links) = Default::default();
-    let cast = Struck { programs, has_bus: false, clients, callers: vec![cast::customer(0)], inner_links, outer_links };
+    Struck { programs, has_bus: false, clients, callers: vec![cast::customer(0)], inner_links, outer_links }
+}
+
+/// The longest of many partitions in a run that lasts so long, in seconds.
+fn longest_outage(seconds: u64) -> u64 {
+    let cast = two_shops();
     let settings = Settings { duration_us: seconds * 1_000 * MS, ..Settings::plain() };
     let mut drawing = Drawing { stream: Stream::new(1, "test"), cast: &cast, settings: &settings };
     let outages = (0..50).map(|id| {
@@ -50,6 +54,15 @@ fn plans(programs: &[Program], profile: &Profile) -> Vec<Plan> {
 
 fn named(name: &str) -> Profile {
     Profile { name: name.to_owned(), ..Profile::swarm() }
+}
+
+#[test]
+fn every_kind_of_fault_that_programs_can_meet_is_drawn_and_only_one_isolates() {
+    let mut drawing = Drawing { stream: Stream::new(1, "test"), cast: &two_shops(), settings: &Settings::plain() };
+    for &family in FAMILIES.iter().chain(&[Family::CrashBus]) {
+        let (_, _, harm) = drawing.fault(family);
+        assert_eq!(matches!(harm, Harm::Isolate { .. }), family == Family::Isolate, "{family}");
+    }
 }
 
 #[test]
