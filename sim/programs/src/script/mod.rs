@@ -2,7 +2,7 @@
 
 mod evidence;
 mod footprint;
-mod markup;
+pub(crate) mod markup;
 pub(crate) mod places;
 mod plans;
 pub(crate) mod request;

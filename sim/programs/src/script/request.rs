@@ -6,7 +6,10 @@ use base64::prelude::{BASE64_STANDARD, Engine as _};
 use dacapo_harness::plan::{Piece, TrialRequest};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
-use super::places::{LONG, decoded, leaves};
+use super::{
+    places::{LONG, decoded, leaves},
+    words::{is_number, is_of_word},
+};
 use crate::protocols::{http::Message, multipart, secrets};
 
 /// A POST reads if its procedure begins with one of these, or its path ends with one of the first five.
@@ -19,7 +22,7 @@ pub(crate) const ACTIONS: [&str; 7] = ["controller", "action", "_action", ":acti
 /// Shorter secrets are masked only in their fields, since they would match other words.
 const SECRET_BYTES_MIN: usize = 5;
 
-const HINTS: [&str; 4] = ["id", "pk", "uid", "uuid"];
+pub(crate) const HINTS: [&str; 4] = ["id", "pk", "uid", "uuid"];
 
 /// The bytes of a path, a header or a body. `value` finds that of a flow.
 pub(crate) fn filled(pieces: &[Piece], value: &mut dyn FnMut(&[u32], &str) -> Option<String>) -> Vec<u8> {

@@ -99,3 +99,11 @@ fn ranges(text: &str) -> Vec<Range<usize>> {
     }
     all
 }
+
+pub(crate) fn is_number(text: &str) -> bool {
+    text.bytes().all(|byte| byte.is_ascii_digit())
+}
+
+pub(crate) fn is_of_word(sign: char) -> bool {
+    sign.is_alphanumeric() || sign == '_' || sign == '-'
+}

@@ -12,7 +12,7 @@ use super::{conflicts::Usage, equivalence::Timeline, holds::Earliest, *};
 use crate::{
     program::{Program, ProgramSpec},
     protocols::http::Message,
-    script::{Access, AccessKind, Footprint, Moment, Part, Resource},
+    script::{ANSWER, Access, AccessKind, Footprint, MESSAGE, Moment, Part, Resource},
     system::CodeSpec,
     trials::record::{Context, Exchange},
 };
@@ -100,13 +100,13 @@ fn struck(words: &str, peer: &str, kinds: &[Family]) -> [String; 2] {
     let (footprint, mut moments) = (footprint(words), Vec::new());
     for (nth, access) in (1..).zip(&footprint.accesses) {
         for (from, to) in [("app", peer), (peer, "app")] {
-            let (host, point) = (NodeName::of(format!("{from}-0")), format!("{}{to}-0", strikes::MESSAGE));
+            let (host, point) = (NodeName::of(format!("{from}-0")), format!("{}{to}-0", MESSAGE));
             moments.push(Moment { host, point, nth, is_late: access.late_us.is_some() });
         }
     }
     let strikes = strikes::of(&NodeName::of("app-0"), &moments, &footprint, &allowed(kinds));
     let name = |strike: &Fault| match &strike.trigger {
-        dacapo_harness::Trigger::On { host, point, nth, .. } if point != strikes::ANSWER => {
+        dacapo_harness::Trigger::On { host, point, nth, .. } if point != ANSWER => {
             host.as_str().replace("-0", &nth.to_string())
         }
         _ => "response".to_owned(),

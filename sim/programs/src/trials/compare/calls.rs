@@ -16,7 +16,6 @@ use super::{
     Rules,
     diff::{self, Unmatched, digests, occurrences},
     difference::{CallExcess, Change, Difference, Origin},
-    identifiers::is_number,
     mapping::{Evidence, Kind, Kinds, Object},
     references::Comparison,
     sentence::telling,
@@ -28,7 +27,7 @@ use crate::{
         places::{LONG, decoded},
         request::{is_hint, last_word},
         tree::{NOISE, Node, Syntax, name_of},
-        words,
+        words::{self, is_number},
     },
 };
 

@@ -16,7 +16,7 @@ use crate::script::{
     places::LONG,
     request::{self, HINTS, is_hint, last_word, plain, without_flows},
     tree::{ID, Leaf, Node, Syntax, name_of, replaced},
-    words::AFTER_BYTES_MAX,
+    words::{AFTER_BYTES_MAX, is_number, is_of_word},
 };
 
 /// A number in a text, or a word that is known to be an identifier.
@@ -234,10 +234,6 @@ pub(super) fn take_whole(leaf: &mut Leaf) {
     (leaf.is_identifier, leaf.syntax) = (true, Syntax::Quoted);
 }
 
-pub(super) fn is_number(text: &str) -> bool {
-    text.bytes().all(|byte| byte.is_ascii_digit())
-}
-
 fn take_mentions(leaf: &mut Leaf, is_issued: impl Fn(&Mention<'_>) -> bool) {
     let mut ranges = Vec::new();
     for mention in mentions(&leaf.text, &BTreeSet::new()).into_iter().filter(is_issued) {
@@ -252,10 +248,6 @@ fn fields_with_own_numbers(request: &TrialRequest) -> Vec<String> {
     let message = without_flows(request);
     let numbers = request::fields(&message).into_iter().filter(|(_, value)| value.parse::<u64>().is_ok());
     numbers.map(|(path, _)| last_word(&path).to_owned()).collect()
-}
-
-fn is_of_word(sign: char) -> bool {
-    sign.is_alphanumeric() || sign == '_' || sign == '-'
 }
 
 /// The longest stretches of a text whose signs all are of one kind.

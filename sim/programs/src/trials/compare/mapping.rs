@@ -7,8 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use dacapo_harness::plan::{FieldPath, FieldScope};
 
-use super::identifiers::is_number;
-use crate::script::tree::{Detail, Node};
+use crate::script::{
+    tree::{Detail, Node},
+    words::is_number,
+};
 
 /// Among objects with equal content, each may stand for those that were made up to so many places from it.
 const TIE_DISTANCE_MAX: usize = 3;

@@ -29,7 +29,7 @@ impl Rules {
     pub(in crate::trials) fn of(trial: &Trial, ignored: &[String]) -> Self {
         let mut rules = Self {
             ignored: ignored.to_vec(),
-            secrets: crate::trials::flows::secrets_in(&trial.requests),
+            secrets: crate::script::request::secrets_in(&trial.requests),
             released: (trial.revision == 0).then(|| ReleasedNoise(trial.noise.clone())),
             ..Self::default()
         };

@@ -14,6 +14,7 @@ use crate::{
         Answer, Played,
         places::{self, CODE_MIN, COOKIE, LONG, Places, decoded},
         request::{self, encoded, ends_like_id, is_hint, plain},
+        words::is_of_word,
     },
     trials::record::Exchange,
 };
@@ -148,10 +149,6 @@ fn is_shallow(place: &str) -> bool {
 
 fn last_name(place: &str) -> &str {
     place.rsplit('.').next().unwrap_or_default()
-}
-
-fn is_of_word(letter: char) -> bool {
-    letter.is_alphanumeric() || "_-".contains(letter)
 }
 
 /// Where a value stands in a request.

@@ -9,11 +9,7 @@
 #[cfg(all(target_os = "linux", not(elsewhere)))]
 mod loading_tests;
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    ops::RangeInclusive,
-    sync::Arc,
-};
+use std::{collections::BTreeMap, ops::RangeInclusive, sync::Arc};
 
 use dacapo_harness::plan::{Fixture, Piece, TableRows, Trial};
 

@@ -6,7 +6,7 @@ use dacapo_harness::plan::Piece;
 use super::*;
 use crate::{
     protocols::http::Message,
-    script::{Access, AccessKind, Heard, Move, REST_US, Script, Way, places::Places},
+    script::{Access, AccessKind, Heard, Move, REST_US, Script, Way, places::Places, request::filled},
     trials::record::{Context, static_files},
 };
 
@@ -67,7 +67,7 @@ fn replay(exchanges: &[Exchange], accesses: &[(u32, &str)]) -> Played {
 fn last_request(learned: &Learned, run: &Played) -> String {
     let request = learned.whole.requests.last().expect("there is one");
     let value = &mut |from: &[u32], place: &str| Places::of(run.answer_to(from[0])?).at(place);
-    String::from_utf8_lossy(&[&request.path, &request.body].map(|it| flows::filled(it, value)).concat()).into_owned()
+    String::from_utf8_lossy(&[&request.path, &request.body].map(|it| filled(it, value)).concat()).into_owned()
 }
 
 #[test]

@@ -2,6 +2,7 @@
 
 use std::{path::Path, sync::Arc, time::Duration};
 
+use dacapo_core::ServiceName;
 use dacapo_harness::plan::{Aim, Hold, Piece, Trial, TrialRequest};
 
 use crate::{

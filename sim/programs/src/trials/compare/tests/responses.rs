@@ -3,10 +3,7 @@
 use serde_json::json;
 
 use super::*;
-use crate::{
-    script::{request::is_hint, shape},
-    trials::compare::inputs,
-};
+use crate::script::{markup::inputs, request::is_hint, shape};
 
 /// How a response differs from the first of two calm ones.
 fn differences(body: &str, calm: [&str; 2]) -> Vec<String> {
