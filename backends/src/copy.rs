@@ -121,6 +121,10 @@ impl Source {
         self.head
     }
 
+    pub(crate) fn reader(&mut self) -> &mut dyn Reader {
+        self.store.reader()
+    }
+
     fn next_commit(&mut self) -> Result<Commit, StoreError> {
         let (mut commit, mut bytes, end) = (Commit::default(), 0, self.head.position);
         while self.read < end && commit.events.len() + commit.completions.len() < COMMIT_ROWS && bytes < COMMIT_BYTES {

@@ -41,6 +41,8 @@ pub mod cluster;
 pub mod copy;
 pub mod forks;
 pub mod location;
+#[doc(hidden)]
+pub mod lost;
 pub mod memory;
 pub mod overview;
 mod page;

@@ -11,12 +11,12 @@ use serde::Deserialize;
 
 use super::Source;
 
-pub(super) const TYPES_CHANGED: &str = "$TypesChanged";
+pub(crate) const TYPES_CHANGED: &str = "$TypesChanged";
 
 /// What `$ServiceRegistered` and `$TypesChanged` say.
 #[derive(Default, Deserialize)]
 #[serde(default)]
-pub(super) struct Change {
+pub(crate) struct Change {
     pub(super) given_up: Vec<EventType>,
     types: Vec<EventType>,
     start: Start,
@@ -25,8 +25,18 @@ pub(super) struct Change {
 }
 
 impl Change {
-    pub(super) fn of(event: &Event) -> Self {
+    pub(crate) fn of(event: &Event) -> Self {
         event.data.to().unwrap_or_default()
+    }
+
+    /// Since when a service takes each type after this change, which stands at this position.
+    pub(crate) fn applied_to(
+        &self,
+        before: &BTreeMap<EventType, Position>,
+        at: Position,
+    ) -> BTreeMap<EventType, Position> {
+        let kept = |it| before.get(it).copied().unwrap_or_else(|| self.since(at));
+        self.types.iter().map(|it| (it.clone(), if self.rewinds(it) { Position::ZERO } else { kept(it) })).collect()
     }
 
     fn rewinds(&self, event_type: &EventType) -> bool {
@@ -34,7 +44,7 @@ impl Change {
     }
 
     /// After which position the types begin that it adds, if it stands at this one.
-    fn since(&self, position: Position) -> Position {
+    pub(crate) fn since(&self, position: Position) -> Position {
         if self.start == Start::Beginning && self.from_beginning.is_none() {
             Position::ZERO
         } else {
@@ -64,13 +74,7 @@ pub(super) fn types_at(
     let found = first.types.iter().filter(|it| !first.added.contains(it) && !first.rewinds(it) && !began_there(it));
     let mut types: BTreeMap<EventType, Position> = found.chain(&first.given_up).map(|it| (it.clone(), since)).collect();
     for event in changes.iter().take_while(|event| event.position <= at) {
-        let change = Change::of(event);
-        let kept = |it| types.get(it).copied().unwrap_or_else(|| change.since(event.position));
-        types = change
-            .types
-            .iter()
-            .map(|it| (it.clone(), if change.rewinds(it) { Position::ZERO } else { kept(it) }))
-            .collect();
+        types = Change::of(event).applied_to(&types, event.position);
     }
     Ok(Some(types.into_iter().map(|(event_type, since)| Taken { event_type, since }).collect()))
 }

@@ -13,7 +13,7 @@
 
 mod compare;
 mod fork;
-mod former_types;
+pub(crate) mod former_types;
 mod join;
 mod joined_services;
 mod writer;

@@ -2,12 +2,16 @@
 //!
 //! A backup does not know who was forgotten after it was made; a restore learns it here. Each line is a JSON object.
 
-use std::path::{Path, PathBuf};
+use std::{
+    collections::BTreeSet,
+    fs,
+    path::{Path, PathBuf},
+};
 
 use dacapo_core::{
     Data, Event, WallTime,
-    personal::{Book, Change},
-    store::{Query, QueryPage, StoreError},
+    personal::{Book, Change, is_handle},
+    store::{Query, QueryPage, Store, StoreError},
     text_file,
 };
 use serde::{Deserialize, Serialize};
@@ -65,4 +69,31 @@ pub fn read(content: &[u8]) -> Vec<Result<Entry, usize>> {
     let lines = text.lines().zip(1..).filter(|(line, _)| !line.trim().is_empty());
     let entry = |line| serde_json::from_str(line).ok().filter(|entry: &Entry| entry.change.check().is_ok());
     lines.map(|(line, number)| entry(line).ok_or(number)).collect()
+}
+
+/// The entries of the list at this path.
+#[doc(hidden)]
+pub fn read_file(path: &Path) -> Result<Vec<Entry>, StoreError> {
+    let refusal = |why: String| StoreError::NotAStore(format!("the list {} {why}", path.display()));
+    let content = fs::read(path).map_err(|error| refusal(format!("cannot be read: {error}; check its path")))?;
+    let entries: Result<_, usize> = read(&content).into_iter().collect();
+    entries.map_err(|line| refusal(format!("has no entry in line {line}; fix or remove the line")))
+}
+
+/// Writes the listed entries that are not among a restored store's `own`. Returns how many persons that forgot; none if
+/// there was nothing to write.
+#[doc(hidden)]
+pub fn repeat(store: &mut dyn Store, own: &[Entry], mut listed: Vec<Entry>) -> Result<Option<usize>, StoreError> {
+    let mut known: BTreeSet<String> = own.iter().map(Entry::line).collect();
+    listed.retain(|entry| known.insert(entry.line()));
+    if listed.is_empty() {
+        return Ok(None);
+    }
+    let persons = |entry: &Entry| match &entry.change {
+        Change::Forgotten(persons) => persons.iter().filter(|person| !is_handle(person)).count(),
+        _ => 0,
+    };
+    let forgotten = listed.iter().map(persons).sum();
+    super::write(store, listed.into_iter().map(|entry| (entry.time, entry.change)), "$restore")?;
+    Ok(Some(forgotten))
 }

@@ -9,14 +9,14 @@ use encoding_rs_io::{DecodeReaderBytes, DecodeReaderBytesBuilder};
 const LINE_BYTES_MAX: usize = 16 << 20;
 
 /// Each line that is not empty, trimmed, with its number.
-pub(super) struct Lines<R> {
+pub(crate) struct Lines<R> {
     input: BufReader<DecodeReaderBytes<R, Vec<u8>>>,
     number: u64,
     is_after_return: bool,
 }
 
 impl<R: Read> Lines<R> {
-    pub(super) fn of(input: R) -> Self {
+    pub(crate) fn of(input: R) -> Self {
         let decoded = DecodeReaderBytesBuilder::new().utf8_passthru(true).strip_bom(true).build(input);
         Self { input: BufReader::new(decoded), number: 0, is_after_return: false }
     }

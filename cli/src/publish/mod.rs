@@ -1,7 +1,7 @@
 //! `dacapo publish`: one event from flags, or the JSON Lines of a file, in their order and once each.
 
 mod draft;
-mod lines;
+pub(crate) mod lines;
 mod order;
 mod personal;
 mod publisher;

@@ -1,21 +1,13 @@
 //! Personal values in backups: they go into a file of their own, and a restore brings back none that was forgotten since.
 
-use std::{
-    collections::BTreeSet,
-    fs,
-    io::ErrorKind,
-    path::{Path, PathBuf},
-};
+use std::path::{Path, PathBuf};
 
-use dacapo_core::{
-    personal::{Change, is_handle},
-    store::{Reader as _, Store as _, StoreError},
-};
+use dacapo_core::store::{Reader as _, Store as _, StoreError};
 use rusqlite::{Connection, OpenFlags};
 
 use super::{delete_securely, has_tables};
 use crate::{
-    personal::list::{self, Entry},
+    personal::list,
     sqlite::{
         Options, SqliteStore,
         backup::Partial,
@@ -146,15 +138,9 @@ pub(in crate::sqlite) fn apply_lists(
 ) -> Result<usize, StoreError> {
     let (own, log) = list::of_log(|query| copy.query(query))?;
     let (usual, mut listed) = (list::beside(store), Vec::new());
-    for path in [&usual].into_iter().chain(&how.lists) {
-        let refusal = |why: String| StoreError::NotAStore(format!("the list {} {why}", path.display()));
-        let content = match fs::read(path) {
-            Err(error) if error.kind() == ErrorKind::NotFound && *path == usual => continue,
-            read => read.map_err(|error| refusal(format!("cannot be read: {error}; check its path")))?,
-        };
-        for entry in list::read(&content) {
-            listed.push(entry.map_err(|line| refusal(format!("has no entry in line {line}; fix or remove the line")))?);
-        }
+    let is_missing = matches!(usual.try_exists(), Ok(false));
+    for path in [&usual].into_iter().chain(&how.lists).filter(|path| !is_missing || **path != usual) {
+        listed.extend(list::read_file(path)?);
     }
     listed.retain(|entry| Some(entry.log) == log);
     if listed.is_empty() && !own.is_empty() && !how.without_list {
@@ -167,15 +153,8 @@ pub(in crate::sqlite) fn apply_lists(
     if !how.lists.is_empty() {
         listed.sort_by_key(|entry| entry.time);
     }
-    let mut known: BTreeSet<String> = own.iter().map(Entry::line).collect();
-    listed.retain(|entry| known.insert(entry.line()));
-    let persons = |entry: &Entry| match &entry.change {
-        Change::Forgotten(persons) => persons.iter().filter(|person| !is_handle(person)).count(),
-        _ => 0,
-    };
-    let forgotten = listed.iter().map(persons).sum();
-    if !listed.is_empty() {
-        crate::personal::write(copy, listed.into_iter().map(|entry| (entry.time, entry.change)), "$restore")?;
+    let forgotten = list::repeat(copy, &own, listed)?;
+    if forgotten.is_some() {
         copy.clean()?;
         // The list beside the store follows when a bus starts.
         copy.db
@@ -184,10 +163,10 @@ pub(in crate::sqlite) fn apply_lists(
             .execute("INSERT OR IGNORE INTO personal_cleaning VALUES (1)", [])
             .map_err(error::map)?;
     }
-    Ok(forgotten)
+    Ok(forgotten.unwrap_or_default())
 }
 
-/// As in [`Entry::log`].
+/// As in [`list::Entry::log`].
 fn log_of(store: &Connection) -> rusqlite::Result<i64> {
     store.query_row("SELECT time FROM events WHERE position = 1", [], |row| row.get(0))
 }

@@ -1,0 +1,198 @@
+//! Which lost events come back, and at which positions and versions.
+//!
+//! Positions change if an event is left out, or if the restore has repeated forgettings. The bus's own events that name
+//! positions follow that change.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use dacapo_core::{
+    Data, Event, EventId, Key, Position, Version, WallTime,
+    limits::PAGE_EVENTS_MAX,
+    personal::{self, Change},
+    store::{LookUp, Query, Reader, Recovered, StoreError},
+    streams::{MOVED, Moved},
+    timer,
+};
+use serde_json::Value;
+
+use super::{Former, Scope, Summary, courier_of, keys, services};
+use crate::personal::list;
+
+/// The former log's events in the restored one.
+pub(super) struct Placed {
+    /// Those that are to be appended.
+    pub(super) missing: Vec<Arc<Event>>,
+    /// Up to here no position changes.
+    pub(super) common: Position,
+    /// The later positions, by the former ones.
+    pub(super) positions: BTreeMap<Position, Position>,
+}
+
+impl Placed {
+    /// Where a former event is; none if it was left out.
+    pub(super) fn position_of(&self, former: Position) -> Option<Position> {
+        if former <= self.common { Some(former) } else { self.positions.get(&former).copied() }
+    }
+
+    /// Where the log ends that ended at a former position.
+    pub(super) fn end_at(&self, former: Position) -> Position {
+        self.positions.range(..=former).next_back().map_or(former.min(self.common), |(_, position)| *position)
+    }
+
+    /// Corrects the positions in an event about a service.
+    fn follow_positions(&self, event: &mut Event) {
+        let data = if event.event_type.as_str() == MOVED {
+            let Ok(mut moved) = event.data.to::<Moved>() else { return };
+            for made in &mut moved.moves {
+                (made.since, made.until) = (self.end_at(made.since), self.end_at(made.until));
+            }
+            Data::of(&moved)
+        } else {
+            let (Some(position), Ok(mut data)) = (position_named_by(event), event.data.to::<Value>()) else { return };
+            data["position"] = self.end_at(position).0.into();
+            Data::of(&data)
+        };
+        if data != event.data {
+            event.data = data;
+        }
+    }
+}
+
+/// The position of the event that the bus has parked, retried or skipped.
+pub(super) fn position_named_by(event: &Event) -> Option<Position> {
+    services::service_of(event)?;
+    event.data.to::<Value>().ok()?["position"].as_u64().map(Position)
+}
+
+/// Whether it has a cause, and is no timer's event. With a service as its source, a handler has produced it.
+pub(super) fn is_effect(event: &Event) -> bool {
+    event.causation.is_some() && !event.id.as_str().starts_with(timer::ID_PREFIX)
+}
+
+pub(super) fn place(
+    store: &mut dyn Reader,
+    recovered: &Recovered,
+    former: &Former<'_>,
+    scope: Scope,
+    summary: &mut Summary,
+) -> Result<Placed, StoreError> {
+    let (stored, mut heads) = look_up(store, &former.events)?;
+    let (listed, _) = list::of_log(|query| store.query(query))?;
+    let listed: BTreeSet<_> = listed.iter().map(|entry| identity(entry.time, &entry.change)).collect();
+    let mut placed = Placed { missing: Vec::new(), common: former.common, positions: BTreeMap::new() };
+    let (mut end, mut previous, mut is_same_log) = (recovered.position, former.common, true);
+    for mut event in select(recovered, former, &stored, scope, summary) {
+        let was_at = event.position;
+        if Change::of(&event).is_some_and(|change| listed.contains(&identity(event.time, &change))) {
+            continue;
+        }
+        is_same_log &= was_at == std::mem::replace(&mut previous, was_at).next();
+        if let Some(known) = stored.get(&event.id) {
+            if !placed.missing.is_empty() || known.time.0.abs_diff(event.time.0) > 1 {
+                return Err(gone_its_own_way(known));
+            }
+            placed.positions.insert(was_at, known.position);
+            continue;
+        }
+        let head = heads.entry(event.key.clone()).or_default();
+        (end, *head) = (end.next(), head.next());
+        (event.position, event.version) = (end, *head);
+        // A client that finds its last event unchanged takes the whole log before it for the same.
+        if !is_same_log && end == was_at && event.key.as_str() != personal::KEY {
+            event.time = WallTime(event.time.0.saturating_add(1));
+        }
+        placed.positions.insert(was_at, end);
+        placed.follow_positions(&mut event);
+        placed.missing.push(Arc::new(event));
+    }
+    check_continuation(store, former, &placed)?;
+    Ok(placed)
+}
+
+/// The events that the log is to have, at their former positions.
+fn select(
+    recovered: &Recovered,
+    former: &Former<'_>,
+    stored: &BTreeMap<EventId, Arc<Event>>,
+    scope: Scope,
+    summary: &mut Summary,
+) -> Vec<Event> {
+    let mut registered: BTreeSet<&str> = recovered.services.iter().map(|service| service.name.as_str()).collect();
+    let mut causes: BTreeMap<&EventId, &Arc<Event>> = stored.iter().collect();
+    let (mut selected, mut left_out) = (Vec::new(), BTreeSet::new());
+    for event in &former.events {
+        let cause = event.causation.as_ref().and_then(|id| causes.get(id).copied());
+        let comes_back = if let Some(service) = services::service_of(event) {
+            registered.extend((event.event_type.as_str() == services::REGISTERED).then_some(service));
+            registered.contains(service) && position_named_by(event).is_none_or(|it| !left_out.contains(&it))
+        } else if !is_effect(event) {
+            // A timer's event needs the request that set it.
+            event.causation.is_none() || cause.is_some()
+        } else if registered.contains(event.source.as_str()) {
+            cause.is_some_and(|cause| scope == Scope::Everything || courier_of(cause) == Some(event.source.as_str()))
+        } else {
+            true
+        };
+        if comes_back {
+            causes.insert(&event.id, event);
+            selected.push(Event { causation: cause.map(|cause| cause.id.clone()), ..Event::clone(event) });
+        } else {
+            causes.remove(&event.id);
+            left_out.insert(event.position);
+            summary.left_out += 1;
+            summary.calls_left_out += u64::from(courier_of(event).is_some());
+            summary.keys_by_place += u64::from(keys::has_key_by_place(event));
+        }
+    }
+    selected
+}
+
+/// Events by their ids, and the versions of keys.
+type Stored = (BTreeMap<EventId, Arc<Event>>, BTreeMap<Key, Version>);
+
+/// What the store has of these events, of their causes and of their keys.
+pub(super) fn look_up(store: &mut dyn Reader, events: &[Arc<Event>]) -> Result<Stored, StoreError> {
+    let (mut stored, mut versions) = Stored::default();
+    for page in events.chunks(PAGE_EVENTS_MAX) {
+        let ids: BTreeSet<_> = page.iter().flat_map(|it| it.causation.iter().chain([&it.id])).cloned().collect();
+        let keys: BTreeSet<_> = page.iter().map(|event| event.key.clone()).collect();
+        let asked = LookUp { ids: Vec::from_iter(ids), heads: Vec::from_iter(keys), ..LookUp::default() };
+        let found = store.look_up(&asked)?;
+        stored.extend(found.ids);
+        versions.extend(found.heads.into_iter().map(|(key, head)| (key, head.version)));
+    }
+    Ok((stored, versions))
+}
+
+/// A restore repeats a declaration or forgetting under another id.
+fn identity(time: WallTime, change: &Change) -> (WallTime, String) {
+    (time, Data::of(change).as_str().to_owned())
+}
+
+/// Refuses to append behind an event that the former log never had: a lost timer would replace a later cancel.
+fn check_continuation(store: &mut dyn Reader, former: &Former<'_>, placed: &Placed) -> Result<(), StoreError> {
+    let Some(first) = placed.missing.first() else { return Ok(()) };
+    let mut query = Query { newest_first: true, ..Query::default() };
+    let last = loop {
+        let page = store.query(&query)?;
+        match page.events.into_iter().filter(|it| !it.key.is_reserved()).max_by_key(|it| it.position) {
+            Some(last) => break last,
+            None if page.next.is_none() => return Ok(()),
+            None => query.cursor = page.next,
+        }
+    };
+    let is_shared = last.position <= former.common && (former.overlaps || last.time <= first.time);
+    let was_brought_back = placed.positions.values().any(|position| *position == last.position);
+    if is_shared || was_brought_back { Ok(()) } else { Err(gone_its_own_way(&last)) }
+}
+
+fn gone_its_own_way(Event { position, event_type, key, .. }: &Event) -> StoreError {
+    StoreError::NotAStore(format!(
+        "nothing was brought back: the former log does not have this store's event at position {position} ({event_type} \
+         on {key}) in that place, so it is another log, or the store was written to since the restore; restore the backup \
+         again, and run this before a bus starts"
+    ))
+}

@@ -1,0 +1,142 @@
+//! Which of the events that are open in the restored store were handled in the former one.
+//!
+//! A store has its completions. An export shows only what they produced, and what was skipped. Since a lane is handled in
+//! order, the events before such a one were handled too. Those behind the last one are delivered again.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use dacapo_core::{
+    Event, EventId, InstanceName, Key, Position, ServiceName, Version,
+    limits::PAGE_EVENTS_MAX,
+    store::{Completion, Ended, LaneChange, LaneRecord, Page, Read, Reader, ServiceRecord, StoreError, Taken},
+};
+
+use super::{
+    Former, Row, Rows, Scope, courier_of,
+    events::{Placed, is_effect, position_named_by},
+    services::{Service, service_of},
+};
+
+/// Stands in a completion in the place of an instance that an export does not name.
+const RESTORED_BY: &str = "$restore";
+
+type Open = BTreeMap<Position, Arc<Event>>;
+
+/// Adds a row for each completion, behind what it produced and behind those before it in its lane.
+pub(super) fn carry_over(
+    store: &mut dyn Reader,
+    services: &[Service],
+    former: &mut Former<'_>,
+    (placed, scope): (&Placed, Scope),
+    rows: &mut Rows,
+) -> Result<(), StoreError> {
+    for service in services {
+        let name = &service.record.name;
+        let mut open = open_events(store, service, placed)?;
+        open.retain(|_, event| scope == Scope::Everything || courier_of(event) == Some(name.as_str()));
+        let mut completions = match &mut former.store {
+            Some(store) => recorded(*store, name, &open, placed)?,
+            None => inferred(&service.record, &open, placed),
+        };
+        completions.sort_by_key(|completion| completion.position);
+        let mut lanes = BTreeMap::<Key, Position>::new();
+        for completion in completions {
+            let own = completion.produced.iter().copied().fold(completion.position, Position::max);
+            let at = *lanes.entry(completion.key.clone()).and_modify(|at| *at = own.max(*at)).or_insert(own);
+            if let Some(lane) = service.lanes.get(&completion.key) {
+                let freed = LaneRecord { failures: 0, parked: None, ..lane.clone() };
+                rows.extend((freed != *lane).then_some((at, Row::Lane(LaneChange::Put(freed)))));
+            }
+            rows.push((at, Row::Completion(completion)));
+        }
+    }
+    Ok(())
+}
+
+/// The events that a service may have handled since the backup. Types that it has given up count, since a move asks for them.
+fn open_events(store: &mut dyn Reader, service: &Service, placed: &Placed) -> Result<Open, StoreError> {
+    let ServiceRecord { name, types, frontier } = &service.record;
+    let given_up = service.types_before.iter().filter(|it| types.iter().all(|kept| kept.event_type != it.event_type));
+    let mut types: Vec<Taken> = types.iter().chain(given_up).cloned().collect();
+    types.sort();
+    let mut reads = vec![Read::Undone { service: name.clone(), after: *frontier, types: types.clone(), limit: 0 }];
+    reads.extend(service.lanes.values().map(|lane| Read::Lane {
+        service: name.clone(),
+        key: lane.key.clone(),
+        after: Version(lane.next_version.0.saturating_sub(1)),
+        through: *frontier,
+        types: types.clone(),
+        limit: 0,
+    }));
+    let mut open = Open::new();
+    while let Some(mut read) = reads.pop() {
+        let Page::Undone { events, through, more } = store.read(&read)? else { unreachable!("open events were read") };
+        match (&mut read, events.last()) {
+            (Read::Undone { after, .. }, _) => *after = through,
+            (Read::Lane { after, .. }, Some(last)) => *after = last.event.version,
+            _ => continue,
+        }
+        reads.extend(more.then_some(read));
+        open.extend(events.into_iter().map(|it| (it.event.position, it.event)));
+    }
+    open.extend(placed.missing.iter().map(|event| (event.position, Arc::clone(event))));
+    Ok(open)
+}
+
+fn recorded(
+    former: &mut dyn Reader,
+    service: &ServiceName,
+    open: &Open,
+    placed: &Placed,
+) -> Result<Vec<Completion>, StoreError> {
+    let shared = open.range(..=placed.common).map(|(position, _)| *position);
+    let lost = placed.positions.iter().filter(|(_, position)| open.contains_key(position)).map(|(was_at, _)| *was_at);
+    let moved = |completion: Completion| {
+        let event = open.get(&placed.position_of(completion.position)?).filter(|it| it.key == completion.key)?;
+        let produced = completion.produced.iter().filter_map(|it| placed.position_of(*it)).collect();
+        Some(Completion { position: event.position, version: event.version, produced, ..completion })
+    };
+    let mut completions = Vec::new();
+    for positions in shared.chain(lost).collect::<Vec<_>>().chunks(PAGE_EVENTS_MAX) {
+        let own = former.completions(positions)?.into_iter().filter(|completion| completion.service == *service);
+        completions.extend(own.filter_map(moved));
+    }
+    Ok(completions)
+}
+
+fn inferred(ServiceRecord { name, types, .. }: &ServiceRecord, open: &Open, placed: &Placed) -> Vec<Completion> {
+    let mut effects = BTreeMap::<&EventId, Vec<&Event>>::new();
+    let mut skipped_at = BTreeMap::new();
+    for event in &placed.missing {
+        if event.event_type.as_str() == "$Skipped" && service_of(event) == Some(name.as_str()) {
+            skipped_at.extend(position_named_by(event).map(|position| (position, event.time)));
+        } else if let Some(cause) = &event.causation
+            && is_effect(event)
+            && event.source.as_str() == name.as_str()
+        {
+            effects.entry(cause).or_default().push(event);
+        }
+    }
+    let (mut completions, mut lane_handled_at) = (Vec::new(), BTreeMap::new());
+    for event in open.values().rev() {
+        let (produced, skipped) = (effects.remove(&event.id).unwrap_or_default(), skipped_at.get(&event.position));
+        let is_taken = Taken::find(types, &event.event_type).is_some_and(|taken| event.position > taken.since);
+        let shown = produced.first().map(|first| first.time).or(skipped.copied());
+        let implied = lane_handled_at.get(&event.key).copied().filter(|_| is_taken);
+        let Some(time) = shown.or(implied) else { continue };
+        lane_handled_at.insert(&event.key, time);
+        completions.push(Completion {
+            service: name.clone(),
+            position: event.position,
+            key: event.key.clone(),
+            version: event.version,
+            ended: if skipped.is_some() { Ended::Skipped } else { Ended::Completed },
+            instance: skipped.is_none().then(|| InstanceName::of(RESTORED_BY)),
+            epoch: 0,
+            attempt: 0,
+            time,
+            produced: produced.iter().map(|event| event.position).collect(),
+        });
+    }
+    completions
+}

@@ -1,0 +1,192 @@
+//! Brings back what a restored backup lacks, from the former store or from an export.
+//!
+//! * It writes to a store that no bus is using, so no timer fires and no call is made before it is done.
+//! * Events keep their order, ids and times. Timers are a fold over the log, so they are set, moved and cancelled as before.
+//! * What a service has handled stays handled. A handler that ran again would see a later state: it could leave out a charge
+//!   that was made, or ask for it under another key. [`Scope::Inputs`] takes that risk.
+//! * A value that either log has forgotten is not written.
+//! * Nothing is written to a log that has gone its own way since the restore.
+//! * Each commit has whole steps, and what the log has already is passed over. So it can be interrupted, and repeated.
+//!
+//! | module | what lives there |
+//! |---|---|
+//! | `former` | the part of the former log behind what both logs share |
+//! | `events` | which of its events come back, and where |
+//! | `values` | their personal values |
+//! | `services` | what services take |
+//! | `handled` | what they have handled |
+//! | `keys` | calls whose idempotency keys a handler would not derive again |
+
+mod events;
+mod former;
+mod handled;
+mod keys;
+mod services;
+#[cfg(test)]
+mod tests;
+mod values;
+
+use std::{collections::VecDeque, sync::Arc};
+
+use dacapo_core::{
+    Event, Position, Term,
+    bookkeeping::CALL_REQUESTED,
+    personal::Salts,
+    store::{Commit, Completion, LaneChange, Recovered, ServiceRecord, Store, StoreError},
+    timer,
+};
+use serde::Serialize;
+
+pub use self::{former::Former, keys::may_have_keys_by_place};
+use crate::page::size_of_event;
+
+/// A commit ends with the step that brings it to so many rows, or bytes.
+const COMMIT_ROWS: usize = 2_000;
+const COMMIT_BYTES: usize = 4 << 20;
+
+/// Each term that is passed over takes a write.
+const TERMS_BEHIND_MAX: u64 = 100_000;
+
+/// What comes back.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Scope {
+    /// All events, and that services have handled them.
+    Everything,
+    /// The events that no handler has produced. Services handle them again.
+    Inputs,
+}
+
+/// What was brought back.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct Summary {
+    /// Where the log ends.
+    pub position: Position,
+    /// Events that were appended.
+    pub events: u64,
+    /// Those of them that set, move or cancel a timer.
+    pub timer_changes: u64,
+    /// Those of them that ask for a call.
+    pub calls: u64,
+    /// Completions that were written.
+    pub completions: u64,
+    /// Events that do not come back, since handlers produce them again.
+    pub left_out: u64,
+    /// The calls among those.
+    pub calls_left_out: u64,
+    /// The calls among those that will get other idempotency keys.
+    pub keys_by_place: u64,
+    /// Positions that an export passes over.
+    pub gaps: u64,
+}
+
+/// Appends what the former log has and the store lacks. `recovered` is from the store's last recovery. `go_on` is told
+/// each durable commit; if it returns false before the last one, the result is none.
+///
+/// # Errors
+/// [`StoreError::NotAStore`] if the former log does not continue the store's. No event is written then.
+pub fn bring_back(
+    store: &mut dyn Store,
+    recovered: &Recovered,
+    former: &mut Former<'_>,
+    (scope, salts): (Scope, Salts),
+    go_on: &mut dyn FnMut(&Commit) -> bool,
+) -> Result<Option<Summary>, StoreError> {
+    let mut summary = Summary { position: recovered.position, gaps: former.gaps, ..Summary::default() };
+    let mut placed = events::place(store, recovered, former, scope, &mut summary)?;
+    values::protect(store, &mut placed.missing, salts)?;
+    let mut rows = Vec::new();
+    let services = services::follow(store, recovered, former, &placed, &mut rows)?;
+    handled::carry_over(store, &services, former, (&placed, scope), &mut rows)?;
+
+    let term = pass_term(store, recovered.term, former.term)?;
+    let commits = into_commits(&placed.missing, rows, recovered.position);
+    let last = commits.len() as u64;
+    for (commit, sequence) in commits.into_iter().zip(1..) {
+        let commit = Commit { sequence, term, ..commit };
+        store.commit(&commit)?;
+        summary.count(&commit);
+        if !go_on(&commit) && sequence < last {
+            return Ok(None);
+        }
+    }
+    Ok(Some(summary))
+}
+
+impl Summary {
+    fn count(&mut self, commit: &Commit) {
+        self.completions += commit.completions.len() as u64;
+        for event in &commit.events {
+            self.position = event.position;
+            self.events += 1;
+            self.timer_changes += u64::from(timer::is_request(&event.event_type));
+            self.calls += u64::from(courier_of(event).is_some());
+        }
+    }
+}
+
+/// What is written beside the log, in the commit that brings the log to a position.
+type Rows = Vec<(Position, Row)>;
+
+enum Row {
+    Service(ServiceRecord),
+    Lane(LaneChange),
+    Completion(Completion),
+}
+
+/// The service that makes this call, if the event is one.
+fn courier_of(event: &Event) -> Option<&str> {
+    event.event_type.as_str().strip_prefix(CALL_REQUESTED)
+}
+
+/// Whether two events that follow each other may have been accepted together.
+fn are_of_one_step(one: &Arc<Event>, next: &Arc<Event>) -> bool {
+    (one.time, &one.correlation) == (next.time, &next.correlation)
+}
+
+/// Takes a term beyond those of the former log, since the ids of the bus's own events hold theirs.
+fn pass_term(store: &mut dyn Store, mut term: Term, former: Term) -> Result<Term, StoreError> {
+    if former.0.saturating_sub(term.0) > TERMS_BEHIND_MAX {
+        return Err(StoreError::NotAStore(format!(
+            "the former log has come to term {former}, and this store only to {term}; put the backup in place with \
+             `dacapo restore BACKUP` first"
+        )));
+    }
+    while term <= former {
+        term = store.recover()?.term;
+    }
+    Ok(term)
+}
+
+fn into_commits(events: &[Arc<Event>], mut rows: Rows, end: Position) -> Vec<Commit> {
+    rows.sort_by_key(|(position, _)| *position);
+    let mut rows = VecDeque::from(rows);
+    let (mut commits, mut commit, mut bytes) = (Vec::new(), Commit::default(), 0);
+    let mut steps = events.chunk_by(are_of_one_step);
+    loop {
+        let through = match rows.front() {
+            Some((position, _)) if *position <= end => *position,
+            _ => {
+                let Some(step) = steps.next() else { break };
+                bytes += step.iter().map(|event| size_of_event(event)).sum::<usize>();
+                commit.events.extend_from_slice(step);
+                step[step.len() - 1].position
+            }
+        };
+        let due = rows.partition_point(|(position, _)| *position <= through);
+        for (_, row) in rows.drain(..due) {
+            match row {
+                Row::Service(service) => commit.services.push(service),
+                Row::Lane(change) => commit.lanes.push(change),
+                Row::Completion(completion) => commit.completions.push(completion),
+            }
+        }
+        if commit.events.len() + commit.completions.len() >= COMMIT_ROWS || bytes >= COMMIT_BYTES {
+            commits.push(std::mem::take(&mut commit));
+            bytes = 0;
+        }
+    }
+    commits.extend((!commit.is_empty()).then_some(commit));
+    commits
+}

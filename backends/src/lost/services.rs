@@ -1,0 +1,96 @@
+//! Services that have registered since the backup, or have changed their types.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use dacapo_core::{
+    Event, EventType, Key, Position, ServiceName, Version,
+    store::{LaneChange, LaneRecord, Reader, Recovered, ServiceRecord, StoreError, Taken},
+};
+
+use super::{
+    Former, Row, Rows,
+    events::{self, Placed},
+};
+use crate::forks::former_types::{Change, TYPES_CHANGED};
+
+pub(super) const REGISTERED: &str = "$ServiceRegistered";
+
+/// A service as it is when all events are back.
+pub(super) struct Service {
+    pub(super) record: ServiceRecord,
+    /// What it takes in the backup.
+    pub(super) types_before: Vec<Taken>,
+    pub(super) lanes: BTreeMap<Key, LaneRecord>,
+}
+
+/// The service that an event of the bus is about.
+pub(super) fn service_of(event: &Event) -> Option<&str> {
+    event.key.as_str().strip_prefix("$service/")
+}
+
+/// Returns all services, and adds a row for each change.
+pub(super) fn follow(
+    store: &mut dyn Reader,
+    recovered: &Recovered,
+    former: &Former<'_>,
+    placed: &Placed,
+    rows: &mut Rows,
+) -> Result<Vec<Service>, StoreError> {
+    let mut services = BTreeMap::new();
+    for record in &recovered.services {
+        let lanes = recovered.lanes.iter().filter(|lane| lane.service == record.name);
+        let lanes = lanes.map(|lane| (lane.key.clone(), lane.clone())).collect();
+        services
+            .insert(record.name.clone(), Service { record: record.clone(), types_before: record.types.clone(), lanes });
+    }
+    for event in placed.missing.iter().filter(|it| matches!(it.event_type.as_str(), REGISTERED | TYPES_CHANGED)) {
+        let Some(name) = service_of(event).and_then(|name| ServiceName::new(name).ok()) else { continue };
+        let service = services.entry(name.clone()).or_insert_with(|| Service {
+            record: ServiceRecord { name: name.clone(), types: Vec::new(), frontier: recovered.position },
+            types_before: Vec::new(),
+            lanes: BTreeMap::new(),
+        });
+        let change = Change::of(event);
+        let types = if let Some(last) = former.services.iter().find(|service| service.name == name) {
+            last.types.iter().map(|it| (it.event_type.clone(), placed.end_at(it.since))).collect()
+        } else if event.event_type.as_str() == REGISTERED {
+            let handled = types_handled_by(&name, store, former)?;
+            handled.into_iter().map(|event_type| (event_type, change.since(event.position))).collect()
+        } else {
+            let before = service.record.types.iter().map(|it| (it.event_type.clone(), it.since)).collect();
+            change.applied_to(&before, event.position)
+        };
+        service.take(types, event.position, rows);
+    }
+    Ok(services.into_values().collect())
+}
+
+impl Service {
+    fn take(&mut self, types: BTreeMap<EventType, Position>, at: Position, rows: &mut Rows) {
+        let types: Vec<_> = types.into_iter().map(|(event_type, since)| Taken { event_type, since }).collect();
+        let earliest = types.iter().filter(|it| !self.record.types.contains(it)).map(|it| it.since).min();
+        if let Some(since) = earliest.filter(|since| *since < self.record.frontier) {
+            self.record.frontier = since;
+            for lane in self.lanes.values_mut() {
+                (lane.next_version, lane.failures, lane.parked) = (Version(1), 0, None);
+                rows.push((at, Row::Lane(LaneChange::Put(lane.clone()))));
+            }
+        }
+        self.record.types = types;
+        rows.push((at, Row::Service(self.record.clone())));
+    }
+}
+
+/// A registration does not list its types, so an export shows only those that had an effect. An instance adds the others.
+fn types_handled_by(
+    service: &ServiceName,
+    store: &mut dyn Reader,
+    former: &Former<'_>,
+) -> Result<BTreeSet<EventType>, StoreError> {
+    let produced = former.events.iter().filter(|it| events::is_effect(it) && it.source.as_str() == service.as_str());
+    let produced: Vec<_> = produced.cloned().collect();
+    let causes: BTreeSet<_> = produced.iter().filter_map(|event| event.causation.as_ref()).collect();
+    let (stored, _) = events::look_up(store, &produced)?;
+    let handled = stored.values().chain(&former.events).filter(|event| causes.contains(&event.id));
+    Ok(handled.map(|event| event.event_type.clone()).collect())
+}

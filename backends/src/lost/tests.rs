@@ -1,0 +1,185 @@
+use dacapo_core::{
+    EventId, EventType, Key, NewEvent, ServiceName, Source, Version, WallTime,
+    store::{Ended, LaneRecord, LookUp, Query, Reader as _, Taken},
+    timer::NextTimers,
+};
+use serde_json::{Value, json};
+
+use super::*;
+use crate::SqliteStore;
+
+const CALL: &str = "CallRequested.billing.bank";
+
+/// A store that is written as a bus would.
+struct Log {
+    store: SqliteStore,
+    term: Term,
+    events: Vec<Arc<Event>>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+enum Origin {
+    Store,
+    Export,
+}
+
+impl Log {
+    /// Ann and Cy have timers. Ann's has fired, and its event is parked.
+    fn backup() -> Self {
+        let mut store = SqliteStore::open_in_memory().unwrap();
+        let mut log = Self { term: store.recover().unwrap().term, store, events: Vec::new() };
+        log.register("billing", "Due");
+        log.set_timer("cy");
+        log.set_timer("ann");
+        log.append(timer::event_of(&log.last()).unwrap());
+        let (service, key, parked) = (ServiceName::of("billing"), Key::of("ann"), Some("it fails".to_owned()));
+        let lane = LaneRecord { service: service.clone(), key, next_version: Version(2), failures: 8, parked };
+        let frontiers = vec![(service, log.last().position)];
+        log.commit(Commit { lanes: vec![LaneChange::Put(lane)], frontiers, ..Commit::default() });
+        log
+    }
+
+    /// Then a new courier charges Ann, Cy cancels, and Bob joins.
+    fn former() -> Self {
+        let mut log = Self::backup();
+        let due = log.last();
+        log.register("billing.bank", CALL);
+        log.handle("billing", &due, CALL, &json!({ "call": { "request": { "path": "/charges" } } }));
+        log.handle("billing.bank", &log.last(), "Charged", &Value::Null);
+        log.append(log.draft(timer::CANCELLED, "cy", &json!({ "name": "renewal" })));
+        log.set_timer("bob");
+        log
+    }
+
+    fn last(&self) -> Arc<Event> {
+        Arc::clone(self.events.last().unwrap())
+    }
+
+    fn draft(&self, event_type: &str, key: &str, data: &Value) -> NewEvent {
+        let id = EventId::of(format!("{}-{key}", self.events.len()));
+        NewEvent::new(id, EventType::of(event_type), Key::of(key), data).with_source(Source::of("billing"))
+    }
+
+    fn commit(&mut self, commit: Commit) {
+        self.store.commit(&Commit { term: self.term, ..commit }).unwrap();
+    }
+
+    fn append(&mut self, event: NewEvent) {
+        let heads = self.store.look_up(&LookUp { heads: vec![event.key.clone()], ..LookUp::default() }).unwrap().heads;
+        let (position, version) = (self.events.len() as u64 + 1, heads[&event.key].version.next());
+        self.events.push(Arc::new(event.accepted(Position(position), version, WallTime(position * 1_000))));
+        self.commit(Commit { events: vec![self.last()], ..Commit::default() });
+    }
+
+    fn set_timer(&mut self, key: &str) {
+        self.append(self.draft(timer::SET, key, &json!({ "name": "renewal", "type": "Due", "after_ms": 1 })));
+    }
+
+    fn register(&mut self, name: &str, event_type: &str) {
+        self.append(self.draft(services::REGISTERED, &format!("$service/{name}"), &json!({ "start": "beginning" })));
+        let types = vec![Taken { event_type: EventType::of(event_type), since: Position::ZERO }];
+        let service = ServiceRecord { name: ServiceName::of(name), types, frontier: Position::ZERO };
+        self.commit(Commit { services: vec![service], ..Commit::default() });
+    }
+
+    fn handle(&mut self, service: &str, cause: &Event, produces: &str, data: &Value) {
+        let effect = self.draft(produces, cause.key.as_str(), data).with_source(Source::of(service));
+        self.append(effect.with_causation(cause.id.clone()).with_correlation(cause.correlation.clone()));
+        let completion = Completion {
+            service: ServiceName::of(service),
+            position: cause.position,
+            key: cause.key.clone(),
+            version: cause.version,
+            ended: Ended::Completed,
+            instance: None,
+            epoch: 1,
+            attempt: 1,
+            time: self.last().time,
+            produced: vec![self.last().position],
+        };
+        self.commit(Commit { completions: vec![completion], ..Commit::default() });
+    }
+
+    /// Is interrupted after its first commit.
+    fn bring_back(&mut self, former: &mut Self, origin: Origin, scope: Scope) -> Result<Option<Summary>, StoreError> {
+        let (recovered, services) = (self.store.recover()?, former.store.recover()?.services);
+        let mut former = match origin {
+            Origin::Store => Former::of_store(&mut former.store, services, &mut self.store)?,
+            Origin::Export => Former::of_export(former.events.iter().cloned().map(Ok), &mut self.store)?,
+        };
+        bring_back(&mut self.store, &recovered, &mut former, (scope, Salts::default()), &mut |_| false)
+    }
+
+    fn waiting(&mut self) -> Vec<String> {
+        let page = self.store.read(&NextTimers::read(WallTime(1 << 40), 0)).unwrap();
+        NextTimers::answered_by(page).unwrap().iter().map(|event| event.key.to_string()).collect()
+    }
+}
+
+#[test]
+fn what_was_handled_stays_handled_and_timers_are_as_they_were() {
+    for origin in [Origin::Store, Origin::Export] {
+        let (mut log, mut former) = (Log::backup(), Log::former());
+        let first = log.bring_back(&mut former, origin, Scope::Everything).unwrap().unwrap();
+        assert_eq!((first.events, first.calls, first.completions), (5, 1, 2), "{origin:?}");
+        let second = log.bring_back(&mut former, origin, Scope::Everything).unwrap().unwrap();
+        assert_eq!((second.events, second.completions), (0, 0), "{origin:?}");
+
+        assert_eq!(log.store.query(&Query::default()).unwrap().events, former.events);
+        assert_eq!(log.waiting(), ["bob"]);
+        let recovered = log.store.recover().unwrap();
+        assert_eq!(recovered.services, former.store.recover().unwrap().services);
+        assert_eq!(recovered.lanes[0].parked, None);
+        log.store.check().unwrap();
+    }
+}
+
+#[test]
+fn inputs_come_back_with_their_timers_and_calls_with_former_keys_are_counted() {
+    let (mut log, mut former) = (Log::backup(), Log::former());
+    let summary = log.bring_back(&mut former, Origin::Store, Scope::Inputs).unwrap().unwrap();
+    assert_eq!((summary.events, summary.left_out, summary.completions, summary.keys_by_place), (3, 2, 0, 1));
+    assert_eq!(log.waiting(), ["bob"]);
+    assert_eq!(log.bring_back(&mut former, Origin::Export, Scope::Inputs).unwrap().unwrap().events, 0);
+    log.bring_back(&mut former, Origin::Store, Scope::Everything).expect_err("the effects would come too late");
+}
+
+#[test]
+fn an_interrupted_run_is_finished_by_the_next() {
+    let mut former = Log::former();
+    for _ in 0..COMMIT_ROWS / 2 {
+        former.append(former.draft("Due", "bob", &Value::Null));
+        former.handle("billing", &former.last(), "Renewed", &Value::Null);
+    }
+    let positions: Vec<_> = former.events.iter().map(|event| event.position).collect();
+    for origin in [Origin::Store, Origin::Export] {
+        let mut log = Log::backup();
+        assert_eq!(log.bring_back(&mut former, origin, Scope::Everything), Ok(None));
+        let summary = log.bring_back(&mut former, origin, Scope::Everything).unwrap().unwrap();
+        assert_eq!(summary.position, former.last().position);
+        assert_eq!(log.store.completions(&positions).unwrap().len(), 2 + COMMIT_ROWS / 2);
+    }
+}
+
+#[test]
+fn nothing_is_written_to_a_log_that_has_gone_its_own_way() {
+    for origin in [Origin::Store, Origin::Export] {
+        let mut log = Log::backup();
+        log.append(log.draft(timer::CANCELLED, "bob", &json!({ "name": "renewal" })));
+        let error = log.bring_back(&mut Log::former(), origin, Scope::Everything).unwrap_err();
+        assert!(error.to_string().contains("position 5 ($TimerCancelled on bob)"), "{error}");
+        assert_eq!(log.store.recover().unwrap().position, Position(5));
+    }
+}
+
+#[test]
+fn only_the_calls_of_today_rule_former_keys_out() {
+    let services = Log::former().store.recover().unwrap().services;
+    let mut log = Log::backup();
+    assert_eq!(may_have_keys_by_place(&mut Log::former().store, &services), Ok(true));
+    assert_eq!(may_have_keys_by_place(&mut log.store, &services), Ok(true));
+    let mut call = log.draft(CALL, "ann", &json!({ "call": { "request": { "path": "/charges" } } }));
+    call.attributes = call.attributes.with("dacapoplace", "0").unwrap();
+    log.append(call);
+    assert_eq!(may_have_keys_by_place(&mut log.store, &services), Ok(false));
+}

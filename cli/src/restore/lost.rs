@@ -1,0 +1,189 @@
+//! `dacapo restore --lost`: brings back what a restored store lacks, before a bus starts on it.
+
+use std::{
+    fs::{self, File},
+    io::Read as _,
+    path::Path,
+    sync::Arc,
+};
+
+use dacapo_backends::{
+    SqliteStore,
+    cluster::Blocking,
+    copy::Source,
+    location,
+    lost::{self, Former, Scope, Summary},
+    personal::{self, list},
+    postgres::Postgres,
+    sqlite::{self, Options},
+};
+use dacapo_core::{
+    Event, Position,
+    store::{Cleaning, Query, Recovered, Store, StoreError},
+};
+use dacapo_reporting::calendar;
+
+use super::{KEYS_BY_PLACE, RestoreArguments};
+use crate::{
+    exit::{Exit, Usage},
+    interrupt::Interrupt,
+    publish::lines::Lines,
+    store::told,
+    terminal::{Terminal, count},
+};
+
+/// How the file of a store begins.
+const SQLITE_HEADER: &[u8; 16] = b"SQLite format 3\0";
+
+pub(super) fn run(terminal: &Terminal, arguments: &RestoreArguments, from: &Path) -> anyhow::Result<Exit> {
+    let db = &arguments.db;
+    let name = |store: &Path| location::shown(&fs::canonicalize(store).unwrap_or_else(|_| store.to_owned()));
+    if name(from) == name(db) {
+        return Err(Usage::error(
+            "--lost and --db name the same store; give the former store or an export with --lost",
+        ));
+    }
+    if let Some(address) = location::address(db).map_err(told)? {
+        let mut store = Blocking::open(async move { Postgres::open_existing(&address).await }).map_err(told)?;
+        let recovered = store.recover_alone().map_err(told)?;
+        let exit = bring_back(terminal, arguments, from, &mut store, &recovered).map_err(told)?;
+        store.show().map_err(told)?;
+        return Ok(exit);
+    }
+    if !db.exists() {
+        return Err(Usage::error(format!("there is no store {}; restore the backup first", location::shown(db))));
+    }
+    let mut store = SqliteStore::open_with(db, Options { alone: true, ..Options::default() }).map_err(told)?;
+    let recovered = store.recover().map_err(told)?;
+    bring_back(terminal, arguments, from, &mut store, &recovered).map_err(told)
+}
+
+fn bring_back(
+    terminal: &Terminal,
+    arguments: &RestoreArguments,
+    from: &Path,
+    store: &mut dyn Store,
+    recovered: &Recovered,
+) -> Result<Exit, StoreError> {
+    let mut listed = Vec::new();
+    for path in &arguments.forgotten {
+        listed.extend(list::read_file(path)?);
+    }
+    let mut source = is_store(from).then(|| open_former(from)).transpose().map_err(|it| unreadable(from, it))?;
+    let mut former = match &mut source {
+        Some(source) => Former::of_source(source, store).map_err(|error| unreadable(from, error))?,
+        None => Former::of_export(exported(from)?, store)?,
+    };
+    let scope = if arguments.redeliver { Scope::Inputs } else { Scope::Everything };
+    let interrupt = Interrupt::listen().map_err(|error| StoreError::Io(error.to_string()))?;
+    let how = (scope, personal::salts());
+    let Some(summary) = lost::bring_back(store, recovered, &mut former, how, &mut |_| !interrupt.asked())? else {
+        terminal.aside("interrupted; run it again before you start a bus, and nothing is doubled");
+        return Ok(Exit::Interrupted);
+    };
+    let last = store.query(&Query { newest_first: true, limit: 1, ..Query::default() })?.events.pop();
+    print(terminal, &summary, last.as_deref());
+    forget_again(terminal, store, listed)?;
+    if source.is_none() {
+        terminal.aside("note: an export may end before the former log did; what came after its last line stays lost");
+        let services = store.recover()?.services;
+        if lost::may_have_keys_by_place(store, &services)? {
+            terminal.aside(format_args!("warning: {KEYS_BY_PLACE}"));
+        }
+    }
+    Ok(Exit::Passed)
+}
+
+fn is_store(location: &Path) -> bool {
+    let mut header = [0; SQLITE_HEADER.len()];
+    // Reading from a pipe would take the beginning of an export away.
+    let is_read = location.is_file() && File::open(location).and_then(|mut it| it.read_exact(&mut header)).is_ok();
+    location::is_address(location) || (is_read && header == *SQLITE_HEADER)
+}
+
+fn open_former(location: &Path) -> Result<Source, StoreError> {
+    if !location::is_address(location) && sqlite::lacks_log(location) {
+        tracing::warn!("{}-wal is missing or empty, so the latest events may be missing", location.display());
+    }
+    Source::open(location)
+}
+
+fn unreadable(former: &Path, error: StoreError) -> StoreError {
+    let StoreError::Damaged(why) = error else { return error };
+    StoreError::NotAStore(format!(
+        "nothing was brought back, since {} is damaged: {why}; give an export, such as what `dacapo events --json` still \
+         prints of it",
+        location::shown(former)
+    ))
+}
+
+/// The events in what `dacapo events --json` has printed.
+fn exported(path: &Path) -> Result<impl Iterator<Item = Result<Arc<Event>, StoreError>>, StoreError> {
+    let shown = location::shown(path);
+    let file = File::open(path).map_err(|error| StoreError::NotAStore(format!("cannot read {shown}: {error}")))?;
+    let mut lines = Lines::of(file).peekable();
+    if lines.peek().is_none() {
+        return Err(StoreError::NotAStore(format!("{shown} is empty; give the former store, or an export of it")));
+    }
+    let mut previous = Position::ZERO;
+    let mut read = move |text: String| {
+        let event: Event = serde_json::from_str(&text)
+            .map_err(|error| format!("it is no event as `dacapo events --json` prints one ({error})"))?;
+        if event.position <= previous {
+            return Err(format!("position {} follows {previous}; give one log, in its order", event.position));
+        }
+        previous = event.position;
+        Ok(Arc::new(event))
+    };
+    Ok(lines.map(move |(number, text)| {
+        let refusal = |why| StoreError::NotAStore(format!("nothing was brought back: line {number} of {shown}: {why}"));
+        text.and_then(&mut read).map_err(refusal)
+    }))
+}
+
+/// Repeats what lists of the forgotten say and the log still lacks, and removes what is left of forgotten values.
+fn forget_again(terminal: &Terminal, store: &mut dyn Store, mut listed: Vec<list::Entry>) -> Result<(), StoreError> {
+    let (own, log) = list::of_log(|query| store.query(query))?;
+    if !listed.is_empty() && listed.iter().all(|entry| Some(entry.log) != log) {
+        let sentence = "nobody was forgotten, since the list is about another log; run this again with the right one";
+        return Err(StoreError::NotAStore(sentence.to_owned()));
+    }
+    listed.retain(|entry| Some(entry.log) == log);
+    listed.sort_by_key(|entry| entry.time);
+    super::print_forgotten(terminal, list::repeat(store, &own, listed)?.unwrap_or_default());
+    if store.clean()? == Cleaning::Waits {
+        terminal.aside("warning: a reader holds the store, so forgotten values stay in its files until a bus starts");
+    }
+    Ok(())
+}
+
+fn print(terminal: &Terminal, summary: &Summary, last: Option<&Event>) {
+    terminal.object("brought_back", summary);
+    terminal.line(format_args!(
+        "brought back {} ({}, {}) and {}",
+        count(summary.events, "event", "events"),
+        count(summary.timer_changes, "change of a timer", "changes of timers"),
+        count(summary.calls, "call", "calls"),
+        count(summary.completions, "completion", "completions"),
+    ));
+    if let Some(last) = last {
+        terminal.line(format_args!("the log ends at position {}, at {}", last.position, calendar::show(last.time)));
+    }
+    if summary.left_out > 0 {
+        terminal.line(format_args!("left out {} that came of handlers", count(summary.left_out, "event", "events")));
+    }
+    if summary.gaps > 0 {
+        let events = count(summary.gaps, "event", "events");
+        terminal.aside(format_args!("warning: the export lacks {events} between the backup and its last line"));
+    }
+    if summary.calls_left_out > 0 {
+        terminal.aside(format_args!(
+            "warning: the log does not know {} of the former one, and handlers may decide otherwise now; reconcile with \
+             the outside",
+            count(summary.calls_left_out, "call", "calls")
+        ));
+    }
+    if summary.keys_by_place > 0 {
+        terminal.aside(format_args!("warning: {KEYS_BY_PLACE}"));
+    }
+}

@@ -1,0 +1,215 @@
+//! `dacapo restore`: replaces a store, which no bus may be using, by a backup. With `--lost`, it brings back what came
+//! after the backup.
+
+mod lost;
+
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use dacapo_backends::{
+    SqliteReader,
+    lost::may_have_keys_by_place,
+    sqlite::{self, After, Former},
+};
+use dacapo_core::{WallTime, store::StoreError};
+use dacapo_reporting::calendar;
+use serde::Serialize;
+
+use crate::{
+    exit::{Exit, Usage},
+    sim_command::word,
+    store,
+    terminal::{Terminal, count, strong},
+};
+
+/// Printed below the options of `--help`.
+pub(crate) const HELP: &str = "\
+Nothing is deleted: the existing store is renamed, and the new name printed. Events that were accepted after the backup was made are not in it. Bring them back, with their timers and calls, before you start the bus:
+
+  dacapo restore monday.db --db bus.db
+  dacapo restore --lost bus.db.before-restore --db bus.db
+
+The second command can be interrupted and repeated. It also works on a database that was restored with its own tools.";
+
+const KEYS_BY_PLACE: &str = "if a service of Dacapo 0.3.0 or before has made a call that this log lacks, an upgraded one \
+    makes it again under another idempotency key, so it may take effect twice; bring the lost calls back, or run the \
+    former release of the service until it has caught up";
+
+/// `restore`
+#[derive(Debug, Args)]
+#[command(after_help = HELP)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a flag")]
+pub(crate) struct RestoreArguments {
+    /// A file made by `dacapo backup`; it is not changed
+    #[arg(value_name = "BACKUP", required_unless_present = "lost")]
+    backup: Option<PathBuf>,
+    /// The store to replace or create; with --lost the restored one, also a postgres:// address. No bus may be using it
+    #[arg(long, alias = "store", value_name = "FILE")]
+    db: PathBuf,
+    /// Bring back what came after the backup, from the former store or from the output of `dacapo events --json`
+    #[arg(long, value_name = "FROM")]
+    #[arg(conflicts_with_all = ["backup", "without_log", "personal", "without_personal", "without_forgotten"])]
+    lost: Option<PathBuf>,
+    /// With --lost: leave out what handlers produced, so that services handle the events again
+    #[arg(long, requires = "lost", conflicts_with = "backup")]
+    redeliver: bool,
+    /// Accept a file that was copied while in use, without its -wal file; the last events may be missing
+    #[arg(long)]
+    without_log: bool,
+    /// The personal values of this backup, or of a later one [default: BACKUP.personal]
+    #[arg(long, value_name = "FILE")]
+    personal: Option<PathBuf>,
+    /// Do without that file: all personal values are forgotten
+    #[arg(long, conflicts_with = "personal")]
+    without_personal: bool,
+    /// A list of the forgotten, besides the one beside the store; repeatable
+    #[arg(long, value_name = "FILE")]
+    forgotten: Vec<PathBuf>,
+    /// Do without such a list: values that were forgotten after the backup come back
+    #[arg(long, conflicts_with = "forgotten")]
+    without_forgotten: bool,
+}
+
+/// For a program.
+#[derive(Serialize)]
+struct Restored {
+    path: PathBuf,
+    position: u64,
+    term: u64,
+    /// Persons who were forgotten after the backup, and now again.
+    forgotten: usize,
+    /// Where the replaced store is now.
+    aside: Option<PathBuf>,
+    /// The last position at which both logs are equal; none, like the following fields, if the replaced store is
+    /// unreadable.
+    common: Option<u64>,
+    /// Events that only the replaced store has.
+    events_after: Option<u64>,
+    from: Option<String>,
+    until: Option<String>,
+    /// Why the replaced store cannot be read.
+    unreadable: Option<String>,
+    /// The command that brings back what only the replaced store has.
+    bring_back: Option<String>,
+}
+
+pub(crate) fn run(terminal: &Terminal, arguments: &RestoreArguments) -> anyhow::Result<Exit> {
+    match (&arguments.backup, &arguments.lost) {
+        (Some(backup), _) => put_in_place(terminal, arguments, backup),
+        (None, Some(from)) => lost::run(terminal, arguments, from),
+        (None, None) => unreachable!("the command line demands one of them"),
+    }
+}
+
+/// Restores, and reports which events the backup does not have.
+fn put_in_place(terminal: &Terminal, arguments: &RestoreArguments, backup: &Path) -> anyhow::Result<Exit> {
+    store::must_be_file(backup)?;
+    store::must_be_file(&arguments.db)?;
+    let mut how = sqlite::RestoreOptions::default();
+    how.without_log = arguments.without_log;
+    (how.values, how.without_values) = (arguments.personal.clone(), arguments.without_personal);
+    (how.lists, how.without_list) = (arguments.forgotten.clone(), arguments.without_forgotten);
+    let restored = sqlite::restore_with(backup, &arguments.db, &how).map_err(|error| match error {
+        StoreError::NotAStore(sentence) => Usage::error(sentence),
+        // Of the store that is there, damage is no error.
+        StoreError::Damaged(why) => Usage::error(format!("the backup is damaged: {why}; restore another one")),
+        error => anyhow::Error::new(error),
+    })?;
+    let after = restored.former.as_ref().and_then(|former| former.after.as_ref().ok());
+    // A bus that found no store has made a new one, which does not continue the backup.
+    let is_continued = after.is_some_and(|after| after.events > 0 && after.common == restored.position);
+    let aside = restored.former.as_ref().map(|former| former.path.as_path());
+    let bring_back = aside.filter(|_| is_continued).map(|aside| command(aside, &restored.path));
+    terminal.object(
+        "restored",
+        &Restored {
+            path: restored.path.clone(),
+            position: restored.position.0,
+            term: restored.term.0,
+            forgotten: restored.forgotten,
+            aside: restored.former.as_ref().map(|former| former.path.clone()),
+            common: after.map(|after| after.common.0),
+            events_after: after.map(|after| after.events),
+            from: after.and_then(|after| after.from).map(calendar::show),
+            until: after.and_then(|after| after.until).map(calendar::show),
+            unreadable: restored.former.as_ref().and_then(|former| former.after.clone().err()),
+            bring_back: bring_back.clone(),
+        },
+    );
+    terminal.line(format_args!(
+        "{} {} from {}: checked, log up to position {}",
+        strong("restored"),
+        restored.path.display(),
+        backup.display(),
+        restored.position,
+    ));
+    print_forgotten(terminal, restored.forgotten);
+    if let Some(former) = &restored.former {
+        terminal.line(format_args!(
+            "{} the replaced store is now {}, with all its files",
+            strong("kept    "),
+            former.path.display()
+        ));
+        terminal.line(events_after(former));
+    }
+    if let Some(command) = bring_back {
+        terminal
+            .line(format_args!("Before you start the bus, bring them back with their timers and calls:\n  {command}"));
+    } else {
+        terminal.line(format_args!(
+            "If an export has later events, or a store that an earlier restore has kept, bring them back before you start \
+             the bus:\n  {}",
+            command(Path::new("FILE"), &restored.path)
+        ));
+    }
+    if restored.has_timers {
+        terminal.aside(
+            "warning: until then, timers are as in the backup: cancelled ones return, so those that were cancelled or \
+             replaced since will fire; overdue ones fire as soon as a bus starts",
+        );
+    }
+    if keys_may_change(&restored.path, aside)? {
+        terminal.aside(format_args!("warning: {KEYS_BY_PLACE}"));
+    }
+    Ok(Exit::Passed)
+}
+
+fn command(from: &Path, store: &Path) -> String {
+    format!("dacapo restore --lost {} --db {}", word(from.display()), word(store.display()))
+}
+
+fn print_forgotten(terminal: &Terminal, persons: usize) {
+    if persons > 0 {
+        let persons = count(persons as u64, "person", "persons");
+        terminal.line(format_args!("{} {persons} again, as the list says", strong("forgot  ")));
+    }
+}
+
+/// Whether a call that was made after the backup may get another idempotency key if it is made again.
+fn keys_may_change(restored: &Path, former: Option<&Path>) -> Result<bool, StoreError> {
+    let mut restored = SqliteReader::open_read_only(restored)?;
+    let mut services = restored.standing()?.services;
+    // That the former store cannot be read has been said.
+    if let Some(Ok(standing)) = former.map(|former| SqliteReader::open_read_only(former)?.standing()) {
+        services.extend(standing.services);
+    }
+    may_have_keys_by_place(&mut restored, &services)
+}
+
+/// What the replaced store holds that the backup does not.
+fn events_after(Former { path, after, .. }: &Former) -> String {
+    let shown = word(path.display());
+    match after {
+        Err(why) => format!("Whether events are missing in the backup is unknown: {why}"),
+        Ok(After { events: 0, .. }) => "No event is missing in the backup.".to_owned(),
+        Ok(After { common, events, from, until, .. }) => {
+            let time = |time: &Option<WallTime>| time.map(calendar::show).unwrap_or_default();
+            format!(
+                "{} not in the backup, from {} to {}. List them with `dacapo events --db {shown} after:{common}`.",
+                count(*events, "event is", "events are"),
+                time(from),
+                time(until),
+            )
+        }
+    }
+}
