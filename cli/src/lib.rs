@@ -38,6 +38,7 @@ mod production;
 mod programs;
 mod provenance;
 mod publish;
+mod renewals;
 mod restore;
 mod rolling_update;
 mod scenario_files;

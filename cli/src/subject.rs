@@ -18,7 +18,7 @@ use crate::{
     moving_consumer,
     past::recorded,
     programs::{self, Composed, ImageChoice, Pins, ProgramArguments, Programs},
-    rolling_update,
+    renewals, rolling_update,
     sim_command::word,
     subscriptions,
     terminal::Terminal,
@@ -186,10 +186,12 @@ impl Subject {
 
     /// Draws the plan of a seed for its scenario.
     pub(crate) fn draw(&self, scenario: &dyn Scenario, seed: u64, profile: &Profile) -> anyhow::Result<Plan> {
-        if let Self::Programs(named) = self {
-            self.adopt(programs::draw(named, scenario, seed, profile)?)
-        } else {
-            Plan::try_draw(scenario, seed, profile).map_err(Usage::error)
+        match self {
+            Self::Programs(named) => self.adopt(programs::draw(named, scenario, seed, profile)?),
+            Self::BuiltIn(name) if name == renewals::NAME => {
+                renewals::draw(scenario, seed, profile).map_err(Usage::error)
+            }
+            _ => Plan::try_draw(scenario, seed, profile).map_err(Usage::error),
         }
     }
 
@@ -271,6 +273,9 @@ pub(crate) fn listed() -> Vec<Box<dyn Scenario>> {
 fn built_in(name: &str) -> anyhow::Result<Box<dyn Scenario>> {
     if name == moving_consumer::NAME {
         return Ok(Box::new(moving_consumer::scenario()));
+    }
+    if name == renewals::NAME {
+        return Ok(Box::new(renewals::scenario()));
     }
     if name == rolling_update::NAME {
         return Ok(Box::new(rolling_update::scenario()));

@@ -58,7 +58,7 @@ fn words(what: &What) -> String {
         What::Started { incarnation } => format!("starts, incarnation {incarnation}"),
         What::Stopped { reason } => format!("stops: {reason}"),
         What::Draining {} => "shuts down, and delivers nothing more".to_owned(),
-        What::Found { commit } => format!("finds {} events of an older build in its store", commit.events.len()),
+        What::Found { commit } => format!("finds {} events in its store", commit.events.len()),
         What::Full {} => "finds the disk full, and throttles until there is space".to_owned(),
         What::Restored { recovered, .. } => {
             format!("a backup is restored, whose log ends at position {}", recovered.position)

@@ -201,7 +201,8 @@ pub enum What {
         /// Its contents.
         commit: Arc<Commit>,
     },
-    /// This was in the store when the run began: a bus of an older build had put it there.
+    /// This was in the store when the run began: a bus of an older build had put it there. Or, right after
+    /// [`LogReplaced`](Self::LogReplaced), an operator has brought it back.
     Found {
         /// All of it, as one commit.
         commit: Arc<Commit>,

@@ -1,12 +1,16 @@
 //! Judges a run while its records arrive: the promises of the bus and the properties of the scenario.
 
+use std::sync::Arc;
+
 use dacapo_core::{
     Limits,
+    store::Commit,
     trace::{Record, What},
 };
 use serde::Serialize;
 
 use crate::{
+    always::one_key_per_intent::OneKeyPerIntent,
     cluster,
     kinds::Kinds,
     known::Known,
@@ -97,6 +101,14 @@ impl Judge {
         Self { renewal: Renewal::with(spares), ..self }
     }
 
+    /// The same, which also demands [one key for each intent](crate::always::one_key_per_intent).
+    #[doc(hidden)]
+    #[must_use]
+    pub fn judging_keys(mut self) -> Self {
+        self.observers.push(Box::<OneKeyPerIntent>::default());
+        Self { lookers: Lookers::of(&self.observers, &self.properties), ..self }
+    }
+
     /// Looks at the next record. The first violation is told here, and afterwards only by
     /// [`violation`](Self::violation) and [`finish`](Self::finish).
     pub fn observe(&mut self, record: &Record) -> Verdict {
@@ -104,7 +116,10 @@ impl Judge {
             return Ok(());
         }
         self.known.observe(record);
-        let verdict = self.judge(record);
+        let verdict = match &record.what {
+            What::Found { commit } if self.known.replacements() > 0 => self.judge_brought_back(record, commit),
+            _ => self.judge(record),
+        };
         self.remember(verdict)
     }
 
@@ -170,6 +185,23 @@ impl Judge {
         }
         self.renewal.observe(record);
         lookers.properties.iter().try_for_each(|index| self.properties[*index].observe(record))
+    }
+
+    /// Lost events have come back after a restore. No bus has decided them, so for its promises the log is replaced once
+    /// more. For the scenario's properties they are a commit.
+    fn judge_brought_back(&mut self, record: &Record, commit: &Arc<Commit>) -> Verdict {
+        let what = What::LogReplaced { as_of: record.step, position: self.known.log().end() };
+        let replaced = Record { what, ..record.clone() };
+        for observer in &mut self.observers {
+            let kinds = observer.looks_at();
+            if let Some(shown) = [record, &replaced].into_iter().find(|it| kinds.holds(Kinds::of(&it.what))) {
+                observer.observe(&self.known, shown)?;
+            }
+        }
+        let committed = Record { what: What::CommitDurable { commit: Arc::clone(commit) }, ..record.clone() };
+        self.renewal.observe(&committed);
+        let lookers = &self.lookers[Kinds::COMMIT_DURABLE.place()];
+        lookers.properties.iter().try_for_each(|index| self.properties[*index].observe(&committed))
     }
 
     fn remember(&mut self, verdict: Verdict) -> Verdict {

@@ -20,7 +20,7 @@ use crate::{
 #[derive(Debug, Clone, Default)]
 pub struct Known {
     step: u64,
-    logs: Logs,
+    pub(crate) logs: Logs,
     connections: Connections,
     pub(crate) declared: Declared,
     pub(crate) leaders: Leaders,

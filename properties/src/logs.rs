@@ -36,8 +36,15 @@ pub(crate) struct Logs {
 impl Logs {
     pub(crate) fn observe(&mut self, record: &Record) {
         match &record.what {
-            What::CommitDurable { commit } | What::Found { commit } => {
+            What::CommitDurable { commit } => self.present.append(commit, Moment::from(record)),
+            What::Found { commit } => {
                 self.present.append(commit, Moment::from(record));
+                let Some(Former { log, shared }) = self.former.last_mut() else { return };
+                for event in &commit.events {
+                    if log.at(shared.next()).is_some_and(|entry| entry.event == *event) {
+                        *shared = event.position;
+                    }
+                }
             }
             What::LogReplaced { as_of, .. } => {
                 let before = self.present.as_of(*as_of);
@@ -64,6 +71,11 @@ impl Logs {
 
     pub(crate) fn replacements(&self) -> usize {
         self.former.len()
+    }
+
+    /// Up to where the present log is the same as the one that it has replaced.
+    pub(crate) fn kept(&self) -> Position {
+        self.former.last().map_or(Position::ZERO, |former| former.shared)
     }
 
     /// The log that a node other than a bus goes by.

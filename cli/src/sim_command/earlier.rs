@@ -242,7 +242,7 @@ impl Replayer<'_> {
             let is_planned = of_today.iter().any(|other| planned::is_planned(other) && other.family == fault.family);
             ensure!(is_planned, "the workload no longer plans its {}", fault.family);
         }
-        let mut plan = subject.adopt(saved.clone())?;
+        let mut plan = subject.adopt(saved.clone())?.with_strict_keys(self.config.strict_keys, self.runner.scenario());
         if subject.is_programs() {
             let mut details = plan.details();
             details.strict_folders = self.config.strict_folders;

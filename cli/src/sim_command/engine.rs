@@ -25,6 +25,7 @@ const PULSE_EVERY: Duration = Duration::from_secs(1);
 
 /// How plans are generated and run.
 #[derive(Debug, Clone, Serialize, Deserialize)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a field of saved journals")]
 pub(crate) struct CampaignConfig {
     /// What is simulated.
     #[serde(rename = "scenario")]
@@ -45,6 +46,9 @@ pub(crate) struct CampaignConfig {
     /// Its trials demand the properties of a strict campaign.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) strict_trials: bool,
+    /// The default idempotency keys of its services must outlast a restore.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) strict_keys: bool,
     /// The images that the campaign has got. Its workers take the same, and build none.
     #[serde(default, skip_serializing_if = "Pins::is_empty")]
     pub(crate) images: Pins,
@@ -73,6 +77,7 @@ impl CampaignConfig {
             telling: Telling::Attributed,
             strict_folders: false,
             strict_trials: false,
+            strict_keys: false,
             images: subject.images(),
         })
     }
@@ -80,7 +85,12 @@ impl CampaignConfig {
     /// The same with the plans of a strict campaign, or without.
     pub(crate) fn strict_if(self, is_strict: bool) -> Self {
         let (is_of_programs, has_test) = (self.subject.is_programs(), self.subject.has_test());
-        Self { strict_folders: is_strict && is_of_programs && !has_test, strict_trials: is_strict && has_test, ..self }
+        Self {
+            strict_folders: is_strict && is_of_programs && !has_test,
+            strict_trials: is_strict && has_test,
+            strict_keys: is_strict && !is_of_programs,
+            ..self
+        }
     }
 
     /// The same with engines that can run its profile.
@@ -109,6 +119,7 @@ impl CampaignConfig {
             plan.set_details(&details);
         }
         let plan = if self.strict_trials { plan.with_strict_trial() } else { plan };
+        let plan = plan.with_strict_keys(self.strict_keys, scenario);
         Ok(match self.bug {
             Some(bug) => plan.with_bug(bug),
             None => plan,

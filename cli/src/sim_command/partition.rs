@@ -117,7 +117,13 @@ pub(super) fn begin(
     };
     let whole = Whole {
         // Strict partitions and others can be merged, and each may have built its own images.
-        config: CampaignConfig { strict_folders: false, strict_trials: false, images: Pins::new(), ..config.clone() },
+        config: CampaignConfig {
+            strict_folders: false,
+            strict_trials: false,
+            strict_keys: false,
+            images: Pins::new(),
+            ..config.clone()
+        },
         first,
         seeds,
         keep_going: arguments.keep_going || config.subject.has_test(),

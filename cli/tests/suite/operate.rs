@@ -1,5 +1,7 @@
 //! Operating a bus that is at work: restarting it, backing it up, asking why a lane stands still.
 
+mod restore;
+
 use std::{path::Path, time::Duration};
 
 use dacapo_backends::{SqliteReader, SqliteStore};
@@ -232,7 +234,7 @@ fn a_backup_is_put_back_with_one_command_that_says_what_came_after_it() {
     let told = stdout(&again);
     assert!(told.contains("kill.db.before-restore-2, with all its files"), "{told}{}", stderr(&again));
     assert!(told.contains("1 event is not in the backup, from 2"), "{told}");
-    assert!(told.contains("publish again what publishers sent. What services produced, they produce again."), "{told}");
+    assert!(told.contains("dacapo restore --lost kill.db.before-restore-2 --db kill.db"), "{told}");
 }
 
 #[test]

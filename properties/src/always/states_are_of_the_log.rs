@@ -58,7 +58,7 @@ impl Observer for StatesAreOfTheLog {
     }
 
     fn looks_at(&self) -> Kinds {
-        Kinds::APPLIED.and(Kinds::VIEWED).and(Kinds::FORGOTTEN).and(Kinds::LOG_REPLACED)
+        Kinds::APPLIED.and(Kinds::VIEWED).and(Kinds::FORGOTTEN).and(Kinds::LOG_REPLACED).and(Kinds::FOUND)
     }
 
     fn observe(&mut self, known: &Known, record: &Record) -> Verdict {
@@ -94,6 +94,15 @@ impl Observer for StatesAreOfTheLog {
                             folded.gone = Some((folded.last, folded.when));
                         }
                     });
+                }
+                Ok(())
+            }
+            // Lost events that were brought back unchanged are of the present log.
+            What::Found { commit } => {
+                let Some(first) = commit.events.first() else { return Ok(()) };
+                let back = first.position..=known.logs.kept();
+                for life in self.lives.values_mut() {
+                    life.change_each(|_, folded| folded.gone = folded.gone.filter(|(last, _)| !back.contains(last)));
                 }
                 Ok(())
             }

@@ -29,7 +29,7 @@ pub use self::{
     aim::{Aim, Hold, Step},
     behaviour::{Behaviour, REVISION},
     date::{parse_date, show_date},
-    details::PlanDetails,
+    details::{BringsBack, PlanDetails},
     fields::{FieldClass, FieldPath, FieldRule, FieldScope, PathStep, WordForm},
     fixture::{Fixture, TableRows},
     image::ImagePin,

@@ -2,6 +2,7 @@
 
 mod clients;
 mod conflicts;
+mod keys;
 mod parked;
 mod routes;
 mod seen_in_log;
@@ -23,7 +24,7 @@ use dacapo_core::{
     },
     wire::{FromBus, ToBus},
 };
-use dacapo_properties::{Judged, Scenario, ServiceSpec};
+use dacapo_properties::{Judged, Scenario, ServiceSpec, always::one_key_per_intent::OneKeyPerIntent};
 use dacapo_service::{
     Method, Route,
     driver::routing::{method_name, resolve},
@@ -34,6 +35,7 @@ pub use self::routes::{RouteRow, Routes, TrialKind};
 use self::{
     clients::{Clients, Judges},
     conflicts::{Losers, OpenEvents},
+    keys::ChangedKeys,
     parked::{Finder, Parked},
     seen_in_log::SeenInLog,
     traffic::{Counter, Traffic},
@@ -85,6 +87,8 @@ pub struct Tested {
     parked: Parked,
     #[serde(default, skip_serializing_if = "Losers::is_empty")]
     losers: Losers,
+    #[serde(default, skip_serializing_if = "ChangedKeys::is_empty")]
+    changed_keys: ChangedKeys,
     #[serde(default, skip_serializing_if = "Warned::is_empty")]
     warned: Warned,
     #[serde(default, rename = "failed_ticks", skip_serializing_if = "SeenInLog::is_empty")]
@@ -118,6 +122,7 @@ impl Tested {
         }
         self.losers.add(&other.losers);
         self.parked.add(&other.parked);
+        self.changed_keys.add(&other.changed_keys);
         self.routes.add(&other.routes);
         self.warned.add(&other.warned);
         self.seen_in_log.add(&other.seen_in_log);
@@ -127,6 +132,7 @@ impl Tested {
     /// Says which seed its one run had.
     pub(crate) fn set_seed(&mut self, seed: u64) {
         self.losers.set_seed(seed);
+        self.changed_keys.set_seed(seed);
         self.parked.set_seed(seed);
         self.warned.set_seed(seed);
         self.seen_in_log.set_seed(seed);
@@ -141,6 +147,7 @@ impl Tested {
             .chain(self.clients.doubts())
             .chain(self.losers.sentences())
             .chain(self.seen_in_log.sentences())
+            .chain(self.changed_keys.sentence())
             .collect()
     }
 
@@ -265,6 +272,8 @@ struct Watched {
     judges: Option<Judges>,
     /// Only where programs have a bus.
     parked: Option<Finder>,
+    /// Only where services make calls.
+    keys: Option<OneKeyPerIntent>,
     /// How many runs have begun. A plan that is verified runs twice, and counts once.
     runs: u32,
     tested: Tested,
@@ -281,6 +290,7 @@ impl Tester {
             routes,
             exempt: scenario.untested(),
             judges: Judges::of(scenario),
+            keys: (!scenario.calls().is_empty()).then(OneKeyPerIntent::default),
             programs,
             parked,
             ..Watched::default()
@@ -306,6 +316,7 @@ impl Tester {
     /// What was tested since it was last asked.
     pub fn take(&self) -> Tested {
         let mut watched = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let keys = watched.keys.is_some().then(OneKeyPerIntent::default);
         let Watched { routes, exempt, judges, programs, types, asked, mut tested, counter, mut parked, .. } =
             std::mem::take(&mut *watched);
         tested.uses_bus = tested.uses_bus.or((!programs.is_empty()).then_some(false));
@@ -325,7 +336,7 @@ impl Tester {
                 tested.called.insert(format!("the route {method} {} of {service}", route.path), called);
             }
         }
-        *watched = Watched { routes, exempt, programs, judges, parked, ..Watched::default() };
+        *watched = Watched { routes, exempt, programs, judges, parked, keys, ..Watched::default() };
         tested
     }
 }
@@ -342,6 +353,9 @@ impl Watched {
         }
         self.counter.observe(record);
         self.tested.routes.observe(record);
+        if let Some(Err(violation)) = self.keys.as_mut().map(|keys| keys.follow(record)) {
+            self.tested.changed_keys.note(violation.message);
+        }
         if let Some(judges) = &self.judges {
             self.tested.clients.observe(judges, record);
         }

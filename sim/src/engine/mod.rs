@@ -8,6 +8,7 @@
 //! | [`stack`] | the full stack on a simulated network |
 //! | [`turmoil`] | the full stack on the network, and in the hosts, of the crate `turmoil` |
 //! | `chance` | random draws during a run |
+//! | `lost` | bringing back what a restore has lost |
 //! | `pending_operations` | the operations that customers still have to do |
 //! | `store` | the store of a run, which outlives the bus |
 //! | `restore` | restoring a backup during a run |
@@ -21,6 +22,7 @@
 
 pub mod event;
 pub(crate) mod hostile;
+mod lost;
 pub(crate) mod restore;
 pub(crate) mod setup;
 pub(crate) mod side;

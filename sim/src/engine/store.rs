@@ -27,8 +27,8 @@ use crate::{
         expected::{Difference, Expected},
         older, restored,
     },
-    engine::{chance::Chance, disk_faults::DiskFaults},
-    plan::{Expects, Plan, StoreKind},
+    engine::{chance::Chance, disk_faults::DiskFaults, lost},
+    plan::{BringsBack, Expects, Plan, StoreKind},
 };
 
 /// How a life of the bus ends, as its disk sees it.
@@ -107,6 +107,7 @@ pub(crate) struct StoreBackup {
 /// The store of a run.
 pub(crate) struct RunStore {
     kind: StoreKind,
+    brings_back: Option<BringsBack>,
     /// The term of the last bus that has recovered.
     term: Term,
     /// What was committed, where that may have to be done again: a store in memory has no file to copy.
@@ -179,6 +180,7 @@ impl RunStore {
         };
         Self {
             kind: plan.settings.store,
+            brings_back: plan.details().brings_back,
             term: Term::default(),
             made: (disk.is_none() && plan.restores() > 0).then(Vec::new),
             store: None,
@@ -353,11 +355,11 @@ impl RunStore {
     }
 
     /// Puts a backup in the store's place, as an operator does: no process has the store open, and none of its files
-    /// stays.
-    pub(crate) fn put_in_place(&mut self, backup: StoreBackup) {
+    /// stays. Returns the commits that have brought back what was lost, if the plan asks for that.
+    pub(crate) fn put_in_place(&mut self, backup: StoreBackup) -> Result<Vec<Commit>, Accusation> {
         let StoreBackup { copy, commits, term, expected, older } = backup;
         self.reader = None;
-        self.store = None;
+        let former = self.store.take().zip(self.brings_back);
         if let (Some(disk), Some(copy)) = (&self.disk, copy) {
             disk.replace_store(copy);
         }
@@ -370,6 +372,11 @@ impl RunStore {
         self.stored_term = Term::default();
         self.doubtful = None;
         self.proved.clear();
+        let (Some((mut former, how)), Some(store)) = (former, &mut self.store) else { return Ok(Vec::new()) };
+        let commits = lost::bring_back(&mut **store, &mut *former, how)?;
+        self.term = store.current_term().expect("a store in memory can be read");
+        self.made.iter_mut().for_each(|made| made.extend_from_slice(&commits));
+        Ok(commits)
     }
 
     /// After a power cut: what bears a backup's name is one.

@@ -23,7 +23,8 @@ pub fn judge(scenario: &dyn Scenario, plan: &Plan) -> Judge {
         return Judge::of_cluster(&plan.settings.limits, scenario.properties());
     }
     let spares = (0..plan.restores()).map(|_| scenario.properties()).collect();
-    Judge::new(&plan.settings.limits, scenario.properties()).renewing(spares)
+    let (judge, details) = (Judge::new(&plan.settings.limits, scenario.properties()).renewing(spares), plan.details());
+    if details.strict_keys || details.brings_back.is_some() { judge.judging_keys() } else { judge }
 }
 
 /// Where a run is.

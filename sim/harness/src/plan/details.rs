@@ -11,7 +11,7 @@ use dacapo_picture::words::count;
 use dacapo_properties::{Operation, Scenario};
 use serde::{Deserialize, Serialize};
 
-use super::{Linux, Plan, PlanError, Settings, TimeJump, Trial};
+use super::{Linux, Plan, PlanError, Settings, StoreKind, TimeJump, Trial};
 use crate::{
     cast::Cast,
     fault::{Family, Fault},
@@ -28,6 +28,7 @@ const WAIT_MAX_US: u64 = 86_400_000_000;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
+#[expect(clippy::struct_excessive_bools, reason = "each is a field of saved plans")]
 pub struct PlanDetails {
     /// How long the run waits for its programs before the time of the plan begins; see [`Plan::ready_within`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -68,6 +69,28 @@ pub struct PlanDetails {
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub images: BTreeMap<String, super::ImagePin>,
+    /// The promise `one_key_per_intent` is demanded.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub strict_keys: bool,
+    /// After each restore, the operator brings back what was lost. That promise is demanded then, too.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub brings_back: Option<BringsBack>,
+}
+
+/// How `dacapo restore --lost` is run.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum BringsBack {
+    /// With the former store.
+    Store,
+    /// With an export of it.
+    Export,
+    /// With the former store and `--redeliver`.
+    Inputs,
 }
 
 #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde hands it over by reference")]
@@ -86,6 +109,17 @@ impl Plan {
     /// Replaces its details.
     pub fn set_details(&mut self, details: &PlanDetails) {
         details.write(&mut self.profile);
+    }
+
+    /// The same plan, whose calls are judged as in a strict campaign, or as in any other.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_strict_keys(mut self, is_strict: bool, scenario: &dyn Scenario) -> Self {
+        let (details, strict_keys) = (self.details(), is_strict && self.restores() > 0 && !scenario.calls().is_empty());
+        if details.strict_keys != strict_keys {
+            self.set_details(&PlanDetails { strict_keys, ..details });
+        }
+        self
     }
 
     /// The name of the profile that it was drawn from.
@@ -143,6 +177,9 @@ impl Plan {
         }
         if let Some(value) = self.details().date_us.filter(|us| !super::date::DATES_US.contains(us)) {
             return Err(PlanError::Setting { setting: "date_us", value, range: "in the years 1980 to 2199" });
+        }
+        if self.settings.store == StoreKind::Disk && self.details().brings_back.is_some() {
+            return Err(PlanError::Malformed("`brings_back` needs a store in memory".to_owned()));
         }
         self.check_time_jumps()?;
         trial.map(|trial| trial.check(scenario)).transpose()?;

@@ -151,6 +151,7 @@ impl Check<'_> {
     pub(super) fn draw(&self, seed: u64) -> Result<Plan, SetupError> {
         let mut plan = self.runner.draw_plan(seed, self.profile);
         (self.change)(&mut plan);
+        let plan = plan.with_strict_keys(self.demands.is_strict, self.runner.scenario());
         if plan.operation_count() == 0 {
             return Err(SetupError::NoOperations(seed));
         }

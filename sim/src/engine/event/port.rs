@@ -100,7 +100,7 @@ impl RunState {
         }
     }
 
-    /// The run begins with this in its store.
+    /// The next bus begins with this in its store.
     pub(super) fn found(&mut self, commit: Arc<Commit>) {
         self.progress.observe(&commit);
         self.faults.observe(&commit);
@@ -150,10 +150,14 @@ impl RunState {
     pub(super) fn replace_log(&mut self, kept: Kept) {
         let record = kept.record();
         let Kept { store, progress, ended, .. } = kept;
-        self.store.put_in_place(store);
+        let brought_back = self.store.put_in_place(store);
         self.progress = progress;
         self.progressed = true;
         self.record_own(record);
+        match brought_back {
+            Ok(commits) => commits.into_iter().for_each(|commit| self.found(Arc::new(commit))),
+            Err(Accusation { property, sentence, message }) => self.accuse(property, sentence, message),
+        }
         for (customer, operation, attempt) in self.pending.begin_again_from(&ended) {
             let host = self.id(&cast::customer(customer)).unwrap_or(BUS);
             let error = TOLD_OF_FORMER_LOG.to_owned();

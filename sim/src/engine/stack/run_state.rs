@@ -401,9 +401,13 @@ impl RunState {
     pub(crate) fn replace_log(&self, kept: Kept) {
         let record = kept.record();
         let Kept { store, progress, ended, .. } = kept;
-        self.store().put_in_place(store);
+        let brought_back = self.store().put_in_place(store);
         *self.progress() = progress;
         self.record(&simulator(), record);
+        for commit in brought_back.map_err(|accusation| self.accuse(accusation)).unwrap_or_default() {
+            self.observe(&commit);
+            self.record(&cast::bus(), What::Found { commit: Arc::new(commit) });
+        }
         for (customer, operation, attempt) in self.write(|pending| pending.begin_again_from(&ended)) {
             let error = TOLD_OF_FORMER_LOG.to_owned();
             self.record(&cast::customer(customer), What::OperationUnknown { operation, attempt, error });

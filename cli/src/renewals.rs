@@ -1,0 +1,36 @@
+//! The scenario `renewals`: a backup is restored while timers fire and customers are charged, and the operator brings back
+//! what was lost.
+
+use dacapo_harness::{Family, Plan, Profile, cast::Cast, plan::BringsBack, swarm};
+use dacapo_properties::Scenario;
+use dacapo_service::lua::Script;
+use dacapo_sim::lua::LuaScenario;
+
+/// Its name on the command line.
+pub(crate) const NAME: &str = "renewals";
+
+/// Seeds take these in turn.
+const WAYS: [BringsBack; 3] = [BringsBack::Store, BringsBack::Inputs, BringsBack::Export];
+
+pub(crate) fn scenario() -> LuaScenario {
+    let service = Script::of("billing.lua", include_str!("renewals/billing.lua"));
+    let workload = Script::of("workload.lua", include_str!("renewals/workload.lua"));
+    LuaScenario::of(NAME, vec![service], &workload).expect("the built-in scripts load")
+}
+
+/// If the profile has restores at all, every plan gets one. Its store is then in memory, where the former one can be kept.
+pub(crate) fn draw(scenario: &dyn Scenario, seed: u64, profile: &Profile) -> Result<Plan, String> {
+    if !profile.families.contains_key(&Family::Restore) {
+        return Plan::try_draw(scenario, seed, profile);
+    }
+    let mut plan = Plan::try_draw(scenario, seed, &Profile { disk_permille: 0, ..profile.clone() })?;
+    if plan.restores() == 0 {
+        let mask = [(Family::Restore, 1)].into();
+        plan.faults.extend(swarm::faults(seed, &mask, &Cast::of(scenario, profile.customers), &plan.settings));
+        plan.mask.extend(mask);
+    }
+    let mut details = plan.details();
+    details.brings_back = Some(WAYS[(seed % WAYS.len() as u64) as usize]);
+    plan.set_details(&details);
+    Ok(plan)
+}

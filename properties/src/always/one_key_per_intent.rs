@@ -1,0 +1,210 @@
+//! Promise 28: an outside sees one idempotency key for each intent, and never one key for two, also across a restore.
+//!
+//! An *intent* is a call as a person would name it: its outside, key, method and path, and what has led to it. Ids cannot name
+//! that, since a step that runs again may give its events other ones. So an event is named by its *lineage*: its source,
+//! type and key, and the lineage of its cause, back to a request, a tick or a published event. Events of one step that agree
+//! in all of that are counted.
+//!
+//! Only default keys are judged. Calls for the versions of a public event are not, since they share their keys on purpose.
+
+use std::{collections::BTreeMap, hash::Hash as _, sync::Arc};
+
+use dacapo_core::{
+    Event, EventId, Key, Timestamp,
+    bookkeeping::{CALL_REQUESTED, REQUEST_ANSWERED},
+    call::{CallRequest, Called},
+    digest::{StableHasher, digest_of},
+    trace::{Record, What},
+};
+use serde_json::Value;
+
+use crate::{
+    kinds::Kinds,
+    known::Known,
+    observer::Observer,
+    property::{Moment, Promise, Verdict},
+};
+
+/// What is promised.
+pub const PROMISE: Promise = Promise {
+    name: "one_key_per_intent",
+    sentence: "an outside sees one idempotency key for each intent, and never one key for two, also across a restore",
+    source: "ARCHITECTURE.md, promise 28",
+};
+
+/// The attribute with the default key of a call, or with what the versions of a public event share.
+const FACT: &str = "dacapofact";
+
+/// The attribute of a call whose key its handler has derived.
+const PLACE: &str = "dacapoplace";
+
+/// The digest of a lineage.
+type Lineage = u64;
+
+/// A call as its outside sees it.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+struct Sight {
+    idempotency_key: String,
+    key: Key,
+    target: String,
+}
+
+/// Judges [`PROMISE`]. It remembers the events of former logs, too.
+#[doc(hidden)]
+#[derive(Debug, Clone, Default)]
+pub struct OneKeyPerIntent {
+    /// None for a version of a public event, and for what comes of it.
+    lineages: BTreeMap<EventId, Option<Lineage>>,
+    asked: BTreeMap<Sight, Lineage>,
+    /// What outsides have seen first of each intent.
+    seen: BTreeMap<Lineage, (Sight, Moment)>,
+    intents_by_key: BTreeMap<String, Lineage>,
+    checks: u64,
+}
+
+impl OneKeyPerIntent {
+    /// Looks at the next record.
+    pub fn follow(&mut self, record: &Record) -> Verdict {
+        match &record.what {
+            What::CommitDurable { commit } => self.name(&commit.events),
+            What::Called { called } => return self.judge(record, called),
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn name(&mut self, events: &[Arc<Event>]) {
+        let mut counts = BTreeMap::<Lineage, u32>::new();
+        for (place, event) in events.iter().enumerate() {
+            let call = default_call(event);
+            let is_version =
+                event.attributes.get(FACT).is_some() && !event.event_type.as_str().starts_with(CALL_REQUESTED);
+            let lineage = self.origin(event, &events[place..]).filter(|_| !is_version).map(|origin| {
+                let target = call.as_ref().map(|call| &call.target);
+                let kind =
+                    digest_of(origin, &(&event.source, &event.event_type, &event.key, target, timer_name(event)));
+                let count = counts.entry(kind).or_default();
+                *count += 1;
+                digest_of(kind, &*count)
+            });
+            self.lineages.insert(event.id.clone(), lineage);
+            self.asked.extend(call.zip(lineage));
+        }
+    }
+
+    /// What has led to an event. The answer to a request or tick is among the `following` events of its commit.
+    fn origin(&self, event: &Event, following: &[Arc<Event>]) -> Option<Lineage> {
+        if let Some(cause) = &event.causation {
+            return self.lineages.get(cause).copied().unwrap_or_else(|| Some(digest_of(0, cause)));
+        }
+        let mut batch = following.iter().take_while(|it| it.correlation == event.correlation);
+        let answer = batch.find(|it| it.event_type.as_str() == REQUEST_ANSWERED);
+        Some(answer.map_or_else(|| digest_of(0, &event.id), |answer| digest_of(1, &answer.key)))
+    }
+
+    fn judge(&mut self, record: &Record, Called { outside, key, request, .. }: &Called) -> Verdict {
+        let sight = Sight::of(key, request);
+        let Some(&intent) = self.asked.get(&sight) else { return Ok(()) };
+        self.checks += 1;
+        self.seen.entry(intent).or_insert_with(|| (sight.clone(), record.into()));
+        let owner = *self.intents_by_key.entry(sight.idempotency_key.clone()).or_insert(intent);
+        let (first, when) = &self.seen[&owner];
+        let flaw = if owner != intent {
+            format!("which was that of another call, {} for {}", first.target, first.key)
+        } else if *first != sight {
+            format!("and has got the same call under {}", first.idempotency_key)
+        } else {
+            return Ok(());
+        };
+        let Sight { idempotency_key, target, .. } = sight;
+        let message = format!("{outside} gets {target} for {key} under the key {idempotency_key}, {flaw}");
+        PROMISE.broken(record, message, &[*when])
+    }
+}
+
+impl Observer for OneKeyPerIntent {
+    fn promise(&self) -> &'static Promise {
+        &PROMISE
+    }
+
+    fn looks_at(&self) -> Kinds {
+        Kinds::COMMIT_DURABLE.and(Kinds::CALLED)
+    }
+
+    fn observe(&mut self, _known: &Known, record: &Record) -> Verdict {
+        self.follow(record)
+    }
+
+    fn memory(&self, _known: &Known, _now: Timestamp, to: &mut StableHasher) {
+        (&self.asked, &self.intents_by_key).hash(to);
+    }
+
+    fn checks(&self) -> u64 {
+        self.checks
+    }
+}
+
+impl Sight {
+    fn of(key: &Key, CallRequest { method, path, idempotency_key, .. }: &CallRequest) -> Self {
+        Self { idempotency_key: idempotency_key.clone(), key: key.clone(), target: format!("{method} {path}") }
+    }
+}
+
+/// What a courier sends for an event, if that is a call without a key of its own.
+fn default_call(event: &Event) -> Option<Sight> {
+    event.event_type.as_str().strip_prefix(CALL_REQUESTED)?;
+    let data: Value = event.data.to().ok()?;
+    let mut request: CallRequest = serde_json::from_value(data["call"]["request"].clone()).ok()?;
+    if request.idempotency_key.is_empty() {
+        let of_id = || format!("{:016x}{:016x}", digest_of(1, &event.id), digest_of(2, &event.id));
+        request.idempotency_key = event.attributes.get(FACT).map_or_else(of_id, str::to_owned);
+    } else {
+        event.attributes.get(PLACE)?;
+    }
+    Some(Sight::of(&event.key, &request))
+}
+
+fn timer_name(event: &Event) -> Option<String> {
+    let data: Value = (event.event_type.as_str() == "$TimerSet").then(|| event.data.to().ok())??;
+    data["name"].as_str().map(str::to_owned)
+}
+
+#[cfg(test)]
+mod tests {
+    use dacapo_core::{Attributes, Data, EventType, ServiceName, call::Served};
+    use serde_json::json;
+
+    use super::*;
+    use crate::testing::{Run, caused, event};
+
+    /// Judges calls that are each committed and made: their causes, customers and idempotency keys.
+    fn judge(calls: &[(&str, &str, &str)]) -> Result<u64, String> {
+        let mut run = Run::new();
+        for (&(cause, customer, idempotency_key), position) in calls.iter().zip(1..) {
+            let mut request = CallRequest { method: "POST".into(), path: "/charges".into(), ..CallRequest::default() };
+            run.commit_events([Event {
+                event_type: EventType::of("CallRequested.billing.bank"),
+                data: Data::of(&json!({ "call": { "request": request } })),
+                attributes: Attributes::default().with(FACT, idempotency_key).unwrap(),
+                ..caused(event("call", customer, position, position), cause)
+            }]);
+            request.idempotency_key = idempotency_key.into();
+            let (outside, key) = (ServiceName::of("bank"), Key::of(customer));
+            let called = Box::new(Called { outside, key, request, served: Served::Not, mishap: None });
+            run.node("billing.bank-0", What::Called { called });
+        }
+        let mut promise = OneKeyPerIntent::default();
+        let verdict = run.records().iter().try_for_each(|record| promise.follow(record));
+        verdict.map(|()| promise.checks).map_err(|violation| violation.message)
+    }
+
+    #[test]
+    fn a_call_that_is_asked_for_again_keeps_its_key_and_shares_it_with_no_other() {
+        let first = ("may", "ann", "a");
+        assert_eq!(judge(&[first, ("may", "bob", "b"), first, ("june", "ann", "c")]), Ok(4));
+        assert!(judge(&[first, ("may", "ann", "b")]).unwrap_err().ends_with("has got the same call under a"));
+        for other in [("may", "bob", "a"), ("june", "ann", "a")] {
+            assert!(judge(&[first, other]).unwrap_err().ends_with("another call, POST /charges for ann"));
+        }
+    }
+}

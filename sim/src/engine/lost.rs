@@ -1,0 +1,73 @@
+//! After a restore, the operator brings back what was lost, with the code of `dacapo restore --lost`.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use dacapo_backends::lost::{self, Former, Scope};
+use dacapo_core::{
+    Event,
+    personal::Salts,
+    store::{Commit, Query, Reader, Store, StoreError},
+};
+
+use super::store::Accusation;
+use crate::plan::BringsBack;
+
+/// Does so twice, as an operator who is in doubt. Returns the commits.
+pub(super) fn bring_back(
+    store: &mut dyn Store,
+    former: &mut dyn Store,
+    how: BringsBack,
+) -> Result<Vec<Commit>, Accusation> {
+    let failed = |error: StoreError| accusation(error.to_string());
+    let commits = run_once(store, former, how).map_err(failed)?;
+    if !run_once(store, former, how).map_err(failed)?.is_empty() {
+        return Err(accusation("a second run has written to the store".to_owned()));
+    }
+    let (present, before) = (export(store).map_err(failed)?, export(former).map_err(failed)?);
+    let present: BTreeMap<_, _> = present.iter().map(|event| (&event.id, event)).collect();
+    let is_back = |event: &Arc<Event>| match how {
+        BringsBack::Inputs if event.causation.is_some() || event.key.is_reserved() => true,
+        BringsBack::Inputs => {
+            present.get(&event.id).is_some_and(|it| (&it.data, &it.attributes) == (&event.data, &event.attributes))
+        }
+        _ => present.get(&event.id) == Some(&event),
+    };
+    match before.iter().find(|event| !is_back(event)) {
+        Some(lost) => Err(accusation(format!("{} ({} on {}) is not as it was", lost.id, lost.event_type, lost.key))),
+        None => Ok(commits),
+    }
+}
+
+fn run_once(store: &mut dyn Store, former: &mut dyn Store, how: BringsBack) -> Result<Vec<Commit>, StoreError> {
+    let recovered = store.recover()?;
+    let mut former = if how == BringsBack::Export {
+        Former::of_export(export(former)?.into_iter().map(Ok), store)?
+    } else {
+        let services = former.recover()?.services;
+        Former::of_store(former, services, store)?
+    };
+    let scope = if how == BringsBack::Inputs { Scope::Inputs } else { Scope::Everything };
+    let mut commits = Vec::new();
+    lost::bring_back(store, &recovered, &mut former, (scope, Salts::default()), &mut |commit| {
+        commits.push(commit.clone());
+        true
+    })?;
+    Ok(commits)
+}
+
+fn export(log: &mut dyn Reader) -> Result<Vec<Arc<Event>>, StoreError> {
+    let (mut events, mut query) = (Vec::new(), Query::default());
+    loop {
+        let page = log.query(&query)?;
+        events.extend(page.events);
+        query.cursor = page.next;
+        if query.cursor.is_none() {
+            return Ok(events);
+        }
+    }
+}
+
+fn accusation(message: String) -> Accusation {
+    let sentence = "after a restore, the lost events come back with their ids, once however often that is asked for";
+    Accusation { property: "lost_events_come_back", sentence, message }
+}
