@@ -41,7 +41,8 @@ pub(crate) struct SeedRun<'a> {
 impl<'a> SeedRun<'a> {
     pub(super) fn of(result: &SeedResult, info: &'a CampaignInfo<'_>) -> Self {
         let details = result.violated().and_then(|it| Plan::from_json(&it.plan).ok()).map(|plan| plan.details());
-        let is_strict = details.is_some_and(|it| it.strict_folders || it.trial.is_some_and(|trial| trial.is_strict));
+        let is_strict = details
+            .is_some_and(|it| it.strict_folders || it.strict_keys || it.trial.is_some_and(|trial| trial.is_strict));
         Self {
             seed: result.seed,
             subject: info.subject,
