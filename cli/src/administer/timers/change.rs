@@ -1,7 +1,8 @@
 //! Moving and cancelling timers while services work.
 //!
 //! A timer that has fired, or that its service has replaced or cancelled, must not be set again. So a batch notes the versions
-//! of its keys, then looks which of its timers still wait, and is guarded by those versions.
+//! of its keys, then looks which of its timers still wait, and is guarded by those versions. Only events that could change a timer count, so a
+//! busy key is no obstacle.
 
 use std::collections::BTreeMap;
 
@@ -9,6 +10,7 @@ use dacapo_core::{
     Attributes, Data, EventType, Guard, NewEvent, Version,
     store::Query,
     timer::{self, CancelTimer, SetTimer, TimerId},
+    wire::Only,
 };
 use dacapo_service::{
     Client, ClientError,
@@ -113,6 +115,8 @@ impl<'a, 'w> Changer<'a, 'w> {
             }
         }
         if !batch.events.is_empty() {
+            let keys = ids.iter().map(|id| id.key.clone());
+            batch.guards = Only::new(keys, self.waiting.followed.iter().cloned()).with_guards(batch.guards);
             self.bus.publish_all(batch).await?;
         }
         self.ended += ids.len() - former_types.len();

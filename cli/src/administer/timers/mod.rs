@@ -117,9 +117,7 @@ impl<'a> Concerned<'a> {
         self.waiting.catch_up(self.bus).await.map_err(told)?;
         self.print(terminal);
         if self.changeable().next().is_some() {
-            terminal.note(
-                "error: some timers are not changed; stop what sets them or keeps their keys busy, and repeat this",
-            );
+            terminal.note("error: some timers are not changed; stop what sets them, and repeat this");
             return Ok(Exit::Failed);
         }
         Ok(Exit::Passed)
