@@ -92,6 +92,12 @@ pub trait Hooks: Send + Sync + 'static {
         let _ = (connection, peer);
     }
 
+    /// Whether commits that may wait do so from syncs of 1 ms on. In the runs of older plans it is 2 ms.
+    #[doc(hidden)]
+    fn allows_least_commit_wait(&self) -> bool {
+        true
+    }
+
     /// Whether the commits of a bus may wait for publishers. In the runs of older plans they do not.
     #[doc(hidden)]
     fn allows_commit_wait(&self) -> bool {

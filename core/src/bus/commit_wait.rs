@@ -14,7 +14,7 @@ use std::{
 use super::Bus;
 use crate::{marks::bus as marks, store::Commit, time::Timestamp};
 
-/// A shorter wait is not begun: the timers of drivers are no finer, so it could last longer than the commit that it saves.
+/// The timers of drivers are no finer. Where a sync is shorter, no wait is begun: it could last longer than the commit that it saves.
 const WAIT_MIN: Duration = Duration::from_millis(1);
 /// The longest wait, however slow the store is.
 const WAIT_MAX: Duration = Duration::from_millis(10);
@@ -40,6 +40,8 @@ pub(super) struct CommitWait {
     under_way: Option<(Timestamp, usize)>,
     /// The round that began with the end of the last commit, unless there is nothing to gain in it.
     round: Option<Round>,
+    /// No wait is longer than half a sync, so there is none below twice [`WAIT_MIN`].
+    is_half_at_most: bool,
 }
 
 /// The time in which the publishers of one commit are expected back.
@@ -76,16 +78,24 @@ impl CommitWait {
         let measured = sync_of(commit, now.since(submitted));
         let sync = self.sync.map_or(measured, |sync| measured.min((sync * 7 + measured) / 8));
         self.sync = Some(sync);
-        let wait = WAIT_MAX.min(sync / 2);
         let is_alone = answered + self.gathered < 2;
-        if answered > 0 && !is_alone && wait >= WAIT_MIN {
+        if answered > 0
+            && !is_alone
+            && let Some(wait) = self.wait_for(sync)
+        {
             self.round = Some(Round { until: now + wait, answered, back: 0, has_waited: false });
         }
     }
 
+    /// How long a commit may wait where a sync takes so long.
+    fn wait_for(&self, sync: Duration) -> Option<Duration> {
+        let sync_min = if self.is_half_at_most { 2 * WAIT_MIN } else { WAIT_MIN };
+        (sync >= sync_min).then(|| (sync / 2).clamp(WAIT_MIN, WAIT_MAX))
+    }
+
     /// Hashes its state with times relative to now.
     pub(super) fn digest(&self, now: Timestamp, to: &mut impl Hasher) {
-        let Self { sync, score, gathered, under_way, round } = self;
+        let Self { sync, score, gathered, under_way, round, is_half_at_most: _ } = self;
         (sync, score, gathered, under_way.map(|(submitted, publishes)| (now.since(submitted), publishes))).hash(to);
         round.as_ref().map(|round| (round.until.since(now), round.answered, round.back)).hash(to);
     }
@@ -104,6 +114,16 @@ impl Bus {
     #[must_use]
     pub fn with_commit_wait(mut self) -> Self {
         self.commit_wait = Some(CommitWait::default());
+        self
+    }
+
+    /// The same bus, whose commits do not wait where a sync takes less than 2 ms: for the runs of older plans.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn without_least_commit_wait(mut self) -> Self {
+        if let Some(wait) = &mut self.commit_wait {
+            wait.is_half_at_most = true;
+        }
         self
     }
 
@@ -127,5 +147,26 @@ impl Bus {
             self.mark(marks::COMMIT_WAITED);
         }
         waits
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn waits_us(wait: &CommitWait) -> [u128; 6] {
+        let syncs = [999, 1_000, 1_400, 2_000, 5_000, 50_000].map(Duration::from_micros);
+        syncs.map(|sync| wait.wait_for(sync).unwrap_or_default().as_micros())
+    }
+
+    #[test]
+    fn from_syncs_of_a_millisecond_on_a_wait_may_take_at_least_one() {
+        assert_eq!(waits_us(&CommitWait::default()), [0, 1_000, 1_000, 1_000, 2_500, 10_000]);
+    }
+
+    #[test]
+    fn in_older_plans_waits_begin_at_syncs_of_two_milliseconds() {
+        let older = CommitWait { is_half_at_most: true, ..CommitWait::default() };
+        assert_eq!(waits_us(&older), [0, 0, 0, 1_000, 2_500, 10_000]);
     }
 }

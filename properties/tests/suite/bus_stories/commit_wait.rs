@@ -199,8 +199,14 @@ fn one_stall_of_the_store_makes_no_wait_as_long_as_it_was() {
 }
 
 #[test]
-fn no_commit_waits_where_a_sync_is_shorter_than_two_steps_of_a_timer() {
-    let mut load = Load { sync_us: 1_900, away_us: |n| 100 + n % 2 * 100, ..Load::new(16) };
+fn publishers_share_one_commit_on_a_cloud_disk() {
+    let mut load = Load { sync_us: 1_400, ..Load::new(16) };
+    assert_eq!(load.run(20).run(10).world.commits, [16; 10]);
+}
+
+#[test]
+fn no_commit_waits_where_a_sync_is_shorter_than_a_step_of_a_timer() {
+    let mut load = Load { sync_us: 900, away_us: |n| 100 + n % 2 * 100, ..Load::new(16) };
     assert_eq!(load.run(30).idle_us, 0);
 }
 

@@ -77,6 +77,8 @@ pub struct Behaviour {
 
     /// Services in Rust and Lua limit what reading a state demands to the types that they fold.
     pub narrow_guards: bool,
+    /// Commits of the bus wait for publishers from syncs of 1 ms on.
+    pub least_commit_wait: bool,
 
     /// Health checks keep the times that they state.
     pub health_times: bool,
@@ -137,6 +139,7 @@ impl Plan {
             kept_listings: version_4,
             calls_pause: self.version >= 5,
             narrow_guards: self.version >= 6,
+            least_commit_wait: self.version >= 6,
             health_times: revision_2,
             single_start: revision_2,
             rest_before_test: revision_2,

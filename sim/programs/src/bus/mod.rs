@@ -115,6 +115,10 @@ impl Hooks for Printing {
         tell(OfBus::Peer(connection, peer));
     }
 
+    fn allows_least_commit_wait(&self) -> bool {
+        std::env::var_os(COMMIT_WAIT_VARIABLE).is_some_and(|kind| kind == "least")
+    }
+
     fn allows_commit_wait(&self) -> bool {
         std::env::var_os(COMMIT_WAIT_VARIABLE).is_some()
     }

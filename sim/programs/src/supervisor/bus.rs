@@ -86,7 +86,8 @@ impl Run<'_> {
             spec.variables.extend(self.request.plan.bug.map(|bug| (BUG_VARIABLE.into(), bug.name().into())));
             spec.variables.extend(bus.doubtful.as_ref().map(|it| (DOUBT_VARIABLE.into(), trace::encode(it))));
             let waits = self.request.plan.behaviour().commit_wait;
-            spec.variables.extend(waits.then(|| (COMMIT_WAIT_VARIABLE.into(), "1".into())));
+            let kind = if self.request.plan.behaviour().least_commit_wait { "least" } else { "1" };
+            spec.variables.extend(waits.then(|| (COMMIT_WAIT_VARIABLE.into(), kind.into())));
             return;
         }
         for (ours, value) in [BUS_ADDRESS, FOLDS] {

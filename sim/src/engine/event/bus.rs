@@ -309,7 +309,9 @@ impl BusProcess {
         self.began_us = run_state.now_us;
         let config = bus::Config { limits: self.config.limits.clone(), planted: self.config.planted, record: true };
         let bus = Bus::new(config, recovered, run_state.clock(self.host));
-        self.bus = Some(if run_state.plan.behaviour().commit_wait { bus.with_commit_wait() } else { bus });
+        let behaviour = run_state.plan.behaviour();
+        let bus = if behaviour.commit_wait { bus.with_commit_wait() } else { bus };
+        self.bus = Some(if behaviour.least_commit_wait { bus } else { bus.without_least_commit_wait() });
         self.state = State::Runs;
     }
 

@@ -102,6 +102,10 @@ impl Hooks for SimHooks {
         self.run_state.plan.behaviour().narrow_guards
     }
 
+    fn allows_least_commit_wait(&self) -> bool {
+        self.run_state.plan.behaviour().least_commit_wait
+    }
+
     fn allows_commit_wait(&self) -> bool {
         self.run_state.plan.behaviour().commit_wait
     }
