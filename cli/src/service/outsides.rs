@@ -68,9 +68,10 @@ fn named(text: &str) -> Result<(String, String), &'static str> {
     Ok((name.trim().to_owned(), value.trim().to_owned()))
 }
 
-fn named_number<N: FromStr>(text: &str) -> Result<(String, N), &'static str> {
+fn named_number<N: FromStr + Default + PartialOrd>(text: &str) -> Result<(String, N), &'static str> {
     let (name, number) = named(text)?;
-    Ok((name, number.parse().map_err(|_| "write a number after the name, such as payments=25")?))
+    let number = number.parse::<N>().ok().filter(|number| *number > N::default());
+    Ok((name, number.ok_or("write a number above 0 after the name, such as payments=25")?))
 }
 
 /// The error shows no line, which may hold a secret.
