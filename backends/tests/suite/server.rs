@@ -385,3 +385,14 @@ async fn frames_may_come_one_by_one_or_as_an_array_and_are_answered_in_order() {
     assert_eq!(socket.json().await["nonce"], 7);
     server.shut_down().await;
 }
+
+#[tokio::test]
+async fn a_batch_over_http_can_limit_its_demands_to_types() {
+    let server = Server::with(ServerConfig::default()).await;
+    assert_eq!(server.post("/v1/events", r#"{"id":"u","type":"Used","key":"k","source":"desk"}"#).await.0, 200);
+    let renewed = r#"{"id":"r","type":"Renewed","key":"k","source":"desk","expectation":0}"#;
+    for (counted, status) in [("Used", 409), ("Cancelled", 200)] {
+        let batch = format!(r#"{{"events":[{renewed}],"only":{{"keys":["k"],"types":["{counted}"]}}}}"#);
+        assert_eq!(server.post("/v1/events", &batch).await.0, status, "{counted}");
+    }
+}

@@ -150,19 +150,22 @@ bus:add_event_listener("RenewalDue", function(_, key)
   bus:send("Renewed", key, IMPLICIT, nil, {})
   bus:schedule("RenewalDue", key, {}, { after = 30 * 86400 })
 end)"#;
-    const WORKLOAD: &str = r#"
-bus:publisher("desk")
+    const WORKLOAD: &str = r#"bus:publisher("desk")
 bus:workload(function()
-  local all = {}
-  for n = 1, 300 do
-    all[n] = { at = 1, customer = n % 4, event = { type = n == 8 and "RenewalDue" or "Used", key = "big", data = {} } }
-  end
-  return all
+  local function started(key) return { at = 1, event = { type = "Measured", key = key, data = { n = 1 } } } end
+  return { started("meter-1"), started("meter-2") }
+end)"#;
+    const METER: &str = r#"bus:register("meter")
+bus:add_event_listener("Measured", function(_, key, _, data)
+  bus:send("Used", "big", true, nil, {})
+  if data.n == 5 and key == "meter-1" then bus:send("RenewalDue", "big", true, nil, {}) end
+  if data.n < 60 then bus:send("Measured", key, true, nil, { n = data.n + 1 }) end
 end)"#;
     for is_implicit in [true, false] {
         let scratch = Scratch::new("recipe-busy-key");
         let services = scratch.path().join("services");
         fs::create_dir(&services).expect("can be made");
+        fs::write(services.join("meter.lua"), METER).expect("can be written");
         fs::write(services.join("billing.lua"), SCRIPT.replace("IMPLICIT", &is_implicit.to_string()))
             .expect("can be written");
         fs::write(scratch.path().join("workload.lua"), WORKLOAD).expect("can be written");
