@@ -32,7 +32,7 @@ pub(crate) fn masked_line(line: String) -> (String, Option<String>) {
 
 /// What somebody publishes who commits this plan of programs.
 pub(crate) fn what_is_committed(plan: &Plan) -> String {
-    let requests = plan.details().trial.map_or(plan.operation_count(), |trial| trial.requests.len() as u64);
+    let requests = plan.trial_outline().map_or(plan.operation_count(), |trial| trial.requests.len() as u64);
     let content = format!(
         "this file would commit the flags of your programs, and {} with headers and bodies",
         count(requests, "request", "requests")

@@ -64,6 +64,8 @@ pub mod details;
 pub mod digest;
 pub mod duration;
 pub mod event;
+#[doc(hidden)]
+pub mod finding;
 pub mod glob;
 pub mod hashed;
 pub mod hooks;

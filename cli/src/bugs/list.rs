@@ -43,7 +43,7 @@ pub(super) struct BugLine<'a> {
 impl<'a> BugLine<'a> {
     /// The fields of a bug.
     pub(super) fn of(base: &BugBase, bug: &'a KnownBug) -> Self {
-        let (small, identity) = (bug.small.as_ref(), bug.identity());
+        let (small, identity) = (bug.small.as_ref(), base.occurrence(bug).identity);
         let untried = || Standing::new(if bug.count == 1 { State::New } else { State::Known }, "");
         Self {
             standing: Standing::saved_in(&base.path(bug)).unwrap_or_else(untried),
@@ -80,8 +80,8 @@ pub(super) fn run(terminal: &Terminal, base: &BugBase) -> anyhow::Result<Exit> {
     }
     for bug in &bugs {
         let planted = bug.plan.bug.map(|bug| format!(", planted: {bug}")).unwrap_or_default();
-        let line = BugLine::of(base, bug);
-        terminal.line(format_args!("{}  {}{planted}: {}", strong(&bug.id), bug.identity(), line.standing.state.word()));
+        let (line, identity) = (BugLine::of(base, bug), base.occurrence(bug).identity);
+        terminal.line(format_args!("{}  {identity}{planted}: {}", strong(&bug.id), line.standing.state.word()));
         let differs = some_of(line.differs.iter().cloned());
         for text in [&differs, &line.standing.reason].into_iter().filter(|text| !text.is_empty()) {
             terminal.item(format_args!("              {}", readable(text)));

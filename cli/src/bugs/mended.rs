@@ -28,7 +28,7 @@ pub(crate) fn nearby(runner: &dyn Runner, bug: &KnownBug, plan: &Plan, changes: 
 pub(crate) fn verdict(subject: &Subject, nearby: &Nearby, bug: &KnownBug, changes: &Changes) -> anyhow::Result<String> {
     match nearby {
         Nearby::Passes(_) if changes.is_other_setting() => Ok(changes.undecided()),
-        Nearby::Passes(tried) if bug.plan.details().trial.is_some() => Ok(format!(
+        Nearby::Passes(tried) if bug.plan.has_trial() => Ok(format!(
             "{}: it passes with {tried} other timings too, but an edit may only have moved its step; `dacapo bugs rerun` \
              decides with new trials",
             strong("undecided")

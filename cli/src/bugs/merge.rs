@@ -69,7 +69,8 @@ fn merge_all(terminal: &Terminal, bugs: &Path, arguments: &MergeArguments) -> an
             if own.is_empty() {
                 terminal.note(format_args!("{} has no report of a partition, and no bug", directory.display()));
             }
-            others.extend(own.into_iter().map(|bug| (Inputs::saved_in(&BugBase::at(directory).path(&bug)), bug)));
+            let base = BugBase::at(directory);
+            others.extend(own.into_iter().map(|bug| (Inputs::saved_in(&base.path(&bug)), base.occurrence(&bug), bug)));
         }
         journals.extend(found);
     }
@@ -79,8 +80,8 @@ fn merge_all(terminal: &Terminal, bugs: &Path, arguments: &MergeArguments) -> an
             "there is nothing to merge; name the --report directories of `dacapo sim --partition K/N`",
         ));
     }
-    for (inputs, bug) in others {
-        let added = BugBase::at(bugs).adopt(bug)?;
+    for (inputs, occurrence, bug) in others {
+        let added = BugBase::at(bugs).adopt_with(bug, &occurrence)?;
         inputs.map(|inputs| BugBase::at(bugs).keep_inputs(&added, &inputs)).transpose()?;
         let (id, property) = (&added.bug.id, &added.bug.property);
         terminal.status(if added.is_new { "new" } else { "known" }, format_args!("{id} ({property})"));

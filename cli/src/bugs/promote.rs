@@ -6,12 +6,8 @@
 use std::{collections::BTreeMap, fs};
 
 use anyhow::Context as _;
-use dacapo_core::readable::readable;
-use dacapo_harness::{
-    bugbase::KnownBug,
-    finding::{State, told},
-    neighbours::Nearby,
-};
+use dacapo_core::{finding::Finding, readable::readable};
+use dacapo_harness::{bugbase::KnownBug, finding::State, neighbours::Nearby};
 use dacapo_sim::{
     BugBase, Engine, Outcome, Plan, RunOptions,
     marks::{Needs, marks},
@@ -37,6 +33,8 @@ struct Regression<'a> {
     mark: &'a str,
     #[serde(skip_serializing_if = "is_default")]
     engine: Engine,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    finding: Option<Finding>,
     plan: &'a Plan,
 }
 
@@ -74,7 +72,7 @@ pub(super) fn run(terminal: &Terminal, base: &BugBase, arguments: &PromoteArgume
         terminal.note("only a fixed bug can be promoted: fix it first");
         return Ok(Exit::Violated);
     }
-    if plan.details().trial.is_some() && is_found_anew(terminal, base, &bug)? {
+    if plan.has_trial() && is_found_anew(terminal, base, &bug)? {
         terminal.note("only a fixed bug can be promoted: fix it first");
         return Ok(Exit::Violated);
     }
@@ -89,7 +87,7 @@ pub(super) fn run(terminal: &Terminal, base: &BugBase, arguments: &PromoteArgume
             )));
         }
         // A trial that no longer tests anything says so itself.
-        None if plan.details().trial.is_some() => String::new(),
+        None if plan.has_trial() => String::new(),
         None => rarest(&outcome, plan).ok_or_else(|| {
             Usage::error("the plan reaches no coverage mark, so a test could not notice when it stops testing anything")
         })?,
@@ -100,6 +98,7 @@ pub(super) fn run(terminal: &Terminal, base: &BugBase, arguments: &PromoteArgume
         property: &bug.property,
         mark: &mark,
         engine: bug.engine,
+        finding: base.occurrence(&bug).finding,
         // Its version says how the engine is called.
         // Version 1 has other names for engines. A later version would change how programs are run.
         plan: &Plan { version: plan.version.max(2), ..plan.clone() },
@@ -119,9 +118,9 @@ pub(super) fn run(terminal: &Terminal, base: &BugBase, arguments: &PromoteArgume
 
 /// Whether new trials of its route still show a bug. If they cannot tell, its plan is still worth keeping.
 fn is_found_anew(terminal: &Terminal, base: &BugBase, bug: &KnownBug) -> anyhow::Result<bool> {
-    match Rechecker::default().check(terminal, bug)? {
-        Rechecked::Fails(violated) => {
-            terminal.aside(format_args!("a new trial still shows {}: {}", bug.id, readable(told(&violated.message))));
+    match Rechecker::default().check(terminal, bug, &base.occurrence(bug).identity)? {
+        Rechecked::Fails(now, _) => {
+            terminal.aside(format_args!("a new trial still shows {}: {}", bug.id, readable(&now.seen())));
             Ok(true)
         }
         Rechecked::Quiet(standing) => {

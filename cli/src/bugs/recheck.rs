@@ -7,11 +7,11 @@ use std::{
 
 use anyhow::bail;
 use dacapo_harness::{
-    Engines, Tester,
+    Engines, Plan, Tester,
     bugbase::{KnownBug, standing::Standing},
     campaign::{result::SeedResult, tally::Tally},
-    finding::{Identity, State},
-    report::{Telling, Violated},
+    finding::{Identity, Occurrence, State},
+    report::Telling,
 };
 
 use super::retrial::{FreshTrials, Retrial};
@@ -34,21 +34,27 @@ struct Recorded {
 
 /// What new trials show of a bug.
 pub(super) enum Rechecked {
-    Fails(Box<Violated>),
+    /// The violation of a new trial, and its plan.
+    Fails(Box<Occurrence>, Box<Plan>),
     /// It is accepted, fixed or undecided.
     Quiet(Standing),
 }
 
 impl Rechecker {
-    pub(super) fn check(&mut self, terminal: &Terminal, bug: &KnownBug) -> anyhow::Result<Rechecked> {
-        let is_strict = bug.plan.details().trial.is_some_and(|trial| trial.is_strict);
+    pub(super) fn check(
+        &mut self,
+        terminal: &Terminal,
+        bug: &KnownBug,
+        identity: &Identity,
+    ) -> anyhow::Result<Rechecked> {
+        let is_strict = bug.plan.trial_outline().is_some_and(|trial| trial.is_strict);
         let key = (bug.scenario.clone(), bug.plan.profile_name().to_owned(), is_strict);
         let recorded = self.0.entry(key).or_insert_with(|| {
             terminal.note("recording the test, to derive its trials anew");
             Recorded::of(terminal, bug, is_strict).map_err(|error| error.to_string())
         });
         match recorded {
-            Ok(recorded) => recorded.check(terminal, bug),
+            Ok(recorded) => recorded.check(terminal, bug, identity),
             Err(why) => {
                 let why = why.lines().next().unwrap_or_default();
                 Ok(Rechecked::Quiet(Standing::new(State::Undecided, format!("cannot derive its trials anew: {why}"))))
@@ -68,16 +74,16 @@ impl Recorded {
         Ok(Self { fresh, results: BTreeMap::new() })
     }
 
-    fn check(&mut self, terminal: &Terminal, bug: &KnownBug) -> anyhow::Result<Rechecked> {
-        let retrial = self.fresh.retrial(&bug.plan, &bug.identity())?;
+    fn check(&mut self, terminal: &Terminal, bug: &KnownBug, identity: &Identity) -> anyhow::Result<Rechecked> {
+        let retrial = self.fresh.retrial(&bug.plan, identity)?;
         let (id, all, done) = (&bug.id, retrial.seeds.len(), AtomicUsize::new(0));
         let how_far = || Some(format!("{id}: {}/{all} new trials", done.load(Ordering::Relaxed)));
-        Activity::show(terminal, &how_far, |_| self.run(bug, &retrial, &done))
+        Activity::show(terminal, &how_far, |_| self.run(identity, &retrial, &done))
     }
 
     /// Runs the trials until one shows the bug, and counts them in `done`.
-    fn run(&mut self, bug: &KnownBug, retrial: &Retrial, done: &AtomicUsize) -> anyhow::Result<Rechecked> {
-        let (config, identity) = (&self.fresh.config, bug.identity());
+    fn run(&mut self, identity: &Identity, retrial: &Retrial, done: &AtomicUsize) -> anyhow::Result<Rechecked> {
+        let config = &self.fresh.config;
         let (runner, accepted) = (config.subject.runner()?, accepted::of(&config.subject)?);
         let (tester, mut tally) = (Tester::of(runner.scenario()), Tally::default());
         for &seed in &retrial.seeds {
@@ -87,10 +93,11 @@ impl Recorded {
                 .or_insert_with(|| run_seed(config, &*runner, &tester, Seed(seed), &accepted, &|_| {}));
             // A place that no trial can see any more may have been renamed.
             let is_anywhere = identity.route.is_none() || retrial.unseen.is_some();
-            if let Some(violated) = result.violated().filter(|violated| violated.property == bug.property)
-                && (is_anywhere || identity.is_like(&Identity::of_violated(violated)))
+            if let Some((now, plan)) = result.occurrence_in_plan()
+                && now.identity.property == identity.property
+                && (is_anywhere || identity.is_like(&now.identity))
             {
-                return Ok(Rechecked::Fails(Box::new(violated.clone())));
+                return Ok(Rechecked::Fails(Box::new(now), Box::new(plan)));
             }
             tally.add(result.clone());
             done.fetch_add(1, Ordering::Relaxed);
@@ -98,7 +105,7 @@ impl Recorded {
         tally.gaps.extend(suite_of(config)?.is_in_doubt().then(|| Suite::DOUBT.to_owned()));
         Ok(Rechecked::Quiet(match tally.accepted.iter().find(|(later, _)| identity.is_like(later)) {
             Some((_, reason)) => Standing::new(State::Accepted, reason),
-            None => retrial.standing(&bug.property, &tally),
+            None => retrial.standing(&identity.property, &tally),
         }))
     }
 }

@@ -6,9 +6,8 @@ use dacapo_harness::{
     bugbase::standing::Standing,
     campaign::examination::Examination,
     engine::phases::BEYOND_LIMITS,
-    finding::{Identity, State, told},
+    finding::{Occurrence, State},
     neighbours::Nearby,
-    report::Violated,
     simulation::Acceptance,
 };
 use dacapo_sim::{BugBase, Plan, RunOptions, bugbase::KnownBug};
@@ -17,7 +16,6 @@ use serde::Serialize;
 use super::{
     RerunArguments, mended, named,
     recheck::{Rechecked, Rechecker},
-    retrial::has_moved,
     save,
 };
 use crate::{
@@ -28,13 +26,15 @@ use crate::{
 };
 
 /// The result of a plan that is run again.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, Serialize)]
 #[serde(rename_all = "snake_case", tag = "state")]
 enum RerunResult {
     /// It violates the same property.
     StillFails {
         /// What the property says.
         message: String,
+        #[serde(skip)]
+        now: Occurrence,
     },
     /// It violates another property.
     FailsOtherwise {
@@ -42,6 +42,8 @@ enum RerunResult {
         property: String,
         /// What the property says.
         message: String,
+        #[serde(skip)]
+        now: Occurrence,
     },
     /// It violates nothing, but the same plan with other timings violates the same property.
     FailsNearby {
@@ -64,12 +66,12 @@ impl RerunResult {
 
     fn words(&self) -> String {
         match self {
-            Self::StillFails { message } => format!("{}: {}", bad("still fails"), told(message)),
-            Self::FailsOtherwise { property, message } if property == BEYOND_LIMITS => {
+            Self::StillFails { now, .. } => format!("{}: {}", bad("still fails"), now.seen()),
+            Self::FailsOtherwise { property, message, .. } if property == BEYOND_LIMITS => {
                 format!("{}: {message}", bad("undecided"))
             }
-            Self::FailsOtherwise { property, message } => {
-                format!("{} {property}: {}", bad("now violates"), told(message))
+            Self::FailsOtherwise { property, now, .. } => {
+                format!("{} {property}: {}", bad("now violates"), now.seen())
             }
             Self::FailsNearby { .. } => "passes with this timing".to_owned(),
             Self::PassesNow => good("passes now"),
@@ -143,30 +145,31 @@ pub(super) fn run(terminal: &Terminal, base: &BugBase, arguments: &RerunArgument
 /// Runs the plans of a bug, prints what they show, and saves its state.
 fn one(terminal: &Terminal, base: &BugBase, bug: &KnownBug, rechecker: &mut Rechecker) -> anyhow::Result<Ending> {
     let subject = Subject::named(&bug.scenario)?;
-    let (runner, is_trial) = (subject.runner()?, bug.plan.details().trial.is_some());
+    let (runner, is_trial) = (subject.runner()?, bug.plan.has_trial());
     let changes = mended::Changes::of(&subject, bug, &base.path(bug));
-    let (mut found, warning) = rerun(&*runner, bug, &bug.plan)?;
-    let (mut small, of_small) = bug.small.as_ref().map(|small| rerun(&*runner, bug, &small.plan)).transpose()?.unzip();
+    let saved = base.occurrence(bug);
+    let rerun = |plan| rerun(&*runner, bug, &saved, plan);
+    let (mut found, warning) = rerun(&bug.plan)?;
+    let (mut small, of_small) = bug.small.as_ref().map(|small| rerun(&small.plan)).transpose()?.unzip();
     let warning = of_small.unwrap_or(warning).filter(|_| !is_trial);
     let fails = small.iter().chain([&found]).any(|result| result.is_failure(is_trial));
     let accepted = if fails { acceptance(&subject, &*runner, bug)? } else { None };
-    if let RerunResult::StillFails { message } = &found
-        && has_moved(&bug.identity(), &Identity::of(&bug.plan, &bug.property, message))
+    if let RerunResult::StillFails { now, .. } = &found
+        && saved.identity.has_moved(&now.identity)
     {
-        let now = Violated { plan: bug.plan.to_json(), message: message.clone(), ..Violated::default() };
-        save::renew(base, bug.clone(), &subject, &now);
+        save::renew(base, bug.clone(), &subject, &bug.plan, now);
     }
     let decision = match &accepted {
         Some(acceptance) => Decision::quiet(Standing::new(State::Accepted, &acceptance.reason)),
         None if fails => {
             Decision::failing(None, if changes.inputs.is_empty() { String::new() } else { changes.to_string() })
         }
-        None if is_trial && !changes.is_other_setting() => match rechecker.check(terminal, bug)? {
-            Rechecked::Fails(violated) => {
-                save::renew(base, bug.clone(), &subject, &violated);
-                let told = readable(told(&violated.message));
-                let words = format!("{}: a new trial shows it, and is its plan now: {told}", bad("not fixed"));
-                Decision::failing(Some(violated.message.clone()), words)
+        None if is_trial && !changes.is_other_setting() => match rechecker.check(terminal, bug, &saved.identity)? {
+            Rechecked::Fails(now, plan) => {
+                save::renew(base, bug.clone(), &subject, &plan, &now);
+                let seen = readable(&now.seen()).to_string();
+                let words = format!("{}: a new trial shows it, and is its plan now: {seen}", bad("not fixed"));
+                Decision::failing(Some(now.message), words)
             }
             Rechecked::Quiet(standing) if standing.state == State::Accepted => Decision::quiet(standing),
             // The test may no longer send the very request that has failed.
@@ -181,7 +184,7 @@ fn one(terminal: &Terminal, base: &BugBase, bug: &KnownBug, rechecker: &mut Rech
         *small.as_mut().unwrap_or(&mut found) = RerunResult::FailsNearby { message };
     }
     standing.save_in(&base.path(bug));
-    terminal.line(format_args!("{}  {}", strong(&bug.id), bug.identity()));
+    terminal.line(format_args!("{}  {}", strong(&bug.id), saved.identity));
     terminal.item(format_args!("  original plan  {}", found.words()));
     if let Some(small) = &small {
         terminal.item(format_args!("  smallest plan  {}", small.words()));
@@ -256,17 +259,23 @@ fn acceptance(subject: &Subject, runner: &dyn Runner, bug: &KnownBug) -> anyhow:
 }
 
 /// Also returns the warning of a plan that passes without reaching its fault.
-fn rerun(runner: &dyn Runner, bug: &KnownBug, plan: &Plan) -> anyhow::Result<(RerunResult, Option<String>)> {
+fn rerun(
+    runner: &dyn Runner,
+    bug: &KnownBug,
+    saved: &Occurrence,
+    plan: &Plan,
+) -> anyhow::Result<(RerunResult, Option<String>)> {
     let options = RunOptions { engine: bug.engine, ..RunOptions::default() };
-    let outcome = runner.run(plan, &options).map_err(|error| Usage::error(format!("{}: {error}", bug.id)))?;
+    let (outcome, now) =
+        Occurrence::in_run(runner, plan, &options).map_err(|error| Usage::error(format!("{}: {error}", bug.id)))?;
     let warning = mended::missed_fault(&outcome, bug.small.is_some()).filter(|_| outcome.passed());
-    let result = match outcome.violation {
+    let result = match now {
         None => RerunResult::PassesNow,
-        Some(violation) if bug.is_like(runner.scenario(), plan, violation.property, &violation.message) => {
-            RerunResult::StillFails { message: violation.message }
+        Some(now) if bug.recurs(saved, runner.scenario(), plan, &now) => {
+            RerunResult::StillFails { message: now.message.clone(), now }
         }
-        Some(violation) => {
-            RerunResult::FailsOtherwise { property: violation.property.to_owned(), message: violation.message }
+        Some(now) => {
+            RerunResult::FailsOtherwise { property: now.identity.property.clone(), message: now.message.clone(), now }
         }
     };
     Ok((result, warning))

@@ -17,7 +17,6 @@ use dacapo_harness::{
     bugbase::standing::Standing,
     campaign::tally::Tally,
     finding::{Identity, State},
-    plan::{Aim, Trial},
 };
 use dacapo_properties::Scenario;
 use serde::{Deserialize, Serialize};
@@ -67,22 +66,21 @@ impl FreshTrials {
         for seed in (1..u64::MAX).take_while(|seed| suite.has(*seed)) {
             // A route whose calm run fails has no trials.
             let Ok(plan) = config.plan(&*scenario, Seed(seed)) else { continue };
-            let trial = plan.details().trial.unwrap_or_default();
+            let trial = plan.trial_outline().unwrap_or_default();
             sent.extend(trial.requests.iter().map(|request| request.route.clone()));
-            entries.push(Entry { seed, is_race: is_race(&plan, &trial), route: trial.route });
+            entries.push(Entry { seed, is_race: trial.kind().is_race(), route: trial.route });
         }
         Ok(Self { config: config.clone(), scenario, entries, sent })
     }
 
     /// What they can show of the finding of a saved plan.
     pub(crate) fn retrial(&self, saved: &Plan, identity: &Identity) -> anyhow::Result<Retrial> {
-        let trial = saved.details().trial.unwrap_or_default();
-        let (route, is_race) = (&trial.route, is_race(saved, &trial));
+        let trial = saved.trial_outline().unwrap_or_default();
+        let (route, is_race) = (&trial.route, trial.kind().is_race());
         let own = self.entries.iter().filter(|entry| entry.route == *route && entry.is_race == is_race);
         let seeds: Vec<u64> = own.map(|entry| entry.seed).collect();
-        let rival = trial.tried.get(1).and_then(|id| trial.request(*id)).map(|request| &request.route);
         let is_gone = |route: &&String| !route.is_empty() && !self.sent.contains(*route);
-        let obstacle = match [route].into_iter().chain(rival).find(is_gone) {
+        let obstacle = match [route].into_iter().chain(trial.rival()).find(is_gone) {
             Some(gone) => Some(format!("the test no longer sends {gone}; send it, or delete the bug's file")),
             None if seeds.is_empty() => Some(format!("{route} is untested now; let it succeed, and read its effect")),
             None if trial.is_strict && !self.config.strict_trials && !is_of_trials(&identity.property) => {
@@ -145,17 +143,6 @@ impl Retrial {
         let is_judged = judged.into_iter().flatten().any(|name| name == property || !is_of_trials(property));
         (!is_judged).then(|| format!("no trial of its route has judged {property}; use the flags that have found it"))
     }
-}
-
-/// Whether the plan of a finding differs at a new place instead of a former one, as after a field was renamed.
-pub(crate) fn has_moved(then: &Identity, now: &Identity) -> bool {
-    let [then, now] = [then, now].map(|identity| BTreeSet::from_iter(identity.differs()));
-    !then.is_subset(&now) && !now.is_subset(&then)
-}
-
-/// Whether nothing fails in a trial.
-pub(crate) fn is_race(plan: &Plan, trial: &Trial) -> bool {
-    plan.faults.is_empty() && !matches!(trial.aim, Some(Aim::Unavailable(_) | Aim::Silence(_)))
 }
 
 /// False for the properties of every program, which each run judges.

@@ -3,11 +3,13 @@
 use std::{path::Path, sync::Once};
 
 use dacapo_harness::{
-    Engine, Plan,
+    Plan,
     bugbase::{
         Added, BugBase, KnownBug, Provenance as Origin,
         saver::{FailureSaver, Kept},
     },
+    campaign::result::SeedResult,
+    finding::Occurrence,
     report::{FailureReport, Violated},
 };
 
@@ -20,29 +22,30 @@ use crate::{
     terminal::Terminal,
 };
 
-/// Saves a failure that an engine found.
+/// Saves the violation of a result.
 pub(crate) fn keep(
     terminal: &Terminal,
     saver: &mut FailureSaver,
     subject: &Subject,
+    result: &SeedResult,
     violated: &Violated,
-    engine: Engine,
     provenance: &Provenance,
 ) -> anyhow::Result<Kept> {
     let mut plan = Plan::from_json(&violated.plan)?;
     // Each partition may have built its own, and it is shrunk with these.
     plan.pin_images(&subject.images());
     describe(saver, subject);
-    let runner = subject.runner()?;
+    let (runner, finding) = (subject.runner()?, result.finding());
     // The first note says that shrinking begins. The story of a trial is clear without that, so nobody has to wait for it.
     let story = Once::new();
     let note = |note: String| {
-        if plan.details().trial.is_some() {
-            story.call_once(|| FailureReport::of(violated, &plan).print_story(terminal));
+        if plan.has_trial() {
+            story.call_once(|| FailureReport::of(violated, &plan).print_story_with(terminal, finding.as_ref()));
         }
         terminal.note(note);
     };
-    let kept = saver.keep(&*runner, plan.clone(), engine, violated, &|| origin(provenance, subject), &note)?;
+    let origin = || origin(provenance, subject);
+    let kept = saver.keep_with(&*runner, plan.clone(), result.engine, (violated, finding.as_ref()), &origin, &note)?;
     kept.otherwise.iter().chain([&kept.added]).for_each(|added| tell(terminal, added));
     Ok(kept)
 }
@@ -78,8 +81,8 @@ pub(crate) fn count_again(terminal: &Terminal, saver: &FailureSaver, added: &mut
 }
 
 /// Gives a bug the plan that shows it today. In a directory that cannot be written, it keeps its former one.
-pub(crate) fn renew(base: &BugBase, bug: KnownBug, subject: &Subject, violated: &Violated) {
-    let _ = base.renew(bug, violated, origin(&Provenance::here(), subject), &inputs::of(subject));
+pub(crate) fn renew(base: &BugBase, bug: KnownBug, subject: &Subject, plan: &Plan, now: &Occurrence) {
+    let _ = base.renew_with(bug, plan, now, origin(&Provenance::here(), subject), Some(&inputs::of(subject)));
 }
 
 /// Tells the saver what failures are found with. A wrong acceptance is refused before a campaign begins.

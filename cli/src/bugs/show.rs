@@ -1,12 +1,13 @@
 //! `dacapo bugs show`.
 
+use dacapo_harness::campaign::result::explained;
 use dacapo_sim::{BugBase, bugbase::KnownBug};
 
 use super::{ShowArguments, list::BugLine, mended, named};
 use crate::{
     diagnose::plan_text,
     exit::Exit,
-    sim_command::{program, tell, violated_in},
+    sim_command::{program, tell},
     subject::Subject,
     terminal::{Terminal, bad, count, strong},
 };
@@ -53,7 +54,7 @@ pub(super) fn run(terminal: &Terminal, base: &BugBase, arguments: &ShowArguments
         Some(false) => ", with uncommitted changes",
         _ => "",
     };
-    let is_drawn = bug.plan.details().trial.is_none();
+    let is_drawn = !bug.plan.has_trial();
     let profile = if is_drawn { format!(", profile {}", bug.plan.profile_name()) } else { String::new() };
     let (commit, version) = (&bug.provenance.commit, &bug.provenance.version);
     terminal.status("code", format_args!("commit {commit}{clean}, version {version}{profile}"));
@@ -70,7 +71,8 @@ fn as_it_is_now(terminal: &Terminal, base: &BugBase, bug: &KnownBug) -> anyhow::
         terminal.aside("note: this runs the images that it was found with; `dacapo bugs rerun` tries today's");
     }
     let (runner, plan) = (subject.runner()?, bug.smallest());
-    let Some(violated) = violated_in(&*runner, plan, bug.engine)? else {
+    let result = explained(&*runner, plan, bug.engine)?;
+    let Some(now) = result.occurrence() else {
         let changes = mended::Changes::of(&subject, bug, &base.path(bug));
         let verdict = mended::verdict(&subject, &mended::nearby(&*runner, bug, plan, &changes), bug, &changes)?;
         as_it_was(terminal, bug);
@@ -78,11 +80,11 @@ fn as_it_is_now(terminal: &Terminal, base: &BugBase, bug: &KnownBug) -> anyhow::
         terminal.line("");
         return Ok(());
     };
-    if !bug.is_like(runner.scenario(), plan, &violated.property, &violated.message) {
+    if !bug.recurs(&base.occurrence(bug), runner.scenario(), plan, &now) {
         as_it_was(terminal, bug);
         terminal.line("its plan fails in another way or place now:\n");
     }
-    tell(terminal, &violated, plan);
+    tell(terminal, &result, plan);
     Ok(())
 }
 

@@ -7,7 +7,7 @@ use dacapo_core::{
     Timestamp, narrate,
     trace::{Record, What},
 };
-use dacapo_harness::blame as blame_plan;
+use dacapo_harness::{blame as blame_plan, campaign::result::explained};
 use dacapo_reporting::run::Blamed;
 use dacapo_sim::{
     Blame, BlameError, BlameOptions, RunOptions, Share,
@@ -20,7 +20,7 @@ use super::{arguments::BlameArguments, is_undecided};
 use crate::{
     exit::{Exit, Usage},
     interrupt::{Interrupt, SearchTime},
-    sim_command::{record_line, tell, violated_in},
+    sim_command::{record_line, tell},
     stopwatch::Stopwatch,
     subject::Subject,
     terminal::{Terminal, count, good, span, strong},
@@ -98,9 +98,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &BlameArguments) -> anyhow::Re
         Err(error) => return Err(Usage::error(error.to_string())),
     };
     let wall_s = watch.elapsed().as_secs_f64();
-    if let Some(violated) = violated_in(&*runner, plan, engine).map_err(|error| Usage::error(error.to_string()))? {
-        tell(terminal, &violated, plan);
-    }
+    tell(terminal, &explained(&*runner, plan, engine).map_err(|error| Usage::error(error.to_string()))?, plan);
     report(terminal, &blame, wall_s);
     let record = record_of(&blame);
     terminal.object(

@@ -7,7 +7,10 @@ use std::{
 };
 
 use anyhow::Context as _;
-use dacapo_harness::shrink::{Watch, default_budget, shrink_watched};
+use dacapo_harness::{
+    campaign::result::explained,
+    shrink::{Watch, default_budget, shrink_watched},
+};
 use dacapo_sim::{
     BugBase, Engines, Minimality, Plan, RunOptions, ShrinkError, ShrinkOptions, Shrunk,
     bugbase::{KnownBug, Small},
@@ -19,7 +22,7 @@ use crate::{
     bugs,
     exit::{Exit, Usage},
     interrupt::SearchTime,
-    sim_command::{accepted, engine_flag, program, tell, violated_in, word},
+    sim_command::{accepted, engine_flag, program, tell, word},
     stopwatch::Stopwatch,
     terminal::{Terminal, count, good, span, strong},
 };
@@ -80,11 +83,9 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ShrinkArguments) -> anyhow::R
     let wall_s = watch.elapsed().as_secs_f64();
     let known = named.known.as_ref().filter(|bug| bug.engine == engine && bug.plan == *whole);
     let file = save(arguments, known, &shrunk)?;
-    let mut advice = Vec::new();
-    if let Some(violated) = violated_in(&*runner, &shrunk.plan, engine).map_err(|no| Usage::error(no.to_string()))? {
-        tell(terminal, &violated, &shrunk.plan);
-        advice = accepted::advice(&subject, &violated, &shrunk.plan, true);
-    }
+    let result = explained(&*runner, &shrunk.plan, engine).map_err(|no| Usage::error(no.to_string()))?;
+    tell(terminal, &result, &shrunk.plan);
+    let advice = accepted::advice(&subject, &result, &shrunk.plan, true);
     report(terminal, whole, &shrunk, other.as_ref(), wall_s);
     let again = match (&file, known) {
         (Some(file), _) => {

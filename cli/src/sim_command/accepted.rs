@@ -1,6 +1,6 @@
 //! The findings that a project accepts: under `x-dacapo` of its compose files, and in comments of its workload.
 
-use dacapo_harness::{Plan, report::Violated, simulation::Acceptance};
+use dacapo_harness::{Plan, campaign::result::SeedResult, simulation::Acceptance};
 
 use crate::{exit::Usage, files, subject::Subject};
 
@@ -25,11 +25,15 @@ pub(crate) fn of(subject: &Subject) -> anyhow::Result<Vec<Acceptance>> {
 /// The lines of a report that say how to accept a violation, each behind its label.
 pub(crate) fn advice(
     subject: &Subject,
-    violated: &Violated,
+    result: &SeedResult,
     plan: &Plan,
     is_shrunk: bool,
 ) -> Vec<(&'static str, String)> {
-    let Some(finding) = Acceptance::suggested(violated, plan, is_shrunk) else { return Vec::new() };
+    let Some((violated, occurrence)) = result.violated().zip(result.occurrence()) else { return Vec::new() };
+    let of_trials = Acceptance::of_finding(&occurrence.identity);
+    let Some(finding) = of_trials.or_else(|| Acceptance::suggested(violated, plan, is_shrunk)) else {
+        return Vec::new();
+    };
     let mut lines = lines(subject, &finding);
     if !lines.is_empty() && finding.after.is_some() && !is_shrunk && violated.faults.len() > 1 {
         lines.push(("", "its fault is a guess; `shrink` finds the one that is needed".to_owned()));

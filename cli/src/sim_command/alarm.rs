@@ -28,7 +28,8 @@ impl Alarm<'_> {
         let saved = saver.and_then(|saver| {
             save::describe(saver, self.subject);
             let origin = || save::origin(self.provenance, self.subject);
-            saver.keep_provisionally(self.scenario, result.engine, violated, &origin).ok()?;
+            let finding = result.finding();
+            saver.keep_provisionally_with(self.scenario, result.engine, (violated, finding.as_ref()), &origin).ok()?;
             Some(format!("; saved in {}", saver.directory().display()))
         });
         let _ = self.junit.map(|junit| junit.write_seen(result.seed, violated));

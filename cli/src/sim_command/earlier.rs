@@ -10,11 +10,12 @@ use std::{
 };
 
 use anyhow::{anyhow, bail, ensure};
+use dacapo_core::finding::Finding;
 use dacapo_harness::{
     BugBase, Engine, Engines, Family, Plan, RunOptions, Runner, Tester,
     bugbase::KnownBug,
     campaign::{examination::Examination, result::SeedResult},
-    finding::Identity,
+    finding::{Identity, Occurrence},
     neighbours,
     simulation::{Acceptance, planned},
 };
@@ -51,7 +52,7 @@ pub(super) struct Earlier {
     #[serde(skip)]
     plan: Option<(Plan, Engine)>,
     #[serde(skip)]
-    bug: Option<KnownBug>,
+    bug: Option<(KnownBug, Occurrence)>,
 }
 
 /// What the plan of a bug does.
@@ -81,6 +82,7 @@ struct Regression {
     property: String,
     #[serde(default)]
     engine: Engine,
+    finding: Option<Finding>,
     plan: serde_json::Value,
 }
 
@@ -104,15 +106,16 @@ pub(super) fn read(directory: &Path, subject: &Subject) -> anyhow::Result<Vec<Ea
     all.extend(contents.unreadable.iter().map(|error| unreadable(directory, error.to_string())));
     for bug in contents.bugs.into_iter().filter(|bug| bug.plan.bug.is_none()) {
         // The original of a trial shares its calm runs with the campaign, and has all reads.
-        let plan = if bug.plan.details().trial.is_some() { &bug.plan } else { bug.smallest() };
+        let plan = if bug.plan.has_trial() { &bug.plan } else { bug.smallest() };
+        let saved = base.occurrence(&bug);
         all.push(Earlier {
             id: Some(bug.id.clone()),
             file: base.path(&bug),
             first_seen: bug.first_seen.clone(),
-            identity: bug.identity(),
-            is_covered: accepted.iter().any(|it| it.fits(plan, &bug.property, &bug.message)),
+            identity: saved.identity.clone(),
+            is_covered: accepted.iter().any(|it| it.covers(plan, &saved)),
             plan: Some((plan.clone(), bug.engine)),
-            bug: Some(bug),
+            bug: Some((bug, saved)),
             ..Earlier::default()
         });
     }
@@ -148,7 +151,7 @@ pub(super) fn add_retrials(all: &mut [Earlier], config: &CampaignConfig, suite: 
     let mut fresh = None;
     for Earlier { bug, file, identity, replay, retrial, .. } in all {
         let is_settled = matches!(replay, Replay::NotRun | Replay::Unfit(_) | Replay::Fails { is_same: true, .. });
-        let Some(bug) = bug.as_ref().filter(|_| !is_settled) else { continue };
+        let Some((bug, _)) = bug.as_ref().filter(|_| !is_settled) else { continue };
         let fresh = match &mut fresh {
             Some(fresh) => fresh,
             none => none.insert(FreshTrials::of(config, suite)?),
@@ -182,9 +185,10 @@ impl Earlier {
         let text = files::read(file, "a regression")?;
         // The directory of a check in Rust also has bare plans.
         let (plan, engine, identity) =
-            if let Ok(Regression { story, property, engine, plan }) = serde_json::from_str(&text) {
+            if let Ok(Regression { story, property, engine, finding, plan }) = serde_json::from_str(&text) {
                 let plan = Plan::from_json(&plan.to_string())?;
-                let (engine, identity) = (engine.named_in(plan.version), Identity::of(&plan, &property, &story));
+                let identity = Occurrence::new(&plan, &property, &story, finding).identity;
+                let engine = engine.named_in(plan.version);
                 (plan, engine, identity)
             } else {
                 let plan = Plan::from_json(&text)?;
@@ -208,7 +212,7 @@ impl Replayer<'_> {
         let (plan, engine) = (self.fitted(saved)?, self.config.subject.engine(engine));
         let replay = self.run(earlier, &plan, engine)?;
         // An edit may have moved its step, and no new trial aims at a route that the test has dropped.
-        let trial = self.suite.zip(plan.details().trial);
+        let trial = self.suite.zip(plan.trial_outline());
         let is_dropped = trial.is_some_and(|(suite, trial)| !suite.routes().contains_key(trial.route.as_str()));
         if is_dropped && matches!(replay, Replay::Passes(_)) {
             let mut others = neighbours(&plan).filter_map(|other| self.run(earlier, &other, engine).ok());
@@ -219,7 +223,7 @@ impl Replayer<'_> {
 
     fn fitted(&self, saved: &Plan) -> anyhow::Result<Plan> {
         let (subject, profile) = (&self.config.subject, profile::named(&self.config.profile)?);
-        let is_trial = saved.details().trial.is_some();
+        let is_trial = saved.has_trial();
         let left_out = match (subject, Subject::named(&saved.scenario)?) {
             // A trial brings its requests, and needs no invariant.
             (Subject::Programs(now), _) if is_trial && now.has_test() => programs::left_out_of(now, saved, &profile)?,
@@ -262,17 +266,17 @@ impl Replayer<'_> {
         if let Some(why) = run.result.undecided() {
             return Ok(Replay::Undecided(why.lines().next().unwrap_or_default().to_owned()));
         }
-        if let Some(violated) = run.result.violated() {
+        if let Some(now) = run.result.occurrence() {
             let is_same = match &earlier.bug {
-                Some(bug) => {
+                Some((bug, saved)) => {
                     let as_saved = Plan { scenario: bug.scenario.clone(), ..plan.clone() };
-                    bug.is_like(scenario, &as_saved, &violated.property, &violated.message)
+                    bug.recurs(saved, scenario, &as_saved, &now)
                 }
-                None => ["", violated.property.as_str()].contains(&earlier.identity.property.as_str()),
+                None => ["", now.identity.property.as_str()].contains(&earlier.identity.property.as_str()),
             };
             return Ok(Replay::Fails { result: Box::new(run.result), is_same });
         }
-        let is_shrunk = earlier.bug.as_ref().is_some_and(|bug| bug.small.is_some());
+        let is_shrunk = earlier.bug.as_ref().is_some_and(|(bug, _)| bug.small.is_some());
         let missed = tester.take().routes.has_blind_trial().then(|| "its plan no longer reaches its step".to_owned());
         let missed = missed.or_else(|| mended::missed_fault(&run.outcome, is_shrunk));
         Ok(run.result.accepted.map_or(Replay::Passes(missed), Replay::Accepted))

@@ -7,7 +7,6 @@ use serde::{Deserialize, Serialize};
 
 use super::{CampaignConfig, arguments::SimArguments, word};
 use crate::{
-    bugs::retrial::is_race,
     programs::{Suite, compose_files},
     seed::Seed,
     terminal::count,
@@ -133,7 +132,7 @@ fn has_strike(config: &CampaignConfig, suite: &Suite) -> anyhow::Result<bool> {
     let scenario = config.subject.scenario()?;
     let seeds = (1..u64::MAX).take_while(|seed| suite.has(*seed));
     let mut plans = seeds.filter_map(|seed| config.plan(&*scenario, Seed(seed)).ok());
-    Ok(plans.any(|plan| !is_race(&plan, &plan.details().trial.unwrap_or_default())))
+    Ok(plans.any(|plan| plan.trial_outline().is_some_and(|trial| !trial.kind().is_race())))
 }
 
 #[cfg(test)]

@@ -31,8 +31,8 @@ pub(crate) struct SavedFailure {
     pub(crate) regression: Option<PathBuf>,
     /// Other seeds of the campaign that found it.
     pub(crate) again: Vec<u64>,
-    /// What its smallest plan breaks.
-    pub(crate) small: Option<Violated>,
+    /// The result of its smallest plan, which violates something.
+    pub(crate) small: Option<SeedResult>,
     /// A smaller plan breaks the same property in another way.
     pub(crate) otherwise: Option<Added>,
     /// The flag `--bugs` for commands, with a space before it; empty for the default directory.
@@ -96,8 +96,15 @@ pub(crate) fn write(
 }
 
 /// Prints what a plan violates and what led to it, for verbs that go on in their own way.
-pub(crate) fn tell(terminal: &Terminal, violated: &Violated, plan: &Plan) {
-    FailureReport::of(violated, plan).print_story(terminal);
+pub(crate) fn tell(terminal: &Terminal, result: &SeedResult, plan: &Plan) {
+    if let Some(violated) = result.violated() {
+        FailureReport::of(violated, plan).print_story_with(terminal, result.finding().as_ref());
+    }
+}
+
+/// The result that a report tells of: that of the smallest plan that is known.
+pub(super) fn smallest<'a>(result: &'a SeedResult, kept: Option<&'a SavedFailure>) -> &'a SeedResult {
+    kept.and_then(|kept| kept.small.as_ref()).unwrap_or(result)
 }
 
 fn violation(
@@ -110,7 +117,7 @@ fn violation(
     let plan = Plan::from_json(&violated.plan)?;
     let mut report = report_of(violated, &plan, kept, info);
     let strong = |id: &String| out.styled(Style::Strong, id);
-    let is_trial = plan.details().trial.is_some();
+    let is_trial = plan.has_trial();
     let mut commands =
         Vec::from_iter(replay_of(result, kept.filter(|_| is_trial || result.is_saved), info).map(|it| ("repeat", it)));
     if let Some(SavedFailure { added, state, again, otherwise, bugs, picture, blamed, .. }) = kept {
@@ -144,8 +151,8 @@ fn violation(
     }
     report.facts.push(("code", code(result, info)));
     report.commands = commands.into_iter().map(|(label, rest)| (label, format!("{} {rest}", program()))).collect();
-    report.commands.extend(acceptance(&report, kept, info));
-    report.print(out);
+    report.commands.extend(acceptance(&report, result, kept, info));
+    report.print_with(out, smallest(result, kept).finding().as_ref());
     Ok(())
 }
 
@@ -156,14 +163,14 @@ pub(super) fn report_of<'a>(
     kept: Option<&'a SavedFailure>,
     info: &CampaignInfo<'_>,
 ) -> FailureReport<'a> {
-    let mut report = match kept {
-        Some(SavedFailure { small: Some(small), added: Added { bug, .. }, .. }) => FailureReport {
+    let mut report = match kept.and_then(|kept| Some((kept.small.as_ref()?.violated()?, &kept.added.bug))) {
+        Some((small, bug)) => FailureReport {
             shrunk: bug.small.as_ref().map(|small| (&bug.plan, small.minimality)),
             shrink_further: &["`dacapo shrink` with a longer --time may find a smaller one"],
             faults_of: info.verbose.then_some(violated),
             ..FailureReport::of(small, bug.smallest())
         },
-        _ => FailureReport { faults_of: Some(violated), ..FailureReport::of(violated, plan) },
+        None => FailureReport { faults_of: Some(violated), ..FailureReport::of(violated, plan) },
     };
     report.with_records = info.verbose;
     report.regression = kept.and_then(|kept| kept.regression.as_deref());
@@ -173,13 +180,14 @@ pub(super) fn report_of<'a>(
 /// The lines that say how to accept the finding of a report.
 pub(super) fn acceptance(
     report: &FailureReport<'_>,
+    result: &SeedResult,
     kept: Option<&SavedFailure>,
     info: &CampaignInfo<'_>,
 ) -> Vec<(&'static str, String)> {
     if let Some(of_all_seeds) = kept.and_then(|kept| Acceptance::of_finding(&kept.identity)) {
         return accepted::lines(info.subject, &of_all_seeds);
     }
-    accepted::advice(info.subject, report.violated, report.plan, report.shrunk.is_some())
+    accepted::advice(info.subject, smallest(result, kept), report.plan, report.shrunk.is_some())
 }
 
 /// `replay` with the id of a bug, or else with the seed. The seed of a trial has the test recorded anew.

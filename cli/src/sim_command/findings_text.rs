@@ -3,8 +3,11 @@
 //! A campaign of a test is brief, and so is one of programs with several findings: each finding has its story and one
 //! command, and the rest stands once below them. That command prints the whole report, as `--stats` does.
 
-use dacapo_core::readable::readable;
-use dacapo_harness::{Plan, campaign::tally::Tally, report::Violated};
+use dacapo_core::{
+    finding::{Line, LineKind},
+    readable::readable,
+};
+use dacapo_harness::{Plan, campaign::tally::Tally};
 
 use super::{
     failure::{self, SavedFailure, program},
@@ -76,12 +79,14 @@ fn write_briefly(
     };
     let plan = Plan::from_json(&violated.plan)?;
     let mut report = failure::report_of(violated, &plan, Some(saved), info);
-    let condensed = has_many.then(|| Violated { told: condensed(report.violated), ..report.violated.clone() });
-    report.violated = condensed.as_ref().unwrap_or(report.violated);
+    let mut finding = failure::smallest(result, Some(saved)).finding();
+    if let Some(finding) = finding.as_mut().filter(|_| has_many) {
+        finding.story.retain(is_essential);
+    }
     let replay = failure::replay_of(result, Some(saved), info);
     report.commands.extend(replay.map(|replay| ("repeat", format!("{} {replay}", program()))));
-    report.print_briefly(terminal, &format!(" ({})", saved.state.word()));
-    for line in failure::acceptance(&report, Some(saved), info) {
+    report.print_briefly_with(terminal, finding.as_ref(), &format!(" ({})", saved.state.word()));
+    for line in failure::acceptance(&report, result, Some(saved), info) {
         if !acceptances.contains(&line) {
             acceptances.push(line);
         }
@@ -89,11 +94,9 @@ fn write_briefly(
     Ok(())
 }
 
-/// The story of a trial without the heading of its differences, and without the rows that its message does not name.
-/// Those mostly repeat what a response shows.
-fn condensed(Violated { told, message, .. }: &Violated) -> Vec<String> {
-    let is_further_row = |line: &str| line.starts_with("  `") && !message.contains(line.trim_start());
-    told.iter().filter(|line| !line.starts_with("What followed") && !is_further_row(line)).cloned().collect()
+/// Whether a line is printed also beside many other findings.
+fn is_essential(line: &Line) -> bool {
+    !matches!(line.kind, LineKind::DifferencesHeading | LineKind::FurtherRow)
 }
 
 /// Prints the findings that do not fail the campaign.
@@ -117,18 +120,5 @@ fn write_saved(terminal: &Terminal, saved: &[&SavedFailure], info: &CampaignInfo
         for (index, (page, _)) in pages.enumerate() {
             terminal.status(if index == 0 { "picture" } else { "" }, page.display());
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_condensed_story_keeps_calls_and_a_row_that_is_its_only_evidence() {
-        let told = ["What followed fits no calm run:", "  `a`: n is 1", "  `b`: n is 2", "  bank got two calls"];
-        let message = "POST /a was sent twice at once; `a`: n is 1".to_owned();
-        let violated = Violated { told: told.map(str::to_owned).into(), message, ..Violated::default() };
-        assert_eq!(condensed(&violated), [told[1], told[3]]);
     }
 }

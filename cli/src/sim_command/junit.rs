@@ -10,7 +10,7 @@ use std::{
 
 use dacapo_harness::{
     campaign::{tally::Tally, verdict::Conclusion},
-    finding::{Identity, State, told},
+    finding::{Identity, State},
     report::{Plain, Violated},
 };
 
@@ -89,8 +89,7 @@ impl Junit {
         for (result, saved) in found {
             let plain = Plain::default();
             failure::write(&plain, result, saved.as_ref(), info)?;
-            let (text, violated) =
-                (plain.text(), saved.as_ref().and_then(|it| it.small.as_ref()).or(result.violated()));
+            let (text, violated) = (plain.text(), failure::smallest(result, saved.as_ref()).violated());
             let (name, element, message) = match violated {
                 Some(violated) => (result.failed().unwrap_or(CAMPAIGN), "failure", violated.message.as_str()),
                 None => (CAMPAIGN, "error", text.lines().next().unwrap_or_default()),
@@ -128,9 +127,8 @@ fn cases_of_findings(found: &[Found<'_>], info: &CampaignInfo<'_>) -> anyhow::Re
         cases.insert(name, flaw);
     };
     for (result, saved) in found {
-        let Some((violated, saved)) = result.violated().zip(saved.as_ref()) else { continue };
-        if saved.identity.route.is_some() {
-            let (plain, message) = (Plain::default(), format!("{}: {}", saved.state.word(), told(&violated.message)));
+        if let Some((finding, saved)) = result.finding().zip(saved.as_ref()) {
+            let (plain, message) = (Plain::default(), format!("{}: {finding}", saved.state.word()));
             failure::write(&plain, result, Some(saved), info)?;
             add(&saved.identity, Some(&saved.added.bug.id), Flaw { element: "failure", message, text: plain.text() });
         }

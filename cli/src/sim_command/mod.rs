@@ -34,7 +34,6 @@ mod trials;
 pub(crate) mod worker;
 
 use dacapo_core::trace::Record;
-pub(crate) use dacapo_harness::campaign::result::violated_in;
 use dacapo_sim::narrate;
 
 pub(crate) use engine::{CampaignConfig, demand_planted_bugs, planted, run_seed};

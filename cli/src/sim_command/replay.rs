@@ -182,7 +182,7 @@ fn announce(
     provenance: &Provenance,
 ) -> anyhow::Result<()> {
     let bug = plan.bug.map(Bug::name);
-    if let Some(trial) = plan.details().trial {
+    if let Some(trial) = plan.trial_outline() {
         let route = dacapo_core::readable::readable(&trial.route);
         terminal.note(format_args!("{} seed {}, {}: a trial of {route}", strong("replay"), plan.seed, plan.scenario));
     } else {
@@ -279,7 +279,7 @@ fn plan_of(arguments: &ReplayArguments, named: NamedPlan) -> anyhow::Result<Plan
         plan = plan.without_fault(*id);
     }
     for id in &arguments.without_operation {
-        let trial = plan.details().trial.unwrap_or_default();
+        let trial = plan.trial_outline().unwrap_or_default();
         let of_trial = trial.requests.iter().filter(|it| !trial.tried.contains(&it.id)).map(|it| it.id.into());
         let ids: Vec<u64> = plan.operations.iter().map(|operation| operation.id).chain(of_trial).collect();
         is_in_plan("operation", id, &ids)?;

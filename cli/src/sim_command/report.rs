@@ -10,7 +10,7 @@ use dacapo_harness::{
     },
     campaign::{
         end::CampaignEnd,
-        result::{SeedFailure, SeedResult, violated_in},
+        result::{SeedFailure, SeedResult, explained},
         tally::Tally,
     },
     finding::Identity,
@@ -20,7 +20,7 @@ use dacapo_harness::{
 use super::{
     campaign_page::{self, CampaignPage},
     failed_seeds,
-    failure::SavedFailure,
+    failure::{SavedFailure, smallest},
     findings_text,
     junit::Junit,
     picture, report_files,
@@ -67,7 +67,7 @@ pub(super) fn report(
     let learned = terminal.learned_lines();
     let page = CampaignPage { tally, found: &found, info, learned: &learned, has_pages_of_seeds: directory.is_some() };
     let seen = match found.iter().filter(|(result, _)| result.ends_campaign()).collect::<Vec<_>>()[..] {
-        [(result, saved)] => saved.as_ref().and_then(|saved| saved.small.as_ref()).or(result.violated()),
+        [(result, saved)] => smallest(result, saved.as_ref()).violated(),
         _ => None,
     };
     if let Some(directory) = directory {
@@ -119,14 +119,14 @@ fn by_bug<'a>(
         if let Some(violated) = result.violated() {
             terminal.object("violation", &serde_json::json!({ "seed": result.seed, "violation": violated }));
             if let Some(saver) = saver.as_deref_mut() {
-                let identity = Identity::of_violated(violated);
+                let identity = result.occurrence().map(|it| it.identity).unwrap_or_default();
                 let mut known = found.iter_mut().filter_map(|(_, saved)| saved.as_mut());
                 if let Some(same) = known.find(|known| known.identity.is_like(&identity)) {
                     told(terminal, save::count_again(terminal, saver, &mut same.added));
                     same.add(result.seed, identity, info.review.of_failure(position, &same.added));
                     continue;
                 }
-                let kept = save::keep(terminal, saver, info.subject, violated, result.engine, info.provenance);
+                let kept = save::keep(terminal, saver, info.subject, result, violated, info.provenance);
                 if let Some(kept) = told(terminal, kept) {
                     let mut known = found.iter_mut().filter_map(|(_, saved)| saved.as_mut());
                     if let Some(same) = known.find(|known| known.added.bug.id == kept.added.bug.id) {
@@ -135,7 +135,7 @@ fn by_bug<'a>(
                         continue;
                     }
                     let is_first = found.is_empty() && tally.tested.routes.is_empty();
-                    saved = Some(examined(terminal, saver, kept, (position, violated), is_first, info));
+                    saved = Some(examined(terminal, saver, kept, (position, violated), identity, is_first, info));
                 }
             }
         }
@@ -169,13 +169,15 @@ fn examined(
     saver: &FailureSaver,
     kept: Kept,
     (position, violated): (usize, &Violated),
+    identity: Identity,
     is_first: bool,
     info: &CampaignInfo<'_>,
 ) -> SavedFailure {
     let Kept { added, otherwise } = kept;
     let (bug, bugs) = (&added.bug, bugs::flag(saver.directory()));
-    let run_smallest = || Ok(violated_in(&*info.subject.runner()?, bug.smallest(), bug.engine)?);
-    let small = bug.small.as_ref().filter(|_| saver.shrinks()).and_then(|_| told(terminal, run_smallest())?);
+    let run_smallest = || Ok(explained(&*info.subject.runner()?, bug.smallest(), bug.engine)?);
+    let small = bug.small.as_ref().filter(|_| saver.shrinks()).and_then(|_| told(terminal, run_smallest()));
+    let small = small.filter(|small| small.violated().is_some());
     let blamed =
         if is_first { told(terminal, blame::briefly(info.subject, bug, saver.jobs())).flatten() } else { None };
     // A picture takes another run, for which an interrupted campaign of programs has no time.
@@ -184,7 +186,6 @@ fn examined(
     let picture = has_time.then(draw).flatten();
     // Its step is one of the smallest plan's run.
     let blamed = blamed.filter(|_| small.is_some());
-    let identity = Identity::of_violated(violated);
     let (state, regression) = info.review.of_failure(position, &added);
     SavedFailure { added, identity, state, regression, again: Vec::new(), small, otherwise, bugs, picture, blamed }
 }

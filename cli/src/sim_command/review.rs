@@ -16,10 +16,10 @@ use dacapo_harness::{
     BugBase, Plan,
     bugbase::{Added, standing::Standing},
     campaign::{
-        result::{SeedFailure, SeedResult, violated_in},
+        result::{self, SeedResult},
         tally::Tally,
     },
-    finding::{self, Identity, State},
+    finding::{Identity, State},
 };
 
 use super::{
@@ -28,7 +28,7 @@ use super::{
     some_of,
 };
 use crate::{
-    bugs::{retrial::has_moved, save, state::QuietFinding},
+    bugs::{save, state::QuietFinding},
     subject::Subject,
 };
 
@@ -55,7 +55,7 @@ impl Review {
         }
         let (mut review, mut by_warning) = (Self::default(), BTreeMap::<String, Vec<String>>::new());
         let identities: Vec<Option<Identity>> =
-            tally.failed.iter().map(|result| result.violated().map(Identity::of_violated)).collect();
+            tally.failed.iter().map(|result| Some(result.occurrence()?.identity)).collect();
         let found = |is_it: &dyn Fn(&Identity) -> bool| identities.iter().position(|it| it.as_ref().is_some_and(is_it));
         for earlier in all {
             let mut position = match &earlier.replay {
@@ -63,17 +63,18 @@ impl Review {
                 Replay::Fails { result, is_same: true } => position_of_same(subject, tally, result)?,
                 _ => found(&|later| earlier.identity.is_like(later)),
             };
-            let replayed = earlier.failure().and_then(SeedResult::violated).map(Identity::of_violated);
-            let is_outdated = position.is_none() || replayed.is_some_and(|now| has_moved(&earlier.identity, &now));
+            let replayed = earlier.failure().and_then(SeedResult::occurrence);
+            let is_outdated =
+                position.is_none() || replayed.is_some_and(|now| earlier.identity.has_moved(&now.identity));
             if position.is_none() && !earlier.is_covered {
                 position =
                     found(&|later| is_renamed(earlier, later) && all.iter().all(|it| !it.identity.is_like(later)));
             }
             if is_outdated
-                && let Some(violated) = position.and_then(|position| tally.failed[position].violated())
+                && let Some((now, plan)) = position.and_then(|position| tally.failed[position].occurrence_in_plan())
                 && let Ok(bug) = BugBase::at(bugs).get(&earlier.name())
             {
-                save::renew(&BugBase::at(bugs), bug, subject, violated);
+                save::renew(&BugBase::at(bugs), bug, subject, &plan, &now);
             }
             if let Some(position) = position {
                 review.known.entry(position).or_insert_with(|| earlier.id.is_none().then(|| earlier.file.clone()));
@@ -152,20 +153,19 @@ impl Review {
 
 fn position_of_same(subject: &Subject, tally: &Tally, result: &SeedResult) -> anyhow::Result<Option<usize>> {
     let scenario = subject.scenario()?;
-    let is_same = |other: &SeedResult| {
-        result.violated().zip(other.violated()).is_some_and(|(own, other)| finding::is_same(&*scenario, own, other))
-    };
-    Ok(tally.failed.iter().position(is_same))
+    Ok(tally.failed.iter().position(|other| result.fails_like(other, &*scenario)))
 }
 
 /// With its story, if a further run tells that.
 fn explained(subject: &Subject, result: &SeedResult) -> SeedResult {
     let again = || {
         let plan = Plan::from_json(&result.violated()?.plan).ok()?;
-        violated_in(&*subject.runner().ok()?, &plan, result.engine).ok()?
+        result::explained(&*subject.runner().ok()?, &plan, result.engine).ok()
     };
     let mut explained = result.clone();
-    explained.failure = again().map(SeedFailure::Violated).or(explained.failure);
+    if let Some(again) = again() {
+        explained.take_violation(again);
+    }
     explained
 }
 

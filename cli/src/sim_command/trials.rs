@@ -102,7 +102,7 @@ pub(super) fn complete(tally: &mut Tally, routes: &BTreeMap<String, String>) {
 /// `POST /orders (all_or_nothing)`, if this is a trial with a violation.
 pub(super) fn finding(result: &SeedResult) -> Option<String> {
     let violated = result.violated()?;
-    let route = Plan::from_json(&violated.plan).ok()?.details().trial?.route;
+    let route = Plan::from_json(&violated.plan).ok()?.trial_outline()?.route;
     Some(format!("{} ({})", readable(&route), violated.property))
 }
 
@@ -111,7 +111,7 @@ pub(super) fn is_first_of_finding(result: &SeedResult) -> bool {
     // The workers of trials are threads of the campaign's process.
     static EXPLAINED: Mutex<Vec<(u64, Identity)>> = Mutex::new(Vec::new());
     // The properties of every program, such as `no_panic`, are grouped by their messages.
-    let Some(identity) = result.violated().map(Identity::of_violated).filter(|it| it.route.is_some()) else {
+    let Some(identity) = result.occurrence().map(|it| it.identity).filter(|it| it.route.is_some()) else {
         return true;
     };
     let mut explained = EXPLAINED.lock().unwrap_or_else(PoisonError::into_inner);

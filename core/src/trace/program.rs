@@ -5,7 +5,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use super::history::Entry;
-use crate::time::Timestamp;
+use crate::{finding::Finding, time::Timestamp};
 
 /// Something that the supervisor of programs has seen.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -80,7 +80,7 @@ pub enum InProgram {
         /// Why the trial can show little, if that is so.
         untested: Option<String>,
     },
-    /// A trial was compared with calm runs, and differs from all of them.
+    /// A trial was compared with calm runs, and differs from all of them. Only runs that earlier releases recorded have it.
     Compared {
         /// If that is no violation: the warning with its meaning, and the route or host that it is about.
         warning: Option<(String, String)>,
@@ -91,6 +91,9 @@ pub enum InProgram {
         /// What differs, in lines.
         difference: Vec<String>,
     },
+    /// A trial was compared with calm runs, and differs from all of them.
+    #[doc(hidden)]
+    Found(Box<Finding>),
 }
 
 /// An assertion in a program.
@@ -154,6 +157,7 @@ impl fmt::Display for InProgram {
             Self::Trial { route, .. } => write!(f, "a trial begins, in which {route} is struck"),
             Self::Appeared { folder } => write!(f, "uses the directory {folder}, which nobody has made"),
             Self::NoServerReached => f.write_str("the clients are done, and none has reached a server"),
+            Self::Found(finding) => finding.fmt(f),
             Self::History(entry) => entry.fmt(f),
             Self::Assertion(Assertion { kind, message, evaluation, .. }) => {
                 let verb = match evaluation {

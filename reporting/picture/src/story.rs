@@ -1,16 +1,21 @@
 //! What led to a violation, on a page: its sentences, and the steps of a race side by side.
 //!
-//! The lines of a story are those of the terminal. One that is set in by two spaces is a difference from calm runs, and
-//! one with more is a step or what a program wrote. The steps are drawn from the actions that the story tells.
+//! The lines of a story are those of the terminal. The steps are drawn from the actions that the story tells.
+
+mod released;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use dacapo_core::{
+    finding::{self, Line, LineKind},
     readable::readable,
     trace::{InProgram, What},
 };
 use maud::{Markup, html};
 
+#[doc(hidden)]
+pub use self::released::lines_of;
+pub use self::released::whole_sentences;
 use crate::{
     detail::{Action, Detail, Kind, Request},
     run::Run,
@@ -41,37 +46,31 @@ struct Steps<'a> {
     address: Option<&'a str>,
 }
 
-/// Joins the request of a trial with what was done to it, which its record keeps apart.
-pub fn whole_sentences(lines: &[impl AsRef<str>]) -> Vec<String> {
-    let mut lines: Vec<String> = lines.iter().map(|line| line.as_ref().to_owned()).collect();
-    if lines.get(1).is_some_and(|line| line.starts_with("was ")) {
-        let rest = lines.remove(1);
-        lines[0].extend([" ", &rest]);
-    }
-    lines
+/// A story of which only the text is known.
+pub fn of_lines(lines: &[impl AsRef<str>]) -> Markup {
+    without_run(&lines_of(lines, false))
 }
 
-/// A story of which only the lines are known.
-pub fn of_lines(lines: &[impl AsRef<str>]) -> Markup {
-    html! { div.told { @for text in whole_sentences(lines) { (line(&text)) } } }
+/// A story whose run was not recorded.
+#[doc(hidden)]
+pub fn without_run(story: &[Line]) -> Markup {
+    html! { div.told { @for sentence in &finding::whole_sentences(story) { (line(sentence)) } } }
 }
 
 /// The story of a run. On another page than its own, each step leads to the `address` of that.
 pub fn of_run(run: &Run, detail: &Detail, address: Option<&str>) -> Markup {
     let Some(violation) = &run.manifest.violation else { return html! {} };
-    let (lines, steps) = (whole_sentences(&violation.story()), Steps::of(run, detail, address));
-    let is_trial = is_of_comparison(run);
-    let is_step = |line: &String| line.starts_with("    ");
-    let has_letter = |line: &String| line.starts_with("    A ") || line.starts_with("    A?");
-    let blocks = lines.chunk_by(|one, other| is_step(one) == is_step(other)).collect::<Vec<_>>();
-    let drawn = match steps.sides.len() {
-        1.. if is_trial => blocks.iter().position(|block| is_step(&block[0])),
-        2.. => blocks.iter().position(|block| block.iter().any(has_letter)),
-        _ => None,
+    let (is_trial, steps) = (is_of_comparison(run), Steps::of(run, detail, address));
+    let story = if detail.story.is_empty() { &lines_of(&violation.story(), is_trial) } else { &detail.story };
+    let story = finding::whole_sentences(story);
+    let is_drawn = match steps.sides[..] {
+        [] => false,
+        [Side::Request(_), _, ..] => true,
+        _ => is_trial,
     };
-    html! { div.told { @for (index, block) in blocks.iter().enumerate() {
-        @let text = html! { @for text in *block { (line(text)) } };
-        @if drawn == Some(index) {
+    html! { div.told { @for block in story.chunk_by(|one, other| one.kind == other.kind) {
+        @let text = html! { @for one in block { (line(one)) } };
+        @if is_drawn && block[0].kind == LineKind::Step {
             (steps.draw())
             details.twin { summary { "The steps as text" } (text) }
         } @else { (text) }
@@ -99,14 +98,15 @@ pub fn statements(run: &Run, detail: &Detail) -> Markup {
 
 /// Whether its violation is a trial's difference from calm runs.
 pub(crate) fn is_of_comparison(run: &Run) -> bool {
-    run.at(run.point()).is_some_and(|record| matches!(record.what, What::Program(InProgram::Compared { .. })))
+    run.at(run.point())
+        .is_some_and(|record| matches!(record.what, What::Program(InProgram::Found(_) | InProgram::Compared { .. })))
 }
 
-fn line(text: &str) -> Markup {
-    html! {
-        @if text.starts_with("   ") { p.detail { (text) } }
-        @else if text.starts_with(' ') { p.difference data-line { (text.trim_start()) } }
-        @else { p .pattern[text.starts_with("Pattern: ")] data-line { (text) } }
+fn line(line: &Line) -> Markup {
+    match line.kind {
+        LineKind::Step | LineKind::Detail => html! { p.detail { (line) } },
+        LineKind::Difference | LineKind::FurtherRow => html! { p.difference data-line { (line.text) } },
+        kind => html! { p .pattern[kind == LineKind::Pattern] data-line { (line.text) } },
     }
 }
 
@@ -190,6 +190,15 @@ mod tests {
         let page = of_lines(&["POST /a <b>", "was sent twice at once.", "What followed:", "  a is 1"]).into_string();
         assert!(page.contains(">POST /a &lt;b&gt; was sent twice at once.</p>"), "{page}");
         assert_eq!(page.matches("<p").count(), 3);
+    }
+
+    #[test]
+    fn a_line_is_shown_by_its_kind_whatever_it_says() {
+        let story =
+            [LineKind::Sentence.line("    Pattern: a"), LineKind::Pattern.line("b"), LineKind::Difference.line("c")];
+        let page = without_run(&story).into_string();
+        assert!(page.contains(r#""pattern" data-line>b<"#) && page.contains(r#""difference" data-line>c<"#), "{page}");
+        assert_eq!((page.matches("pattern").count(), page.matches("detail").count()), (1, 0));
     }
 
     #[test]

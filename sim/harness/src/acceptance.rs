@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use crate::{
     fault::{Family, Fault, Harm},
-    finding::{self, Identity},
+    finding::{Identity, Occurrence},
     plan::Plan,
     report::Violated,
 };
@@ -87,8 +87,7 @@ impl Acceptance {
     /// The one that covers a finding of trials and no other, still without a reason.
     #[doc(hidden)]
     pub fn of_finding(identity: &Identity) -> Option<Self> {
-        // Many trials of a route find the same, each in other words.
-        let message = format!("{} was **", identity.route.as_ref()?);
+        let message = any_message_of(identity.route.as_ref()?);
         Some(Self { differs: identity.differs(), ..Self::new(&identity.property, &message, "") })
     }
 
@@ -145,11 +144,16 @@ impl Acceptance {
     /// Whether a violation in this plan looks like it. Only a further run shows whether its faults are the cause.
     #[doc(hidden)]
     pub fn fits(&self, plan: &Plan, property: &str, message: &str) -> bool {
-        if self.property != property {
-            return false;
-        }
-        let identity = Identity::of(plan, property, message);
-        pattern::matches(&self.message, if identity.route.is_some() { finding::told(message) } else { message })
+        self.property == property && self.covers(plan, &Occurrence::new(plan, property, message, None))
+    }
+
+    /// Like [`fits`](Self::fits), for a violation that comes with its finding.
+    #[doc(hidden)]
+    pub fn covers(&self, plan: &Plan, occurrence: &Occurrence) -> bool {
+        let identity = &occurrence.identity;
+        let names_route = identity.route.as_ref().is_some_and(|route| self.message == any_message_of(route));
+        self.property == identity.property
+            && (names_route || pattern::matches(&self.message, &occurrence.seen()))
             && (self.differs.is_empty() || identity.is_within(&self.differs))
             && (self.after.is_none() || !self.faults_in(plan).is_empty())
     }
@@ -201,6 +205,11 @@ impl CutShort {
         };
         self.by_finding().into_iter().map(sentence).collect()
     }
+}
+
+/// The message that accepts the findings of a route. Many trials find the same, each in other words.
+fn any_message_of(route: &str) -> String {
+    format!("{route} was **")
 }
 
 fn cuts_power(fault: &Fault) -> bool {

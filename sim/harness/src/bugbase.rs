@@ -6,6 +6,7 @@
 //! route and property, and differ at the same place. Bugs are never deleted automatically: a fixed one is
 //! promoted to a regression.
 
+mod finding;
 #[doc(hidden)]
 pub mod inputs;
 #[doc(hidden)]
@@ -18,18 +19,18 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use dacapo_core::{digest::digest_of, text_file};
+use dacapo_core::{digest::digest_of, finding::Finding as TrialFinding, text_file};
 use dacapo_properties::Scenario;
 use serde::{Deserialize, Serialize};
 
 use self::{inputs::Inputs, standing::Standing};
 use crate::{
     engine::Engine,
-    finding::Identity,
+    finding::{Identity, Occurrence},
     plan::{Plan, PlanError},
     report::Violated,
     secrets,
-    shrink::{Kinds, Minimality},
+    shrink::Minimality,
 };
 
 /// The version of a bug's JSON form. In version 1 the engine `stack` was called `turmoil`; from version 3 on its plans
@@ -129,20 +130,24 @@ impl KnownBug {
 
     /// Whether a plan that violates this property with this message fails in the same way as the bug did.
     pub fn is_like(&self, scenario: &dyn Scenario, plan: &Plan, property: &str, message: &str) -> bool {
-        let identity = self.identity();
-        if identity.route.is_some() {
-            return identity.is_like(&Identity::of(plan, property, message));
-        }
-        self.property == property && self.scenario == plan.scenario && self.plan.bug == plan.bug && {
-            let kinds = Kinds::in_plans(scenario, &[&self.plan, plan]);
-            kinds.of(property, message) == kinds.of(property, &self.message)
-        }
+        self.recurs(&self.occurrence(None), scenario, plan, &Occurrence::new(plan, property, message, None))
     }
 
-    /// What it is known by.
+    /// Whether a later violation in a plan is this bug, which was [saved so](BugBase::occurrence).
+    #[doc(hidden)]
+    pub fn recurs(&self, saved: &Occurrence, scenario: &dyn Scenario, plan: &Plan, later: &Occurrence) -> bool {
+        let is_comparable = saved.finding.is_some() || (self.scenario == plan.scenario && self.plan.bug == plan.bug);
+        is_comparable && saved.is_like(later, scenario, [&self.plan, plan])
+    }
+
+    /// What it is known by, according to its message.
     #[doc(hidden)]
     pub fn identity(&self) -> Identity {
-        Identity::of(&self.plan, &self.property, &self.message)
+        self.occurrence(None).identity
+    }
+
+    fn occurrence(&self, finding: Option<TrialFinding>) -> Occurrence {
+        Occurrence::new(&self.plan, &self.property, &self.message, finding)
     }
 
     /// The same bug with the plan that shows it today. An edit may have moved the steps of its former plans.
@@ -261,6 +266,12 @@ impl BugBase {
         files.into_iter().find(|path| read(path).is_ok_and(|other| other.id == bug.id)).unwrap_or(usual)
     }
 
+    /// The violation of one of its bugs, with the finding in that bug's file.
+    #[doc(hidden)]
+    pub fn occurrence(&self, bug: &KnownBug) -> Occurrence {
+        bug.occurrence(if bug.plan.has_trial() { finding::saved_in(&self.path(bug)) } else { None })
+    }
+
     /// Everything that is there. Of a bug that was copied, the file with the usual name counts.
     pub fn contents(&self) -> Result<Contents, BugBaseError> {
         let mut contents = Contents::default();
@@ -333,12 +344,17 @@ impl BugBase {
         bug.count += 1;
         bug.last_seen = date;
         bug.small = smaller(bug.small, small);
-        self.save(bug, false)
+        self.save(bug)
     }
 
     /// Adds a finding as a bug of its own, whatever is known.
     pub fn add_new(&self, finding: Finding) -> Result<Added, BugBaseError> {
-        let mut bug = of(finding);
+        let occurrence = Occurrence::new(&finding.plan, &finding.property, &finding.message, None);
+        self.add_occurrence(finding, &occurrence)
+    }
+
+    pub(crate) fn add_occurrence(&self, finding: Finding, occurrence: &Occurrence) -> Result<Added, BugBaseError> {
+        let mut bug = of(finding, occurrence);
         let taken = self.contents()?.bugs;
         let mut hash = 0;
         while taken.iter().any(|other| other.id == bug.id) {
@@ -346,12 +362,19 @@ impl BugBase {
             hash = digest_of(hash, &bug.id);
             bug.id = id(hash);
         }
-        self.save(bug, true)
+        self.save_new(bug, occurrence)
     }
 
     /// Takes a bug of another base. Of one that is known, the smaller plan and the higher count are kept, so that
     /// taking it twice changes nothing.
     pub fn adopt(&self, other: KnownBug) -> Result<Added, BugBaseError> {
+        let occurrence = other.occurrence(None);
+        self.adopt_with(other, &occurrence)
+    }
+
+    /// Like [`adopt`](Self::adopt), with what the [other base](Self::occurrence) has saved of its violation.
+    #[doc(hidden)]
+    pub fn adopt_with(&self, other: KnownBug, occurrence: &Occurrence) -> Result<Added, BugBaseError> {
         // Both become the name of a file.
         if !is_id(&other.id) || other.property.contains(['/', '\\']) {
             let reason = "its id or its property is not valid".to_owned();
@@ -359,22 +382,30 @@ impl BugBase {
         }
         let is_same = |bug: &KnownBug| {
             bug.id == other.id
-                || bug.identity().is_like(&other.identity())
+                || self.occurrence(bug).identity.is_like(&occurrence.identity)
                 || (bug.property == other.property
                     && bug.engine == other.engine
                     && bug.smallest().is_like(other.smallest()))
         };
-        let Some(mut bug) = self.contents()?.bugs.into_iter().find(is_same) else { return self.save(other, true) };
+        let Some(mut bug) = self.contents()?.bugs.into_iter().find(is_same) else {
+            return self.save_new(other, occurrence);
+        };
         bug.count = bug.count.max(other.count);
         bug.last_seen = bug.last_seen.max(other.last_seen);
         bug.small = smaller(bug.small, other.small.filter(|small| small.plan.scenario == bug.scenario));
-        self.save(bug, false)
+        self.save(bug)
     }
 
-    fn save(&self, bug: KnownBug, is_new: bool) -> Result<Added, BugBaseError> {
+    fn save_new(&self, bug: KnownBug, occurrence: &Occurrence) -> Result<Added, BugBaseError> {
+        let path = self.path(&bug);
+        self.write_all(&path, &bug, None, occurrence.finding.as_ref())?;
+        Ok(Added { bug, path, is_new: true })
+    }
+
+    fn save(&self, bug: KnownBug) -> Result<Added, BugBaseError> {
         let path = self.path(&bug);
         self.write(&path, &bug)?;
-        Ok(Added { bug, path, is_new })
+        Ok(Added { bug, path, is_new: false })
     }
 
     /// Keeps a smaller plan of a bug.
@@ -394,8 +425,23 @@ impl BugBase {
         origin: Provenance,
         inputs: &Inputs,
     ) -> Result<(), BugBaseError> {
-        let bug = bug.with_plan(Plan::from_json(&now.plan)?, &now.message, origin);
-        self.write_with(&self.path(&bug), &bug, Some(inputs))
+        let plan = Plan::from_json(&now.plan)?;
+        self.renew_with(bug, &plan, &now.occurrence(&plan, None), origin, Some(inputs)).map(drop)
+    }
+
+    /// Like [`renew`](Self::renew), for a violation that comes with its finding.
+    #[doc(hidden)]
+    pub fn renew_with(
+        &self,
+        bug: KnownBug,
+        plan: &Plan,
+        now: &Occurrence,
+        origin: Provenance,
+        inputs: Option<&Inputs>,
+    ) -> Result<KnownBug, BugBaseError> {
+        let bug = bug.with_plan(plan.clone(), &now.message, origin);
+        self.write_all(&self.path(&bug), &bug, inputs, now.finding.as_ref())?;
+        Ok(bug)
     }
 
     /// Saves what a bug was found with, if it is new.
@@ -409,9 +455,20 @@ impl BugBase {
     }
 
     fn write_with(&self, path: &Path, bug: &KnownBug, inputs: Option<&Inputs>) -> Result<(), BugBaseError> {
+        self.write_all(path, bug, inputs, finding::saved_in(path).as_ref())
+    }
+
+    fn write_all(
+        &self,
+        path: &Path,
+        bug: &KnownBug,
+        inputs: Option<&Inputs>,
+        found: Option<&TrialFinding>,
+    ) -> Result<(), BugBaseError> {
         let io = |source| BugBaseError::Io { doing: "write", path: path.to_owned(), source };
         let text = serde_json::to_string_pretty(bug).unwrap_or_else(|error| panic!("bugs are plain data: {error}"));
         let text = inputs.map(|inputs| inputs.added_to(&text)).unwrap_or(text);
+        let text = found.map(|found| finding::added_to(&text, found)).unwrap_or(text);
         secrets::create_directory(&self.directory).map_err(io)?;
         if !secrets::PlanSecrets::of(&bug.plan).places.is_empty() {
             secrets::keep_out_of_git(path).map_err(io)?;
@@ -439,13 +496,11 @@ fn smaller(one: Option<Small>, other: Option<Small>) -> Option<Small> {
     }
 }
 
-fn of(finding: Finding) -> KnownBug {
+fn of(finding: Finding, occurrence: &Occurrence) -> KnownBug {
     let smallest = finding.small.as_ref().map_or(&finding.plan, |small| &small.plan);
-    let (identity, of_property) =
-        (Identity::of(&finding.plan, &finding.property, &finding.message), digest_of(0, &finding.property));
-    let hash = match &identity.route {
-        Some(route) => digest_of(of_property, &(route, identity.fields())),
-        None => digest_of(of_property, &smallest.to_json()),
+    let hash = match &occurrence.finding {
+        Some(found) => u64::from(found.id) << 32,
+        None => digest_of(digest_of(0, &finding.property), &smallest.to_json()),
     };
     KnownBug {
         version: VERSION,

@@ -1,7 +1,8 @@
 //! What makes two violations one finding. This is the whole policy.
 //!
 //! A finding of trials is known by its route, its property, and the *places* that differ from calm runs, such as
-//! `likes of GET /stats`, `total of table orders` or `calls of POST /charges to bank`. Seeds, steps and values have no part in it.
+//! `likes of GET /stats`, `total of table orders` or `calls of POST /charges to bank`. Seeds, steps, values, words and
+//! secrets have no part in it.
 //!
 //! * Two violations are **one finding** if they have route, property and any place in common.
 //! * An acceptance **covers** a violation only if it names each wrong value. One value may show at several places.
@@ -10,23 +11,30 @@
 //!
 //! Other violations are told apart by the shapes of their messages (`shrink::Kinds`).
 //!
-//! The places are the last line of a violation's message, since the released types of violations and bugs cannot get a field.
+//! The [`Finding`] itself is plain data of the core. `occurrence` keeps it beside its violation, and `released` reads it from
+//! the words of earlier releases.
+
+mod occurrence;
+pub(crate) mod released;
 
 use std::{collections::BTreeSet, fmt};
 
-use dacapo_core::readable::readable;
+use dacapo_core::{
+    finding::{Finding, Location, Name},
+    readable::readable,
+};
 use dacapo_properties::Scenario;
 use serde::{Deserialize, Serialize};
 
-use crate::{plan::Plan, report::Violated, shrink::Kinds};
-
-const LAST_LINE: &str = "\nDiffers: ";
-const BETWEEN_VALUES: &str = " · ";
-const BETWEEN_PLACES: &str = " = ";
-
-/// These stand in the place of a field's name.
-const BODY: &str = "the body";
-const STATUS: &str = "the status";
+pub(crate) use self::occurrence::FindingTap;
+pub use self::{
+    occurrence::Occurrence,
+    released::{last_line, message, told},
+};
+use crate::{
+    plan::{Plan, TrialOutline},
+    report::Violated,
+};
 
 /// Stands for the properties that are not of trials.
 const OTHERS: &str = "";
@@ -66,7 +74,8 @@ pub struct Identity {
 
 /// A field of a route's responses, a column of a table, or the calls to a route of a provider.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct Place(String);
+#[serde(from = "released::StoredPlace")]
+pub struct Place(Location);
 
 /// The state of a finding. Those that need attention come first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -86,24 +95,12 @@ pub enum State {
 }
 
 impl Identity {
-    /// That of a violation in this plan.
+    /// That of a violation in this plan, if only its message is known. An [`Occurrence`] has that of a finding.
     pub fn of(plan: &Plan, property: &str, message: &str) -> Self {
-        let property = property.to_owned();
-        let Some(trial) = plan.details().trial.filter(|trial| message.starts_with(&trial.route)) else {
-            return Self { property, ..Self::default() };
-        };
-        let mut values = Vec::new();
-        if let Some((_, line)) = message.rsplit_once(LAST_LINE) {
-            for value in line.split(BETWEEN_VALUES) {
-                values.push(value.split(BETWEEN_PLACES).map(|place| Place(place.to_owned())).collect());
-            }
-        }
-        let quoted = quoted_field(message).filter(|_| trial.revision == 0).map(str::to_owned);
-        let sent = trial.requests.into_iter().map(|request| request.route).collect();
-        Self { property, route: Some(trial.route), values, sent, quoted }
+        Occurrence::new(plan, property, message, None).identity
     }
 
-    /// That of a violation in its own plan.
+    /// That of a violation in its own plan, by its message.
     pub fn of_violated(Violated { plan, property, message, .. }: &Violated) -> Self {
         match Plan::from_json(plan) {
             Ok(plan) => Self::of(&plan, property, message),
@@ -113,7 +110,8 @@ impl Identity {
 
     /// What differs from calm runs, such as `likes of GET /stats`.
     pub fn differs(&self) -> Vec<String> {
-        self.places().into_iter().map(|place| place.0.clone()).collect()
+        let sorted: BTreeSet<String> = self.locations().map(Location::to_string).collect();
+        sorted.into_iter().collect()
     }
 
     /// Whether a later violation in a trial is the same finding.
@@ -126,7 +124,13 @@ impl Identity {
 
     /// Whether a later violation differs at one of its places.
     pub fn shares_place(&self, later: &Self) -> bool {
-        self.values.iter().flatten().any(|own| later.values.iter().any(|value| later.shows_at(value, own)))
+        self.locations().any(|own| later.values.iter().any(|value| later.shows_at(value, own)))
+    }
+
+    /// Whether a later violation differs at a new place instead of a former one, as after a field was renamed.
+    pub fn has_moved(&self, later: &Self) -> bool {
+        let has_more = |one: &Self, other: &Self| one.locations().any(|own| !other.locations().any(|it| it.is(own)));
+        has_more(self, later) && has_more(later, self)
     }
 
     /// Adds what differs in another violation of the same finding.
@@ -139,18 +143,12 @@ impl Identity {
     /// A wrong value of its own that trials with these visible places cannot see.
     pub fn unseen(&self, visible: &BTreeSet<Place>) -> Option<String> {
         if let Some(field) = &self.quoted {
-            return visible.iter().all(|place| place.field() != field).then(|| field.clone());
+            let name = Name::new(field);
+            let is_seen = visible.iter().filter_map(|place| place.0.field()).any(|other| other.is(&name));
+            return (!is_seen).then(|| field.clone());
         }
-        let is_renamed = |own: &Place| {
-            let is_gone = visible.iter().all(|place| place.source() != own.source());
-            is_gone && visible.iter().any(|place| place.may_replace(own) && !self.sent.contains(place.source()))
-        };
-        // A page may have an element only while something is wrong.
-        let is_on_page =
-            |own: &Place| own.field().starts_with('<') && visible.contains(&Place::in_response("", own.source()));
-        let is_seen =
-            |value: &&Vec<Place>| value.iter().any(|own| visible.contains(own) || is_renamed(own) || is_on_page(own));
-        Some(self.values.iter().find(|value| !is_seen(value))?.first()?.0.clone())
+        let is_seen = |value: &&Vec<Place>| value.iter().any(|own| self.can_see(&own.0, visible));
+        Some(self.values.iter().find(|value| !is_seen(value))?.first()?.0.to_string())
     }
 
     /// The worst finding has the least. A wrong call to a provider comes first, since no repair of data takes it back.
@@ -158,30 +156,58 @@ impl Identity {
         let position = |name: &str| BY_HARM.iter().position(|other| *other == name);
         let others = position(OTHERS).unwrap_or_default();
         let harm = position(&self.property).unwrap_or(others);
-        (!(harm < others && self.values.iter().flatten().any(Place::is_of_calls)), harm)
+        let has_call = self.locations().any(|location| matches!(location, Location::Calls { .. }));
+        (!(harm < others && has_call), harm)
     }
 
     /// Whether each wrong value shows at one of these places.
     pub(crate) fn is_within(&self, places: &[String]) -> bool {
-        let covers = |place: &Place, value: &[Place]| {
-            if [BODY, STATUS].contains(&place.field()) { value.contains(place) } else { self.shows_at(value, place) }
+        let named: Vec<Location> = places.iter().map(|place| released::location(place)).collect();
+        let covers = |location: &Location, value: &[Place]| match location.field() {
+            Some(field) if field.as_str() != Location::BODY => self.shows_at(value, location),
+            _ => value.iter().any(|own| own.0.is(location)),
         };
-        self.values.iter().all(|value| places.iter().any(|place| covers(&Place(place.clone()), value)))
+        self.values.iter().all(|value| named.iter().any(|location| covers(location, value)))
     }
 
-    /// The fields that differ, without the reads that show them.
-    pub(crate) fn fields(&self) -> BTreeSet<&str> {
-        self.values.iter().flatten().map(Place::field).collect()
+    fn of_finding(finding: &Finding, trial: TrialOutline) -> Self {
+        let quoted = if trial.revision == 0 { released::quoted_field(&finding.summary) } else { None };
+        Self {
+            property: finding.verdict.name().to_owned(),
+            route: Some(finding.route.clone()),
+            values: finding.differs.iter().map(|value| value.iter().cloned().map(Place).collect()).collect(),
+            sent: trial.requests.into_iter().map(|request| request.route).collect(),
+            quoted: quoted.map(str::to_owned),
+        }
     }
 
-    fn places(&self) -> BTreeSet<&Place> {
-        self.values.iter().flatten().collect()
+    fn locations(&self) -> impl Iterator<Item = &Location> {
+        self.values.iter().flatten().map(|place| &place.0)
     }
 
     /// Whether one of its values shows at a place that was named earlier.
-    fn shows_at(&self, value: &[Place], earlier: &Place) -> bool {
-        let is_gone = !self.sent.contains(earlier.source());
-        value.iter().any(|own| own == earlier || is_gone && own.may_replace(earlier))
+    fn shows_at(&self, value: &[Place], earlier: &Location) -> bool {
+        value.iter().any(|Place(own)| own.is(earlier) || may_replace(own, earlier) && !self.sends_read_of(earlier))
+    }
+
+    fn sends_read_of(&self, location: &Location) -> bool {
+        location.request().is_some_and(|route| self.sent.iter().any(|sent| route.is(&Name::new(sent))))
+    }
+
+    /// Whether one of its locations is visible, also under the new name of its read.
+    fn can_see(&self, own: &Location, visible: &BTreeSet<Place>) -> bool {
+        let visible = || visible.iter().map(|place| &place.0);
+        if visible().any(|location| location.is(own)) {
+            return true;
+        }
+        let Some(route) = own.request() else { return false };
+        let of_route: Vec<&Location> = visible().filter(|it| it.request().is_some_and(|it| it.is(route))).collect();
+        if of_route.is_empty() {
+            return visible().any(|location| may_replace(location, own) && !self.sends_read_of(location));
+        }
+        // A page may have an element only while something is wrong.
+        let is_element = own.field().is_some_and(|field| field.as_str().starts_with('<'));
+        is_element && of_route.into_iter().filter_map(Location::field).any(|field| field.as_str() == Location::BODY)
     }
 }
 
@@ -197,45 +223,28 @@ impl fmt::Display for Identity {
 impl Place {
     /// A field in the responses of a route; without a name, their whole body.
     pub fn in_response(field: &str, route: &str) -> Self {
-        Self::of(if field.is_empty() { BODY } else { field }, route)
+        Self(Location::in_response(field, route))
     }
 
     /// The status of a route's responses.
     pub fn of_status(route: &str) -> Self {
-        Self::of(STATUS, route)
+        Self(Location::of_status(route))
     }
 
     /// A column, or else whole rows.
     pub fn in_table(column: Option<&str>, table: &str) -> Self {
-        Self::of(column.unwrap_or("rows"), &format!("table {table}"))
+        Self(Location::in_table(column, table))
     }
 
     /// The calls that a provider gets at a route.
     pub fn of_calls(route: &str, provider: &str) -> Self {
-        Self::of("calls", &format!("{route} to {provider}"))
+        Self(Location::of_calls(route, provider))
     }
+}
 
-    fn of(field: &str, source: &str) -> Self {
-        let text = format!("{field} of {source}").replace(char::is_control, " ");
-        Self(text.replace('·', ".").replace(" =", "="))
-    }
-
-    fn field(&self) -> &str {
-        self.0.rsplit_once(" of ").map_or(&self.0, |(field, _)| field)
-    }
-
-    fn source(&self) -> &str {
-        self.0.rsplit_once(" of ").map_or("", |(_, source)| source)
-    }
-
-    fn is_of_calls(&self) -> bool {
-        self.field() == "calls" && self.source().contains(" to ")
-    }
-
-    /// Whether both are the same field, in responses.
-    fn may_replace(&self, other: &Self) -> bool {
-        let is_in_response = |place: &Self| !place.is_of_calls() && !place.source().starts_with("table ");
-        self.field() == other.field() && is_in_response(self) && is_in_response(other)
+impl From<Location> for Place {
+    fn from(location: Location) -> Self {
+        Self(location)
     }
 }
 
@@ -252,39 +261,19 @@ impl State {
     }
 }
 
-/// What the message of a violation with these wrong values ends with.
-pub fn last_line(values: &BTreeSet<BTreeSet<Place>>) -> String {
-    let mut texts = Vec::new();
-    for places in values {
-        texts.push(places.iter().map(|place| place.0.as_str()).collect::<Vec<_>>().join(BETWEEN_PLACES));
-    }
-    if texts.is_empty() { String::new() } else { [LAST_LINE, &texts.join(BETWEEN_VALUES)].concat() }
-}
-
-/// The message of a violation without the line that names what differs.
-pub fn told(message: &str) -> &str {
-    message.rsplit_once(LAST_LINE).map_or(message, |(told, _)| told)
-}
-
-/// Whether two violations of any kind are one finding.
+/// Whether two violations of any kind are one finding, by their messages.
 pub fn is_same(scenario: &dyn Scenario, earlier: &Violated, later: &Violated) -> bool {
-    if earlier.property != later.property {
-        return false;
-    }
     let (Ok(one), Ok(other)) = (Plan::from_json(&earlier.plan), Plan::from_json(&later.plan)) else { return false };
-    let identity = Identity::of(&one, &earlier.property, &earlier.message);
-    if identity.route.is_some() {
-        return identity.is_like(&Identity::of(&other, &later.property, &later.message));
-    }
-    let kinds = Kinds::in_plans(scenario, &[&one, &other]);
-    kinds.of(&earlier.property, &earlier.message) == kinds.of(&later.property, &later.message)
+    earlier.occurrence(&one, None).is_like(&later.occurrence(&other, None), scenario, [&one, &other])
 }
 
-/// `votes` of `POST /votes was sent twice at once; GET /club: votes is 1, but 2`.
-fn quoted_field(message: &str) -> Option<&str> {
-    let (_, clause) = message.split_once("; ")?.1.split_once(": ")?;
-    let (field, rest) = clause.split_once(' ')?;
-    (rest.starts_with("is ") || rest.starts_with("has ")).then_some(field)
+/// Whether both are the same field, in responses.
+fn may_replace(one: &Location, other: &Location) -> bool {
+    match (one, other) {
+        (Location::Response { field, .. }, Location::Response { field: other, .. }) => field.is(other),
+        (Location::Status { .. }, Location::Status { .. }) => true,
+        _ => false,
+    }
 }
 
 #[cfg(test)]

@@ -12,6 +12,7 @@ mod fields;
 mod fixture;
 mod image;
 mod linux;
+mod outline;
 mod requests;
 mod time_jump;
 mod trial;
@@ -34,6 +35,7 @@ pub use self::{
     fixture::{Fixture, TableRows},
     image::ImagePin,
     linux::Linux,
+    outline::{RequestOutline, TrialOutline},
     time_jump::TimeJump,
     trial::{Piece, Trial, TrialRequest},
 };

@@ -33,7 +33,7 @@ pub(crate) fn observed(runner: &dyn Runner, plan: &Plan, engine: Engine) -> Resu
     Ok((runner.run_audited(plan, &options, &mut calls)?, calls.detail.unwrap_or_default()))
 }
 
-/// Marks the actions that the story of a violation tells, and adds what a crash has left undone.
+/// Marks the actions that the story of a violation tells, and adds what a crash has left undone, and the story itself.
 pub(crate) fn mark_cause(runner: &dyn Runner, plan: &Plan, engine: Engine, outcome: &Outcome, detail: &mut Detail) {
     let Some(violation) = outcome.violation.as_deref().filter(|_| !detail.actions.is_empty()) else { return };
     explain::mark_actions(runner.scenario(), plan, &outcome.records, detail, violation);
@@ -46,6 +46,7 @@ pub(crate) fn mark_cause(runner: &dyn Runner, plan: &Plan, engine: Engine, outco
     if detail.actions.len() > actions {
         explain::mark_actions(runner.scenario(), plan, &outcome.records, detail, violation);
     }
+    detail.story = explain::explain_with(runner.scenario(), plan, &outcome.records, detail, violation);
 }
 
 /// Adds to the violation of a manifest what led to it. The outcome has all records of its run.
@@ -64,7 +65,7 @@ pub fn explain_in_detail(
     detail: &Detail,
 ) {
     let (Some(recorded), Some(violation)) = (&mut manifest.violation, &outcome.violation) else { return };
-    recorded.tell(&explain::explain_with(scenario, plan, &outcome.records, detail, violation));
+    recorded.tell(&explain::as_text(&explain::explain_with(scenario, plan, &outcome.records, detail, violation)));
     recorded.list(&explain::timeline(scenario, plan, &outcome.records, violation));
     if !run::has_bus(&outcome.records) {
         recorded.steps = explain::listed_steps(scenario, plan, &outcome.records, detail, violation);

@@ -9,6 +9,7 @@ use std::{
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use dacapo_core::{
     NodeName, ServiceName,
+    finding::Verdict,
     trace::{self, Record},
 };
 use dacapo_harness::{Harm, Plan, engine::Branch, plan::TableRows};
@@ -342,7 +343,7 @@ fn read_plan<'de, D: Deserializer<'de>>(deserializer: D) -> Result<ParsedPlan, D
 // The properties that an ending can violate, with their sentences.
 pub(crate) const KEEPS_RUNNING: (&str, &str) =
     ("keeps_running", "a program ends with an error only because of a fault, or if it is meant to");
-pub(crate) const STARTS_AGAIN: (&str, &str) = ("starts_again", "a program that was stopped can start again");
+pub(crate) const STARTS_AGAIN: (&str, &str) = Verdict::StartsAgain.words();
 pub(crate) const EVERYTHING_ENDS: (&str, &str) = ("everything_ends", "once faults stop, every request gets a response");
 
 /// How a run ended.

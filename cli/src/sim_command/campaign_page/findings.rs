@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use dacapo_core::readable::readable;
-use dacapo_harness::{campaign::result::SeedResult, finding, report::Plain};
+use dacapo_harness::{campaign::result::SeedResult, report::Plain};
 use dacapo_reporting::{
     run::{Detail, Run},
     story,
@@ -101,12 +101,14 @@ fn failing(found: &Found<'_>, first_of: Option<&str>, page: &CampaignPage<'_>) -
     let report = Plain::default();
     failure::write(&report, result, saved, page.info)?;
     let report = report.text();
-    let violated = saved.and_then(|saved| saved.small.as_ref()).or(result.violated());
+    let smallest = failure::smallest(result, saved);
+    let (violated, finding) = (smallest.violated(), smallest.finding());
     let route = saved.and_then(|saved| saved.identity.route.as_deref());
-    let message = violated.map_or(report.as_str(), |violated| finding::told(&violated.message));
+    let message = match &finding {
+        Some(finding) if route.is_some() => &format!("It {}", finding.summary),
+        _ => violated.map_or(&report, |violated| &violated.message),
+    };
     let gist = message.lines().next().unwrap_or_default();
-    let gist =
-        route.and_then(|route| gist.strip_prefix(route)).map_or_else(|| gist.to_owned(), |rest| format!("It{rest}"));
     let command = failure::replay_of(result, saved, page.info).map(|rest| format!("{} {rest}", program()));
     Ok(html! {
         details.card.bad.failure id=[saved.map(|saved| &saved.added.bug.id)] open[page.found.len() == 1] data-searched data-state=(state.word()) {
@@ -114,16 +116,17 @@ fn failing(found: &Found<'_>, first_of: Option<&str>, page: &CampaignPage<'_>) -
                 (chip(state)) " "
                 @if let Some(route) = route { b.mono { (readable(route)) } " " }
                 (result.failed().unwrap_or_default())
-                span.gist.faint { (readable(&gist)) }
+                span.gist.faint { (readable(gist)) }
             }
             @if let Some(file) = saved.and_then(|saved| saved.regression.as_ref()) {
                 p.alert { "This bug was fixed before: the regression " (file.display()) " fails again." }
             }
             @let run = saved.filter(|_| page.info.subject.is_programs()).and_then(recorded);
-            @match (&run, violated) {
-                (Some((run, detail, address)), _) => (story::of_run(run, detail, Some(address))),
-                (None, Some(violated)) => (story::of_lines(&violated.told)),
-                (None, None) => {}
+            @match (&run, &finding, violated) {
+                (Some((run, detail, address)), ..) => (story::of_run(run, detail, Some(address))),
+                (None, Some(finding), _) => (story::without_run(&finding.story)),
+                (None, None, Some(violated)) => (story::of_lines(&violated.told)),
+                (None, None, None) => {}
             }
             div.command-line {
                 @if let Some(saved) = saved.filter(|saved| saved.picture.is_some()) { a.button href={ (saved.added.bug.id) ".html" } { "See its run" } }

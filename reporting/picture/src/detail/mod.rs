@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::{
     request::Request,
-    stored::{DETAIL, PACKETS},
+    stored::{DETAIL, PACKETS, STORY},
 };
 use crate::words::shortened;
 
@@ -32,6 +32,9 @@ pub struct Detail {
     /// What differs from calm runs, if it is of a trial.
     #[doc(hidden)]
     pub differing: Vec<meaning::Differing>,
+    /// What led to the violation of its run.
+    #[doc(hidden)]
+    pub story: Vec<dacapo_core::finding::Line>,
 }
 
 /// Something that a program did.
@@ -165,7 +168,8 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 
 impl Detail {
     /// That of a run which was not observed.
-    pub const NONE: &'static Self = &Self { actions: Vec::new(), packets: Vec::new(), differing: Vec::new() };
+    pub const NONE: &'static Self =
+        &Self { actions: Vec::new(), packets: Vec::new(), differing: Vec::new(), story: Vec::new() };
 
     /// The action with this id, unless it was left out.
     pub fn action(&self, id: u64) -> Option<&Action> {

@@ -14,6 +14,9 @@ use crate::run::Run;
 pub const DETAIL: &str = "detail.jsonl";
 /// The one with its packets.
 pub const PACKETS: &str = "packets.pcapng";
+/// The one with the lines of its story.
+#[doc(hidden)]
+pub const STORY: &str = "story.json";
 
 impl Detail {
     /// The actions of a recorded run. If they cannot be read, a note stands in their place.
@@ -25,7 +28,10 @@ impl Detail {
         let read = |text: String| text.lines().map(|line| Ok(serde_json::from_str(line)?)).collect();
         let note =
             |error| vec![Action::new(Kind::Note, format!("cannot read {DETAIL}: {error}; record the run again"))];
-        Self { actions: fs::read_to_string(file).and_then(read).unwrap_or_else(note), ..Self::default() }
+        // Without this file, the manifest still has the text of the story.
+        let story = fs::read(run.path.join(STORY)).unwrap_or_default();
+        let story = serde_json::from_slice(&story).unwrap_or_default();
+        Self { actions: fs::read_to_string(file).and_then(read).unwrap_or_else(note), story, ..Self::default() }
     }
 
     /// Writes its files into the directory of a run, if it is of programs.
@@ -34,6 +40,7 @@ impl Detail {
             return Ok(());
         }
         fs::write(directory.join(DETAIL), self.actions.iter().map(|it| encode(it) + "\n").collect::<String>())?;
+        fs::write(directory.join(STORY), serde_json::to_string(&self.story)? + "\n")?;
         fs::write(directory.join(PACKETS), &self.packets)
     }
 

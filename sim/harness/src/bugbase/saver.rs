@@ -5,14 +5,14 @@
 
 use std::{collections::BTreeMap, fs, path::Path, sync::Arc};
 
-use dacapo_core::{calendar, duration, hooks::Clock, system::SystemClock};
+use dacapo_core::{calendar, duration, finding::Finding as TrialFinding, hooks::Clock, system::SystemClock};
 use dacapo_properties::Scenario;
 
 use super::{Added, BugBase, BugBaseError, Finding, KnownBug, Provenance, Small, inputs::Inputs};
 use crate::{
     acceptance::Acceptance,
     engine::Engine,
-    finding::Identity,
+    finding::Occurrence,
     plan::{Plan, PlanError},
     report::Violated,
     run::{RunOptions, Runner},
@@ -53,8 +53,8 @@ pub struct FailureSaver {
     /// Plans that are tried at once.
     jobs: usize,
     has_shrunk: bool,
-    /// What the smallest plans of saved bugs say when they are run now, by id; none if they keep their property.
-    now: BTreeMap<String, Option<String>>,
+    /// What the smallest plans of saved bugs say when they are run now, by id; none if they pass.
+    now: BTreeMap<String, Option<Occurrence>>,
     provisional: Vec<Added>,
     inputs: Option<Inputs>,
     accepted: Vec<Acceptance>,
@@ -107,13 +107,25 @@ impl FailureSaver {
         violated: &Violated,
         origin: &dyn Fn() -> Provenance,
     ) -> Result<(), BugBaseError> {
+        self.keep_provisionally_with(scenario, engine, (violated, None), origin)
+    }
+
+    /// Like [`keep_provisionally`](Self::keep_provisionally), for a violation that comes with its finding.
+    pub fn keep_provisionally_with(
+        &mut self,
+        scenario: &dyn Scenario,
+        engine: Engine,
+        (violated, finding): (&Violated, Option<&TrialFinding>),
+        origin: &dyn Fn() -> Provenance,
+    ) -> Result<(), BugBaseError> {
         let plan = Plan::from_json(&violated.plan)?;
-        let is_like = |bug: &KnownBug| bug.is_like(scenario, &plan, &violated.property, &violated.message);
-        let is_of_trial = Identity::of(&plan, &violated.property, &violated.message).route.is_some();
+        let occurrence = violated.occurrence(&plan, finding);
+        let is_like = |bug: &KnownBug| bug.recurs(&self.base.occurrence(bug), scenario, &plan, &occurrence);
+        let is_of_trial = occurrence.finding.is_some();
         let is_saved = self.provisional.iter().any(|added| is_like(&added.bug))
             || self.base.contents()?.bugs.iter().any(|bug| (is_of_trial || bug.plan == plan) && is_like(bug));
         if !is_saved {
-            let added = self.add(None, plan, None, violated, engine, origin)?;
+            let added = self.add(None, plan, None, (violated, &occurrence), engine, origin)?;
             self.provisional.push(added);
         }
         Ok(())
@@ -150,9 +162,23 @@ impl FailureSaver {
         origin: &dyn Fn() -> Provenance,
         note: &(dyn Fn(String) + Sync),
     ) -> Result<Kept, BugBaseError> {
-        let known = self.known(runner, &plan, violated, origin)?;
-        let mut added = self.add(known, plan, None, violated, engine, origin)?;
-        let is_small = added.bug.plan.details().trial.is_some_and(|it| it.requests.len() <= SMALL_TRIAL_REQUESTS_MAX);
+        self.keep_with(runner, plan, engine, (violated, None), origin, note)
+    }
+
+    /// Like [`keep`](Self::keep), for a violation that comes with its finding.
+    pub fn keep_with(
+        &mut self,
+        runner: &dyn Runner,
+        plan: Plan,
+        engine: Engine,
+        (violated, finding): (&Violated, Option<&TrialFinding>),
+        origin: &dyn Fn() -> Provenance,
+        note: &(dyn Fn(String) + Sync),
+    ) -> Result<Kept, BugBaseError> {
+        let occurrence = violated.occurrence(&plan, finding);
+        let known = self.known(runner, &plan, &occurrence, origin)?;
+        let mut added = self.add(known, plan, None, (violated, &occurrence), engine, origin)?;
+        let is_small = added.bug.plan.trial_outline().is_some_and(|it| it.requests.len() <= SMALL_TRIAL_REQUESTS_MAX);
         let is_due = self.shrinking == Shrinking::All || (self.shrinks() && !self.has_shrunk && !is_small);
         if !is_due || added.bug.small.is_some() {
             return Ok(Kept { added, otherwise: None });
@@ -169,9 +195,10 @@ impl FailureSaver {
         if let Some(other) = other {
             let small = Small { minimality: other.minimality, plan: other.plan.clone() };
             let violated = Violated { message: other.violation.message.clone(), ..violated.clone() };
-            otherwise = Some(match self.known(runner, &other.plan, &violated, origin)? {
+            let occurrence = violated.occurrence(&other.plan, None);
+            otherwise = Some(match self.known(runner, &other.plan, &occurrence, origin)? {
                 Some(bug) => Added { path: self.base.path(&bug), bug, is_new: false },
-                None => self.add(None, other.plan, Some(small), &violated, engine, origin)?,
+                None => self.add(None, other.plan, Some(small), (&violated, &occurrence), engine, origin)?,
             });
         }
         Ok(Kept { added, otherwise })
@@ -211,7 +238,7 @@ impl FailureSaver {
         known: Option<KnownBug>,
         plan: Plan,
         small: Option<Small>,
-        violated: &Violated,
+        (violated, occurrence): (&Violated, &Occurrence),
         engine: Engine,
         origin: &dyn Fn() -> Provenance,
     ) -> Result<Added, BugBaseError> {
@@ -231,12 +258,12 @@ impl FailureSaver {
             return Ok(self.provisional.remove(index));
         }
         // A later trial that has ended sooner must not keep the id of this finding.
-        let identity = Identity::of(&plan, &violated.property, &violated.message);
-        self.provisional.extract_if(.., |added| identity.is_like(&added.bug.identity())).for_each(withdraw);
+        let is_like = |added: &mut Added| occurrence.identity.is_like(&self.base.occurrence(&added.bug).identity);
+        self.provisional.extract_if(.., is_like).for_each(withdraw);
         let Violated { property, sentence, message, .. } = violated.clone();
         let provenance = origin();
-        let added =
-            self.base.add_new(Finding { property, sentence, message, engine, plan, small, provenance, date })?;
+        let found = Finding { property, sentence, message, engine, plan, small, provenance, date };
+        let added = self.base.add_occurrence(found, occurrence)?;
         if let Some(inputs) = self.inputs.as_ref().filter(|inputs| **inputs != Inputs::default()) {
             self.base.keep_inputs(&added, inputs)?;
         }
@@ -249,37 +276,38 @@ impl FailureSaver {
         &mut self,
         runner: &dyn Runner,
         plan: &Plan,
-        violated: &Violated,
+        occurrence: &Occurrence,
         origin: &dyn Fn() -> Provenance,
     ) -> Result<Option<KnownBug>, BugBaseError> {
-        let Violated { property, message, .. } = violated;
-        let is_of_trial = Identity::of(plan, property, message).route.is_some();
-        let is_like = |bug: &KnownBug, message: &str| bug.is_like(runner.scenario(), plan, property, message);
-        let is_repeated = |bug: &KnownBug| bug.plan == *plan && (!is_of_trial || bug.message == *message);
-        // A finding that was saved and then accepted must not stand for one that only sounds the same.
-        let is_apart = |bug: &KnownBug| {
-            self.provisional.iter().any(|added| added.bug.id == bug.id)
-                || (!is_repeated(bug)
-                    && self.accepted.iter().any(|it| it.fits(bug.smallest(), &bug.property, &bug.message)))
-        };
-        for bug in self.base.contents()?.bugs.into_iter().filter(|bug| is_like(bug, message) && !is_apart(bug)) {
-            if is_of_trial && is_repeated(&bug) && bug.small.is_none() {
+        let is_of_trial = occurrence.finding.is_some();
+        for bug in self.base.contents()?.bugs {
+            let saved = self.base.occurrence(&bug);
+            let is_like = |later: &Occurrence| bug.recurs(&saved, runner.scenario(), plan, later);
+            if !is_like(occurrence) || self.provisional.iter().any(|added| added.bug.id == bug.id) {
+                continue;
+            }
+            let is_repeated = bug.plan == *plan && (!is_of_trial || bug.message == occurrence.message);
+            // A finding that was saved and then accepted must not stand for one that only sounds the same.
+            if !is_repeated && self.accepted.iter().any(|it| it.covers(bug.smallest(), &saved)) {
+                continue;
+            }
+            if is_of_trial && is_repeated && bug.small.is_none() {
                 return Ok(Some(bug));
             }
             let now = self.now.entry(bug.id.clone()).or_insert_with(|| {
                 let options = RunOptions { engine: bug.engine, ..RunOptions::default() };
                 // A plan that cannot be carried out any more shows nothing.
-                let violation = runner.run(bug.smallest(), &options).ok()?.violation?;
-                (violation.property == bug.property).then_some(violation.message)
+                Occurrence::in_run(runner, bug.smallest(), &options).ok()?.1
             });
-            if now.as_ref().is_some_and(|message| is_like(&bug, message)) {
+            // It is judged by the reads of the failure's plan, which the smallest plan may have lost.
+            let in_plan =
+                |now: &Occurrence| Occurrence::new(plan, &now.identity.property, &now.message, now.finding.clone());
+            if now.as_ref().is_some_and(|now| is_like(&in_plan(now))) {
                 return Ok(Some(bug));
             }
             if is_of_trial {
-                *now = Some(message.clone());
-                let bug = bug.with_plan(plan.clone(), message, origin());
-                self.base.write_with(&self.base.path(&bug), &bug, self.inputs.as_ref())?;
-                return Ok(Some(bug));
+                *now = Some(occurrence.clone());
+                return self.base.renew_with(bug, plan, occurrence, origin(), self.inputs.as_ref()).map(Some);
             }
         }
         Ok(None)

@@ -11,7 +11,7 @@ use super::{
 use crate::{
     acceptance::Acceptance,
     engine::phases::BEYOND_LIMITS,
-    finding::Identity,
+    finding::{FindingTap, Occurrence},
     plan::{Plan, PlanError},
     recorder::Keep,
     report::{Telling, Violated, difference},
@@ -63,15 +63,18 @@ impl Examination<'_> {
         options: &RunOptions,
         explains: &dyn Fn(&SeedResult) -> bool,
     ) -> Result<FinishedRun, PlanError> {
-        let (mut first, of_faults) = self.first(runner, plan, options)?;
-        let outcome = &first.outcome;
+        let (tap, with_tap) = FindingTap::on(options);
+        let (mut first, of_faults) = self.first(runner, plan, &with_tap)?;
+        let (outcome, violation) = (&first.outcome, first.outcome.violation.as_deref());
+        let occurrence = violation.map(|it| Occurrence::new(plan, it.property, &it.message, tap.of_violation(outcome)));
+        let acceptance = occurrence.as_ref().and_then(|occurrence| self.acceptance_of(plan, outcome, occurrence));
         let mut result = SeedResult { left_out: left_out.to_vec(), ..SeedResult::of(plan, options.engine, outcome) };
-        match (outcome.violation.as_deref(), self.acceptance_of(plan, outcome)) {
+        match (violation.zip(occurrence), acceptance) {
             (None, _) => {}
-            (Some(limit), _) if limit.property == BEYOND_LIMITS => {
+            (Some((limit, _)), _) if limit.property == BEYOND_LIMITS => {
                 result.failure = Some(SeedFailure::Undecided(limit.message.clone()));
             }
-            (Some(violation), Some(acceptance)) => {
+            (Some((_, Occurrence { identity, .. })), Some(acceptance)) => {
                 let faults = acceptance.faults_in(plan);
                 if !faults.is_empty() {
                     let rest = faults.iter().copied().fold(plan.clone(), Plan::without_fault);
@@ -81,10 +84,10 @@ impl Examination<'_> {
                     }
                 }
                 result.accepted = Some(acceptance.clone());
-                let identity = Identity::of(plan, violation.property, &violation.message);
                 result.accepted_as = identity.route.is_some().then_some(identity);
             }
-            (Some(violation), None) => {
+            (Some((violation, occurrence)), None) => {
+                result.finding = occurrence.finding.map(Box::new);
                 result.failure = Some(SeedFailure::Violated(Violated::seen(plan, outcome, violation, &of_faults)));
                 (self.seen)(&result);
             }
@@ -102,7 +105,11 @@ impl Examination<'_> {
             && let (Some(SeedFailure::Violated(violated)), Some(violation)) = (&mut result.failure, &outcome.violation)
         {
             let run = (outcome, first.calls.detail.as_mut());
-            *violated = Violated::examined(runner, plan, options.engine, run, violation, self.telling)?;
+            let (examined, story) = Violated::examined(runner, plan, options.engine, run, violation, self.telling)?;
+            *violated = examined;
+            if let Some(finding) = &mut result.finding {
+                finding.story = story;
+            }
         }
         Ok(FinishedRun { result, outcome: first.outcome, difference, calls: first.calls })
     }
@@ -131,12 +138,10 @@ impl Examination<'_> {
         Ok((first, of_faults.try_iter().collect()))
     }
 
-    fn acceptance_of(&self, plan: &Plan, outcome: &Outcome) -> Option<&Acceptance> {
-        let violation = outcome.violation.as_deref()?;
+    fn acceptance_of(&self, plan: &Plan, outcome: &Outcome, occurrence: &Occurrence) -> Option<&Acceptance> {
         let has_begun = |id: &u32| outcome.faults.iter().any(|fault| fault.id == *id && fault.begun > 0);
-        self.accepted.iter().find(|it| {
-            it.fits(plan, violation.property, &violation.message)
-                && (it.after.is_none() || it.faults_in(plan).iter().any(has_begun))
-        })
+        self.accepted
+            .iter()
+            .find(|it| it.covers(plan, occurrence) && (it.after.is_none() || it.faults_in(plan).iter().any(has_begun)))
     }
 }

@@ -62,7 +62,7 @@ impl fmt::Display for Pulse {
 }
 
 /// The same options with one more observer of the records.
-pub(super) fn tapped(options: &RunOptions, see: impl Fn(&Record) + Send + Sync + 'static) -> RunOptions {
+pub(crate) fn tapped(options: &RunOptions, see: impl Fn(&Record) + Send + Sync + 'static) -> RunOptions {
     let former = options.tap.clone();
     let tap = move |record: &Record| {
         if let Some(former) = &former {

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use dacapo_properties::Judged;
+use dacapo_core::finding::Finding;
+use dacapo_properties::{Judged, Scenario};
 use serde::{Deserialize, Serialize};
 
 use super::examination::Examination;
@@ -10,7 +11,7 @@ use crate::{
     acceptance::Acceptance,
     engine::{Engine, phases::BEYOND_LIMITS},
     fault::Family,
-    finding::Identity,
+    finding::{Identity, Occurrence, released},
     marks::Reached,
     plan::{Plan, PlanError},
     report::{Telling, Violated},
@@ -51,6 +52,9 @@ pub struct SeedResult {
     pub shapes: Shapes,
     /// What went wrong; none if the run passed, or met an accepted finding.
     pub failure: Option<SeedFailure>,
+    /// The finding behind its violation. It has a story once the violation is explained.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) finding: Option<Box<Finding>>,
     /// The accepted finding that cut it short.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub accepted: Option<Acceptance>,
@@ -130,8 +134,13 @@ pub fn run_plan(
 
 /// What a plan violates, and what leads to it; none if it passes.
 pub fn violated_in(runner: &dyn Runner, plan: &Plan, engine: Engine) -> Result<Option<Violated>, PlanError> {
-    let finished = run_plan(runner, plan, false, Telling::Story, &RunOptions { engine, ..RunOptions::default() })?;
-    Ok(finished.result.violated().cloned())
+    Ok(explained(runner, plan, engine)?.violated().cloned())
+}
+
+/// The result of a plan, with the story of its violation.
+#[doc(hidden)]
+pub fn explained(runner: &dyn Runner, plan: &Plan, engine: Engine) -> Result<SeedResult, PlanError> {
+    Ok(run_plan(runner, plan, false, Telling::Story, &RunOptions { engine, ..RunOptions::default() })?.result)
 }
 
 impl SeedResult {
@@ -177,6 +186,46 @@ impl SeedResult {
         }
     }
 
+    /// The finding behind its violation, if a comparison with calm runs has found that.
+    #[doc(hidden)]
+    pub fn finding(&self) -> Option<Finding> {
+        let violated = self.violated()?;
+        let of_older_journal = || released::finding_with_story(&Plan::from_json(&violated.plan).ok()?, violated);
+        self.finding.as_deref().cloned().or_else(of_older_journal)
+    }
+
+    /// Its violation, with what that is known by.
+    #[doc(hidden)]
+    pub fn occurrence(&self) -> Option<Occurrence> {
+        Some(self.occurrence_in_plan()?.0)
+    }
+
+    /// Whether its violation and that of a later run are one finding.
+    #[doc(hidden)]
+    pub fn fails_like(&self, later: &Self, scenario: &dyn Scenario) -> bool {
+        self.failed() == later.failed()
+            && match (self.occurrence_in_plan(), later.occurrence_in_plan()) {
+                (Some((own, plan)), Some((other, other_plan))) => own.is_like(&other, scenario, [&plan, &other_plan]),
+                _ => false,
+            }
+    }
+
+    /// Takes the violation of another run of its plan, which knows more. If that has none, it keeps its own.
+    #[doc(hidden)]
+    pub fn take_violation(&mut self, other: Self) {
+        if other.violated().is_some() {
+            (self.failure, self.finding) = (other.failure, other.finding);
+        }
+    }
+
+    /// Its violation, and the plan that has it.
+    #[doc(hidden)]
+    pub fn occurrence_in_plan(&self) -> Option<(Occurrence, Plan)> {
+        let violated = self.violated()?;
+        let plan = Plan::from_json(&violated.plan).ok()?;
+        Some((violated.occurrence(&plan, self.finding.as_deref()), plan))
+    }
+
     /// The name of the violated property; other kinds of failure have names of their own.
     pub fn failed(&self) -> Option<&str> {
         self.failure.as_ref().map(|failure| match failure {
@@ -216,6 +265,7 @@ impl SeedResult {
             tested: Tested::default(),
             shapes: outcome.shapes.clone(),
             failure: None,
+            finding: None,
             accepted: None,
             accepted_as: None,
             is_saved: false,
@@ -225,7 +275,7 @@ impl SeedResult {
                 answers: (outcome.operations_succeeded, outcome.operations_refused, outcome.operations_skipped),
                 families,
                 judged: outcome.judged.clone(),
-                trial_kind: plan.details().trial.as_ref().map(TrialKind::of),
+                trial_kind: plan.trial_outline().map(|trial| trial.kind().into()),
             },
         }
     }

@@ -25,6 +25,7 @@ mod writes;
 
 use dacapo_core::{
     Event,
+    finding::{Line, LineKind},
     readable::readable,
     trace::{Record, What},
 };
@@ -87,23 +88,26 @@ impl<'a> Past<'a> {
 
 /// Tells what led to the violation of a run with these records, which are all of it.
 pub fn explain(scenario: &dyn Scenario, plan: &Plan, records: &[Record], violation: &Violation) -> Vec<String> {
-    explain_with(scenario, plan, records, Detail::NONE, violation)
+    as_text(&explain_with(scenario, plan, records, Detail::NONE, violation))
 }
 
-/// The same, with what the detail of the run says of the cause.
+/// Tells it with what the detail of the run says of the cause. A detail whose cause is marked has its story already.
 pub(crate) fn explain_with(
     scenario: &dyn Scenario,
     plan: &Plan,
     records: &[Record],
     detail: &Detail,
     violation: &Violation,
-) -> Vec<String> {
+) -> Vec<Line> {
+    if !detail.story.is_empty() {
+        return detail.story.clone();
+    }
     let past = Past { detail, ..Past::of(scenario, records, violation) };
-    if let Some(sentences) = trial::sentences(&past, plan) {
-        return in_plain_text(&sentences);
+    if let Some(story) = trial::story(&past, plan) {
+        return made_readable(story);
     }
     if !past.is_about_events() {
-        return in_plain_text(&Timeline::of(&past, plan).text());
+        return made_readable(Timeline::of(&past, plan).story());
     }
     let mut promises = PROMISES.iter().chain(cluster::PROMISES).chain(of_programs::PROMISES);
     let is_of_bus = promises.any(|promise| promise.name == violation.property);
@@ -121,7 +125,7 @@ pub(crate) fn explain_with(
     };
     let end_us = past.records.last().map_or(0, |record| record.at.0);
     sentences.extend(plan.tell_time_jumps(end_us));
-    in_plain_text(&sentences)
+    made_readable(sentences.into_iter().map(|text| LineKind::Sentence.line(text)).collect())
 }
 
 /// Marks the actions behind what [`explain_with`] tells.
@@ -144,14 +148,21 @@ pub(crate) fn mark_actions(
     }
 }
 
-fn in_plain_text(sentences: &[String]) -> Vec<String> {
-    sentences.iter().map(|sentence| readable(sentence).to_string()).collect()
+pub(crate) fn as_text(story: &[Line]) -> Vec<String> {
+    story.iter().map(Line::to_string).collect()
+}
+
+fn made_readable(mut story: Vec<Line>) -> Vec<Line> {
+    for line in &mut story {
+        line.text = readable(&line.text).to_string();
+    }
+    story
 }
 
 /// The requests with their answers, and the faults, a line each; nothing where [`explain`] tells just that.
 pub(crate) fn timeline(scenario: &dyn Scenario, plan: &Plan, records: &[Record], violation: &Violation) -> Vec<String> {
     let past = Past::of(scenario, records, violation);
-    if past.is_about_events() { in_plain_text(&Timeline::of(&past, plan).text()) } else { Vec::new() }
+    if past.is_about_events() { as_text(&made_readable(Timeline::of(&past, plan).story())) } else { Vec::new() }
 }
 
 /// The steps behind what [`explain`] tells of a run without a bus, and the violation's own.

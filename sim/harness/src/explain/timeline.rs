@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use dacapo_core::{
     Event, NodeName, Timestamp,
+    finding::{self, LineKind},
     trace::{
         InProgram, Record, What,
         history::{EntryType, History, NULL, Operation},
@@ -57,7 +58,7 @@ pub(super) struct Timeline {
     /// Requests and faults that are not listed.
     left_out: (usize, usize),
     /// The lines about the cause, and the actions behind them.
-    cause: Vec<String>,
+    cause: Vec<finding::Line>,
     pub(super) told: BTreeSet<u64>,
     pub(super) deciding: BTreeSet<u64>,
 }
@@ -101,18 +102,21 @@ impl Timeline {
         Self { lines, left_out, cause: cause.lines, told: cause.told, deciding: cause.deciding }
     }
 
-    /// The lines; those that belong to the one above begin with spaces.
-    pub(super) fn text(self) -> Vec<String> {
-        let below =
-            |line: Line| [line.text].into_iter().chain(line.below.into_iter().map(|text| format!("    {text}")));
-        let mut text: Vec<String> = self.lines.into_iter().flat_map(below).collect();
+    pub(super) fn story(self) -> Vec<finding::Line> {
+        let mut story = Vec::new();
+        for line in self.lines {
+            story.push(LineKind::Sentence.line(line.text));
+            story.extend(line.below.into_iter().map(|text| LineKind::Detail.line(text)));
+        }
         let others =
             [(self.left_out.0, "other request", "other requests"), (self.left_out.1, "other fault", "other faults")];
         let others: Vec<String> =
             others.iter().filter(|(n, ..)| *n > 0).map(|(n, one, many)| count(*n as u64, one, many)).collect();
-        text.extend((!others.is_empty()).then(|| format!("(Not listed: {}.)", others.join(", "))));
-        text.extend(self.cause);
-        text
+        if !others.is_empty() {
+            story.push(LineKind::Sentence.line(format!("(Not listed: {}.)", others.join(", "))));
+        }
+        story.extend(self.cause);
+        story
     }
 
     /// The records behind the lines, oldest first.

@@ -1,11 +1,21 @@
 //! Identities, and the acceptances that are made of them.
 
-use dacapo_core::ServiceName;
+use dacapo_core::{
+    ServiceName, Timestamp,
+    digest::digest_of,
+    finding::{LineKind, Severity, TrialKind, Verdict},
+    trace::{InProgram, Record, What},
+};
 
-use super::*;
+use super::{released::LAST_LINE, *};
 use crate::{
     acceptance::Acceptance,
+    bugbase::{self, BugBase, Provenance},
+    engine::{Engine, phases::simulator},
     plan::{self, Settings, Trial, TrialRequest},
+    report::Plain,
+    secrets::without,
+    tested::Routes,
 };
 
 const PROPERTY: &str = "as_if_in_turn";
@@ -26,6 +36,140 @@ fn plan_with(reads: &[&str], revision: u32) -> Plan {
 
 fn identity(reads: &[&str], differs: &str) -> Identity {
     Identity::of(&plan_with(reads, 1), PROPERTY, &[TOLD, LAST_LINE, differs].concat())
+}
+
+fn finding_at(locations: &[Location]) -> Finding {
+    let differs = locations.iter().map(|location| vec![location.clone()]).collect();
+    let mut finding = Finding::new(Verdict::AsIfInTurn, Severity::Violation, "POST /likes", TrialKind::Hold, differs);
+    "was sent twice at once; GET /stats: likes is 1, but 2".clone_into(&mut finding.summary);
+    finding
+}
+
+/// Saves a finding as a bug, and returns the bug's id and what is read back.
+fn saved(plan: &Plan, finding: &Finding, message: &str) -> (String, Occurrence) {
+    let directory = dacapo_testkit::Scratch::new("finding");
+    let (commit, clean, version, command, sentence, date, small) = Default::default();
+    let (provenance, base) = (Provenance { commit, clean, version, command }, BugBase::at(directory.path()));
+    let occurrence = Occurrence::new(plan, PROPERTY, message, Some(finding.clone()));
+    let (property, message, plan) = (PROPERTY.to_owned(), message.to_owned(), plan.clone());
+    let found = bugbase::Finding { property, sentence, message, engine: Engine::Event, plan, small, provenance, date };
+    let added = base.add_occurrence(found, &occurrence).unwrap();
+    let counted = base.count(bugbase::read(&added.path).unwrap(), String::new(), None).unwrap();
+    (added.bug.id, base.occurrence(&counted.bug))
+}
+
+/// The table of routes after one trial with this finding, and whether that trial was blind.
+fn table(finding: Finding) -> (String, bool) {
+    let (mut routes, out) = (Routes::default(), Plain::default());
+    let begun = InProgram::Trial { route: finding.route.clone(), is_race: true, untested: None };
+    for what in [begun, InProgram::Found(Box::new(finding))] {
+        routes.observe(&Record { step: 1, at: Timestamp(0), node: simulator(), what: What::Program(what) });
+    }
+    routes.print_table(&out);
+    (out.text(), routes.has_blind_trial())
+}
+
+#[test]
+fn other_words_change_no_identity_no_state_and_no_table_of_routes() {
+    let plan = plan_with(&["GET /stats"], 1);
+    let [likes, money] = ["likes", "money"].map(|field| Location::in_response(field, "GET /stats"));
+    let [usual, another] = [&likes, &money].map(|location| finding_at(std::slice::from_ref(location)));
+    let (id, first) = saved(&plan, &usual, &message(&usual));
+    let acceptance = Acceptance::of_finding(&first.identity).unwrap();
+    let misleading = format!("step_is_missed: a{}b", Routes::ONLY_IF_STRICT);
+    for words in ["", "wurde zweimal gesendet", &misleading, &message(&usual), &message(&another)] {
+        let reworded = |finding: &Finding| {
+            let mut finding = finding.clone();
+            (finding.summary, finding.story) = (words.to_owned(), vec![LineKind::Sentence.line(words)]);
+            finding
+        };
+        let (later_id, later) = saved(&plan, &reworded(&usual), words);
+        assert_eq!((&later_id, &later.identity), (&id, &first.identity), "{words}");
+        let other = saved(&plan, &reworded(&another), words).1;
+        for (occurrence, is_it) in [(later, true), (other, false)] {
+            let is_known = first.identity.is_like(&occurrence.identity);
+            let is_accepted = acceptance.covers(&plan, &occurrence);
+            let may_be_fixed = occurrence.identity.unseen(&[likes.clone().into()].into()).is_none();
+            assert_eq!([is_known, is_accepted, may_be_fixed], [is_it; 3], "{words}");
+        }
+        for (verdict, severity, cell) in [
+            (Verdict::NoErrorInRace, Severity::IfStrict, "no_error_in_race (if strict)"),
+            (Verdict::MendsLate, Severity::Warning, "only warnings"),
+            (Verdict::StepIsMissed, Severity::Warning, "only warnings"),
+        ] {
+            let mut warning = usual.clone();
+            (warning.verdict, warning.severity) = (verdict, severity);
+            let (text, is_blind) = table(reworded(&warning));
+            assert!(text.contains(cell) && is_blind == (verdict == Verdict::StepIsMissed), "{text}");
+            assert_eq!(text, table(warning).0);
+        }
+    }
+}
+
+#[test]
+fn no_password_changes_an_identity_or_is_kept_with_it() {
+    const NAMES: [&str; 6] = ["tickets", "balance", "sold_out", "address2", "charges", "Größe"];
+    for seed in 0..200 {
+        let draw = |purpose: &str| NAMES[(digest_of(seed, &purpose) >> 32) as usize % NAMES.len()];
+        let read = format!("GET /{}", draw("read"));
+        let locations = [
+            Location::in_response(draw("field"), &read),
+            Location::of_status(&read),
+            Location::in_table(Some(draw("column")), draw("table")),
+            Location::of_calls(&format!("POST /{}", draw("call")), draw("provider")),
+        ];
+        let (plan, plain) = (plan_with(&[&read], 1), finding_at(&locations));
+        let with = |password: &str| {
+            let mut finding = plain.clone();
+            finding.mask(&|text| without(text, &[password.to_owned()].into()));
+            let (id, occurrence) = saved(&plan, &finding, &message(&finding));
+            let kept = format!("{:?} {}", occurrence.finding, occurrence.message);
+            assert!(!kept.contains(password), "seed {seed}: {kept}");
+            (id, occurrence)
+        };
+        let [(id, control), one, other] = ["marmalade", draw("password"), draw("next password")].map(with);
+        assert_eq!([&one.0, &other.0], [&id; 2], "seed {seed}");
+        let identity = &one.1.identity;
+        for other in [&control.identity, &other.1.identity] {
+            assert!(identity.is_like(other) && !identity.has_moved(other), "seed {seed}");
+        }
+        for offered in [identity, &control.identity] {
+            assert!(Acceptance::of_finding(offered).unwrap().covers(&plan, &one.1), "seed {seed}");
+        }
+        let elsewhere = finding_at(&[Location::in_response(draw("field"), "GET /other")]);
+        let elsewhere = Occurrence::new(&plan, PROPERTY, "", Some(elsewhere));
+        assert!(!identity.is_like(&elsewhere.identity), "seed {seed}");
+        assert_eq!(identity.unseen(&locations.map(Place).into()), None, "seed {seed}");
+    }
+}
+
+#[test]
+fn the_words_of_earlier_releases_are_read_as_the_same_finding() {
+    let (plan, read) = (plan_with(&[], 1), "GET /a");
+    let finding = finding_at(&[
+        Location::in_response("", read),
+        Location::in_response("name of table owner", read),
+        Location::of_status(read),
+        Location::in_table(None, "bill of lading"),
+        Location::of_calls("POST /charges", "bank"),
+    ]);
+    let read_back = Occurrence::new(&plan, PROPERTY, &message(&finding), None).finding.unwrap();
+    assert_eq!((read_back.id, read_back.summary, read_back.differs), (finding.id, finding.summary, finding.differs));
+    let of_journal: Place = serde_json::from_value(LIKES.into()).unwrap();
+    assert_eq!(of_journal, Place::in_response("likes", "GET /stats"));
+    assert_eq!(serde_json::from_value::<Place>(serde_json::to_value(&of_journal).unwrap()).unwrap(), of_journal);
+}
+
+#[test]
+fn the_story_of_an_earlier_journal_gets_its_kinds() {
+    use LineKind::{Difference, DifferencesHeading, FurtherRow, Request, Sentence, Step};
+    let told = ["POST /likes", "was sent.", "What followed:", "  `a`: n is 1", "  `b`: n is 2", "    A  reads"];
+    let (property, message) = (PROPERTY.to_owned(), "POST /likes was sent; `a`: n is 1".to_owned());
+    let violated = Violated { told: told.map(str::to_owned).into(), property, message, ..Violated::default() };
+    let story = released::finding_with_story(&plan_with(&[], 1), &violated).unwrap().story;
+    let kinds: Vec<LineKind> = story.iter().map(|line| line.kind).collect();
+    assert_eq!(kinds, [Request, Sentence, DifferencesHeading, Difference, FurtherRow, Step]);
+    assert_eq!(crate::explain::as_text(&story), told);
 }
 
 #[test]
@@ -52,7 +196,7 @@ fn a_finding_outlasts_edits_and_its_acceptance_covers_no_other_value() {
 
 #[test]
 fn an_accepted_body_or_status_covers_that_of_no_other_route() {
-    for field in [BODY, STATUS] {
+    for field in [Location::BODY, Location::STATUS] {
         let [likes, money] = ["GET /likes", "GET /money"].map(|read| identity(&[read], &format!("{field} of {read}")));
         assert!(likes.is_within(&likes.differs()), "{field}");
         assert!(!money.is_within(&likes.differs()), "{field}");
@@ -62,7 +206,7 @@ fn an_accepted_body_or_status_covers_that_of_no_other_route() {
 #[test]
 fn each_wrong_value_must_still_be_seen_somewhere() {
     let found = identity(&["GET /a", "GET /b"], "ann of GET /a = ann of table t · bob of GET /b");
-    let places = |texts: &[&str]| texts.iter().map(|text| Place((*text).to_owned())).collect();
+    let places = |texts: &[&str]| texts.iter().map(|text| Place(released::location(text))).collect();
     assert_eq!(found.unseen(&places(&["ann of table t", "bob of GET /renamed"])), None);
     for visible in [&["ann of GET /a"][..], &["ann of GET /a", "bob of GET /a"]] {
         assert_eq!(found.unseen(&places(visible)).as_deref(), Some("bob of GET /b"));

@@ -17,11 +17,11 @@ mod warning;
 
 use std::path::Path;
 
-use dacapo_core::Timestamp;
-use dacapo_picture::{
-    story::whole_sentences,
-    words::{count, says_more},
+use dacapo_core::{
+    Timestamp,
+    finding::{Finding, whole_sentences},
 };
+use dacapo_picture::words::{count, says_more};
 
 pub use self::{
     printer::{Layout, Plain, Printer, Style},
@@ -29,7 +29,7 @@ pub use self::{
     warning::{warn, warn_of_parked, warn_of_suspicious},
 };
 pub(crate) use self::{violated::story, warning::has_remedy};
-use crate::{finding, plan::Plan, shrink::Minimality};
+use crate::{explain::as_text, finding::released, plan::Plan, shrink::Minimality};
 
 /// All that is known of a violated property.
 pub struct FailureReport<'a> {
@@ -83,14 +83,31 @@ impl<'a> FailureReport<'a> {
 
     /// Prints the whole report.
     pub fn print(&self, out: &dyn Printer) {
-        self.print_story(out);
+        self.print_with(out, self.finding_by_words().as_ref());
+    }
+
+    /// Prints only its first part: what is violated, and what led to it.
+    pub fn print_story(&self, out: &dyn Printer) {
+        self.print_story_with(out, self.finding_by_words().as_ref());
+    }
+
+    /// Prints it as one of several findings: the story, and the commands. `remark` follows the headline.
+    #[doc(hidden)]
+    pub fn print_briefly(&self, out: &dyn Printer, remark: &str) {
+        self.print_briefly_with(out, self.finding_by_words().as_ref(), remark);
+    }
+
+    /// Like [`print`](Self::print), for a caller that has the violation's finding.
+    #[doc(hidden)]
+    pub fn print_with(&self, out: &dyn Printer, finding: Option<&Finding>) {
+        self.print_story_with(out, finding);
         if !self.violated.timeline.is_empty() {
             self.violated.timeline.iter().for_each(|line| out.print(Layout::Item, &format!("  {line}")));
             out.blank();
         }
         let faults = self
             .faults_of
-            .filter(|_| !self.tells_trial())
+            .filter(|_| !tells_trial(finding))
             .map(|violated| faults::lines(violated, out))
             .unwrap_or_default();
         for (index, line) in faults.iter().enumerate() {
@@ -113,11 +130,10 @@ impl<'a> FailureReport<'a> {
         }
     }
 
-    /// Prints it as one of several findings: the story, and the commands. `remark` follows the headline.
     #[doc(hidden)]
-    pub fn print_briefly(&self, out: &dyn Printer, remark: &str) {
-        let seen = self.print_headline(out, remark);
-        self.print_told(out);
+    pub fn print_briefly_with(&self, out: &dyn Printer, finding: Option<&Finding>, remark: &str) {
+        let seen = self.print_headline(out, finding, remark);
+        self.print_told(out, finding);
         if let Some(seen) = seen {
             out.print(Layout::Item, &format!("  {seen}"));
         }
@@ -127,13 +143,13 @@ impl<'a> FailureReport<'a> {
         self.commands.iter().for_each(|(label, command)| out.print(Layout::Command(label), command));
     }
 
-    /// Prints only its first part: what is violated, and what led to it.
-    pub fn print_story(&self, out: &dyn Printer) {
+    #[doc(hidden)]
+    pub fn print_story_with(&self, out: &dyn Printer, finding: Option<&Finding>) {
         let Violated { step, at_us, told, story, .. } = self.violated;
-        let seen = self.print_headline(out, "");
+        let seen = self.print_headline(out, finding, "");
         out.blank();
         if !told.is_empty() {
-            self.print_told(out);
+            self.print_told(out, finding);
             out.blank();
         }
         let place = if *step == 0 { "at the end of the run".to_owned() } else { format!("at step {step}") };
@@ -151,29 +167,29 @@ impl<'a> FailureReport<'a> {
     }
 
     /// Returns what the property saw, unless the headline or the story says that.
-    fn print_headline(&self, out: &dyn Printer, remark: &str) -> Option<&'a str> {
+    fn print_headline(&self, out: &dyn Printer, finding: Option<&Finding>, remark: &str) -> Option<String> {
         let Violated { property, sentence, message, .. } = self.violated;
-        let message = finding::told(message);
+        let message = finding.map_or_else(|| message.clone(), Finding::to_string);
         let (headline, seen) =
-            if says_more(sentence, property) { (sentence.as_str(), Some(message)) } else { (message, None) };
+            if says_more(sentence, property) { (sentence.clone(), Some(message)) } else { (message, None) };
         let (violated, property) = (out.styled(Style::Bad, &"VIOLATED"), out.styled(Style::Strong, property));
         out.print(Layout::Sentence, &format!("{violated} {property}: {headline}{remark}"));
         if let Some(file) = self.regression {
             let again = format!("this bug was fixed before: the regression {} fails again", file.display());
             out.print(Layout::Sentence, &again);
         }
-        seen.filter(|_| !self.tells_trial())
+        seen.filter(|_| !tells_trial(finding))
     }
 
-    fn print_told(&self, out: &dyn Printer) {
-        for sentence in whole_sentences(&self.violated.told) {
+    fn print_told(&self, out: &dyn Printer, finding: Option<&Finding>) {
+        let of_finding = finding.map(|finding| as_text(&whole_sentences(&finding.story)));
+        for sentence in of_finding.as_ref().unwrap_or(&self.violated.told) {
             out.print(Layout::Item, &format!("  {sentence}"));
         }
     }
 
-    /// Whether the story is that of a trial, and no timeline. It has the message and the fault in itself.
-    fn tells_trial(&self) -> bool {
-        self.plan.details().trial.is_some() && self.violated.told.first().is_some_and(|line| !line.starts_with("At "))
+    fn finding_by_words(&self) -> Option<Finding> {
+        released::finding_with_story(self.plan, self.violated)
     }
 
     fn print_plan(&self, out: &dyn Printer) {
@@ -190,6 +206,11 @@ impl<'a> FailureReport<'a> {
             out.print(Layout::Status(""), line);
         }
     }
+}
+
+/// Whether the story is that of a trial, and no timeline. It has the message and the fault in itself.
+fn tells_trial(finding: Option<&Finding>) -> bool {
+    finding.is_some_and(|finding| !finding.story.is_empty())
 }
 
 /// `3 operations, 1 fault`

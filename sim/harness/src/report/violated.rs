@@ -1,14 +1,18 @@
 //! The facts of a violation, and the further runs that find them out.
 
-use dacapo_core::trace::{Record, What};
+use dacapo_core::{
+    finding::{Finding, Line},
+    trace::{Record, What},
+};
 use dacapo_picture::detail::Detail;
 use dacapo_properties::{Scenario, Violation};
 use serde::{Deserialize, Serialize};
 
 use crate::{
     engine::Engine,
-    explain::{explain_with, timeline},
+    explain::{as_text, explain_with, timeline},
     fault::Fault,
+    finding::Occurrence,
     narrate::{self, StoryLine},
     plan::{Plan, PlanError},
     recording,
@@ -75,6 +79,11 @@ pub struct FaultLine {
 }
 
 impl Violated {
+    /// `plan` is its own, already parsed.
+    pub(crate) fn occurrence(&self, plan: &Plan, finding: Option<&Finding>) -> Occurrence {
+        Occurrence::new(plan, &self.property, &self.message, finding.cloned())
+    }
+
     /// What is known without a further run. `of_faults` are the records of faults that began or ended.
     pub(crate) fn seen(plan: &Plan, outcome: &Outcome, violation: &Violation, of_faults: &[Record]) -> Self {
         Self {
@@ -97,11 +106,11 @@ impl Violated {
         (outcome, detail): (&Outcome, Option<&mut Detail>),
         violation: &Violation,
         telling: Telling,
-    ) -> Result<Self, PlanError> {
+    ) -> Result<(Self, Vec<Line>), PlanError> {
         let of = |records: &[Record], detail: &Detail| {
-            Self::of(runner.scenario(), plan, outcome, violation, (records, detail))
+            Self::with_story(runner.scenario(), plan, outcome, violation, (records, detail))
         };
-        let mut violated = if let Some(detail) = detail {
+        let (mut violated, story) = if let Some(detail) = detail {
             recording::mark_cause(runner, plan, engine, outcome, detail);
             of(&outcome.records, detail)
         } else {
@@ -111,7 +120,7 @@ impl Violated {
         if telling == Telling::Attributed && !plan.behaviour().costly_runs {
             violated.try_without_faults(runner, plan, engine)?;
         }
-        Ok(violated)
+        Ok((violated, story))
     }
 
     /// What the records of a run say of its violation. They are all of the run, or none.
@@ -120,22 +129,32 @@ impl Violated {
         plan: &Plan,
         outcome: &Outcome,
         violation: &Violation,
-        (records, detail): (&[Record], &Detail),
+        run: (&[Record], &Detail),
     ) -> Self {
+        Self::with_story(scenario, plan, outcome, violation, run).0
+    }
+
+    /// Also returns the lines behind `told`.
+    fn with_story(
+        scenario: &dyn Scenario,
+        plan: &Plan,
+        outcome: &Outcome,
+        violation: &Violation,
+        (records, detail): (&[Record], &Detail),
+    ) -> (Self, Vec<Line>) {
         let mut steps = violation.steps.clone();
         steps.extend(Some(violation.step).filter(|step| *step > 0));
         let seen = Self::seen(plan, outcome, violation, records);
-        Self {
+        let lines =
+            if records.is_empty() { Vec::new() } else { explain_with(scenario, plan, records, detail, violation) };
+        let violated = Self {
             at_us: at(records, violation.step).map_or(seen.at_us, |record| record.at.0),
-            told: if records.is_empty() {
-                Vec::new()
-            } else {
-                explain_with(scenario, plan, records, detail, violation)
-            },
+            told: as_text(&lines),
             timeline: timeline(scenario, plan, records, violation),
             story: story(&steps, records, STORY_LINES_MAX),
             ..seen
-        }
+        };
+        (violated, lines)
     }
 
     /// Runs the plan without any fault, then without one fault at a time, to find out which are needed.

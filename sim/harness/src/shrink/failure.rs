@@ -5,11 +5,12 @@
 
 use std::collections::BTreeSet;
 
+use dacapo_core::finding::Verdict;
 use dacapo_properties::{PROMISES, Scenario, Violation, cluster};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::{plan::Plan, tested::routes};
+use crate::{finding::released, plan::Plan, tested::routes};
 
 /// Errors of scripts: each line of a script is one mistake, whatever values it fails with.
 const SCRIPT_ERRORS: &str = "handlers_do_not_fail";
@@ -45,7 +46,7 @@ pub struct Kinds {
     /// What customers brought: names of theirs say nothing about the kind of a failure.
     names: BTreeSet<String>,
     services: BTreeSet<String>,
-    /// The routes of trials, each with a space. A message that begins with one is of that kind.
+    /// The routes of trials. All findings of one route and property are of one kind.
     routes: BTreeSet<String>,
 }
 
@@ -58,7 +59,7 @@ impl Kinds {
         for operation in plans.iter().flat_map(|plan| &plan.operations) {
             kinds.note(operation.target(), &operation.body, &fixed);
         }
-        kinds.routes = plans.iter().filter_map(|plan| Some(plan.details().trial?.route + " ")).collect();
+        kinds.routes = plans.iter().filter_map(|plan| Some(plan.trial_outline()?.route)).collect();
         kinds
     }
 
@@ -89,8 +90,8 @@ impl Kinds {
 
     /// The places and words of a message, each once, so that a list is as good as one of its items.
     fn shape(&self, property: &str, message: &str) -> String {
-        if let Some(route) = self.routes.iter().rfind(|route| message.starts_with(*route)) {
-            return route.clone();
+        if let Some(route) = self.route_of(property, message) {
+            return format!("{route} ");
         }
         let lines: Vec<&str> = message.lines().take(LINES).collect();
         let text = lines.join(" ");
@@ -107,6 +108,15 @@ impl Kinds {
             shape.extend(tokens(&plain).filter(counts).map(|word| word.trim_end_matches('s')));
         }
         shape.into_iter().collect::<Vec<_>>().join(" ")
+    }
+
+    /// None unless a comparison with calm runs has found it.
+    fn route_of(&self, property: &str, message: &str) -> Option<&String> {
+        // `starts_again` is also judged of every program.
+        if Verdict::named(property)? != Verdict::StartsAgain && self.routes.len() == 1 {
+            return self.routes.first();
+        }
+        self.routes.iter().rfind(|route| released::summary(message, route).is_some())
     }
 
     fn is_name(&self, token: &str) -> bool {

@@ -403,8 +403,10 @@ impl Runs<'_> {
         let nearby = Nearby::of(self.check.runner, plan, &|other| self.options(other).engine, None);
         let Nearby::Fails { plan: other, outcome, message } = nearby else { return Ok(()) };
         let property = outcome.violation.as_deref().expect("it has failed").property;
-        if property == BEYOND_LIMITS || self.check.demands.accepted.iter().any(|it| it.fits(&other, property, &message))
-        {
+        // Only a run that is examined has the finding of a trial, which an acceptance is matched with.
+        let may_fit =
+            |it: &Acceptance| (other.has_trial() && it.property == property) || it.fits(&other, property, &message);
+        if property == BEYOND_LIMITS || self.check.demands.accepted.iter().any(may_fit) {
             return self.one(&other, origin).map(drop);
         }
         self.alarm.raise(self.check.plans, &other, property, &message);

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use dacapo_core::{
+    finding::{self, Finding, Severity, Verdict},
     readable::readable,
     trace::{InProgram, Record, What},
 };
@@ -11,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     engine::phases::simulator,
-    plan::{Aim, Trial},
+    finding::released,
     report::{Layout, Printer, Style},
 };
 
@@ -37,6 +38,9 @@ struct Route {
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     findings: BTreeSet<String>,
     has_warning: bool,
+    /// One of its trials has missed its step, or could not read its rows.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    has_blind_trial: bool,
     /// Why no trial of it has shown anything, if none has.
     untested: Option<String>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -50,7 +54,7 @@ struct Trials {
     failed: u64,
 }
 
-/// What a trial does to its request.
+/// The column in which a [kind of trial](finding::TrialKind) is counted.
 #[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -71,15 +75,15 @@ pub struct RouteRow<'a> {
     route: &'a Route,
 }
 
-impl TrialKind {
-    pub(crate) fn of(trial: &Trial) -> Self {
-        match &trial.aim {
-            // Only a slow provider keeps a step waiting before its rival is sent.
-            Some(Aim::Hold(hold)) if hold.lead_us == 0 => Self::Hold,
-            Some(Aim::Hold(_) | Aim::Unavailable(_) | Aim::Silence(_)) => Self::Provider,
-            Some(Aim::Twice { .. } | Aim::Swapped { .. }) => Self::Webhook,
-            None if trial.tried.len() > 1 => Self::Timing,
-            None => Self::Strike,
+impl From<finding::TrialKind> for TrialKind {
+    fn from(kind: finding::TrialKind) -> Self {
+        use finding::TrialKind as Kind;
+        match kind {
+            Kind::Hold | Kind::Delay => Self::Hold,
+            Kind::Timing => Self::Timing,
+            Kind::SlowCall | Kind::Unavailable | Kind::Silence => Self::Provider,
+            Kind::Strike => Self::Strike,
+            Kind::Twice | Kind::Swapped => Self::Webhook,
         }
     }
 }
@@ -180,7 +184,7 @@ impl Routes {
     }
 
     /// Takes a record of its one run.
-    pub(super) fn observe(&mut self, record: &Record) {
+    pub(crate) fn observe(&mut self, record: &Record) {
         match &record.what {
             What::Program(InProgram::Trial { route, is_race, untested }) => {
                 let tried = Route { raced: (*is_race).into(), untested: untested.clone(), ..Route::default() };
@@ -191,16 +195,26 @@ impl Routes {
             What::Said { .. } if record.node == simulator() => {
                 self.routes.values_mut().filter(|route| route.raced == 0).for_each(|route| route.struck = 1);
             }
-            What::Program(InProgram::Compared { warning: Some((name, about)), text, .. }) => {
-                for route in self.routes.values_mut() {
-                    route.has_warning = true;
-                    route.findings.extend(name.split_once(Self::ONLY_IF_STRICT).map(|(name, _)| name.to_owned()));
-                }
-                let instance = Instance { seed: None, text: text.clone() };
-                self.warnings.entry(name.clone()).or_default().insert(about.clone(), instance);
-            }
+            What::Program(InProgram::Found(finding)) if finding.severity != Severity::Violation => self.warn(finding),
             _ => {}
         }
+    }
+
+    fn warn(&mut self, finding: &Finding) {
+        let ((property, sentence), fails_if_strict) = (finding.verdict.words(), finding.severity == Severity::IfStrict);
+        for route in self.routes.values_mut() {
+            route.has_warning = true;
+            route.has_blind_trial |= finding.verdict.is_blind();
+            route.findings.extend(fails_if_strict.then(|| property.to_owned()));
+        }
+        let between = match finding.verdict {
+            _ if fails_if_strict => Self::ONLY_IF_STRICT,
+            Verdict::TwiceAsOnce | Verdict::InAnyOrder => " does not hold for what looks like a webhook: ",
+            _ => ": ",
+        };
+        let about = finding.host.as_ref().unwrap_or(&finding.route).clone();
+        let instance = Instance { seed: None, text: finding.to_string() };
+        self.warnings.entry([property, between, sentence].concat()).or_default().insert(about, instance);
     }
 
     /// Says which seed its one run had, and what that has violated.
@@ -228,6 +242,7 @@ impl Routes {
                 *trials = Trials { run: trials.run + more.run, failed: trials.failed + more.failed };
             }
             route.has_warning |= more.has_warning;
+            route.has_blind_trial |= more.has_blind_trial;
             route.untested = route.untested.take().min(more.untested.clone());
         }
         for (name, instances) in &other.warnings {
@@ -252,7 +267,9 @@ impl Routes {
 
     /// Whether a trial has missed its step, or could not read its rows.
     pub fn has_blind_trial(&self) -> bool {
-        self.warnings.keys().any(|warning| warning.starts_with("step_is_missed") || warning.starts_with("rows_unread"))
+        // The journal of an earlier release says so only in a heading.
+        self.routes.values().any(|route| route.has_blind_trial)
+            || self.warnings.keys().filter_map(|heading| released::warned_of(heading)).any(Verdict::is_blind)
     }
 
     fn untested(&self) -> usize {

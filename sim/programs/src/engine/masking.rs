@@ -47,10 +47,7 @@ pub(super) fn mask_run(recorded: &mut Recorded, hosts: &[HostSpec], plan: &Parse
     }
     let mut known = given_secrets(hosts, plan);
     if let Some(violation) = &mut recorded.violation {
-        // Findings are grouped and accepted by the route at the start of their message.
-        let route = plan.trial().map(|trial| trial.route.as_str()).filter(|it| violation.message.starts_with(it));
-        let (route, rest) = violation.message.split_at(route.map_or(0, str::len));
-        violation.message = format!("{route}{}", without(rest, &known));
+        violation.message = without(&violation.message, &known);
     }
     known.extend(path_tokens(&recorded.records, hosts).into_iter().take(PATH_TOKENS_MAX));
     for record in &mut recorded.records {
@@ -58,7 +55,7 @@ pub(super) fn mask_run(recorded: &mut Recorded, hosts: &[HostSpec], plan: &Parse
     }
 }
 
-pub(crate) fn mask_record(what: &mut What, known: &BTreeSet<String>) {
+fn mask_record(what: &mut What, known: &BTreeSet<String>) {
     let mask = |text: &mut String| *text = without(text, known);
     match what {
         What::Said { text }
@@ -67,9 +64,7 @@ pub(crate) fn mask_record(what: &mut What, known: &BTreeSet<String>) {
         | What::OperationAnswered { body: text, .. }
         | What::Program(InProgram::Warning { text, .. } | InProgram::Exited { said: text, .. }) => mask(text),
         What::OperationSent { path, body, .. } => [path, body].into_iter().for_each(mask),
-        What::Program(InProgram::Compared { text, done, difference, .. }) => {
-            done.iter_mut().chain(difference).chain([text]).for_each(mask);
-        }
+        What::Program(InProgram::Found(finding)) => finding.mask(&|text| without(text, known)),
         _ => {}
     }
 }

@@ -17,7 +17,6 @@ use super::{Move, ParsedPlan, Part, Script, plans::calm_with, wait_us};
 use crate::{
     protocols::secrets::masked,
     run_request::{RunRequest, Task},
-    trials::judge::Kind,
 };
 
 /// A request, and all moves up to the next one. The first leg has no request.
@@ -99,7 +98,7 @@ pub(crate) fn split(request: &RunRequest) -> Option<(Script, Script)> {
 pub(crate) fn complete(what: &mut What, trial: &Trial) {
     match what {
         What::Program(InProgram::Trial { route, is_race, untested }) => {
-            (*route, *is_race, *untested) = (trial.route.clone(), Kind::of(trial).is_race(), trial.untested.clone());
+            (*route, *is_race, *untested) = (trial.route.clone(), trial.kind().is_race(), trial.untested.clone());
         }
         What::OperationSent { path, body, .. } => {
             mask(path, trial);

@@ -18,7 +18,6 @@ use crate::{
     probe::EventId,
     run_request::{Ending, Line, Packet, Task},
     script::{ANSWER, IDLE, MESSAGE, Moment, Script, Stage},
-    trials::judge::Kind,
 };
 
 /// So many moments of a request are told.
@@ -42,7 +41,7 @@ pub(super) struct Tried {
 impl Run<'_> {
     pub(super) fn start_player(&mut self, script: Script) -> io::Result<()> {
         let trial = self.details.trial.clone().unwrap_or_default();
-        let (route, is_race, untested) = (trial.route.clone(), Kind::of(&trial).is_race(), trial.untested.clone());
+        let (route, is_race, untested) = (trial.route.clone(), trial.kind().is_race(), trial.untested.clone());
         self.record(&simulator(), What::Program(InProgram::Trial { route, is_race, untested }))?;
         let player = Player::of(self.request, trial);
         self.begin_life(self.customers(), Code::Function(Vec::new(), Box::new(move || player.run(script))))

@@ -4,12 +4,21 @@
 
 use std::sync::{Arc, OnceLock};
 
-use dacapo_core::{Timestamp, digest::digest_of, trace::What};
+use dacapo_core::{
+    Timestamp,
+    digest::digest_of,
+    finding::{Finding, Severity},
+    trace::{InProgram, What},
+};
 use dacapo_harness::{
-    Outcome, Plan, PlanError, Profile, RunOptions, Runner, engine::phases, recorder::Recorder, secrets::masked,
+    Outcome, Plan, PlanError, Profile, RunOptions, Runner,
+    engine::phases,
+    finding::message,
+    recorder::Recorder,
+    secrets::{masked, without},
     verify::Calls,
 };
-use dacapo_properties::{Judged, Scenario};
+use dacapo_properties::{Judged, Scenario, Violation};
 
 use super::{Runs, Test, judge};
 use crate::{
@@ -87,17 +96,22 @@ impl<S: Scenario> TrialRunner<S> {
             runs.expect_confirmation(plan, script);
         }
         let (mut run, mut recorder) = self.engine.run(&request, options, calls);
-        let compared = self.compare(plan, &mut run, &mut recorder, calls);
+        let (compared, finding) = self.compare(plan, &mut run, &mut recorder, calls);
         self.clear_usual_refusals(plan, &mut run);
         let mut carried = run.end(&request, recorder)?;
         carried.recorded.judged.extend(compared);
         if let Some((trial, violation)) = plan.trial().zip(carried.recorded.violation.as_deref_mut()) {
             self.engine.branches.confirm(&[digest_of(0, &(&trial.route, violation.property))], &run.played.receipt);
-            if !violation.message.starts_with(&trial.route) {
-                violation.message = masked(&violation.message, &trial.secrets);
-            }
+            violation.message = masked(&violation.message, &trial.secrets);
         }
-        self.engine.outcome(plan, &run, carried, options).unless_mistaken()
+        let mut outcome = self.engine.outcome(plan, &run, carried, options);
+        // A finding is masked field by field, and keeps the route by which it is accepted.
+        if let Some((finding, violation)) = finding.zip(outcome.violation.as_deref_mut())
+            && finding.violates(violation.property)
+        {
+            violation.message = message(&finding);
+        }
+        outcome.unless_mistaken()
     }
 
     /// What the simulator refuses in a calm run too cannot be why a trial differs from that.
@@ -110,9 +124,15 @@ impl<S: Scenario> TrialRunner<S> {
         }
     }
 
-    /// Compares a trial that has run with calm runs, and records what that finds. Returns what was judged.
-    fn compare(&self, plan: &ParsedPlan, run: &mut Run, recorder: &mut Recorder, calls: &mut Calls) -> Vec<Judged> {
-        let Some(trial) = plan.trial() else { return Vec::new() };
+    /// Compares a trial that has run with calm runs, and records what that finds. Returns what was judged and found.
+    fn compare(
+        &self,
+        plan: &ParsedPlan,
+        run: &mut Run,
+        recorder: &mut Recorder,
+        calls: &mut Calls,
+    ) -> (Vec<Judged>, Option<Finding>) {
+        let Some(trial) = plan.trial() else { return (Vec::new(), None) };
         let played = &run.played;
         let story = match &run.ending {
             Some(Ending::Done) => self.calm_runs().and_then(|runs| judge::judge(&runs, plan, trial, played)),
@@ -122,20 +142,22 @@ impl<S: Scenario> TrialRunner<S> {
                 let is_at_start = matches!(ending, Ending::DoesNotRestart(_)) || is_unasked;
                 Ok(judge::after_power_cut(plan, trial, played, is_at_start, &masked(how, &trial.secrets)))
             }
-            _ => return Vec::new(),
+            _ => return (Vec::new(), None),
         };
-        let step = recorder.step();
+        let (step, mut found) = (recorder.step(), None);
         match story {
             Ok(None) => {}
             Ok(Some(story)) => {
-                calls.set_differing(story.differing.clone());
-                let (compared, violation) = story.at(step + 1);
-                let mut what = What::Program(compared);
-                // Warnings are counted as they are recorded.
-                masking::mask_record(&mut what, &masking::given_secrets(&self.engine.system.hosts, plan));
+                calls.set_differing(story.differing);
+                let finding = found.insert(story.finding);
+                // Taps see a record before those of the whole run are masked.
+                let secrets = masking::given_secrets(&self.engine.system.hosts, plan);
+                finding.mask(&|text| without(text, &secrets));
+                let what = What::Program(InProgram::Found(Box::new(finding.clone())));
                 recorder.record(Timestamp(run.now_us), &phases::simulator(), what);
-                if let Some(violation) = violation {
-                    recorder.accuse(violation);
+                if finding.severity == Severity::Violation {
+                    let ((property, sentence), message) = (finding.verdict.words(), message(finding));
+                    recorder.accuse(Violation { property, sentence, step: step + 1, message, steps: story.steps });
                 }
                 run.ending = Some(Ending::Done);
             }
@@ -150,6 +172,6 @@ impl<S: Scenario> TrialRunner<S> {
             checks: u64::from(is_checked),
             sometimes: Vec::new(),
         };
-        judge::checked_properties(trial, played).map(judged).collect()
+        (judge::checked_properties(trial, played).map(judged).collect(), found)
     }
 }

@@ -8,7 +8,12 @@ use std::{
 };
 
 use dacapo_core::digest::digest_of;
-use dacapo_harness::{Plan, finding::Place, plan::Trial};
+use dacapo_harness::{
+    Plan,
+    finding::Place,
+    plan::Trial,
+    secrets::{masked, without},
+};
 
 use super::{
     Test,
@@ -21,7 +26,7 @@ use super::{
     },
 };
 use crate::{
-    engine::{Branches, Engine},
+    engine::{Branches, Engine, masking::given_secrets},
     error::ForkServerError,
     program::Program,
     scenario::ProgramScenario,
@@ -143,7 +148,14 @@ impl Runs {
             // What a request deletes shows only where it is lost.
             runs.push(self.play_once(&calm(plan, &trial), Script::of(&trial, Way::Lost, REST_US)));
         }
-        runs.iter().flatten().flat_map(|run| rules.visible(&trial, run)).collect()
+        // They are masked as those of a finding are, since a bug of an earlier release has only the masked names.
+        let (given, mut visible) = (given_secrets(&self.engine.system.hosts, plan), BTreeSet::new());
+        for mut location in runs.iter().flatten().flat_map(|run| rules.visible(&trial, run)) {
+            location.mask_data(&|name| masked(name, &trial.secrets));
+            location.mask(&|name| without(name, &given));
+            visible.insert(location.into());
+        }
+        visible
     }
 
     /// Adds the calm confirmation to the script of a plan that tries one request. The judge reports it if that run fails.

@@ -23,12 +23,13 @@ mod undone;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use dacapo_core::finding::Line;
 use dacapo_picture::detail::{Action, Kind, Request};
 
 use self::abridge::{abridged, without_folders, without_times};
 pub(crate) use self::undone::add_undone;
 use super::Past;
-use crate::plan::Trial;
+use crate::plan::TrialOutline;
 
 /// Of a statement or a call on a file, and of a reply.
 const TEXT_CHARS_MAX: usize = 120;
@@ -41,8 +42,7 @@ pub(super) const ERROR_CHARS_MAX: usize = 300;
 pub(super) struct Cause<'a> {
     /// The requests that it is about, in the order of their letters.
     pub(super) requests: Vec<Request<'a>>,
-    /// Those that belong to the one above begin with spaces.
-    pub(super) lines: Vec<String>,
+    pub(super) lines: Vec<Line>,
     /// The actions behind the lines.
     pub(super) told: BTreeSet<u64>,
     /// Those of them that decide.
@@ -61,7 +61,7 @@ struct Facts<'a, 'p> {
 
 impl<'a> Cause<'a> {
     /// `named` are steps of the requests that the violation rests on. In a trial they are the tried ones.
-    pub(super) fn of(past: &Past<'a>, named: &[u64], trial: Option<&Trial>) -> Self {
+    pub(super) fn of(past: &Past<'a>, named: &[u64], trial: Option<&TrialOutline>) -> Self {
         if past.detail.actions.is_empty() || past.is_about_events() {
             return Self::default();
         }

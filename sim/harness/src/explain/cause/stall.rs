@@ -8,6 +8,7 @@ use std::{
 
 use dacapo_core::{
     NodeName,
+    finding::LineKind::{Detail, Heading, Sentence, Step},
     trace::{InProgram, What},
 };
 use dacapo_picture::{
@@ -38,16 +39,18 @@ pub(super) fn tell<'a>(facts: &Facts<'a, '_>) -> Cause<'a> {
         if waits.is_empty() || (is_client && !facts.past.names(host.as_str())) {
             continue;
         }
-        let mut lines = vec![format!("{host} waits: {}", waits.join("; "))];
+        let mut lines = vec![Heading.line(format!("{host} waits: {}", waits.join("; ")))];
         let output = last_error(facts, host, since.max(begun.map_or(0, |it| it.step)), !is_database);
         let calls = if is_client { Vec::new() } else { calls(facts, &own, cause.requests.first()) };
-        lines.extend(output.into_iter().chain(calls).map(|line| format!("    {line}")));
+        lines.extend(output.into_iter().chain(calls).map(|text| Detail.line(text)));
         hosts.push(lines);
     }
     hosts.sort_by_key(|lines| Reverse(lines.len()));
     let others = hosts.split_off(hosts.len().min(HOSTS_MAX)).len() as u64;
     cause.lines.extend(hosts.concat());
-    cause.lines.extend((others > 0).then(|| format!("(The trace has {}.)", count(others, "more host", "more hosts"))));
+    if others > 0 {
+        cause.lines.push(Sentence.line(format!("(The trace has {}.)", count(others, "more host", "more hosts"))));
+    }
     cause
 }
 
@@ -63,13 +66,13 @@ fn last_request<'a>(facts: &Facts<'a, '_>) -> Option<Cause<'a>> {
     let mut seen = BTreeSet::new();
     let last = request.actions.iter().rev().filter(is_step).filter(|it| seen.insert(&it.text));
     let last: Vec<&Action> = last.take(STEPS_MAX).copied().collect();
-    let line = |it: &&Action| format!("    A{} {}", if it.is_guess { '?' } else { ' ' }, steps::line(facts, it));
+    let line = |it: &&Action| Step.line(format!("A{} {}", if it.is_guess { '?' } else { ' ' }, steps::line(facts, it)));
     let head = match last[..] {
         [] => return None,
         [only] if only.is_http() => format!("For A, {} sent no message and used no file:", only.peer),
         _ => "What A did last:".to_owned(),
     };
-    let lines = [head].into_iter().chain(last.iter().rev().map(line)).collect();
+    let lines = [Heading.line(head)].into_iter().chain(last.iter().rev().map(line)).collect();
     Some(Cause {
         requests: vec![request.clone()],
         lines,

@@ -2,7 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use dacapo_core::trace::{InProgram, What};
+use dacapo_core::{
+    finding::LineKind::{Detail, Heading, Pattern, Step},
+    trace::{InProgram, What},
+};
 use dacapo_picture::{
     detail::{Action, Kind, Request, values},
     words::count,
@@ -26,7 +29,7 @@ pub(super) fn tell<'a>(facts: &Facts<'a, '_>, mut focus: Focus<'a, '_>, named: &
     if let (Some(object), Why::Race(..), true) = (choice.decision.contested, &focus.why, facts.is_trial) {
         focus.why = Why::Race(object, 0);
     }
-    let (mut lines, deciding) = (vec![heading(facts, &focus, &choice)], deciding_words(facts, &choice));
+    let (mut lines, deciding) = (vec![Heading.line(heading(facts, &focus, &choice))], deciding_words(facts, &choice));
     for action in &choice.steps {
         let (letter, whose) = owner(facts, &focus, action);
         let mark = if action.is_guess { '?' } else { ' ' };
@@ -38,7 +41,7 @@ pub(super) fn tell<'a>(facts: &Facts<'a, '_>, mut focus: Focus<'a, '_>, named: &
             _ => String::new(),
         };
         let (words, remark) = (words(facts, action, &deciding), remark(facts, action, &focus.why));
-        lines.push(format!("    {letter}{mark} {words}{remark}{whose}{when}"));
+        lines.push(Step.line(format!("{letter}{mark} {words}{remark}{whose}{when}")));
         if action.at > previous.at {
             previous = action;
         }
@@ -46,19 +49,19 @@ pub(super) fn tell<'a>(facts: &Facts<'a, '_>, mut focus: Focus<'a, '_>, named: &
     if let Why::Lost(record) = focus.why
         && let What::Program(lost) = &record.what
     {
-        lines.push(format!("       {}: {lost}", record.node));
+        lines.push(Step.line(format!("   {}: {lost}", record.node)));
     }
     let Choice { steps, mut undone, decision, .. } = choice;
     let decides: BTreeSet<u64> = decision.steps.iter().map(|it| it.id).collect();
     if !undone.is_empty() {
         let more = (undone.len() > UNDONE_MAX).then(|| format!(" ({UNDONE_MAX} of {} steps)", undone.len()));
-        lines.push(format!("Left undone, of what it does without faults{}:", more.unwrap_or_default()));
+        lines.push(Heading.line(format!("Left undone, of what it does without faults{}:", more.unwrap_or_default())));
         undone.sort_by_key(|it| !decides.contains(&it.id));
         undone.truncate(UNDONE_MAX);
         undone.sort_by_key(|it| it.id);
-        lines.extend(undone.iter().map(|it| format!("       {}", words(facts, it, &deciding))));
+        lines.extend(undone.iter().map(|it| Detail.line(format!("   {}", words(facts, it, &deciding)))));
     }
-    lines.extend(decision.pattern);
+    lines.extend(decision.pattern.map(|text| Pattern.line(text)));
     let first = focus.requests.iter().filter_map(|it| it.actions.iter().find(|it| !it.is_routine()));
     let told = steps.iter().chain(first).map(|it| it.id).collect();
     Cause { requests: focus.requests.into_iter().cloned().collect(), lines, told, deciding: decides }
@@ -110,8 +113,8 @@ pub(super) fn add_last_of_host(facts: &Facts<'_, '_>, cause: &mut Cause<'_>) {
     });
     let last: Vec<&Action> = own.take(LAST_STEPS_MAX).collect();
     if last.first().is_some_and(|it| !cause.told.contains(&it.id)) {
-        cause.lines.push(format!("What {} did last:", end.node));
-        cause.lines.extend(last.iter().rev().map(|it| format!("       {}", line(facts, it))));
+        cause.lines.push(Heading.line(format!("What {} did last:", end.node)));
+        cause.lines.extend(last.iter().rev().map(|it| Detail.line(format!("   {}", line(facts, it)))));
     }
 }
 

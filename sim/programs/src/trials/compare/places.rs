@@ -2,10 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use dacapo_harness::{
-    finding::Place,
-    plan::{FieldClass, FieldPath, FieldScope, PathStep, Trial},
-};
+use dacapo_core::finding::Location;
+use dacapo_harness::plan::{FieldClass, FieldPath, FieldScope, PathStep, Trial};
 
 use super::{Difference, Origin, Rules, calls, difference::Change, rows, sentence::path_in_words};
 use crate::{
@@ -20,8 +18,8 @@ use crate::{
 pub(in crate::trials) fn wrong_values<'a>(
     trial: &Trial,
     differences: impl Iterator<Item = &'a Difference>,
-) -> BTreeSet<BTreeSet<Place>> {
-    let mut values: Vec<(&Difference, BTreeSet<Place>)> = Vec::new();
+) -> BTreeSet<BTreeSet<Location>> {
+    let mut values: Vec<(&Difference, BTreeSet<Location>)> = Vec::new();
     for difference in differences {
         let place = place_of(trial, difference);
         match values.iter_mut().find(|(first, _)| is_same_value(first, difference)) {
@@ -34,26 +32,26 @@ pub(in crate::trials) fn wrong_values<'a>(
 
 impl Rules {
     /// The places of a calm run at which a difference would be a violation.
-    pub(in crate::trials) fn visible(&self, trial: &Trial, calm: &Played) -> BTreeSet<Place> {
+    pub(in crate::trials) fn visible(&self, trial: &Trial, calm: &Played) -> BTreeSet<Location> {
         let mut visible = BTreeSet::new();
         for heard in calm.heard.iter().filter(|heard| !matches!(heard.part, Part::Before | Part::Unheard)) {
             let (route, mut paths) = (route_of(trial, heard.id), BTreeSet::new());
-            visible.insert(Place::of_status(route));
+            visible.insert(Location::of_status(route));
             if heard.answer.status < 400 && !self.is_unstable(&FieldScope::Request(heard.id), &[]) {
                 add_paths(&self.classified_response(heard), &mut Vec::new(), &mut paths);
             }
-            visible.extend(paths.iter().map(|path| Place::in_response(&field_of(trial, path), route)));
+            visible.extend(paths.iter().map(|path| Location::in_response(&field_of(path), route)));
         }
         for table in calm.readings.iter().flat_map(|reading| &reading.tables) {
             let scope = FieldScope::Table(table.name.clone());
             if trial.state_tables.contains(&table.name) && self.compares(&scope, &[]) {
                 let columns = table.columns.iter().filter(|it| self.compares(&scope, &rows::path_of(&it.name)));
-                visible.extend(columns.map(|column| Place::in_table(Some(&column.name), &table.name)));
-                visible.insert(Place::in_table(None, &table.name));
+                visible.extend(columns.map(|column| Location::in_table(Some(&column.name), &table.name)));
+                visible.insert(Location::in_table(None, &table.name));
             }
         }
         for calls in calls::by_route(self, [calm, calm], &|_| true) {
-            visible.insert(Place::of_calls(&masked(&calls.route, &trial.secrets), calls.provider.as_str()));
+            visible.insert(Location::of_calls(&without_values(&calls.route), calls.provider.as_str()));
         }
         visible
     }
@@ -76,21 +74,21 @@ fn is_same_value(one: &Difference, other: &Difference) -> bool {
         && !is_neighbour
 }
 
-fn place_of(trial: &Trial, Difference { origin, path, change, .. }: &Difference) -> Place {
+fn place_of(trial: &Trial, Difference { origin, path, change, .. }: &Difference) -> Location {
     match origin {
         Origin::Response { operation, .. } => {
             let route = route_of(trial, (operation % Trial::IDS) as u32);
             if matches!(change, Change::Status { .. }) {
-                Place::of_status(route)
+                Location::of_status(route)
             } else {
-                Place::in_response(&field_of(trial, path), route)
+                Location::in_response(&field_of(path), route)
             }
         }
         Origin::Table { name, .. } => {
             let column = path.iter().find_map(|it| if let PathStep::Field(name) = it { Some(&**name) } else { None });
-            Place::in_table(column.filter(|_| !matches!(change, Change::Duplicates { .. })), name)
+            Location::in_table(column.filter(|_| !matches!(change, Change::Duplicates { .. })), name)
         }
-        Origin::Call { provider, route, .. } => Place::of_calls(&masked(route, &trial.secrets), provider.as_str()),
+        Origin::Call { provider, route, .. } => Location::of_calls(&without_values(route), provider.as_str()),
     }
 }
 
@@ -98,8 +96,13 @@ fn route_of(trial: &Trial, id: u32) -> &str {
     trial.request(id).map_or("", |request| &request.route)
 }
 
-fn field_of(trial: &Trial, path: &[PathStep]) -> String {
-    masked(path_in_words(path).trim_end_matches("[]"), &trial.secrets)
+fn field_of(path: &[PathStep]) -> String {
+    without_values(path_in_words(path).trim_end_matches("[]"))
+}
+
+/// The value of a secret field, as in `token=4711`, is no part of a name.
+fn without_values(name: &str) -> String {
+    masked(name, &BTreeSet::new())
 }
 
 /// Adds the paths of a tree at which it has no noise.

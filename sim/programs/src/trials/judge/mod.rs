@@ -45,16 +45,18 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
-use dacapo_core::digest::digest_of;
+use dacapo_core::{
+    digest::digest_of,
+    finding::{Location, Severity, TrialKind, Verdict},
+};
 use dacapo_harness::{
-    Harm, Plan, finding,
+    Harm, Plan,
     plan::{Aim, Hold, Trial},
 };
 
-use self::story::Story;
+pub(crate) use self::verdict::checked_properties;
 pub use self::verdict::{ALL_TRIAL_PROPERTIES, TRIAL_PROPERTIES};
-pub(crate) use self::verdict::{Kind, checked_properties};
-pub(super) use self::verdict::{Severity, Verdict};
+use self::{story::Story, verdict::severity_of};
 use super::{
     choose::strikes,
     compare::{Difference, Rules, wrong_values},
@@ -68,8 +70,8 @@ const ONLY_FIRST: Way = Way::InTurn(&[0]);
 const IN_ORDER: Way = Way::InTurn(&[0, 1]);
 const REVERSED: Way = Way::InTurn(&[1, 0]);
 
-/// What is wrong with a run.
-pub(super) struct Finding {
+/// What is wrong with a run, with all its evidence. `story` makes a finding of it.
+pub(super) struct Ruling {
     pub(super) verdict: Verdict,
     /// The calm runs that could have explained it.
     pub(super) mismatches: Vec<Mismatch>,
@@ -103,7 +105,7 @@ enum Conditions {
 }
 
 /// The error says why a calm run has failed.
-type Judgement = Result<Option<Finding>, String>;
+type Judgement = Result<Option<Ruling>, String>;
 
 /// Makes a run with this rest before its look.
 type Play<'a> = &'a dyn Fn(Conditions, Way, u64) -> Result<Arc<Played>, String>;
@@ -132,26 +134,26 @@ pub(crate) fn judge(runs: &Runs, plan: &Plan, trial: &Trial, run: &Played) -> Re
         }
     };
     let judge = Judge { play, plan, trial, rules: Rules::of(trial, &runs.test.ignored), rest_us: REST_US };
-    let Some(finding) = judge.decide(run, &runs.examined)?.or_else(|| missed_step(trial, run)) else { return Ok(None) };
+    let Some(ruling) = judge.decide(run, &runs.examined)?.or_else(|| missed_step(trial, run)) else { return Ok(None) };
     let baseline = |mismatch: &Mismatch| play(Conditions::Calm, mismatch.way, REST_US);
-    let is_violation = matches!(finding.verdict.severity(trial), Severity::Violation);
-    let baselines = finding.mismatches.iter().filter(|_| is_violation).map(baseline).collect::<Result<Vec<_>, _>>()?;
+    let is_violation = matches!(severity_of(ruling.verdict, trial), Severity::Violation);
+    let baselines = ruling.mismatches.iter().filter(|_| is_violation).map(baseline).collect::<Result<Vec<_>, _>>()?;
     let receipts = run.receipt.iter().chain(baselines.iter().filter_map(|calm| calm.receipt.as_ref()));
-    runs.branches().confirm(&finding.marks(trial), receipts);
-    Ok(Some(story::of(plan, trial, run, &finding)))
+    runs.branches().confirm(&ruling.marks(trial), receipts);
+    Ok(Some(story::of(plan, trial, run, &ruling)))
 }
 
 /// A saved trial would pass in silence once a change has renamed its step.
-fn missed_step(trial: &Trial, run: &Played) -> Option<Finding> {
+fn missed_step(trial: &Trial, run: &Played) -> Option<Ruling> {
     let has_step = matches!(trial.aim, Some(Aim::Hold(_) | Aim::Unavailable(_) | Aim::Silence(_)));
-    (has_step && run.hit.is_none()).then(|| Finding::bare(Verdict::StepIsMissed))
+    (has_step && run.hit.is_none()).then(|| Ruling::bare(Verdict::StepIsMissed))
 }
 
 /// The finding for a run that ends since a host does not get over a power cut. None if the trial demands durability.
 pub(crate) fn after_power_cut(plan: &Plan, trial: &Trial, run: &Played, is_at_start: bool, how: &str) -> Option<Story> {
     let verdict = if is_at_start { Verdict::StartsAgain } else { Verdict::LostAtPowerCut };
     (run.struck.is_some() && excuses_power_cut(plan, trial))
-        .then(|| story::of(plan, trial, run, &Finding::bare(verdict)).ending(how))
+        .then(|| story::of(plan, trial, run, &Ruling::bare(verdict)).ending(how))
 }
 
 /// The defaults of many stores lose the last moments before a power cut, and would fail every request.
@@ -159,21 +161,16 @@ fn excuses_power_cut(plan: &Plan, trial: &Trial) -> bool {
     !trial.demands_durability && plan.faults.iter().any(|fault| matches!(fault.what, Harm::PowerCut { .. }))
 }
 
-impl Finding {
+impl Ruling {
     /// One that rests on no comparison.
     const fn bare(verdict: Verdict) -> Self {
         Self { verdict, mismatches: Vec::new() }
     }
 
-    /// The last line of its message, which names the places that differ.
-    pub(super) fn last_line(&self, trial: &Trial) -> String {
-        finding::last_line(&self.wrong_values(trial))
-    }
-
     /// Digests of which equal findings share one. Only violations are told apart by their places.
     fn marks(&self, trial: &Trial) -> Vec<u64> {
         let (kind, values) = (digest_of(0, &(&trial.route, self.verdict)), self.wrong_values(trial));
-        if values.is_empty() || self.verdict.severity(trial) != Severity::Violation {
+        if values.is_empty() || severity_of(self.verdict, trial) != Severity::Violation {
             return vec![kind];
         }
         values.iter().flatten().map(|place| digest_of(kind, place)).collect()
@@ -181,10 +178,10 @@ impl Finding {
 
     /// A race is measured by the nearest order, since the others differ by design. What is half done lies between its calm runs,
     /// so all of those count.
-    fn wrong_values(&self, trial: &Trial) -> BTreeSet<BTreeSet<finding::Place>> {
+    fn wrong_values(&self, trial: &Trial) -> BTreeSet<BTreeSet<Location>> {
         let mismatches = match self.nearest() {
             _ if trial.revision == 0 => &[],
-            Some(nearest) if Kind::of(trial).is_race() => std::slice::from_ref(nearest),
+            Some(nearest) if trial.kind().is_race() => std::slice::from_ref(nearest),
             _ => &self.mismatches[..],
         };
         wrong_values(trial, mismatches.iter().flat_map(|mismatch| &mismatch.differences))
@@ -208,23 +205,23 @@ impl Judge<'_> {
             return Ok(None);
         }
         let known = self.rules.clone();
-        let finding = self.without_noise(run)?;
+        let ruling = self.without_noise(run)?;
         // A saved trial of revision 0 knows noise by its name alone, which says nothing of the campaign's trials.
         if self.trial.revision > 0 {
             examined.noise().extend(self.rules.noise_since(&known));
         }
-        let Some(mut finding) = finding else { return self.unread_rows(run) };
+        let Some(mut ruling) = ruling else { return self.unread_rows(run) };
         if excuses_power_cut(self.plan, self.trial) {
-            if finding.verdict.may_mend() {
-                finding.verdict =
+            if ruling.verdict.may_mend() {
+                ruling.verdict =
                     if stays_silent(self.trial, run) { Verdict::StartsAgain } else { Verdict::LostAtPowerCut };
             }
-        } else if finding.verdict == Verdict::ForgetsAtRestart {
-            finding.verdict = self.unless_saved_late(&finding)?;
-        } else if finding.verdict.may_mend() && self.mends_late(run)? {
-            (finding.verdict, self.rest_us) = (Verdict::MendsLate, REST_US);
+        } else if ruling.verdict == Verdict::ForgetsAtRestart {
+            ruling.verdict = self.unless_saved_late(&ruling)?;
+        } else if ruling.verdict.may_mend() && self.mends_late(run)? {
+            (ruling.verdict, self.rest_us) = (Verdict::MendsLate, REST_US);
         }
-        self.unless_it_hides_a_repeated_call(run, finding).map(Some)
+        self.unless_it_hides_a_repeated_call(run, ruling).map(Some)
     }
 
     /// A saved trial would pass in vain once its route or its password has changed.
@@ -254,21 +251,21 @@ impl Judge<'_> {
         }
         let calm = self.calm(self.carried_out())?;
         let is_new = run.unread().keys().any(|store| !calm.unread().contains_key(store));
-        Ok(is_new.then(|| Finding::bare(Verdict::RowsUnread)))
+        Ok(is_new.then(|| Ruling::bare(Verdict::RowsUnread)))
     }
 
     /// A trial reaches states that the test does not, with noise of their own.
     fn without_noise(&mut self, run: &Played) -> Judgement {
         let mut varied = Vec::new();
         loop {
-            let finding = match Kind::of(self.trial) {
-                Kind::Race => self.race(run)?,
-                Kind::Twice | Kind::Swapped => self.webhook(run)?,
-                Kind::Strike | Kind::Delay => self.strike(run)?,
-                Kind::Unavailable | Kind::Silence => self.failing_provider(run)?,
+            let ruling = match self.trial.kind() {
+                TrialKind::Timing | TrialKind::Hold | TrialKind::SlowCall => self.race(run)?,
+                TrialKind::Twice | TrialKind::Swapped => self.webhook(run)?,
+                TrialKind::Strike | TrialKind::Delay => self.strike(run)?,
+                TrialKind::Unavailable | TrialKind::Silence => self.failing_provider(run)?,
             };
-            let nearest = finding.as_ref().and_then(Finding::nearest).map(|mismatch| mismatch.way);
-            let Some(way) = nearest.filter(|way| !varied.contains(way)) else { return Ok(finding) };
+            let nearest = ruling.as_ref().and_then(Ruling::nearest).map(|mismatch| mismatch.way);
+            let Some(way) = nearest.filter(|way| !varied.contains(way)) else { return Ok(ruling) };
             varied.push(way);
             let (one, other) = (self.calm(way)?, (self.play)(Conditions::Varied, way, self.rest_us)?);
             self.rules.learn([&one, &other]);
@@ -282,19 +279,19 @@ impl Judge<'_> {
         if self.rules.between(&late, run).is_empty() {
             return Ok(false);
         }
-        let stays_wrong = self.without_noise(&late)?.is_some_and(|finding| finding.verdict.may_mend());
+        let stays_wrong = self.without_noise(&late)?.is_some_and(|ruling| ruling.verdict.may_mend());
         Ok(!stays_wrong && !self.expires()?)
     }
 
     /// What is confirmed at once and saved some seconds later is not meant to live only in memory.
-    fn unless_saved_late(&mut self, finding: &Finding) -> Result<Verdict, String> {
-        if !matches!(finding.mismatches[..], [Mismatch { way: ONLY_FIRST, .. }]) {
-            return Ok(finding.verdict);
+    fn unless_saved_late(&mut self, ruling: &Ruling) -> Result<Verdict, String> {
+        if !matches!(ruling.mismatches[..], [Mismatch { way: ONLY_FIRST, .. }]) {
+            return Ok(ruling.verdict);
         }
         self.rest_us = LONG_REST_US;
         let late = (self.play)(Conditions::OfTrial, Way::AsTried, self.rest_us)?;
         let verdict = self.without_noise(&late)?.map(|late| late.verdict);
-        Ok(verdict.filter(|verdict| verdict.may_mend()).unwrap_or(finding.verdict))
+        Ok(verdict.filter(|verdict| verdict.may_mend()).unwrap_or(ruling.verdict))
     }
 
     /// Whether the effect of the tried requests is gone after the long rest, as that of a reservation.

@@ -9,7 +9,7 @@
 
 use dacapo_harness::plan::Aim;
 
-use super::{Finding, Judge, Judgement, Mismatch, ONLY_FIRST, Verdict, weight::excess_of};
+use super::{Judge, Judgement, Mismatch, ONLY_FIRST, Ruling, Verdict, weight::excess_of};
 use crate::{
     script::{Footprint, Part, Played, Resource, Way},
     trials::compare::{CallExcess, Difference},
@@ -18,24 +18,23 @@ use crate::{
 impl Judge<'_> {
     pub(super) fn failing_provider(&self, run: &Played) -> Judgement {
         if run.hit.as_ref().is_some_and(|hit| hit.still_waits) {
-            return Ok(Some(Finding::bare(Verdict::CallTimesOut)));
+            return Ok(Some(Ruling::bare(Verdict::CallTimesOut)));
         }
-        let Some(mut finding) = self.strike(run)? else { return Ok(None) };
+        let Some(mut ruling) = self.strike(run)? else { return Ok(None) };
         let is_of_one_attempt = |it: &&Mismatch| matches!(it.way, ONLY_FIRST | Way::Lost);
-        let Some(once) = finding.mismatches.iter().find(is_of_one_attempt).filter(|_| finding.verdict.may_mend())
-        else {
-            return Ok(Some(finding));
+        let Some(once) = ruling.mismatches.iter().find(is_of_one_attempt).filter(|_| ruling.verdict.may_mend()) else {
+            return Ok(Some(ruling));
         };
         let is_dropped = |it: &Difference| excess_of(it) == Some(CallExcess::MissingInDoubt);
         if once.way == ONLY_FIRST
             && once.differences.iter().any(is_dropped)
             && once.differences.iter().all(|it| is_dropped(it) || it.is_loss())
         {
-            finding.verdict = Verdict::NoCallDropped;
+            ruling.verdict = Verdict::NoCallDropped;
         } else if self.writes_after_failure(run) && !self.repeats_a_call(run, once)? {
-            finding.verdict = Verdict::FailureIsRecorded;
+            ruling.verdict = Verdict::FailureIsRecorded;
         }
-        Ok(Some(finding))
+        Ok(Some(ruling))
     }
 
     fn writes_after_failure(&self, run: &Played) -> bool {

@@ -5,7 +5,7 @@
 use dacapo_harness::plan::{Piece, TrialRequest};
 
 use super::{
-    Conditions, Finding, IN_ORDER, Judge, Judgement, Kind, Mismatch, ONLY_FIRST, REVERSED, Verdict,
+    Conditions, IN_ORDER, Judge, Judgement, Mismatch, ONLY_FIRST, REVERSED, Ruling, TrialKind, Verdict,
     weight::{Fit, excess_of, is_of_response},
 };
 use crate::{
@@ -20,7 +20,7 @@ const ONLY_SECOND: Way = Way::InTurn(&[1]);
 struct Search {
     /// One explains the state and the racers' responses, but for the warning.
     is_explained: bool,
-    warning: Option<Finding>,
+    warning: Option<Ruling>,
     /// Those with another state, and those with only other responses to the racers.
     of_state: Vec<Mismatch>,
     of_responses: Vec<Mismatch>,
@@ -56,10 +56,10 @@ impl Judge<'_> {
         }
         if !search.is_explained && search.of_responses.is_empty() {
             let verdict = self.verdict_on_state(racers, &search.of_state)?;
-            return Ok(Some(Finding { verdict, mismatches: search.of_state }));
+            return Ok(Some(Ruling { verdict, mismatches: search.of_state }));
         }
         if !is_slow_call && self.has_error_of_race(racers)? {
-            return Ok(Some(Finding::bare(Verdict::NoErrorInRace)));
+            return Ok(Some(Ruling::bare(Verdict::NoErrorInRace)));
         }
         if search.is_explained {
             return Ok(search.warning);
@@ -72,13 +72,13 @@ impl Judge<'_> {
         {
             return Ok(Some(warning));
         }
-        Ok(Some(Finding { verdict, mismatches: search.of_responses }))
+        Ok(Some(Ruling { verdict, mismatches: search.of_responses }))
     }
 
     pub(super) fn webhook(&self, run: &Played) -> Judgement {
         let is_refused = |n| racer(run, n).is_some_and(|it| !it.answer.is_success());
-        let (verdict, ways): (_, &[Way]) = match Kind::of(self.trial) {
-            Kind::Twice => (Verdict::TwiceAsOnce, &[ONLY_FIRST]),
+        let (verdict, ways): (_, &[Way]) = match self.trial.kind() {
+            TrialKind::Twice => (Verdict::TwiceAsOnce, &[ONLY_FIRST]),
             // Its sender repeats an event that has come too early.
             _ if is_refused(1) => (Verdict::InAnyOrder, &[IN_ORDER, ONLY_FIRST]),
             _ => (Verdict::InAnyOrder, &[IN_ORDER]),
@@ -87,7 +87,7 @@ impl Judge<'_> {
             Fit::Explains(warning) => warning,
             // An event that is out of date may be dropped, with the mails that it would have caused.
             Fit::Fails(mismatches) if verdict == Verdict::InAnyOrder && mismatches.iter().any(only_lacks_calls) => None,
-            Fit::Fails(mismatches) => Some(Finding { verdict, mismatches }),
+            Fit::Fails(mismatches) => Some(Ruling { verdict, mismatches }),
         })
     }
 
@@ -111,7 +111,7 @@ impl Judge<'_> {
         search: &mut Search,
         runs: [&Played; 2],
         racers: [&Heard; 2],
-        (way, warning): (Way, Option<Finding>),
+        (way, warning): (Way, Option<Ruling>),
     ) {
         match self.between_racers(runs, racers) {
             none if none.is_empty() => (search.is_explained, search.warning) = (true, warning),

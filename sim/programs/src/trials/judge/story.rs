@@ -1,15 +1,14 @@
-//! A finding in words: the request, what was done to it, and what then differs from calm runs.
+//! Makes the finding of a ruling, with its words: the request, what was done to it, and what then differs from calm runs.
 
-use dacapo_core::trace::InProgram;
+use dacapo_core::finding::{Finding, LineKind};
 use dacapo_harness::{
     Plan,
     plan::{Aim, Hold, Trial},
-    tested::Routes,
+    secrets::masked,
 };
 use dacapo_picture::detail::meaning::Differing;
-use dacapo_properties::Violation;
 
-use super::{Finding, Kind, Severity, Verdict};
+use super::{Ruling, Severity, TrialKind, Verdict, severity_of};
 use crate::{
     script::{Heard, Hit, Part, Played, Role, Way},
     trials::{
@@ -21,17 +20,11 @@ use crate::{
 /// So many differences are told of each calm run.
 const DIFFERENCES_MAX: usize = 3;
 
+/// A finding, and where the search for its cause begins.
 pub(crate) struct Story {
-    verdict: Verdict,
-    severity: Severity,
-    /// The route or host by which warnings are grouped.
-    about: String,
-    text: String,
-    /// What the message of a violation has after the text.
-    last_line: String,
-    done: Vec<String>,
-    difference: Vec<String>,
-    steps: Vec<u64>,
+    pub(crate) finding: Finding,
+    /// The records of the tried requests, of the fault, and of the reads that differ.
+    pub(crate) steps: Vec<u64>,
     pub(crate) differing: Vec<Differing>,
 }
 
@@ -47,30 +40,37 @@ struct Told<'a> {
     differences: Vec<&'a Difference>,
 }
 
-pub(super) fn of(plan: &Plan, trial: &Trial, run: &Played, finding: &Finding) -> Story {
-    let (verdict, severity) = (finding.verdict, finding.verdict.severity(trial));
+pub(super) fn of(plan: &Plan, trial: &Trial, run: &Played, ruling: &Ruling) -> Story {
+    let (verdict, severity) = (ruling.verdict, severity_of(ruling.verdict, trial));
     let tried: Vec<&Heard> = [0, 1].into_iter().flat_map(|n| run.of(Part::Tried(n))).collect();
     let done = match tried[..] {
         _ if verdict == Verdict::StepIsMissed => done_in_vain(trial),
         [first, second] => done_to_pair(trial, run, [first, second]),
         _ => done_to_one(plan, trial, run),
     };
-    let (mut summary, mut difference) = (Vec::new(), Vec::new());
+    let mut summary = Vec::new();
+    let mut story = Vec::from_iter(tried.first().map(|heard| LineKind::Request.line(with_body(heard))));
+    story.push(LineKind::Sentence.line(done.long));
+    story.push(LineKind::DifferencesHeading.line("What followed fits no calm run:"));
     let mut operations: Vec<u64> = tried.iter().map(|heard| heard.operation).collect();
-    for Told { condition, differences } in first_differences(trial, run, finding) {
+    for Told { condition, differences } in first_differences(trial, run, ruling) {
         let is_retried = run.of(Part::Retry).next().is_some();
         let framed = |it: &Difference, words: String| format!("{}{words} {condition}", when(it, is_retried));
         summary.extend((summary.len() < 2).then(|| framed(differences[0], differences[0].sentence(&trial.secrets))));
-        difference.extend(differences.iter().map(|it| format!("  {}", framed(it, it.evidence(&trial.secrets)))));
+        for difference in &differences {
+            let text = framed(difference, difference.evidence(&trial.secrets));
+            let is_row = matches!(difference.origin, Origin::Table { .. }) && when(difference, is_retried).is_empty();
+            let kind = if is_row && !summary.contains(&text) { LineKind::FurtherRow } else { LineKind::Difference };
+            story.push(kind.line(text));
+        }
         if let Origin::Response { operation, .. } = differences[0].origin {
             operations.push(operation);
         }
     }
     if let Some(outcome) = outcome(verdict, run, &tried) {
-        difference.push(format!("  {outcome}"));
+        story.push(LineKind::Difference.line(&outcome));
         summary.push(outcome);
     }
-    difference.insert(0, "What followed fits no calm run:".to_owned());
     if matches!(verdict, Verdict::TwiceAsOnce | Verdict::InAnyOrder) && severity == Severity::Warning {
         let route = shlex::try_quote(&trial.route).unwrap_or_default();
         summary.push(format!("if it is a webhook, demand this with --test-webhook {route}"));
@@ -81,55 +81,31 @@ pub(super) fn of(plan: &Plan, trial: &Trial, run: &Played, finding: &Finding) ->
     steps.dedup();
     let is_about_host = matches!(verdict, Verdict::LostAtPowerCut | Verdict::ForgetsAtRestart | Verdict::StartsAgain);
     let host = plan.faults.first().and_then(|fault| Some(fault.what.hosts().first()?.to_string()));
-    Story {
-        verdict,
-        severity,
-        last_line: finding.last_line(trial),
-        about: host.filter(|_| is_about_host).unwrap_or_else(|| trial.route.clone()),
-        text: format!("{} {}; {}", trial.route, done.short, summary.join("; ")),
-        done: tried.first().map(|heard| with_body(heard)).into_iter().chain([done.long]).collect(),
-        difference,
-        steps,
-        differing: differing(run, finding),
+    let differs = ruling.wrong_values(trial).into_iter().map(Vec::from_iter).collect();
+    let mut finding = Finding::new(verdict, severity, &trial.route, trial.kind(), differs);
+    for location in finding.differs.iter_mut().flatten() {
+        location.mask_data(&|name| masked(name, &trial.secrets));
     }
+    finding.host = host.filter(|_| is_about_host);
+    finding.summary = format!("{}; {}", done.short, summary.join("; "));
+    finding.story = story;
+    Story { finding, steps, differing: differing(run, ruling) }
 }
 
 impl Story {
     /// With how the run has ended, in the place of a difference.
     pub(super) fn ending(mut self, how: &str) -> Self {
-        self.text.push_str(how.lines().next().unwrap_or_default());
-        self.difference.extend(how.lines().map(|line| format!("  {line}")));
+        self.finding.summary.push_str(how.lines().next().unwrap_or_default());
+        self.finding.story.extend(how.lines().map(|text| LineKind::Difference.line(text)));
         self
-    }
-
-    /// Its record, which gets this step, and its violation if it is one.
-    pub(crate) fn at(self, step: u64) -> (InProgram, Option<Violation>) {
-        let Self { verdict, severity, about, text, last_line, done, difference, steps, .. } = self;
-        let (property, sentence) = verdict.words();
-        let heading = match severity {
-            Severity::Violation => None,
-            Severity::Finding => Some(format!("{property}{}{sentence}", Routes::ONLY_IF_STRICT)),
-            Severity::Warning if matches!(verdict, Verdict::TwiceAsOnce | Verdict::InAnyOrder) => {
-                Some(format!("{property} does not hold for what looks like a webhook: {sentence}"))
-            }
-            Severity::Warning => Some(format!("{property}: {sentence}")),
-        };
-        let violation = heading.is_none().then(|| Violation {
-            property,
-            sentence,
-            step,
-            message: text.clone() + &last_line,
-            steps,
-        });
-        (InProgram::Compared { warning: heading.map(|heading| (heading, about)), text, done, difference }, violation)
     }
 }
 
 /// Where the search for the cause begins. What differs after the first difference mostly follows from it, but calls are
 /// compared only at the end.
-fn differing(run: &Played, finding: &Finding) -> Vec<Differing> {
+fn differing(run: &Played, ruling: &Ruling) -> Vec<Differing> {
     let mut all = Vec::new();
-    for differences in finding.mismatches.iter().map(|mismatch| &mismatch.differences) {
+    for differences in ruling.mismatches.iter().map(|mismatch| &mismatch.differences) {
         let is_first =
             |it: &&Difference| it.part == differences[0].part || !matches!(it.origin, Origin::Response { .. });
         for difference in differences.iter().filter(is_first) {
@@ -149,9 +125,9 @@ fn done_in_vain(trial: &Trial) -> Done {
 
 fn done_to_pair(trial: &Trial, run: &Played, [first, second]: [&Heard; 2]) -> Done {
     let (got, is_copy) = (format!("{} and {}", status(first), status(second)), first.id == second.id);
-    let how = |rival: &str| match Kind::of(trial) {
-        Kind::Twice => "was sent twice in turn".to_owned(),
-        Kind::Swapped => format!("was overtaken by {rival}"),
+    let how = |rival: &str| match trial.kind() {
+        TrialKind::Twice => "was sent twice in turn".to_owned(),
+        TrialKind::Swapped => format!("was overtaken by {rival}"),
         _ if is_copy => "was sent twice at once".to_owned(),
         _ => format!("was sent together with {rival}"),
     };
@@ -175,10 +151,10 @@ fn place_of_hold(hold: &Hold, Hit { access, previous, .. }: &Hit) -> String {
 
 fn done_to_one(plan: &Plan, trial: &Trial, run: &Played) -> Done {
     let access = run.hit.as_ref().map_or("", |hit| &hit.access);
-    let harm = match Kind::of(trial) {
-        Kind::Delay => format!("its {access} was delayed"),
-        Kind::Unavailable => format!("the provider was unavailable for its {access}"),
-        Kind::Silence => format!("its {access} was carried out, but never answered"),
+    let harm = match trial.kind() {
+        TrialKind::Delay => format!("its {access} was delayed"),
+        TrialKind::Unavailable => format!("the provider was unavailable for its {access}"),
+        TrialKind::Silence => format!("its {access} was carried out, but never answered"),
         _ => plan.faults.first().map(strikes::describe).unwrap_or_default(),
     };
     let short = format!("was sent, and {harm}");
@@ -189,9 +165,9 @@ fn done_to_one(plan: &Plan, trial: &Trial, run: &Played) -> Done {
 }
 
 /// Of each calm run: a difference in responses, one in rows and one in calls, and then more of the first part that differs.
-fn first_differences<'a>(trial: &Trial, run: &Played, finding: &'a Finding) -> Vec<Told<'a>> {
+fn first_differences<'a>(trial: &Trial, run: &Played, ruling: &'a Ruling) -> Vec<Told<'a>> {
     let mut told: Vec<Told<'_>> = Vec::new();
-    let mut mismatches: Vec<_> = finding.mismatches.iter().collect();
+    let mut mismatches: Vec<_> = ruling.mismatches.iter().collect();
     // Only one order of two copies is told. The farther one also differs by whose cookies later requests carry.
     if let [first, second, ..] = mismatches[..]
         && trial.revision > 0
@@ -219,7 +195,7 @@ fn first_differences<'a>(trial: &Trial, run: &Played, finding: &'a Finding) -> V
         }
     }
     if let [only] = &mut told[..]
-        && finding.mismatches.len() > 1
+        && ruling.mismatches.len() > 1
         && !is_copy(trial)
     {
         only.condition = "in any calm run";
@@ -272,7 +248,7 @@ const fn when(difference: &Difference, is_retried: bool) -> &'static str {
 fn condition(way: Way, trial: &Trial) -> &'static str {
     match way {
         Way::Lost | Way::Omitted => "if the request never arrives",
-        _ if Kind::of(trial) == Kind::Delay => "without the delay",
+        _ if trial.kind() == TrialKind::Delay => "without the delay",
         Way::AsTried | Way::Unanswered => "if the request is carried out",
         _ if trial.tried.len() == 1 => "if the request is carried out",
         Way::BeforeWork => "if the second comes before the background work",
@@ -281,7 +257,7 @@ fn condition(way: Way, trial: &Trial) -> &'static str {
         Way::InTurn(_) if is_copy(trial) => "if they are sent in turn",
         Way::InTurn([0]) => "if only the first is sent",
         Way::InTurn([_]) => "if only the second is sent",
-        Way::InTurn(_) if Kind::of(trial) == Kind::Swapped => "in the test's order",
+        Way::InTurn(_) if trial.kind() == TrialKind::Swapped => "in the test's order",
         Way::InTurn([0, _]) => "if they are sent in this order",
         Way::InTurn(_) => "if they are sent in the other order",
     }

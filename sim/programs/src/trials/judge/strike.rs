@@ -3,7 +3,7 @@
 //! If it was confirmed, it has its whole effect. Otherwise it has all of it or none, and a retry works as usual.
 
 use super::{
-    Conditions, Finding, Judge, Judgement, Kind, Mismatch, ONLY_FIRST, Verdict,
+    Conditions, Judge, Judgement, Mismatch, ONLY_FIRST, Ruling, TrialKind, Verdict,
     weight::{Fit, excess_of, is_of_response},
 };
 use crate::{
@@ -26,13 +26,13 @@ impl Judge<'_> {
             let restarted = (self.play)(Conditions::Restarted, way, self.rest_us)?;
             let Fit::Fails(mismatch) = self.fit(run, &restarted, way) else {
                 mismatches.retain(|mismatch| mismatch.way == way);
-                return Ok(Some(Finding { verdict: Verdict::ForgetsAtRestart, mismatches }));
+                return Ok(Some(Ruling { verdict: Verdict::ForgetsAtRestart, mismatches }));
             };
             all.push(mismatch);
         }
         let is_confirmed = ways == [ONLY_FIRST];
-        if is_confirmed && Kind::of(self.trial) == Kind::Delay {
-            return Ok(Some(Finding { verdict: Verdict::AsIfInTurn, mismatches }));
+        if is_confirmed && self.trial.kind() == TrialKind::Delay {
+            return Ok(Some(Ruling { verdict: Verdict::AsIfInTurn, mismatches }));
         }
         let shown = shown_by_later_responses(run, is_confirmed, &mismatches, &all);
         Ok(Some(shown.unwrap_or_else(|| name_the_damage(run, is_confirmed, mismatches, &all))))
@@ -54,19 +54,19 @@ fn shown_by_later_responses(
     is_confirmed: bool,
     mismatches: &[Mismatch],
     all: &[Mismatch],
-) -> Option<Finding> {
+) -> Option<Ruling> {
     let of_all = all.iter().map(Mismatch::in_responses).collect::<Option<Vec<_>>>()?;
     let of_calm = mismatches.iter().filter_map(Mismatch::in_responses).collect();
-    let mut finding = name_the_damage(run, is_confirmed, of_calm, &of_all);
-    for told in &mut finding.mismatches {
+    let mut ruling = name_the_damage(run, is_confirmed, of_calm, &of_all);
+    for told in &mut ruling.mismatches {
         let whole = mismatches.iter().find(|whole| whole.way == told.way)?;
         told.differences.extend(whole.differences.iter().filter(|it| !is_of_response(it)).cloned());
     }
-    (finding.verdict == Verdict::WorksAgain).then_some(finding)
+    (ruling.verdict == Verdict::WorksAgain).then_some(ruling)
 }
 
 /// Chooses the verdict by the part from which a run is wrong. `all` also has the baselines with a restart.
-fn name_the_damage(run: &Played, is_confirmed: bool, mut mismatches: Vec<Mismatch>, all: &[Mismatch]) -> Finding {
+fn name_the_damage(run: &Played, is_confirmed: bool, mut mismatches: Vec<Mismatch>, all: &[Mismatch]) -> Ruling {
     let is_explained = |parts: &[Part]| all.iter().any(|mismatch| mismatch.agrees_in(parts));
     let can_read = run.of(Part::Look).all(|heard| !heard.answer.has_failed());
     let is_retried = run.of(Part::Retry).any(|retry| retry.answer.is_success() || is_explained(&[Part::Retry]));
@@ -92,7 +92,7 @@ fn name_the_damage(run: &Played, is_confirmed: bool, mut mismatches: Vec<Mismatc
             mismatch.differences.sort_by_key(|difference| difference.part == Part::Retry);
         }
     }
-    Finding { verdict, mismatches }
+    Ruling { verdict, mismatches }
 }
 
 impl Mismatch {

@@ -60,7 +60,7 @@ impl Played {
 fn verdict(trial: &Trial, run: impl Fn() -> Played, calm: impl Fn(Way) -> Played) -> Option<Verdict> {
     let play = &|conditions, way, _| Ok(Arc::new(if conditions == Conditions::OfTrial { run() } else { calm(way) }));
     let judge = Judge { play, plan: &blank(""), trial, rules: Rules::of(trial, &[]), rest_us: REST_US };
-    judge.decide(&run(), &Examined::default()).unwrap().map(|finding| finding.verdict)
+    judge.decide(&run(), &Examined::default()).unwrap().map(|ruling| ruling.verdict)
 }
 
 /// Each request that is sent takes a seat.
@@ -117,7 +117,7 @@ fn a_look_with_a_value_that_is_not_valid_yet_is_no_evidence_against_a_race() {
         };
         let trial = &trying(&[1, 2], None);
         let judge = Judge { play, plan: &blank(""), trial, rules: Rules::of(trial, &[]), rest_us: REST_US };
-        judge.decide(&looking("refused"), &Examined::default()).unwrap().map(|finding| finding.verdict)
+        judge.decide(&looking("refused"), &Examined::default()).unwrap().map(|ruling| ruling.verdict)
     };
     assert_eq!([judged("refused"), judged("free")], [None, Some(Verdict::AsIfInTurn)]);
 }
@@ -132,11 +132,11 @@ fn a_500_that_only_a_race_causes_fails_a_strict_campaign_and_other_refusals_do_n
     for status in [409, 429, 503] {
         assert_eq!(verdict(&trial, losing_with(status), counting), None);
     }
-    assert_eq!(Verdict::NoErrorInRace.severity(&trial), Severity::Finding);
+    assert_eq!(severity_of(Verdict::NoErrorInRace, &trial), Severity::IfStrict);
     trial.is_strict = true;
-    assert_eq!(Verdict::NoErrorInRace.severity(&trial), Severity::Violation);
+    assert_eq!(severity_of(Verdict::NoErrorInRace, &trial), Severity::Violation);
     for verdict in [Verdict::CallInDoubt, Verdict::BookkeepingDiffers] {
-        assert_eq!(verdict.severity(&trial), Severity::Warning);
+        assert_eq!(severity_of(verdict, &trial), Severity::Warning);
     }
 }
 
@@ -307,7 +307,7 @@ fn a_webhook_that_counts_twice_is_a_violation_only_if_it_is_named() {
         let mut trial = trying(&[1, 1], Some(Aim::Twice { is_named }));
         trial.is_strict = true;
         assert_eq!(verdict(&trial, || counting(IN_ORDER), counting), Some(Verdict::TwiceAsOnce));
-        assert_eq!(Verdict::TwiceAsOnce.severity(&trial), severity);
+        assert_eq!(severity_of(Verdict::TwiceAsOnce, &trial), severity);
     }
 }
 

@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 
 use dacapo_harness::plan::Trial;
 
-use super::{Finding, Judge, Kind, Mismatch, Verdict};
+use super::{Judge, Mismatch, Ruling, TrialKind, Verdict};
 use crate::{
     script::{Part, Played, Resource, Way},
     trials::{
@@ -22,7 +22,7 @@ use crate::{
 /// How well a calm run, or the best of several, explains a trial.
 pub(super) enum Fit<M = Mismatch> {
     /// Wholly, or but for this warning.
-    Explains(Option<Finding>),
+    Explains(Option<Ruling>),
     /// With only the differences that count.
     Fails(M),
 }
@@ -30,7 +30,7 @@ pub(super) enum Fit<M = Mismatch> {
 impl Learned {
     /// The tables that are no bookkeeping in a trial. What only a tried webhook reads is its list of deliveries.
     pub(in crate::trials) fn state_tables(&self, trial: &Trial) -> BTreeSet<String> {
-        let is_of_webhook = matches!(Kind::of(trial), Kind::Twice | Kind::Swapped);
+        let is_of_webhook = matches!(trial.kind(), TrialKind::Twice | TrialKind::Swapped);
         let mut read: BTreeSet<&Resource> = self.read_elsewhere.iter().collect();
         for step in self.steps.iter().filter(|step| !is_of_webhook || step.route != trial.route) {
             let before_response = step.footprint.accesses.iter().filter(|access| access.late_us.is_none());
@@ -79,7 +79,7 @@ impl Judge<'_> {
         for way in ways {
             match self.fit(run, &*self.calm(*way)?, *way) {
                 Fit::Explains(None) => return Ok(Fit::Explains(None)),
-                Fit::Explains(finding) => warning = warning.or(finding),
+                Fit::Explains(ruling) => warning = warning.or(ruling),
                 Fit::Fails(mismatch) => mismatches.push(mismatch),
             }
         }
@@ -96,25 +96,25 @@ impl Judge<'_> {
         if let Some(mismatch) = with_excuse(None) {
             return Fit::Fails(mismatch);
         }
-        let warning = |verdict| Some(Finding { verdict, mismatches: vec![with_excuse(Some(verdict))?] });
+        let warning = |verdict| Some(Ruling { verdict, mismatches: vec![with_excuse(Some(verdict))?] });
         Fit::Explains(
             [Verdict::CallInDoubt, Verdict::RepairedLater, Verdict::BookkeepingDiffers].into_iter().find_map(warning),
         )
     }
 
     /// A trial has one verdict. That its state is mended in the end matters less than a second charge on the way there.
-    pub(super) fn unless_it_hides_a_repeated_call(&self, run: &Played, finding: Finding) -> Result<Finding, String> {
-        if !matches!(finding.verdict, Verdict::MendedByRetry | Verdict::MendsLate | Verdict::FailureIsRecorded) {
-            return Ok(finding);
+    pub(super) fn unless_it_hides_a_repeated_call(&self, run: &Played, ruling: Ruling) -> Result<Ruling, String> {
+        if !matches!(ruling.verdict, Verdict::MendedByRetry | Verdict::MendsLate | Verdict::FailureIsRecorded) {
+            return Ok(ruling);
         }
-        for &Mismatch { way, .. } in &finding.mismatches {
+        for &Mismatch { way, .. } in &ruling.mismatches {
             let mut differences = self.rules.between(run, &*self.calm(way)?);
             differences.retain(|it| excess_of(it) == Some(CallExcess::RepeatInDoubt));
             if !differences.is_empty() {
-                return Ok(Finding { verdict: Verdict::CallInDoubt, mismatches: vec![Mismatch { way, differences }] });
+                return Ok(Ruling { verdict: Verdict::CallInDoubt, mismatches: vec![Mismatch { way, differences }] });
             }
         }
-        Ok(finding)
+        Ok(ruling)
     }
 
     /// The warning that a difference is, unless it counts.
@@ -123,7 +123,7 @@ impl Judge<'_> {
             (Some(table), _) if !self.trial.state_tables.contains(table) => Some(Verdict::BookkeepingDiffers),
             (Some(table), _) if repaired.contains(table) => Some(Verdict::RepairedLater),
             (_, Some(CallExcess::RepeatInDoubt | CallExcess::MissingInDoubt)) => {
-                (Kind::of(self.trial) != Kind::Unavailable).then_some(Verdict::CallInDoubt)
+                (self.trial.kind() != TrialKind::Unavailable).then_some(Verdict::CallInDoubt)
             }
             _ => None,
         }

@@ -1,0 +1,118 @@
+//! What a trial has found, as plain data. Whatever groups, accepts or shows a finding reads these fields, and never its words.
+//!
+//! The judge of trials makes a finding, and the last record of the run carries it. [Masking](Finding::mask) changes what is
+//! shown and saved, and nothing that a finding is known by.
+
+mod location;
+mod story;
+mod verdict;
+
+use std::{collections::BTreeSet, fmt};
+
+use serde::{Deserialize, Serialize};
+
+pub use self::{
+    location::{Location, Name},
+    story::{Line, LineKind, whole_sentences},
+    verdict::{Severity, Verdict},
+};
+use crate::digest::digest_of;
+
+/// How a trial differs from all calm runs.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Finding {
+    /// A digest of the verdict, the route and the fields that differ. A new bug is named after it.
+    pub id: u32,
+    pub verdict: Verdict,
+    pub severity: Severity,
+    /// The route whose work was held or struck. Acceptances name it, so it is never masked.
+    pub route: String,
+    pub kind: TrialKind,
+    /// The host, if the verdict is about that and not about the route.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub host: Option<String>,
+    /// Each wrong value, with the locations that show it.
+    pub differs: Vec<Vec<Location>>,
+    /// What was done and what followed, as the rest of a sentence that begins with the route.
+    pub summary: String,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub story: Vec<Line>,
+}
+
+/// What a trial does. Only Dacapo's crates match it, and a new kind must not compile until each of them handles it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum TrialKind {
+    /// Two requests start together.
+    Timing,
+    /// A step is held while a rival is served.
+    Hold,
+    /// A call to a provider takes long, and then a rival is served.
+    SlowCall,
+    /// A step is held, and no rival is sent.
+    Delay,
+    /// A fault of the plan interrupts the request.
+    Strike,
+    /// A provider refuses a call.
+    Unavailable,
+    /// A provider carries a call out, and never responds.
+    Silence,
+    /// A webhook comes twice.
+    Twice,
+    /// Two webhooks come in the other order.
+    Swapped,
+}
+
+impl Finding {
+    /// One that has no words yet. The locations must not be masked, since its id is made of them.
+    pub fn new(
+        verdict: Verdict,
+        severity: Severity,
+        route: &str,
+        kind: TrialKind,
+        mut differs: Vec<Vec<Location>>,
+    ) -> Self {
+        for value in &mut differs {
+            value.sort_by_cached_key(Location::to_string);
+        }
+        differs.sort_by_cached_key(|value| Vec::from_iter(value.iter().map(Location::to_string)));
+        let fields: BTreeSet<String> = differs.iter().flatten().map(Location::part_of_id).collect();
+        let id = (digest_of(digest_of(0, &verdict.name()), &(route, fields)) >> 32) as u32;
+        let (host, summary, story) = Default::default();
+        Self { id, verdict, severity, route: route.to_owned(), kind, host, differs, summary, story }
+    }
+
+    /// Passes its words, and the names in its locations, through a function that hides secrets.
+    pub fn mask(&mut self, masked: &dyn Fn(&str) -> String) {
+        self.summary = masked(&self.summary);
+        for line in &mut self.story {
+            line.text = masked(&line.text);
+        }
+        for location in self.differs.iter_mut().flatten() {
+            location.mask(masked);
+        }
+    }
+
+    /// Whether a violation of this property is its own. A run may also fail in another way after a warning.
+    pub fn violates(&self, property: &str) -> bool {
+        self.severity == Severity::Violation && self.verdict.name() == property
+    }
+}
+
+/// All of it in one sentence.
+impl fmt::Display for Finding {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {}", self.route, self.summary)
+    }
+}
+
+impl TrialKind {
+    /// Whether it only changes when things happen, and nothing fails.
+    pub const fn is_race(self) -> bool {
+        match self {
+            Self::Timing | Self::Hold | Self::SlowCall | Self::Delay | Self::Twice | Self::Swapped => true,
+            Self::Strike | Self::Unavailable | Self::Silence => false,
+        }
+    }
+}

@@ -1,0 +1,64 @@
+//! The lines of a story. The terminal and the pages lay them out by their kinds.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Line {
+    pub kind: LineKind,
+    pub text: String,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum LineKind {
+    /// The tried request. The next line completes its sentence.
+    Request,
+    Sentence,
+    /// It stands above the differences.
+    DifferencesHeading,
+    /// A difference from a calm run.
+    Difference,
+    /// A difference in rows that the summary does not name. It mostly repeats what a response shows.
+    FurtherRow,
+    /// It stands above steps or details.
+    Heading,
+    /// A step of the told requests. A page draws these side by side.
+    Step,
+    /// It belongs to the line above, as the output of a program does.
+    Detail,
+    /// The name of the mistake, with its remedy.
+    Pattern,
+}
+
+impl LineKind {
+    /// A line of this kind.
+    pub fn line(self, text: impl Into<String>) -> Line {
+        Line { kind: self, text: text.into() }
+    }
+}
+
+/// As plain text, which shows kinds by indentation.
+impl fmt::Display for Line {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let indentation = match self.kind {
+            LineKind::Difference | LineKind::FurtherRow => "  ",
+            LineKind::Step | LineKind::Detail => "    ",
+            _ => "",
+        };
+        write!(f, "{indentation}{}", self.text)
+    }
+}
+
+/// Joins the tried request with what was done to it.
+pub fn whole_sentences(story: &[Line]) -> Vec<Line> {
+    match story {
+        [request, done, rest @ ..] if request.kind == LineKind::Request => {
+            [&[done.kind.line(format!("{request} {done}"))], rest].concat()
+        }
+        _ => story.to_vec(),
+    }
+}

@@ -1,0 +1,119 @@
+//! The verdicts on trials, with their names and sentences.
+
+use serde::{Deserialize, Serialize};
+
+/// A property that does not hold, or a warning. [`Verdict::words`] says what each means.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Verdict {
+    AsIfInTurn,
+    CreatedTwice,
+    ConfirmedIsDone,
+    AllOrNothing,
+    WorksAgain,
+    TwiceAsOnce,
+    InAnyOrder,
+    NoErrorInRace,
+    OneIsRefused,
+    CallTimesOut,
+    NoCallDropped,
+    StartsAgain,
+    MendedByRetry,
+    AnswersOnly,
+    MendsLate,
+    ForgetsAtRestart,
+    LostAtPowerCut,
+    StepIsMissed,
+    RowsUnread,
+    CallInDoubt,
+    BookkeepingDiffers,
+    RepairedLater,
+    FailureIsRecorded,
+}
+
+/// What a verdict means for a campaign.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Severity {
+    Violation,
+    /// It would be a violation in a strict campaign.
+    IfStrict,
+    Warning,
+}
+
+impl Verdict {
+    /// The verdict that has the name of this property.
+    pub fn named(property: &str) -> Option<Self> {
+        serde_json::from_value(property.into()).ok()
+    }
+
+    pub const fn name(self) -> &'static str {
+        self.words().0
+    }
+
+    /// Its name, which is that of its variant, and its sentence.
+    pub const fn words(self) -> (&'static str, &'static str) {
+        match self {
+            Self::AsIfInTurn => ("as_if_in_turn", "requests at the same time end as if one had come after the other"),
+            Self::CreatedTwice => ("created_twice", "what can be created only once is not created twice by a race"),
+            Self::ConfirmedIsDone => ("confirmed_is_done", "a request that was confirmed has its whole effect"),
+            Self::AllOrNothing => ("all_or_nothing", "an interrupted request has its whole effect or none"),
+            Self::WorksAgain => ("works_again", "after an interruption, a retry and later requests work as usual"),
+            Self::TwiceAsOnce => ("twice_as_once", "a webhook that comes twice has its effect once"),
+            Self::InAnyOrder => ("in_any_order", "two webhooks have the same effect in either order"),
+            Self::NoErrorInRace => {
+                ("no_error_in_race", "no request gets a 500, or no response, only because of a race")
+            }
+            Self::OneIsRefused => ("one_is_refused", "of two requests that exclude each other, one is refused"),
+            Self::CallTimesOut => ("call_times_out", "a call to a silent provider is given up within 2 minutes"),
+            Self::NoCallDropped => ("no_call_dropped", "a call that fails is repeated, or its failure shows"),
+            Self::StartsAgain => ("starts_again", "a program that was stopped can start again"),
+            Self::MendedByRetry => ("mended_by_retry", "a request stays half done until it is sent again"),
+            Self::AnswersOnly => {
+                ("answers_only", "racing requests get other responses than in turn, but no read differs")
+            }
+            Self::MendsLate => ("mends_late", "something is wrong after 4 seconds, and right after 2 minutes"),
+            Self::ForgetsAtRestart => {
+                ("forgets_at_restart", "something is kept only in memory, so any restart loses it")
+            }
+            Self::LostAtPowerCut => (
+                "lost_at_power_cut",
+                "a power cut leaves a state that no calm run has; it is a violation if `--faults` names power-cut",
+            ),
+            Self::StepIsMissed => ("step_is_missed", "a trial has missed the step that it aims at, so it shows little"),
+            Self::RowsUnread => ("rows_unread", "a database that calm runs can read is unreadable after a trial"),
+            Self::CallInDoubt => {
+                ("call_in_doubt", "a call whose outcome was unknown is lost, or repeated without an idempotency key")
+            }
+            Self::BookkeepingDiffers => {
+                ("bookkeeping_differs", "rows differ in a table that no request reads, or that refused requests change")
+            }
+            Self::RepairedLater => ("repaired_later", "rows are wrong until later requests of the test repair them"),
+            Self::FailureIsRecorded => (
+                "failure_is_recorded",
+                "the application reacts to a failed call, and no calm run can tell whether that is right",
+            ),
+        }
+    }
+
+    /// Whether it says that its trial could not see what it was to test.
+    pub const fn is_blind(self) -> bool {
+        matches!(self, Self::StepIsMissed | Self::RowsUnread)
+    }
+
+    /// Whether it says that the state is wrong, which time may mend.
+    pub const fn may_mend(self) -> bool {
+        matches!(
+            self,
+            Self::AsIfInTurn
+                | Self::ConfirmedIsDone
+                | Self::AllOrNothing
+                | Self::WorksAgain
+                | Self::TwiceAsOnce
+                | Self::InAnyOrder
+                | Self::NoCallDropped
+        )
+    }
+}

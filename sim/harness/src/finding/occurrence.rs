@@ -1,0 +1,95 @@
+//! A violation together with its finding, for which the released types of violations and bugs have no field.
+
+use std::sync::mpsc::{self, Receiver};
+
+use dacapo_core::{
+    finding::Finding,
+    trace::{InProgram, What},
+};
+use dacapo_properties::Scenario;
+
+use super::{Identity, released};
+use crate::{
+    campaign::pulse::tapped,
+    plan::{Plan, PlanError},
+    run::{Outcome, RunOptions, Runner},
+    shrink::Kinds,
+};
+
+/// A violation of any kind, in a run or in a saved bug.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct Occurrence {
+    pub identity: Identity,
+    pub message: String,
+    /// None unless a comparison with calm runs has found it.
+    pub finding: Option<Finding>,
+}
+
+/// Gets the finding of a run, whichever records that keeps.
+pub(crate) struct FindingTap(Receiver<Finding>);
+
+impl Occurrence {
+    /// A violation in this plan. Without a finding, its message is read as that of an earlier release.
+    pub fn new(plan: &Plan, property: &str, message: &str, finding: Option<Finding>) -> Self {
+        let trial = plan.trial_outline();
+        let finding = finding.or_else(|| released::finding(trial.as_ref()?, property, message));
+        let identity = match finding.as_ref().zip(trial) {
+            Some((finding, trial)) => Identity::of_finding(finding, trial),
+            None => Identity { property: property.to_owned(), ..Identity::default() },
+        };
+        Self { identity, message: message.to_owned(), finding }
+    }
+
+    /// Runs a plan, and returns its violation too.
+    pub fn in_run(
+        runner: &dyn Runner,
+        plan: &Plan,
+        options: &RunOptions,
+    ) -> Result<(Outcome, Option<Self>), PlanError> {
+        let (tap, options) = FindingTap::on(options);
+        let outcome = runner.run(plan, &options)?;
+        let finding = tap.of_violation(&outcome);
+        let occurrence = outcome.violation.as_ref().map(|it| Self::new(plan, it.property, &it.message, finding));
+        Ok((outcome, occurrence))
+    }
+
+    /// What was seen, without the list of what differs.
+    pub fn seen(&self) -> String {
+        self.finding.as_ref().map_or_else(|| self.message.clone(), Finding::to_string)
+    }
+
+    /// Whether a later violation is the same finding. `plans` are those of both.
+    pub fn is_like(&self, later: &Self, scenario: &dyn Scenario, plans: [&Plan; 2]) -> bool {
+        if self.finding.is_some() || later.finding.is_some() {
+            return self.identity.is_like(&later.identity);
+        }
+        let property = &self.identity.property;
+        *property == later.identity.property && {
+            let kinds = Kinds::in_plans(scenario, &plans);
+            kinds.of(property, &self.message) == kinds.of(property, &later.message)
+        }
+    }
+}
+
+impl FindingTap {
+    /// Also returns the options for the run.
+    pub(crate) fn on(options: &RunOptions) -> (Self, RunOptions) {
+        let (sender, receiver) = mpsc::channel();
+        let options = tapped(options, move |record| {
+            if let What::Program(InProgram::Found(finding)) = &record.what {
+                drop(sender.send(Finding::clone(finding)));
+            }
+        });
+        (Self(receiver), options)
+    }
+
+    /// The finding behind the run's violation. It has no story, since a tap sees that before the run's own tokens are masked.
+    pub(crate) fn of_violation(self, outcome: &Outcome) -> Option<Finding> {
+        let property = outcome.violation.as_ref()?.property;
+        // A runner may repeat a run, and the last one counts.
+        let mut finding = self.0.try_iter().last().filter(|finding| finding.violates(property))?;
+        finding.story.clear();
+        Some(finding)
+    }
+}

@@ -1,0 +1,115 @@
+//! The words in which findings were released. Nothing else reads a finding from its words.
+//!
+//! They are read where no [`Finding`] comes along: in the `differs` of acceptances; in the bugs, regressions and journals of
+//! earlier releases; and in released functions that are given only a message.
+
+use std::collections::BTreeSet;
+
+use dacapo_core::finding::{Finding, LineKind, Location, Severity, Verdict};
+use dacapo_picture::story::lines_of;
+use serde::Deserialize;
+
+use super::Place;
+use crate::{
+    plan::{Plan, TrialOutline},
+    report::Violated,
+};
+
+pub(super) const LAST_LINE: &str = "\nDiffers: ";
+const BETWEEN_VALUES: &str = " · ";
+const BETWEEN_PLACES: &str = " = ";
+
+/// A place in a journal.
+#[derive(Deserialize)]
+#[serde(untagged)]
+pub(super) enum StoredPlace {
+    Typed(Location),
+    Words(String),
+}
+
+impl From<StoredPlace> for Place {
+    fn from(stored: StoredPlace) -> Self {
+        match stored {
+            StoredPlace::Typed(location) => Self(location),
+            StoredPlace::Words(text) => Self(location(&text)),
+        }
+    }
+}
+
+/// The message of a finding's violation.
+pub fn message(finding: &Finding) -> String {
+    let values: BTreeSet<BTreeSet<Place>> =
+        finding.differs.iter().map(|value| value.iter().cloned().map(Place).collect()).collect();
+    format!("{finding}{}", last_line(&values))
+}
+
+/// What the message of a violation with these wrong values ends with.
+pub fn last_line(values: &BTreeSet<BTreeSet<Place>>) -> String {
+    let in_words = |places: &BTreeSet<Place>| places.iter().map(|place| place.0.to_string()).collect();
+    let sorted: BTreeSet<BTreeSet<String>> = values.iter().map(in_words).collect();
+    let texts: Vec<String> = sorted.into_iter().map(|places| Vec::from_iter(places).join(BETWEEN_PLACES)).collect();
+    if texts.is_empty() { String::new() } else { [LAST_LINE, &texts.join(BETWEEN_VALUES)].concat() }
+}
+
+/// The message of a violation without the line that names what differs.
+pub fn told(message: &str) -> &str {
+    message.rsplit_once(LAST_LINE).map_or(message, |(told, _)| told)
+}
+
+/// The summary in a message, if that is of a finding of this route.
+pub(crate) fn summary<'a>(message: &'a str, route: &str) -> Option<&'a str> {
+    Some(told(message).strip_prefix(route)?.trim_start())
+}
+
+/// The finding that a message tells of, without a story.
+pub(super) fn finding(trial: &TrialOutline, property: &str, message: &str) -> Option<Finding> {
+    let (verdict, summary) = (Verdict::named(property)?, summary(message, &trial.route)?);
+    let mut differs = Vec::new();
+    if let Some((_, line)) = message.rsplit_once(LAST_LINE) {
+        for value in line.split(BETWEEN_VALUES) {
+            differs.push(value.split(BETWEEN_PLACES).map(location).collect());
+        }
+    }
+    let mut finding = Finding::new(verdict, Severity::Violation, &trial.route, trial.kind(), differs);
+    summary.clone_into(&mut finding.summary);
+    Some(finding)
+}
+
+/// The finding of a violation in this plan, with its story.
+pub(crate) fn finding_with_story(plan: &Plan, violated: &Violated) -> Option<Finding> {
+    let mut finding = finding(&plan.trial_outline()?, &violated.property, &violated.message)?;
+    finding.story = lines_of(&violated.told, true);
+    for line in &mut finding.story {
+        if line.kind == LineKind::Difference && line.text.starts_with('`') && !violated.message.contains(&line.text) {
+            line.kind = LineKind::FurtherRow;
+        }
+    }
+    Some(finding)
+}
+
+/// Reads `likes of GET /stats`. A field alone stands for that field in the responses of any route.
+pub(super) fn location(text: &str) -> Location {
+    if let Some((column, table)) = text.rsplit_once(" of table ")
+        && !table.rsplit_once(" of ").is_some_and(|(_, route)| route.contains(" /"))
+    {
+        return Location::in_table(Some(column), table);
+    }
+    let (field, source) = text.rsplit_once(" of ").unwrap_or((text, ""));
+    match (field, source.rsplit_once(" to ")) {
+        (Location::CALLS, Some((route, provider))) => Location::of_calls(route, provider),
+        (Location::STATUS, _) => Location::of_status(source),
+        _ => Location::in_response(field, source),
+    }
+}
+
+/// `votes` of `was sent twice at once; GET /club: votes is 1, but 2`. A trial of revision 0 names no locations.
+pub(super) fn quoted_field(summary: &str) -> Option<&str> {
+    let (_, clause) = summary.split_once("; ")?.1.split_once(": ")?;
+    let (field, rest) = clause.split_once(' ')?;
+    (rest.starts_with("is ") || rest.starts_with("has ")).then_some(field)
+}
+
+/// The verdict in the heading of a mere warning.
+pub(crate) fn warned_of(heading: &str) -> Option<Verdict> {
+    Verdict::named(heading.split_once(':')?.0)
+}
