@@ -19,7 +19,7 @@ x-store: &store
   DACAPO_STORE: postgres://dacapo@primary,replica/dacapo?log=bank
   PGPASSWORD: *password
 
-x-dacapo: &dacapo
+x-image: &dacapo
   # Built by the service `tokens`.
   image: dacapo
   pull_policy: never

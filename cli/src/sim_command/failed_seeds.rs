@@ -6,7 +6,8 @@
 //! * If it would fall back to the example, and the seed has failed in another scenario, that is a usage error.
 //! * If it lacks other flags, it runs as it was told, and warns.
 //!
-//! The notes last until a campaign of another scenario ends. They are only advice: a file that cannot be used counts as empty.
+//! The notes outlast a fix, which is tried with the same flags. They end with a campaign of another scenario.
+//! They are only advice: a file that cannot be used counts as empty.
 
 use std::{collections::BTreeMap, fs};
 
@@ -41,8 +42,9 @@ pub(crate) struct SeedRun<'a> {
 impl<'a> SeedRun<'a> {
     pub(super) fn of(result: &SeedResult, info: &'a CampaignInfo<'_>) -> Self {
         let details = result.violated().and_then(|it| Plan::from_json(&it.plan).ok()).map(|plan| plan.details());
-        let is_strict = details
-            .is_some_and(|it| it.strict_folders || it.strict_keys || it.trial.is_some_and(|trial| trial.is_strict));
+        // A trial may have strict folders in any campaign.
+        let is_strict =
+            details.is_some_and(|it| it.trial.map_or(it.strict_folders || it.strict_keys, |trial| trial.is_strict));
         Self {
             seed: result.seed,
             subject: info.subject,

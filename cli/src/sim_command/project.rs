@@ -38,14 +38,14 @@ fn composed_here(env_files: &[String]) -> anyhow::Result<Option<Subject>> {
     if !env_files.is_empty() || subject.has_test() {
         return Ok(Some(subject));
     }
-    match subject.composed().mistake {
-        Some(mistake)
-            if mistake.contains("x-dacapo") || compose_files(env_files).iter().any(|file| may_mention_dacapo(file)) =>
-        {
-            Err(Usage::error(mistake))
-        }
-        _ => Ok(None),
+    let Some(mistake) = subject.composed().mistake else { return Ok(None) };
+    // A mistake begins with its file, which may be an included one.
+    let mut files = compose_files(env_files);
+    files.extend(mistake.split(':').next().filter(|file| Path::new(file).is_file()).map(str::to_owned));
+    if files.iter().any(|file| may_mention_dacapo(file)) {
+        return Err(Usage::error(format!("{mistake}\nTo run the example instead, name it: `dacapo sim bank`")));
     }
+    Ok(None)
 }
 
 fn may_mention_dacapo(file: &str) -> bool {

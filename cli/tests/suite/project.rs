@@ -39,6 +39,10 @@ fn a_compose_file_that_mentions_dacapo_and_cannot_be_read_is_a_usage_error() {
     says(&scratch, "sim", 2);
     says(&scratch, &format!("sim bank --seeds 1 {SHORT}"), 0);
 
+    save("included.yaml", "x-dacapo: [");
+    save("compose.yaml", "include: [included.yaml]");
+    says(&scratch, "sim", 2);
+
     save("compose.yaml", "services: [");
     assert!(says(&scratch, &format!("replay 1 {SHORT}"), 0).contains("this is the example"));
     save("compose.override.yaml", "x-dacapo: { test: ./test }");

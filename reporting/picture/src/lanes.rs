@@ -1,6 +1,6 @@
 //! The lanes of a run's story: one for each host, or for each service where there are many hosts.
 //!
-//! Instances that race keep lanes of their own. They are those that act in the steps of the violation, if their service has several such.
+//! Instances that race keep lanes of their own. They are those that act in the steps of the violation: one may race with itself.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -86,5 +86,5 @@ fn racing<'a>(run: &'a Run, rows: &'a Rows) -> BTreeSet<&'a NodeName> {
             instances.insert(host);
         }
     }
-    by_service.into_values().filter(|instances| instances.len() > 1).flatten().collect()
+    by_service.into_values().flatten().collect()
 }

@@ -73,7 +73,7 @@ fn instances_that_race_keep_lanes_of_their_own() {
     run::write(&scratch.path("one"), &manifest, spread).expect("is written");
     let mut site = Site::open(Arc::new(Shown { runs: Some(scratch.path("")), ..Shown::default() })).expect("opens");
     let all = page(&mut site, "/run/one");
-    for lane in ["shop-1", "shop-2", "shop ×4", "stock ×6"] {
+    for lane in ["shop-1", "shop-2", "shop ×4", "stock-1", "stock ×5"] {
         assert!(all.contains(&format!("<span>{lane}</span>")), "{lane}: {all}");
     }
 }

@@ -77,6 +77,8 @@ fn the_bus_serves_at_the_address_that_it_prints() {
     let bus = Serving::start(&scratch, dacapo(&scratch).args(arguments(SERVE)).args(["--listen", ANY]));
     assert_shows(&shown("bus"), &bus.printed);
     until("it is ready", || http::request(bus.address("bus"), "GET /readyz", &[], "").status == 200);
+    assert!(readme().text().contains("7171/try`"));
+    assert_eq!(http::request(bus.address("bus"), "GET /try", &[], "").status, 200);
 }
 
 #[test]

@@ -105,5 +105,7 @@ fn a_recording_still_brings_the_rows_of_its_fixture() {
         put(release, "market/test.har", &market.join("test.har"));
         let found = run(&market, &["sim", "--test", "test.har", "--no-shrink", "--seeds", "1"]);
         assert!(code(&found) == 1 && stdout(&found).contains("stock is 39, but 38"), "{release}: {found:?}");
+        let again = run(&market, &["replay", "1", "--test", "test.har"]);
+        assert!(code(&again) == 1 && !stderr(&again).contains("lacks"), "its seed needs no other flag: {again:?}");
     }
 }
