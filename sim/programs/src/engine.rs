@@ -31,9 +31,9 @@ use dacapo_properties::{Judge, Moment, Scenario, of_programs::folds::Folds};
 pub(crate) use self::branches::Branches;
 use crate::{
     assertions::Assertions,
-    detail::Observer,
     fork_server::{ForkServer, ForkServerError},
     hold,
+    observe::story::Observer,
     prepared::Variant,
     refusals::Refusals,
     run_request::{Audit, Ending, Exit, Line, Listener, RunRequest, SecondStart, Task, can_lose_power, fold_report},

@@ -44,10 +44,10 @@ mod error;
 mod hosted;
 mod images;
 mod left_out;
+mod observe;
 mod places;
 mod program;
 mod promise;
-mod protocols;
 mod root;
 mod run_request;
 mod runner;
@@ -72,8 +72,6 @@ mod assertions;
 #[cfg(all(target_os = "linux", not(elsewhere)))]
 mod customers;
 #[cfg(all(target_os = "linux", not(elsewhere)))]
-mod detail;
-#[cfg(all(target_os = "linux", not(elsewhere)))]
 mod disk;
 #[cfg(all(target_os = "linux", not(elsewhere)))]
 mod engine;
@@ -90,8 +88,6 @@ mod hold;
 #[cfg(all(target_os = "linux", not(elsewhere)))]
 mod prepared;
 #[cfg(all(target_os = "linux", not(elsewhere)))]
-mod probe;
-#[cfg(all(target_os = "linux", not(elsewhere)))]
 mod refusals;
 #[cfg(all(target_os = "linux", not(elsewhere)))]
 mod supervisor;
@@ -100,7 +96,8 @@ mod supervisor;
 #[allow(dead_code, reason = "nothing is started")]
 mod elsewhere;
 #[cfg(any(not(target_os = "linux"), elsewhere))]
-use elsewhere::{engine, entry, file, fork_server, hold, probe, refusals};
+use elsewhere::{engine, entry, file, fork_server, hold, refusals};
+use observe::protocols;
 
 pub use dacapo_harness::{
     self,

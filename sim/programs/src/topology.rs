@@ -10,6 +10,11 @@ use crate::system::HostSpec;
 /// What `host-gateway` stands for. The published ports are there, and the programs in the machine's own network.
 pub(crate) const GATEWAY: Ipv4Addr = Ipv4Addr::new(172, 17, 0, 1);
 
+/// A host's address, by its place in the run.
+pub(crate) fn address(host: usize) -> u32 {
+    u32::from_be_bytes([10, 0, (host >> 8) as u8 + 1, host as u8])
+}
+
 /// A program's place in the network.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct NetworkSpec {

@@ -14,7 +14,7 @@ use dacapo_harness::{
 
 use super::{Run, SECOND_NS, US_NS};
 use crate::{
-    probe::{EventId, Held, Sieve, call_of},
+    observe::footprint::{EventId, Held, Sieve, call_of},
     run_request::{Line, Packet, Seen},
     script::{Hit, Move, Part, SETTLE_US, Script},
 };

@@ -21,6 +21,7 @@ use super::{
     process::{Code, End, Executable, Process, Shared, Turn},
     runtimes::Signs,
 };
+pub(crate) use crate::topology::address;
 use crate::{
     entry, signal,
     system::{CodeSpec, HostSpec},
@@ -28,11 +29,6 @@ use crate::{
 
 /// How long a program that was asked to end has for it, as with most supervisors.
 pub(super) const END_WITHIN_NS: u64 = 10_000_000_000;
-
-/// A host's address, by its place in the run.
-pub(crate) fn address(host: usize) -> u32 {
-    u32::from_be_bytes([10, 0, (host >> 8) as u8 + 1, host as u8])
-}
 
 /// The address that a host takes for its own: that of its network, which a compose file may have fixed.
 pub(super) fn own_address(specs: &[HostSpec], host: usize) -> u32 {

@@ -202,7 +202,7 @@ struct Run<'a> {
     branching: branching::Branching<'a>,
     holding: hold::Holding,
     tried: trial::Tried,
-    probe: Option<crate::probe::Probe>,
+    probe: Option<crate::observe::footprint::Probe>,
     aimed: Option<aimed::Aimed>,
     /// Records so far.
     step: u64,

@@ -7,7 +7,7 @@ use dacapo_preload::observed::steps::{StepCall, StepKind, Telling};
 
 use super::{Run, trial::MOMENTS_MAX};
 use crate::{
-    probe::{EventId, Probe, Program, QUIET_NS, Sieve},
+    observe::footprint::{EventId, Probe, Program, QUIET_NS, Sieve},
     run_request::{Ending, Line, Packet, Probed, Task},
     script::{Move, Part},
     system::HostSpec,

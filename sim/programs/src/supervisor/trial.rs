@@ -15,7 +15,7 @@ use dacapo_preload::shared_page::{SHORT, Told};
 use super::{Run, host, process::Code};
 use crate::{
     customers::Player,
-    probe::EventId,
+    observe::footprint::EventId,
     run_request::{Ending, Line, Packet, Task},
     script::{ANSWER, IDLE, MESSAGE, Moment, Script, Stage},
 };

@@ -15,7 +15,6 @@
 //! | `postgres`, `mysql` | the catalogue, the protocol and the pages of each |
 //! | `fixtures` | what a run has read of a server, less the fixtures |
 //! | `copying` | the rows that a recorded request carries: how they are dumped and loaded |
-//! | `values` | values as JSON, and rows as multisets |
 
 pub(crate) mod copying;
 pub(crate) mod fixtures;
@@ -28,11 +27,12 @@ pub(crate) mod stream;
 #[cfg(test)]
 #[cfg(all(target_os = "linux", not(elsewhere)))]
 mod tests;
-mod values;
 
 use std::path::{Path, PathBuf};
 
 use dacapo_picture::words::grouped;
+
+use crate::observe::values::{self, big_endian};
 
 /// A table of which more rows would have to be read is left out. Each calm run keeps its rows in memory.
 const ROWS_MAX: usize = 20_000;
@@ -76,11 +76,6 @@ pub(crate) fn has_time_of_day(text: &str) -> bool {
 
 fn too_many_rows() -> String {
     format!("more than {} of its rows may have changed since the programs started", grouped(ROWS_MAX as u64))
-}
-
-/// The big-endian number of `N` bytes at an offset.
-fn big_endian<const N: usize>(bytes: &[u8], at: usize) -> Option<usize> {
-    Some(bytes.get(at..)?.first_chunk::<N>()?.iter().fold(0, |number, byte| number << 8 | usize::from(*byte)))
 }
 
 /// The little-endian number of `N` bytes at an offset.

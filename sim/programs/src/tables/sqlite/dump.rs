@@ -4,8 +4,8 @@ use std::{collections::BTreeSet, path::Path};
 
 use serde_json::Value;
 
-use super::{
-    DAMAGED, Database, Object, Record,
+use super::{DAMAGED, Database, Object, Record};
+use crate::observe::sqlite::{
     format::{Field, fields},
     schema::Definition,
     snapshot::Snapshot,

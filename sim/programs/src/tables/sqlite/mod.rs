@@ -1,9 +1,6 @@
 //! The rows in which a file of SQLite differs from its original. Only pages that differ are decoded, and no lock is taken.
 
 mod dump;
-pub(crate) mod format;
-pub(crate) mod schema;
-mod snapshot;
 #[cfg(test)]
 mod tests;
 
@@ -15,12 +12,12 @@ use std::{
 use serde_json::Value;
 
 pub(crate) use self::dump::{dump, table_names};
-use self::{
+use super::{FileState, Files, ROWS_MAX, too_many_rows, values};
+use crate::observe::sqlite::{
     format::{Field, Page, fields},
     schema::Definition,
-    snapshot::Snapshot,
+    snapshot::{self, Snapshot},
 };
-use super::{FileState, Files, ROWS_MAX, too_many_rows, values};
 use crate::script::{Reading, Role, Table};
 
 /// The tables in which FTS and R*Tree keep the index of a virtual table. Their rows depend on the order of writes.

@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use dacapo_core::NodeName;
 
 use crate::{
-    probe::call_of,
+    observe::footprint::call_of,
     script::{Access, Footprint, Moment, Resource},
 };
 

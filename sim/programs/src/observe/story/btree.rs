@@ -8,11 +8,11 @@ use dacapo_picture::{
 };
 
 use crate::{
-    protocols::{
+    observe::protocols::{
         conversation::size,
         secrets::{MASK, is_secret_column},
     },
-    tables::sqlite::{
+    observe::sqlite::{
         format::{Field, Page, fields},
         schema::Definition,
     },

@@ -13,11 +13,11 @@ use super::{
     without_values,
 };
 use crate::{
-    protocols::{
+    observe::Packet,
+    observe::protocols::{
         command::{Action, Command, Outcome},
         conversation::{Conversation, Protocol, Said},
     },
-    run_request::Packet,
     script::{AccessKind, Resource},
 };
 

@@ -13,7 +13,7 @@ use super::{
     btree::{PAGE_BYTES, Pages},
     ties::Thread,
 };
-use crate::tables::sqlite::format::MAGIC;
+use crate::observe::sqlite::format::MAGIC;
 
 /// What stands before each page in the write-ahead log.
 const FRAME_BYTES: usize = 24;

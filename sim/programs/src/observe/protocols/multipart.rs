@@ -37,7 +37,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
-    use crate::protocols::secrets::masked;
+    use crate::observe::protocols::secrets::masked;
 
     const FORM: &[u8] = b"--x\r\nContent-Disposition: form-data; name=password\r\n\r\nopen sesame\r\n\
         --x\r\nContent-Disposition: form-data; filename=\"a.png\"; name=\"photo\"\r\nContent-Type: image/png\r\n\r\n\

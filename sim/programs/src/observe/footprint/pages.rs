@@ -7,7 +7,7 @@ use std::{
     os::unix::fs::FileExt,
 };
 
-use crate::tables::sqlite::format::{Field, MAGIC, Page, fields};
+use crate::observe::sqlite::format::{Field, MAGIC, Page, fields};
 
 /// What stands before each page in the write-ahead log, and before the first of those.
 pub(super) const FRAME_HEAD_BYTES: usize = 24;

@@ -8,24 +8,24 @@ use serde_json::Value;
 use crate::script::{Column, Table};
 
 /// A longer text is replaced by its digest.
-pub(super) const TEXT_BYTES_MAX: usize = 65_536;
+pub(crate) const TEXT_BYTES_MAX: usize = 65_536;
 
 /// Longer binary data is replaced by its digest.
 const BINARY_BYTES_MAX: usize = 32;
 
 /// Many applications keep JSON in columns of text, so an object or a list is read whatever the type is.
-pub(super) fn text(text: &str) -> Value {
+pub(crate) fn text(text: &str) -> Value {
     if text.len() > TEXT_BYTES_MAX {
         return digest_of(text.as_bytes());
     }
     if text.starts_with(['{', '[']) { json(text) } else { text.into() }
 }
 
-pub(super) fn json(text: &str) -> Value {
+pub(crate) fn json(text: &str) -> Value {
     serde_json::from_str(text).unwrap_or_else(|_| text.into())
 }
 
-pub(super) fn binary(bytes: &[u8]) -> Value {
+pub(crate) fn binary(bytes: &[u8]) -> Value {
     match str::from_utf8(bytes) {
         Ok(readable) if !readable.contains(|it: char| it.is_control() && !it.is_whitespace()) => text(readable),
         _ if bytes.len() <= BINARY_BYTES_MAX => hex(bytes).into(),
@@ -34,7 +34,7 @@ pub(super) fn binary(bytes: &[u8]) -> Value {
 }
 
 /// A decimal number stays a text if JSON would round it.
-pub(super) fn number(text: &str) -> Value {
+pub(crate) fn number(text: &str) -> Value {
     let has_fraction = text.contains('.') && !text.contains(['e', 'E']);
     let text = if has_fraction { text.trim_end_matches('0').trim_end_matches('.') } else { text };
     match (text.parse::<i64>(), text.parse::<f64>()) {
@@ -45,7 +45,7 @@ pub(super) fn number(text: &str) -> Value {
 }
 
 /// `2.0` is the same value as `2`.
-pub(super) fn float(number: f64) -> Value {
+pub(crate) fn float(number: f64) -> Value {
     if !number.is_finite() {
         number.to_string().into()
     } else if number.fract() == 0.0 && number.abs() < i64::MAX as f64 {
@@ -55,7 +55,7 @@ pub(super) fn float(number: f64) -> Value {
     }
 }
 
-pub(super) fn hex(bytes: &[u8]) -> String {
+pub(crate) fn hex(bytes: &[u8]) -> String {
     let mut text = String::new();
     for byte in bytes {
         let _ = write!(text, "{byte:02x}");
@@ -63,8 +63,13 @@ pub(super) fn hex(bytes: &[u8]) -> String {
     text
 }
 
-pub(super) fn from_hex(text: &str) -> Vec<u8> {
+pub(crate) fn from_hex(text: &str) -> Vec<u8> {
     (0..text.len()).step_by(2).filter_map(|at| u8::from_str_radix(text.get(at..at + 2)?, 16).ok()).collect()
+}
+
+/// The big-endian number of `N` bytes at an offset.
+pub(crate) fn big_endian<const N: usize>(bytes: &[u8], at: usize) -> Option<usize> {
+    Some(bytes.get(at..)?.first_chunk::<N>()?.iter().fold(0, |number, byte| number << 8 | usize::from(*byte)))
 }
 
 fn digest_of(bytes: &[u8]) -> Value {
@@ -72,7 +77,7 @@ fn digest_of(bytes: &[u8]) -> Value {
 }
 
 /// Gives a row of an earlier definition of its table the present columns. One that it lacks gets its default.
-pub(super) fn migrated(row: &[Value], earlier: &[Column], present: &[Column], defaults: &[Value]) -> Vec<Value> {
+pub(crate) fn migrated(row: &[Value], earlier: &[Column], present: &[Column], defaults: &[Value]) -> Vec<Value> {
     let mut values = Vec::new();
     for (column, default) in present.iter().zip(defaults) {
         let place = earlier.iter().position(|it| it.name == column.name);
@@ -82,7 +87,7 @@ pub(super) fn migrated(row: &[Value], earlier: &[Column], present: &[Column], de
 }
 
 /// Drops the rows that were both removed and added, and the table if no others are left.
-pub(super) fn net_change(mut table: Table) -> Option<Table> {
+pub(crate) fn net_change(mut table: Table) -> Option<Table> {
     if !table.added.is_empty() && !table.removed.is_empty() {
         let key = |row: &[Value]| serde_json::to_string(row).unwrap_or_default();
         let mut removed: BTreeMap<String, Vec<Vec<Value>>> = BTreeMap::new();

@@ -12,7 +12,7 @@ use dacapo_picture::{
 use dacapo_preload::observed::{Call, Verb};
 
 use super::{Observer, error_of, ties::Thread};
-use crate::protocols::{conversation::as_text, secrets::is_secret_file};
+use crate::observe::protocols::{conversation::as_text, secrets::is_secret_file};
 
 /// Of the bytes of one action.
 const CONTENT_BYTES_MAX: usize = 256;

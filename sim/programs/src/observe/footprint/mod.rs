@@ -30,7 +30,7 @@ pub(crate) use self::{
     sieve::{Held, QUIET_NS, Sieve},
 };
 use self::{calls::Calls, files::Files, services::Session};
-use crate::run_request::Packet;
+use crate::observe::Packet;
 
 /// Follows one run.
 pub(crate) struct Probe {

@@ -39,7 +39,7 @@ use self::{
 };
 use crate::{
     engine::masking::given_secrets,
-    protocols::secrets,
+    observe::protocols::secrets,
     run_request::{RunRequest, Seen},
 };
 

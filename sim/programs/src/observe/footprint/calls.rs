@@ -13,13 +13,13 @@ use super::{
     without_values,
 };
 use crate::{
-    protocols::{
+    observe::Packet,
+    observe::protocols::{
         http::{Message, Parser},
         mail::{Progress, Smtp},
         multipart,
         web::idempotency_key,
     },
-    run_request::Packet,
     script::{Call, Part, Resource, text_of},
 };
 

@@ -3,9 +3,9 @@
 use serde_json::Value;
 
 use crate::{
-    protocols::sql::tokens,
+    observe::protocols::sql::tokens,
+    observe::values,
     script::{Column, Role},
-    tables::values,
 };
 
 /// The keywords that begin a constraint of a table, and those that only begin one of a column.
@@ -21,9 +21,9 @@ pub(crate) struct Definition {
     /// In the order of a record, and so without virtual columns. A reference to a primary key may name no column.
     pub(crate) columns: Vec<Column>,
     /// For records that were written before a column was added.
-    pub(super) defaults: Vec<Value>,
+    pub(crate) defaults: Vec<Value>,
     /// The column that is another name for the rowid. Records have null there.
-    pub(super) rowid_column: Option<usize>,
+    pub(crate) rowid_column: Option<usize>,
     pub(crate) has_rowid: bool,
 }
 

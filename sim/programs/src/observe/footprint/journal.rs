@@ -11,7 +11,7 @@ use dacapo_picture::words::grouped;
 use dacapo_preload::observed::steps::StepKind;
 
 use crate::{
-    run_request::Packet,
+    observe::Packet,
     script::{AccessKind, Moment, Part, Resource},
 };
 

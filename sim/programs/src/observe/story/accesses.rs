@@ -4,7 +4,7 @@
 
 use dacapo_picture::detail::meaning::{Access, Cell, Meaning, Operation, Store, Transaction};
 
-use crate::protocols::{
+use crate::observe::protocols::{
     command::{Action, Command, Outcome},
     conversation::{Protocol, Said},
     sql,

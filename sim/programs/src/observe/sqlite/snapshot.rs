@@ -8,7 +8,7 @@ use std::{
 };
 
 use super::format::{Cell, HEADER_BYTES, MAGIC, Page};
-use crate::tables::big_endian;
+use crate::observe::values::big_endian;
 
 const JOURNAL_MAGIC: [u8; 8] = [0xd9, 0xd5, 0x05, 0xf9, 0x20, 0xa1, 0x63, 0xd7];
 const LOG_HEADER_BYTES: usize = 32;
@@ -22,18 +22,18 @@ const PIECE_BYTES: usize = 1 << 16;
 
 /// By default it is a database without pages. Its methods return nothing where it is damaged.
 #[derive(Default)]
-pub(super) struct Snapshot {
+pub(crate) struct Snapshot {
     file: Option<File>,
     /// The pages that count instead of those in the file.
     overlay: BTreeMap<u32, Vec<u8>>,
-    pub(super) page_count: u32,
+    pub(crate) page_count: u32,
     page_bytes: usize,
     header: Vec<u8>,
 }
 
 impl Snapshot {
     /// `real` says where the bytes of a file are.
-    pub(super) fn open(path: &Path, real: &dyn Fn(&Path) -> Option<PathBuf>) -> Option<Self> {
+    pub(crate) fn open(path: &Path, real: &dyn Fn(&Path) -> Option<PathBuf>) -> Option<Self> {
         let Some((file, header)) = real(path).as_deref().and_then(with_header) else { return Some(Self::default()) };
         let beside = |suffix: &str| {
             let mut name = path.as_os_str().to_owned();
@@ -101,7 +101,7 @@ impl Snapshot {
     }
 
     /// A page without its reserved space.
-    pub(super) fn page(&self, number: u32) -> Option<Vec<u8>> {
+    pub(crate) fn page(&self, number: u32) -> Option<Vec<u8>> {
         if !(1..=self.page_count).contains(&number) {
             return None;
         }
@@ -119,7 +119,7 @@ impl Snapshot {
     }
 
     /// The pages that both have, with different bytes.
-    pub(super) fn differing_pages(&self, other: &Self) -> BTreeSet<u32> {
+    pub(crate) fn differing_pages(&self, other: &Self) -> BTreeSet<u32> {
         let common = self.page_count.min(other.page_count);
         if common == 0 || self.page_bytes != other.page_bytes {
             return (1..=common).collect();
@@ -137,7 +137,7 @@ impl Snapshot {
     }
 
     /// The pages of a b-tree, level by level. All leaves have one depth, so only the first of them is read.
-    pub(super) fn tree(&self, root: u32) -> Option<Vec<u32>> {
+    pub(crate) fn tree(&self, root: u32) -> Option<Vec<u32>> {
         let (mut pages, mut next) = (vec![root], 0);
         while pages.len() <= self.page_count as usize {
             let children = Page::of(pages[next], &self.page(pages[next])?)?.children();
@@ -151,7 +151,7 @@ impl Snapshot {
     }
 
     /// The whole record of a cell, and its overflow pages.
-    pub(super) fn record(&self, cell: &Cell<'_>) -> Option<(Vec<u8>, BTreeSet<u32>)> {
+    pub(crate) fn record(&self, cell: &Cell<'_>) -> Option<(Vec<u8>, BTreeSet<u32>)> {
         let (mut record, mut pages, mut next) = (cell.local.to_vec(), BTreeSet::new(), cell.overflow);
         while record.len() < cell.record_bytes {
             let page = self.page(next).filter(|_| pages.insert(next))?;
@@ -162,7 +162,7 @@ impl Snapshot {
         Some((record, pages))
     }
 
-    pub(super) fn free_pages(&self) -> Option<BTreeSet<u32>> {
+    pub(crate) fn free_pages(&self) -> Option<BTreeSet<u32>> {
         let (mut free, mut trunk) = (BTreeSet::new(), big_endian::<4>(&self.header, 32)? as u32);
         while trunk != 0 && free.insert(trunk) {
             let page = self.page(trunk)?;
@@ -174,7 +174,7 @@ impl Snapshot {
     }
 
     /// Decodes a text in the encoding of this database.
-    pub(super) fn text(&self, bytes: &[u8]) -> String {
+    pub(crate) fn text(&self, bytes: &[u8]) -> String {
         let unit = match big_endian::<4>(&self.header, 56) {
             Some(2) => u16::from_le_bytes,
             Some(3) => u16::from_be_bytes,
@@ -185,7 +185,7 @@ impl Snapshot {
 }
 
 /// Opens a real file if it is a database.
-pub(super) fn with_header(real: &Path) -> Option<(File, Vec<u8>)> {
+pub(crate) fn with_header(real: &Path) -> Option<(File, Vec<u8>)> {
     let (file, mut header) = (File::open(real).ok()?, vec![0; HEADER_BYTES]);
     file.read_exact_at(&mut header, 0).ok()?;
     header.starts_with(MAGIC).then_some((file, header))

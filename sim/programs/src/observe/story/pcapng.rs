@@ -7,7 +7,7 @@ use std::{
 
 use dacapo_core::{NodeName, Timestamp};
 
-use crate::{protocols::secrets, supervisor::host::address};
+use crate::{observe::protocols::secrets, topology::address};
 
 pub(super) const FIN: u8 = 0x11;
 pub(super) const RST: u8 = 0x14;

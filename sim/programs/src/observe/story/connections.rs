@@ -16,7 +16,7 @@ use super::{
 };
 use crate::{
     engine::masking::PATH_TOKENS_MAX,
-    protocols::{
+    observe::protocols::{
         conversation::{Conversation, Protocol, Said, size},
         secrets,
     },

@@ -1,11 +1,11 @@
 //! Pages, cells and records, as <https://www.sqlite.org/fileformat.html> describes them. Any bytes may be damaged.
 
-use crate::tables::big_endian;
+use crate::observe::values::big_endian;
 
 pub(crate) const MAGIC: &[u8] = b"SQLite format 3\0";
 
 /// The first page begins with the header of the file.
-pub(super) const HEADER_BYTES: usize = 100;
+pub(crate) const HEADER_BYTES: usize = 100;
 
 /// The kinds of pages of a b-tree. A table `WITHOUT ROWID` has those of an index.
 const INDEX_INTERIOR: u8 = 2;
@@ -26,9 +26,9 @@ pub(crate) struct Cell<'a> {
     pub(crate) rowid: i64,
     /// The beginning of its record.
     pub(crate) local: &'a [u8],
-    pub(super) record_bytes: usize,
+    pub(crate) record_bytes: usize,
     /// The page on which the record goes on, or 0.
-    pub(super) overflow: u32,
+    pub(crate) overflow: u32,
 }
 
 /// A value in a record.

@@ -1,0 +1,5 @@
+//! The files of SQLite.
+
+pub(crate) mod format;
+pub(crate) mod schema;
+pub(crate) mod snapshot;
