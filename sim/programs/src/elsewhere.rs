@@ -119,13 +119,6 @@ pub(crate) mod hold {
     }
 }
 
-pub(crate) mod probe {
-    /// No program makes a call here.
-    pub(crate) const fn call_of(_: &dacapo_harness::plan::Step) -> Option<()> {
-        None
-    }
-}
-
 pub(crate) mod refusals {
     #[derive(Debug, Default)]
     pub(crate) struct Refusals;

@@ -141,7 +141,9 @@ impl<S: Scenario> Engine<S> {
         Receivers { recorder, calls, mut folds, mut listener }: Receivers<'_, '_>,
     ) -> Result<Run, ForkServerError> {
         let mut run = Run::default();
-        let mut observer = (request.audit == Audit::Detail).then(|| Observer::new(request));
+        let (hosts, plan) = (&request.system.hosts, &request.plan);
+        let mut observer =
+            (request.audit == Audit::Detail).then(|| Observer::new(hosts, plan, masking::given_secrets(hosts, plan)));
         let (mut line, mut without_faults) = (String::new(), None);
         let secrets = match request.task {
             Task::Record => masking::given_secrets(&request.system.hosts, &request.plan),

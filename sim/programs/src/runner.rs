@@ -127,7 +127,8 @@ pub fn left_out_of(plan: &Plan, programs: &[Program], profile: &Profile) -> Opti
         _ => return None,
     };
     let mut spared = hosts.iter().filter(|host| host.without.contains(&Family::Reset));
-    let is_spared = spared.any(|host| host.name == call.host || call.point.ends_with(&format!(" {}", host.service)));
+    let Ok(point) = call.point.parse::<crate::observe::Point>();
+    let is_spared = spared.any(|host| host.name == call.host || point.service() == Some(host.service.as_str()));
     (is_spared || !is_chosen(Family::Reset)).then_some(Family::Reset)
 }
 

@@ -1,12 +1,20 @@
 //! What actions mean for the data, and which data is wrong. Stories are made from this while a run is in memory. It is not stored.
 
-/// A column with a value, as the text of its action has it. Keys and files have values without a column.
+/// A column with a value. Keys and files have values without a column.
 pub type Cell = (String, String);
 
 /// What an action does to data, and what came of it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Meaning {
+    /// What it does. Of several statements, the one with the greatest effect counts.
+    pub operation: Operation,
+    /// What the program has sent, read, written or printed, without the words that its text puts around that.
+    pub content: String,
+    /// The path that a file had before it was renamed.
+    pub source: String,
+    /// How many rows its reply has.
+    pub row_count: u64,
     /// What it uses.
     pub accesses: Vec<Access>,
     /// The cells of the first row of its reply.
@@ -38,6 +46,8 @@ pub struct Access {
     pub store: Store,
     /// Its name. It is empty if that may be any of its store.
     pub object: String,
+    /// That name without secrets.
+    pub label: String,
     /// What is done to it.
     pub operation: Operation,
     /// The values by which rows are chosen.
@@ -63,7 +73,7 @@ pub enum Store {
 }
 
 /// What is done to an object.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum Operation {
     /// It is read.
@@ -78,6 +88,29 @@ pub enum Operation {
     Change,
     /// A call that is not safe to repeat, and has no idempotency key. Equal calls have equal digests.
     CallWithoutKey(u64),
+    /// A file is opened.
+    Open,
+    /// A file gets another length.
+    Truncate,
+    /// A file gets another name.
+    Rename,
+    /// A file gets a further name.
+    Link,
+    /// A transaction begins.
+    Begin,
+    /// A transaction is committed.
+    Commit,
+    /// A transaction is rolled back.
+    Rollback,
+    /// A savepoint is set. This is the digest of its name.
+    Savepoint(u64),
+    /// A transaction goes back to that savepoint.
+    RollbackTo(u64),
+    /// It uses no data, as a log-in, a setting, a lock or a sync.
+    Upkeep,
+    /// It is not understood.
+    #[default]
+    Unknown,
 }
 
 /// Something in which a trial differs from a calm run.
@@ -98,10 +131,22 @@ pub struct Differing {
     pub is_late: bool,
 }
 
+/// What is equal for two actions that do the same, at any time and on any host.
+pub type Signature = (Operation, super::Effect, bool, [String; 3]);
+
+impl super::Action {
+    /// Its operation, object and content, and whether it has failed.
+    #[doc(hidden)]
+    pub fn signature(&self) -> Signature {
+        let Meaning { operation, content, source, .. } = &self.meaning;
+        (*operation, self.effect, self.is_error, [&self.object, source, content].map(String::clone))
+    }
+}
+
 impl Access {
     /// One without values.
     pub fn new(store: Store, object: &str, operation: Operation) -> Self {
         let (conditions, written, replaced) = Default::default();
-        Self { store, object: object.to_owned(), operation, conditions, written, replaced }
+        Self { store, object: object.to_owned(), label: object.to_owned(), operation, conditions, written, replaced }
     }
 }

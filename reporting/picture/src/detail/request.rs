@@ -34,6 +34,9 @@ pub struct Request<'a> {
     pub end: Option<(u64, Timestamp)>,
     /// It has an answer, which is no error of a server.
     pub has_succeeded: bool,
+    /// The status of its last response.
+    #[doc(hidden)]
+    pub status: Option<u16>,
     /// What it caused, in order.
     pub actions: Vec<&'a Action>,
 }
@@ -45,7 +48,7 @@ impl Detail {
         let with =
             |head: String, body: &str| format!("{head} {}", clipped(body.trim(), BODY_CHARS_MAX)).trim().to_owned();
         for &Record { step, at, ref node, ref what } in records {
-            let (operation, outcome, has_succeeded) = match what {
+            let (operation, outcome, status) = match what {
                 What::OperationSent { operation, method, path, body, .. } => {
                     let (asked, outcome) = (with(format!("{method} {path}"), body), "no response".to_owned());
                     let request = Request { step, at, host: node.to_string(), asked, outcome, ..Request::default() };
@@ -53,13 +56,14 @@ impl Detail {
                     continue;
                 }
                 What::OperationAnswered { operation, status, body, .. } => {
-                    (operation, with(status.to_string(), body), *status < 500)
+                    (operation, with(status.to_string(), body), Some(*status))
                 }
-                What::OperationUnknown { operation, .. } => (operation, "no response".to_owned(), false),
+                What::OperationUnknown { operation, .. } => (operation, "no response".to_owned(), None),
                 _ => continue,
             };
             if let Some(request) = first.get(operation).and_then(|step| all.get_mut(step)) {
-                (request.outcome, request.has_succeeded, request.end) = (outcome, has_succeeded, Some((step, at)));
+                (request.outcome, request.status, request.end) = (outcome, status, Some((step, at)));
+                request.has_succeeded = status.is_some_and(|status| status < 500);
             }
         }
         for operation in History::of(records).operations {
@@ -73,7 +77,7 @@ impl Detail {
                 outcome: outcome.to_owned(),
                 end: operation.ended.as_ref().map(|(_, moment)| (moment.step, moment.at)),
                 has_succeeded: operation.outcome() == EntryType::Ok,
-                actions: Vec::new(),
+                ..Request::default()
             };
             all.insert(request.step, request);
         }

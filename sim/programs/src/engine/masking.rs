@@ -8,6 +8,7 @@ use dacapo_core::trace::{InProgram, Record, What};
 use dacapo_harness::{Plan, recorder::Recorded};
 
 use crate::{
+    observe::story::PATH_TOKENS_MAX,
     protocols::secrets::{self, PlanSecrets, is_distinctive, is_secret, without},
     root::MountSource,
     script::ParsedPlan,
@@ -17,9 +18,6 @@ use crate::{
 /// Where the `secrets` of a compose file are mounted by default. A larger file there is no password or key.
 const SECRETS: &str = "/run/secrets";
 const FILE_BYTES_MAX: u64 = 16 << 10;
-
-/// Of the tokens in the paths of one run.
-pub(crate) const PATH_TOKENS_MAX: usize = 256;
 
 /// The secrets in the variables, commands and secret files of these hosts, and in the plan.
 pub(crate) fn given_secrets(hosts: &[HostSpec], plan: &Plan) -> BTreeSet<String> {

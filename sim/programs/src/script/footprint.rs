@@ -50,6 +50,8 @@ pub(crate) struct Access {
     pub(crate) writes: BTreeSet<Resource>,
     /// Such as `UPDATE of seats`, without any value.
     pub(crate) name: String,
+    /// Such as `UPDATE`, `POST` or `rename`.
+    pub(crate) verb: String,
 }
 
 /// The accesses of one request in a calm run, in their order. What the programs also do when idle is left out.

@@ -16,7 +16,10 @@ pub(super) const PATH_BYTES_MAX: usize = 512;
 
 /// Of the bytes that are read or written. A page of SQLite is told whole.
 const DATA_BYTES_MAX: usize = 256;
-const PAGE_BYTES: usize = 4_096;
+const DEFAULT_PAGE_BYTES: usize = 4_096;
+
+/// This process has read or written the header of a database. Only then are pages of other sizes SQLite's.
+static USES_SQLITE: Held<bool> = Held::new(false);
 
 pub(super) const HERE: usize = abi::AT_FDCWD as usize;
 
@@ -41,8 +44,7 @@ pub(super) unsafe fn after(number: usize, arguments: Arguments, result: isize) {
     // SAFETY: each arm takes the arguments as Linux does for `number`, and the caller guarantees their pointers.
     unsafe {
         let offset = if matches!(number, nr::PREAD64 | nr::PWRITE64) { d as i64 } else { -1 };
-        let most = if offset >= 0 && result as usize == PAGE_BYTES { PAGE_BYTES } else { DATA_BYTES_MAX };
-        let data = || parts(number, arguments, result).next().map_or(&[][..], |it| &it[..it.len().min(most)]);
+        let data = || told_part(parts(number, arguments, result).next().unwrap_or_default(), offset);
         match number {
             nr::READ | nr::READV | nr::PREAD64 | nr::PREADV | nr::PREADV2 => {
                 of_open_at(offset, Verb::Read, a, result, data());
@@ -78,6 +80,19 @@ pub(super) unsafe fn after(number: usize, arguments: Arguments, result: isize) {
             nr::MKDIRAT if result == 0 => of_path(Verb::MakeFolder, (a, text(b)), None, result),
             _ => {}
         }
+    }
+}
+
+/// What is told of the bytes at this offset, which is negative if the call has none.
+fn told_part(bytes: &[u8], offset: i64) -> &[u8] {
+    if offset == 0 && bytes.starts_with(b"SQLite format 3\0") {
+        USES_SQLITE.set(true);
+    }
+    let may_be_page = offset >= 0 && bytes.len().is_power_of_two() && bytes.len() <= 1 << 16;
+    if may_be_page && (bytes.len() == DEFAULT_PAGE_BYTES || USES_SQLITE.get()) {
+        bytes
+    } else {
+        &bytes[..bytes.len().min(DATA_BYTES_MAX)]
     }
 }
 

@@ -9,16 +9,19 @@ use dacapo_picture::words::grouped;
 use serde_json::{Map, Value};
 
 use super::{
-    journal::{Event, EventId, Journal, Target},
+    journal::{Entry, Journal, Target},
     without_values,
 };
 use crate::{
-    observe::Packet,
-    observe::protocols::{
-        http::{Message, Parser},
-        mail::{Progress, Smtp},
-        multipart,
-        web::idempotency_key,
+    observe::{
+        Packet, Point,
+        event::{Event, EventId, Operation, Outcome},
+        protocols::{
+            http::{Message, Parser},
+            mail::{Progress, Smtp},
+            multipart,
+            web::{idempotency_key, is_read},
+        },
     },
     script::{Call, Part, Resource, text_of},
 };
@@ -201,19 +204,17 @@ impl CallReader {
         self.unanswered.push_back(calls.begin(packet, journal));
         let [caller, listener] = packet.hosts;
         let provider = journal.programs[listener].service.clone();
-        let (name, is_read) = if self.is_of_mail() {
-            (format!("mail to {provider}"), false)
+        let (name, verb) = if self.is_of_mail() {
+            (format!("mail to {provider}"), "MAIL".to_owned())
         } else {
             let mut words = packet.bytes.split(|byte| b" ?\r".contains(byte)).map(String::from_utf8_lossy);
             let (method, path) = (words.next().unwrap_or_default(), words.next().unwrap_or_default());
-            (
-                format!("{method} {} to {provider}", without_values(&path)),
-                matches!(&*method, "GET" | "HEAD" | "OPTIONS"),
-            )
+            (format!("{method} {} to {provider}", without_values(&path)), method.into_owned())
         };
-        let step = journal.step(caller, format!("call to {provider}"));
-        let event = Event::new(caller, Target::Provider(listener), name).using(Resource::Provider(provider), is_read);
-        journal.add(Event { step, ..event })
+        let step = journal.step(caller, &Point::Call(provider.to_string()));
+        let operation = if is_read(&verb) { Operation::Read } else { Operation::Change };
+        let event = Event::on(Resource::Provider(provider), operation, Outcome::Done);
+        journal.add(Entry { step, verb, ..Entry::new(caller, Target::Provider(listener), name, &event) })
     }
 
     /// All of a call is sent. Returns it, to be filled in.

@@ -6,24 +6,20 @@ use dacapo_harness::plan::Step;
 use dacapo_preload::observed::steps::{StepCall, StepKind};
 
 use super::{
-    journal::{Event, Journal, Target},
+    journal::{Entry, Journal, Target},
     sqlite::Databases,
     without_values,
 };
-use crate::script::Resource;
+use crate::{
+    observe::{Point, event::Operation, files::FileCall, point::FILE_CALLS},
+    script::Resource,
+};
 
-/// The points of steps, which plans store. The extension of the file follows after a dot.
-const POINTS: [(StepKind, &str); 9] = [
-    (StepKind::Open, "open"),
-    (StepKind::Create, "create"),
-    (StepKind::Write, "write"),
-    (StepKind::Rename, "rename"),
-    (StepKind::Delete, "delete"),
-    (StepKind::Lock, "lock"),
-    (StepKind::Unlock, "unlock"),
-    (StepKind::Transfer, "transfer"),
-    (StepKind::Wake, "wake"),
-];
+/// The library's name for each of [`FILE_CALLS`].
+const KINDS: [StepKind; FILE_CALLS.len()] = {
+    use StepKind::{Create, Delete, Lock, Open, Rename, Transfer, Unlock, Wake, Write};
+    [Open, Create, Write, Rename, Delete, Lock, Unlock, Transfer, Wake]
+};
 
 /// The count of waits changes with any detail of a run. So a wait is a thread's stop only if it had none for so long.
 const STALE_NS: u64 = 100_000_000;
@@ -36,16 +32,15 @@ pub(super) struct Files {
 }
 
 /// The kind of call and the extension that a step names; none if it is a message.
-pub(crate) fn call_of(step: &Step) -> Option<(StepKind, &str)> {
-    let (name, extension) = step.point.split_once(" .").unwrap_or((&step.point, ""));
-    POINTS.iter().find(|(_, own)| *own == name).map(|(kind, _)| (*kind, extension))
+pub(crate) fn call_of(step: &Step) -> Option<(StepKind, String)> {
+    if let Ok(Point::File { call, extension }) = step.point.parse() { Some((KINDS[call], extension)) } else { None }
 }
 
 impl Files {
     pub(super) fn take(&mut self, host: usize, call: &StepCall<'_>, journal: &mut Journal) {
-        let (path, thread) = (String::from_utf8_lossy(call.path), (host, call.thread));
-        let mut step = point_of(call).and_then(|point| journal.step(host, point));
-        if is_nobodys_data(&path) {
+        let (file, thread) = (FileCall::of_step(call), (host, call.thread));
+        let mut step = point_of(call).and_then(|point| journal.step(host, &point));
+        if is_nobodys_data(&file.path) {
             return;
         }
         let is_stop = match call.kind {
@@ -60,16 +55,15 @@ impl Files {
                 step.clone_from(stop);
             }
         }
-        if !self.databases.take(host, &path, call, step.as_ref(), journal) {
-            add(host, &path, call, step, journal);
+        if !self.databases.take(host, &file, call, step.as_ref(), journal) {
+            add(host, &file, call, step, journal);
         }
     }
 }
 
-fn point_of(call: &StepCall<'_>) -> Option<String> {
-    let (_, name) = POINTS.iter().find(|(kind, _)| *kind == call.kind)?;
-    let extension = String::from_utf8_lossy(call.extension());
-    Some(if extension.is_empty() { (*name).to_owned() } else { format!("{name} .{extension}") })
+fn point_of(call: &StepCall<'_>) -> Option<Point> {
+    let extension = String::from_utf8_lossy(call.extension()).into_owned();
+    Some(Point::File { call: KINDS.iter().position(|kind| *kind == call.kind)?, extension })
 }
 
 /// Whether a path is one of the system, of Python's compiled modules, or of a file that has lost its name.
@@ -79,26 +73,21 @@ fn is_nobodys_data(path: &str) -> bool {
 }
 
 /// Takes a call on a plain file.
-fn add(host: usize, path: &str, call: &StepCall<'_>, step: Option<Step>, journal: &mut Journal) {
-    let file = Resource::File(path.to_owned());
-    let is_read = matches!(call.kind, StepKind::Open | StepKind::Read);
-    if is_read || call.kind == StepKind::Sync {
-        journal.data_files.insert(file.clone());
+fn add(host: usize, file: &FileCall<'_>, call: &StepCall<'_>, step: Option<Step>, journal: &mut Journal) {
+    let (event, thread) = (file.event(), Some(call.thread));
+    if !event.reads.is_empty() || call.kind == StepKind::Sync {
+        journal.data_files.insert(Resource::File(file.path.to_string()));
     }
-    let goes_on = |last: &Event| last.thread == Some(call.thread) && last.reads.contains(&file);
-    let new_path = String::from_utf8_lossy(call.data);
-    let (words, named) = match call.kind {
-        StepKind::Read if journal.last_event(host).is_some_and(|last| goes_on(&journal.events[last])) => return,
-        StepKind::Open | StepKind::Read => ("read of", path),
-        StepKind::Create | StepKind::Write => ("write to", path),
-        StepKind::Rename => ("rename to", &*new_path),
-        StepKind::Delete => ("deletion of", path),
+    let goes_on = |last: &Entry| last.thread == thread && last.reads.contains(&event.reads[0]);
+    let (verb, words) = match event.operation {
+        Operation::Read if journal.last_event(host).is_some_and(|last| goes_on(&journal.events[last])) => return,
+        Operation::Open | Operation::Read => ("read", "read of"),
+        Operation::Insert | Operation::Change => ("write", "write to"),
+        Operation::Rename => ("rename", "rename to"),
+        Operation::Delete => ("delete", "deletion of"),
         _ => return,
     };
-    let name = format!("{words} {}", without_values(named.rsplit('/').next().unwrap_or_default()));
-    let mut event = Event::new(host, Target::File(call.kind), name).using(file, is_read || call.result < 0);
-    if call.kind == StepKind::Rename && call.result >= 0 {
-        event.writes.push(Resource::File(named.to_owned()));
-    }
-    journal.add(Event { thread: Some(call.thread), step, is_empty: call.result < 0, ..event });
+    let name = format!("{words} {}", without_values(file.target().rsplit('/').next().unwrap_or_default()));
+    let entry = Entry::new(host, Target::File(event.operation), name, &event);
+    journal.add(Entry { thread, step, verb: verb.to_owned(), ..entry });
 }

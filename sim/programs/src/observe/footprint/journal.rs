@@ -8,18 +8,17 @@ use std::{
 use dacapo_core::{NodeName, ServiceName, digest::digest_of};
 use dacapo_harness::plan::Step;
 use dacapo_picture::words::grouped;
-use dacapo_preload::observed::steps::StepKind;
 
 use crate::{
-    observe::Packet,
+    observe::{
+        Packet, Point,
+        event::{Event, EventId, Operation, Outcome},
+    },
     script::{AccessKind, Moment, Part, Resource},
 };
 
 /// Of events, and of moments. So many take about 150 MB.
 const ENTRIES_MAX: usize = 400_000;
-
-/// The place of an event in the journal.
-pub(crate) type EventId = usize;
 
 /// What is known of the program of a host.
 pub(crate) struct Program {
@@ -39,17 +38,18 @@ pub(super) enum Target {
     Http(usize),
     Opaque(usize),
     Sqlite,
-    File(StepKind),
+    File(Operation),
 }
 
-/// Something that may be an access.
+/// An event as it counts for a footprint.
 #[derive(Debug, Clone)]
-pub(super) struct Event {
+pub(super) struct Entry {
     pub(super) host: usize,
     /// It is known only for calls on files.
     pub(super) thread: Option<u32>,
     pub(super) target: Target,
     pub(super) name: String,
+    pub(super) verb: String,
     pub(super) kind: AccessKind,
     pub(super) reads: Rc<[Resource]>,
     pub(super) writes: Vec<Resource>,
@@ -98,7 +98,7 @@ pub(crate) struct Journal {
     /// Sentences about what could not be read.
     pub(crate) gaps: BTreeSet<String>,
     pub(super) requests: Vec<Request>,
-    pub(super) events: Vec<Event>,
+    pub(super) events: Vec<Entry>,
     pub(super) moments: Vec<CausedMoment>,
     /// The files that somebody has read or synced, also while starting. They are no logs.
     pub(super) data_files: BTreeSet<Resource>,
@@ -124,19 +124,28 @@ impl Target {
     }
 }
 
-impl Event {
-    /// An event that neither reads nor writes.
-    pub(super) fn new(host: usize, target: Target, name: String) -> Self {
-        let (shape, kind) = (digest_of(0, &name), AccessKind::Control);
+impl Entry {
+    pub(super) fn new(host: usize, target: Target, name: String, event: &Event) -> Self {
+        let (shape, kind, verb) = (digest_of(0, &name) ^ event.shape, AccessKind::Control, event.verb.clone());
         let (thread, reads, writes, step, is_empty, transaction, stamp) = Default::default();
-        Self { host, thread, target, name, kind, reads, writes, step, shape, is_empty, transaction, stamp }
+        let mut entry =
+            Self { host, thread, target, name, verb, kind, reads, writes, step, shape, is_empty, transaction, stamp };
+        entry.update(event);
+        entry
     }
 
-    pub(super) fn using(self, resource: Resource, is_read: bool) -> Self {
-        if is_read {
-            Self { kind: AccessKind::Read, reads: [resource].into(), ..self }
+    /// An event counts as a read of all that it names, until its outcome says that it has changed something.
+    pub(super) fn update(&mut self, event: &Event) {
+        (self.is_empty, self.transaction) = (event.outcome != Outcome::Done, event.transaction);
+        if event.has_written() {
+            (self.reads, self.writes) = (event.reads.as_slice().into(), event.writes.clone());
+            self.kind = if event.is_pending { AccessKind::PendingWrite } else { AccessKind::Write };
         } else {
-            Self { kind: AccessKind::Write, writes: vec![resource], ..self }
+            self.reads = event.reads.iter().chain(&event.writes).cloned().collect();
+            self.kind = if self.reads.is_empty() { AccessKind::Control } else { AccessKind::Read };
+        }
+        if !event.committed.is_empty() {
+            (self.kind, self.writes) = (AccessKind::Commit, event.committed.clone());
         }
     }
 }
@@ -201,22 +210,22 @@ impl Journal {
     }
 
     /// Counts that a host has reached a point.
-    pub(super) fn step(&mut self, host: usize, point: String) -> Option<Step> {
+    pub(super) fn step(&mut self, host: usize, point: &Point) -> Option<Step> {
         if !self.counts_steps() {
             return None;
         }
-        let nth = self.steps.entry((host, point.clone())).or_default();
+        let nth = self.steps.entry((host, point.to_string())).or_default();
         *nth += 1;
-        Some(Step::new(self.programs[host].name.clone(), point, *nth))
+        Some(Step::new(self.programs[host].name.clone(), point.to_string(), *nth))
     }
 
     /// Keeps an event that happens now, unless no request was sent yet or the journal is full.
-    pub(super) fn add(&mut self, event: Event) -> Option<EventId> {
+    pub(super) fn add(&mut self, event: Entry) -> Option<EventId> {
         let id = self.events.len();
         let stamp = self.stamp(event.host, id)?;
         self.last_events.insert(event.host, id);
         self.last_events.extend(event.target.host().map(|host| (host, id)));
-        self.events.push(Event { stamp, ..event });
+        self.events.push(Entry { stamp, ..event });
         Some(id)
     }
 

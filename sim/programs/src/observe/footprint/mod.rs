@@ -6,13 +6,12 @@
 //! | `journal` | all that programs have done, in order, with steps and moments |
 //! | `services` | statements, commands and other messages to the application's own services |
 //! | `calls` | HTTP to providers, and mails |
-//! | `files`, `sqlite`, `pages` | calls on files; those of SQLite as transactions; the tables of its pages |
+//! | `files`, `sqlite` | calls on files; those of SQLite as transactions |
 //! | `sieve` | which of all that belongs to a footprint |
 
 mod calls;
 mod files;
 mod journal;
-mod pages;
 mod services;
 mod sieve;
 mod sqlite;
@@ -26,11 +25,12 @@ use dacapo_preload::observed::steps::StepCall;
 pub(crate) use self::{
     calls::CallReader,
     files::call_of,
-    journal::{EventId, Journal, Program},
+    journal::{Journal, Program},
     sieve::{Held, QUIET_NS, Sieve},
 };
-use self::{calls::Calls, files::Files, services::Session};
-use crate::observe::Packet;
+use self::{calls::Calls, files::Files};
+pub(crate) use super::event::EventId;
+use super::{Packet, session::Session};
 
 /// Follows one run.
 pub(crate) struct Probe {
@@ -52,7 +52,7 @@ struct Connection {
 
 enum Reader {
     Unread,
-    Service(Box<Session>),
+    Service(Box<Session<()>>),
     Provider(Box<CallReader>),
 }
 
@@ -74,7 +74,7 @@ impl Probe {
         }
         let event = match &mut connection.reader {
             Reader::Unread => None,
-            Reader::Service(session) => session.take(packet, &mut self.journal),
+            Reader::Service(session) => services::take(session, packet, &mut self.journal),
             Reader::Provider(reader) => reader.take(packet, connection.sent_bytes, &mut self.calls, &mut self.journal),
         };
         let event = event.or(connection.last_event);

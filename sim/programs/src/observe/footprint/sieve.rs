@@ -12,9 +12,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dacapo_preload::observed::steps::StepKind;
-
-use super::journal::{CausedMoment, Event, EventId, Journal, Target};
+use super::journal::{CausedMoment, Entry, Journal, Target};
+use crate::observe::event::{EventId, Operation};
 use crate::script::{Access, AccessKind, Hit, LONG_REST_US, Moment, Resource};
 
 /// For so long idle programs are watched. What they do each minute is seen twice.
@@ -61,7 +60,7 @@ impl Journal {
     /// Whether anything has happened outside of a request. Only then are there habits to learn.
     pub(crate) fn has_late_events(&self) -> bool {
         let is_late =
-            |(id, event): (EventId, &Event)| !self.programs[event.host].is_server && self.late_us(id).is_some();
+            |(id, event): (EventId, &Entry)| !self.programs[event.host].is_server && self.late_us(id).is_some();
         self.events.iter().enumerate().any(is_late)
     }
 
@@ -78,7 +77,7 @@ impl Journal {
     }
 }
 
-impl Event {
+impl Entry {
     fn habit(&self) -> Habit {
         let writes = !self.writes.is_empty();
         (self.host, self.shape, writes, writes && self.is_empty)
@@ -91,7 +90,7 @@ impl<'a> Sieve<'a> {
         let mut sieve =
             Self { journal, classes: vec![Class::Access; journal.events.len()], temporary, applications, users };
         let is_of_application =
-            |event: &&Event| matches!(event.target, Target::Database(_) | Target::Provider(_) | Target::Sqlite);
+            |event: &&Entry| matches!(event.target, Target::Database(_) | Target::Provider(_) | Target::Sqlite);
         sieve.applications = journal.events.iter().filter(is_of_application).map(|event| event.host).collect();
         sieve.leave_out_servers();
         sieve.leave_out_code_and_logs();
@@ -153,13 +152,13 @@ impl<'a> Sieve<'a> {
     }
 
     /// The next access of a thread; of a transaction of SQLite, its write.
-    fn next_of_thread(&self, host: usize, thread: u32, from: EventId) -> Option<&'a Event> {
+    fn next_of_thread(&self, host: usize, thread: u32, from: EventId) -> Option<&'a Entry> {
         let mut later = self.accesses().filter(|(id, event)| *id >= from && event.host == host);
         let (id, first) = later.find(|(_, event)| event.thread == Some(thread))?;
         Some(later.find(|(_, event)| event.transaction == Some(id)).map_or(first, |(_, write)| write))
     }
 
-    fn accesses(&self) -> impl Iterator<Item = (EventId, &'a Event)> {
+    fn accesses(&self) -> impl Iterator<Item = (EventId, &'a Entry)> {
         self.journal.events.iter().enumerate().filter(|(id, _)| self.classes[*id] == Class::Access)
     }
 
@@ -174,6 +173,7 @@ impl<'a> Sieve<'a> {
             reads: event.reads.iter().cloned().collect(),
             writes: event.writes.iter().cloned().collect(),
             name: event.name.clone(),
+            verb: event.verb.clone(),
         };
         let lasts = |file: &Resource| !self.temporary.contains(&(event.stamp.request, file));
         if self.is_passed_on(event) {
@@ -186,7 +186,7 @@ impl<'a> Sieve<'a> {
         access
     }
 
-    fn is_passed_on(&self, event: &Event) -> bool {
+    fn is_passed_on(&self, event: &Entry) -> bool {
         match event.target {
             Target::Http(listener) => self.users.contains(&listener),
             Target::Opaque(listener) => listener == event.host || self.applications.contains(&listener),
@@ -214,14 +214,14 @@ impl<'a> Sieve<'a> {
         let (mut changed, mut made) = (BTreeSet::new(), BTreeSet::new());
         for event in &journal.events {
             let (Target::File(kind), Some(file)) = (event.target, event.writes.first()) else { continue };
-            if kind != StepKind::Write || journal.data_files.contains(file) {
+            if kind != Operation::Change || journal.data_files.contains(file) {
                 changed.extend(&event.writes);
             }
             let own = (event.stamp.request, file);
-            if kind == StepKind::Create {
+            if kind == Operation::Insert {
                 made.insert(own);
                 self.temporary.remove(&own);
-            } else if kind != StepKind::Write && made.contains(&own) {
+            } else if kind != Operation::Change && made.contains(&own) {
                 self.temporary.insert(own);
             }
         }

@@ -1,18 +1,8 @@
-//! Recognises the protocol of a connection by its first bytes, and puts its messages into words.
+//! Recognises the protocol of a connection by its first bytes, and reads its messages.
 
-use dacapo_picture::{
-    detail::Effect,
-    words::{clipped, count},
-};
+use dacapo_picture::words::{clipped, count};
 
-use super::{
-    command::{Command, Outcome},
-    lines::Lines,
-    mysql::MySql,
-    postgres::Postgres,
-    redis::Redis,
-    web::Web,
-};
+use super::{lines::Lines, message::Message, mysql::MySql, postgres::Postgres, redis::Redis, web::Web};
 
 /// Of one value, such as a parameter or a column.
 const VALUE_CHARS_MAX: usize = 200;
@@ -20,50 +10,14 @@ const VALUE_CHARS_MAX: usize = 200;
 /// A first line that is longer is no request of HTTP.
 const UNDECIDED_BYTES_MAX: usize = 16 << 10;
 
-/// A message in words.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Said {
-    /// 0: from the caller; 1: to it.
-    pub(crate) way: usize,
-    pub(crate) text: String,
-    pub(crate) effect: Effect,
-    /// The table or key that it is about.
-    pub(crate) object: String,
-    /// It expects no reply, or is none.
-    pub(crate) is_alone: bool,
-    pub(crate) is_error: bool,
-    /// Credentials in its bytes, which the text leaves out.
-    pub(crate) secrets: Vec<Vec<u8>>,
-    /// What a request asks of a database.
-    pub(crate) commands: Vec<Command>,
-    /// What a reply says of each of those. The rest has failed.
-    pub(crate) outcomes: Vec<Outcome>,
-    /// Whether a transaction is open after a reply, if that says so.
-    pub(crate) is_in_transaction: Option<bool>,
-    /// The columns and values of the first row of a reply.
-    pub(crate) row: Vec<(String, String)>,
-    /// It is a request of HTTP that is not safe to repeat, and has no idempotency key.
-    pub(crate) lacks_key: bool,
-}
-
-impl Said {
-    pub(super) fn request(text: String, effect: Effect) -> Self {
-        Self { text, effect, ..Self::default() }
-    }
-
-    pub(super) fn reply(text: String, is_error: bool) -> Self {
-        Self { way: 1, text, is_error, ..Self::default() }
-    }
-}
-
 /// The reader of one protocol.
 pub(super) trait Reader {
     /// Reads a unit from the start of the bytes of a way. Returns its length, 0 if more bytes are needed, and none if the
     /// rest of the connection cannot be read.
-    fn read(&mut self, way: usize, bytes: &[u8], said: &mut Vec<Said>) -> Option<usize>;
+    fn read(&mut self, way: usize, bytes: &[u8], messages: &mut Vec<Message>) -> Option<usize>;
 
     /// A way has ended.
-    fn end(&mut self, _way: usize, _said: &mut Vec<Said>) {}
+    fn end(&mut self, _way: usize, _said: &mut Vec<Message>) {}
 }
 
 /// What a connection speaks.
@@ -90,38 +44,38 @@ pub(crate) struct Conversation {
 
 impl Conversation {
     /// Takes the next bytes of a way, and returns the messages that they complete.
-    pub(crate) fn feed(&mut self, way: usize, bytes: &[u8]) -> Vec<Said> {
-        let mut said = Vec::new();
+    pub(crate) fn feed(&mut self, way: usize, bytes: &[u8]) -> Vec<Message> {
+        let mut messages = Vec::new();
         if self.protocol == Protocol::Opaque {
-            return said;
+            return messages;
         }
         // Text without an end of line is whole when the other side speaks.
         if matches!(self.protocol, Protocol::Undecided | Protocol::Lines) {
-            said = self.end(1 - way);
+            messages = self.end(1 - way);
         }
         self.unread[way].extend_from_slice(bytes);
         self.has_line_ends = self.has_line_ends || bytes.contains(&b'\n');
         if self.protocol == Protocol::Undecided {
             self.recognise(way);
         }
-        let Some(reader) = &mut self.reader else { return said };
+        let Some(reader) = &mut self.reader else { return messages };
         let mut at = 0;
         while at < self.unread[way].len() {
-            match reader.read(way, &self.unread[way][at..], &mut said) {
+            match reader.read(way, &self.unread[way][at..], &mut messages) {
                 Some(0) => break,
                 Some(length) => at += length,
                 None => {
                     self.give_up();
-                    return said;
+                    return messages;
                 }
             }
         }
         self.unread[way].drain(..at);
-        said
+        messages
     }
 
     /// All bytes of a way have been read. Where no line has ever ended, they are a message, unless they may begin one of HTTP.
-    pub(crate) fn was_read(&mut self, way: usize) -> Vec<Said> {
+    pub(crate) fn was_read(&mut self, way: usize) -> Vec<Message> {
         let is_whole =
             !self.has_line_ends && as_text(&self.unread[way]).is_some_and(|it| !it.is_empty() && !it.contains(" /"));
         if is_whole
@@ -135,18 +89,18 @@ impl Conversation {
     }
 
     /// A way has ended. Returns the messages that this completes.
-    pub(crate) fn end(&mut self, way: usize) -> Vec<Said> {
-        let mut said = Vec::new();
+    pub(crate) fn end(&mut self, way: usize) -> Vec<Message> {
+        let mut messages = Vec::new();
         if matches!(self.protocol, Protocol::Undecided | Protocol::Lines) && !self.unread[way].is_empty() {
             self.protocol = Protocol::Lines;
             self.reader = Some(Box::new(Lines));
             let line = [&std::mem::take(&mut self.unread[way])[..], b"\n"].concat();
-            if Lines.read(way, &line, &mut said).is_none() {
+            if Lines.read(way, &line, &mut messages).is_none() {
                 self.give_up();
             }
         }
-        self.reader.iter_mut().for_each(|reader| reader.end(way, &mut said));
-        said
+        self.reader.iter_mut().for_each(|reader| reader.end(way, &mut messages));
+        messages
     }
 
     /// Nothing more is read.

@@ -1,9 +1,8 @@
 //! Any protocol of text, line by line.
 
-use dacapo_picture::detail::Effect;
-
 use super::{
-    conversation::{Reader, Said, as_text},
+    conversation::{Reader, as_text},
+    message::{Body, Message},
     secrets::{MASK, is_secret},
 };
 
@@ -13,7 +12,7 @@ const LINE_BYTES_MAX: usize = 64 << 10;
 pub(super) struct Lines;
 
 impl Reader for Lines {
-    fn read(&mut self, way: usize, bytes: &[u8], said: &mut Vec<Said>) -> Option<usize> {
+    fn read(&mut self, way: usize, bytes: &[u8], out: &mut Vec<Message>) -> Option<usize> {
         let end = bytes.iter().position(|byte| *byte == b'\n');
         let line = as_text(&bytes[..end.unwrap_or(bytes.len())]).filter(|line| line.len() <= LINE_BYTES_MAX)?.trim();
         let Some(end) = end else { return Some(0) };
@@ -24,7 +23,9 @@ impl Reader for Lines {
             }
             _ => (line.to_owned(), Vec::new()),
         };
-        said.extend((!text.is_empty()).then(|| Said { way, secrets, ..Said::request(text, Effect::Unknown) }));
+        if !text.is_empty() {
+            out.push(Message { way, secrets, body: Body::Text(text), ..Message::default() });
+        }
         Some(end + 1)
     }
 }

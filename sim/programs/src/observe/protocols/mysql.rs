@@ -2,12 +2,11 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use dacapo_picture::{detail::Effect, words::count};
+use dacapo_picture::detail::Effect;
 
 use super::{
-    command::Outcome,
-    conversation::{Reader, Said, take_text, value},
-    sql::{self, Column, Rows},
+    conversation::{Reader, take_text, value},
+    message::{Body, Column, Message, Outcome, Query, Rows, SqlResult},
 };
 
 /// Capabilities of a client.
@@ -34,7 +33,7 @@ pub(super) struct MySql {
     stage: Stage,
     columns: Vec<Column>,
     rows: Rows,
-    results: Vec<String>,
+    results: Vec<SqlResult>,
     outcomes: Vec<Outcome>,
 }
 
@@ -69,7 +68,7 @@ enum Stage {
 }
 
 impl Reader for MySql {
-    fn read(&mut self, way: usize, mut bytes: &[u8], said: &mut Vec<Said>) -> Option<usize> {
+    fn read(&mut self, way: usize, mut bytes: &[u8], out: &mut Vec<Message>) -> Option<usize> {
         let Some((length, sequence)) = number(&mut bytes, 3).zip(number(&mut bytes, 1)) else { return Some(0) };
         let Some(mut body) = bytes.get(..length as usize) else { return Some(0) };
         match (way, self.offered, self.capabilities) {
@@ -79,13 +78,13 @@ impl Reader for MySql {
             }
             (0, Some(offered), None) => {
                 let both = Some(number(&mut body, 4)? & offered).filter(|it| it & (TLS | COMPRESS) == 0)?;
-                said.push(Said::request(format!("log in as {}", take_text(&mut body.get(28..)?)?), Effect::Session));
+                out.push(Message::request(Body::LogIn(take_text(&mut body.get(28..)?)?), Effect::Session));
                 self.capabilities = Some(both);
                 self.due.push_back(Due::Login);
             }
-            (0, ..) if sequence == 0 => self.ask(body, said)?,
+            (0, ..) if sequence == 0 => self.ask(body, out)?,
             (0, ..) => {}
-            _ => self.answer(sequence, body, said)?,
+            _ => self.answer(sequence, body, out)?,
         }
         Some(4 + length as usize)
     }
@@ -96,21 +95,20 @@ impl MySql {
         self.capabilities.is_some_and(|all| all & capability != 0)
     }
 
-    fn ask(&mut self, mut body: &[u8], said: &mut Vec<Said>) -> Option<()> {
+    fn ask(&mut self, mut body: &[u8], out: &mut Vec<Message>) -> Option<()> {
         let (body, has_names) = (&mut body, self.can(ATTRIBUTES));
-        let session = |text: String| Said::request(text, Effect::Session);
-        let (words, due) = match number(body, 1)? {
+        let (asked, due) = match number(body, 1)? {
             0x03 => {
                 if has_names {
                     let (count, _) = (packed(body)?, packed(body)?);
                     parameters(body, count as usize, &mut Vec::new(), true)?;
                 }
-                (sql::statement(&String::from_utf8_lossy(body), &[], true), Due::Query)
+                (Body::Execute(vec![Query::new(String::from_utf8_lossy(body).into(), Vec::new(), true)]), Due::Query)
             }
             0x16 => {
                 self.last_prepared = String::from_utf8_lossy(body).into_owned();
-                let text = format!("prepare {}", sql::statement(&self.last_prepared, &[], true).text);
-                (session(text), Due::Prepare(self.last_prepared.clone()))
+                let query = Query::new(self.last_prepared.clone(), Vec::new(), true);
+                (Body::Prepare(query), Due::Prepare(self.last_prepared.clone()))
             }
             0x17 => {
                 let (id, _) = (number(body, 4)?, number(body, 5)?);
@@ -120,20 +118,20 @@ impl MySql {
                 let statement = self.statements.get_mut(&id).unwrap_or(&mut last);
                 let count = if has_names { packed(body).unwrap_or(0) as usize } else { statement.parameters };
                 let values = parameters(body, count, &mut statement.types, has_names).unwrap_or_default();
-                (sql::statement(&statement.sql, &values, true), Due::Execute(id))
+                (Body::Execute(vec![Query::new(statement.sql.clone(), values, true)]), Due::Execute(id))
             }
             // To quit, to send long data and to close a statement have no reply.
             0x01 | 0x18 | 0x19 => return Some(()),
-            0x02 => (session(format!("USE {}", value(body))), Due::Other),
-            0x0e => (session("ping".to_owned()), Due::Other),
-            other => (session(format!("command {other}")), Due::Other),
+            0x02 => (Body::Text(format!("USE {}", value(body))), Due::Other),
+            0x0e => (Body::Ping, Due::Other),
+            other => (Body::UnknownCommand(other), Due::Other),
         };
-        said.push(words);
+        out.push(Message::request(asked, Effect::Session));
         self.due.push_back(due);
         Some(())
     }
 
-    fn answer(&mut self, sequence: u64, mut body: &[u8], said: &mut Vec<Said>) -> Option<()> {
+    fn answer(&mut self, sequence: u64, mut body: &[u8], out: &mut Vec<Message>) -> Option<()> {
         let (first, mut rest) = body.split_first().map(|(first, rest)| (*first, rest))?;
         let after_columns = if self.can(NO_EOF) { Stage::Rows } else { Stage::EndOfColumns };
         let status = |rest: &mut &[u8]| Some((packed(rest)?, packed(rest).and(number(rest, 2))?));
@@ -141,7 +139,7 @@ impl MySql {
             (.., 0xff) => {
                 let code = number(&mut rest, 2)?;
                 let message = String::from_utf8_lossy(rest.get(if rest.starts_with(b"#") { 6 } else { 0 }..)?);
-                self.finish(format!("ERROR {code}: {message}"), 0, said);
+                self.finish(SqlResult::Error(format!("ERROR {code}: {message}")), 0, out);
             }
             (Stage::Columns(left), ..) => {
                 self.columns.push(column(body)?);
@@ -150,9 +148,9 @@ impl MySql {
             (Stage::EndOfColumns, ..) => self.stage = Stage::Rows,
             (Stage::Rows, _, 0xfe) => {
                 let status = if self.can(NO_EOF) { status(&mut rest)?.1 } else { number(&mut rest, 4)? >> 16 };
-                self.outcomes.push(Outcome::of(self.rows.is_empty()));
-                let rows = self.rows.take();
-                self.finish(rows, status, said);
+                self.outcomes.push(Outcome::of(self.rows.count == 0));
+                let rows = SqlResult::Rows(std::mem::take(&mut self.rows));
+                self.finish(rows, status, out);
             }
             (Stage::Rows, due, _) => {
                 let is_binary = matches!(due, Some(Due::Execute(_)));
@@ -160,22 +158,21 @@ impl MySql {
             }
             (Stage::Prepared(id, 0), ..) if sequence != 1 => self.statements.get_mut(&id)?.columns.extend(column(body)),
             (Stage::Prepared(id, left), ..) if sequence != 1 => self.stage = Stage::Prepared(id, left - 1),
-            (_, Some(Due::Login), 0) => self.finish("ok".to_owned(), 0, said),
+            (_, Some(Due::Login), 0) => self.finish(SqlResult::Changed(0), 0, out),
             (_, None | Some(Due::Login), _) => {}
             _ if sequence != 1 && self.results.is_empty() => {}
-            (_, Some(Due::Other), _) => self.finish("ok".to_owned(), 0, said),
+            (_, Some(Due::Other), _) => self.finish(SqlResult::Changed(0), 0, out),
             (_, Some(Due::Prepare(sql)), _) => {
                 let (id, parameters) = (number(&mut rest, 4)?, number(&mut rest, 4)? >> 16);
                 let statement = Statement { sql: sql.clone(), parameters: parameters as usize, ..Statement::default() };
                 self.statements.insert(id, statement);
-                self.finish("ok".to_owned(), 0, said);
+                self.finish(SqlResult::Changed(0), 0, out);
                 self.stage = Stage::Prepared(id, parameters);
             }
             (.., 0) => {
                 let (changed, status) = status(&mut rest)?;
                 self.outcomes.push(Outcome::of(changed == 0));
-                let rows = if changed > 0 { format!(", {}", count(changed, "row", "rows")) } else { String::new() };
-                self.finish(format!("ok{rows}"), status, said);
+                self.finish(SqlResult::Changed(changed), status, out);
             }
             (_, due, _) => {
                 (self.stage, self.columns) = (Stage::Columns(packed(&mut body)?), Vec::new());
@@ -189,17 +186,16 @@ impl MySql {
         Some(())
     }
 
-    fn finish(&mut self, result: String, status: u64, said: &mut Vec<Said>) {
-        let is_error = result.starts_with("ERROR");
+    fn finish(&mut self, result: SqlResult, status: u64, out: &mut Vec<Message>) {
+        let is_error = matches!(result, SqlResult::Error(_));
         self.results.push(result);
-        let row = std::mem::take(&mut self.rows.named);
         (self.stage, self.rows) = Default::default();
         if status & MORE_RESULTS == 0 {
             self.due.pop_front();
             let outcomes = std::mem::take(&mut self.outcomes);
             let is_in_transaction = (!is_error && !outcomes.is_empty()).then_some(status & IN_TRANSACTION != 0);
-            let reply = Said::reply(std::mem::take(&mut self.results).join("; "), is_error);
-            said.push(Said { outcomes, is_in_transaction, row, ..reply });
+            let reply = Message::reply(Body::Results(std::mem::take(&mut self.results)), is_error);
+            out.push(Message { outcomes, is_in_transaction, ..reply });
         }
     }
 }
@@ -238,13 +234,13 @@ fn row(mut body: &[u8], columns: &[Column], is_binary: bool) -> Option<Vec<Optio
     values(&mut body, nulls, (2..).zip(columns.iter().map(|(_, kind)| *kind)))
 }
 
-fn parameters(body: &mut &[u8], count: usize, types: &mut Vec<u32>, has_names: bool) -> Option<Vec<String>> {
+fn parameters(body: &mut &[u8], count: usize, types: &mut Vec<u32>, has_names: bool) -> Option<Vec<Option<String>>> {
     let nulls = body.split_off(..count.div_ceil(8))?;
     if count > 0 && number(body, 1)? == 1 {
         let one = |_| Some(number(body, 2)? as u32).filter(|_| !has_names || bytes(body).is_some());
         *types = (0..count).map(one).collect::<Option<_>>()?;
     }
-    Some(values(body, nulls, types.iter().copied().enumerate())?.into_iter().map(sql::literal).collect())
+    values(body, nulls, types.iter().copied().enumerate())
 }
 
 /// Values in the binary format. Each has its bit among `nulls`, and its type.

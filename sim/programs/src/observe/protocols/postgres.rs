@@ -6,32 +6,28 @@ use dacapo_core::WallTime;
 use dacapo_picture::{calendar, detail::Effect};
 
 use super::{
-    command::Outcome,
-    conversation::{Reader, Said, take_text, value},
-    sql::{self, Column, Rows},
+    conversation::{Reader, take_text, value},
+    message::{Body, Column, Message, Outcome, Query, Rows, SqlResult},
 };
 
 /// The codes with which a client asks for encryption, and cancels a statement.
 const ENCRYPTION: [usize; 2] = [80_877_103, 80_877_104];
 const CANCEL: usize = 80_877_102;
 
-/// Statements and results of one request that are told.
-const BATCH_MAX: usize = 16;
-
 #[derive(Default)]
 pub(super) struct Postgres {
     has_started: bool,
     asks_for_encryption: bool,
     statements: BTreeMap<String, Statement>,
-    /// The name of each one's statement, its words, and the formats of its results.
-    portals: BTreeMap<String, (String, Said, Vec<usize>)>,
-    batch: Vec<Said>,
+    /// The name of each one's statement, its query, and the formats of its results.
+    portals: BTreeMap<String, (String, Query, Vec<usize>)>,
+    batch: Vec<Query>,
     parsed: String,
     due: VecDeque<Due>,
     /// Those of a simple query.
     columns: Vec<Column>,
     rows: Rows,
-    results: Vec<String>,
+    results: Vec<SqlResult>,
     outcomes: Vec<Outcome>,
     has_failed: bool,
     secrets: Vec<Vec<u8>>,
@@ -53,7 +49,7 @@ enum Due {
 }
 
 impl Reader for Postgres {
-    fn read(&mut self, way: usize, bytes: &[u8], said: &mut Vec<Said>) -> Option<usize> {
+    fn read(&mut self, way: usize, bytes: &[u8], out: &mut Vec<Message>) -> Option<usize> {
         if way == 1 && std::mem::take(&mut self.asks_for_encryption) {
             return (bytes[0] == b'N').then_some(1);
         }
@@ -62,23 +58,23 @@ impl Reader for Postgres {
         let Some(length) = number(&mut rest, 4) else { return Some(0) };
         let Some(body) = rest.get(..length.checked_sub(4).filter(|it| *it < 1 << 30)?) else { return Some(0) };
         match (way, tag_bytes) {
-            (0, 0) => self.start(body, said),
-            (0, _) => self.ask(bytes[0], body, said),
-            _ => self.answer(bytes[0], body, said),
+            (0, 0) => self.start(body, out),
+            (0, _) => self.ask(bytes[0], body, out),
+            _ => self.answer(bytes[0], body, out),
         }?;
         Some(tag_bytes + length)
     }
 }
 
 impl Postgres {
-    fn start(&mut self, mut body: &[u8], said: &mut Vec<Said>) -> Option<()> {
+    fn start(&mut self, mut body: &[u8], out: &mut Vec<Message>) -> Option<()> {
         match number(&mut body, 4)? {
             code if ENCRYPTION.contains(&code) => self.asks_for_encryption = true,
-            CANCEL => said.push(Said { is_alone: true, ..Said::request("cancel a statement".into(), Effect::Control) }),
+            CANCEL => out.push(Message { is_alone: true, ..Message::request(Body::Cancel, Effect::Control) }),
             _ => {
                 let mut fields = std::iter::from_fn(|| take_text(&mut body).zip(take_text(&mut body)));
                 let (_, user) = fields.find(|(name, _)| name == "user")?;
-                said.push(Said::request(format!("log in as {user}"), Effect::Session));
+                out.push(Message::request(Body::LogIn(user), Effect::Session));
                 self.due.push_back(Due::Ready);
                 self.has_started = true;
             }
@@ -86,10 +82,10 @@ impl Postgres {
         Some(())
     }
 
-    fn ask(&mut self, tag: u8, mut body: &[u8], said: &mut Vec<Said>) -> Option<()> {
+    fn ask(&mut self, tag: u8, mut body: &[u8], out: &mut Vec<Message>) -> Option<()> {
         let body = &mut body;
         match tag {
-            b'Q' => self.batch.push(sql::statement(&take_text(body)?, &[], false)),
+            b'Q' => self.batch.push(Query::new(take_text(body)?, Vec::new(), false)),
             b'P' => {
                 let statement = self.statements.entry(take_text(body)?).or_default();
                 (statement.sql, statement.types) = (take_text(body)?, numbers(body, 4)?);
@@ -100,9 +96,8 @@ impl Postgres {
                 let unknown = || Statement { sql: format!("EXECUTE {name}"), ..Statement::default() };
                 let statement = self.statements.entry(name.clone()).or_insert_with(unknown);
                 let parameters = values(body, &formats, |n| statement.types.get(n).copied())?;
-                let parameters: Vec<String> = parameters.into_iter().map(sql::literal).collect();
-                let words = sql::statement(&statement.sql, &parameters, false);
-                self.portals.insert(portal, (name, words, numbers(body, 2)?));
+                let query = Query::new(statement.sql.clone(), parameters, false);
+                self.portals.insert(portal, (name, query, numbers(body, 2)?));
             }
             b'D' => {
                 let (kind, name) = (*body.split_off_first()?, take_text(body)?);
@@ -110,9 +105,9 @@ impl Postgres {
                 self.due.push_back(Due::Description(portal.map_or(name, |(name, ..)| name.clone())));
             }
             b'E' => {
-                let (name, words, formats) = self.portals.get(&take_text(body)?).cloned().unwrap_or_default();
+                let (name, query, formats) = self.portals.get(&take_text(body)?).cloned().unwrap_or_default();
                 self.due.push_back(Due::Result(name, formats));
-                self.batch.push(words);
+                self.batch.push(query);
             }
             // The messages of SCRAM have no zero at their end, and no password.
             b'p' => self.secrets.extend(body.strip_suffix(b"\0").map(<[u8]>::to_vec)),
@@ -121,23 +116,19 @@ impl Postgres {
         }
         if matches!(tag, b'Q' | b'S' | b'F') {
             self.due.push_back(Due::Ready);
-            said.push(self.take_batch());
+            out.push(self.take_batch());
         }
         Some(())
     }
 
-    fn take_batch(&mut self) -> Said {
+    fn take_batch(&mut self) -> Message {
         let (batch, parsed) = (std::mem::take(&mut self.batch), std::mem::take(&mut self.parsed));
-        let Some(main) = batch.iter().max_by_key(|it| it.effect) else {
-            return Said::request(format!("prepare {}", sql::statement(&parsed, &[], false).text), Effect::Session);
-        };
-        let texts = batch.iter().take(BATCH_MAX).map(|it| it.text.as_str());
-        let text = texts.chain((batch.len() > BATCH_MAX).then_some("…")).collect::<Vec<_>>().join("; ");
-        let commands = batch.iter().flat_map(|it| it.commands.clone()).collect();
-        Said { text, commands, secrets: batch.iter().flat_map(|it| it.secrets.clone()).collect(), ..main.clone() }
+        let body =
+            if batch.is_empty() { Body::Prepare(Query::new(parsed, Vec::new(), false)) } else { Body::Execute(batch) };
+        Message::request(body, Effect::Session)
     }
 
-    fn answer(&mut self, tag: u8, mut body: &[u8], said: &mut Vec<Said>) -> Option<()> {
+    fn answer(&mut self, tag: u8, mut body: &[u8], out: &mut Vec<Message>) -> Option<()> {
         let body = &mut body;
         match (tag, self.due.front()) {
             (b't', Some(Due::Description(name))) => {
@@ -165,39 +156,35 @@ impl Postgres {
                 // That is also the reply to the `COMMIT` of a transaction that has failed.
                 let outcome = if done == "ROLLBACK" { Outcome::Failed } else { Outcome::of(done.ends_with(" 0")) };
                 self.outcomes.extend((tag != b'I').then_some(outcome));
-                self.results.push(match done {
-                    done if done.starts_with("SELECT") => self.rows.take(),
-                    done if self.rows.is_empty() => done,
-                    done => format!("{done} {}", self.rows.take()),
-                });
-                self.results.truncate(BATCH_MAX);
+                let (is_select, rows) = (done.starts_with("SELECT"), std::mem::take(&mut self.rows));
+                self.results.push(if is_select { SqlResult::Rows(rows) } else { SqlResult::Tagged(done, rows) });
             }
             (b'E', _) => {
                 let fields: BTreeMap<u8, String> =
                     std::iter::from_fn(|| Some((*body.split_off_first()?, take_text(body)?))).collect();
                 let [severity, code, message] = b"SCM".map(|name| fields.get(&name).map_or("", String::as_str));
-                self.results.push(format!("{severity} {code}: {message}"));
+                self.results.push(SqlResult::Error(format!("{severity} {code}: {message}")));
                 (self.has_failed, self.rows) = (true, Rows::default());
                 if matches!(fields.get(&b'V').map_or(severity, String::as_str), "FATAL" | "PANIC") {
-                    said.push(self.take_reply());
+                    out.push(self.take_reply());
                 }
             }
             (b'A', _) => {
                 let (_, channel, payload) = (number(body, 4)?, take_text(body)?, take_text(body)?);
-                said.push(Said { is_alone: true, ..Said::reply(format!("NOTIFY {channel} {payload}"), false) });
+                let body = Body::Text(format!("NOTIFY {channel} {payload}"));
+                out.push(Message { is_alone: true, ..Message::reply(body, false) });
             }
-            (b'Z', _) => said.push(Said { is_in_transaction: Some(**body != *b"I"), ..self.take_reply() }),
+            (b'Z', _) => out.push(Message { is_in_transaction: Some(**body != *b"I"), ..self.take_reply() }),
             _ => return tag.is_ascii_alphanumeric().then_some(()),
         }
         Some(())
     }
 
-    fn take_reply(&mut self) -> Said {
+    fn take_reply(&mut self) -> Message {
         while self.due.pop_front().is_some_and(|due| due != Due::Ready) {}
-        let text = Some(std::mem::take(&mut self.results).join("; ")).filter(|text| !text.is_empty());
-        let reply = Said::reply(text.unwrap_or_else(|| "ok".to_owned()), std::mem::take(&mut self.has_failed));
-        let row = std::mem::take(&mut self.rows.named);
-        Said { row, secrets: std::mem::take(&mut self.secrets), outcomes: std::mem::take(&mut self.outcomes), ..reply }
+        let reply =
+            Message::reply(Body::Results(std::mem::take(&mut self.results)), std::mem::take(&mut self.has_failed));
+        Message { secrets: std::mem::take(&mut self.secrets), outcomes: std::mem::take(&mut self.outcomes), ..reply }
     }
 }
 

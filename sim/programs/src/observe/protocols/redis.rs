@@ -5,9 +5,8 @@ use std::collections::VecDeque;
 use dacapo_picture::detail::Effect;
 
 use super::{
-    command::Outcome,
-    conversation::{Reader, Said, value},
-    keys,
+    conversation::{Reader, value},
+    message::{Body, Message, Outcome},
     secrets::{MASK, is_secret_column},
 };
 
@@ -45,7 +44,7 @@ struct Partial {
 }
 
 impl Reader for Redis {
-    fn read(&mut self, way: usize, bytes: &[u8], said: &mut Vec<Said>) -> Option<usize> {
+    fn read(&mut self, way: usize, bytes: &[u8], out: &mut Vec<Message>) -> Option<usize> {
         let Some(end) = bytes.iter().position(|byte| *byte == b'\n') else {
             return (bytes.len() < LINE_BYTES_MAX).then_some(0);
         };
@@ -74,21 +73,21 @@ impl Reader for Redis {
         partial.values.extend(text.filter(|_| partial.count <= if way == 0 { WORDS_MAX } else { VALUES_MAX }));
         if partial.left == 0 {
             let whole = std::mem::take(partial);
-            said.push(if way == 0 { self.command(whole)? } else { self.reply(whole) });
+            out.push(if way == 0 { self.command(whole)? } else { self.reply(whole) });
         }
         Some(end + 1 + length)
     }
 }
 
 impl Redis {
-    fn command(&mut self, mut whole: Partial) -> Option<Said> {
+    fn command(&mut self, mut whole: Partial) -> Option<Message> {
         whole.values.first_mut()?.make_ascii_uppercase();
         let name = whole.values[0].clone();
         self.has_subscribed |= name.ends_with("SUBSCRIBE");
         let lists = [(SESSION, Effect::Session), (TRANSACTION, Effect::Control), (READING, Effect::Read)];
         let effect =
             lists.iter().find(|(list, _)| list.split(' ').any(|it| it == name)).map_or(Effect::Write, |it| it.1);
-        let commands = vec![keys::command(&whole.values, effect)?];
+        let words = whole.values.clone();
         whole.values.truncate(VALUES_MAX);
         let is_script = name.starts_with("EVAL");
         if let Some(script) = whole.values.get_mut(1).filter(|_| is_script) {
@@ -100,19 +99,18 @@ impl Redis {
             _ if !is_script && whole.values.get(1).is_some_and(|key| is_secret_column(key)) => 2,
             _ => usize::MAX,
         });
-        let object = whole.values.get(if is_script { 3 } else { 1 }).cloned().unwrap_or_default();
-        Some(Said { object, secrets, commands, ..Said::request(whole.joined(" "), effect) })
+        Some(Message { secrets, ..Message::request(Body::Command(words, whole.shown()), effect) })
     }
 
-    fn reply(&mut self, mut whole: Partial) -> Said {
+    fn reply(&mut self, mut whole: Partial) -> Message {
         let first = whole.values.first().map_or("", String::as_str);
         let is_alone = (whole.kind == b'>' && !first.ends_with("subscribe"))
             || (self.has_subscribed && matches!(first, "message" | "pmessage" | "smessage"));
         let hides = !is_alone && self.due.pop_front() == Some(true) && !whole.is_error && whole.values != ["nil"];
         let outcomes = vec![whole.outcome()];
         let secrets = whole.mask(if hides { 0 } else { usize::MAX });
-        let text = if whole.kind == b'+' { whole.joined("") } else { format!("[{}]", whole.joined(", ")) };
-        Said { is_alone, secrets, outcomes, ..Said::reply(text, whole.is_error) }
+        let body = if whole.kind == b'+' { Body::Text(whole.shown().concat()) } else { Body::List(whole.shown()) };
+        Message { is_alone, secrets, outcomes, ..Message::reply(body, whole.is_error) }
     }
 }
 
@@ -133,8 +131,8 @@ impl Partial {
         places.into_iter().map(|n| std::mem::replace(&mut self.values[n], MASK.to_owned()).into()).collect()
     }
 
-    fn joined(&self, between: &str) -> String {
+    fn shown(&self) -> Vec<String> {
         let values = self.values.iter().map(|it| if it.is_empty() { "\"\"" } else { it });
-        values.chain((self.count > VALUES_MAX).then_some("…")).collect::<Vec<_>>().join(between)
+        values.chain((self.count > VALUES_MAX).then_some("…")).map(str::to_owned).collect()
     }
 }

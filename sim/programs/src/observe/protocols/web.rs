@@ -1,13 +1,13 @@
-//! Requests and answers of HTTP/1 in words.
+//! Requests and answers of HTTP/1.
 
 use dacapo_picture::detail::Effect;
 use serde_json::Value;
 
 use super::{
-    command::Outcome,
-    conversation::{Reader, Said, as_text, size},
-    http::{Message, Parser},
-    secrets::{MASK, is_secret},
+    conversation::{Reader, as_text, size},
+    http::{self, Parser},
+    message::{Body, Message, Outcome},
+    secrets::is_secret,
 };
 
 /// A compressed body that is longer is told by its size.
@@ -25,36 +25,44 @@ impl Default for Web {
 }
 
 impl Reader for Web {
-    fn read(&mut self, way: usize, bytes: &[u8], said: &mut Vec<Said>) -> Option<usize> {
-        said.extend(self.0.feed(way, bytes).into_iter().map(words));
+    fn read(&mut self, way: usize, bytes: &[u8], out: &mut Vec<Message>) -> Option<usize> {
+        out.extend(self.0.feed(way, bytes).into_iter().map(message));
         (!self.0.is_foreign()).then_some(bytes.len())
     }
 
-    fn end(&mut self, way: usize, said: &mut Vec<Said>) {
-        self.read(way, &[], said);
+    fn end(&mut self, way: usize, out: &mut Vec<Message>) {
+        self.read(way, &[], out);
     }
 }
 
-fn words(mut message: Message) -> Said {
-    message.decompress(BODY_BYTES_MAX);
-    let Message { method, target, status, headers, body, body_bytes } = &message;
-    let body = super::multipart::describe(body)
-        .unwrap_or_else(|| as_text(body).map_or_else(|| size(*body_bytes), str::to_owned));
-    let secrets = headers.iter().filter(|(name, _)| is_secret(name)).map(|(_, value)| value.clone().into()).collect();
-    if *status > 0 {
-        let location = message.header("location").map(|to| format!(" to {to}")).unwrap_or_default();
-        let outcomes = vec![Outcome::of(*status >= 400)];
-        return Said { secrets, outcomes, ..Said::reply(format!("{status}{location} {body}"), *status >= 500) };
+fn message(mut http: http::Message) -> Message {
+    http.decompress(BODY_BYTES_MAX);
+    let secret_headers = http.headers.iter().filter(|(name, _)| is_secret(name));
+    let secrets = secret_headers.map(|(_, value)| value.clone().into()).collect();
+    if let status @ 1.. = http.status {
+        let outcomes = vec![Outcome::of(status >= 400)];
+        return Message { secrets, outcomes, ..Message::reply(Body::Http(http), status >= 500) };
     }
-    let effect = if matches!(method.as_str(), "GET" | "HEAD" | "OPTIONS") { Effect::Read } else { Effect::Write };
-    let access = message.header("authorization").map(|_| format!(" (Authorization: {MASK})")).unwrap_or_default();
-    let object = target.split('?').next().unwrap_or_default().to_owned();
-    let lacks_key = matches!(method.as_str(), "POST" | "PATCH") && idempotency_key(&message, &body).is_none();
-    Said { object, secrets, lacks_key, ..Said::request(format!("{method} {target} {body}{access}"), effect) }
+    let effect = if is_read(&http.method) { Effect::Read } else { Effect::Write };
+    Message { secrets, ..Message::request(Body::Http(http), effect) }
+}
+
+pub(crate) fn is_read(method: &str) -> bool {
+    matches!(method, "GET" | "HEAD" | "OPTIONS")
+}
+
+/// The fields of a form, the text of another body, or its size.
+pub(crate) fn body_text(http::Message { body, body_bytes, .. }: &http::Message) -> String {
+    super::multipart::describe(body).unwrap_or_else(|| as_text(body).map_or_else(|| size(*body_bytes), str::to_owned))
+}
+
+/// Whether a request is not safe to repeat, and has no idempotency key.
+pub(crate) fn lacks_key(request: &http::Message) -> bool {
+    matches!(request.method.as_str(), "POST" | "PATCH") && idempotency_key(request, &body_text(request)).is_none()
 }
 
 /// The key in a header, or in a field of the body or the query.
-pub(crate) fn idempotency_key(request: &Message, body: &str) -> Option<String> {
+pub(crate) fn idempotency_key(request: &http::Message, body: &str) -> Option<String> {
     let is_key = |name: &str| name.to_ascii_lowercase().contains("idempoten") || KEY_HEADERS.contains(&name);
     if let Some((_, key)) = request.headers.iter().find(|(name, _)| is_key(name)) {
         return Some(key.clone());

@@ -98,6 +98,10 @@ impl<'a> Page<'a> {
     }
 }
 
+pub(super) const fn is_page_size(bytes: usize) -> bool {
+    matches!(bytes, 512..=65_536) && bytes.is_power_of_two()
+}
+
 /// The values of a record. If it is cut short, those that are complete.
 pub(crate) fn fields(record: &[u8]) -> Vec<Field<'_>> {
     let header_bytes = varint(&mut &*record).unwrap_or_default() as usize;

@@ -3,8 +3,10 @@
 use serde_json::Value;
 
 use crate::{
-    observe::protocols::sql::tokens,
-    observe::values,
+    observe::{
+        sql::tokens::{pieces, unquoted},
+        values,
+    },
     script::{Column, Role},
 };
 
@@ -168,7 +170,7 @@ fn constant(terms: &[Term], type_name: &str) -> Value {
 /// Returns nothing if a parenthesis or a quotation is not closed.
 fn terms(sql: &str) -> Option<Vec<Term>> {
     let (mut outer, mut current) = (Vec::new(), Vec::new());
-    let mut rest = tokens(sql, false).peekable();
+    let mut rest = pieces(sql, false);
     while let Some(token) = rest.next() {
         match token.chars().next()? {
             '(' if outer.len() == DEPTH_MAX => return None,
@@ -178,14 +180,7 @@ fn terms(sql: &str) -> Option<Vec<Term>> {
                 current.push(Term::Group(group));
             }
             '[' => current.push(Term::Quoted(rest.by_ref().take_while(|it| *it != "]").collect())),
-            quote @ ('\'' | '"' | '`') => {
-                let mut text = token[1..].strip_suffix(quote)?.to_owned();
-                // A doubled quotation mark stands for one.
-                while let Some(more) = rest.next_if(|it| it.starts_with(quote)) {
-                    text.push_str(more.strip_suffix(quote)?);
-                }
-                current.push(Term::Quoted(text));
-            }
+            '\'' | '"' | '`' => current.push(Term::Quoted(unquoted(token, false)?)),
             space if space.is_whitespace() => {}
             _ => current.push(Term::Bare(token.to_owned())),
         }

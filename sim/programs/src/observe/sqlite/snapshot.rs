@@ -7,12 +7,14 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use super::format::{Cell, HEADER_BYTES, MAGIC, Page};
+use super::{
+    format::{HEADER_BYTES, MAGIC, is_page_size},
+    log::Log,
+    pages::{Object, Pages},
+};
 use crate::observe::values::big_endian;
 
 const JOURNAL_MAGIC: [u8; 8] = [0xd9, 0xd5, 0x05, 0xf9, 0x20, 0xa1, 0x63, 0xd7];
-const LOG_HEADER_BYTES: usize = 32;
-const FRAME_HEADER_BYTES: usize = 24;
 
 /// Pages that a transaction has added and freed again are in no file.
 const UNWRITTEN_PAGES_MAX: u32 = 1 << 20;
@@ -24,8 +26,9 @@ const PIECE_BYTES: usize = 1 << 16;
 #[derive(Default)]
 pub(crate) struct Snapshot {
     file: Option<File>,
-    /// The pages that count instead of those in the file.
+    /// The pages of the journal. They and those of the log count instead of those in the file.
     overlay: BTreeMap<u32, Vec<u8>>,
+    log: Option<Log>,
     pub(crate) page_count: u32,
     page_bytes: usize,
     header: Vec<u8>,
@@ -38,20 +41,32 @@ impl Snapshot {
         let beside = |suffix: &str| {
             let mut name = path.as_os_str().to_owned();
             name.push(suffix);
-            fs::read(real(name.as_ref())?).ok()
+            real(name.as_ref())
         };
+        let journal = beside("-journal").and_then(|real| fs::read(real).ok()).unwrap_or_default();
+        Self::of(file, header, &journal, beside("-wal"), true)
+    }
+
+    /// A real file just after a commit. This is cheap, since it reads no journal and trusts the log.
+    pub(crate) fn latest(real: &str) -> Option<Self> {
+        let (file, header) = with_header(real.as_ref())?;
+        Self::of(file, header, &[], Some(format!("{real}-wal").into()), false)
+    }
+
+    fn of(file: File, header: Vec<u8>, journal: &[u8], log: Option<PathBuf>, checks_sums: bool) -> Option<Self> {
         let page_bytes = match big_endian::<2>(&header, 16)? {
             1 => 1 << 16,
-            bytes @ 512.. if bytes.is_power_of_two() => bytes,
+            bytes if is_page_size(bytes) => bytes,
             _ => return None,
         };
         let page_count = (file.metadata().ok()?.len() / page_bytes as u64) as u32;
-        let mut snapshot = Self { file: Some(file), overlay: BTreeMap::new(), page_count, page_bytes, header };
-        snapshot.roll_back(&beside("-journal").unwrap_or_default());
-        snapshot.replay(&beside("-wal").unwrap_or_default());
+        let log = log.and_then(|real| Log::read(File::open(real).ok()?, page_bytes, checks_sums));
+        let mut snapshot = Self { file: Some(file), overlay: BTreeMap::new(), log, page_count, page_bytes, header };
+        snapshot.roll_back(journal);
         // A damaged journal may claim any number.
-        snapshot.page_count = snapshot.page_count.min(page_count + snapshot.overlay.len() as u32 + UNWRITTEN_PAGES_MAX);
-        if let Some(first) = snapshot.overlay.get(&1) {
+        let claimed = snapshot.log.as_ref().map_or(snapshot.page_count, |log| log.page_count);
+        snapshot.page_count = claimed.min(page_count + snapshot.newer_pages().count() as u32 + UNWRITTEN_PAGES_MAX);
+        if let Some(first) = snapshot.page(1) {
             snapshot.header = first[..HEADER_BYTES].to_vec();
         }
         Some(snapshot)
@@ -79,39 +94,9 @@ impl Snapshot {
         Some(())
     }
 
-    /// Takes the transactions that the log has completely. The first invalid frame ends it.
-    fn replay(&mut self, log: &[u8]) -> Option<()> {
-        let (header, frames) = log.split_at_checked(LOG_HEADER_BYTES)?;
-        let is_big_endian = header[3] & 1 == 1;
-        let (mut sums, mut uncommitted) = (checksum([0; 2], &header[..24], is_big_endian), Vec::new());
-        for frame in frames.chunks_exact(FRAME_HEADER_BYTES + self.page_bytes) {
-            let (head, page) = frame.split_at(FRAME_HEADER_BYTES);
-            sums = checksum(checksum(sums, &head[..8], is_big_endian), page, is_big_endian);
-            let has_salt = head[8..16] == header[16..24];
-            if !has_salt || head[16..] != *sums.map(u32::to_be_bytes).as_flattened() {
-                return None;
-            }
-            uncommitted.push((big_endian::<4>(head, 0)? as u32, page.to_vec()));
-            if let page_count @ 1.. = big_endian::<4>(head, 4)? {
-                self.overlay.extend(std::mem::take(&mut uncommitted));
-                self.page_count = page_count as u32;
-            }
-        }
-        Some(())
-    }
-
-    /// A page without its reserved space.
-    pub(crate) fn page(&self, number: u32) -> Option<Vec<u8>> {
-        if !(1..=self.page_count).contains(&number) {
-            return None;
-        }
-        let mut page = vec![0; self.page_bytes];
-        match self.overlay.get(&number) {
-            Some(newer) => page.copy_from_slice(newer),
-            None => self.read(number, &mut page)?,
-        }
-        page.truncate(self.page_bytes - usize::from(self.header[20]));
-        Some(page)
+    /// The pages for which the file does not count.
+    fn newer_pages(&self) -> impl Iterator<Item = u32> {
+        self.overlay.keys().chain(self.log.iter().flat_map(|log| log.offsets.keys())).copied()
     }
 
     fn read(&self, first_page: u32, buffer: &mut [u8]) -> Option<()> {
@@ -124,7 +109,7 @@ impl Snapshot {
         if common == 0 || self.page_bytes != other.page_bytes {
             return (1..=common).collect();
         }
-        let mut suspects: BTreeSet<u32> = self.overlay.keys().chain(other.overlay.keys()).copied().collect();
+        let mut suspects: BTreeSet<u32> = self.newer_pages().chain(other.newer_pages()).collect();
         let (mut own, mut others) = (vec![0; PIECE_BYTES], vec![0; PIECE_BYTES]);
         let pages_in_piece = PIECE_BYTES / self.page_bytes;
         for first in (1..=common).step_by(pages_in_piece) {
@@ -136,30 +121,23 @@ impl Snapshot {
         suspects
     }
 
-    /// The pages of a b-tree, level by level. All leaves have one depth, so only the first of them is read.
-    pub(crate) fn tree(&self, root: u32) -> Option<Vec<u32>> {
-        let (mut pages, mut next) = (vec![root], 0);
-        while pages.len() <= self.page_count as usize {
-            let children = Page::of(pages[next], &self.page(pages[next])?)?.children();
-            if children.is_empty() {
-                return (*pages.iter().max()? <= self.page_count).then_some(pages);
-            }
-            pages.extend(children);
-            next += 1;
-        }
-        None
+    /// All pages of a b-tree. The root is the first.
+    pub(crate) fn whole_tree(&self, root: u32) -> Option<Vec<u32>> {
+        let tree = self.tree(root);
+        let pages = [tree.inner, tree.leaves].concat();
+        (tree.is_whole && *pages.iter().max()?.max(&(pages.len() as u32)) <= self.page_count).then_some(pages)
     }
 
-    /// The whole record of a cell, and its overflow pages.
-    pub(crate) fn record(&self, cell: &Cell<'_>) -> Option<(Vec<u8>, BTreeSet<u32>)> {
-        let (mut record, mut pages, mut next) = (cell.local.to_vec(), BTreeSet::new(), cell.overflow);
-        while record.len() < cell.record_bytes {
-            let page = self.page(next).filter(|_| pages.insert(next))?;
-            record.extend_from_slice(&page[4..]);
-            next = big_endian::<4>(&page, 0)? as u32;
+    /// The names of all tables in small letters, or of those that have one of these pages, themselves or in an index.
+    pub(crate) fn tables(&self, pages: Option<&BTreeSet<u32>>) -> BTreeSet<String> {
+        let mut objects: Vec<Object> = self.catalogue().into_iter().flatten().filter(Object::has_pages).collect();
+        if let Some(pages) = pages {
+            objects.retain(|object| {
+                let tree = self.tree(object.root);
+                tree.inner.iter().chain(&tree.leaves).any(|number| pages.contains(number))
+            });
         }
-        record.truncate(cell.record_bytes);
-        Some((record, pages))
+        objects.iter().map(|object| object.table.to_lowercase()).collect()
     }
 
     pub(crate) fn free_pages(&self) -> Option<BTreeSet<u32>> {
@@ -172,15 +150,23 @@ impl Snapshot {
         }
         Some(free)
     }
+}
 
-    /// Decodes a text in the encoding of this database.
-    pub(crate) fn text(&self, bytes: &[u8]) -> String {
-        let unit = match big_endian::<4>(&self.header, 56) {
-            Some(2) => u16::from_le_bytes,
-            Some(3) => u16::from_be_bytes,
-            _ => return String::from_utf8_lossy(bytes).into_owned(),
-        };
-        String::from_utf16_lossy(&bytes.as_chunks().0.iter().copied().map(unit).collect::<Vec<_>>())
+impl Pages for Snapshot {
+    fn header(&self) -> &[u8] {
+        &self.header
+    }
+
+    fn page(&self, number: u32) -> Option<Vec<u8>> {
+        let mut page = (1..=self.page_count).contains(&number).then(|| vec![0; self.page_bytes])?;
+        let logged = self.log.as_ref().and_then(|log| Some((&log.file, log.offsets.get(&number)?)));
+        match (logged, self.overlay.get(&number)) {
+            (Some((log, offset)), _) => log.read_exact_at(&mut page, *offset).ok()?,
+            (None, Some(restored)) => page.copy_from_slice(restored),
+            (None, None) => self.read(number, &mut page)?,
+        }
+        page.truncate(self.usable_bytes(self.page_bytes));
+        Some(page)
     }
 }
 
@@ -191,11 +177,22 @@ pub(crate) fn with_header(real: &Path) -> Option<(File, Vec<u8>)> {
     header.starts_with(MAGIC).then_some((file, header))
 }
 
-fn checksum([mut one, mut other]: [u32; 2], bytes: &[u8], is_big_endian: bool) -> [u32; 2] {
-    for pair in bytes.as_chunks().0 {
-        let words = if is_big_endian { u64::from_be_bytes(*pair).rotate_left(32) } else { u64::from_le_bytes(*pair) };
-        one = one.wrapping_add(words as u32).wrapping_add(other);
-        other = other.wrapping_add((words >> 32) as u32).wrapping_add(one);
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_pages_of_a_commit_name_its_tables() {
+        let scratch = dacapo_testkit::Scratch::new("pages");
+        let path = scratch.path().join("db").display().to_string();
+        let database = rusqlite::Connection::open(&path).unwrap();
+        let sql = "pragma page_size = 512; pragma journal_mode = wal; create table Large (n); create table still (n); \
+            create view v as select 1; \
+            with recursive c(n) as (select 1 union select n + 1 from c where n < 9000) insert into large select n from c; \
+            pragma wal_checkpoint(restart); update large set n = 0 where n = 8000; create table new (n primary key) without rowid";
+        database.execute_batch(sql).unwrap();
+        let pages = Snapshot::latest(&path).unwrap();
+        assert_eq!(Vec::from_iter(pages.tables(None)), ["large", "new", "still"]);
+        assert_eq!(Vec::from_iter(pages.tables(Some(&pages.newer_pages().collect()))), ["large", "new"]);
     }
-    [one, other]
 }

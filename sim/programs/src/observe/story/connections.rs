@@ -1,25 +1,28 @@
-//! Follows connections: their messages, who reads each, and which reply belongs to which call.
+//! Follows connections: who sends and reads each message, and for which request.
 
 use std::collections::{BTreeMap, VecDeque};
 
-use dacapo_core::{Timestamp, digest::digest_of};
+use dacapo_core::Timestamp;
 use dacapo_picture::detail::{
     Action, Effect, Kind,
-    meaning::{Access, Meaning, Operation, Store, Transaction},
+    meaning::{Access, Transaction},
 };
 use dacapo_preload::observed::{Call, Verb};
 
 use super::{
-    Observer, accesses, error_of,
+    Observer, PATH_TOKENS_MAX,
+    actions::{self, error_of},
     pcapng::{self, Flow},
     ties::{Source, Thread, Tie},
 };
-use crate::{
-    engine::masking::PATH_TOKENS_MAX,
-    observe::protocols::{
-        conversation::{Conversation, Protocol, Said, size},
+use crate::observe::{
+    event::{Event, IfEmpty, Outcome},
+    protocols::{
+        conversation::Protocol,
+        message::{Body, Message},
         secrets,
     },
+    session::Session,
 };
 
 /// A larger file that is sent as it is ends the reading of its connection.
@@ -44,18 +47,24 @@ struct Connection {
     id: u64,
     hosts: [usize; 2],
     flow: Flow,
-    conversation: Conversation,
+    session: Session<OpenCall>,
     ways: [Way; 2],
-    /// The calls without a reply: their ids, ties and effects.
-    calls: VecDeque<(u64, Tie, Effect)>,
     /// The tie of the last call.
     tie: Tie,
     /// The last action, if it tells a size: its way, its id, and the bytes so far.
     bulk: Option<(usize, u64, u64)>,
     /// What the simulator has sent in the listener's name, and the caller has not read yet.
     forged: VecDeque<String>,
-    /// The action that has last named the recipient of a mail.
-    mail: Option<u64>,
+    /// Those of the line that has last named the recipient of a mail.
+    mail: Vec<Access>,
+}
+
+/// The action of a call without a reply.
+#[derive(Clone, Copy, Default)]
+struct OpenCall {
+    id: u64,
+    tie: Tie,
+    effect: Effect,
 }
 
 /// What one end sends.
@@ -104,14 +113,14 @@ impl Observer {
         let (id, flow) = (self.connections.count, self.capture.connect(self.now, hosts, ports));
         let connection = Connection { id, hosts: [thread.host, hosts[1]], flow, tie, ..Connection::default() };
         let text = format!("connects to {}:{}", self.name(hosts[1]), ports[1]);
-        self.add(thread, tie, self.action(&connection, 0, Kind::Connect, text));
+        self.add(thread, tie, self.on(&connection, 0, Action::new(Kind::Connect, text)));
         self.connections.ends.extend([(sockets[0], (id, 0)), (sockets[1], (id, 1))]);
         self.connections.all.insert(id, connection);
     }
 
     pub(super) fn refused(&mut self, socket: Socket, hosts: [usize; 2], port: u32) {
         let ((thread, tie), peer) = (self.caller(socket, hosts[0]), self.name(hosts[1]));
-        let mut action = Action::new(Kind::Connect, format!("cannot connect to {peer}:{port}: refused"));
+        let mut action = actions::about(Kind::Connect, format!("cannot connect to {peer}:{port}: refused"), &peer);
         (action.peer, action.is_error) = (peer, true);
         self.add(thread, tie, action);
     }
@@ -123,8 +132,8 @@ impl Observer {
         for (_, id, tie) in &mut connection.ways[0].unread {
             let Some(mut action) = self.actions.remove(&*id) else { continue };
             self.last_id += 1;
-            if let Some(call) = connection.calls.iter_mut().find(|call| call.0 == *id) {
-                call.0 = self.last_id;
+            if let Some((call, _)) = connection.session.calls.iter_mut().find(|(call, _)| call.id == *id) {
+                call.id = self.last_id;
             }
             (*id, tie.cause) = (self.last_id, Some(self.last_id));
             (action.id, action.step, action.at) = (self.last_id, self.step, self.now);
@@ -151,7 +160,7 @@ impl Observer {
         let host = connection.hosts[way];
         let thread = if host == thread.host { thread } else { Thread::any(host) };
         match (call.verb, call.result) {
-            (_, ..=-1) => self.close(&mut connection, way, thread, Some(&error_of(call))),
+            (_, ..=-1) => self.close(&mut connection, way, thread, Some(&error_of(call.result))),
             (Verb::Hangup, _) => self.close(&mut connection, way, thread, None),
             (Verb::Receive, 1..) => {
                 if let Some(text) = connection.forged.pop_front() {
@@ -162,8 +171,8 @@ impl Observer {
                 let from = &mut connection.ways[1 - way];
                 (from.reader, from.read, from.read_at) = (thread, from.read + call.result as u64, self.now);
                 if from.read >= from.sent {
-                    for said in connection.conversation.was_read(1 - way) {
-                        self.say(&mut connection, said);
+                    for message in connection.session.conversation.was_read(1 - way) {
+                        self.tell(&mut connection, message);
                     }
                 }
                 self.deliver(&mut connection, 1 - way);
@@ -179,14 +188,13 @@ impl Observer {
     /// Tells the messages that only the end of their connection would have completed.
     pub(super) fn end_conversations(&mut self) {
         for mut connection in std::mem::take(&mut self.connections.all).into_values() {
-            for said in [0, 1].map(|way| connection.conversation.end(way)).concat() {
-                self.say(&mut connection, said);
+            for message in [0, 1].map(|way| connection.session.conversation.end(way)).concat() {
+                self.tell(&mut connection, message);
             }
         }
     }
 
-    fn action(&self, connection: &Connection, way: usize, kind: Kind, text: String) -> Action {
-        let mut action = Action::new(kind, text);
+    fn on(&self, connection: &Connection, way: usize, mut action: Action) -> Action {
         (action.peer, action.connection) = (self.name(connection.hosts[1 - way]), connection.id);
         action
     }
@@ -195,8 +203,8 @@ impl Observer {
         if std::mem::replace(&mut connection.ways[way].is_closed, true) {
             return;
         }
-        for said in connection.conversation.end(way) {
-            self.say(connection, said);
+        for message in connection.session.conversation.end(way) {
+            self.tell(connection, message);
         }
         let peer = self.name(connection.hosts[1 - way]);
         let (text, from, flag) = match error {
@@ -204,9 +212,10 @@ impl Observer {
             None => (format!("closes its connection to {peer}"), way, pcapng::FIN),
         };
         self.capture.signal(self.now, &mut connection.flow, from, flag);
-        let mut action = self.action(connection, way, Kind::Close, text);
+        let content = format!("{peer} {}", error.unwrap_or_default());
+        let mut action = self.on(connection, way, actions::about(Kind::Close, text, &content));
         action.is_error = error.is_some();
-        self.add(thread, connection.calls.front().map(|(_, tie, _)| *tie).unwrap_or_default(), action);
+        self.add(thread, connection.session.calls.front().map(|(call, _)| call.tie).unwrap_or_default(), action);
         self.ties.hang_up(thread.host, connection.id);
     }
 
@@ -214,7 +223,7 @@ impl Observer {
         let (own, bytes) = (&mut connection.ways[way], call.result as u64);
         (own.sender, own.last_start, own.sent) = (thread, own.sent, own.sent + bytes);
         self.capture.send(self.now, &mut connection.flow, way, call.data, bytes);
-        let conversation = &mut connection.conversation;
+        let conversation = &mut connection.session.conversation;
         let all = match call.verb {
             Verb::SendFile if conversation.protocol == Protocol::Http && bytes <= FILE_BYTES_MAX => {
                 conversation.feed(way, &vec![0; bytes as usize])
@@ -231,106 +240,54 @@ impl Observer {
         if conversation.protocol == Protocol::Opaque && all.is_empty() {
             self.tell_size(connection, way, bytes);
         }
-        for said in all {
-            self.say(connection, said);
+        for message in all {
+            self.tell(connection, message);
         }
     }
 
     /// All that one end sends until the other answers is one message.
     fn tell_size(&mut self, connection: &mut Connection, way: usize, bytes: u64) {
+        let unknown = |bytes| Message { way, body: Body::Unknown(bytes), ..Message::default() };
         if let Some((_, id, sum)) = connection.bulk.as_mut().filter(|(last, ..)| *last == way) {
             *sum += bytes;
-            self.actions.entry(*id).and_modify(|action| action.text = size(*sum));
+            self.update(connection.hosts[way], *id, actions::of_message(&unknown(*sum), &[]));
         } else {
             let bytes = if connection.ways[1 - way].sent == 0 { connection.ways[way].sent } else { bytes };
-            self.say(connection, Said { way, text: size(bytes), ..Said::default() });
+            self.tell(connection, unknown(bytes));
             connection.bulk = Some((way, self.last_id, bytes));
         }
     }
 
-    /// What a call means for the data, as far as that is known before its reply.
-    fn meaning_of(&mut self, connection: &mut Connection, said: &Said) -> Meaning {
-        let (mut meaning, protocol) = (Meaning::default(), connection.conversation.protocol);
-        let Some((service, is_provider)) = self.services.get(connection.hosts[1]) else { return meaning };
-        meaning.transaction = Transaction::Open;
-        let operation = match protocol {
-            Protocol::Sql | Protocol::Redis => {
-                meaning.accesses = accesses::of_call(said, protocol);
-                return meaning;
-            }
-            Protocol::Lines if said.text.to_ascii_uppercase().starts_with("RCPT TO:") => {
-                connection.mail = Some(self.last_id + 1);
-                Operation::Change
-            }
-            Protocol::Http if *is_provider => {
-                let target = said.text.split(' ').nth(1).unwrap_or_default();
-                self.path_tokens.extend(secrets::in_path(target).take(PATH_TOKENS_MAX - self.path_tokens.len()));
-                match said.effect {
-                    Effect::Read => Operation::Read,
-                    _ if said.lacks_key => Operation::CallWithoutKey(digest_of(0, &said.text)),
-                    _ => Operation::Change,
-                }
-            }
-            _ => return meaning,
-        };
-        meaning.accesses.push(Access::new(Store::Provider, service, operation));
-        meaning
-    }
-
-    /// Tells the call that a reply answers what came of it.
-    fn conclude(&mut self, connection: &Connection, reply: &mut Said) {
-        let Some((id, ..)) = connection.calls.front().filter(|_| !reply.is_alone) else { return };
-        let row = reply.row.iter().map(|(column, value)| (column.clone(), self.shown(value))).collect();
-        let refused_mail = connection.mail.filter(|_| reply.text.starts_with(['4', '5']));
-        let mail = refused_mail.and_then(|id| self.actions.get(&id)).map(|it| it.meaning.accesses.clone());
-        let Some(call) = self.actions.get_mut(id) else { return };
-        if let Some(accesses) = mail {
-            (call.meaning.accesses, reply.is_error) = (accesses, true);
-        }
-        call.meaning.row = row;
-        accesses::add_reply(&mut call.meaning, &call.text, reply);
-    }
-
-    fn say(&mut self, connection: &mut Connection, mut said: Said) {
-        let meaning = if said.way == 0 {
-            self.meaning_of(connection, &said)
-        } else {
-            self.conclude(connection, &mut said);
-            Meaning::default()
-        };
-        let (way, thread, protocol) = (said.way, connection.ways[said.way].sender, connection.conversation.protocol);
-        let named: Vec<&str> = secrets::find(&said.text).into_iter().map(|range| &said.text[range]).collect();
-        // Of a header, only the long words are secret: not `Bearer`, or the name of a cookie.
-        let headers =
-            said.secrets.iter().filter(|_| protocol == Protocol::Http).filter_map(|it| str::from_utf8(it).ok());
-        let words = headers.flat_map(|it| it.split([' ', ';', '=', '"'])).filter(|it| it.len() >= TOKEN_BYTES_MIN);
-        words.for_each(|token| self.remember(token));
-        for secret in said.secrets.iter().filter(|_| protocol != Protocol::Http && said.effect != Effect::Session) {
-            self.remember(&String::from_utf8_lossy(secret));
-        }
-        self.capture.hide(&connection.flow, named.iter().map(|it| it.as_bytes().to_vec()).chain(said.secrets));
-        named.iter().filter(|_| protocol == Protocol::Http).for_each(|secret| self.remember(secret));
-        let mut action = self.action(connection, way, Kind::Message, said.text);
-        (action.effect, action.object, action.is_error) = (said.effect, said.object, said.is_error);
-        action.meaning = meaning;
+    fn tell(&mut self, connection: &mut Connection, mut message: Message) {
+        let (way, protocol) = (message.way, connection.session.conversation.protocol);
+        let (thread, peer) = (connection.ways[way].sender, self.services.get(connection.hosts[1]).filter(|_| way == 0));
+        let events = peer.map_or_else(|| vec![Event::default(); 1 - way], |peer| peer.events(&mut message, true));
+        let mut action = self.on(connection, way, actions::of_message(&message, &events));
+        self.learn_secrets(connection, &message, &action.meaning.content);
         // Without a known protocol, a call is all up to the next reply.
         let takes_turns = matches!(protocol, Protocol::Lines | Protocol::Opaque);
         let (id, reader_tie) = if way == 0 {
-            if !said.is_alone && (!takes_turns || connection.calls.is_empty()) {
+            if !message.is_alone && (!takes_turns || connection.session.calls.is_empty()) {
                 action.kind = Kind::Call;
             }
-            let (id, tie) = (self.last_id + 1, self.ties.of(thread, &action));
-            connection.calls.extend((action.kind == Kind::Call).then_some((id, tie, action.effect)));
-            connection.tie = tie;
-            if action.effect >= Effect::Unknown && protocol != Protocol::Http {
-                self.ties.stores(Tie { cause: Some(id), ..tie }, &action.text);
+            if protocol == Protocol::Lines && !action.meaning.accesses.is_empty() {
+                connection.mail.clone_from(&action.meaning.accesses);
+            }
+            let (id, tie, effect) = (self.last_id + 1, self.ties.of(thread, &action), action.effect);
+            connection
+                .session
+                .calls
+                .extend((action.kind == Kind::Call).then_some((OpenCall { id, tie, effect }, events)));
+            (connection.tie, action.meaning.transaction) = (tie, Transaction::Open);
+            if effect >= Effect::Unknown && protocol != Protocol::Http {
+                self.ties.stores(Tie { cause: Some(id), ..tie }, &action.meaning.content);
             }
             (self.add(thread, tie, action), Tie { cause: Some(id), ..tie })
-        } else if let Some((call, tie, effect)) = (!said.is_alone).then(|| connection.calls.pop_front()).flatten() {
-            (action.kind, action.effect) = (Kind::Reply, effect);
-            let served = Tie { cause: Some(call), ..tie };
-            self.ties.answer(thread, &Source::Message(call, connection.id), served);
-            (self.add(thread, served, action), tie)
+        } else if let Some(call) = self.conclude(connection, &mut message) {
+            (action.kind, action.effect, action.is_error) = (Kind::Reply, call.effect, message.is_error);
+            let served = Tie { cause: Some(call.id), ..call.tie };
+            self.ties.answer(thread, &Source::Message(call.id, connection.id), served);
+            (self.add(thread, served, action), call.tie)
         } else {
             let tie = self.ties.of(thread, &action);
             (self.add(thread, tie, action), if takes_turns { connection.tie } else { Tie::default() })
@@ -338,6 +295,48 @@ impl Observer {
         let own = &mut connection.ways[way];
         own.unread.push_back((own.last_start, id, reader_tie));
         self.deliver(connection, way);
+    }
+
+    /// Tells the call that a reply answers what came of it, and returns that call.
+    fn conclude(&mut self, connection: &mut Connection, reply: &mut Message) -> Option<OpenCall> {
+        let refuses_mail =
+            !connection.mail.is_empty() && matches!(&reply.body, Body::Text(line) if line.starts_with(['4', '5']));
+        reply.is_error |= refuses_mail;
+        let (call, events, transaction) = connection.session.answer(reply)?;
+        let (row, row_count) = reply.body.last_rows().map_or((&[][..], 0), |rows| (&rows.first[0], rows.count));
+        let row = row
+            .iter()
+            .filter(|cell| !cell.0.is_empty())
+            .map(|(column, value)| (column.clone(), self.shown(value)))
+            .collect();
+        let Some(Action { meaning, .. }) = self.actions.get_mut(&call.id) else { return Some(call) };
+        if refuses_mail {
+            meaning.accesses.clone_from(&connection.mail);
+        }
+        (meaning.row, meaning.row_count, meaning.transaction) = (row, row_count, transaction);
+        meaning.is_empty = match reply.outcomes.last() {
+            Some(Outcome::Empty) => events[0].if_empty != IfEmpty::Changed,
+            other => other == Some(&Outcome::Nil),
+        };
+        Some(call)
+    }
+
+    /// Hides the credentials of a message in the capture, and remembers those that may come again.
+    fn learn_secrets(&mut self, connection: &Connection, message: &Message, content: &str) {
+        let named: Vec<&str> = secrets::find(content).into_iter().map(|range| &content[range]).collect();
+        self.capture
+            .hide(&connection.flow, named.iter().map(|it| it.as_bytes().to_vec()).chain(message.secrets.clone()));
+        if let Body::Http(http) = &message.body {
+            // Of a header, only the long words are secret: not `Bearer`, or the name of a cookie.
+            let headers = message.secrets.iter().filter_map(|it| str::from_utf8(it).ok());
+            let words = headers.flat_map(|it| it.split([' ', ';', '=', '"'])).filter(|it| it.len() >= TOKEN_BYTES_MIN);
+            words.chain(named).for_each(|secret| self.remember(secret));
+            if self.is_provider(connection.hosts[1]) {
+                self.path_tokens.extend(secrets::in_path(&http.target).take(PATH_TOKENS_MAX - self.path_tokens.len()));
+            }
+        } else if message.effect != Effect::Session {
+            message.secrets.iter().for_each(|secret| self.remember(&String::from_utf8_lossy(secret)));
+        }
     }
 
     /// Hands the messages of a way that have been read to the thread that has read them.
@@ -348,10 +347,10 @@ impl Observer {
             let Some(action) = self.actions.get_mut(&id) else { continue };
             action.read_at = Some(action.at.max(*read_at));
             if way == 1 {
-                self.ties.wake(*reader, tie, &action.text);
-            } else if let Some((first, ..)) = connection.calls.front().filter(|(first, ..)| *first <= id) {
-                let call = if action.kind == Kind::Call { id } else { *first };
-                self.ties.begin(*reader, Source::Message(call, connection.id), tie, &action.text);
+                self.ties.wake(*reader, tie, &action.meaning.content);
+            } else if let Some((first, ..)) = connection.session.calls.front().filter(|(first, ..)| first.id <= id) {
+                let call = if action.kind == Kind::Call { id } else { first.id };
+                self.ties.begin(*reader, Source::Message(call, connection.id), tie, &action.meaning.content);
             }
         }
     }

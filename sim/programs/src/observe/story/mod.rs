@@ -2,19 +2,21 @@
 //!
 //! | module | content |
 //! |---|---|
-//! | `connections` | messages, and which reply belongs to which call |
-//! | `accesses` | the rows and values of statements and commands |
+//! | `actions` | the meaning and the words of each event |
+//! | `connections` | who sends and reads each message |
 //! | `files` | calls on files, folded |
-//! | `sqlite`, `btree` | those of SQLite, as tables and rows |
+//! | `sqlite`, `rows` | those of SQLite, as tables and rows |
 //! | `ties` | for which request a thread works |
 //! | `pcapng` | the packets, for Wireshark |
 
-mod accesses;
-mod btree;
+mod actions;
 mod connections;
 mod files;
 mod pcapng;
+mod rows;
 mod sqlite;
+#[cfg(test)]
+mod tests;
 mod ties;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -37,11 +39,11 @@ use self::{
     sqlite::Databases,
     ties::{Source, Thread, Tie, Ties},
 };
-use crate::{
-    engine::masking::given_secrets,
-    observe::protocols::secrets,
-    run_request::{RunRequest, Seen},
-};
+use super::{Seen, files::FileCall, protocols::secrets, session::Peer};
+use crate::{script::ParsedPlan, system::HostSpec};
+
+/// Of the tokens in the paths of one run.
+pub(crate) const PATH_TOKENS_MAX: usize = 256;
 
 /// Of more actions, the first and the last half of this are kept.
 const ACTIONS_MAX: u64 = 60_000;
@@ -58,9 +60,9 @@ pub(crate) struct Observer {
     names: Vec<NodeName>,
     /// That of each program.
     machines: Vec<String>,
-    /// The service of each program, and whether it stands in for a public name.
-    services: Vec<(String, bool)>,
-    /// The tokens in the paths of calls to those.
+    /// The service of each program.
+    services: Vec<Peer>,
+    /// The tokens in the paths of calls to providers.
     path_tokens: BTreeSet<String>,
     /// Hosts that are printing a traceback of Python, which ends with its exception.
     tracing: BTreeSet<usize>,
@@ -90,20 +92,22 @@ pub(crate) struct Observer {
 }
 
 impl Observer {
-    pub(crate) fn new(request: &RunRequest) -> Self {
-        let hosts = &request.system.hosts;
-        let customers = (0..request.plan.settings.customers).map(cast::customer);
+    /// `given` are the secrets of these hosts.
+    pub(crate) fn new(hosts: &[HostSpec], plan: &ParsedPlan, given: BTreeSet<String>) -> Self {
+        let peer =
+            |it: &HostSpec| Peer { service: it.service.clone(), is_provider: !it.network.public_names.is_empty() };
+        let customers = (0..plan.settings.customers).map(cast::customer);
         let mut observer = Self {
             names: hosts.iter().map(|host| host.name.clone()).chain(customers).collect(),
             machines: hosts.iter().map(|host| host.machine.clone()).collect(),
-            services: hosts.iter().map(|it| (it.service.to_string(), !it.network.public_names.is_empty())).collect(),
-            capture: Capture::since(request.plan.details().epoch_us()),
+            services: hosts.iter().map(peer).collect(),
+            capture: Capture::since(plan.details().epoch_us()),
             bus: hosts.iter().position(|host| host.is_bus),
-            secrets: request.plan.trial().map(|trial| trial.secrets.clone()).unwrap_or_default(),
-            racer: request.plan.trial().map(|_| hosts.len()),
+            secrets: plan.trial().map(|trial| trial.secrets.clone()).unwrap_or_default(),
+            racer: plan.trial().map(|_| hosts.len()),
             ..Self::default()
         };
-        observer.secrets.extend(given_secrets(hosts, &request.plan));
+        observer.secrets.extend(given);
         observer.secrets_max = observer.secrets.len() + SECRETS_MAX;
         observer
     }
@@ -130,7 +134,7 @@ impl Observer {
             }
             What::Program(InProgram::History(entry)) => self.ties.end(host, &Source::History(entry.process.clone())),
             What::Said { text } => {
-                let mut action = Action::new(Kind::Log, text.clone());
+                let mut action = actions::about(Kind::Log, text.clone(), text);
                 let is_exception = !text.starts_with(' ') && self.tracing.remove(&host);
                 self.tracing.extend(text.contains("Traceback (most recent call last)").then_some(host));
                 action.is_error = is_exception || tells_of_error(text);
@@ -164,7 +168,11 @@ impl Observer {
             Seen::Refused { socket, hosts, port } => self.refused(socket, hosts, port),
             Seen::Reply(socket, text) => self.connections.expect(socket, text),
             Seen::Released(socket) => self.released(socket),
-            Seen::Loading(host, bytes) => self.sqlite.follow(&self.machines[host], &bytes),
+            Seen::Loading(host, bytes) => {
+                if let Some(call) = Call::decode(&bytes) {
+                    self.on_sqlite(host, None, &FileCall::of(&call));
+                }
+            }
             Seen::Waits(host, waits) => self.waits(host, waits),
             Seen::Call(host, bytes) => {
                 let Some(call) = Call::decode(&bytes) else { return };
@@ -175,7 +183,7 @@ impl Observer {
                     Verb::Connect | Verb::Send | Verb::SendFile | Verb::Receive | Verb::Hangup => {
                         self.on_socket(thread, &call);
                     }
-                    _ if host < self.machines.len() => self.on_file(thread, &call),
+                    _ if host < self.machines.len() => self.on_file(thread, call.object, FileCall::of(&call)),
                     _ => {}
                 }
             }
@@ -233,14 +241,7 @@ impl Observer {
         (action.id, action.step, action.at) = (self.last_id, self.step, self.now);
         (action.host, action.process, action.thread) = (self.name(thread.host), thread.process, thread.number);
         (action.request, action.cause, action.is_guess) = (tie.request, tie.cause, tie.is_guess);
-        (action.text, action.object) = (self.shown(&action.text), self.shown(&action.object));
-        for access in &mut action.meaning.accesses {
-            access.object = secrets::without(&access.object, &self.secrets);
-        }
-        // How a stand-in keeps its data is no part of a story.
-        if self.is_provider(thread.host) {
-            action.meaning.accesses.clear();
-        }
+        self.mask(thread.host, &mut action);
         self.files.end_fold(thread);
         self.actions.insert(action.id, action);
         if self.last_id > ACTIONS_MAX {
@@ -249,8 +250,30 @@ impl Observer {
         self.last_id
     }
 
+    /// An action has grown by further calls.
+    fn update(&mut self, host: usize, id: u64, mut grown: Action) {
+        self.mask(host, &mut grown);
+        if let Some(Action { text, meaning, .. }) = self.actions.get_mut(&id) {
+            (*text, meaning.content, meaning.accesses) = (grown.text, grown.meaning.content, grown.meaning.accesses);
+        }
+    }
+
+    /// The names of what an action uses stay as they are, so that no password changes a pattern.
+    fn mask(&self, host: usize, Action { text, object, meaning, .. }: &mut Action) {
+        for text in [text, object, &mut meaning.content, &mut meaning.source] {
+            *text = self.shown(text);
+        }
+        for access in &mut meaning.accesses {
+            access.label = secrets::without(&access.object, &self.secrets);
+        }
+        // How a stand-in keeps its data is no part of a story.
+        if self.is_provider(host) {
+            meaning.accesses.clear();
+        }
+    }
+
     fn is_provider(&self, host: usize) -> bool {
-        self.services.get(host).is_some_and(|(_, is_provider)| *is_provider)
+        self.services.get(host).is_some_and(|peer| peer.is_provider)
     }
 
     fn name(&self, host: usize) -> String {
@@ -283,10 +306,4 @@ impl Observer {
             self.add(Thread::any(host), Tie::default(), Action::new(Kind::Wait, text));
         }
     }
-}
-
-/// What the system says of a failed call.
-fn error_of(call: &Call<'_>) -> String {
-    let text = std::io::Error::from_raw_os_error(call.result.unsigned_abs() as i32).to_string();
-    text.split(" (os error").next().unwrap_or_default().to_lowercase()
 }

@@ -9,7 +9,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
 };
 
-use dacapo_picture::detail::{Action, Kind, values};
+use dacapo_picture::detail::{Action, Kind, meaning::Signature, values};
 
 /// A host that never answers forgets its oldest jobs.
 const JOBS_MAX: usize = 256;
@@ -53,7 +53,7 @@ struct Job {
     tie: Tie,
     thread: Thread,
     values: BTreeSet<String>,
-    done: BTreeSet<String>,
+    done: BTreeSet<Signature>,
     /// The hosts that it has called, other than over HTTP.
     peers: BTreeSet<String>,
     /// The connection that it has used last.
@@ -170,12 +170,14 @@ impl Ties {
             Source::Message(..) => job.thread.process == thread.process,
             Source::Operation(_) | Source::History(_) => true,
         };
-        let (words, count) = (values(&action.text).take(VALUES_MAX).collect::<BTreeSet<_>>(), jobs.len());
+        let words: BTreeSet<&str> =
+            values(&action.object).chain(values(&action.meaning.content)).take(VALUES_MAX).collect();
+        let (signature, count) = (action.signature(), jobs.len());
         let shared = |job: &Job| words.iter().filter(|word| job.values.contains(**word)).count();
         // An event loop goes on with what it has just read, in that order.
         let best = jobs.iter_mut().filter(may_be).max_by_key(|job| {
             let is_woken = job.woken.0 == self.now_us;
-            let (is_new, has_used) = (!job.done.contains(&action.text), job.connection == action.connection);
+            let (is_new, has_used) = (!job.done.contains(&signature), job.connection == action.connection);
             (!job.awaits_reply, shared(job), is_woken, is_new, has_used, job.woken.0, Reverse(job.woken.1))
         });
         let Some(job) = best else { return afterwards.unwrap_or_default() };
@@ -187,7 +189,7 @@ impl Ties {
             return afterwards.unwrap_or_default();
         }
         let is_certain = is_own_operation || (own == 1 && other.is_none() && !self.strayed.contains(&thread));
-        job.done.extend((job.done.len() < VALUES_MAX).then(|| action.text.clone()));
+        job.done.extend((job.done.len() < VALUES_MAX).then_some(signature));
         if action.kind == Kind::Call {
             (job.awaits_reply, job.connection) = (true, action.connection);
             job.peers.extend((!action.is_http()).then(|| action.peer.clone()));
@@ -213,7 +215,7 @@ mod tests {
     }
 
     fn sends(ties: &mut Ties, thread: Thread, text: &str) -> (Option<u64>, bool) {
-        let tie = ties.of(thread, &Action::new(Kind::Call, text.to_owned()));
+        let tie = ties.of(thread, &super::super::actions::about(Kind::Call, String::new(), text));
         (tie.request, tie.is_guess)
     }
 

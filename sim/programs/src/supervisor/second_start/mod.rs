@@ -22,7 +22,10 @@ use self::files::{Change, FirstUse};
 use super::Run;
 use crate::{
     disk::MachineFiles,
-    protocols::conversation::{Conversation, Protocol},
+    observe::protocols::{
+        conversation::{Conversation, Protocol},
+        message::Body,
+    },
     run_request::{Ending, Line, Packet, SecondStart, prepared_hosts},
     tables::Files as _,
 };
@@ -107,9 +110,11 @@ impl Watch {
             return;
         }
         self.databases.extend((caller != listener).then_some(listener));
-        for command in messages.iter().flat_map(|said| &said.commands) {
-            if ADDING.split(' ').any(|verb| verb == command.verb) {
-                self.found.effects.entry(caller).or_insert_with(|| format!("repeats {} in Redis", command.verb));
+        for message in messages {
+            if let Body::Command(words, _) = message.body
+                && ADDING.split(' ').any(|verb| verb == words[0])
+            {
+                self.found.effects.entry(caller).or_insert_with(|| format!("repeats {} in Redis", words[0]));
             }
         }
     }

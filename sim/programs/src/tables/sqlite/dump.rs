@@ -7,6 +7,7 @@ use serde_json::Value;
 use super::{DAMAGED, Database, Object, Record};
 use crate::observe::sqlite::{
     format::{Field, fields},
+    pages::Pages as _,
     schema::Definition,
     snapshot::Snapshot,
 };
@@ -25,7 +26,7 @@ pub(crate) fn dump(files: &dyn Files, path: &Path) -> Result<Dumped, String> {
     let (database, objects) = open(files, path).ok_or(DAMAGED)?;
     let read = |table: &Object| {
         let definition = Definition::of(&table.sql).ok_or("a CREATE TABLE is not understood")?;
-        let records = database.records(&database.snapshot.tree(table.root).ok_or(DAMAGED)?)?;
+        let records = database.records(&database.snapshot.whole_tree(table.root).ok_or(DAMAGED)?)?;
         let rows: Vec<_> = records.iter().map(|record| database.stored_row(record, &definition)).collect();
         Ok::<_, String>((definition, rows))
     };

@@ -15,6 +15,7 @@ pub(crate) use self::dump::{dump, table_names};
 use super::{FileState, Files, ROWS_MAX, too_many_rows, values};
 use crate::observe::sqlite::{
     format::{Field, Page, fields},
+    pages::{Object, Pages as _},
     schema::Definition,
     snapshot::{self, Snapshot},
 };
@@ -62,15 +63,6 @@ struct Tree {
     sql: String,
     /// The root is the first.
     pages: Vec<u32>,
-}
-
-/// A table, an index, a view or a trigger in the catalogue.
-struct Object {
-    kind: String,
-    name: String,
-    /// 0 if it has no pages.
-    root: u32,
-    sql: String,
 }
 
 /// A row that is not decoded yet.
@@ -130,20 +122,15 @@ impl Comparison {
     }
 }
 
-impl Object {
-    /// Whether it is a table of the application, and not a virtual one.
-    fn has_rows(&self) -> bool {
-        self.kind == "table" && self.root != 0 && !self.name.starts_with("sqlite_")
-    }
-}
-
 impl Database {
     fn of(snapshot: Snapshot) -> Option<Self> {
         let (mut database, mut indexes) = (Self { snapshot, tables: BTreeMap::new() }, Vec::new());
         for object in database.objects()? {
             let name = object.name.to_lowercase();
             if object.has_rows() {
-                database.tables.insert(name, Tree { sql: object.sql, pages: database.snapshot.tree(object.root)? });
+                database
+                    .tables
+                    .insert(name, Tree { sql: object.sql, pages: database.snapshot.whole_tree(object.root)? });
             } else if object.kind == "table" && object.root == 0 {
                 indexes.extend(INDEX_SUFFIXES.map(|suffix| format!("{name}_{suffix}")));
             }
@@ -154,16 +141,7 @@ impl Database {
 
     /// All that a statement has made, in that order.
     fn objects(&self) -> Option<Vec<Object>> {
-        let catalogue = if self.snapshot.page_count == 0 { Vec::new() } else { self.snapshot.tree(1)? };
-        let mut objects = Vec::new();
-        for record in self.records(&catalogue).ok()? {
-            let entry = fields(&record.bytes);
-            if let [Field::Text(kind), Field::Text(name), _, Field::Integer(root), Field::Text(sql)] = entry[..] {
-                let [kind, name, sql] = [kind, name, sql].map(|bytes| self.snapshot.text(bytes));
-                objects.push(Object { kind, name, root: root as u32, sql });
-            }
-        }
-        Some(objects)
+        if self.snapshot.page_count == 0 { Some(Vec::new()) } else { self.snapshot.catalogue().into_iter().collect() }
     }
 
     fn pages(&self, table: &str) -> &[u32] {

@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use dacapo_core::NodeName;
 
 use crate::{
-    observe::footprint::call_of,
+    observe::Point,
     script::{Access, Footprint, Moment, Resource},
 };
 
@@ -113,5 +113,5 @@ fn is_understood(access: &Access) -> bool {
 }
 
 fn is_call_on_file(access: &Access) -> bool {
-    access.step.as_ref().is_none_or(|step| call_of(step).is_some())
+    access.step.as_ref().is_none_or(|step| matches!(step.point.parse(), Ok(Point::File { .. })))
 }

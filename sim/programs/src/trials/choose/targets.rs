@@ -162,7 +162,7 @@ fn field_names(request: &TrialRequest) -> BTreeSet<String> {
 fn outline<'a>(footprint: &'a Footprint, housekeeping: &BTreeSet<Resource>) -> BTreeSet<(&'a str, Resource)> {
     let mut outline = BTreeSet::new();
     for access in &footprint.accesses {
-        let verb = access.name.split(' ').next().unwrap_or_default();
+        let verb = access.verb.as_str();
         for resource in access.writes.difference(housekeeping) {
             outline.insert(match resource {
                 Resource::Key(_) => (verb, Resource::Key(String::new())),

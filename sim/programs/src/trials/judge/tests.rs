@@ -254,6 +254,7 @@ fn a_failed_call_is_dropped_or_recorded_or_leaves_its_work_undone() {
             kind: AccessKind::Write,
             reads: BTreeSet::new(),
             writes: BTreeSet::from_iter(resource),
+            verb: String::new(),
             name: String::new(),
         };
         let run = || {

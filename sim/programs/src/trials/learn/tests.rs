@@ -58,7 +58,17 @@ fn replay(exchanges: &[Exchange], accesses: &[(u32, &str)]) -> Played {
         let (kind, reads, writes) =
             if name.starts_with('w') { (AccessKind::Write, none, table) } else { (AccessKind::Read, table, none) };
         let (request, name) = ((Part::Before, *id), (*name).to_owned());
-        run.accesses.push(Access { request, late_us: None, step: None, moment: 0, kind, reads, writes, name });
+        run.accesses.push(Access {
+            request,
+            late_us: None,
+            step: None,
+            moment: 0,
+            kind,
+            reads,
+            writes,
+            verb: name.clone(),
+            name,
+        });
     }
     run
 }

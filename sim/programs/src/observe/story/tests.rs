@@ -1,11 +1,12 @@
 //! Each reader tells a known conversation, the same in any pieces and when it is pipelined, and survives garbage.
 
-use dacapo_picture::detail::Effect;
+use dacapo_core::ServiceName;
 use dacapo_preload::threads::mix;
 
-use super::{
-    conversation::{Conversation, Protocol},
-    sql,
+use super::actions;
+use crate::observe::{
+    protocols::conversation::{Conversation, Protocol},
+    session::Peer,
 };
 
 /// What each way sends in turn.
@@ -30,7 +31,12 @@ fn told(script: &Script, mut piece: impl FnMut(usize) -> usize) -> [Vec<String>;
         }
     }
     all.extend([0, 1].map(|way| conversation.end(way)).concat());
-    [0, 1].map(|way| all.iter().filter(|it| it.way == way).map(|it| it.text.trim().to_owned()).collect())
+    let (peer, mut texts) = (Peer { service: ServiceName::of("peer"), is_provider: false }, [Vec::new(), Vec::new()]);
+    for mut message in all {
+        let events = if message.way == 0 { peer.events(&mut message, true) } else { Vec::new() };
+        texts[message.way].push(actions::of_message(&message, &events).text.trim().to_owned());
+    }
+    texts
 }
 
 /// From `pipelined` on, the client need not wait for replies.
@@ -99,7 +105,7 @@ fn what_redis_keeps_under_the_name_of_a_secret_is_masked_both_ways() {
 fn other_text_is_read_in_lines_and_the_rest_not_at_all() {
     check(&in_turns(0, &["PASS abcd\r\n", "ok\n", "add ä", "[ä]"]), 0, &[("PASS ***", "ok"), ("add ä", "[ä]")]);
     let mut tls = Conversation::default();
-    assert_eq!((tls.feed(0, b"\x16\x03\x01\n"), tls.protocol), (Vec::new(), Protocol::Opaque));
+    assert_eq!((tls.feed(0, b"\x16\x03\x01\n").len(), tls.protocol), (0, Protocol::Opaque));
 }
 
 #[test]
@@ -164,29 +170,4 @@ fn mysql_is_read_with_prepared_statements_rows_and_errors() {
         ("commit", "ERROR 1213: Deadlock"),
     ];
     check(&in_turns(1, &script), 5, &expected);
-}
-
-#[test]
-fn a_statement_has_its_table_and_effect_and_no_secret() {
-    for (text, expected, object, effect) in [
-        (
-            r#"INSERT INTO "a"."u" (n, "password") VALUES ('x', $1), (f(1, 2), 'y')"#,
-            r#"INSERT INTO "a"."u" (n, "password") VALUES ('x', '***'), (f(1, 2), '***')"#,
-            "u",
-            Effect::Write,
-        ),
-        (
-            "select 1 from u where pw = md5($1) and n = '$1' for update",
-            "select 1 from u where pw = md5('***') and n = '$1' for update",
-            "u",
-            Effect::Read,
-        ),
-        ("insert into u (n, pw) select 'a', $1", "insert into u (n, pw) select '***', '***'", "u", Effect::Write),
-        ("update u set tokens_left = 9", "update u set tokens_left = 9", "u", Effect::Write),
-        ("begin; update tokens set n = 2", "begin; update tokens set n = 2", "tokens", Effect::Write),
-        ("/* it's */alter role a password 'x'", " alter role a password '***'", "", Effect::Write),
-    ] {
-        let said = sql::statement(text, &["'hunter2'".to_owned()], false);
-        assert_eq!((&*said.text, &*said.object, said.effect), (expected, object, effect));
-    }
 }

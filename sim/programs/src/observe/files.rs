@@ -1,0 +1,80 @@
+//! A call on a file, from either tap of the library: the cheap one of trials, or the full one of stories.
+
+use std::borrow::Cow;
+
+use dacapo_preload::observed::{
+    Call, Verb,
+    steps::{StepCall, StepKind},
+};
+
+use super::event::{Event, Operation, Outcome};
+use crate::script::Resource;
+
+pub(super) struct FileCall<'a> {
+    pub(super) verb: Verb,
+    pub(super) path: Cow<'a, str>,
+    /// A count of bytes, or a negated `errno`.
+    pub(super) result: i64,
+    pub(super) offset: Option<u64>,
+    /// The first bytes that are read or written, or a second path.
+    pub(super) data: &'a [u8],
+    /// It is known to be the first lock of a transaction of SQLite. The cheap tap tells no other.
+    pub(super) is_first_lock: bool,
+}
+
+impl<'a> FileCall<'a> {
+    pub(super) fn of(&Call { verb, path, result, offset, data, .. }: &Call<'a>) -> Self {
+        Self { verb, path: String::from_utf8_lossy(path), result, offset, data, is_first_lock: false }
+    }
+
+    pub(super) fn of_step(&StepCall { kind, path, result, offset, data, .. }: &StepCall<'a>) -> Self {
+        let verb = match kind {
+            StepKind::Open => Verb::Open,
+            StepKind::Read => Verb::Read,
+            StepKind::Create => Verb::Create,
+            StepKind::Write => Verb::Write,
+            StepKind::Sync => Verb::Sync,
+            StepKind::Rename => Verb::Rename,
+            StepKind::Delete => Verb::Delete,
+            StepKind::Lock => Verb::LockShared,
+            StepKind::Unlock => Verb::Unlock,
+            _ => Verb::Wake,
+        };
+        Self { verb, path: String::from_utf8_lossy(path), result, offset, data, is_first_lock: kind == StepKind::Lock }
+    }
+
+    /// Whether it tries to open a file that is not there.
+    pub(super) fn is_miss(&self) -> bool {
+        self.verb == Verb::Open && self.result < 0
+    }
+
+    /// The path that the file has afterwards.
+    pub(super) fn target(&self) -> Cow<'a, str> {
+        if matches!(self.verb, Verb::Rename | Verb::Link) {
+            String::from_utf8_lossy(self.data)
+        } else {
+            self.path.clone()
+        }
+    }
+
+    /// What it does to a plain file.
+    pub(super) fn event(&self) -> Event {
+        let operation = match self.verb {
+            Verb::Open => Operation::Open,
+            Verb::Read => Operation::Read,
+            Verb::Create | Verb::MakeFolder => Operation::Insert,
+            Verb::Write => Operation::Change,
+            Verb::Truncate => Operation::Truncate,
+            Verb::Rename => Operation::Rename,
+            Verb::Link => Operation::Link,
+            Verb::Delete => Operation::Delete,
+            _ => return Event { operation: Operation::Upkeep, ..Event::default() },
+        };
+        let outcome = if self.result < 0 { Outcome::Failed } else { Outcome::Done };
+        let mut event = Event::on(Resource::File(self.path.to_string()), operation, outcome);
+        if matches!(operation, Operation::Rename | Operation::Link) && outcome == Outcome::Done {
+            event.writes.push(Resource::File(self.target().into_owned()));
+        }
+        event
+    }
+}

@@ -1,0 +1,102 @@
+//! The values in the clauses of a statement. What is not understood is left out, so that no story rests on it.
+
+use dacapo_picture::detail::meaning::Cell;
+
+use super::{Outline, tables::word, tokens::Token};
+use crate::observe::event::{Event, IfEmpty, Operation, Values};
+
+/// Of the cells of each kind in one statement.
+const CELLS_MAX: usize = 64;
+
+type Tokens<'a> = &'a [&'a Token<'a>];
+
+pub(super) fn add(tokens: Tokens<'_>, outline: &Outline, event: &mut Event) {
+    let (head, tail) = tokens.split_at(outline.condition.unwrap_or(tokens.len()));
+    let values = event.values.insert(Values { conditions: conditions(tail), ..Values::default() });
+    if let (Operation::Insert, Some(at)) = (event.operation, outline.values) {
+        values.written = inserted(&tokens[..at], head.get(at + 2..).unwrap_or_default());
+    } else if let ("UPDATE", IfEmpty::Unchanged, Some(at)) = (event.verb.as_str(), event.if_empty, outline.set) {
+        let end = outline.returning.map_or(head.len(), |end| end.min(head.len()));
+        for assignment in items(head.get(at + 1..end).unwrap_or_default()) {
+            let Some(sign @ 1..) = assignment.iter().position(|token| token.word() == "=") else { continue };
+            let column = assignment[sign - 1].name.clone().unwrap_or_default();
+            if let Some(value) = literal(&assignment[sign + 1..]) {
+                event.operation = Operation::Overwrite;
+                values.written.push((column.clone(), value));
+            }
+            values.replaced.push((column, String::new()));
+        }
+    }
+}
+
+/// The values after `=` and `IN`, each with the last column before it. With an `OR`, none says which rows are meant.
+fn conditions(mut tokens: Tokens<'_>) -> Vec<Cell> {
+    let (mut cells, mut column, mut previous, mut is_equal) = (Vec::new(), "", "", false);
+    while let [token, rest @ ..] = tokens {
+        if let Some((value, after)) = value_at(tokens) {
+            cells.extend((is_equal && cells.len() < CELLS_MAX).then(|| (column.to_owned(), value)));
+            (tokens, previous, is_equal) = (after, "", is_equal && word(after, 0) != "-");
+            continue;
+        }
+        match token.word() {
+            "or" | "select" => return Vec::new(),
+            "=" | "in" => is_equal = !matches!(previous, "<" | ">" | "!" | "not"),
+            // These are casts and functions.
+            other if previous == ":" || (word(rest, 0) == "(" && other != "and") => {}
+            "(" | ")" | "," | ":" => {}
+            _ => (column, is_equal) = (token.name.as_deref().unwrap_or(column), false),
+        }
+        (tokens, previous) = (rest, token.word());
+    }
+    cells
+}
+
+/// The first row of an `INSERT`.
+fn inserted(head: Tokens<'_>, row: Tokens<'_>) -> Vec<Cell> {
+    let columns = items(head.splitn(2, |token| token.word() == "(").nth(1).unwrap_or_default());
+    let mut cells = Vec::new();
+    for (place, value) in items(row).into_iter().enumerate() {
+        let column = columns.get(place).and_then(|tokens| tokens.last()?.name.clone());
+        cells.extend(literal(value).map(|value| (column.unwrap_or_default(), value)));
+    }
+    cells
+}
+
+/// What commas separate, up to a parenthesis that was opened before.
+fn items(tokens: Tokens<'_>) -> Vec<Tokens<'_>> {
+    let (mut all, mut start, mut depth) = (Vec::new(), 0, 0);
+    for (at, word) in tokens.iter().map(|token| token.word()).chain([")"]).enumerate() {
+        match word {
+            "," | ")" if depth == 0 => {
+                all.push(&tokens[start..at]);
+                start = at + 1;
+                if word == ")" || all.len() == CELLS_MAX {
+                    break;
+                }
+            }
+            "(" => depth += 1,
+            ")" => depth -= 1,
+            _ => {}
+        }
+    }
+    all
+}
+
+/// The value of an expression that is only a value, perhaps with a cast.
+fn literal(tokens: Tokens<'_>) -> Option<String> {
+    let (value, rest) = value_at(tokens)?;
+    let is_cast = word(rest, 0) == ":" && rest.iter().all(|token| token.word() == ":" || token.name.is_some());
+    (rest.is_empty() || is_cast).then_some(value)
+}
+
+/// The value with which these tokens begin, and the rest. It may have a sign and a fraction, or the `E` of a text with escapes.
+fn value_at(tokens: Tokens<'_>) -> Option<(String, Tokens<'_>)> {
+    let sign = if word(tokens, 0) == "-" { "-" } else { "" };
+    match &tokens[usize::from(matches!(word(tokens, 0), "-" | "e"))..] {
+        [whole, dot, part, rest @ ..] if dot.word() == "." => {
+            Some((format!("{sign}{}.{}", whole.value()?, part.value()?), rest))
+        }
+        [only, rest @ ..] => Some((format!("{sign}{}", only.value()?), rest)),
+        [] => None,
+    }
+}
