@@ -2,13 +2,13 @@
 
 use std::{cmp::Reverse, collections::BTreeSet};
 
-use dacapo_picture::detail::{Action, Effect, Kind, Request, meaning::Store};
+use dacapo_picture::detail::{Action, Effect, Kind, Request, meaning::Operation};
 
 use super::{
     Facts, exception,
     focus::{Focus, Why},
     patterns::{self, Decision},
-    trail::{Trail, is_same_work, touches},
+    trail::{Trail, does_to_file, is_own_request, is_same_work, touches},
 };
 
 const STEPS_MAX: usize = 12;
@@ -31,16 +31,8 @@ pub(super) struct Choice<'a> {
 
 pub(super) fn choose<'a>(facts: &Facts<'a, '_>, focus: &Focus<'a, '_>, named: &[u64]) -> Choice<'a> {
     let trail = Trail::follow(facts, &focus.requests, named);
-    let differing = facts.past.detail.differing.iter().find_map(|it| facts.requests.get(&it.request?));
-    let mut essential: Vec<&Action> =
-        focus.requests.iter().copied().chain(differing).flat_map(|it| exception::of(facts, it)).collect();
-    let mut all: Vec<&Action> = focus.requests.iter().flat_map(|it| steps_of(facts, it, &focus.why)).collect();
-    if matches!(focus.why, Why::Race(..)) {
-        all.retain(|it| !it.text.eq_ignore_ascii_case("begin"));
-        all.extend(of_others(facts, &all));
-    }
-    all.extend(&trail.others);
-    all.retain(|it| it.kind != Kind::Log || !essential.iter().any(|own| own.kind == Kind::Log && own.host == it.host));
+    let mut essential = exceptions(facts, focus);
+    let mut all = candidates(facts, focus, &trail, &essential);
     let own = focus.requests.iter().flat_map(|request| request.actions.iter().copied());
     let undone: Vec<&Action> = own.filter(|it| it.kind == Kind::Undone).collect();
     let mut decision = patterns::decide(facts, &trail, &[&all[..], &undone].concat());
@@ -59,13 +51,7 @@ pub(super) fn choose<'a>(facts: &Facts<'a, '_>, focus: &Focus<'a, '_>, named: &[
         (true, None) => (ranks_by_data(facts, &all, &trail), TRIAL_STEPS_MAX),
         (true, Some(_)) => (ranks_by_data(facts, &all, &trail), PATTERN_STEPS_MAX),
     };
-    let stop = all.iter().find(|it| it.kind == Kind::Stop).map_or(0, |it| it.id);
-    let rank_of = |step: &Action, rank| if essential.iter().any(|it| it.id == step.id) { ESSENTIAL } else { rank };
-    let mut ranked: Vec<(u8, &Action)> = all.iter().zip(ranks).map(|(it, rank)| (rank_of(it, rank), *it)).collect();
-    ranked.sort_by_key(|(rank, it)| (Reverse(*rank), it.id.abs_diff(stop)));
-    ranked.truncate(most.max(ranked.partition_point(|(rank, _)| *rank == ESSENTIAL)));
-    ranked.retain(|(rank, _)| all.len() <= most || *rank > 1);
-    let mut steps: Vec<&Action> = ranked.into_iter().map(|(_, step)| step).collect();
+    let mut steps = highest(&all, ranks, &essential, most);
     // A worker asks for its job before there is one.
     steps.sort_by_key(|it| if it.request.is_none() { facts.done_at(it) } else { it.id });
     if decision.steps.is_empty() {
@@ -75,13 +61,58 @@ pub(super) fn choose<'a>(facts: &Facts<'a, '_>, focus: &Focus<'a, '_>, named: &[
     Choice { folded: all.len() - steps.len(), steps, undone, decision }
 }
 
+/// The 5xx of the told requests and of the one whose response differs, with their exceptions.
+fn exceptions<'a>(facts: &Facts<'a, '_>, focus: &Focus<'a, '_>) -> Vec<&'a Action> {
+    let differing = facts.past.detail.differing.iter().find_map(|it| facts.requests.get(&it.request?));
+    focus.requests.iter().copied().chain(differing).flat_map(|request| exception::of(facts, request)).collect()
+}
+
+/// All steps that may get a line. An exception stands for all that its host prints.
+fn candidates<'a>(
+    facts: &Facts<'a, '_>,
+    focus: &Focus<'a, '_>,
+    trail: &Trail<'a>,
+    exceptions: &[&Action],
+) -> Vec<&'a Action> {
+    let mut all: Vec<&Action> = focus.requests.iter().flat_map(|it| steps_of(facts, it, &focus.why)).collect();
+    if matches!(focus.why, Why::Race(..)) {
+        all.retain(|step| !is_bare_begin(step));
+        all.extend(of_others(facts, &all));
+    }
+    all.extend(&trail.others);
+    for exception in exceptions.iter().filter(|it| it.kind == Kind::Log) {
+        all.retain(|step| step.kind != Kind::Log || step.host != exception.host);
+    }
+    all
+}
+
+/// One that names a level of isolation says something about a race.
+fn is_bare_begin(step: &Action) -> bool {
+    step.meaning.operation == Operation::Begin && step.meaning.content.eq_ignore_ascii_case("begin")
+}
+
+/// The essential steps, and others up to `most` in all. Among equals, those nearest to a stop come first.
+fn highest<'a>(all: &[&'a Action], ranks: Vec<u8>, essential: &[&Action], most: usize) -> Vec<&'a Action> {
+    let (stop, mut ranked) = (all.iter().find(|it| it.kind == Kind::Stop).map_or(0, |it| it.id), Vec::new());
+    for (step, rank) in all.iter().zip(ranks) {
+        if essential.iter().any(|it| it.id == step.id) {
+            ranked.push((ESSENTIAL, *step));
+        } else if all.len() <= most || rank > 1 {
+            ranked.push((rank, *step));
+        }
+    }
+    ranked.sort_by_key(|(rank, step)| (Reverse(*rank), step.id.abs_diff(stop)));
+    ranked.truncate(most.max(ranked.partition_point(|(rank, _)| *rank == ESSENTIAL)));
+    ranked.into_iter().map(|(_, step)| step).collect()
+}
+
 /// The write that says what a file holds after it was truncated, or replaced by another.
 fn content_of<'a>(step: &Action, all: &[&'a Action]) -> Option<&'a Action> {
-    let is_write = |it: &&Action| it.kind == Kind::File && it.text.starts_with("writes") && is_same_work(it, step);
-    let mut writes = all.iter().copied().filter(is_write);
-    match step.text.split_once(' ')? {
-        ("truncates", _) => writes.find(|it| it.id > step.id && it.object == step.object),
-        ("renames", paths) => writes.rfind(|it| it.id < step.id && paths.starts_with(&it.object)),
+    let mut writes = all.iter().copied().filter(|it| does_to_file(it, Operation::Change) && is_same_work(it, step));
+    match step.meaning.operation {
+        _ if step.is_error => None,
+        Operation::Truncate => writes.find(|it| it.id > step.id && it.object == step.object),
+        Operation::Rename => writes.rfind(|it| it.id < step.id && it.object == step.meaning.source),
         _ => None,
     }
 }
@@ -107,7 +138,7 @@ fn ranks_by_data<'a>(facts: &Facts<'a, '_>, all: &[&'a Action], trail: &Trail<'_
     let checks = checks(all);
     let rank = |step: &&Action| {
         let used = touches(&[step]);
-        let is_call = used.iter().any(|it| it.access.store == Store::Provider);
+        let is_call = used.iter().any(|it| it.is_call());
         let is_unanswered = step.kind == Kind::Call && facts.reply(step).is_none_or(|it| it.read_at.is_none());
         match step.kind {
             Kind::Stop => ESSENTIAL,
@@ -135,13 +166,17 @@ fn ranks_by_kind(facts: &Facts<'_, '_>, all: &[&Action], why: &Why<'_>) -> Vec<u
     let rank = |it: &Action| match (it.kind, it.effect) {
         (Kind::Stop | Kind::Reply, _) => 7,
         (Kind::Lock, Effect::Write) if !it.is_error && is_replaced(&it.object) => 6,
-        (Kind::File, _) if !it.is_error && !it.text.starts_with("truncates") && is_replaced(&it.object) => 6,
+        (Kind::File, _) if !it.is_error && !does_to_file(it, Operation::Truncate) && is_replaced(&it.object) => 6,
         (Kind::Lock, _) => 0,
         _ if matches!(*why, Why::Race(object, _) if object == it.object) => 6,
         _ if facts.has_failed(it) => 5,
-        (Kind::File, _) if it.text.starts_with("truncates") && locks.iter().any(|(path, _)| **path == it.object) => 0,
+        (Kind::File, _)
+            if does_to_file(it, Operation::Truncate) && locks.iter().any(|(path, _)| **path == it.object) =>
+        {
+            0
+        }
         (Kind::Sync, _) if is_race => 1,
-        (Kind::File, _) if is_race && it.text.starts_with("creates") => 1,
+        (Kind::File, _) if is_race && does_to_file(it, Operation::Insert) => 1,
         (Kind::Sync, _) | (_, Effect::Write | Effect::Unknown) => 4,
         (_, Effect::Control) => 3,
         _ => 2,
@@ -151,30 +186,32 @@ fn ranks_by_kind(facts: &Facts<'_, '_>, all: &[&Action], why: &Why<'_>) -> Vec<u
 
 /// The steps of a request that are worth a line. A call on an open file that it repeats is told once.
 fn steps_of<'a>(facts: &Facts<'a, '_>, request: &Request<'a>, why: &Why<'_>) -> Vec<&'a Action> {
-    let attempts = request.actions.iter().filter(|it| it.is_http() && it.cause.is_none()).count();
+    let attempts = request.actions.iter().filter(|it| is_own_request(it)).count();
     let (mut steps, mut seen) = (Vec::new(), BTreeSet::new());
     for action in request.actions.iter().copied().filter(|it| !it.is_routine()) {
-        let is_own_request = action.is_http() && action.cause.is_none();
-        if is_own_request {
+        if is_own_request(action) {
             seen.retain(|(is_error, _)| *is_error);
         }
         let is_step = match action.kind {
-            Kind::Call => !is_own_request || attempts > 1,
+            Kind::Call => !is_own_request(action) || attempts > 1,
             Kind::Stop => true,
-            Kind::Reply => action.cause.and_then(|id| facts.past.detail.action(id)).is_some_and(|call| {
-                // An answer that comes before the work is done says much.
-                let mut later = request.actions.iter().filter(|it| it.cause == action.cause && it.id > action.id);
-                call.is_http()
-                    && (matches!(why, Why::Inherited(_) | Why::Lost(_)) || later.any(|it| it.effect == Effect::Write))
-            }),
-            Kind::Log | Kind::Connect | Kind::Close => {
-                action.is_error && action.cause.is_some() && seen.insert((true, &action.text))
+            Kind::Reply => {
+                facts.serves_http(action)
+                    && (matches!(why, Why::Inherited(_) | Why::Lost(_)) || is_early(action, request))
             }
-            _ => action.is_on_file() && (action.inode == 0 || seen.insert((false, &action.text))),
+            Kind::Log | Kind::Connect | Kind::Close => {
+                action.is_error && action.cause.is_some() && seen.insert((true, action.signature()))
+            }
+            _ => action.is_on_file() && (action.inode == 0 || seen.insert((false, action.signature()))),
         };
         steps.extend(is_step.then_some(action));
     }
     steps
+}
+
+/// Whether a response comes before its work is done, which says much.
+fn is_early(response: &Action, request: &Request<'_>) -> bool {
+    request.actions.iter().any(|it| it.cause == response.cause && it.id > response.id && it.effect == Effect::Write)
 }
 
 /// Who else has deleted or replaced a file between two locks on it.

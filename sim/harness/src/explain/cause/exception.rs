@@ -3,22 +3,23 @@
 use dacapo_core::trace::What;
 use dacapo_picture::detail::{Action, Kind, Request};
 
-use super::Facts;
+use super::{Facts, trail::is_own_request};
 
 /// Some servers log an error only after their response.
 const LATE_US: u64 = 100_000;
 
 /// The exception, if one was printed, and the response.
 pub(super) fn of<'a>(facts: &Facts<'a, '_>, request: &Request<'a>) -> Vec<&'a Action> {
-    let mut calls = request.actions.iter().filter(|it| it.is_http() && it.cause.is_none());
+    let mut calls = request.actions.iter().filter(|it| is_own_request(it));
     let failed = calls.find_map(|call| Some((call, facts.reply(call).filter(|reply| reply.is_error)?)));
     let Some((call, response)) = failed else { return Vec::new() };
     // Behind a proxy, another host has failed first.
-    let origin = request.actions.iter().find(|it| it.kind == Kind::Reply && it.text == response.text);
+    let origin =
+        request.actions.iter().find(|it| it.kind == Kind::Reply && it.meaning.content == response.meaning.content);
     let is_printed = |it: &&Action| {
         let is_of_host = it.host == response.host || origin.is_some_and(|origin| origin.host == it.host);
         let may_be_own = it.is_guess || it.request.is_none_or(|step| step == request.step);
-        it.kind == Kind::Log && it.is_error && is_of_host && may_be_own && !it.text.contains(" HTTP/1.")
+        it.kind == Kind::Log && it.is_error && is_of_host && may_be_own && !it.meaning.content.contains(" HTTP/1.")
     };
     let meanwhile = facts.past.detail.actions.iter().filter(|it| it.id > call.id && it.at.0 <= response.at.0 + LATE_US);
     // An exception stands above or below its frames, which are set in.

@@ -6,9 +6,13 @@ use std::{
 };
 
 use dacapo_core::trace::{InProgram, Record, What};
-use dacapo_picture::detail::{Action, Effect, Kind, Request, values};
+use dacapo_picture::detail::{
+    Action, Effect, Kind, Request,
+    meaning::{Cell, Operation, Store},
+    values,
+};
 
-use super::Facts;
+use super::{Facts, trail::is_own_request};
 
 /// Requests that are told where nothing is special about any.
 const PLAIN_MAX: usize = 2;
@@ -47,44 +51,71 @@ fn explanation<'a, 'f>(facts: &'f Facts<'a, '_>, all: &[&'f Request<'a>], named:
     let is_last = |it: &&Action| seen.is_some_and(|seen| it.is_on(&seen.node) && it.at == seen.at);
     let is_named = |it: &&Request<'_>| it.is_at(named) || it.actions.iter().any(is_last);
     let named: Vec<&Request<'a>> = all.iter().copied().filter(is_named).collect();
-    let among = |some: &[&'f Request<'a>]| lost(facts, some).or_else(|| race(all, some)).or_else(|| cut(some));
     let mut focus = if facts.past.violation.property == "starts_again" {
         lost(facts, all).or_else(|| cut(all))
     } else {
-        // A write that was not raced itself may still have been undone by another request's crash.
-        let written: BTreeSet<_> = named
-            .iter()
-            .flat_map(|it| uses(it))
-            .filter(|(_, it)| !it.written.is_empty())
-            .map(|((_, object), _)| object)
-            .collect();
-        let is_between = |it: &Request<'_>| {
-            named.first().zip(named.last()).is_some_and(|(a, b)| (a.step..b.step).contains(&it.step))
-        };
-        let changes_it = |it: &&Action| {
-            it.kind == Kind::File && is_access(it) && it.effect == Effect::Write && written.contains(&*it.object)
-        };
-        let later: Vec<_> =
-            all.iter().copied().filter(|it| is_between(it) && it.actions.iter().any(changes_it)).collect();
-        let others = || if written.is_empty() { among(all) } else { lost(facts, &later).or_else(|| cut(&later)) };
-        // A tried request may have been cut before it had done anything.
-        let tried =
-            named.iter().copied().find(|it| facts.is_trial && it.actions.iter().any(|it| it.kind == Kind::Stop));
-        let tried = tried.map(|request| Focus { requests: vec![request], why: Why::Cut });
-        let weakest = || tried.or_else(|| overwritten(all, &named)).or_else(|| plain(&named));
-        inherited(facts, &named).or_else(|| among(&named)).or_else(others).or_else(weakest)
+        inherited(facts, &named)
+            .or_else(|| disturbed(facts, all, &named))
+            .or_else(|| disturbed_other(facts, all, &named))
+            .or_else(|| cut_at_start(facts, &named))
+            .or_else(|| overwritten(all, &named))
+            .or_else(|| plain(&named))
     }?;
     focus.requests.sort_by_key(|request| request.step);
     focus.requests.dedup_by_key(|request| request.step);
     Some(focus)
 }
 
+/// One of `some` that has met a power cut, a race or a crash.
+fn disturbed<'a, 'f>(
+    facts: &Facts<'a, '_>,
+    all: &[&'f Request<'a>],
+    some: &[&'f Request<'a>],
+) -> Option<Focus<'a, 'f>> {
+    lost(facts, some).or_else(|| race(all, some)).or_else(|| cut(some))
+}
+
+/// A write that was not raced itself may still have been undone by another request's crash.
+fn disturbed_other<'a, 'f>(
+    facts: &Facts<'a, '_>,
+    all: &[&'f Request<'a>],
+    named: &[&'f Request<'a>],
+) -> Option<Focus<'a, 'f>> {
+    let mut written = BTreeSet::new();
+    for ((_, object), used) in named.iter().copied().flat_map(uses) {
+        written.extend((!used.written.is_empty()).then_some(object));
+    }
+    if written.is_empty() {
+        return disturbed(facts, all, all);
+    }
+    let (between, mut later) = (named.first()?.step..named.last()?.step, all.to_vec());
+    later.retain(|request| between.contains(&request.step) && changes_file(request, &written));
+    lost(facts, &later).or_else(|| cut(&later))
+}
+
+/// A tried request may have been cut before it had done anything.
+fn cut_at_start<'a, 'f>(facts: &Facts<'a, '_>, named: &[&'f Request<'a>]) -> Option<Focus<'a, 'f>> {
+    let request = named.iter().find(|request| facts.is_trial && has_stop(request))?;
+    Some(Focus { requests: vec![request], why: Why::Cut })
+}
+
+fn has_stop(request: &Request<'_>) -> bool {
+    request.actions.iter().any(|it| it.kind == Kind::Stop)
+}
+
+fn changes_file(request: &Request<'_>, paths: &BTreeSet<&str>) -> bool {
+    request.actions.iter().any(|it| it.kind == Kind::File && is_write(it) && paths.contains(&*it.object))
+}
+
+fn is_write(action: &Action) -> bool {
+    is_access(action) && action.effect == Effect::Write
+}
+
 /// Whether an action uses data. A client's own request of HTTP only asks for that.
 pub(super) fn is_access(action: &Action) -> bool {
-    let is_own_request = action.is_http() && action.cause.is_none();
     matches!(action.kind, Kind::Call | Kind::File)
         && action.effect >= Effect::Read
-        && !(action.is_error || action.is_of_database || is_own_request)
+        && !(action.is_error || action.is_of_database || is_own_request(action))
 }
 
 fn writes(request: &Request<'_>) -> bool {
@@ -92,20 +123,36 @@ fn writes(request: &Request<'_>) -> bool {
 }
 
 fn only_inserts(action: &Action) -> bool {
-    let text = action.text.to_ascii_lowercase();
-    text.starts_with("insert ") && !text.contains("select") && !text.contains("update ")
+    let accesses = &action.meaning.accesses;
+    let is_statement = action.kind == Kind::Call && !accesses.is_empty();
+    is_statement && accesses.iter().all(|it| (it.store, it.operation) == (Store::Table, Operation::Insert))
+}
+
+/// The conditions by which a statement chooses its rows.
+fn rows_of(action: &Action) -> &[Cell] {
+    match action.meaning.accesses.last() {
+        Some(access) if action.kind == Kind::Call && access.store == Store::Table => &access.conditions,
+        _ => &[],
+    }
+}
+
+/// The writes of a request that name one of these values.
+fn writes_naming<'a>(request: &Request<'a>, wanted: &BTreeSet<&str>) -> Vec<&'a Action> {
+    let mut writes = request.actions.clone();
+    writes.retain(|it| {
+        is_write(it) && values(&it.object).chain(values(&it.meaning.content)).any(|value| wanted.contains(value))
+    });
+    writes
 }
 
 /// A request that has stored one of its values, and the first later one that names this value in a change of the same object.
 fn overwritten<'a, 'f>(all: &[&'f Request<'a>], named: &[&'f Request<'a>]) -> Option<Focus<'a, 'f>> {
-    let is_write = |it: &&&Action| is_access(it) && it.effect == Effect::Write;
     let (first, end) = (*named.iter().find(|it| writes(it))?, named.last()?.step);
     let own: BTreeSet<&str> = values(&first.asked).filter(|it| it.contains(char::is_numeric)).collect();
-    let has_value = |it: &&&Action| values(&it.text).any(|value| own.contains(value));
-    let objects: BTreeSet<_> = first.actions.iter().filter(is_write).filter(has_value).map(|it| &it.object).collect();
+    let objects: BTreeSet<_> = writes_naming(first, &own).into_iter().map(|it| &it.object).collect();
     let undoes = |it: &&Action| it.kind == Kind::Call && !only_inserts(it) && objects.contains(&it.object);
     let mut later = all.iter().filter(|it| (first.step + 1..end).contains(&it.step));
-    let other = later.find(|it| it.actions.iter().filter(is_write).filter(has_value).any(undoes))?;
+    let other = later.find(|it| writes_naming(it, &own).iter().any(undoes))?;
     Some(Focus { requests: vec![first, other], why: Why::Named })
 }
 
@@ -136,7 +183,7 @@ fn lost<'a, 'f>(facts: &Facts<'a, '_>, some: &[&'f Request<'a>]) -> Option<Focus
         });
         let request = changes.find_map(|it| {
             let is_file = file.strip_prefix(&it.object).is_some_and(|rest| matches!(rest, "" | "-journal" | "-wal"));
-            let is_change = is_file && is_access(it) && it.effect == Effect::Write;
+            let is_change = is_file && is_write(it);
             some.iter().find(|request| is_change && it.request == Some(request.step))
         })?;
         Some(Focus { requests: vec![request], why: Why::Lost(record) })
@@ -157,10 +204,10 @@ fn inherited<'a, 'f>(facts: &'f Facts<'a, '_>, named: &[&'f Request<'a>]) -> Opt
         let (previous, first) = (*chain.first()?, *chain.last()?);
         let requests = [first, previous, call].into_iter().filter_map(|it| facts.requests.get(&it.request?)).collect();
         // A client that keeps count of replies is right to go on, so the old reply has to show.
-        let stale = &facts.reply(previous)?.text;
+        let stale = &facts.reply(previous)?.meaning.content;
         let answer = call.cause.and_then(|id| facts.replies.get(&id))?;
         let shows = facts.answer_before_reply(call).is_some()
-            || values(stale).any(|old| values(&answer.text).skip(1).any(|it| it == old));
+            || values(stale).any(|old| values(&answer.meaning.content).skip(1).any(|it| it == old));
         (previous.request != call.request && shows).then_some(Focus { requests, why: Why::Inherited(call) })
     })
 }
@@ -175,7 +222,7 @@ struct Use<'a> {
     /// It does more than to insert rows.
     meets_rows: bool,
     /// The conditions of its writes, which name rows; empty if it only reads.
-    written: BTreeSet<&'a str>,
+    written: BTreeSet<&'a [Cell]>,
 }
 
 /// By the server or machine, and the object there.
@@ -191,10 +238,9 @@ fn uses<'a>(request: &Request<'a>) -> BTreeMap<(&'a str, &'a str), Use<'a>> {
         } else if is_access(action) {
             let (first, reads_first) = (opened.get(&key).copied().unwrap_or(action.id), action.effect == Effect::Read);
             let used = all.entry(key).or_insert_with(|| Use { first, reads_first, ..Use::default() });
-            let rows = action.text.to_ascii_lowercase().rfind(" where ").map_or("", |at| &action.text[at..]);
             used.last = action.id;
             used.meets_rows |= !only_inserts(action);
-            used.written.extend((action.effect > Effect::Read).then_some(rows));
+            used.written.extend((action.effect > Effect::Read).then_some(rows_of(action)));
         }
     }
     for used in all.values_mut() {
@@ -211,7 +257,7 @@ fn uses<'a>(request: &Request<'a>) -> BTreeMap<(&'a str, &'a str), Use<'a>> {
 fn race<'a, 'f>(all: &[&'f Request<'a>], some: &[&'f Request<'a>]) -> Option<Focus<'a, 'f>> {
     let used: Vec<_> = all.iter().map(|request| uses(request)).collect();
     let is_meant = |n: usize| some.binary_search_by_key(&all[n].step, |it| it.step).is_ok();
-    let is_cut: Vec<bool> = all.iter().map(|it| it.actions.iter().any(|it| it.kind == Kind::Stop)).collect();
+    let is_cut: Vec<bool> = all.iter().copied().map(has_stop).collect();
     let mut found = Vec::new();
     for (a, b) in (0..all.len()).flat_map(|a| (a + 1..all.len()).take(NEIGHBOURS_MAX).map(move |b| (a, b))) {
         let meant = [a, b].into_iter().filter(|n| is_meant(*n)).count();

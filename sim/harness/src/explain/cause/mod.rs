@@ -18,13 +18,15 @@ mod focus;
 mod patterns;
 mod stall;
 mod steps;
+#[cfg(test)]
+mod tests;
 mod trail;
 mod undone;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use dacapo_core::finding::Line;
-use dacapo_picture::detail::{Action, Kind, Request};
+use dacapo_picture::detail::{Action, Kind, Request, meaning::Operation};
 
 use self::abridge::{abridged, without_folders, without_times};
 pub(crate) use self::undone::add_undone;
@@ -127,7 +129,7 @@ impl<'a> Facts<'a, '_> {
 fn named_row(call: &Action, reply: &Action, statement: &str, deciding: &BTreeSet<&str>) -> Option<String> {
     let mut cells: Vec<_> = call.meaning.row.iter().collect();
     let is_clear = !statement.contains(['*', '…']) && reply.text.chars().count() <= REPLY_CHARS_MAX;
-    if cells.len() < 2 || is_clear || reply.is_error || reply.text.contains(") (") {
+    if cells.len() < 2 || is_clear || reply.is_error || call.meaning.row_count > 1 {
         return None;
     }
     cells.sort_by_key(|(column, value)| (without_times(value) != *value, !deciding.contains(column.as_str())));
@@ -136,8 +138,11 @@ fn named_row(call: &Action, reply: &Action, statement: &str, deciding: &BTreeSet
 }
 
 /// What is alike in all actions of one kind: the verb, and the object without its numbers.
-fn shape(action: &Action) -> (&str, String) {
+fn shape(action: &Action) -> ((&str, Option<Operation>), String) {
     let words = action.object.split(|it: char| !it.is_alphanumeric()).filter(|it| !it.contains(char::is_numeric));
-    let verb = action.text.split(|it: char| !it.is_alphabetic()).next().unwrap_or_default();
-    (verb, words.collect())
+    if action.is_on_file() {
+        return (("", Some(action.meaning.operation)), words.collect());
+    }
+    let verb = action.meaning.content.split(|it: char| !it.is_alphabetic()).next().unwrap_or_default();
+    ((verb, None), words.collect())
 }

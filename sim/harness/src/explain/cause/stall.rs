@@ -64,7 +64,8 @@ fn last_request<'a>(facts: &Facts<'a, '_>) -> Option<Cause<'a>> {
     let request = failed.max_by_key(|it| (facts.past.names(&it.host), until_us(it)))?;
     let is_step = |it: &&&Action| it.kind != Kind::Reply && !it.is_routine();
     let mut seen = BTreeSet::new();
-    let last = request.actions.iter().rev().filter(is_step).filter(|it| seen.insert(&it.text));
+    let last =
+        request.actions.iter().rev().filter(is_step).filter(|it| seen.insert((it.kind == Kind::Stop, it.signature())));
     let last: Vec<&Action> = last.take(STEPS_MAX).copied().collect();
     let line = |it: &&Action| Step.line(format!("A{} {}", if it.is_guess { '?' } else { ' ' }, steps::line(facts, it)));
     let head = match last[..] {
@@ -151,7 +152,7 @@ fn failing(facts: &Facts<'_, '_>, own: &[&Action]) -> Option<String> {
     let is_idle =
         |it: &&&Action| it.kind == Kind::Reply && it.is_error && it.cause.is_some_and(|id| !served.contains(&id));
     let last = own.iter().rfind(is_idle)?;
-    let errors: Vec<_> = own.iter().filter(is_idle).filter(|it| it.text == last.text).collect();
+    let errors: Vec<_> = own.iter().filter(is_idle).filter(|it| it.meaning.content == last.meaning.content).collect();
     let first = errors.first().filter(|_| own.iter().any(|it| it.kind == Kind::Call))?;
     let waited = dacapo_core::Timestamp(first.at.0 - facts.past.detail.action(first.cause?)?.read_at?.min(first.at).0);
     let (all, text) = (count(errors.len() as u64, "request", "requests"), first.brief(ERROR_CHARS_MAX));

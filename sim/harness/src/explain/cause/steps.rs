@@ -7,7 +7,7 @@ use dacapo_core::{
     trace::{InProgram, What},
 };
 use dacapo_picture::{
-    detail::{Action, Kind, Request, values},
+    detail::{Action, Kind, Request, meaning::Operation, values},
     words::count,
 };
 
@@ -15,6 +15,7 @@ use super::{
     Cause, ERROR_CHARS_MAX, Facts, REPLY_CHARS_MAX,
     choice::{self, Choice},
     focus::{Focus, Why},
+    trail::does_to_file,
 };
 
 /// A trial tells no times, but a pause between two steps that is longer than any hold.
@@ -176,7 +177,7 @@ fn remark(facts: &Facts<'_, '_>, action: &Action, why: &Why<'_>) -> String {
     let Why::Lost(cut) = why else { return String::new() };
     let later = facts.past.detail.actions.iter().filter(|it| it.id > action.id && it.step < cut.step);
     let mut syncs = later.filter(|it| it.kind == Kind::Sync && it.host == action.host && !it.is_error);
-    let is_write = action.kind == Kind::File && action.text.starts_with("writes");
+    let is_write = does_to_file(action, Operation::Change);
     let is_unsynced = is_write && !syncs.any(|it| it.inode == action.inode || it.object.is_empty());
     if is_unsynced { " (not synced)".to_owned() } else { String::new() }
 }

@@ -46,7 +46,29 @@ pub(super) fn is_same_work(one: &Action, other: &Action) -> bool {
         && (one.request.is_some() || is_same_thread)
 }
 
+/// Whether it is the request of HTTP that a client sends itself.
+pub(super) fn is_own_request(action: &Action) -> bool {
+    action.is_http() && action.cause.is_none()
+}
+
+/// Whether it has done this to a file.
+pub(super) fn does_to_file(action: &Action, operation: Operation) -> bool {
+    action.kind == Kind::File && !action.is_error && action.meaning.operation == operation
+}
+
 impl Touch<'_> {
+    pub(super) const fn is_before(self, other: Self) -> bool {
+        self.action.id < other.action.id
+    }
+
+    pub(super) fn is_of_sqlite(self) -> bool {
+        self.access.store == Store::Table && self.action.kind == Kind::File
+    }
+
+    pub(super) fn is_call(self) -> bool {
+        self.access.store == Store::Provider
+    }
+
     pub(super) fn is_read(self) -> bool {
         self.access.operation == Operation::Read
     }
@@ -122,7 +144,8 @@ impl<'a> Trail<'a> {
             let mut reads = touches(&request.actions);
             reads.retain(|touch| touch.is_read());
             let has_value = |touch: &Touch<'_>| {
-                values(&facts.reply(touch.action).unwrap_or(touch.action).text).any(|it| it == differing.value)
+                values(&facts.reply(touch.action).unwrap_or(touch.action).meaning.content)
+                    .any(|it| it == differing.value)
                     && own.iter().any(|it| !it.is_read() && it.may_meet(*touch))
             };
             if reads.iter().any(has_value) {
@@ -141,30 +164,29 @@ impl<'a> Trail<'a> {
         for action in facts.past.detail.actions.iter().filter(|it| it.step >= first.step && !is_of(told, it)) {
             let used = touches(&[action]);
             let is_relevant = if action.step < next {
-                let meets = |it: &Touch<'_>| own.iter().any(|own| own.may_meet(*it) && (own.changes() || it.changes()));
-                let is_call = |it: &Touch<'_>| it.access.store == Store::Provider;
                 let is_error = action.kind == Kind::Log && action.is_error && !action.is_routine();
-                is_error || used.iter().any(|it| self.is_wrong(*it) || meets(it) || is_call(it))
+                is_error || used.iter().any(|it| self.is_wrong(*it) || it.is_call() || conflicts(*it, &own))
             } else {
-                let request = action.request.and_then(|step| facts.requests.get(&step));
-                let is_retry = request.is_some_and(|request| request.asked == first.asked);
-                let is_own_work = is_retry || request.is_none();
-                is_late && is_own_work && used.iter().any(|it| self.is_wrong(*it) && (is_retry || it.changes()))
+                is_late && self.is_late_work(facts.request_of(action), first, &used)
             };
             // A poll that finds the same again says nothing new.
-            let outcome = (&action.host, &action.text, facts.reply(action).map(|reply| &reply.text));
-            let is_news = used.iter().any(|it| it.changes() || it.access.store == Store::Provider);
+            let outcome = (&action.host, action.signature(), facts.reply(action).map(Action::signature));
+            let is_news = used.iter().any(|it| it.changes() || it.is_call());
             if is_relevant && (seen.insert(outcome) || is_news) && others.len() < OTHERS_MAX {
                 others.push(action);
             }
         }
-        // A worker may have asked for its job long before.
-        let is_woken = |it: &&Action| facts.reply(it).is_some_and(|reply| reply.step >= first.step);
-        let earlier = facts.past.detail.actions.iter().take_while(|it| it.step < first.step).filter(is_woken);
-        let waiting = touches(&earlier.collect::<Vec<_>>());
-        let takes_job = |it: &&Touch<'_>| !it.action.meaning.is_empty && own.iter().any(|own| own.may_meet(**it));
-        others.extend(waiting.iter().filter(takes_job).map(|it| it.action));
+        others.extend(woken_workers(facts, first.step, &own));
         others
+    }
+
+    /// Whether a retry of the tried request uses what is wrong, or background work changes it.
+    fn is_late_work(&self, request: Option<&Request<'_>>, tried: &Request<'_>, used: &[Touch<'_>]) -> bool {
+        let mut wrong = used.iter().copied().filter(|it| self.is_wrong(*it));
+        match request {
+            Some(request) => request.asked == tried.asked && wrong.next().is_some(),
+            None => wrong.any(Touch::changes),
+        }
     }
 
     fn suspects(&self, facts: &Facts<'a, '_>, told: &[&Request<'a>], named: &[&Request<'a>]) -> Vec<&'a Action> {
@@ -178,7 +200,7 @@ impl<'a> Trail<'a> {
         let wanted: BTreeSet<&str> = asked.filter(|value| facts.past.names(value)).collect();
         let names_value = |it: &Touch<'_>| {
             let is_value = |word: &str| wanted.contains(word) && !it.access.object.contains(word);
-            it.access.store != Store::File && values(&it.action.text).any(is_value)
+            it.access.store != Store::File && values(&it.action.meaning.content).any(is_value)
         };
         let is_background = |it: &Touch<'_>| it.action.request.is_none();
         let removes = |it: &Touch<'_>| it.access.operation == Operation::Delete;
@@ -207,9 +229,35 @@ impl<'a> Facts<'a, '_> {
         self.reply(action).map_or(action.id, |reply| reply.id)
     }
 
+    pub(super) fn request_of(&self, action: &Action) -> Option<&Request<'a>> {
+        self.requests.get(&action.request?)
+    }
+
+    pub(super) fn serves_http(&self, action: &Action) -> bool {
+        action.cause.and_then(|id| self.past.detail.action(id)).is_some_and(Action::is_http)
+    }
+
     pub(super) fn has_failed(&self, action: &Action) -> bool {
         action.is_error || self.reply(action).is_some_and(|reply| reply.is_error)
     }
+}
+
+fn conflicts(touch: Touch<'_>, others: &[Touch<'_>]) -> bool {
+    others.iter().any(|other| other.may_meet(touch) && (other.changes() || touch.changes()))
+}
+
+/// A worker may have asked for its job long before the step at which the told requests begin.
+fn woken_workers<'a>(facts: &Facts<'a, '_>, step: u64, own: &[Touch<'_>]) -> Vec<&'a Action> {
+    let mut calls = Vec::new();
+    for call in facts.past.detail.actions.iter().take_while(|it| it.step < step) {
+        let is_woken = !call.meaning.is_empty && matches!(facts.reply(call), Some(reply) if reply.step >= step);
+        for touch in touches(&[call]) {
+            if is_woken && own.iter().any(|own| own.may_meet(touch)) {
+                calls.push(call);
+            }
+        }
+    }
+    calls
 }
 
 fn is_of(requests: &[&Request<'_>], action: &Action) -> bool {

@@ -5,7 +5,10 @@ use std::collections::BTreeMap;
 use dacapo_core::trace::Record;
 use dacapo_picture::detail::{Action, Detail, Effect, Kind, Request};
 
-use super::{shape, trail::touches};
+use super::{
+    shape,
+    trail::{is_own_request, touches},
+};
 
 /// Adds that to the detail, for the request of the story. `calm` makes the other run, and is called only if there is one.
 pub(crate) fn add_undone(
@@ -37,9 +40,8 @@ fn undone(
     let whole = work_of(calm_requests.values().filter(is_alike).nth(nth)?, &calm, &calm_requests, is_trial);
     let mut rest = whole.iter().filter(|it| is_change(it));
     // A later attempt begins anew.
-    let attempt = |it: &&&Action| it.is_http() && it.cause.is_none();
-    let from = request.actions.iter().rfind(|it| it.id < stop.id && attempt(it)).map_or(0, |it| it.id);
-    let to = request.actions.iter().find(|it| it.id > stop.id && attempt(it)).map_or(u64::MAX, |it| it.id);
+    let from = request.actions.iter().rfind(|it| it.id < stop.id && is_own_request(it)).map_or(0, |it| it.id);
+    let to = request.actions.iter().find(|it| it.id > stop.id && is_own_request(it)).map_or(u64::MAX, |it| it.id);
     for done in
         work_of(request, detail, &requests, is_trial).iter().filter(|it| (from..to).contains(&it.id) && is_change(it))
     {
@@ -78,5 +80,5 @@ fn work_of<'a>(
 fn is_change(action: &Action) -> bool {
     matches!(action.kind, Kind::Call | Kind::File | Kind::Sync)
         && action.effect != Effect::Read
-        && !(action.is_routine() || action.is_error || (action.is_http() && action.cause.is_none()))
+        && !(action.is_routine() || action.is_error || is_own_request(action))
 }

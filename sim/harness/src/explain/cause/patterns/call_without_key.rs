@@ -1,0 +1,31 @@
+//! A provider takes the same call twice without an idempotency key, and that is one too many.
+
+use dacapo_picture::detail::{Kind, meaning::Operation};
+
+use super::{Decision, Evidence, Touch};
+
+pub(super) fn find<'a>(evidence: &Evidence<'a, '_>) -> Option<Decision<'a>> {
+    let calls: Vec<_> = evidence.all().filter(|call| is_suspect(evidence, *call)).collect();
+    let mut decision = evidence.likeliest_race();
+    for call in first_repeated(&calls)? {
+        if let Some(check) = evidence.beside(call).rfind(|it| it.is_read() && it.is_before(call)) {
+            decision.steps.push(check.action);
+        }
+        decision.steps.push(call.action);
+    }
+    Some(decision.named("a call without an idempotency key", "Send a key that is the same for each attempt"))
+}
+
+fn is_suspect(evidence: &Evidence<'_, '_>, call: Touch<'_>) -> bool {
+    let is_taken = call.changes() && call.action.kind == Kind::Call && !evidence.facts.has_failed(call.action);
+    matches!(call.access.operation, Operation::CallWithoutKey(_)) && is_taken && evidence.is_surplus(call)
+}
+
+fn first_repeated<'a>(calls: &[Touch<'a>]) -> Option<[Touch<'a>; 2]> {
+    for (place, first) in calls.iter().enumerate() {
+        if let Some(again) = calls[place + 1..].iter().find(|it| it.access == first.access) {
+            return Some([*first, *again]);
+        }
+    }
+    None
+}

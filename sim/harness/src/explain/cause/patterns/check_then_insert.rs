@@ -1,0 +1,40 @@
+//! Two look for a row, miss each other, and insert it.
+
+use dacapo_picture::detail::meaning::{Operation, Store};
+
+use super::{Decision, Evidence, StaleRead, Touch};
+
+pub(super) fn find<'a>(evidence: &Evidence<'a, '_>) -> Option<Decision<'a>> {
+    for stale @ StaleRead { read, missed, write } in evidence.stale.iter().copied() {
+        let both_insert = inserts_into(missed, read) && inserts_into(write, read);
+        if !(both_insert && evidence.read_before(missed).is_some() && is_check(stale)) {
+            continue;
+        }
+        let remedy = if evidence.facts.has_failed(write.action) {
+            "Insert without the check, and treat a conflict as a row that exists"
+        } else if evidence.is_surplus(write) {
+            "Add a unique constraint and handle its conflict, or hold a lock over both steps"
+        } else {
+            continue;
+        };
+        return Some(evidence.race(stale).named(&format!("check then insert in {}", read.access.label), remedy));
+    }
+    None
+}
+
+fn inserts_into(Touch { access, .. }: Touch<'_>, read: Touch<'_>) -> bool {
+    read.access.store == Store::Table && access.operation == Operation::Insert && access.object == read.access.object
+}
+
+/// Whether the read has looked for a value that both insert. The conditions of SQLite are not seen.
+fn is_check(StaleRead { read, missed, write }: StaleRead<'_>) -> bool {
+    if read.is_of_sqlite() {
+        return missed.access.written.iter().any(|cell| write.access.written.contains(cell));
+    }
+    let is_empty_or_count = read.action.meaning.is_empty || read.action.meaning.row.len() == 1;
+    is_empty_or_count && read.access.conditions.iter().any(|(_, value)| writes(missed, value) && writes(write, value))
+}
+
+fn writes(insert: Touch<'_>, value: &str) -> bool {
+    insert.access.written.iter().any(|cell| cell.1 == value)
+}

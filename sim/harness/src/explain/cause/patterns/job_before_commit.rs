@@ -1,0 +1,53 @@
+//! A job is queued, and its worker reads a row before the transaction that writes it commits.
+
+use dacapo_picture::detail::{
+    Action, Kind,
+    meaning::{Operation, Store},
+};
+
+use super::{Decision, Evidence, Facts, Touch, is_same_work};
+
+pub(super) fn find<'a>(evidence: &Evidence<'a, '_>) -> Option<Decision<'a>> {
+    for write in evidence.all().filter(|it| it.access.store == Store::Table && it.changes()) {
+        let commit = evidence.facts.commit_of(write.action);
+        let committed_at = commit.map_or(u64::MAX, |commit| commit.id);
+        for job in evidence.beside(write) {
+            let may_queue = (job.access.store, job.access.operation) == (Store::Key, Operation::Change);
+            if may_queue
+                && evidence.facts.done_at(job.action) < committed_at
+                && let Some(read) = early_read(evidence, job, write, committed_at)
+            {
+                let steps = [write.action, job.action, read.action].into_iter().chain(commit).collect();
+                let remedy = "Queue the job after the commit, or store it in the same transaction";
+                return Some(Decision::of(steps).named("a job before its commit", remedy));
+            }
+        }
+    }
+    None
+}
+
+/// Where the worker that has taken the job misses the write.
+fn early_read<'a>(
+    evidence: &Evidence<'a, '_>,
+    job: Touch<'a>,
+    write: Touch<'a>,
+    committed_at: u64,
+) -> Option<Touch<'a>> {
+    let facts = evidence.facts;
+    let mut later = evidence.all().filter(|it| may_work_on(facts, it.action, job.action));
+    let worker = &later.find(|it| it.may_meet(job) && !it.action.meaning.is_empty)?.action.host;
+    later.find(|it| it.action.host == *worker && facts.done_at(it.action) < committed_at && wants_row(*it, write))
+}
+
+/// A worker serves no request of HTTP.
+fn may_work_on(facts: &Facts<'_, '_>, action: &Action, job: &Action) -> bool {
+    let is_of_worker = action.kind != Kind::Undone && !facts.serves_http(action);
+    is_of_worker && !is_same_work(action, job) && facts.done_at(action) > job.id
+}
+
+fn wants_row(read: Touch<'_>, write: Touch<'_>) -> bool {
+    let is_missing = read.action.meaning.is_empty && write.access.operation == Operation::Insert;
+    let reads_table = read.is_of_sqlite() && read.is_read() && !read.access.object.is_empty();
+    let mut row = write.rows().iter().chain(&write.action.meaning.row);
+    read.may_meet(write) && (is_missing || reads_table || row.any(|cell| read.access.conditions.contains(cell)))
+}

@@ -1,0 +1,93 @@
+//! A value is read, another commits a change of it, and the reader overwrites that.
+
+use dacapo_picture::detail::{
+    Request,
+    meaning::{Cell, Operation, Store},
+};
+
+use super::{Decision, Evidence, StaleRead, Touch};
+
+const SQLITE_REMEDY: &str = "Read after BEGIN IMMEDIATE, or let one UPDATE compute only what changes";
+
+pub(super) fn find<'a>(evidence: &Evidence<'a, '_>) -> Option<Decision<'a>> {
+    evidence.stale.iter().find_map(|stale| of_stale_read(evidence, *stale))
+}
+
+/// SQLite writes nothing if a row has the new value already, so the second write of a copy is not seen.
+pub(super) fn find_of_copies<'a>(evidence: &Evidence<'a, '_>) -> Option<Decision<'a>> {
+    evidence.all().find_map(|update| of_copies(evidence, update))
+}
+
+fn of_stale_read<'a>(evidence: &Evidence<'a, '_>, stale: StaleRead<'a>) -> Option<Decision<'a>> {
+    let StaleRead { read, missed, write } = stale;
+    let (theirs, own) = (missed.access, write.access);
+    let is_same_row = write.may_meet(missed) && theirs.conditions == own.conditions;
+    let is_update = matches!(theirs.operation, Operation::Overwrite | Operation::Change);
+    let lasts = write.changes() && evidence.facts.commit_of(write.action).is_some();
+    if !(is_same_row && is_update && lasts && evidence.trail.is_wrong(write)) {
+        return None;
+    }
+    let overwrites = own.operation == Operation::Overwrite && evidence.read_before(write)?.action.id == read.action.id;
+    let remedy = match own.store {
+        Store::Table if write.is_of_sqlite() => SQLITE_REMEDY,
+        Store::Table if overwrites => "Lock the row before you read it, or let one UPDATE compute only what changes",
+        Store::Key if overwrites => "Change the key with one command or script, or WATCH it before you read it",
+        Store::File if overwrites => "Hold one lock from the read to the end of the write",
+        _ => return None,
+    };
+    let mut name = format!("lost update of {}", own.label);
+    if own.store == Store::Table {
+        name.extend([".", lost_column(evidence, stale)?]);
+    }
+    Some(evidence.race(stale).named(&name, remedy))
+}
+
+fn lost_column<'a>(evidence: &Evidence<'a, '_>, StaleRead { read, missed, write }: StaleRead<'a>) -> Option<&'a str> {
+    let (differences, replaced, read) = (evidence.differences(write), &missed.access.replaced, &read.action.meaning);
+    for cell @ (column, _) in &write.access.written {
+        let was_read = has_column(&read.row, column) || read.content.contains(column);
+        // The statements of SQLite are not seen, so there the old value has to come back.
+        let is_lost =
+            if write.is_of_sqlite() { replaced.contains(cell) } else { was_read && has_column(replaced, column) };
+        // Where no rows were compared, any column of what is wrong counts.
+        if is_lost && (differences.is_empty() || differences.iter().any(|it| it.field.eq_ignore_ascii_case(column))) {
+            return Some(column);
+        }
+    }
+    None
+}
+
+fn of_copies<'a>(evidence: &Evidence<'a, '_>, update: Touch<'a>) -> Option<Decision<'a>> {
+    if !update.is_of_sqlite() || update.access.replaced.is_empty() {
+        return None;
+    }
+    let (column, _) = update.access.written.iter().find(|cell| is_wrong_value(evidence, update, cell))?;
+    let read = evidence.reads_of(update).rfind(|read| read.is_before(update) && are_copies(evidence, *read, update))?;
+    if evidence.beside(read).any(|it| it.may_meet(update) && has_column(&it.access.written, column)) {
+        return None;
+    }
+    let (steps, table) = (vec![read.action, evidence.read_before(update)?.action, update.action], &update.access.label);
+    let name = format!("lost update of {table}.{column}, which two copies have read and only one has changed");
+    Some(Decision::of(steps).named(&name, SQLITE_REMEDY))
+}
+
+fn is_wrong_value(evidence: &Evidence<'_, '_>, update: Touch<'_>, (column, value): &Cell) -> bool {
+    evidence.differences(update).iter().any(|it| it.field == *column && it.value == *value)
+}
+
+/// Whether they belong to two equal requests that were both confirmed.
+fn are_copies(evidence: &Evidence<'_, '_>, one: Touch<'_>, other: Touch<'_>) -> bool {
+    let (Some(one), Some(other)) = (evidence.facts.request_of(one.action), evidence.facts.request_of(other.action))
+    else {
+        return false;
+    };
+    is_confirmed(one) && is_confirmed(other) && one.step != other.step && one.asked == other.asked
+}
+
+const fn is_confirmed(request: &Request<'_>) -> bool {
+    matches!(request.status, Some(200..400))
+}
+
+fn has_column(cells: &[Cell], column: &str) -> bool {
+    cells.iter().any(|cell| cell.0 == column)
+}

@@ -1,0 +1,176 @@
+//! Finds the steps that decide, and names their pattern. A pattern is named only if all of its evidence is there:
+//!
+//! | pattern | evidence |
+//! |---|---|
+//! | a job before its commit | a job is queued, and its worker reads a row before the transaction that writes it commits |
+//! | lost update | a value is read, another commits a change of it, and the reader overwrites that. This value is wrong |
+//! | the same in SQLite | two confirmed copies read before one of them changes a value. It stays so, unlike when they come in turn |
+//! | check then insert | two look for a row, miss each other, and insert it. There is a row too many, or one insert fails |
+//! | a call without an idempotency key | a provider takes the same call twice without a key, and that is one too many |
+//! | several commits | a host stops after one commit of a request and before another to the same store. Both objects are wrong |
+//!
+//! Any other read that misses a change is marked as deciding, and gets no name. A race in bookkeeping, such as a rate limiter,
+//! explains a difference elsewhere only if there is no other race.
+
+mod call_without_key;
+mod check_then_insert;
+mod job_before_commit;
+mod lost_update;
+mod several_commits;
+
+use dacapo_picture::detail::{
+    Action, Kind,
+    meaning::{Differing, Store},
+};
+
+use super::{
+    Facts,
+    trail::{Touch, Trail, is_same_work, touches},
+};
+
+/// Accesses are compared in threes, so only so many are looked at. Those of what is wrong come first.
+const TOUCHES_MAX: usize = 200;
+
+/// Looks for one pattern.
+type Finder = for<'a> fn(&Evidence<'a, '_>) -> Option<Decision<'a>>;
+
+/// The first that fits is named. Each decides by the meaning of actions, and never by their text.
+const PATTERNS: [Finder; 6] = [
+    job_before_commit::find,
+    lost_update::find,
+    lost_update::find_of_copies,
+    check_then_insert::find,
+    call_without_key::find,
+    several_commits::find,
+];
+
+/// The steps that decide.
+#[derive(Default)]
+pub(super) struct Decision<'a> {
+    pub(super) steps: Vec<&'a Action>,
+    /// The line that names their pattern and its remedy.
+    pub(super) pattern: Option<String>,
+    /// What two have used at the same time.
+    pub(super) contested: Option<&'a str>,
+}
+
+/// A read, a change by another that it has missed, and a later write of the reader.
+#[derive(Clone, Copy)]
+struct StaleRead<'a> {
+    read: Touch<'a>,
+    missed: Touch<'a>,
+    write: Touch<'a>,
+}
+
+struct Evidence<'a, 'f> {
+    facts: &'f Facts<'a, 'f>,
+    trail: &'f Trail<'a>,
+    touches: Vec<Touch<'a>>,
+    stale: Vec<StaleRead<'a>>,
+    /// The first stop of a host.
+    stop: Option<&'a Action>,
+}
+
+/// `steps` are in the order of the run, and end with what was left undone.
+pub(super) fn decide<'a>(facts: &Facts<'a, '_>, trail: &Trail<'a>, steps: &[&'a Action]) -> Decision<'a> {
+    let mut touches = touches(steps);
+    touches.sort_by_key(|it| !trail.is_wrong(*it));
+    touches.truncate(TOUCHES_MAX);
+    touches.sort_by_key(|it| it.action.id);
+    let stop = steps.iter().copied().find(|it| it.kind == Kind::Stop);
+    let mut evidence = Evidence { facts, trail, touches, stale: Vec::new(), stop };
+    evidence.stale = evidence.stale_reads();
+    // Outside of a trial, no calm run confirms a guessed request, or clears another who has changed the value.
+    match PATTERNS.iter().find_map(|find| find(&evidence)) {
+        Some(named) if facts.is_trial || (trail.others.is_empty() && !named.has_guess()) => named,
+        _ => evidence.likeliest_race(),
+    }
+}
+
+impl<'a> Decision<'a> {
+    fn of(steps: Vec<&'a Action>) -> Self {
+        Self { steps, ..Self::default() }
+    }
+
+    fn has_guess(&self) -> bool {
+        self.steps.iter().any(|step| step.is_guess)
+    }
+
+    fn named(self, name: &str, remedy: &str) -> Self {
+        Self { pattern: Some(format!("Pattern: {name}. {remedy}.")), ..self }
+    }
+}
+
+impl<'a> Evidence<'a, '_> {
+    fn all(&self) -> impl DoubleEndedIterator<Item = Touch<'a>> {
+        self.touches.iter().copied()
+    }
+
+    /// The accesses of the same piece of work.
+    fn beside(&self, touch: Touch<'a>) -> impl DoubleEndedIterator<Item = Touch<'a>> {
+        self.all().filter(move |it| it.action.kind != Kind::Undone && is_same_work(it.action, touch.action))
+    }
+
+    /// All reads that may use the same data.
+    fn reads_of(&self, write: Touch<'a>) -> impl DoubleEndedIterator<Item = Touch<'a>> {
+        self.all().filter(move |it| it.is_read() && it.may_meet(write))
+    }
+
+    /// The likeliest first.
+    fn stale_reads(&self) -> Vec<StaleRead<'a>> {
+        let mut all = Vec::new();
+        for missed in self.all().filter(|it| it.changes() && it.access.store != Store::Provider) {
+            let Some(commit) = self.facts.commit_of(missed.action) else { continue };
+            for read in self.reads_of(missed) {
+                if is_same_work(read.action, missed.action) || self.facts.done_at(read.action) >= commit.id {
+                    continue;
+                }
+                let after = read.action.id.max(missed.action.id);
+                let writes = self.beside(read).filter(|it| !it.is_read() && it.action.id > after);
+                all.extend(writes.map(|write| StaleRead { read, missed, write }));
+            }
+        }
+        let is_aside = |it: &StaleRead<'_>| self.is_bookkeeping(it.missed) || self.is_bookkeeping(it.write);
+        if !self.facts.past.detail.differing.is_empty() && !all.iter().all(is_aside) {
+            all.retain(|it| !is_aside(it));
+        }
+        all.sort_by_key(|it| {
+            (!it.write.may_meet(it.missed), !self.trail.is_wrong(it.write), it.read.access.object.is_empty())
+        });
+        all
+    }
+
+    /// Whether it uses a table whose rows only warn, and to which no wrong response leads.
+    fn is_bookkeeping(&self, touch: Touch<'_>) -> bool {
+        let (state, table) = (&self.facts.state_tables, &touch.access.object);
+        let is_known = touch.access.store == Store::Table && !table.is_empty() && !state.is_empty();
+        is_known && !state.contains(table) && !self.trail.is_wrong(touch)
+    }
+
+    /// The last read of the same data that has led to a write.
+    fn read_before(&self, write: Touch<'a>) -> Option<Touch<'a>> {
+        self.beside(write).rfind(|it| it.is_read() && it.may_meet(write) && it.is_before(write))
+    }
+
+    fn race(&self, StaleRead { read, missed, write }: StaleRead<'a>) -> Decision<'a> {
+        let mut steps = vec![read.action, missed.action, write.action];
+        steps.extend(self.read_before(missed).map(|it| it.action));
+        // Otherwise it would seem that the read should have seen the change.
+        steps.extend(self.facts.commit_of(missed.action).filter(|_| missed.action.id < read.action.id));
+        Decision { contested: Some(&missed.action.object), ..Decision::of(steps) }
+    }
+
+    fn likeliest_race(&self) -> Decision<'a> {
+        self.stale.first().map(|stale| self.race(*stale)).unwrap_or_default()
+    }
+
+    /// How its table or provider differs from calm runs.
+    fn differences(&self, Touch { access, .. }: Touch<'_>) -> Vec<&'a Differing> {
+        let object = Some((access.store, access.object.clone()));
+        self.facts.past.detail.differing.iter().filter(|it| it.object == object).collect()
+    }
+
+    fn is_surplus(&self, touch: Touch<'_>) -> bool {
+        self.differences(touch).iter().any(|it| it.is_surplus)
+    }
+}

@@ -1,0 +1,43 @@
+//! A host stops after one commit of a request, and before another to the same store.
+
+use dacapo_picture::detail::{
+    Kind,
+    meaning::{Operation, Store},
+};
+
+use super::{Decision, Evidence, Touch, is_same_work};
+
+pub(super) fn find<'a>(evidence: &Evidence<'a, '_>) -> Option<Decision<'a>> {
+    let (stop, mut kept, mut lost) = (evidence.stop?, Vec::new(), Vec::new());
+    for write in evidence.all().filter(|it| it.changes() && evidence.trail.is_wrong(*it) && is_atomic(*it)) {
+        let is_before_stop = write.action.id < stop.id;
+        match evidence.facts.commit_of(write.action) {
+            Some(_) if is_before_stop => kept.push(write),
+            None if is_before_stop || write.action.kind == Kind::Undone => lost.push(write),
+            _ => {}
+        }
+    }
+    for done in kept.into_iter().rev() {
+        let Some(rest) = lost.iter().find(|rest| completes(**rest, done)) else { continue };
+        let remedy = match done.access.store {
+            Store::File => "Keep what belongs together in one file, and replace it with one rename",
+            _ => "Make these changes in one transaction",
+        };
+        return Some(Decision::of(vec![done.action, stop, rest.action]).named("several commits", remedy));
+    }
+    None
+}
+
+fn is_atomic(write: Touch<'_>) -> bool {
+    match write.access.store {
+        Store::File => write.action.meaning.operation == Operation::Rename,
+        store => store != Store::Provider,
+    }
+}
+
+fn completes(rest: Touch<'_>, done: Touch<'_>) -> bool {
+    let is_own = rest.action.kind == Kind::Undone || is_same_work(rest.action, done.action);
+    // A later change of the same row is a further state, such as that of a job which was claimed before.
+    let is_other_data = rest.shares_store(done) && !rest.may_meet(done);
+    is_own && is_other_data && rest.action.host == done.action.host && done.is_before(rest)
+}

@@ -1,0 +1,140 @@
+//! Made-up runs with each pattern. The words of their actions decide nothing.
+
+use dacapo_core::{
+    NodeName, ServiceName, Timestamp,
+    trace::{Record, What},
+};
+use dacapo_picture::detail::{
+    Detail, Effect,
+    meaning::{
+        Access, Differing,
+        Operation::{CallWithoutKey, Change, Commit, Insert, Overwrite, Read, Rename, Truncate, Unknown},
+        Store, Transaction,
+    },
+};
+use dacapo_properties::{Property, Scenario, ServiceSpec, Violation, scenario::Draw};
+
+use super::*;
+
+/// Each would mislead a rule that reads it.
+const WORDINGS: [&str; 8] =
+    ["", "begin", "writes t", "truncates t", "renames u to t", "creates t", "insert into t", "n 1 where n"];
+
+struct Plain;
+
+impl Scenario for Plain {
+    fn name(&self) -> &'static str {
+        "plain"
+    }
+
+    fn describe(&self) -> &'static str {
+        "no services"
+    }
+
+    fn services(&self) -> Vec<ServiceSpec> {
+        Vec::new()
+    }
+
+    fn workload(&self, _: &mut dyn Draw, _: u32, _: usize, _: u64) -> Vec<dacapo_properties::Operation> {
+        Vec::new()
+    }
+
+    fn inspections(&self, _: &[dacapo_properties::Operation], _: u64) -> Vec<dacapo_properties::Operation> {
+        Vec::new()
+    }
+
+    fn properties(&self) -> Vec<Box<dyn Property>> {
+        Vec::new()
+    }
+}
+
+/// Request 1 or 2 does this to the row in which `n` is 1. The file `t` is renamed from `u`.
+fn step(request: u64, store: Store, object: &str, operation: Operation) -> Action {
+    let mut action = Action::new(if store == Store::File { Kind::File } else { Kind::Call }, String::new());
+    (action.request, action.connection, action.object) = (Some(request), request, object.to_owned());
+    action.effect = if operation == Read { Effect::Read } else { Effect::Write };
+    (action.meaning.operation, action.meaning.is_empty) = (operation, operation == Read);
+    (action.meaning.content, action.meaning.source) = ("n".to_owned(), "u".to_owned());
+    let mut access =
+        Access::new(store, object, if matches!(operation, Rename | Truncate) { Overwrite } else { operation });
+    [access.conditions, access.written, access.replaced] = [(); 3].map(|()| vec![("n".to_owned(), "1".to_owned())]);
+    action.meaning.accesses.extend((!matches!(operation, Commit | Unknown)).then_some(access));
+    action
+}
+
+fn with(mut action: Action, change: impl FnOnce(&mut Action)) -> Action {
+    change(&mut action);
+    action
+}
+
+fn race(store: Store, write: Operation) -> Vec<Action> {
+    [(1, Read), (2, Read), (2, write), (1, write)]
+        .map(|(request, operation)| step(request, store, "t", operation))
+        .into()
+}
+
+/// The pattern, and the ids of the told steps, of a trial in which `t` and `v` differ.
+fn story(store: Store, actions: &[Action], wording: &str) -> (String, Vec<u64>) {
+    let mut detail = Detail::default();
+    for (id, action) in (1..).zip(actions) {
+        detail.actions.push(with(action.clone(), |it| (it.id, it.step, it.text) = (id, 2, wording.to_owned())));
+    }
+    for name in ["t", "v"] {
+        let mut differing = Differing::default();
+        (differing.object, differing.field, differing.is_surplus) = (Some((store, name.to_owned())), "n".into(), true);
+        detail.differing.push(differing);
+    }
+    let records = [1, 2].map(|step| {
+        let (service, method, path, body) = (ServiceName::of("app"), "POST".into(), "/".into(), String::new());
+        let what = What::OperationSent { operation: step, attempt: 1, service, method, path, body };
+        Record { step, at: Timestamp(0), node: NodeName::of("customer-0"), what }
+    });
+    let violation = Violation { property: "", sentence: "", step: 0, message: String::new(), steps: Vec::new() };
+    let past = Past { detail: &detail, ..Past::of(&Plain, &records, &violation) };
+    let (requests, replies) = (detail.requests(&records), detail.replies());
+    let facts = Facts { past: &past, requests, replies, is_trial: true, state_tables: BTreeSet::new() };
+    let choice = choice::choose(&facts, &focus::choose(&facts, &[1, 2]), &[1, 2]);
+    (choice.decision.pattern.unwrap_or_default(), choice.steps.iter().map(|it| it.id).collect())
+}
+
+#[test]
+fn other_words_for_events_change_neither_the_pattern_nor_the_told_steps() {
+    use Store::{File, Key, Provider, Table};
+    let truncated = [race(File, Truncate), vec![step(1, File, "t", Change)]].concat();
+    let cut = vec![
+        step(1, File, "u", Change),
+        step(1, File, "t", Rename),
+        with(step(1, File, "", Unknown), |it| it.kind = Kind::Stop),
+        with(step(1, File, "v", Rename), |it| it.kind = Kind::Undone),
+    ];
+    let overtaken = vec![
+        with(step(1, Table, "t", Insert), |it| it.meaning.transaction = Transaction::Open),
+        with(step(1, Key, "jobs", Change), |it| it.connection = 3),
+        step(2, Key, "jobs", Change),
+        step(2, Table, "t", Read),
+        step(1, Table, "", Commit),
+    ];
+    for (store, actions, pattern, steps) in [
+        (Table, race(Table, Overwrite), "lost update of t.n", &[1, 2, 3, 4][..]),
+        (Key, race(Key, Overwrite), "lost update of t", &[1, 2, 3, 4]),
+        (File, truncated, "lost update of t", &[1, 2, 3, 4, 5]),
+        (Table, race(Table, Insert), "check then insert in t", &[1, 2, 3, 4]),
+        (Provider, race(Provider, CallWithoutKey(7)), "without an idempotency key", &[1, 2, 3, 4]),
+        (File, cut, "several commits", &[1, 2, 3]),
+        (Table, overtaken, "a job before its commit", &[1, 2, 4, 5]),
+    ] {
+        for wording in WORDINGS {
+            let (named, told) = story(store, &actions, wording);
+            assert!(named.contains(pattern) && told == steps, "{pattern}, as {wording:?}: {named:?} {told:?}");
+        }
+    }
+}
+
+#[test]
+fn a_table_that_is_named_as_a_password_keeps_its_pattern_and_stays_masked() {
+    let mut actions = race(Store::Table, Overwrite);
+    for action in &mut actions {
+        (action.object, action.meaning.accesses[0].label) = ("***".into(), "***".into());
+    }
+    assert!(story(Store::Table, &actions, "").0.contains("lost update of ***.n"));
+}
