@@ -95,12 +95,12 @@ fn a_stall_is_told_with_the_last_error_the_open_message_and_the_blocked_calls() 
 }
 
 #[test]
-fn a_commit_of_sqlite_is_told_by_its_rows_with_either_journal() {
+fn a_commit_of_sqlite_is_told_by_its_rows_with_any_journal_and_size_of_pages() {
     let Some(trial) = system("commits", "commit", 1) else { return };
     let trace = printed(&trial, &format!("replay 1 --trace {SYSTEM}"), 0);
     assert_in_order(&trace, &["rolls back /delete", "writes /api_key (6 bytes)"]);
     assert!(!trace.contains("inserts into t (n (3,000") && !trace.contains("sesame"), "{trace}");
-    for file in ["/delete", "/wal"] {
+    for file in ["/delete-4096", "/wal-4096", "/wal-8192", "/persist-1024", "/truncate-65536"] {
         assert_in_order(
             &trace,
             &[

@@ -57,11 +57,12 @@ def flood(count: str, size: str) -> None:
 def commit() -> None:
     import sqlite3
 
-    for mode in "delete", "wal":
-        script = f"pragma journal_mode = {mode}; create table t (n); insert into t values (1); update t set n = 2"
+    for mode, page in ("delete", 4096), ("wal", 4096), ("wal", 8192), ("persist", 1024), ("truncate", 65536):
+        script = f"pragma page_size = {page}; pragma journal_mode = {mode};"
+        script += "create table t (n); insert into t values (1); update t set n = 2"
         spill = "insert into t values (zeroblob(3000));" * 30
         script += f"; pragma cache_size = 2; begin; {spill} rollback; create table u (n); insert into u values (3)"
-        sqlite3.connect(f"/{mode}").executescript(script)
+        sqlite3.connect(f"/{mode}-{page}").executescript(script)
     with open("/api_key", "w") as file:
         file.write("sesame")
 
