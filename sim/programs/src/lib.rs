@@ -97,7 +97,6 @@ mod supervisor;
 mod elsewhere;
 #[cfg(any(not(target_os = "linux"), elsewhere))]
 use elsewhere::{engine, entry, file, fork_server, hold, refusals};
-use observe::protocols;
 
 pub use dacapo_harness::{
     self,

@@ -11,7 +11,7 @@ use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
 use tokio::net::TcpSocket;
 
-use crate::{entry::AnyError, protocols::http::Message, supervisor::host};
+use crate::{entry::AnyError, observe::protocols::http::Message, supervisor::host};
 
 /// The largest answer that a customer reads.
 pub(super) const BODY_BYTES_MAX: usize = 8 << 20;

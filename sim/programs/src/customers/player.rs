@@ -24,7 +24,7 @@ use super::{
 };
 use crate::{
     hosted::Note,
-    protocols::{
+    observe::protocols::{
         multipart,
         secrets::{is_secret, masked},
     },

@@ -8,8 +8,8 @@ use dacapo_core::trace::{InProgram, Record, What};
 use dacapo_harness::{Plan, recorder::Recorded};
 
 use crate::{
+    observe::protocols::secrets::{self, PlanSecrets, is_distinctive, is_secret, without},
     observe::story::PATH_TOKENS_MAX,
-    protocols::secrets::{self, PlanSecrets, is_distinctive, is_secret, without},
     root::MountSource,
     script::ParsedPlan,
     system::HostSpec,

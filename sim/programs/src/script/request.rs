@@ -10,7 +10,7 @@ use super::{
     places::{LONG, decoded, leaves},
     words::{is_number, is_of_word},
 };
-use crate::protocols::{http::Message, multipart, secrets};
+use crate::observe::protocols::{http::Message, multipart, secrets};
 
 /// A POST reads if its procedure begins with one of these, or its path ends with one of the first five.
 pub(crate) const READING_WORDS: [&str; 9] =

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::{tree::Node, words};
-use crate::protocols::http::Message;
+use crate::observe::protocols::http::Message;
 
 /// An answer as it is compared.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Move, ParsedPlan, Part, Script, plans::calm_with, wait_us};
 use crate::{
-    protocols::secrets::masked,
+    observe::protocols::secrets::masked,
     run_request::{RunRequest, Task},
 };
 

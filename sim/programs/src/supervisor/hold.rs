@@ -9,7 +9,7 @@ use super::{Run, US_NS, process::Turn};
 use crate::{
     attendance::{Held, HeldHost, Order, Reply, Stop, Target},
     hold::wire,
-    protocols::secrets::masked,
+    observe::protocols::secrets::masked,
     run_request::{Ending, Line, RunRequest},
 };
 

@@ -71,7 +71,7 @@ use super::{
     runs::Runs,
 };
 use crate::{
-    protocols::secrets,
+    observe::protocols::secrets,
     script::{Answer, blank, request},
 };
 

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use dacapo_harness::plan::{Piece, Trial, TrialRequest};
 
-use crate::{protocols::secrets::is_secret, trials::learn::Learned};
+use crate::{observe::protocols::secrets::is_secret, trials::learn::Learned};
 
 /// The most requests that are repeated to prepare a second object, and the most reads of it.
 const CLONES_MAX: usize = 10;

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use dacapo_harness::plan::{Piece, Trial, TrialRequest};
 
 use crate::{
-    protocols::secrets::is_secret,
+    observe::protocols::secrets::is_secret,
     script::{Answer, SHORT, request::plain},
     trials::learn::{Learned, routes::without_envelope},
 };

@@ -12,7 +12,7 @@ use dacapo_core::ServiceName;
 use dacapo_harness::plan::TrialRequest;
 
 use crate::{
-    protocols::http::Message,
+    observe::protocols::http::Message,
     script::{
         Footprint, Resource, SHORT,
         request::{self, plain},

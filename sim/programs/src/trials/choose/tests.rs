@@ -10,8 +10,8 @@ use dacapo_harness::{
 
 use super::{conflicts::Usage, equivalence::Timeline, holds::Earliest, *};
 use crate::{
+    observe::protocols::http::Message,
     program::{Program, ProgramSpec},
-    protocols::http::Message,
     script::{ANSWER, Access, AccessKind, Footprint, MESSAGE, Moment, Part, Resource},
     system::CodeSpec,
     trials::record::{Context, Exchange},

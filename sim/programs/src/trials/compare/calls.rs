@@ -21,7 +21,7 @@ use super::{
     sentence::telling,
 };
 use crate::{
-    protocols::multipart,
+    observe::protocols::multipart,
     script::{
         Call, Part, Played,
         places::{LONG, decoded},

@@ -7,7 +7,7 @@ use dacapo_harness::plan::{FieldClass, FieldPath, FieldScope, PathStep, Trial};
 
 use super::{Difference, Origin, Rules, calls, difference::Change, rows, sentence::path_in_words};
 use crate::{
-    protocols::secrets::masked,
+    observe::protocols::secrets::masked,
     script::{
         Part, Played,
         tree::{Node, dotted, name_of},

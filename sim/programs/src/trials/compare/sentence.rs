@@ -11,7 +11,7 @@ use super::{
     difference::{Change, Difference, Origin, Status},
 };
 use crate::{
-    protocols::secrets::{MASK, is_secret, is_secret_column, masked},
+    observe::protocols::secrets::{MASK, is_secret, is_secret_column, masked},
     script::{
         tree::{ID, NOISE, Node, Syntax, name_of},
         words,

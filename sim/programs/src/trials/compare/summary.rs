@@ -6,7 +6,7 @@ use dacapo_harness::plan::{FieldClass, FieldRule, FieldScope, PathStep};
 
 use super::{Rules, calls, rows, sentence::path_in_words};
 use crate::{
-    protocols::secrets::masked,
+    observe::protocols::secrets::masked,
     script::{Played, Role, Table, request::is_hint, tree::name_of},
 };
 

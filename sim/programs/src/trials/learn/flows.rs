@@ -9,7 +9,7 @@ use dacapo_harness::plan::{Piece, TrialRequest};
 
 use super::routes;
 use crate::{
-    protocols::{http::Message, secrets},
+    observe::protocols::{http::Message, secrets},
     script::{
         Answer, Played,
         places::{self, CODE_MIN, COOKIE, LONG, Places, decoded},

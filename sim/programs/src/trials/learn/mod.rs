@@ -37,7 +37,7 @@ use super::{
     runs::Runs,
 };
 use crate::{
-    protocols::secrets::masked,
+    observe::protocols::secrets::masked,
     script::{Answer, Footprint, Part, Played, Resource, SETTLE_US, places::decoded, request},
 };
 

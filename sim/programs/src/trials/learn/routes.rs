@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
-    protocols::http::Message,
+    observe::protocols::http::Message,
     script::{
         Answer,
         places::{self, decoded, is_token},

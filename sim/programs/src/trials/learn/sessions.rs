@@ -18,7 +18,7 @@ use super::{
     replay::{Replay, in_order},
 };
 use crate::{
-    protocols::secrets::{self, is_secret},
+    observe::protocols::secrets::{self, is_secret},
     script::{Heard, Move, Part, REST_US, Stage, calm, request::filled},
     trials::choose::strikes,
 };

@@ -5,7 +5,7 @@ use dacapo_harness::plan::Piece;
 
 use super::*;
 use crate::{
-    protocols::http::Message,
+    observe::protocols::http::Message,
     script::{Access, AccessKind, Heard, Move, REST_US, Script, Way, places::Places, request::filled},
     trials::record::{Context, static_files},
 };

@@ -3,7 +3,7 @@
 use dacapo_core::ServiceName;
 
 use super::Context;
-use crate::protocols::http::Message;
+use crate::observe::protocols::http::Message;
 
 /// The most requests of a recording, the largest body, and the most bytes of all bodies.
 pub(crate) const REQUESTS_MAX: usize = 5_000;

@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 
 use super::{Context, Exchange, Rows, check_size, static_files::looks_static};
 use crate::{
-    protocols::http::Message,
+    observe::protocols::http::Message,
     script::{request::encoded, split_url},
     system::HostSpec,
     trials::learn::scenes::TablePool,

@@ -7,7 +7,7 @@ use dacapo_picture::words::clipped;
 
 use super::Exchange;
 use crate::{
-    protocols::secrets::masked,
+    observe::protocols::secrets::masked,
     script::request::{self, secrets_of},
 };
 

@@ -16,8 +16,8 @@ use super::{
 };
 use crate::{
     authority,
+    observe::protocols::http::{Message, Parser},
     program::{Program, ProgramSpec},
-    protocols::http::{Message, Parser},
     run_request::{Line, Packet},
     script::split_url,
     system::{CodeSpec, HostSpec},

@@ -2,7 +2,7 @@
 
 use super::Exchange;
 use crate::{
-    protocols::http::Message,
+    observe::protocols::http::Message,
     script::{places::decoded, request},
 };
 

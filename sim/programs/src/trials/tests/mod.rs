@@ -12,8 +12,8 @@ use super::{
     record::{Context, Exchange, REQUESTS_MAX, har},
 };
 use crate::{
+    observe::protocols::{http::Message, secrets::masked},
     program::{Program, ProgramSpec},
-    protocols::{http::Message, secrets::masked},
     script::{Answer, places::Places, request},
     system::{CodeSpec, HostSpec},
 };

@@ -9,7 +9,7 @@ use dacapo_picture::words::clipped;
 
 use super::{Checker, requests};
 use crate::{
-    protocols::secrets::{self, is_secret},
+    observe::protocols::secrets::{self, is_secret},
     script::{Answer, Footprint, Move, Part, Played, REST_US, Resource, Unloaded, calm},
     trials::{
         learn::{Learned, replay::in_order},

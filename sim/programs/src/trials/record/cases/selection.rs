@@ -16,7 +16,7 @@ use std::{
 
 use super::{Kept, check::Miss, lines_on_misses, requests};
 use crate::{
-    protocols::http::Message,
+    observe::protocols::http::Message,
     script::{Answer, request::secrets_of},
     trials::{
         choose::{slice::AFTER_MAX, targets::TARGETS_OF_ROUTE_MAX},

@@ -15,7 +15,7 @@ use super::{
     rows::{self, Tables, Versions},
 };
 use crate::{
-    protocols::http::Message,
+    observe::protocols::http::Message,
     trials::record::{BODY_BYTES_MAX, Context, Exchange, InProcess, Rows, static_files},
 };
 
