@@ -124,10 +124,6 @@ pub(crate) mod refusals {
     pub(crate) struct Refusals;
 }
 
-pub(crate) mod fork_server {
-    pub(crate) use crate::error::ForkServerError;
-}
-
 impl crate::hosted::Hosted {
     pub(crate) fn send(&self) {
         unreachable!("no host runs here, so none sends {self:?}")

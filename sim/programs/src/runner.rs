@@ -13,7 +13,7 @@ use dacapo_harness::{
 use dacapo_properties::Scenario;
 
 use crate::{
-    fork_server::ForkServerError,
+    error::ForkServerError,
     left_out,
     program::Program,
     run_request::{EVERYTHING_ENDS, KEEPS_RUNNING, STARTS_AGAIN},

@@ -21,7 +21,7 @@ use dacapo_properties::{Operation, Property, Scenario, ServiceSpec, of_programs,
 use crate::{
     compose::{Compose, Origin},
     entry::{self, AnyError},
-    fork_server::ForkServerError,
+    error::ForkServerError,
     program::{self, Program},
     swarm::{LASTING, USUAL_RUN_US},
     system::SystemSpec,

@@ -43,6 +43,11 @@ impl ParsedPlan {
         self
     }
 
+    /// Its [`calm`] plan.
+    pub(crate) fn calm(&self, trial: &Trial) -> Plan {
+        calm_with(&self.settings, self.details().clone(), trial)
+    }
+
     pub(crate) fn without_faults(mut self) -> Self {
         self.plan.faults.clear();
         self
@@ -74,7 +79,7 @@ pub(crate) fn calm(plan: &Plan, trial: &Trial) -> Plan {
     calm_with(&plan.settings, plan.details(), trial)
 }
 
-pub(super) fn calm_with(settings: &Settings, mut details: PlanDetails, trial: &Trial) -> Plan {
+fn calm_with(settings: &Settings, mut details: PlanDetails, trial: &Trial) -> Plan {
     let mut bare = Trial::default();
     (bare.seed, bare.keeps_cookies, bare.asks_one_instance) =
         (trial.seed, trial.keeps_cookies, trial.asks_one_instance);

@@ -13,7 +13,7 @@ use dacapo_harness::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::{Move, ParsedPlan, Part, Script, plans::calm_with, wait_us};
+use super::{Move, ParsedPlan, Part, Script, wait_us};
 use crate::{
     observe::protocols::secrets::masked,
     run_request::{RunRequest, Task},
@@ -48,8 +48,7 @@ pub(crate) fn start(request: &RunRequest) -> Option<RunRequest> {
     // The start waits for each service that is asked at any time.
     let services: BTreeSet<_> = trial.requests.iter().map(|request| request.service.clone()).collect();
     bare.requests.extend(services.into_iter().map(|service| TrialRequest::new(0, service, 0, String::new())));
-    let mut plan =
-        Plan { seed: whole.seed, bug: whole.bug, ..calm_with(&whole.settings, whole.details().clone(), &bare) };
+    let mut plan = Plan { seed: whole.seed, bug: whole.bug, ..whole.calm(&bare) };
     if whole.faults.iter().any(|fault| !matches!(fault.trigger, Trigger::On { .. })) {
         plan.faults.clone_from(&whole.faults);
     }

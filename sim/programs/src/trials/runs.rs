@@ -30,7 +30,7 @@ use crate::{
     error::ForkServerError,
     program::Program,
     scenario::ProgramScenario,
-    script::{Move, ParsedPlan, Part, Played, REST_US, Script, Way, calm, staged},
+    script::{Move, ParsedPlan, Part, Played, REST_US, Script, Way, staged},
     system::{HostSpec, SystemSpec},
 };
 
@@ -134,23 +134,24 @@ impl Runs {
     }
 
     /// The calm run in which the tried requests come in the order of the trial.
-    pub(crate) fn play_in_turn(&self, plan: &Plan, trial: &Trial) -> Result<Arc<Played>, String> {
+    pub(crate) fn play_in_turn(&self, plan: &ParsedPlan, trial: &Trial) -> Result<Arc<Played>, String> {
         let way = if trial.tried.len() == 2 { Way::InTurn(&[0, 1]) } else { Way::InTurn(&[0]) };
-        self.play_once(&calm(plan, trial), Script::of(trial, way, REST_US))
+        self.play_once(&plan.calm(trial), Script::of(trial, way, REST_US))
     }
 
     /// The places at which the trial of a plan can find a violation.
     pub fn visible(&self, plan: &Plan) -> BTreeSet<Place> {
-        let Some(trial) = plan.details().trial else { return BTreeSet::new() };
-        let rules = Rules::of(&trial, &self.test.ignored);
-        let mut runs = vec![self.play_in_turn(plan, &trial)];
+        let plan = &ParsedPlan::new(plan.clone());
+        let Some(trial) = plan.trial() else { return BTreeSet::new() };
+        let rules = Rules::of(trial, &self.test.ignored);
+        let mut runs = vec![self.play_in_turn(plan, trial)];
         if trial.tried.len() == 1 {
             // What a request deletes shows only where it is lost.
-            runs.push(self.play_once(&calm(plan, &trial), Script::of(&trial, Way::Lost, REST_US)));
+            runs.push(self.play_once(&plan.calm(trial), Script::of(trial, Way::Lost, REST_US)));
         }
         // They are masked as those of a finding are, since a bug of an earlier release has only the masked names.
         let (given, mut visible) = (given_secrets(&self.engine.system.hosts, plan), BTreeSet::new());
-        for mut location in runs.iter().flatten().flat_map(|run| rules.visible(&trial, run)) {
+        for mut location in runs.iter().flatten().flat_map(|run| rules.visible(trial, run)) {
             location.mask_data(&|name| masked(name, &trial.secrets));
             location.mask(&|name| without(name, &given));
             visible.insert(location.into());

@@ -63,7 +63,7 @@ use super::{
     learn::variation,
     runs::Runs,
 };
-use crate::script::{Answer, Heard, LONG_REST_US, Part, Played, REST_US, Script, Way, calm};
+use crate::script::{Answer, Heard, LONG_REST_US, ParsedPlan, Part, Played, REST_US, Script, Way};
 
 /// Only the first tried request is sent, or both in the test's order, or both in the other.
 const ONLY_FIRST: Way = Way::InTurn(&[0]);
@@ -119,16 +119,16 @@ struct Judge<'a> {
 }
 
 /// Judges the run of a trial. The error says which calm run has failed.
-pub(crate) fn judge(runs: &Runs, plan: &Plan, trial: &Trial, run: &Played) -> Result<Option<Story>, String> {
+pub(crate) fn judge(runs: &Runs, plan: &ParsedPlan, trial: &Trial, run: &Played) -> Result<Option<Story>, String> {
     let play = &|conditions, way, rest_us| {
         let script = Script::of(trial, way, rest_us);
         match conditions {
-            Conditions::Calm => runs.play_once(&calm(plan, trial), script),
+            Conditions::Calm => runs.play_once(&plan.calm(trial), script),
             Conditions::Varied => runs.play_varied(plan, trial, script, 0),
-            Conditions::Hurried(by_us) => runs.play_once(&calm(plan, trial), variation::hurried(script, by_us)),
+            Conditions::Hurried(by_us) => runs.play_once(&plan.calm(trial), variation::hurried(script, by_us)),
             Conditions::Restarted => {
                 let faults = plan.faults.iter().take(1).filter_map(strikes::idle_restart).collect();
-                runs.play_once(&Plan { faults, ..calm(plan, trial) }, script)
+                runs.play_once(&Plan { faults, ..plan.calm(trial) }, script)
             }
             Conditions::OfTrial => runs.play_once(plan, script),
         }
