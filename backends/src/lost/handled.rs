@@ -6,7 +6,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use dacapo_core::{
-    Event, EventId, InstanceName, Key, Position, ServiceName, Version,
+    Event, EventId, EventType, InstanceName, Key, Position, ServiceName, Version,
     limits::PAGE_EVENTS_MAX,
     store::{Completion, Ended, LaneChange, LaneRecord, Page, Read, Reader, ServiceRecord, StoreError, Taken},
 };
@@ -22,14 +22,16 @@ const RESTORED_BY: &str = "$restore";
 
 type Open = BTreeMap<Position, Arc<Event>>;
 
-/// Adds a row for each completion, behind what it produced and behind those before it in its lane.
+/// Adds a row for each completion, behind what it produced and behind those before it in its lane. Returns how many
+/// deliveries of each type an export leaves in doubt. Calls are not among them, since each has a response.
 pub(super) fn carry_over(
     store: &mut dyn Reader,
     services: &[Service],
     former: &mut Former<'_>,
     (placed, scope): (&Placed, Scope),
     rows: &mut Rows,
-) -> Result<(), StoreError> {
+) -> Result<BTreeMap<EventType, u64>, StoreError> {
+    let mut in_doubt = BTreeMap::new();
     for service in services {
         let name = &service.record.name;
         let mut open = open_events(store, service, placed)?;
@@ -47,10 +49,22 @@ pub(super) fn carry_over(
                 let freed = LaneRecord { failures: 0, parked: None, ..lane.clone() };
                 rows.extend((freed != *lane).then_some((at, Row::Lane(LaneChange::Put(freed)))));
             }
+            open.remove(&completion.position);
             rows.push((at, Row::Completion(completion)));
         }
+        if former.store.is_none() {
+            for event in
+                open.values().filter(|event| takes(&service.record.types, event) && courier_of(event).is_none())
+            {
+                *in_doubt.entry(event.event_type.clone()).or_default() += 1;
+            }
+        }
     }
-    Ok(())
+    Ok(in_doubt)
+}
+
+fn takes(types: &[Taken], event: &Event) -> bool {
+    Taken::find(types, &event.event_type).is_some_and(|taken| event.position > taken.since)
 }
 
 /// The events that a service may have handled since the backup. Types that it has given up count, since a move asks for them.
@@ -120,9 +134,8 @@ fn inferred(ServiceRecord { name, types, .. }: &ServiceRecord, open: &Open, plac
     let (mut completions, mut lane_handled_at) = (Vec::new(), BTreeMap::new());
     for event in open.values().rev() {
         let (produced, skipped) = (effects.remove(&event.id).unwrap_or_default(), skipped_at.get(&event.position));
-        let is_taken = Taken::find(types, &event.event_type).is_some_and(|taken| event.position > taken.since);
         let shown = produced.first().map(|first| first.time).or(skipped.copied());
-        let implied = lane_handled_at.get(&event.key).copied().filter(|_| is_taken);
+        let implied = lane_handled_at.get(&event.key).copied().filter(|_| takes(types, event));
         let Some(time) = shown.or(implied) else { continue };
         lane_handled_at.insert(&event.key, time);
         completions.push(Completion {

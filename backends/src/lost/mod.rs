@@ -26,10 +26,13 @@ mod services;
 mod tests;
 mod values;
 
-use std::{collections::VecDeque, sync::Arc};
+use std::{
+    collections::{BTreeMap, VecDeque},
+    sync::Arc,
+};
 
 use dacapo_core::{
-    Event, Position, Term,
+    Event, EventType, Position, Term,
     bookkeeping::CALL_REQUESTED,
     personal::Salts,
     store::{Commit, Completion, LaneChange, Recovered, ServiceRecord, Store, StoreError},
@@ -79,6 +82,8 @@ pub struct Summary {
     pub keys_by_place: u64,
     /// Positions that an export passes over.
     pub gaps: u64,
+    /// Deliveries of which an export does not show whether they were handled, by the types of their events.
+    pub in_doubt: BTreeMap<EventType, u64>,
 }
 
 /// Appends what the former log has and the store lacks. `recovered` is from the store's last recovery. `go_on` is told
@@ -98,7 +103,7 @@ pub fn bring_back(
     values::protect(store, &mut placed.missing, salts)?;
     let mut rows = Vec::new();
     let services = services::follow(store, recovered, former, &placed, &mut rows)?;
-    handled::carry_over(store, &services, former, (&placed, scope), &mut rows)?;
+    summary.in_doubt = handled::carry_over(store, &services, former, (&placed, scope), &mut rows)?;
 
     let term = pass_term(store, recovered.term, former.term)?;
     let commits = into_commits(&placed.missing, rows, recovered.position);

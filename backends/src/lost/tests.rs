@@ -183,3 +183,14 @@ fn only_the_calls_of_today_rule_former_keys_out() {
     log.append(call);
     assert_eq!(may_have_keys_by_place(&mut log.store, &services), Ok(false));
 }
+
+#[test]
+fn an_export_leaves_in_doubt_what_follows_the_last_effect_of_a_lane() {
+    let mut former = Log::former();
+    for key in ["cy", "bob", "bob"] {
+        former.append(former.draft("Due", key, &Value::Null));
+    }
+    former.handle("billing", &former.last(), "Renewed", &Value::Null);
+    let summary = Log::backup().bring_back(&mut former, Origin::Export, Scope::Everything).unwrap().unwrap();
+    assert_eq!((summary.completions, summary.in_doubt), (4, [(EventType::of("Due"), 1)].into()));
+}

@@ -5,6 +5,7 @@ use std::{
     io::Read as _,
     path::Path,
     sync::Arc,
+    time::Duration,
 };
 
 use dacapo_backends::{
@@ -34,6 +35,9 @@ use crate::{
 
 /// How the file of a store begins.
 const SQLITE_HEADER: &[u8; 16] = b"SQLite format 3\0";
+
+/// A leader that has not written for so long is gone.
+const LEADER_SILENCE: Duration = Duration::from_secs(3);
 
 pub(super) fn run(terminal: &Terminal, arguments: &RestoreArguments, from: &Path) -> anyhow::Result<Exit> {
     let db = &arguments.db;
@@ -102,7 +106,14 @@ fn is_store(location: &Path) -> bool {
 }
 
 fn open_former(location: &Path) -> Result<Source, StoreError> {
-    if !location::is_address(location) && sqlite::lacks_log(location) {
+    if let Some(address) = location::address(location)? {
+        let former = Blocking::open(async move { Postgres::open_existing(&address).await })?;
+        if let (_, true) = former.watch_leader(LEADER_SILENCE)? {
+            let sentence = "nothing was brought back: a bus still leads the former log, so both logs would fire timers \
+                            and make calls; stop all buses, standbys too";
+            return Err(StoreError::NotAStore(sentence.to_owned()));
+        }
+    } else if sqlite::lacks_log(location) {
         tracing::warn!("{}-wal is missing or empty, so the latest events may be missing", location.display());
     }
     Source::open(location)
@@ -175,6 +186,15 @@ fn print(terminal: &Terminal, summary: &Summary, last: Option<&Event>) {
     if summary.gaps > 0 {
         let events = count(summary.gaps, "event", "events");
         terminal.aside(format_args!("warning: the export lacks {events} between the backup and its last line"));
+    }
+    if !summary.in_doubt.is_empty() {
+        let types: Vec<_> =
+            summary.in_doubt.iter().map(|(event_type, times)| format!("{times} of {event_type}")).collect();
+        terminal.aside(format_args!(
+            "warning: an export does not show handlings without an effect, so some events are delivered again: {}; their \
+             handlers see later states, and may now make a call; give the former store if you have it",
+            types.join(", ")
+        ));
     }
     if summary.calls_left_out > 0 {
         terminal.aside(format_args!(

@@ -88,6 +88,9 @@ fn lost_events_come_back_to_postgres() {
     brings_the_timers_back(&scratch, &format!("restore --lost {former} --db {one}"), &one, "one.db");
     let command = format!("restore --lost export.jsonl --db {other} --forgotten bus.db.forgotten");
     brings_the_timers_back(&scratch, &command, &other, "other.db");
+
+    let _bus = serve(&scratch, &former);
+    assert!(ends(2, &scratch, &format!("restore --lost {former} --db {one}")).contains("a bus still leads"));
 }
 
 #[test]
