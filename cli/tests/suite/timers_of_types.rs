@@ -107,8 +107,8 @@ fn retiring_a_version_moves_each_timer_to_the_same_type_of_the_next() {
         shop.set(&[event_type], event_type, FAR_US);
     }
     shop.set(&["fired"], "subs.v1.Due", 1);
-    shop.set(&["behind it"], "Other", 2);
-    shop.bus.until("behind it", |events| events.len() == 2);
+    shop.set(&["behind"], "Other", 2);
+    shop.bus.until("behind", |events| events.len() == 2);
     let retire = "retire subs.v1.* --on 2020-01-01";
     shop.says(retire, 0, "1 timer of test will fire subs.v1.Ended");
     shop.says(&format!("{retire} --move-timers subs.v2.Due"), 2, "several types");

@@ -41,13 +41,11 @@ pub(super) struct Changer<'a, 'w> {
     actions: &'a BTreeMap<EventType, Action>,
     /// How many are changed, by their former type.
     changed: BTreeMap<EventType, u64>,
-    /// How many did not wait any more when their turn came.
-    ended: usize,
 }
 
 impl<'a, 'w> Changer<'a, 'w> {
     pub(super) fn new(bus: &'a Client, waiting: &'a mut Waiting<'w>, actions: &'a BTreeMap<EventType, Action>) -> Self {
-        Self { bus, waiting, actions, changed: BTreeMap::new(), ended: 0 }
+        Self { bus, waiting, actions, changed: BTreeMap::new() }
     }
 
     /// A timer that cannot be changed holds up no other.
@@ -69,7 +67,7 @@ impl<'a, 'w> Changer<'a, 'w> {
     }
 
     pub(super) fn print(&self, terminal: &Terminal) {
-        terminal.object("timers_changed", &json!({ "changed": self.changed, "ended_meanwhile": self.ended }));
+        terminal.object("timers_changed", &json!({ "changed": self.changed }));
         for (old, number) in &self.changed {
             let timers = count(*number, "timer", "timers");
             match &self.actions[old] {
@@ -79,12 +77,6 @@ impl<'a, 'w> Changer<'a, 'w> {
         }
         if self.changed.is_empty() {
             terminal.line("no timer was changed");
-        }
-        if self.ended > 0 {
-            let timers = count(self.ended as u64, "timer has", "timers have");
-            terminal.line(format_args!(
-                "{timers} fired or changed meanwhile; `dacapo why` shows events that no service takes"
-            ));
         }
     }
 
@@ -119,7 +111,6 @@ impl<'a, 'w> Changer<'a, 'w> {
             batch.guards = Only::new(keys, self.waiting.followed.iter().cloned()).with_guards(batch.guards);
             self.bus.publish_all(batch).await?;
         }
-        self.ended += ids.len() - former_types.len();
         for event_type in former_types {
             *self.changed.entry(event_type).or_default() += 1;
         }

@@ -109,18 +109,28 @@ impl<'a> Concerned<'a> {
             }
             return Ok(Exit::Passed);
         };
-        let ids: Vec<_> = self.changeable().map(|timer| timer.id.clone()).collect();
+        let mut earliest_first: Vec<&Timer> = self.changeable().collect();
+        earliest_first.sort_by_key(|timer| timer.due);
+        let ids: Vec<_> = earliest_first.iter().map(|timer| timer.id.clone()).collect();
+        let fired_before = self.waiting.fired;
         let mut changer = Changer::new(self.bus, &mut self.waiting, actions);
         let outcome = changer.change_all(terminal, &ids).await;
         changer.print(terminal);
         outcome?;
         self.waiting.catch_up(self.bus).await.map_err(told)?;
         self.print(terminal);
+        let fired = self.waiting.fired - fired_before;
+        if fired > 0 {
+            let timers = count(fired, "timer has", "timers have");
+            terminal.note(format_args!(
+                "error: {timers} fired unchanged meanwhile; `dacapo why` shows if no service takes that"
+            ));
+        }
         if self.changeable().next().is_some() {
             terminal.note("error: some timers are not changed; stop what sets them, and repeat this");
             return Ok(Exit::Failed);
         }
-        Ok(Exit::Passed)
+        Ok(if fired > 0 { Exit::Failed } else { Exit::Passed })
     }
 
     /// The services that take a type.

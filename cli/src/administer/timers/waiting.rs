@@ -31,6 +31,8 @@ pub(super) struct Waiting<'a> {
     pub(super) followed: BTreeSet<EventType>,
     read_through: Position,
     timers: BTreeMap<TimerId, Timer>,
+    /// How many have fired, as far as the log is read.
+    pub(super) fired: u64,
 }
 
 impl Types<'_> {
@@ -45,7 +47,7 @@ impl Types<'_> {
 impl<'a> Waiting<'a> {
     pub(super) fn new(wanted: Types<'a>) -> Self {
         let followed = [timer::SET, timer::CANCELLED, timer::FAILED].map(EventType::of).into();
-        Self { wanted, followed, read_through: Position::ZERO, timers: BTreeMap::new() }
+        Self { wanted, followed, read_through: Position::ZERO, timers: BTreeMap::new(), fired: 0 }
     }
 
     pub(super) fn all(&self) -> impl Iterator<Item = &Timer> {
@@ -90,7 +92,10 @@ impl<'a> Waiting<'a> {
                 self.followed.insert(set.event_type.clone());
                 self.timers.insert(id.clone(), Timer { id, due, set, request: event });
             }
-            _ => _ = self.timers.remove(&id),
+            _ => {
+                let has_waited = self.timers.remove(&id).is_some();
+                self.fired += u64::from(has_waited && !timer::is_request(&event.event_type));
+            }
         }
     }
 }
