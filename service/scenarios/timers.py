@@ -121,7 +121,7 @@ def a_tick_that_keeps_starting_again_is_told(world):
 
     def overtake(frame):
         if frame["kind"] == "publish" and frame.get("guards"):
-            world.publish(event("Noted", "stopped"))
+            world.publish(deposit(0, "stopped"))
         return frame
 
     relay.change = overtake
