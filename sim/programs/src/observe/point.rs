@@ -1,4 +1,4 @@
-//! The point of a step. Plans store it as text, so `Display` and `FromStr` are a format, and nothing else spells it.
+//! The point of a step that a trial holds or fails. Plans store it as text, so `Display` and `FromStr` are a format.
 
 use std::{convert::Infallible, fmt, str::FromStr};
 

@@ -7,6 +7,9 @@ use super::{
     secrets::{MASK, is_secret_column},
 };
 
+/// Statements and results of one message that are told.
+pub(crate) const BATCH_MAX: usize = 16;
+
 /// Rows of a result that are read.
 const ROWS_MAX: u64 = 3;
 

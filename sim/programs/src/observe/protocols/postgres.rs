@@ -7,7 +7,7 @@ use dacapo_picture::{calendar, detail::Effect};
 
 use super::{
     conversation::{Reader, take_text, value},
-    message::{Body, Column, Message, Outcome, Query, Rows, SqlResult},
+    message::{BATCH_MAX, Body, Column, Message, Outcome, Query, Rows, SqlResult},
 };
 
 /// The codes with which a client asks for encryption, and cancels a statement.
@@ -158,6 +158,7 @@ impl Postgres {
                 self.outcomes.extend((tag != b'I').then_some(outcome));
                 let (is_select, rows) = (done.starts_with("SELECT"), std::mem::take(&mut self.rows));
                 self.results.push(if is_select { SqlResult::Rows(rows) } else { SqlResult::Tagged(done, rows) });
+                self.results.truncate(BATCH_MAX);
             }
             (b'E', _) => {
                 let fields: BTreeMap<u8, String> =

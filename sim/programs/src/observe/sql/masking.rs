@@ -37,7 +37,8 @@ pub(super) fn shown(tokens: &[Token<'_>], outline: &Outline, secrets: &mut Vec<V
             (";", _) => (is_insert, columns, in_values, names_secret, selects_secret) = Default::default(),
             ("and" | "or" | "where" | "from" | "limit", _) => names_secret = false,
             (word, Some(name)) => {
-                names_secret |= (is_secret_column(name) || word == "identified") && !outline.tables.contains(&place);
+                names_secret |=
+                    (is_secret_column(name) || word == "identified") && !outline.first_table.contains(&place);
                 selects_secret |= word == "select" && columns.contains(&true);
                 in_values &= depth > 0;
                 columns.extend((is_insert && depth == 1 && !in_values).then(|| is_secret_column(name)));

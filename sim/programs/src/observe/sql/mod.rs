@@ -26,8 +26,8 @@ const SHOWN_TOKENS_MAX: usize = 4_000;
 /// Where the parts of a statement are among its tokens of code. Of each keyword, the first counts.
 #[derive(Default)]
 struct Outline {
-    /// The names of tables and their schemas.
-    tables: Vec<usize>,
+    /// Its name, and that of its schema.
+    first_table: Vec<usize>,
     set: Option<usize>,
     values: Option<usize>,
     condition: Option<usize>,

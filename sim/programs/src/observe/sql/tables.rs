@@ -43,7 +43,7 @@ pub(super) fn walk(tokens: &[&Token<'_>], event: &mut Event) -> Outline {
             ")" => scope = outer.pop().unwrap_or_default(),
             "," => scope.expects_table = scope.list.is_some(),
             _ if previous == "." => {
-                outline.tables.extend(outline.tables.last().filter(|it| *it + 2 == at).and(Some(at)))
+                outline.first_table.extend(outline.first_table.last().filter(|it| *it + 2 == at).and(Some(at)));
             }
             "select" | "with" | "values" => scope = Scope { from: Some(Use::Read), ..Scope::default() },
             "only" | "lateral" | "ignore" | "low_priority" | "high_priority" | "delayed" | "into" | "table"
@@ -71,7 +71,7 @@ pub(super) fn walk(tokens: &[&Token<'_>], event: &mut Event) -> Outline {
                 let is_written = scope.list == Some(Use::Write);
                 let tables = if is_written { &mut event.writes } else { &mut event.reads };
                 let table = table_at(&tokens[at..], is_written);
-                outline.tables.extend(table.is_some().then_some(at));
+                outline.first_table.extend((table.is_some() && outline.first_table.is_empty()).then_some(at));
                 tables.extend(table.filter(|table| !tables.contains(table)));
             }
             "where" | "set" | "group" | "order" | "having" | "limit" | "returning" | "window" | "for" | "update" => {

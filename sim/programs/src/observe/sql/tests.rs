@@ -56,10 +56,12 @@ fn a_statement_that_is_not_understood_is_unknown() {
 }
 
 #[test]
-fn secrets_are_masked_with_apostrophes_and_inside_of_a_procedure() {
-    for text in
-        ["update u set password = 'x''hunter2'", "do $$ begin; insert into u (pw, n) values ('hunter2', 1); end $$"]
-    {
+fn secrets_are_masked_with_apostrophes_in_joins_and_inside_of_a_procedure() {
+    for text in [
+        "update u set password = 'x''hunter2'",
+        "select 1 from u join auth_token t on t.k = 'hunter2'",
+        "do $$ begin; insert into u (pw, n) values ('hunter2', 1); end $$",
+    ] {
         assert!(!events(text, "").1.contains("hunter2"), "{text}");
     }
 }

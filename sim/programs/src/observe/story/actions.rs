@@ -19,7 +19,7 @@ use crate::{
         protocols::{
             conversation::{as_text, size},
             http,
-            message::{Body, Message, Rows, SqlResult},
+            message::{BATCH_MAX, Body, Message, Rows, SqlResult},
             secrets::MASK,
             web::body_text,
         },
@@ -28,8 +28,7 @@ use crate::{
     script::Resource,
 };
 
-/// So many statements or results of a message are told, and so many changes of a commit.
-const BATCH_MAX: usize = 16;
+/// So many changes of a commit are told.
 const CHANGES_MAX: usize = 8;
 
 /// So many accesses of a message are followed, and of a commit.

@@ -258,9 +258,10 @@ impl Observer {
         }
     }
 
-    /// The names of what an action uses stay as they are, so that no password changes a pattern.
+    /// What is only compared stays unmasked, so that no password changes a pattern.
     fn mask(&self, host: usize, Action { text, object, meaning, .. }: &mut Action) {
-        for text in [text, object, &mut meaning.content, &mut meaning.source] {
+        meaning.content = in_one_line(&meaning.content);
+        for text in [text, object, &mut meaning.source] {
             *text = self.shown(text);
         }
         for access in &mut meaning.accesses {
@@ -282,8 +283,7 @@ impl Observer {
 
     /// A text in one line, without secrets.
     fn shown(&self, text: &str) -> String {
-        let text = secrets::masked(text, &self.secrets);
-        shortened(&text.split_whitespace().collect::<Vec<_>>().join(" "), TEXT_CHARS_MAX)
+        in_one_line(&secrets::masked(text, &self.secrets))
     }
 
     fn remember(&mut self, secret: &str) {
@@ -306,4 +306,8 @@ impl Observer {
             self.add(Thread::any(host), Tie::default(), Action::new(Kind::Wait, text));
         }
     }
+}
+
+fn in_one_line(text: &str) -> String {
+    shortened(&text.split_whitespace().collect::<Vec<_>>().join(" "), TEXT_CHARS_MAX)
 }
