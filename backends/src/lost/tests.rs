@@ -1,3 +1,5 @@
+//! What comes back of the events that a restore has lost.
+
 use dacapo_core::{
     EventId, EventType, Key, NewEvent, ServiceName, Source, Version, WallTime,
     store::{Ended, LaneRecord, LookUp, Query, Reader as _, Taken},
