@@ -151,3 +151,20 @@ def a_forgotten_call_is_not_sent_again(world):
     world.forget("ann")
     [answer] = [it["data"] for it in world.events(1, type="Answered")]
     same(("status" in answer, "forgotten" in answer["error"], len(outside.requests)), (False, True, 1))
+
+
+@rule("embedded")
+def values_that_a_restore_has_lost_are_dropped(world):
+    """A restore may keep all events and lose their values. After a reconnect, read an event again that had some."""
+    world.serve()
+    world.declare_names()
+    service = world.service()
+    world.handled(world.publish(event("Signed", "ann", {"name": "Ann"}), event("Deposited", "ann", {"amount": 1})))
+    same(service.state(field="name"), "Ann")
+    world.back_up()
+    world.kill_bus()
+    for values in world.folder.glob("backup.db*personal*"):
+        values.unlink()
+    world.dacapo("restore", "backup.db", "--db", "bus.db", "--without-personal")
+    world.serve()
+    same((service.state(), service.state(field="name") == "Ann"), (1, False))

@@ -103,6 +103,12 @@ class Instance(Client, Generic[S]):
                 states.report = fold_report.FoldReport(self.source, self._name, self.definition.folds)
         super().connect()
 
+    def seen(self, frame: Frame) -> Event:
+        event = super().seen(frame)
+        if self._personal.declared:
+            self._personal.note(event)
+        return event
+
     async def _drained(self) -> None:
         await self._lanes.drained()
 
@@ -115,7 +121,7 @@ class Instance(Client, Generic[S]):
         await self._welcomed.wait()
         await super()._greet()
         origin = self.replacements, dict(self.definition.folds), dict(self.definition.forms)
-        if self._origin_of_states not in (None, origin) or self._personal.is_forgetting_in_doubt:
+        if self._origin_of_states not in (None, origin) or self._personal.is_forgetting_in_doubt or await self._personal.are_values_gone():
             self._drop_states()
         self._origin_of_states = origin
         await self._personal.declare()
@@ -155,6 +161,7 @@ class Instance(Client, Generic[S]):
         self._lanes.drop_all()
 
     def _drop_states(self) -> None:
+        self._personal.drop_samples()
         for states in (self.states, self._states_at_events):
             states.clear(self._personal.forgetting)
 

@@ -4,7 +4,7 @@ from . import exact, ids
 from .changes import FORGOTTEN
 from .client import Client
 from .errors import Lost, Refused
-from .events import Frame
+from .events import Event, Frame
 
 DECLARED = "$PersonalDeclared"
 
@@ -17,6 +17,8 @@ class Personal:
         self.forgetting = self._forgotten_at = 0
         # Whether a former connection has told of it, and the present one has not.
         self.is_forgetting_in_doubt = False
+        # Of each declared type, the latest event that was seen with a value: its position, key and version.
+        self._samples: dict[str, tuple[int, str, int]] = {}
         self._client, self._rules = client, rules
 
     def is_new_forgetting(self, notice: Frame) -> bool:
@@ -29,6 +31,24 @@ class Personal:
                 self.forgetting, self._forgotten_at = event["position"], event["time"]
                 self.is_forgetting_in_doubt = False
         return before != (self.forgetting, self._forgotten_at)
+
+    def note(self, event: Event) -> None:
+        fields = [field.partition(".")[0] for type, _, field in self.declared if type == event.type]
+        has_value = fields and isinstance(event.data, dict) and any(event.data.get(field) is not None for field in fields)
+        if has_value and "forgotten" not in event.attributes:
+            sample = event.position, event.key, event.version
+            self._samples[event.type] = max(sample, self._samples.get(event.type, sample))
+
+    async def are_values_gone(self) -> bool:
+        """A restore can keep all events and still lose their values. No notice tells of that."""
+        for _, key, version in list(self._samples.values()):
+            page = await self._client.link.ask({"kind": "read", "what": {"key": {"key": key, "after": version - 1}}})
+            if any("forgotten" in event.get("attributes", ()) for event in page.get("events", ())[:1]):
+                return True
+        return False
+
+    def drop_samples(self) -> None:
+        self._samples.clear()
 
     def lose(self) -> None:
         self.declared.clear()

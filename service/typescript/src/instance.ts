@@ -106,6 +106,11 @@ export class Instance<State> extends Client {
     return this.lanes.drained();
   }
 
+  protected override seen(event: Event): Event {
+    if (this.personal.declared.length > 0) this.personal.note(event);
+    return super.seen(event);
+  }
+
   protected override hello(): object {
     const [{ start, credit }, { handlers, folds }] = [this.options, this.definition];
     const types = [...new Set([...handlers.keys(), ...folds.keys()])];
@@ -116,7 +121,8 @@ export class Instance<State> extends Client {
     await this.welcomed.opened;
     await super.greet();
     const origin = [this.replacements, ...this.definition.folds];
-    if (!isDeepStrictEqual(this.originOfStates ?? origin, origin) || this.personal.isForgettingInDoubt) this.dropStates();
+    const isSame = isDeepStrictEqual(this.originOfStates ?? origin, origin);
+    if (!isSame || this.personal.isForgettingInDoubt || (await this.personal.areValuesGone())) this.dropStates();
     this.originOfStates = origin;
     for (const rule of this.definition.personal) await this.personal.declare(rule);
     if (this.phase === "working") this.link.send({ kind: "ready" });
@@ -201,6 +207,7 @@ export class Instance<State> extends Client {
   }
 
   private dropStates(): void {
+    this.personal.samples.clear();
     for (const states of [this.states, this.statesAtEvents]) states.clear(this.personal.forgetting.position);
   }
 

@@ -4,6 +4,7 @@ import { FORGOTTEN } from "./changes.js";
 import type { Client } from "./client.js";
 import type { Rule } from "./definition.js";
 import { Lost, Refused } from "./errors.js";
+import type { Event } from "./events.js";
 import type { Page, Receipts } from "./frames.js";
 import { digest } from "./ids.js";
 
@@ -16,6 +17,8 @@ export class Personal {
   forgetting = { position: 0, time: 0 };
   /** Whether a former connection has told of it, and the present one has not. */
   isForgettingInDoubt = false;
+  /** Of each declared type, the latest event that was seen with a value. */
+  readonly samples = new Map<string, Pick<Event, "position" | "key" | "version">>();
 
   constructor(private readonly client: Client) {}
 
@@ -28,6 +31,21 @@ export class Personal {
     this.declared = events.filter(({ type }) => type === DECLARED).map(({ data }) => (data as { declared: Rule }).declared);
     this.forgetting = { position, time };
     return position !== before.position || time !== before.time;
+  }
+
+  note({ type, data, attributes, position, key, version }: Event): void {
+    const hasValue = (field: string) => ((data as Record<string, unknown> | null)?.[field.split(".")[0] ?? field] ?? null) !== null;
+    if (attributes?.forgotten || !this.declared.some((rule) => rule.type === type && rule.fields.some(hasValue))) return;
+    if (position > (this.samples.get(type)?.position ?? 0)) this.samples.set(type, { position, key, version });
+  }
+
+  /** A restore can keep all events and still lose their values. No notice tells of that. */
+  async areValuesGone(): Promise<boolean> {
+    for (const { key, version } of this.samples.values()) {
+      const { events } = await this.client.link.ask<Page>({ kind: "read", what: { key: { key, after: version - 1 } } });
+      if (events?.[0]?.attributes?.forgotten) return true;
+    }
+    return false;
   }
 
   lose(): void {
