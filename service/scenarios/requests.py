@@ -282,7 +282,7 @@ def a_step_that_keeps_failing_lets_others_by(world):
 
     def overtake(frame):
         if frame["kind"] == "publish" and frame.get("guards"):
-            world.publish(event("Noted", "busy"))
+            world.publish(deposit(0, "busy"))
         return frame
 
     service.relay.change = overtake
