@@ -1,7 +1,7 @@
 //! Where a wrong value shows.
 //!
-//! A name of the application may be a secret too, or contain one. A masked name keeps a digest of its true text, and is
-//! compared by that. So no secret is printed or saved with a location, and none changes which location it is.
+//! A password may be equal to a name of the application. That name is masked, keeps a digest of its true text, and is compared
+//! by that. A secret that the application uses as data, such as a token that is a key of a response, is erased without a digest.
 
 use std::fmt;
 
@@ -98,13 +98,19 @@ impl Location {
         }
     }
 
-    /// The field without the read that shows it, so that a finding keeps its id when a read is renamed.
-    pub(super) fn part_of_id(&self) -> String {
-        match self {
-            Self::Response { field: name, .. } | Self::Table { column: name, .. } => name.to_string(),
-            Self::Status { .. } => Self::STATUS.to_owned(),
-            Self::Calls { .. } => Self::CALLS.to_owned(),
+    /// Like [`mask_data`](Self::mask_data), for secrets that are values. They have no part in what a location is.
+    pub fn erase_data(&mut self, masked: &dyn Fn(&str) -> String) {
+        if let Self::Response { field: name, .. } | Self::Calls { route: name, .. } = self {
+            name.text = masked(&name.text);
         }
+    }
+
+    /// The field without the read that shows it, so that a finding keeps its id when a read is renamed. Ids are released, and
+    /// those of a route that names its service, as `GET /stats of api`, lack only that service.
+    pub(super) fn part_of_id(&self) -> String {
+        let mut text = self.to_string();
+        text.truncate(text.rfind(" of ").unwrap_or(text.len()));
+        text
     }
 
     fn names(&self) -> Vec<&Name> {

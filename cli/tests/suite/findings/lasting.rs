@@ -104,6 +104,21 @@ fn a_password_that_is_also_a_name_is_masked_and_neither_it_nor_other_words_chang
 }
 
 #[test]
+fn a_token_that_is_a_key_of_a_response_has_no_part_in_a_bug() {
+    let id_with = |token: &str| {
+        let shelf = Shelf::of("lasting-token")?;
+        shelf.edit("shelf.py", "'books'", &format!("'{token}'"));
+        shelf.edit("compose.yaml", "app: {", &format!("app: {{ environment: {{ API_TOKEN: {token} }},"));
+        let found = shelf.says(&format!("{SIM} -n 1"), 1, &["*** of GET /shelf"]);
+        let id = found[found.find("bug-").expect("it is saved")..][..12].to_owned();
+        let saved = shelf.read(&format!(".dacapo/bugs/as_if_in_turn-{id}.json"));
+        assert!(!saved.contains(token) && !saved.contains(r#""digest""#), "{saved}");
+        Some(id)
+    };
+    assert_eq!(id_with("made_up_token"), id_with("another_token"));
+}
+
+#[test]
 fn nothing_passes_for_what_was_not_tried() {
     let Some(shelf) = Shelf::of("lasting-untried") else { return };
     shelf.edit("shelf.py", MISTAKE, FIX);

@@ -89,17 +89,22 @@ pub(crate) fn finding_with_story(plan: &Plan, violated: &Violated) -> Option<Fin
 
 /// Reads `likes of GET /stats`. A field alone stands for that field in the responses of any route.
 pub(super) fn location(text: &str) -> Location {
-    if let Some((column, table)) = text.rsplit_once(" of table ")
-        && !table.rsplit_once(" of ").is_some_and(|(_, route)| route.contains(" /"))
-    {
+    // A route may name its service, as `GET /stats of api` does.
+    let mut splits = text.rmatch_indices(" of ").map(|(at, of)| (&text[..at], &text[at + of.len()..]));
+    let before_route = splits.find(|(_, source)| begins_with_route(source));
+    if let (None, Some((column, table))) = (before_route, text.rsplit_once(" of table ")) {
         return Location::in_table(Some(column), table);
     }
-    let (field, source) = text.rsplit_once(" of ").unwrap_or((text, ""));
+    let (field, source) = before_route.or_else(|| text.rsplit_once(" of ")).unwrap_or((text, ""));
     match (field, source.rsplit_once(" to ")) {
         (Location::CALLS, Some((route, provider))) => Location::of_calls(route, provider),
         (Location::STATUS, _) => Location::of_status(source),
         _ => Location::in_response(field, source),
     }
+}
+
+fn begins_with_route(text: &str) -> bool {
+    text.split_once(" /").is_some_and(|(method, _)| method.bytes().all(|letter| letter.is_ascii_uppercase()))
 }
 
 /// `votes` of `was sent twice at once; GET /club: votes is 1, but 2`. A trial of revision 0 names no locations.

@@ -150,6 +150,8 @@ fn the_words_of_earlier_releases_are_read_as_the_same_finding() {
         Location::in_response("", read),
         Location::in_response("name of table owner", read),
         Location::of_status(read),
+        Location::of_status("GET /a of api"),
+        Location::in_response("total", "GET /a of api"),
         Location::in_table(None, "bill of lading"),
         Location::of_calls("POST /charges", "bank"),
     ]);
@@ -158,6 +160,14 @@ fn the_words_of_earlier_releases_are_read_as_the_same_finding() {
     let of_journal: Place = serde_json::from_value(LIKES.into()).unwrap();
     assert_eq!(of_journal, Place::in_response("likes", "GET /stats"));
     assert_eq!(serde_json::from_value::<Place>(serde_json::to_value(&of_journal).unwrap()).unwrap(), of_journal);
+}
+
+#[test]
+fn a_finding_has_the_id_that_it_was_released_with() {
+    for (read, field) in [("GET /a", "total"), ("GET /a of api", "total of GET /a")] {
+        let released = digest_of(digest_of(0, &PROPERTY), &("POST /likes", BTreeSet::from([field])));
+        assert_eq!(u64::from(finding_at(&[Location::in_response("total", read)]).id), released >> 32, "{read}");
+    }
 }
 
 #[test]

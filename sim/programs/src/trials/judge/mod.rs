@@ -63,7 +63,10 @@ use super::{
     learn::variation,
     runs::Runs,
 };
-use crate::script::{Answer, Heard, LONG_REST_US, ParsedPlan, Part, Played, REST_US, Script, Way};
+use crate::{
+    engine::masking::given_secrets,
+    script::{Answer, Heard, LONG_REST_US, ParsedPlan, Part, Played, REST_US, Script, Way},
+};
 
 /// Only the first tried request is sent, or both in the test's order, or both in the other.
 const ONLY_FIRST: Way = Way::InTurn(&[0]);
@@ -140,7 +143,7 @@ pub(crate) fn judge(runs: &Runs, plan: &ParsedPlan, trial: &Trial, run: &Played)
     let baselines = ruling.mismatches.iter().filter(|_| is_violation).map(baseline).collect::<Result<Vec<_>, _>>()?;
     let receipts = run.receipt.iter().chain(baselines.iter().filter_map(|calm| calm.receipt.as_ref()));
     runs.branches().confirm(&ruling.marks(trial), receipts);
-    Ok(Some(story::of(plan, trial, run, &ruling)))
+    Ok(Some(story::of(plan, trial, run, &ruling, &given_secrets(&runs.engine.system.hosts, plan))))
 }
 
 /// A saved trial would pass in silence once a change has renamed its step.
@@ -153,7 +156,7 @@ fn missed_step(trial: &Trial, run: &Played) -> Option<Ruling> {
 pub(crate) fn after_power_cut(plan: &Plan, trial: &Trial, run: &Played, is_at_start: bool, how: &str) -> Option<Story> {
     let verdict = if is_at_start { Verdict::StartsAgain } else { Verdict::LostAtPowerCut };
     (run.struck.is_some() && excuses_power_cut(plan, trial))
-        .then(|| story::of(plan, trial, run, &Ruling::bare(verdict)).ending(how))
+        .then(|| story::of(plan, trial, run, &Ruling::bare(verdict), &BTreeSet::new()).ending(how))
 }
 
 /// The defaults of many stores lose the last moments before a power cut, and would fail every request.

@@ -1,10 +1,12 @@
 //! Makes the finding of a ruling, with its words: the request, what was done to it, and what then differs from calm runs.
 
-use dacapo_core::finding::{Finding, LineKind};
+use std::collections::BTreeSet;
+
+use dacapo_core::finding::{Finding, LineKind, Location};
 use dacapo_harness::{
     Plan,
     plan::{Aim, Hold, Trial},
-    secrets::masked,
+    secrets::{is_distinctive, masked},
 };
 use dacapo_picture::detail::meaning::Differing;
 
@@ -40,7 +42,8 @@ struct Told<'a> {
     differences: Vec<&'a Difference>,
 }
 
-pub(super) fn of(plan: &Plan, trial: &Trial, run: &Played, ruling: &Ruling) -> Story {
+/// `given` are the secrets that the programs are given.
+pub(super) fn of(plan: &Plan, trial: &Trial, run: &Played, ruling: &Ruling, given: &BTreeSet<String>) -> Story {
     let (verdict, severity) = (ruling.verdict, severity_of(ruling.verdict, trial));
     let tried: Vec<&Heard> = [0, 1].into_iter().flat_map(|n| run.of(Part::Tried(n))).collect();
     let done = match tried[..] {
@@ -81,7 +84,12 @@ pub(super) fn of(plan: &Plan, trial: &Trial, run: &Played, ruling: &Ruling) -> S
     steps.dedup();
     let is_about_host = matches!(verdict, Verdict::LostAtPowerCut | Verdict::ForgetsAtRestart | Verdict::StartsAgain);
     let host = plan.faults.first().and_then(|fault| Some(fault.what.hosts().first()?.to_string()));
-    let differs = ruling.wrong_values(trial).into_iter().map(Vec::from_iter).collect();
+    let mut differs: Vec<Vec<Location>> = ruling.wrong_values(trial).into_iter().map(Vec::from_iter).collect();
+    let values =
+        given.union(&trial.secrets).filter(|secret| !may_be_name(secret, run)).cloned().collect::<BTreeSet<_>>();
+    for location in differs.iter_mut().flatten() {
+        location.erase_data(&|name| masked(name, &values));
+    }
     let mut finding = Finding::new(verdict, severity, &trial.route, trial.kind(), differs);
     for location in finding.differs.iter_mut().flatten() {
         location.mask_data(&|name| masked(name, &trial.secrets));
@@ -115,6 +123,13 @@ fn differing(run: &Played, ruling: &Ruling) -> Vec<Differing> {
         }
     }
     all
+}
+
+/// Whether a secret is a plain word, or names a table or a column. Any other is data wherever it shows, as a token is.
+fn may_be_name(secret: &str, run: &Played) -> bool {
+    let mut tables = run.readings.iter().flat_map(|reading| &reading.tables);
+    !is_distinctive(secret)
+        || tables.any(|table| table.name == secret || table.columns.iter().any(|it| it.name == secret))
 }
 
 fn done_in_vain(trial: &Trial) -> Done {
