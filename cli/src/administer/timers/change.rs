@@ -48,19 +48,25 @@ impl<'a, 'w> Changer<'a, 'w> {
         Self { bus, waiting, actions, changed: BTreeMap::new() }
     }
 
-    /// A timer that cannot be changed holds up no other.
+    /// A timer that cannot be changed holds up no other: its batch is tried one by one, after all other batches.
     pub(super) async fn change_all(&mut self, terminal: &Terminal, ids: &[TimerId]) -> anyhow::Result<()> {
+        let mut put_off = Vec::new();
         for batch in ids.chunks(BATCH_TIMERS) {
-            if self.change(batch).await.is_ok() {
-                continue;
+            match self.change(batch).await {
+                Err(
+                    ClientError::Inconsistent { .. }
+                    | ClientError::Refused { .. }
+                    | ClientError::Answered { status: 413, .. },
+                ) => put_off.extend(batch),
+                outcome => outcome.map_err(told)?,
             }
-            for id in batch {
-                match self.change_alone(id).await {
-                    Err(error @ (ClientError::Inconsistent { .. } | ClientError::Refused { .. })) => {
-                        terminal.note(format_args!("the timer {} for {} is not changed: {error}", id.name, id.key));
-                    }
-                    outcome => outcome.map_err(told)?,
+        }
+        for id in put_off {
+            match self.change_alone(id).await {
+                Err(error @ (ClientError::Inconsistent { .. } | ClientError::Refused { .. })) => {
+                    terminal.note(format_args!("the timer {} for {} is not changed: {error}", id.name, id.key));
                 }
+                outcome => outcome.map_err(told)?,
             }
         }
         Ok(())
