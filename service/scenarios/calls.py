@@ -251,7 +251,7 @@ def the_versions_of_a_public_event_share_their_fact_and_their_calls(world):
     first, second = (wide("fact", 2, "accounts", "orders.Placed", "cause", place) for place in range(2))
     same([it.get("attributes", {}).get("dacapofact") for it in world.events(4, key="public")], [first, first, second, None])
     world.publish(*(told(key, calls=[{"path": "/"}] * 2, attributes={"dacapofact": first}) for key in ("order-1", "orders.v2/1")))
-    keys = [wide("call", REQUESTED, first, "", "POST", "/", place) for place in range(2)]
+    keys = [wide("call", REQUESTED, first, "\n", "POST", "/", place) for place in range(2)]
     same(sorted(it.headers["idempotency-key"] for it in outside.until(4)), sorted(keys * 2))
 
 

@@ -48,5 +48,6 @@ def _cause_and_subject(cause: Event | str, key: str) -> tuple[str, str]:
     if FACT not in cause.attributes:
         return cause.id, key
     # The versions of a public event stand on different keys, and must share the keys of their calls.
-    subject = without_version(key)
-    return cause.attributes[FACT], "" if subject == without_version(cause.key) else subject
+    # No key has a line feed, so two keys never become one.
+    has_version = len(without_version(cause.key)) < len(cause.key)
+    return cause.attributes[FACT], key.replace(cause.key, "\n") if has_version or key == cause.key else key

@@ -3,8 +3,8 @@
 //! * It derives from service and outside, the [`Cause`], and the call's key, method and path. The body does not count, since
 //!   it may differ when the step runs again after a restore.
 //! * The place counts only among the calls that agree in all of those, and have no keys of their own.
-//! * The versions of a public event stand on different keys, and must share the keys of their calls. So there, the call's key
-//!   counts without its version, and not at all if it is the handled event's.
+//! * The versions of a public event stand on different keys, and must share the keys of their calls. So there, the handled
+//!   event's key does not count: neither as the call's key, nor, if it has a version, as a part of that.
 //! * It is written into an attribute, so the data stays as the handler gave it. But it would confirm a guess at a personal
 //!   value in the path. So in a log with personal fields it is written into the request, and is forgotten with that.
 
@@ -14,7 +14,7 @@ use dacapo_core::{
     Attributes, CorrelationId, Data, Event, Key, NewEvent,
     bookkeeping::CALL_REQUESTED,
     call::{CallRequest, PLACE},
-    streams::without_version,
+    streams::has_version,
 };
 
 use super::call::Requested;
@@ -22,6 +22,9 @@ use crate::instance::{
     facts::FACT,
     ids::{hex, wide},
 };
+
+/// Stands for the key of the handled event. No key has this character, so two keys never become one.
+const OWN_KEY: &str = "\n";
 
 /// What a step has run for.
 #[derive(Debug, Clone, Copy)]
@@ -50,8 +53,12 @@ impl<'a> Cause<'a> {
     fn subject(self, key: &Key) -> String {
         match self {
             Self::Event(public) if public.attributes.get(FACT).is_some() => {
-                let subject = without_version(key.as_str());
-                if subject == without_version(public.key.as_str()) { String::new() } else { subject }
+                let own = public.key.as_str();
+                if key.as_str() == own || has_version(own) {
+                    key.as_str().replace(own, OWN_KEY)
+                } else {
+                    key.to_string()
+                }
             }
             _ => key.to_string(),
         }
@@ -97,4 +104,31 @@ fn write(event: &mut NewEvent, mut requested: Requested, key: String, place: usi
         }
     }
     event.attributes = Attributes::of(attributes).expect("the names are valid, and the values are a few digits");
+}
+
+#[cfg(test)]
+mod tests {
+    use dacapo_core::{EventId, EventType, Position, Version, WallTime};
+
+    use super::*;
+
+    fn subject(handled: &str, called: &str) -> String {
+        let public = NewEvent::new(EventId::of("e"), EventType::of("Placed"), Key::of(handled), &());
+        let public = public.with_source(dacapo_core::Source::of("orders")).with_correlation(CorrelationId::of("c"));
+        let attributes = Attributes::of(BTreeMap::from([(FACT.to_owned(), "fact".to_owned())])).unwrap();
+        Cause::Event(&Event { attributes, ..public.accepted(Position(1), Version(1), WallTime(1)) })
+            .subject(&Key::of(called))
+    }
+
+    #[test]
+    fn versions_share_their_calls_and_customers_never_do() {
+        for (first, second) in
+            [("v1/order-7", "v2/user-3"), ("order-7", "order-7"), ("mail/v1/order-7", "mail/v2/user-3")]
+        {
+            assert_eq!(subject("v1/order-7", first), subject("v2/user-3", second));
+        }
+        for (one, other) in [("vendor-v17", "vendor-v23"), ("ann.lee", "ann_lee"), ("v1/order-7", "order-7")] {
+            assert_ne!(subject("v1/order-7", one), subject("v1/order-7", other));
+        }
+    }
 }

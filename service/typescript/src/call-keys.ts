@@ -38,6 +38,7 @@ function causeAndSubject(cause: Event | string, key: string): [string, string] {
   const fact = cause.attributes?.[FACT];
   if (fact === undefined) return [cause.id, key];
   // The versions of a public event stand on different keys, and must share the keys of their calls.
-  const subject = withoutVersion(key);
-  return [fact, subject === withoutVersion(cause.key) ? "" : subject];
+  // No key has a line feed, so two keys never become one.
+  const hasVersion = withoutVersion(cause.key).length < cause.key.length;
+  return [fact, hasVersion || key === cause.key ? key.replaceAll(cause.key, "\n") : key];
 }
