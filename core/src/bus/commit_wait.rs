@@ -75,21 +75,23 @@ impl CommitWait {
             self.score = if has_paid { SCORE_MAX.min(self.score + 1) } else { self.score.saturating_sub(2) };
         }
         let Some((submitted, answered)) = self.under_way.take() else { return };
-        let measured = sync_of(commit, now.since(submitted));
+        let took = now.since(submitted);
+        let measured = sync_of(commit, took);
+        let has_many_rows = measured < took;
         let sync = self.sync.map_or(measured, |sync| measured.min((sync * 7 + measured) / 8));
         self.sync = Some(sync);
         let is_alone = answered + self.gathered < 2;
         if answered > 0
             && !is_alone
-            && let Some(wait) = self.wait_for(sync)
+            && let Some(wait) = self.wait_for(sync, has_many_rows)
         {
             self.round = Some(Round { until: now + wait, answered, back: 0, has_waited: false });
         }
     }
 
-    /// How long a commit may wait where a sync takes so long.
-    fn wait_for(&self, sync: Duration) -> Option<Duration> {
-        let sync_min = if self.is_half_at_most { 2 * WAIT_MIN } else { WAIT_MIN };
+    /// How long a commit may wait where a sync takes so long. After many rows, a short sync may really be work on those.
+    fn wait_for(&self, sync: Duration, has_many_rows: bool) -> Option<Duration> {
+        let sync_min = if self.is_half_at_most || has_many_rows { 2 * WAIT_MIN } else { WAIT_MIN };
         (sync >= sync_min).then(|| (sync / 2).clamp(WAIT_MIN, WAIT_MAX))
     }
 
@@ -156,7 +158,7 @@ mod tests {
 
     fn waits_us(wait: &CommitWait) -> [u128; 6] {
         let syncs = [999, 1_000, 1_400, 2_000, 5_000, 50_000].map(Duration::from_micros);
-        syncs.map(|sync| wait.wait_for(sync).unwrap_or_default().as_micros())
+        syncs.map(|sync| wait.wait_for(sync, false).unwrap_or_default().as_micros())
     }
 
     #[test]
