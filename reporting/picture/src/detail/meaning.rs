@@ -48,6 +48,8 @@ pub struct Access {
     pub object: String,
     /// That name without secrets.
     pub label: String,
+    /// The written columns whose names hold a secret.
+    pub masked_columns: Vec<String>,
     /// What is done to it.
     pub operation: Operation,
     /// The values by which rows are chosen.
@@ -146,7 +148,16 @@ impl super::Action {
 impl Access {
     /// One without values.
     pub fn new(store: Store, object: &str, operation: Operation) -> Self {
-        let (conditions, written, replaced) = Default::default();
-        Self { store, object: object.to_owned(), label: object.to_owned(), operation, conditions, written, replaced }
+        let (masked_columns, conditions, written, replaced) = Default::default();
+        Self {
+            store,
+            object: object.to_owned(),
+            label: object.to_owned(),
+            masked_columns,
+            operation,
+            conditions,
+            written,
+            replaced,
+        }
     }
 }

@@ -266,6 +266,8 @@ impl Observer {
         }
         for access in &mut meaning.accesses {
             access.label = secrets::without(&access.object, &self.secrets);
+            access.masked_columns = access.written.iter().map(|(column, _)| column.clone()).collect();
+            access.masked_columns.retain(|column| secrets::without(column, &self.secrets) != *column);
         }
         // How a stand-in keeps its data is no part of a story.
         if self.is_provider(host) {

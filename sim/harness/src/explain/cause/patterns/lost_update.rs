@@ -37,7 +37,7 @@ fn of_stale_read<'a>(evidence: &Evidence<'a, '_>, stale: StaleRead<'a>) -> Optio
     };
     let mut name = format!("lost update of {}", own.label);
     if own.store == Store::Table {
-        name.extend([".", lost_column(evidence, stale)?]);
+        name.extend([".", shown(write, lost_column(evidence, stale)?)]);
     }
     Some(evidence.race(stale).named(&name, remedy))
 }
@@ -67,8 +67,13 @@ fn of_copies<'a>(evidence: &Evidence<'a, '_>, update: Touch<'a>) -> Option<Decis
         return None;
     }
     let (steps, table) = (vec![read.action, evidence.read_before(update)?.action, update.action], &update.access.label);
+    let column = shown(update, column);
     let name = format!("lost update of {table}.{column}, which two copies have read and only one has changed");
     Some(Decision::of(steps).named(&name, SQLITE_REMEDY))
+}
+
+fn shown<'a>(write: Touch<'_>, column: &'a str) -> &'a str {
+    if write.access.masked_columns.iter().any(|masked| masked == column) { crate::secrets::MASK } else { column }
 }
 
 fn is_wrong_value(evidence: &Evidence<'_, '_>, update: Touch<'_>, (column, value): &Cell) -> bool {
