@@ -76,7 +76,7 @@ impl Finding {
         for value in &mut differs {
             value.sort_by_cached_key(Location::to_string);
         }
-        differs.sort_by_cached_key(|value| Vec::from_iter(value.iter().map(Location::to_string)));
+        differs.sort_by_cached_key(|value| value.iter().map(Location::to_string).collect::<Vec<_>>());
         let fields: BTreeSet<String> = differs.iter().flatten().map(Location::part_of_id).collect();
         let id = (digest_of(digest_of(0, &verdict.name()), &(route, fields)) >> 32) as u32;
         let (host, summary, story) = Default::default();
