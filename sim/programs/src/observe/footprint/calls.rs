@@ -214,7 +214,7 @@ impl CallReader {
         let step = journal.step(caller, &Point::Call(provider.to_string()));
         let operation = if is_read(&verb) { Operation::Read } else { Operation::Change };
         let event = Event::on(Resource::Provider(provider), operation, Outcome::Done);
-        journal.add(Entry { step, verb, ..Entry::new(caller, Target::Provider(listener), name, &event) })
+        journal.add(Entry { verb, step, ..Entry::new(caller, Target::Provider(listener), name, &event) })
     }
 
     /// All of a call is sent. Returns it, to be filled in.

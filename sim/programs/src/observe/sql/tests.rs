@@ -51,7 +51,11 @@ fn a_value_is_the_same_in_a_check_and_in_an_insert_however_it_is_written() {
 #[test]
 fn a_statement_that_is_not_understood_is_unknown() {
     for text in ["call book(1)", "vacuum", "do $$ begin delete from t; end $$"] {
-        assert_eq!(Vec::from_iter(events(text, "").0.iter().map(|it| it.operation)), [Operation::Unknown], "{text}");
+        assert_eq!(
+            events(text, "").0.iter().map(|it| it.operation).collect::<Vec<_>>(),
+            [Operation::Unknown],
+            "{text}"
+        );
     }
 }
 

@@ -51,7 +51,7 @@ pub(super) fn of_message(message: &Message, events: &[Event]) -> Action {
         Body::Prepare(query) => with("prepare ", &query.shown),
         Body::Execute(queries) => {
             let texts = queries.iter().take(BATCH_MAX).map(|query| query.shown.as_str());
-            with("", &Vec::from_iter(texts.chain((queries.len() > BATCH_MAX).then_some("…"))).join("; "))
+            with("", &texts.chain((queries.len() > BATCH_MAX).then_some("…")).collect::<Vec<_>>().join("; "))
         }
         Body::Results(results) => {
             let (texts, contents): (Vec<_>, Vec<_>) = results.iter().take(BATCH_MAX).map(of_result).unzip();
@@ -107,7 +107,7 @@ fn of_result(result: &SqlResult) -> (String, String) {
         SqlResult::Tagged(tag, rows) => (format!("{tag} "), rows),
         SqlResult::Rows(rows) => (String::new(), rows),
     };
-    let rows = first.iter().map(|row| format!("({})", Vec::from_iter(row.iter().map(|cell| &*cell.1)).join(", ")));
+    let rows = first.iter().map(|row| format!("({})", row.iter().map(|cell| &*cell.1).collect::<Vec<_>>().join(", ")));
     let rows = rows.collect::<Vec<_>>().join(" ");
     if *all == first.len() as u64 {
         return (format!("{tag}{rows}"), rows);
@@ -173,7 +173,7 @@ pub(super) fn of_reading(path: &str, tables: &[(String, Option<String>)]) -> Act
         Some(row) => format!("{table} {row}"),
     });
     let content = tables.iter().flat_map(|(table, rows)| [table, " ", rows.as_deref().unwrap_or("*"), " "]);
-    let mut action = about(Kind::File, listing("reads", path, &Vec::from_iter(told)), &String::from_iter(content));
+    let mut action = about(Kind::File, listing("reads", path, &told.collect::<Vec<_>>()), &content.collect::<String>());
     (action.effect, action.meaning.operation) = (Effect::Read, Operation::Read);
     // Pages in the cache of a connection are read unseen, so it may have read any table.
     let names = [String::new()].into_iter().chain(tables.iter().map(|(table, _)| table.to_lowercase()));

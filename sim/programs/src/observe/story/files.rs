@@ -59,7 +59,7 @@ impl Observer {
             },
             Verb::Unlock => drop(self.files.locks.remove(&lock)),
             Verb::Lock | Verb::LockShared if call.result == 0 => {
-                drop(self.files.locks.insert(lock, call.path.to_string()))
+                self.files.locks.insert(lock, call.path.to_string());
             }
             _ => {}
         }
