@@ -80,7 +80,7 @@ pub enum InProgram {
         /// Why the trial can show little, if that is so.
         untested: Option<String>,
     },
-    /// A trial was compared with calm runs, and differs from all of them. Only runs that earlier releases recorded have it.
+    /// A trial was compared with calm runs, and differs from all of them.
     Compared {
         /// If that is no violation: the warning with its meaning, and the route or host that it is about.
         warning: Option<(String, String)>,
@@ -91,7 +91,7 @@ pub enum InProgram {
         /// What differs, in lines.
         difference: Vec<String>,
     },
-    /// A trial was compared with calm runs, and differs from all of them.
+    /// The finding that the [preceding record](Self::Compared) puts into words.
     #[doc(hidden)]
     Found(Box<Finding>),
 }
@@ -157,7 +157,7 @@ impl fmt::Display for InProgram {
             Self::Trial { route, .. } => write!(f, "a trial begins, in which {route} is struck"),
             Self::Appeared { folder } => write!(f, "uses the directory {folder}, which nobody has made"),
             Self::NoServerReached => f.write_str("the clients are done, and none has reached a server"),
-            Self::Found(finding) => finding.fmt(f),
+            Self::Found(finding) => write!(f, "the verdict on the trial is {}", finding.verdict.name()),
             Self::History(entry) => entry.fmt(f),
             Self::Assertion(Assertion { kind, message, evaluation, .. }) => {
                 let verb = match evaluation {

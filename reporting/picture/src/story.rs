@@ -98,8 +98,7 @@ pub fn statements(run: &Run, detail: &Detail) -> Markup {
 
 /// Whether its violation is a trial's difference from calm runs.
 pub(crate) fn is_of_comparison(run: &Run) -> bool {
-    run.at(run.point())
-        .is_some_and(|record| matches!(record.what, What::Program(InProgram::Found(_) | InProgram::Compared { .. })))
+    run.at(run.point()).is_some_and(|record| matches!(record.what, What::Program(InProgram::Compared { .. })))
 }
 
 fn line(line: &Line) -> Markup {

@@ -29,7 +29,7 @@ use serde::{Deserialize, Serialize};
 pub(crate) use self::occurrence::FindingTap;
 pub use self::{
     occurrence::Occurrence,
-    released::{last_line, message, told},
+    released::{in_words, last_line, message, told},
 };
 use crate::{
     plan::{Plan, TrialOutline},

@@ -93,7 +93,9 @@ fn a_password_that_is_also_a_name_is_masked_and_neither_it_nor_other_words_chang
     shelf.edit("compose.yaml", "app: {", "app: { environment: { DB_PASSWORD: volumes },");
     let masked = shelf.says(&format!("{SIM} -n 1"), 1, &[&format!("{id} (new)"), "*** of table shelf"]);
     let file = format!(".dacapo/bugs/as_if_in_turn-{id}.json");
-    for text in [masked, shelf.read(&file), shelf.read(&format!(".dacapo/runs/{id}/story.json"))] {
+    let trace = shelf.read(&format!(".dacapo/runs/{id}/trace.jsonl"));
+    assert!(trace.contains(r#""compared":"#) && trace.contains(r#""found":"#), "{trace}");
+    for text in [masked, trace, shelf.read(&file), shelf.read(&format!(".dacapo/runs/{id}/story.json"))] {
         assert!(!text.contains("volumes"), "{text}");
     }
     shelf.edit(&file, "POST /loans was sent", "Somebody sent it");

@@ -25,7 +25,7 @@ mod writes;
 
 use dacapo_core::{
     Event,
-    finding::{Line, LineKind},
+    finding::{Finding, Line, LineKind},
     readable::readable,
     trace::{Record, What},
 };
@@ -51,6 +51,7 @@ struct Past<'a> {
     scenario: &'a dyn Scenario,
     records: &'a [Record],
     violation: &'a Violation,
+    finding: Option<&'a Finding>,
     writes: Writes<'a>,
     has_bus: bool,
     detail: &'a Detail,
@@ -60,7 +61,16 @@ impl<'a> Past<'a> {
     fn of(scenario: &'a dyn Scenario, records: &'a [Record], violation: &'a Violation) -> Self {
         let end = records.partition_point(|record| violation.step == 0 || record.step <= violation.step);
         let writes = Writes::of(&records[..end], scenario.has_programs_on_bus());
-        Self { scenario, records: &records[..end], violation, writes, has_bus: has_bus(records), detail: Detail::NONE }
+        let finding = records.get(end).and_then(trial::finding_in).filter(|it| it.violates(violation.property));
+        Self {
+            scenario,
+            records: &records[..end],
+            violation,
+            finding,
+            writes,
+            has_bus: has_bus(records),
+            detail: Detail::NONE,
+        }
     }
 
     /// Whether the story is one of events. That of a program which crashes or does not answer is not, also on a bus.

@@ -5,14 +5,19 @@
 
 use std::collections::BTreeSet;
 
-use dacapo_core::finding::{Finding, LineKind, Location, Severity, Verdict};
+use dacapo_core::{
+    finding::{Finding, LineKind, Location, Severity, Verdict},
+    trace::InProgram,
+};
 use dacapo_picture::story::lines_of;
 use serde::Deserialize;
 
 use super::Place;
 use crate::{
+    explain::as_text,
     plan::{Plan, TrialOutline},
     report::Violated,
+    tested::Routes,
 };
 
 pub(super) const LAST_LINE: &str = "\nDiffers: ";
@@ -41,6 +46,14 @@ pub fn message(finding: &Finding) -> String {
     let values: BTreeSet<BTreeSet<Place>> =
         finding.differs.iter().map(|value| value.iter().cloned().map(Place).collect()).collect();
     format!("{finding}{}", last_line(&values))
+}
+
+/// The record in which users' taps and properties see a finding. Dacapo reads the one that follows it.
+pub fn in_words(finding: &Finding) -> InProgram {
+    let heading = finding.story.iter().position(|line| line.kind == LineKind::DifferencesHeading);
+    let (done, difference) = finding.story.split_at(heading.unwrap_or_default());
+    let warning = (finding.severity != Severity::Violation).then(|| Routes::warning_of(finding));
+    InProgram::Compared { warning, text: finding.to_string(), done: as_text(done), difference: as_text(difference) }
 }
 
 /// What the message of a violation with these wrong values ends with.

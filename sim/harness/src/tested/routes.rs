@@ -201,20 +201,24 @@ impl Routes {
     }
 
     fn warn(&mut self, finding: &Finding) {
-        let ((property, sentence), fails_if_strict) = (finding.verdict.words(), finding.severity == Severity::IfStrict);
         for route in self.routes.values_mut() {
             route.has_warning = true;
             route.has_blind_trial |= finding.verdict.is_blind();
-            route.findings.extend(fails_if_strict.then(|| property.to_owned()));
+            route.findings.extend((finding.severity == Severity::IfStrict).then(|| finding.verdict.name().to_owned()));
         }
+        let (heading, about) = Self::warning_of(finding);
+        self.warnings.entry(heading).or_default().insert(about, Instance { seed: None, text: finding.to_string() });
+    }
+
+    /// The heading of a finding that is no violation, and the route or host that it is about.
+    pub(crate) fn warning_of(finding: &Finding) -> (String, String) {
+        let (property, sentence) = finding.verdict.words();
         let between = match finding.verdict {
-            _ if fails_if_strict => Self::ONLY_IF_STRICT,
+            _ if finding.severity == Severity::IfStrict => Self::ONLY_IF_STRICT,
             Verdict::TwiceAsOnce | Verdict::InAnyOrder => " does not hold for what looks like a webhook: ",
             _ => ": ",
         };
-        let about = finding.host.as_ref().unwrap_or(&finding.route).clone();
-        let instance = Instance { seed: None, text: finding.to_string() };
-        self.warnings.entry([property, between, sentence].concat()).or_default().insert(about, instance);
+        ([property, between, sentence].concat(), finding.host.as_ref().unwrap_or(&finding.route).clone())
     }
 
     /// Says which seed its one run had, and what that has violated.

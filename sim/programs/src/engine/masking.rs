@@ -53,7 +53,7 @@ pub(super) fn mask_run(recorded: &mut Recorded, hosts: &[HostSpec], plan: &Parse
     }
 }
 
-fn mask_record(what: &mut What, known: &BTreeSet<String>) {
+pub(crate) fn mask_record(what: &mut What, known: &BTreeSet<String>) {
     let mask = |text: &mut String| *text = without(text, known);
     match what {
         What::Said { text }
@@ -62,6 +62,9 @@ fn mask_record(what: &mut What, known: &BTreeSet<String>) {
         | What::OperationAnswered { body: text, .. }
         | What::Program(InProgram::Warning { text, .. } | InProgram::Exited { said: text, .. }) => mask(text),
         What::OperationSent { path, body, .. } => [path, body].into_iter().for_each(mask),
+        What::Program(InProgram::Compared { text, done, difference, .. }) => {
+            done.iter_mut().chain(difference).chain([text]).for_each(mask);
+        }
         What::Program(InProgram::Found(finding)) => finding.mask(&|text| without(text, known)),
         _ => {}
     }

@@ -166,7 +166,7 @@ fn violation_in(outcome: &Outcome) -> Target {
     let record = |step: u64| outcome.records.iter().find(|record| record.step == step);
     // The engine makes some records itself, and the supervisor never reaches their steps.
     let step = match record(violation.step).map(|record| &record.what) {
-        None | Some(What::Program(InProgram::Found(_))) => violation.steps.last().copied(),
+        None | Some(What::Program(InProgram::Compared { .. })) => violation.steps.last().copied(),
         Some(What::Applied { .. }) => Some(violation.step - 1),
         Some(_) => Some(violation.step),
     };

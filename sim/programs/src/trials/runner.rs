@@ -13,7 +13,7 @@ use dacapo_core::{
 use dacapo_harness::{
     Outcome, Plan, PlanError, Profile, RunOptions, Runner,
     engine::phases,
-    finding::message,
+    finding::{in_words, message},
     recorder::Recorder,
     secrets::{masked, without},
     verify::Calls,
@@ -153,8 +153,10 @@ impl<S: Scenario> TrialRunner<S> {
                 // Taps see a record before those of the whole run are masked.
                 let secrets = masking::given_secrets(&self.engine.system.hosts, plan);
                 finding.mask(&|text| without(text, &secrets));
-                let what = What::Program(InProgram::Found(Box::new(finding.clone())));
-                recorder.record(Timestamp(run.now_us), &phases::simulator(), what);
+                for mut what in [in_words(finding), InProgram::Found(Box::new(finding.clone()))].map(What::Program) {
+                    masking::mask_record(&mut what, &secrets);
+                    recorder.record(Timestamp(run.now_us), &phases::simulator(), what);
+                }
                 if finding.severity == Severity::Violation {
                     let ((property, sentence), message) = (finding.verdict.words(), message(finding));
                     recorder.accuse(Violation { property, sentence, step: step + 1, message, steps: story.steps });
