@@ -100,7 +100,7 @@ fn struck(words: &str, peer: &str, kinds: &[Family]) -> [String; 2] {
     let (footprint, mut moments) = (footprint(words), Vec::new());
     for (nth, access) in (1..).zip(&footprint.accesses) {
         for (from, to) in [("app", peer), (peer, "app")] {
-            let (host, point) = (NodeName::of(format!("{from}-0")), format!("{}{to}-0", MESSAGE));
+            let (host, point) = (NodeName::of(format!("{from}-0")), format!("{MESSAGE}{to}-0"));
             moments.push(Moment { host, point, nth, is_late: access.late_us.is_some() });
         }
     }
