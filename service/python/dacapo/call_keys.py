@@ -4,11 +4,12 @@ It is written into an attribute, so the data stays as the handler gave it. But i
 path. So in a log with personal fields it is written into the request, and is forgotten with that.
 """
 
+import re
 from collections import Counter
 from dataclasses import replace
 
 from .events import Event, NewEvent
-from .ids import CALL_REQUESTED, FACT, digest, without_version
+from .ids import CALL_REQUESTED, FACT, digest
 
 # The attribute that counts the earlier calls of the step that agree with this one.
 PLACE = "dacapoplace"
@@ -47,7 +48,16 @@ def _cause_and_subject(cause: Event | str, key: str) -> tuple[str, str]:
         return cause, key
     if FACT not in cause.attributes:
         return cause.id, key
-    # The versions of a public event stand on different keys, and must share the keys of their calls.
-    # No key has a line feed, so two keys never become one.
-    has_version = len(without_version(cause.key)) < len(cause.key)
-    return cause.attributes[FACT], key.replace(cause.key, "\n") if has_version or key == cause.key else key
+    return cause.attributes[FACT], _in_any_version(key, cause)
+
+
+def _in_any_version(key: str, public: Event) -> str:
+    """A call's key, with marks for what differs between the versions of its cause. No key has those, so two never become one."""
+    if key == public.key or _version_in(public.key):
+        key = key.replace(public.key, "\n")
+    version = _version_in(public.type)
+    return "".join("\t" if part == version else part for part in re.split("([-._/])", key))
+
+
+def _version_in(name: str) -> str | None:
+    return next((part for part in re.split("[-._/]", name) if re.fullmatch("v[0-9]+", part)), None)

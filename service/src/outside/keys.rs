@@ -4,7 +4,7 @@
 //!   it may differ when the step runs again after a restore.
 //! * The place counts only among the calls that agree in all of those, and have no keys of their own.
 //! * The versions of a public event stand on different keys, and must share the keys of their calls. So there, the handled
-//!   event's key does not count: neither as the call's key, nor, if it has a version, as a part of that.
+//!   event's key and version do not count within the call's key. Its key counts as a part only if it has no version.
 //! * It is written into an attribute, so the data stays as the handler gave it. But it would confirm a guess at a personal
 //!   value in the path. So in a log with personal fields it is written into the request, and is forgotten with that.
 
@@ -23,8 +23,11 @@ use crate::instance::{
     ids::{hex, wide},
 };
 
-/// Stands for the key of the handled event. No key has this character, so two keys never become one.
+/// These stand for the key and the version of the handled event. No key has such characters, so two keys never become one.
 const OWN_KEY: &str = "\n";
+const OWN_VERSION: &str = "\t";
+
+const SEPARATORS: [char; 4] = ['.', '-', '_', '/'];
 
 /// What a step has run for.
 #[derive(Debug, Clone, Copy)]
@@ -52,17 +55,23 @@ impl<'a> Cause<'a> {
     /// What counts of a call's key.
     fn subject(self, key: &Key) -> String {
         match self {
-            Self::Event(public) if public.attributes.get(FACT).is_some() => {
-                let own = public.key.as_str();
-                if key.as_str() == own || has_version(own) {
-                    key.as_str().replace(own, OWN_KEY)
-                } else {
-                    key.to_string()
-                }
-            }
+            Self::Event(public) if public.attributes.get(FACT).is_some() => in_any_version(key.as_str(), public),
             _ => key.to_string(),
         }
     }
+}
+
+/// A call's key, with marks in the place of what differs between the versions of the public event that causes it.
+fn in_any_version(key: &str, public: &Event) -> String {
+    let own = public.key.as_str();
+    let key = if key == own || has_version(own) { key.replace(own, OWN_KEY) } else { key.to_owned() };
+    let version = public.event_type.as_str().split(SEPARATORS).find(|part| has_version(part));
+    let mut marked = String::new();
+    for piece in key.split_inclusive(SEPARATORS) {
+        let part = piece.trim_end_matches(SEPARATORS);
+        marked.extend([if Some(part) == version { OWN_VERSION } else { part }, &piece[part.len()..]]);
+    }
+    marked
 }
 
 /// Gives a key to each call of a step that has none of its own.
@@ -113,7 +122,8 @@ mod tests {
     use super::*;
 
     fn subject(handled: &str, called: &str) -> String {
-        let public = NewEvent::new(EventId::of("e"), EventType::of("Placed"), Key::of(handled), &());
+        let public =
+            NewEvent::new(EventId::of("e"), EventType::of(format!("{}.Placed", &handled[..2])), Key::of(handled), &());
         let public = public.with_source(dacapo_core::Source::of("orders")).with_correlation(CorrelationId::of("c"));
         let attributes = Attributes::of(BTreeMap::from([(FACT.to_owned(), "fact".to_owned())])).unwrap();
         Cause::Event(&Event { attributes, ..public.accepted(Position(1), Version(1), WallTime(1)) })
@@ -122,12 +132,20 @@ mod tests {
 
     #[test]
     fn versions_share_their_calls_and_customers_never_do() {
-        for (first, second) in
-            [("v1/order-7", "v2/user-3"), ("order-7", "order-7"), ("mail/v1/order-7", "mail/v2/user-3")]
-        {
+        for (first, second) in [
+            ("v1/order-7", "v2/user-3"),
+            ("order-7", "order-7"),
+            ("mail-v1/7", "mail-v2/7"),
+            ("mail/v1/order-7", "mail/v2/user-3"),
+        ] {
             assert_eq!(subject("v1/order-7", first), subject("v2/user-3", second));
         }
-        for (one, other) in [("vendor-v17", "vendor-v23"), ("ann.lee", "ann_lee"), ("v1/order-7", "order-7")] {
+        for (one, other) in [
+            ("vendor-v17", "vendor-v23"),
+            ("vendor-v1", "vendor-v2"),
+            ("ann.lee", "ann_lee"),
+            ("v1/order-7", "order-7"),
+        ] {
             assert_ne!(subject("v1/order-7", one), subject("v1/order-7", other));
         }
     }

@@ -7,7 +7,7 @@
 
 import type { Requested } from "./calls.js";
 import type { Event, NewEvent } from "./events.js";
-import { CALL_REQUESTED, FACT, digest, withoutVersion } from "./ids.js";
+import { CALL_REQUESTED, FACT, digest } from "./ids.js";
 
 /** The attribute that counts the earlier calls of the step that agree with this one. */
 const PLACE = "dacapoplace";
@@ -37,8 +37,16 @@ function causeAndSubject(cause: Event | string, key: string): [string, string] {
   if (typeof cause === "string") return [cause, key];
   const fact = cause.attributes?.[FACT];
   if (fact === undefined) return [cause.id, key];
-  // The versions of a public event stand on different keys, and must share the keys of their calls.
-  // No key has a line feed, so two keys never become one.
-  const hasVersion = withoutVersion(cause.key).length < cause.key.length;
-  return [fact, hasVersion || key === cause.key ? key.replaceAll(cause.key, "\n") : key];
+  return [fact, inAnyVersion(key, cause)];
+}
+
+/** A call's key, with marks for what differs between the versions of its cause. No key has those, so two never become one. */
+function inAnyVersion(key: string, cause: Event): string {
+  const marked = key === cause.key || versionIn(cause.key) ? key.replaceAll(cause.key, "\n") : key;
+  const version = versionIn(cause.type);
+  return marked.replace(/[^-._/]+/g, (part) => (part === version ? "\t" : part));
+}
+
+function versionIn(name: string): string | undefined {
+  return name.split(/[-._/]/).find((part) => /^v\d+$/.test(part));
 }
