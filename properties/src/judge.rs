@@ -10,12 +10,12 @@ use dacapo_core::{
 use serde::Serialize;
 
 use crate::{
-    always::one_key_per_intent::OneKeyPerIntent,
     cluster,
     kinds::Kinds,
     known::Known,
     observer::{Observer, bus_observers},
     of_programs,
+    one_key_per_intent::OneKeyPerIntent,
     property::{Property, Verdict, Violation},
     renewal::Renewal,
 };
@@ -101,7 +101,7 @@ impl Judge {
         Self { renewal: Renewal::with(spares), ..self }
     }
 
-    /// The same, which also demands [one key for each intent](crate::always::one_key_per_intent).
+    /// The same, which also demands [one key for each intent](crate::one_key_per_intent).
     #[doc(hidden)]
     #[must_use]
     pub fn judging_keys(mut self) -> Self {

@@ -30,6 +30,7 @@ pub mod model;
 pub mod observer;
 #[doc(hidden)]
 pub mod of_programs;
+pub mod one_key_per_intent;
 mod operation;
 pub mod property;
 pub mod releases;

@@ -12,7 +12,6 @@ pub mod full_disk_is_answered;
 pub mod lane_order;
 pub mod lanes_are_independent;
 pub mod no_duplicate_processing;
-pub mod one_key_per_intent;
 pub mod one_owner_per_lane;
 pub mod publishing_is_idempotent;
 pub mod rebuild_equals_live;

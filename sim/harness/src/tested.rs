@@ -24,7 +24,7 @@ use dacapo_core::{
     },
     wire::{FromBus, ToBus},
 };
-use dacapo_properties::{Judged, Scenario, ServiceSpec, always::one_key_per_intent::OneKeyPerIntent};
+use dacapo_properties::{Judged, Scenario, ServiceSpec, one_key_per_intent::OneKeyPerIntent};
 use dacapo_service::{
     Method, Route,
     driver::routing::{method_name, resolve},

@@ -2,7 +2,7 @@
 
 use dacapo_core::readable::readable;
 use dacapo_picture::words::count;
-use dacapo_properties::always::one_key_per_intent::PROMISE;
+use dacapo_properties::one_key_per_intent::PROMISE;
 use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
