@@ -37,7 +37,7 @@ pub fn added_to(mut properties: Vec<Box<dyn Property>>, is_strict: bool) -> Vec<
 struct TicksSucceed {
     /// Failures before this time may come from a fault.
     excused_until: Option<Timestamp>,
-    /// The timers that have failed, by service and name.
+    /// The timers of which the log tells, by service and name.
     failed: BTreeMap<(Source, String), Failed>,
     checks: u64,
 }
@@ -46,7 +46,8 @@ struct TicksSucceed {
 enum Failed {
     Excused,
     Since(Moment, Cause),
-    Recovered,
+    /// A tick has succeeded, before or after.
+    NotAlways,
 }
 
 impl TicksSucceed {
@@ -63,7 +64,7 @@ impl TicksSucceed {
             && let Some(timer) = request.route.strip_prefix("timer ")
         {
             self.checks += 1;
-            self.failed.entry((event.source.clone(), timer.to_owned())).and_modify(|it| *it = Failed::Recovered);
+            self.failed.insert((event.source.clone(), timer.to_owned()), Failed::NotAlways);
         }
     }
 }

@@ -52,7 +52,7 @@ def _cause_and_subject(cause: Event | str, key: str) -> tuple[str, str]:
 
 
 def _in_any_version(key: str, public: Event) -> str:
-    """A call's key, with marks for what differs between the versions of its cause. No key has those, so two never become one."""
+    """A call's key, with marks for what differs between the versions of its cause. The keys of one step stay apart."""
     if key == public.key or _version_in(public.key):
         key = key.replace(public.key, "\n")
     version = _version_in(public.type)

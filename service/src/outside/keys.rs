@@ -23,7 +23,7 @@ use crate::instance::{
     ids::{hex, wide},
 };
 
-/// These stand for the key and the version of the handled event. No key has such characters, so two keys never become one.
+/// These stand for the key and the version of the handled event. No key has such characters, so a step's keys stay apart.
 const OWN_KEY: &str = "\n";
 const OWN_VERSION: &str = "\t";
 

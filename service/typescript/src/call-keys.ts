@@ -40,7 +40,7 @@ function causeAndSubject(cause: Event | string, key: string): [string, string] {
   return [fact, inAnyVersion(key, cause)];
 }
 
-/** A call's key, with marks for what differs between the versions of its cause. No key has those, so two never become one. */
+/** A call's key, with marks for what differs between the versions of its cause. The keys of one step stay apart. */
 function inAnyVersion(key: string, cause: Event): string {
   const marked = key === cause.key || versionIn(cause.key) ? key.replaceAll(cause.key, "\n") : key;
   const version = versionIn(cause.type);

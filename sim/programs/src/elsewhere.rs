@@ -15,7 +15,14 @@ pub(crate) mod engine {
     /// There is none.
     pub(crate) struct Engine<S> {
         pub(crate) scenario: S,
+        pub(crate) system: SystemSpec,
         pub(crate) branches: std::sync::Arc<Branches>,
+    }
+
+    pub(crate) mod masking {
+        pub(crate) fn given_secrets(_: &[super::HostSpec], _: &super::Plan) -> std::collections::BTreeSet<String> {
+            unreachable!("there is no engine here, so nobody has its hosts")
+        }
     }
 
     #[derive(Default)]

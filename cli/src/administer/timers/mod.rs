@@ -112,14 +112,17 @@ impl<'a> Concerned<'a> {
         let mut earliest_first: Vec<&Timer> = self.changeable().collect();
         earliest_first.sort_by_key(|timer| timer.due);
         let ids: Vec<_> = earliest_first.iter().map(|timer| timer.id.clone()).collect();
-        let fired_before = self.waiting.fired;
+        self.waiting.fired = Some(Vec::new());
         let mut changer = Changer::new(self.bus, &mut self.waiting, actions);
         let outcome = changer.change_all(terminal, &ids).await;
         changer.print(terminal);
+        if outcome.is_err() {
+            terminal.note("warning: the type has ended, and timers still wait with it; repeat this before they fire. A token must also allow publishing `$Timer*` and the new type");
+        }
         outcome?;
         self.waiting.catch_up(self.bus).await.map_err(told)?;
         self.print(terminal);
-        let fired = self.waiting.fired - fired_before;
+        let fired = self.waiting.fired.iter().flatten().filter(|timer| self.may_change(timer)).count() as u64;
         if fired > 0 {
             let timers = count(fired, "timer has", "timers have");
             terminal.note(format_args!(
@@ -139,10 +142,12 @@ impl<'a> Concerned<'a> {
     }
 
     fn changeable(&self) -> impl Iterator<Item = &Timer> {
-        self.waiting.all().filter(|timer| {
-            let Some(leaving) = self.leaving else { return true };
-            timer.id.source.as_str() == leaving.as_str() || self.takers(&timer.set.event_type).all(|it| it == leaving)
-        })
+        self.waiting.all().filter(|timer| self.may_change(timer))
+    }
+
+    fn may_change(&self, timer: &Timer) -> bool {
+        let Some(leaving) = self.leaving else { return true };
+        timer.id.source.as_str() == leaving.as_str() || self.takers(&timer.set.event_type).all(|it| it == leaving)
     }
 
     async fn moves(

@@ -31,8 +31,8 @@ pub(super) struct Waiting<'a> {
     pub(super) followed: BTreeSet<EventType>,
     read_through: Position,
     timers: BTreeMap<TimerId, Timer>,
-    /// How many have fired, as far as the log is read.
-    pub(super) fired: u64,
+    /// Those that have fired since it was asked to keep them.
+    pub(super) fired: Option<Vec<Timer>>,
 }
 
 impl Types<'_> {
@@ -47,7 +47,7 @@ impl Types<'_> {
 impl<'a> Waiting<'a> {
     pub(super) fn new(wanted: Types<'a>) -> Self {
         let followed = [timer::SET, timer::CANCELLED, timer::FAILED].map(EventType::of).into();
-        Self { wanted, followed, read_through: Position::ZERO, timers: BTreeMap::new(), fired: 0 }
+        Self { wanted, followed, read_through: Position::ZERO, timers: BTreeMap::new(), fired: None }
     }
 
     pub(super) fn all(&self) -> impl Iterator<Item = &Timer> {
@@ -93,8 +93,10 @@ impl<'a> Waiting<'a> {
                 self.timers.insert(id.clone(), Timer { id, due, set, request: event });
             }
             _ => {
-                let has_waited = self.timers.remove(&id).is_some();
-                self.fired += u64::from(has_waited && !timer::is_request(&event.event_type));
+                let ended = self.timers.remove(&id).filter(|_| !timer::is_request(&event.event_type));
+                if let Some(fired) = &mut self.fired {
+                    fired.extend(ended);
+                }
             }
         }
     }

@@ -128,7 +128,7 @@ fn differing(run: &Played, ruling: &Ruling) -> Vec<Differing> {
 /// Whether a secret is a plain word, or names a table or a column. Any other is data wherever it shows, as a token is.
 fn may_be_name(secret: &str, run: &Played) -> bool {
     let mut tables = run.readings.iter().flat_map(|reading| &reading.tables);
-    !is_distinctive(secret)
+    (!is_distinctive(secret) && secret.contains(char::is_alphabetic))
         || tables.any(|table| table.name == secret || table.columns.iter().any(|it| it.name == secret))
 }
 
