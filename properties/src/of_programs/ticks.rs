@@ -1,7 +1,7 @@
 //! A timer at intervals whose ticks always fail. Only strict campaigns demand this; others warn of each failure.
 //!
 //! A program may fail for a while because of what it calls. So a timer breaks the promise only if it has reported an error or a
-//! refusal that no fault excuses, and none of its ticks has taken effect since its first report. An instance keeps the first
+//! refusal that no fault excuses, and none of its ticks has taken effect. An instance keeps the first
 //! tick that succeeds after a failure, even if that does nothing.
 
 use std::collections::BTreeMap;
