@@ -32,7 +32,7 @@ use std::{
 };
 
 use dacapo_core::{
-    Event, EventType, Position, Term,
+    Event, EventType, Position, ServiceName, Term,
     bookkeeping::CALL_REQUESTED,
     personal::Salts,
     store::{Commit, Completion, LaneChange, Recovered, ServiceRecord, Store, StoreError},
@@ -84,6 +84,8 @@ pub struct Summary {
     pub gaps: u64,
     /// Deliveries of which an export does not show whether they were handled, by the types of their events.
     pub in_doubt: BTreeMap<EventType, u64>,
+    /// Services that are newer than the backup, and of which an export may not show all types.
+    pub may_lack_types: Vec<ServiceName>,
 }
 
 /// Appends what the former log has and the store lacks. `recovered` is from the store's last recovery. `go_on` is told
@@ -103,6 +105,7 @@ pub fn bring_back(
     values::protect(store, &mut placed.missing, salts)?;
     let mut rows = Vec::new();
     let services = services::follow(store, recovered, former, &placed, &mut rows)?;
+    summary.may_lack_types = services.iter().filter(|it| it.may_lack_types).map(|it| it.record.name.clone()).collect();
     summary.in_doubt = handled::carry_over(store, &services, former, (&placed, scope), &mut rows)?;
 
     let term = pass_term(store, recovered.term, former.term)?;

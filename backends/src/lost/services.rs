@@ -1,9 +1,13 @@
 //! Services that have registered since the backup, or have changed their types.
+//!
+//! A registration does not list its types, and an instance that adds one gets only its later events. So with an export, a new
+//! courier gets the type of its calls. Any other new service gets the types that had an effect, and the operator is told.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use dacapo_core::{
     Event, EventType, Key, Position, ServiceName, Version,
+    bookkeeping::CALL_REQUESTED,
     store::{LaneChange, LaneRecord, Reader, Recovered, ServiceRecord, StoreError, Taken},
 };
 
@@ -21,6 +25,8 @@ pub(super) struct Service {
     /// What it takes in the backup.
     pub(super) types_before: Vec<Taken>,
     pub(super) lanes: BTreeMap<Key, LaneRecord>,
+    /// It may have taken further types.
+    pub(super) may_lack_types: bool,
 }
 
 /// The service that an event of the bus is about.
@@ -40,8 +46,10 @@ pub(super) fn follow(
     for record in &recovered.services {
         let lanes = recovered.lanes.iter().filter(|lane| lane.service == record.name);
         let lanes = lanes.map(|lane| (lane.key.clone(), lane.clone())).collect();
-        services
-            .insert(record.name.clone(), Service { record: record.clone(), types_before: record.types.clone(), lanes });
+        services.insert(
+            record.name.clone(),
+            Service { record: record.clone(), types_before: record.types.clone(), lanes, may_lack_types: false },
+        );
     }
     for event in placed.missing.iter().filter(|it| matches!(it.event_type.as_str(), REGISTERED | TYPES_CHANGED)) {
         let Some(name) = service_of(event).and_then(|name| ServiceName::new(name).ok()) else { continue };
@@ -49,12 +57,16 @@ pub(super) fn follow(
             record: ServiceRecord { name: name.clone(), types: Vec::new(), frontier: recovered.position },
             types_before: Vec::new(),
             lanes: BTreeMap::new(),
+            may_lack_types: false,
         });
         let change = Change::of(event);
         let types = if let Some(last) = former.services.iter().find(|service| service.name == name) {
             last.types.iter().map(|it| (it.event_type.clone(), placed.end_at(it.since))).collect()
         } else if event.event_type.as_str() == REGISTERED {
-            let handled = types_handled_by(&name, store, former)?;
+            let mut handled = types_handled_by(&name, store, former)?;
+            let calls = type_of_calls(&name, recovered, former).filter(|calls| handled.iter().all(|it| it == calls));
+            service.may_lack_types = calls.is_none();
+            handled.extend(calls);
             handled.into_iter().map(|event_type| (event_type, change.since(event.position))).collect()
         } else {
             let before = service.record.types.iter().map(|it| (it.event_type.clone(), it.since)).collect();
@@ -81,7 +93,16 @@ impl Service {
     }
 }
 
-/// A registration does not list its types, so an export shows only those that had an effect. An instance adds the others.
+/// The type that it takes, if it is named as the courier of another service.
+fn type_of_calls(courier: &ServiceName, recovered: &Recovered, former: &Former<'_>) -> Option<EventType> {
+    let in_backup = recovered.services.iter().map(|service| service.name.as_str());
+    let mut callers = in_backup.chain(former.events.iter().filter_map(|event| service_of(event)));
+    let has_caller =
+        callers.any(|caller| courier.as_str().strip_prefix(caller).is_some_and(|rest| rest.starts_with('.')));
+    EventType::new(format!("{CALL_REQUESTED}{courier}")).ok().filter(|_| has_caller)
+}
+
+/// The types of the events whose handling had an effect.
 fn types_handled_by(
     service: &ServiceName,
     store: &mut dyn Reader,

@@ -196,3 +196,20 @@ fn an_export_leaves_in_doubt_what_follows_the_last_effect_of_a_lane() {
     let summary = Log::backup().bring_back(&mut former, Origin::Export, Scope::Everything).unwrap().unwrap();
     assert_eq!((summary.completions, summary.in_doubt), (4, [(EventType::of("Due"), 1)].into()));
 }
+
+#[test]
+fn from_an_export_a_new_courier_takes_its_open_calls_and_another_new_service_is_named() {
+    let (mut restored, mut log) = (Log::backup().store, Log::backup());
+    let due = log.last();
+    log.register("billing.bank", CALL);
+    log.register("mails", "Due");
+    log.handle("billing", &due, CALL, &json!({ "call": { "request": { "path": "/charges" } } }));
+    let recovered = restored.recover().unwrap();
+    let mut former = Former::of_export(log.events.into_iter().map(Ok), &mut restored).unwrap();
+    let how = (Scope::Everything, Salts::default());
+    let summary = bring_back(&mut restored, &recovered, &mut former, how, &mut |_| true).unwrap().unwrap();
+    assert_eq!(summary.may_lack_types, [ServiceName::of("mails")]);
+    let courier =
+        restored.recover().unwrap().services.into_iter().find(|it| it.name.as_str() == "billing.bank").unwrap();
+    assert_eq!(courier.types, [Taken { event_type: EventType::of(CALL), since: Position::ZERO }]);
+}

@@ -196,6 +196,13 @@ fn print(terminal: &Terminal, summary: &Summary, last: Option<&Event>) {
             types.join(", ")
         ));
     }
+    for service in &summary.may_lack_types {
+        let name = crate::sim_command::word(service);
+        terminal.aside(format_args!(
+            "warning: {service} is newer than the backup, and an export shows only the types that it has handled with an effect; \
+             it misses the waiting events of any other, until you run `dacapo types {name} --from-beginning TYPE` on the started bus"
+        ));
+    }
     if summary.calls_left_out > 0 {
         terminal.aside(format_args!(
             "warning: the log does not know {} of the former one, and handlers may decide otherwise now; reconcile with \
