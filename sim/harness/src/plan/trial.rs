@@ -144,7 +144,7 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 
 impl Trial {
     /// The revision of new trials.
-    pub const REVISION: u32 = 1;
+    pub const REVISION: u32 = 2;
 
     /// In how many ways a race is timed.
     pub const SCHEDULES: usize = 6;
