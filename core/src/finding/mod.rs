@@ -62,6 +62,8 @@ pub enum TrialKind {
     Twice,
     /// Two webhooks come in the other order.
     Swapped,
+    /// The test runs calmly, with one change that must not matter.
+    Circumstance,
 }
 
 impl Finding {
@@ -112,7 +114,7 @@ impl TrialKind {
     pub const fn is_race(self) -> bool {
         match self {
             Self::Timing | Self::Hold | Self::SlowCall | Self::Delay | Self::Twice | Self::Swapped => true,
-            Self::Strike | Self::Unavailable | Self::Silence => false,
+            Self::Strike | Self::Unavailable | Self::Silence | Self::Circumstance => false,
         }
     }
 }

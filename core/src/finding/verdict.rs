@@ -30,6 +30,15 @@ pub enum Verdict {
     BookkeepingDiffers,
     RepairedLater,
     FailureIsRecorded,
+    AgainAsOnce,
+    ReadsAreFresh,
+    RecoversFromBurst,
+    RestartIsHarmless,
+    RecoversFromOutage,
+    WorksHoursLater,
+    ReplicasAgree,
+    ReplicasDiffer,
+    MailedAgain,
 }
 
 /// What a verdict means for a campaign.
@@ -70,6 +79,24 @@ impl Verdict {
             Self::CallTimesOut => ("call_times_out", "a call to a silent provider is given up within 2 minutes"),
             Self::NoCallDropped => ("no_call_dropped", "a call that fails is repeated, or its failure shows"),
             Self::StartsAgain => ("starts_again", "a program that was stopped can start again"),
+            Self::AgainAsOnce => {
+                ("again_as_once", "a request that names its intent has its effect once, also if it is sent again")
+            }
+            Self::ReadsAreFresh => {
+                ("reads_are_fresh", "a read shows a change, also if it was sent before that change too")
+            }
+            Self::RecoversFromBurst => ("recovers_from_burst", "a service works again after many requests at once"),
+            Self::RestartIsHarmless => (
+                "restart_is_harmless",
+                "the restart of an idle program repeats nothing, adds nothing and breaks nothing",
+            ),
+            Self::RecoversFromOutage => {
+                ("recovers_from_outage", "a service works again once its database, cache or broker is back")
+            }
+            Self::WorksHoursLater => ("works_hours_later", "requests still work after hours without any"),
+            Self::ReplicasAgree => ("replicas_agree", "two replicas give the same results as one"),
+            Self::ReplicasDiffer => ("replicas_differ", "a second replica would change the results"),
+            Self::MailedAgain => ("mailed_again", "a request that is sent again sends its mail again"),
             Self::MendedByRetry => ("mended_by_retry", "a request stays half done until it is sent again"),
             Self::AnswersOnly => {
                 ("answers_only", "racing requests get other responses than in turn, but no read differs")
@@ -96,6 +123,20 @@ impl Verdict {
                 "the application reacts to a failed call, and no calm run can tell whether that is right",
             ),
         }
+    }
+
+    /// Whether it is the property of a circumstance.
+    pub const fn is_of_circumstance(self) -> bool {
+        matches!(
+            self,
+            Self::AgainAsOnce
+                | Self::ReadsAreFresh
+                | Self::RecoversFromBurst
+                | Self::RestartIsHarmless
+                | Self::RecoversFromOutage
+                | Self::WorksHoursLater
+                | Self::ReplicasAgree
+        )
     }
 
     /// Whether it says that its trial could not see what it was to test.

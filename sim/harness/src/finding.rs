@@ -40,7 +40,7 @@ use crate::{
 const OTHERS: &str = "";
 
 /// The worst first: data that is lost or wrong, then a service that fails, then a single request that does.
-const BY_HARM: [&str; 12] = [
+const BY_HARM: [&str; 19] = [
     "confirmed_is_done",
     "all_or_nothing",
     "as_if_in_turn",
@@ -48,7 +48,14 @@ const BY_HARM: [&str; 12] = [
     "twice_as_once",
     "in_any_order",
     "one_is_refused",
+    "again_as_once",
+    "restart_is_harmless",
+    "replicas_agree",
+    "reads_are_fresh",
     "works_again",
+    "recovers_from_outage",
+    "recovers_from_burst",
+    "works_hours_later",
     OTHERS,
     "no_call_dropped",
     "no_error_in_race",

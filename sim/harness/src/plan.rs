@@ -6,6 +6,7 @@
 
 mod aim;
 mod behaviour;
+mod circumstance;
 mod date;
 mod details;
 mod fields;
@@ -29,6 +30,7 @@ use serde::{Deserialize, Serialize};
 pub use self::{
     aim::{Aim, Hold, Step},
     behaviour::{Behaviour, REVISION},
+    circumstance::Circumstance,
     date::{parse_date, show_date},
     details::{BringsBack, PlanDetails},
     fields::{FieldClass, FieldPath, FieldRule, FieldScope, PathStep, WordForm},

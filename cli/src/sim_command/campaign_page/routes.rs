@@ -7,12 +7,13 @@ use maud::{Markup, html};
 use super::{CampaignPage, findings};
 
 /// The columns: the kind, its name, and what its trials do.
-const KINDS: [(TrialKind, &str, &str); 5] = [
+const KINDS: [(TrialKind, &str, &str); 6] = [
     (TrialKind::Hold, "Holds", "one step waits while a rival is served"),
     (TrialKind::Timing, "Timings", "two requests start together"),
     (TrialKind::Strike, "Strikes", "a host is killed or loses power, or a reply is lost"),
     (TrialKind::Provider, "Providers", "a call to a provider fails or is slow"),
     (TrialKind::Webhook, "Webhooks", "a webhook comes twice or out of order"),
+    (TrialKind::Circumstance, "Circumstances", "one thing is as in production, such as a second click or a restart"),
 ];
 
 /// The labels of the learned lines that name something as left out, each with what that means.

@@ -5,6 +5,8 @@ use std::fmt;
 use dacapo_core::{NodeName, Timestamp};
 use serde::{Deserialize, Serialize};
 
+use super::Circumstance;
+
 /// What is done to the tried requests of a [`Trial`](super::Trial).
 #[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -21,6 +23,8 @@ pub enum Aim {
     Twice { is_named: bool },
     /// Two webhooks come in the other order.
     Swapped { is_named: bool },
+    /// The test runs calmly, with this one change.
+    Circumstance(Circumstance),
 }
 
 /// A step that waits while a rival is served.
@@ -58,6 +62,7 @@ impl Aim {
     /// The error completes a sentence about the trial.
     pub(super) fn check(&self, tried: &[u32], hosts: &[NodeName]) -> Result<(), String> {
         let steps: Vec<&Step> = match (self, tried) {
+            (Self::Circumstance(circumstance), _) => return circumstance.check(tried, hosts),
             (Self::Hold(hold), _) if hold.lead_us > Self::LEAD_MAX_US => {
                 return Err(format!("holds a step too long; use a `lead_us` of at most {}", Self::LEAD_MAX_US));
             }
@@ -87,6 +92,7 @@ impl fmt::Display for Aim {
             Self::Silence(step) => write!(f, "{step} gets no response"),
             Self::Twice { .. } => f.write_str("the webhook comes twice"),
             Self::Swapped { .. } => f.write_str("the webhooks come in the other order"),
+            Self::Circumstance(circumstance) => circumstance.fmt(f),
         }
     }
 }
@@ -120,6 +126,10 @@ mod tests {
         let held = |lead_us| Aim::Hold(Hold { lead_us, ..Hold::of(step("app-0", 1)) });
         for (aim, tried, is_valid) in [
             (held(0), &[1][..], true),
+            (Aim::Circumstance(Circumstance::Burst), &[1], true),
+            (Aim::Circumstance(Circumstance::Burst), &[1, 1], false),
+            (Aim::Circumstance(Circumstance::Restart { host: NodeName::of("app-1") }), &[1], false),
+            (Aim::Circumstance(Circumstance::HoursPass { us: u64::MAX }), &[1], false),
             (held(Aim::LEAD_MAX_US), &[1, 2], true),
             (held(u64::MAX), &[1, 2], false),
             (Aim::Silence(step("app-0", 1)), &[1], true),

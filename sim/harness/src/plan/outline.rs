@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use dacapo_core::{details::Details, finding::TrialKind};
 use serde::{Deserialize, Serialize};
 
-use super::{Aim, Plan, Trial};
+use super::{Aim, Circumstance, Plan, Trial};
 
 /// The fields of a [`Trial`] that reports and saved bugs ask for.
 #[doc(hidden)]
@@ -55,6 +55,10 @@ impl TrialOutline {
         kind_of(self.aim.as_ref(), &self.tried)
     }
 
+    pub const fn circumstance(&self) -> Option<&Circumstance> {
+        if let Some(Aim::Circumstance(circumstance)) = &self.aim { Some(circumstance) } else { None }
+    }
+
     /// The route of the second tried request.
     pub fn rival(&self) -> Option<&String> {
         let id = *self.tried.get(1)?;
@@ -80,5 +84,6 @@ fn kind_of(aim: Option<&Aim>, tried: &[u32]) -> TrialKind {
         Some(Aim::Silence(_)) => TrialKind::Silence,
         Some(Aim::Twice { .. }) => TrialKind::Twice,
         Some(Aim::Swapped { .. }) => TrialKind::Swapped,
+        Some(Aim::Circumstance(_)) => TrialKind::Circumstance,
     }
 }

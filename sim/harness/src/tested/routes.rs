@@ -65,6 +65,7 @@ pub enum TrialKind {
     Provider,
     Strike,
     Webhook,
+    Circumstance,
 }
 
 /// A route, as a page shows it.
@@ -84,6 +85,7 @@ impl From<finding::TrialKind> for TrialKind {
             Kind::SlowCall | Kind::Unavailable | Kind::Silence => Self::Provider,
             Kind::Strike => Self::Strike,
             Kind::Twice | Kind::Swapped => Self::Webhook,
+            Kind::Circumstance => Self::Circumstance,
         }
     }
 }

@@ -1,5 +1,6 @@
 //! What the customers do in a trial or in one of its calm runs, and what they hear.
 
+mod circumstance;
 mod evidence;
 mod footprint;
 pub(crate) mod markup;
@@ -113,6 +114,8 @@ pub(crate) enum Way {
     /// It is lost on its way, and retried.
     Lost,
     Omitted,
+    /// A run that a circumstance makes for comparison, by a number of its own.
+    Control(u8),
 }
 
 /// An answer in a run.
@@ -189,12 +192,16 @@ impl Script {
         writer.send_all(Part::Before, &trial.before);
         writer.pause();
         writer.moves.extend(writer.is_current().then_some(Move::BranchPoint));
+        let circumstance = trial.circumstance().filter(|_| matches!(way, Way::AsTried | Way::Control(_)));
         if let [first, second] = trial.tried[..] {
             writer.pair([first, second], way, rest_us);
         } else {
-            writer.single(trial.tried[0], way, rest_us);
+            writer.single(trial.tried[0], if circumstance.is_some() { Way::InTurn(&[0]) } else { way }, rest_us);
         }
         writer.later_requests();
+        if let Some(circumstance) = circumstance {
+            writer.add_circumstance(circumstance, way);
+        }
         staged(Self(writer.moves), trial)
     }
 

@@ -4,6 +4,7 @@
 //! The steps are `record`, `learn`, `choose`, `compare` and `judge`. `runner` carries out a trial, and `runs` all calm runs.
 
 mod choose;
+mod circumstances;
 mod compare;
 pub(crate) mod judge;
 mod learn;

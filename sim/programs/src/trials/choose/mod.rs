@@ -20,8 +20,8 @@
 //! strikes and providers; the other trials need none.
 //!
 //! First each target has the likeliest race with its copy, which finds most. Then the routes take turns, each with its likeliest
-//! trial that is left (`order`). Untested routes come last. A calm run is made only when the next trial needs it, so a long test has
-//! its first findings early. The numbers depend on nothing but the test, the programs and the faults.
+//! trial that is left (`order`). Untested routes follow, and `circumstances` come last. A calm run is made only when the next trial
+//! needs it, so a long test has its first findings early. The numbers depend on nothing but the test, the programs and the faults.
 //!
 //! Every kind of trial has a limit for each target or route, so their number is linear in the test. [`Suite::left_out`] tells
 //! what lay beyond.
@@ -37,7 +37,7 @@ mod races;
 mod second_object;
 pub(super) mod slice;
 pub(super) mod strikes;
-mod survey;
+pub(super) mod survey;
 pub(super) mod targets;
 mod webhooks;
 
@@ -48,7 +48,10 @@ use std::{
     time::Duration,
 };
 
-use dacapo_harness::{Family, Plan, Profile, cast, plan::Trial};
+use dacapo_harness::{
+    Family, Plan, Profile, cast,
+    plan::{Aim, Trial},
+};
 use dacapo_picture::words::count;
 
 use self::{
@@ -63,6 +66,7 @@ use self::{
 };
 use super::{
     Test,
+    circumstances::{self, Ground},
     learn::{Learned, listed},
     record::{
         cases::{Checker, Kept},
@@ -109,6 +113,8 @@ struct Backlog {
     /// One for each route. The first has its turn.
     tested: VecDeque<Queue<Entry>>,
     untested: VecDeque<Draft>,
+    /// They are chosen when all other trials have their numbers.
+    circumstances: Option<VecDeque<Draft>>,
     beyond_limits: usize,
     variants_left_out: usize,
     /// Why calm runs with rivals have failed.
@@ -235,6 +241,7 @@ impl Suite {
         let backlog = lock(self.backlog.get()?);
         let waiting = || backlog.tested.iter().flat_map(Queue::items);
         let all = self.targets.len() + lock(&self.numbered).len() + waiting().count() + backlog.untested.len();
+        let all = all + backlog.circumstances.as_ref()?.len();
         waiting().all(|entry| matches!(entry, Entry::Ready(_))).then_some(all as u64)
     }
 
@@ -300,6 +307,12 @@ impl Suite {
                 trial.asks_one_instance = instances > 1 && TIMINGS_OF_THREADS.contains(&nth);
             }
             Form::Aim(aim) => trial.aim = Some(aim),
+            Form::Circumstance { circumstance, faults, lasting_us } => {
+                trial.aim = Some(Aim::Circumstance(circumstance));
+                plan.mask.extend(faults.iter().map(|fault| (fault.family, 1)));
+                plan.faults.extend(faults);
+                plan.settings.duration_us = lasting_us.unwrap_or(plan.settings.duration_us);
+            }
             Form::Strike(strike) => {
                 plan.mask.insert(strike.family, 1);
                 plan.faults.push(strike);
@@ -353,7 +366,17 @@ impl Suite {
                 }
             }
         }
-        backlog.untested.pop_front()
+        backlog
+            .untested
+            .pop_front()
+            .or_else(|| backlog.circumstances.get_or_insert_with(|| self.circumstances()).pop_front())
+    }
+
+    fn circumstances(&self) -> VecDeque<Draft> {
+        let Surveyor { runs, blank, learned } = &self.surveyor;
+        let surveys = (0..self.targets.len()).filter_map(|target| self.survey(target).ok()).collect();
+        let ground = Ground { learned, runs, blank, allowed: &self.allowed, surveys };
+        circumstances::choose(&ground).into_iter().map(Draft::from).collect()
     }
 
     /// Surveys all targets, and lines up the trials of each route.

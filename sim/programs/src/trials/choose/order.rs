@@ -7,8 +7,10 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use dacapo_harness::{
     Fault,
-    plan::{Aim, Hold, Trial},
+    plan::{Aim, Circumstance, Hold, Trial},
 };
+
+use crate::trials::circumstances::Proposal;
 
 /// A trial without its number. Many share their requests, and so their calm runs.
 #[derive(Debug, Clone)]
@@ -24,6 +26,11 @@ pub(super) enum Form {
     Timing(usize),
     Aim(Aim),
     Strike(Fault),
+    Circumstance {
+        circumstance: Circumstance,
+        faults: Vec<Fault>,
+        lasting_us: Option<u64>,
+    },
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -53,6 +60,12 @@ pub(super) struct Queue<T> {
 impl From<Hold> for Form {
     fn from(hold: Hold) -> Self {
         Self::Aim(Aim::Hold(hold))
+    }
+}
+
+impl From<Proposal> for Draft {
+    fn from(Proposal { trial, circumstance, faults, lasting_us }: Proposal) -> Self {
+        Self { trial: Arc::new(trial), form: Form::Circumstance { circumstance, faults, lasting_us } }
     }
 }
 

@@ -31,11 +31,11 @@ pub(super) struct Surveyor {
 }
 
 /// What calm runs show of one request.
-pub(super) struct Survey {
+pub(in crate::trials) struct Survey {
     /// It tries that request alone.
-    pub(super) trial: Trial,
-    pub(super) footprint: Footprint,
-    pub(super) moments: Vec<Moment>,
+    pub(in crate::trials) trial: Trial,
+    pub(in crate::trials) footprint: Footprint,
+    pub(in crate::trials) moments: Vec<Moment>,
 }
 
 impl Surveyor {

@@ -36,7 +36,7 @@ pub(super) mod tests;
 use std::collections::BTreeSet;
 
 pub(super) use self::{
-    difference::{CallExcess, Difference, Origin},
+    difference::{CallExcess, Change, Difference, Origin},
     places::wrong_values,
     rules::Rules,
 };

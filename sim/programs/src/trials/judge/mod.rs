@@ -10,6 +10,7 @@
 //! | race | both orders; without a racer that was refused; the rival before the background work; an order that looks as soon as the race | `race` |
 //! | webhook | sent once, or in the test's order | `race` |
 //! | strike, failing provider, delay | carried out, if confirmed; else lost or unanswered, and then retried | `strike` |
+//! | circumstance | the same requests without it | `circumstances` |
 //!
 //! A response with a good status is a refusal only if its structure differs from the calm confirmation, and a baseline without
 //! that request explains the run.
@@ -38,7 +39,7 @@ mod strike;
 #[cfg(test)]
 mod tests;
 mod verdict;
-mod weight;
+pub(super) mod weight;
 
 use std::{
     collections::BTreeSet,
@@ -59,6 +60,7 @@ pub use self::verdict::{ALL_TRIAL_PROPERTIES, TRIAL_PROPERTIES};
 use self::{story::Story, verdict::severity_of};
 use super::{
     choose::strikes,
+    circumstances,
     compare::{Difference, Rules, wrong_values},
     learn::variation,
     runs::Runs,
@@ -69,7 +71,7 @@ use crate::{
 };
 
 /// Only the first tried request is sent, or both in the test's order, or both in the other.
-const ONLY_FIRST: Way = Way::InTurn(&[0]);
+pub(super) const ONLY_FIRST: Way = Way::InTurn(&[0]);
 const IN_ORDER: Way = Way::InTurn(&[0, 1]);
 const REVERSED: Way = Way::InTurn(&[1, 0]);
 
@@ -96,7 +98,7 @@ pub(super) struct Examined {
 
 /// The conditions of a run beside a trial.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Conditions {
+pub(super) enum Conditions {
     Calm,
     /// Calm, with another seed, clock and timing.
     Varied,
@@ -108,17 +110,17 @@ enum Conditions {
 }
 
 /// The error says why a calm run has failed.
-type Judgement = Result<Option<Ruling>, String>;
+pub(super) type Judgement = Result<Option<Ruling>, String>;
 
 /// Makes a run with this rest before its look.
-type Play<'a> = &'a dyn Fn(Conditions, Way, u64) -> Result<Arc<Played>, String>;
+pub(super) type Play<'a> = &'a dyn Fn(Conditions, Way, u64) -> Result<Arc<Played>, String>;
 
-struct Judge<'a> {
-    play: Play<'a>,
-    plan: &'a Plan,
-    trial: &'a Trial,
-    rules: Rules,
-    rest_us: u64,
+pub(super) struct Judge<'a> {
+    pub(super) play: Play<'a>,
+    pub(super) plan: &'a Plan,
+    pub(super) trial: &'a Trial,
+    pub(super) rules: Rules,
+    pub(super) rest_us: u64,
 }
 
 /// Judges the run of a trial. The error says which calm run has failed.
@@ -166,7 +168,7 @@ fn excuses_power_cut(plan: &Plan, trial: &Trial) -> bool {
 
 impl Ruling {
     /// One that rests on no comparison.
-    const fn bare(verdict: Verdict) -> Self {
+    pub(super) const fn bare(verdict: Verdict) -> Self {
         Self { verdict, mismatches: Vec::new() }
     }
 
@@ -190,7 +192,7 @@ impl Ruling {
         wrong_values(trial, mismatches.iter().flat_map(|mismatch| &mismatch.differences))
     }
 
-    fn nearest(&self) -> Option<&Mismatch> {
+    pub(super) fn nearest(&self) -> Option<&Mismatch> {
         self.mismatches.iter().min_by_key(|mismatch| mismatch.differences.len())
     }
 }
@@ -214,6 +216,9 @@ impl Judge<'_> {
             examined.noise().extend(self.rules.noise_since(&known));
         }
         let Some(mut ruling) = ruling else { return self.unread_rows(run) };
+        if self.trial.circumstance().is_some() {
+            return Ok(Some(ruling));
+        }
         if excuses_power_cut(self.plan, self.trial) {
             if ruling.verdict.may_mend() {
                 ruling.verdict =
@@ -266,6 +271,9 @@ impl Judge<'_> {
                 TrialKind::Twice | TrialKind::Swapped => self.webhook(run)?,
                 TrialKind::Strike | TrialKind::Delay => self.strike(run)?,
                 TrialKind::Unavailable | TrialKind::Silence => self.failing_provider(run)?,
+                TrialKind::Circumstance => {
+                    circumstances::rule_of(self.trial).map_or(Ok(None), |rule| rule.judge(self, run))?
+                }
             };
             let nearest = ruling.as_ref().and_then(Ruling::nearest).map(|mismatch| mismatch.way);
             let Some(way) = nearest.filter(|way| !varied.contains(way)) else { return Ok(ruling) };
@@ -316,7 +324,7 @@ impl Judge<'_> {
         if self.trial.tried.len() == 2 { Way::InTurn(&[]) } else { Way::Omitted }
     }
 
-    fn calm(&self, way: Way) -> Result<Arc<Played>, String> {
+    pub(super) fn calm(&self, way: Way) -> Result<Arc<Played>, String> {
         (self.play)(Conditions::Calm, way, self.rest_us)
     }
 

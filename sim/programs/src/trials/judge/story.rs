@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use dacapo_core::finding::{Finding, LineKind, Location};
 use dacapo_harness::{
     Plan,
-    plan::{Aim, Hold, Trial},
+    plan::{Aim, Circumstance, Hold, Trial},
     secrets::{is_distinctive, masked},
 };
 use dacapo_picture::detail::meaning::Differing;
@@ -15,6 +15,7 @@ use crate::{
     script::{Heard, Hit, Part, Played, Role, Way},
     trials::{
         choose::strikes,
+        circumstances::{self, Account},
         compare::{Difference, Origin},
     },
 };
@@ -46,9 +47,11 @@ struct Told<'a> {
 pub(super) fn of(plan: &Plan, trial: &Trial, run: &Played, ruling: &Ruling, given: &BTreeSet<String>) -> Story {
     let (verdict, severity) = (ruling.verdict, severity_of(ruling.verdict, trial));
     let tried: Vec<&Heard> = [0, 1].into_iter().flat_map(|n| run.of(Part::Tried(n))).collect();
-    let done = match tried[..] {
+    let account = circumstances::rule_of(trial).map(|rule| rule.tell(trial, run, ruling));
+    let done = match (&tried[..], &account) {
+        (_, Some(Account { done, .. })) => Done { short: done.clone(), long: format!("{done}.") },
         _ if verdict == Verdict::StepIsMissed => done_in_vain(trial),
-        [first, second] => done_to_pair(trial, run, [first, second]),
+        (&[first, second], _) => done_to_pair(trial, run, [first, second]),
         _ => done_to_one(plan, trial, run),
     };
     let mut summary = Vec::new();
@@ -57,6 +60,7 @@ pub(super) fn of(plan: &Plan, trial: &Trial, run: &Played, ruling: &Ruling, give
     story.push(LineKind::DifferencesHeading.line("What followed fits no calm run:"));
     let mut operations: Vec<u64> = tried.iter().map(|heard| heard.operation).collect();
     for Told { condition, differences } in first_differences(trial, run, ruling) {
+        let condition = account.as_ref().map_or(condition, |account| account.otherwise);
         let is_retried = run.of(Part::Retry).next().is_some();
         let framed = |it: &Difference, words: String| format!("{}{words} {condition}", when(it, is_retried));
         summary.extend((summary.len() < 2).then(|| framed(differences[0], differences[0].sentence(&trial.secrets))));
@@ -70,10 +74,13 @@ pub(super) fn of(plan: &Plan, trial: &Trial, run: &Played, ruling: &Ruling, give
             operations.push(operation);
         }
     }
-    if let Some(outcome) = outcome(verdict, run, &tried) {
+    let (own_outcome, pattern) =
+        account.filter(|_| !verdict.is_blind()).map(|it| (it.outcome, it.pattern)).unwrap_or_default();
+    if let Some(outcome) = own_outcome.or_else(|| outcome(verdict, run, &tried)) {
         story.push(LineKind::Difference.line(&outcome));
         summary.push(outcome);
     }
+    story.extend(pattern.map(|pattern| LineKind::Pattern.line(pattern)));
     if matches!(verdict, Verdict::TwiceAsOnce | Verdict::InAnyOrder) && severity == Severity::Warning {
         let route = shlex::try_quote(&trial.route).unwrap_or_default();
         summary.push(format!("if it is a webhook, demand this with --test-webhook {route}"));
@@ -94,7 +101,7 @@ pub(super) fn of(plan: &Plan, trial: &Trial, run: &Played, ruling: &Ruling, give
     for location in finding.differs.iter_mut().flatten() {
         location.mask_data(&|name| masked(name, &trial.secrets));
     }
-    finding.host = host.filter(|_| is_about_host);
+    finding.host = host.filter(|_| is_about_host).or_else(|| trial.circumstance().and_then(Circumstance::host));
     finding.summary = format!("{}; {}", done.short, summary.join("; "));
     finding.story = story;
     Story { finding, steps, differing: differing(run, ruling) }
@@ -264,7 +271,7 @@ fn condition(way: Way, trial: &Trial) -> &'static str {
     match way {
         Way::Lost | Way::Omitted => "if the request never arrives",
         _ if trial.kind() == TrialKind::Delay => "without the delay",
-        Way::AsTried | Way::Unanswered => "if the request is carried out",
+        Way::AsTried | Way::Unanswered | Way::Control(_) => "if the request is carried out",
         _ if trial.tried.len() == 1 => "if the request is carried out",
         Way::BeforeWork => "if the second comes before the background work",
         Way::InTurn([]) => "if neither is sent",

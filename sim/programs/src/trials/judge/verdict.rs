@@ -1,14 +1,14 @@
 //! Which verdicts a trial can get, and how severe each is.
 
 use dacapo_core::finding::{Severity, TrialKind, Verdict};
-use dacapo_harness::plan::{Aim, Trial};
+use dacapo_harness::plan::{Aim, Circumstance, Trial};
 
 use crate::script::Played;
 
 /// A name and its sentence.
 type Words = (&'static str, &'static str);
 
-const PROPERTIES: [Verdict; 11] = [
+const PROPERTIES: [Verdict; 18] = [
     Verdict::AsIfInTurn,
     Verdict::CreatedTwice,
     Verdict::ConfirmedIsDone,
@@ -20,6 +20,13 @@ const PROPERTIES: [Verdict; 11] = [
     Verdict::OneIsRefused,
     Verdict::CallTimesOut,
     Verdict::NoCallDropped,
+    Verdict::AgainAsOnce,
+    Verdict::ReadsAreFresh,
+    Verdict::RecoversFromBurst,
+    Verdict::RestartIsHarmless,
+    Verdict::RecoversFromOutage,
+    Verdict::WorksHoursLater,
+    Verdict::ReplicasAgree,
 ];
 
 /// What trials judge: names and sentences.
@@ -53,9 +60,11 @@ pub(crate) fn checked_properties(trial: &Trial, run: &Played) -> impl Iterator<I
         TrialKind::Silence => &[V::ConfirmedIsDone, V::AllOrNothing, V::WorksAgain, V::CallTimesOut],
         TrialKind::Twice => &[V::TwiceAsOnce],
         TrialKind::Swapped => &[V::InAnyOrder],
+        TrialKind::Circumstance => &[],
     };
-    let is_checked = kind.is_race() || run.struck.is_some();
-    let demanded = judged.iter().filter(|verdict| severity_of(**verdict, trial) == Severity::Violation);
+    let is_checked = kind.is_race() || kind == TrialKind::Circumstance || run.struck.is_some();
+    let judged = judged.iter().copied().chain(trial.circumstance().map(Circumstance::property));
+    let demanded = judged.filter(|verdict| severity_of(*verdict, trial) == Severity::Violation);
     demanded.map(move |verdict| (verdict.words(), is_checked))
 }
 
@@ -72,6 +81,8 @@ pub(super) const fn severity_of(verdict: Verdict, trial: &Trial) -> Severity {
                 Severity::IfStrict
             }
         }
+        _ if verdict.is_of_circumstance() && trial.is_strict => Severity::Violation,
+        _ if verdict.is_of_circumstance() => Severity::IfStrict,
         _ => Severity::Warning,
     }
 }

@@ -20,7 +20,7 @@ use crate::{
 };
 
 /// How well a calm run, or the best of several, explains a trial.
-pub(super) enum Fit<M = Mismatch> {
+pub(in crate::trials) enum Fit<M = Mismatch> {
     /// Wholly, or but for this warning.
     Explains(Option<Ruling>),
     /// With only the differences that count.
@@ -74,7 +74,7 @@ impl Learned {
 
 impl Judge<'_> {
     /// Compares a run with baselines until one explains it wholly.
-    pub(super) fn best_fit(&self, run: &Played, ways: &[Way]) -> Result<Fit<Vec<Mismatch>>, String> {
+    pub(in crate::trials) fn best_fit(&self, run: &Played, ways: &[Way]) -> Result<Fit<Vec<Mismatch>>, String> {
         let (mut warning, mut mismatches) = (None, Vec::new());
         for way in ways {
             match self.fit(run, &*self.calm(*way)?, *way) {
@@ -86,7 +86,7 @@ impl Judge<'_> {
         Ok(if warning.is_some() { Fit::Explains(warning) } else { Fit::Fails(mismatches) })
     }
 
-    pub(super) fn fit(&self, run: &Played, calm: &Played, way: Way) -> Fit {
+    pub(in crate::trials) fn fit(&self, run: &Played, calm: &Played, way: Way) -> Fit {
         let all = self.rules.between(run, calm);
         let repaired = self.repaired_tables(run, calm, &all);
         let with_excuse = |excuse: Option<Verdict>| {
@@ -145,15 +145,15 @@ impl Judge<'_> {
     }
 }
 
-pub(super) const fn is_of_response(difference: &Difference) -> bool {
+pub(in crate::trials) const fn is_of_response(difference: &Difference) -> bool {
     matches!(difference.origin, Origin::Response { .. })
 }
 
 /// None unless it is about a call.
-pub(super) const fn excess_of(difference: &Difference) -> Option<CallExcess> {
+pub(in crate::trials) const fn excess_of(difference: &Difference) -> Option<CallExcess> {
     if let Origin::Call { excess, .. } = difference.origin { Some(excess) } else { None }
 }
 
-fn table_of(difference: &Difference) -> Option<&str> {
+pub(in crate::trials) fn table_of(difference: &Difference) -> Option<&str> {
     if let Origin::Table { name, .. } = &difference.origin { Some(name) } else { None }
 }

@@ -1,0 +1,95 @@
+//! Circumstances: the test runs calmly, with one change that production has and that must not matter.
+//!
+//! Each is a [`Rule`] in a file of its own, which begins with its policy. A rule chooses its trials, judges their runs, and has
+//! the words for its findings. `script::circumstance` has its moves. All else is shared:
+//!
+//! * Such a trial tries one request, so it has the snapshots and calm runs of that request's strikes.
+//! * The number of trials grows with routes or with hosts, and never with their product. Their seeds follow all others.
+//! * Before a difference counts, its calm run is made again with another seed and clock, and what then differs is noise.
+//! * A finding fails only a strict campaign.
+
+use dacapo_harness::{
+    Fault, Plan,
+    plan::{Circumstance, Trial},
+};
+
+use super::{
+    choose::{strikes::Allowed, survey::Survey},
+    judge::{Judge, Judgement, Ruling},
+    learn::Learned,
+    runs::Runs,
+};
+use crate::script::Played;
+
+/// In the order of their seeds.
+const ALL: &[&dyn Rule] = &[];
+
+/// One kind of circumstance.
+pub(super) trait Rule {
+    /// Its trials for a test.
+    fn choose(&self, ground: &Ground<'_>) -> Vec<Proposal>;
+
+    /// What is wrong with the run of one of them.
+    fn judge(&self, judge: &Judge<'_>, run: &Played) -> Judgement;
+
+    /// The words for that.
+    fn tell(&self, trial: &Trial, run: &Played, ruling: &Ruling) -> Account;
+}
+
+/// What is known of a test when its circumstances are chosen.
+pub(super) struct Ground<'a> {
+    pub(super) learned: &'a Learned,
+    pub(super) runs: &'a Runs,
+    pub(super) blank: &'a Plan,
+    pub(super) allowed: &'a Allowed,
+    /// Of each target whose calm runs have succeeded, also if it is untested.
+    pub(super) surveys: Vec<&'a Survey>,
+}
+
+/// A trial of a circumstance, without its number.
+#[derive(Debug, Clone)]
+pub(super) struct Proposal {
+    /// It tries one request, and has no aim yet.
+    pub(super) trial: Trial,
+    pub(super) circumstance: Circumstance,
+    pub(super) faults: Vec<Fault>,
+    /// For how long its run may go on, if that is longer than usual.
+    pub(super) lasting_us: Option<u64>,
+}
+
+/// The words of a finding.
+pub(super) struct Account {
+    /// The rest of a sentence that begins with the tried request, such as `was sent again`. Acceptances need the `was`.
+    pub(super) done: String,
+    /// It follows what a calm run has, such as `if it is sent once`.
+    pub(super) otherwise: &'static str,
+    /// What is wrong, if the differences do not say it.
+    pub(super) outcome: Option<String>,
+    /// The name of the mistake, with its remedy.
+    pub(super) pattern: Option<String>,
+}
+
+/// The trials of all circumstances.
+pub(super) fn choose(ground: &Ground<'_>) -> Vec<Proposal> {
+    ALL.iter().flat_map(|rule| rule.choose(ground)).collect()
+}
+
+/// None unless the trial has a circumstance.
+pub(super) fn rule_of(trial: &Trial) -> Option<&'static dyn Rule> {
+    match trial.circumstance()? {
+        Circumstance::SentAgain => None,
+        Circumstance::ReadsFirst => None,
+        Circumstance::Burst => None,
+        Circumstance::Restart { .. } => None,
+        Circumstance::Away { .. } => None,
+        Circumstance::HoursPass { .. } => None,
+        Circumstance::Replicas { .. } => None,
+    }
+}
+
+impl Proposal {
+    /// One without faults.
+    pub(super) const fn of(trial: Trial, circumstance: Circumstance) -> Self {
+        Self { trial, circumstance, faults: Vec::new(), lasting_us: None }
+    }
+}
