@@ -39,6 +39,8 @@ pub enum Verdict {
     ReplicasAgree,
     ReplicasDiffer,
     MailedAgain,
+    NoErrorInTurn,
+    SessionDiffers,
 }
 
 /// What a verdict means for a campaign.
@@ -97,6 +99,12 @@ impl Verdict {
             Self::ReplicasAgree => ("replicas_agree", "two replicas give the same results as one"),
             Self::ReplicasDiffer => ("replicas_differ", "a second replica would change the results"),
             Self::MailedAgain => ("mailed_again", "a request that is sent again sends its mail again"),
+            Self::NoErrorInTurn => {
+                ("no_error_in_turn", "no request gets a 5xx when requests come one after the other and nothing fails")
+            }
+            Self::SessionDiffers => {
+                ("session_differs", "only a session differs, or a message that it holds for the next page")
+            }
             Self::MendedByRetry => ("mended_by_retry", "a request stays half done until it is sent again"),
             Self::AnswersOnly => {
                 ("answers_only", "racing requests get other responses than in turn, but no read differs")

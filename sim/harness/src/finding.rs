@@ -40,7 +40,7 @@ use crate::{
 const OTHERS: &str = "";
 
 /// The worst first: data that is lost or wrong, then a service that fails, then a single request that does.
-const BY_HARM: [&str; 19] = [
+const BY_HARM: [&str; 20] = [
     "confirmed_is_done",
     "all_or_nothing",
     "as_if_in_turn",
@@ -58,6 +58,7 @@ const BY_HARM: [&str; 19] = [
     "works_hours_later",
     OTHERS,
     "no_call_dropped",
+    "no_error_in_turn",
     "no_error_in_race",
     "call_times_out",
 ];

@@ -1,7 +1,7 @@
 //! The story of a trial: the request, what was done to it, and how a read differs from that of a calm run.
 
 use dacapo_core::{
-    finding::{Finding, Line},
+    finding::{Finding, Line, LineKind},
     trace::{InProgram, Record, What},
 };
 use dacapo_picture::story::lines_of;
@@ -21,7 +21,13 @@ pub(super) fn story(past: &Past<'_>, plan: &Plan) -> Option<Vec<Line>> {
         // The run was stopped at this step, or an earlier release has recorded it.
         None => lines_of(&[&done[..], &difference[..]].concat(), false),
     };
-    story.extend(cause(past, plan)?.lines);
+    let mut lines = cause(past, plan)?.lines;
+    // A finding that knows its pattern needs no guess from the steps.
+    if let Some(pattern) = story.pop_if(|line| line.kind == LineKind::Pattern) {
+        lines.retain(|line| line.kind != LineKind::Pattern);
+        lines.push(pattern);
+    }
+    story.extend(lines);
     Some(story)
 }
 

@@ -49,6 +49,9 @@ pub struct Trial {
     pub aim: Option<Aim>,
     /// Both racers go to one instance, although their service has several.
     pub asks_one_instance: bool,
+    /// The run has so many instances of this service, whatever its program says.
+    #[serde(skip_serializing_if = "is_default")]
+    pub replicas: Option<(ServiceName, u32)>,
     /// Of the first requests, these are repeated after a strike, since a restart ends sessions.
     pub log_ins: BTreeSet<u32>,
     /// The reads that follow, after a rest.
@@ -63,6 +66,9 @@ pub struct Trial {
     /// The tables that some request reads, and that no refused request changes. All others are bookkeeping.
     #[serde(skip_serializing_if = "is_default")]
     pub state_tables: BTreeSet<String>,
+    /// The tables whose rows are found by the cookies of the test. A difference there only warns.
+    #[serde(skip_serializing_if = "is_default")]
+    pub session_tables: BTreeSet<String>,
     /// It is of a strict campaign, in which more findings are violations.
     #[serde(skip_serializing_if = "is_default")]
     pub is_strict: bool,
@@ -86,6 +92,7 @@ pub struct Trial {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
+#[expect(clippy::struct_excessive_bools, reason = "each is a field of the stored format")]
 pub struct TrialRequest {
     /// Its place in the recording, from 1.
     pub id: u32,
@@ -110,6 +117,12 @@ pub struct TrialRequest {
     /// Sending it once more than the test does changes what later requests get.
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_intrusive: bool,
+    /// It shows a page, and changes nothing but the session of its user.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub changes_only_session: bool,
+    /// It is a request of the test with the credentials of another user.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_as_other_user: bool,
     /// It is loaded once, before this request or a later one is sent.
     #[serde(default, skip_serializing_if = "is_default")]
     pub fixture: Option<Fixture>,
@@ -225,6 +238,8 @@ impl TrialRequest {
             work_us: 0,
             is_signed: false,
             is_intrusive: false,
+            changes_only_session: false,
+            is_as_other_user: false,
             fixture: None,
         }
     }

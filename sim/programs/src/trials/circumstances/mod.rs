@@ -65,7 +65,7 @@ pub(super) struct Account {
     pub(super) otherwise: &'static str,
     /// What is wrong, if the differences do not say it.
     pub(super) outcome: Option<String>,
-    /// The name of the mistake, with its remedy.
+    /// The name of the mistake, and a sentence with its remedy, without the last full stop.
     pub(super) pattern: Option<String>,
 }
 

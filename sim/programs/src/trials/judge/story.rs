@@ -80,7 +80,7 @@ pub(super) fn of(plan: &Plan, trial: &Trial, run: &Played, ruling: &Ruling, give
         story.push(LineKind::Difference.line(&outcome));
         summary.push(outcome);
     }
-    story.extend(pattern.map(|pattern| LineKind::Pattern.line(pattern)));
+    story.extend(pattern.map(|pattern| LineKind::Pattern.line(format!("Pattern: {pattern}."))));
     if matches!(verdict, Verdict::TwiceAsOnce | Verdict::InAnyOrder) && severity == Severity::Warning {
         let route = shlex::try_quote(&trial.route).unwrap_or_default();
         summary.push(format!("if it is a webhook, demand this with --test-webhook {route}"));
