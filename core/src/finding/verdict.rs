@@ -41,6 +41,8 @@ pub enum Verdict {
     MailedAgain,
     NoErrorInTurn,
     SessionDiffers,
+    JobRunsOnce,
+    JobIsResumed,
 }
 
 /// What a verdict means for a campaign.
@@ -105,11 +107,13 @@ impl Verdict {
             Self::SessionDiffers => {
                 ("session_differs", "only a session differs, or a message that it holds for the next page")
             }
+            Self::JobRunsOnce => ("job_runs_once", "a scheduled job does each piece of work once"),
+            Self::JobIsResumed => ("job_is_resumed", "a scheduled job that is killed leaves no work half done"),
             Self::MendedByRetry => ("mended_by_retry", "a request stays half done until it is sent again"),
             Self::AnswersOnly => {
                 ("answers_only", "racing requests get other responses than in turn, but no read differs")
             }
-            Self::MendsLate => ("mends_late", "something is wrong after 4 seconds, and right after 2 minutes"),
+            Self::MendsLate => ("mends_late", "something is wrong after 4 seconds, and right after a longer wait"),
             Self::ForgetsAtRestart => {
                 ("forgets_at_restart", "something is kept only in memory, so any restart loses it")
             }

@@ -40,7 +40,7 @@ use crate::{
 const OTHERS: &str = "";
 
 /// The worst first: data that is lost or wrong, then a service that fails, then a single request that does.
-const BY_HARM: [&str; 20] = [
+const BY_HARM: [&str; 22] = [
     "confirmed_is_done",
     "all_or_nothing",
     "as_if_in_turn",
@@ -49,6 +49,8 @@ const BY_HARM: [&str; 20] = [
     "in_any_order",
     "one_is_refused",
     "again_as_once",
+    "job_runs_once",
+    "job_is_resumed",
     "restart_is_harmless",
     "replicas_agree",
     "reads_are_fresh",

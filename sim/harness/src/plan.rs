@@ -28,7 +28,7 @@ use dacapo_properties::{Operation, Scenario};
 use serde::{Deserialize, Serialize};
 
 pub use self::{
-    aim::{Aim, Hold, Step},
+    aim::{Aim, Hold, ScheduledJob, Step},
     behaviour::{Behaviour, REVISION},
     circumstance::Circumstance,
     date::{parse_date, show_date},

@@ -42,6 +42,20 @@ pub struct Hold {
     pub start_of_work: Option<Step>,
 }
 
+/// What a host does by its own timer.
+#[doc(hidden)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct ScheduledJob {
+    /// Its service and its first effects, for people.
+    pub name: String,
+    /// How long after the response it has run in a calm run.
+    pub due_us: u64,
+    /// For how long a held step waits for another run of the job.
+    pub hold_us: u64,
+}
+
 /// A message, or a call on a file, counted from the sending of the first tried request.
 #[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]

@@ -8,7 +8,7 @@ use dacapo_core::ServiceName;
 use dacapo_properties::Scenario;
 use serde::{Deserialize, Serialize};
 
-use super::{Aim, FieldRule, Fixture, Linux, Plan, PlanError, TableRows};
+use super::{Aim, FieldRule, Fixture, Linux, Plan, PlanError, ScheduledJob, TableRows};
 use crate::cast::Cast;
 
 /// How races are timed: `switch_every`, `switch_us` and `file_call_us` of [`Linux`], and [`Trial::gap_us`].
@@ -47,6 +47,9 @@ pub struct Trial {
     /// What is done to the tried requests, if it is neither a timing nor a fault of the plan.
     #[serde(skip_serializing_if = "is_default")]
     pub aim: Option<Aim>,
+    /// The hold or the fault meets this job, for which the first tried request has left work.
+    #[serde(skip_serializing_if = "is_default")]
+    pub job: Option<ScheduledJob>,
     /// Both racers go to one instance, although their service has several.
     pub asks_one_instance: bool,
     /// The run has so many instances of this service, whatever its program says.
@@ -202,6 +205,9 @@ impl Trial {
         }
         if let Some(aim) = &self.aim {
             aim.check(&self.tried, &Cast::of(scenario, 0).instances()).or_else(wrong)?;
+        }
+        if self.job.as_ref().is_some_and(|job| job.due_us.max(job.hold_us) > 24 * PAUSE_MAX_US) {
+            return wrong("waits too long for its job; use a `due_us` and a `hold_us` of at most a day".to_owned());
         }
         self.check_fixtures().or_else(wrong)?;
         let cast = scenario.cast();
