@@ -198,6 +198,7 @@ impl<S: Scenario> Engine<S> {
                     }
                 }
                 Line::Uncompiled(program, path) => crate::prepared::warn_of_uncompiled(&program, &path),
+                Line::Advice(sentence) => crate::prepared::tell_once(&sentence),
                 Line::Refused(sentence) => run.refusals.suspect(sentence),
                 line @ (Line::Packet(..)
                 | Line::Hook(..)

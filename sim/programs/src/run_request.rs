@@ -217,6 +217,8 @@ pub(crate) enum Line {
     Refused(String),
     /// The Python of this program has found no bytecode for many modules, one of them at this path.
     Uncompiled(String, String),
+    /// A sentence that the user is to read once.
+    Advice(String),
     /// The supervisor waits for the person who attends the run.
     Stop(Stop),
     Tables(RawReading),

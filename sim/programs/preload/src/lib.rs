@@ -107,6 +107,7 @@ pub mod message;
 mod musl;
 #[cfg(target_os = "linux")]
 pub mod names;
+mod neighbours;
 #[cfg(target_os = "linux")]
 pub mod observed;
 #[cfg(target_os = "linux")]

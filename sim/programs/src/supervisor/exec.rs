@@ -57,7 +57,7 @@ impl Run<'_> {
         }
     }
 
-    fn life(&self, n: usize) -> Option<&Life> {
+    pub(super) fn life(&self, n: usize) -> Option<&Life> {
         self.hosts[n].process.as_ref().map(|process| process.page.life())
     }
 

@@ -11,7 +11,10 @@ use dacapo_harness::{
 use dacapo_preload::observed::steps::Telling;
 
 use super::{Run, US_NS, host, machines, preparation, process::Code};
-use crate::{assertions, run_request::Audit};
+use crate::{
+    assertions,
+    run_request::{Audit, Task},
+};
 
 /// Why a process stopped whose machine lost its power.
 const POWER_LOST: &str = "its machine lost its power";
@@ -118,6 +121,7 @@ impl Run<'_> {
         self.hosts[n].wakes_ns = u64::MAX;
         self.silent[n] = silent;
         self.network.died(n, silent);
+        self.wake_neighbours(n);
         self.network.exchanges.dies(n, self.now_ns);
         if self.behaviour.linux_network {
             // Its peers hear at once that the system has closed its sockets.
@@ -233,7 +237,7 @@ impl Run<'_> {
         }
         // The customers' process is part of the simulator.
         if let Some(process) = self.hosts[n].process.as_ref().filter(|_| spec.is_some()) {
-            if self.request.prepares() {
+            if self.request.prepares() || matches!(self.request.task, Task::Record) {
                 process.note_inputs();
             }
             if self.second_start.is_some() {

@@ -41,6 +41,9 @@ impl Run<'_> {
             }
             let name = &self.names[n];
             match heard {
+                Heard::Message(Message::Input(path)) if !self.request.prepares() => {
+                    self.looked_at.entry(n).or_default().insert(text(&path).into());
+                }
                 Heard::Message(Message::Input(path)) => self.preparing.inputs.note(&String::from_utf8_lossy(&path)),
                 Heard::Message(Message::Call(call)) => {
                     self.tell(&Line::Call(self.plan_us(), name.clone(), text(&call)))?;

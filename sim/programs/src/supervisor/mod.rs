@@ -15,7 +15,7 @@
 //! | `clients` | what clients are told, and the histories that they print |
 //! | `bus` | the records of the bus, and the programs at the other ends of its connections |
 //! | `phases` | from the start of the programs to the last look of the customers |
-//! | `trial` | the runs of a recorded test |
+//! | `trial`, `builds` | the runs of a recorded test; whether its services have today's code |
 //! | `tables` | the rows of their databases |
 //! | `probing`, `aimed` | what their requests use and call; the step that a trial holds or fails |
 //! | `branching`, `snapshot` | runs that begin alike; a frozen run that goes on many times |
@@ -24,7 +24,7 @@
 //! | `inbox`, `output`, `messages` | what hosts write and send |
 //! | `observed` | what the detail of a report is made from |
 //! | `hold`, `exec` | a run that waits for a person; their command inside a host |
-//! | `machines` | the disks |
+//! | `machines`, `neighbours` | the disks; Unix sockets and pipes between their hosts |
 //! | `recovery` | the time for recovery; restarts during an outage |
 //! | `aims` | faults that wait for a message |
 //! | `linux` | the rules of the system under a program; faults that wait for a call |
@@ -33,6 +33,7 @@
 mod aimed;
 mod aims;
 mod branching;
+mod builds;
 mod bus;
 mod capture;
 mod clients;
@@ -50,6 +51,7 @@ mod linux;
 mod lives;
 mod machines;
 mod messages;
+mod neighbours;
 mod network;
 mod observed;
 mod output;
@@ -178,6 +180,9 @@ struct Run<'a> {
     mail: BTreeSet<usize>,
     network: Network,
     machines: Machines,
+    /// Those whose hosts talk over Unix sockets or pipes.
+    linked_machines: BTreeSet<&'a str>,
+    looked_at: builds::LookedAt,
     tidied_ns: u64,
     /// The time since the programs were first started.
     now_ns: u64,
@@ -225,6 +230,8 @@ impl<'a> Run<'a> {
         let clients = request.system.hosts.iter().enumerate().filter(|(_, spec)| spec.is_client);
         Ok(Self {
             machines: Machines::new(request.plan.seed, request.can_lose_power)?,
+            linked_machines: BTreeSet::new(),
+            looked_at: BTreeMap::new(),
             tidied_ns: 0,
             request,
             specs: &request.system.hosts,
@@ -504,6 +511,7 @@ impl<'a> Run<'a> {
         let horizon_ns = self.horizon_ns(n);
         let Some(turn) = self.turn(n, horizon_ns, has_mail)? else { return Ok(()) };
         self.take_asides(n)?;
+        self.pass_on_touch(n);
         let was_active = self.hosts[n].process.as_ref().is_some_and(process::Process::was_active);
         let has_news = was_active || matches!(turn, Turn::Ended(_));
         if has_news {
@@ -562,6 +570,7 @@ impl<'a> Run<'a> {
         self.hear_last_words(n)?;
         (self.hosts[n].process, self.hosts[n].wakes_ns) = (None, u64::MAX);
         self.network.died(n, false);
+        self.wake_neighbours(n);
         self.network.exchanges.dies(n, self.now_ns);
         if n == self.customers() {
             return match end {
@@ -574,6 +583,7 @@ impl<'a> Run<'a> {
             return Ok(());
         }
         if self.specs[n].is_test {
+            self.check_builds(n)?;
             self.tell_service_disk(&self.specs[n], *end != End::Code(0))?;
             self.end(if matches!(end, End::Code(0)) { Ending::Done } else { Ending::TestFailed(host::describe(end)) });
             return Ok(());

@@ -138,6 +138,9 @@ fn with_path(number: usize, path: &[u8], work: impl FnOnce(&[u8]) -> isize) -> R
     let result = at(&place, (number == nr::BIND).then_some(path), work)?;
     if number == nr::BIND && result == 0 {
         created(&place, marks::mark(&place.upper()), abi::S_IFSOCK, 0o777);
+        life().neighbours.binds(place.name());
+    } else if result >= 0 {
+        life().neighbours.reaches(place.name());
     }
     Ok(result)
 }

@@ -264,6 +264,7 @@ fn opened(fd: i32, path: &[u8], flags: i32) -> Result<(), i32> {
     // Pipes and sockets are no files.
     let is_file = |status: &Status| status.is(abi::S_IFREG) || status.is(abi::S_IFDIR);
     let Some(status) = system::status_of(fd).ok().filter(is_file) else {
+        crate::life::life().neighbours.has_named_pipe.set(true);
         threads::touch_all();
         return Ok(());
     };

@@ -268,6 +268,7 @@ pub fn touch() {
 /// The same for something that other processes may have open, too.
 pub(crate) fn touch_all() {
     touch();
+    life().neighbours.has_touched.set(true);
     life().spread(news::FILES, Some(own()));
 }
 

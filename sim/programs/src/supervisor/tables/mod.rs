@@ -18,6 +18,7 @@ use dacapo_preload::{
 };
 
 use self::link::HostLink;
+pub(super) use self::sharing::binds;
 use super::{Run, host, inbox::Heard};
 use crate::{
     disk::{MachineFiles, Store, Viewer},

@@ -53,7 +53,7 @@ fn service_disk(files: &MachineFiles<'_>, test: &HostSpec, names: &[&Path]) -> O
 }
 
 /// Where a host has files of the real machine, and which.
-fn binds(spec: &HostSpec) -> impl Iterator<Item = (&PathBuf, &PathBuf)> {
+pub(in crate::supervisor) fn binds(spec: &HostSpec) -> impl Iterator<Item = (&PathBuf, &PathBuf)> {
     let mounted = spec.mounts.iter().filter_map(|mount| match &mount.source {
         MountSource::Bind(source) => Some((&mount.target, source)),
         _ => None,
