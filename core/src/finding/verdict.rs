@@ -30,6 +30,7 @@ pub enum Verdict {
     BookkeepingDiffers,
     RepairedLater,
     FailureIsRecorded,
+    NoRowDiffers,
     AgainAsOnce,
     ReadsAreFresh,
     RecoversFromBurst,
@@ -129,6 +130,7 @@ impl Verdict {
             Self::BookkeepingDiffers => {
                 ("bookkeeping_differs", "rows differ in a table that no request reads, or that refused requests change")
             }
+            Self::NoRowDiffers => ("no_row_differs", "no row differs in a table whose reads cannot be seen"),
             Self::RepairedLater => ("repaired_later", "rows are wrong until later requests of the test repair them"),
             Self::FailureIsRecorded => (
                 "failure_is_recorded",

@@ -69,6 +69,9 @@ pub struct Trial {
     /// The tables that some request reads, and that no refused request changes. All others are bookkeeping.
     #[serde(skip_serializing_if = "is_default")]
     pub state_tables: BTreeSet<String>,
+    /// Those of them of which neither traffic nor counters tell whether a request reads them.
+    #[serde(skip_serializing_if = "is_default")]
+    pub doubtful_tables: BTreeSet<String>,
     /// The tables whose rows are found by the cookies of the test. A difference there only warns.
     #[serde(skip_serializing_if = "is_default")]
     pub session_tables: BTreeSet<String>,
