@@ -159,25 +159,23 @@ fn failed_plans(failed: &[&SeedResult]) -> String {
 /// The verdict in a word, and its reason; none if a seed has failed.
 pub(super) fn without_failure(tally: &Tally, info: &CampaignInfo<'_>) -> Option<(&'static str, String)> {
     let seeds = count(tally.passed(), "seed", "seeds");
+    let lenient = tally.tested.routes.lenient_findings();
+    let clean = if lenient.is_some() { "no violation" } else { "every property held" };
     let (held, cut_short) = match tally.cut_short.seeds() {
-        0 => ("every property held", String::new()),
+        0 => (clean, String::new()),
         more => ("nothing new was found", format!("; accepted findings cut {} more short", grouped(more))),
     };
     Some(match info.verdict.conclusion {
         _ if !tally.failed.is_empty() => return None,
         // The rest of the run may fail.
-        Conclusion::Passed if info.ended == CampaignEnd::StepReached => {
-            ("stopped", "every property held until then".to_owned())
-        }
+        Conclusion::Passed if info.ended == CampaignEnd::StepReached => ("stopped", format!("{clean} until then")),
         Conclusion::Passed if tally.is_part => (
             "passed",
-            format!(
-                "every property held in the {seeds} of this partition{cut_short}; `dacapo bugs merge` judges the campaign"
-            ),
+            format!("{clean} in the {seeds} of this partition{cut_short}; `dacapo bugs merge` judges the campaign"),
         ),
         Conclusion::Passed => {
-            let but = tally.tested.routes.lenient_findings().map(|it| format!(", but {it}")).unwrap_or_default();
-            ("passed", format!("every property held in {seeds}{but}{cut_short}"))
+            let but = lenient.map(|it| format!(", but {it}")).unwrap_or_default();
+            ("passed", format!("{clean} in {seeds}{but}{cut_short}"))
         }
         Conclusion::Interrupted => ("interrupted", format!("{held} until then")),
         _ if tally.seeds == 0 && tally.gaps.is_empty() => {

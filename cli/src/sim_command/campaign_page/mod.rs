@@ -133,7 +133,10 @@ impl CampaignPage<'_> {
                 @for sentence in of_review { p.card.warn data-searched { (sentence) } }
                 @for (heading, sentences) in &of_trials { details.card.warn.warning data-searched {
                     summary { (heading) }
-                    @for sentence in sentences { p data-line { (sentence) } }
+                    @for sentence in sentences {
+                        @if sentence.contains('\n') { pre data-line { (sentence) } }
+                        @else { p data-line { (sentence) } }
+                    }
                 } }
             } }
             @if !parked.is_empty() {

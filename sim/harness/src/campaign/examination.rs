@@ -2,7 +2,10 @@
 
 use std::sync::mpsc;
 
-use dacapo_core::trace::{Record, What};
+use dacapo_core::{
+    finding::Line,
+    trace::{Record, What},
+};
 
 use super::{
     pulse::tapped,
@@ -70,7 +73,7 @@ impl Examination<'_> {
         let acceptance = occurrence.as_ref().and_then(|occurrence| self.acceptance_of(plan, outcome, occurrence));
         let mut result = SeedResult { left_out: left_out.to_vec(), ..SeedResult::of(plan, options.engine, outcome) };
         match (violation.zip(occurrence), acceptance) {
-            (None, _) => {}
+            (None, _) => result.local.lenient = tap.lenient(),
             (Some((limit, _)), _) if limit.property == BEYOND_LIMITS => {
                 result.failure = Some(SeedFailure::Undecided(limit.message.clone()));
             }
@@ -100,8 +103,11 @@ impl Examination<'_> {
         if let Some(difference) = &difference {
             (result.failure, result.accepted) = (Some(SeedFailure::Differs(difference::of_seed(difference))), None);
         }
-        if self.telling != Telling::Brief
-            && explains(&result)
+        let is_explained = self.telling != Telling::Brief && explains(&result);
+        if is_explained && result.local.lenient.is_some() {
+            result.local.lenient_story = self.story_if_strict(runner, plan, options)?;
+        }
+        if is_explained
             && let (Some(SeedFailure::Violated(violated)), Some(violation)) = (&mut result.failure, &outcome.violation)
         {
             let run = (outcome, first.calls.detail.as_mut());
@@ -112,6 +118,15 @@ impl Examination<'_> {
             }
         }
         Ok(FinishedRun { result, outcome: first.outcome, difference, calls: first.calls })
+    }
+
+    /// The story that a strict campaign would tell of a trial. It is empty if the finding is accepted.
+    fn story_if_strict(&self, runner: &dyn Runner, plan: &Plan, options: &RunOptions) -> Result<Vec<Line>, PlanError> {
+        let strict = Self { telling: Telling::Story, accepted: self.accepted, ..Examination::PLAIN };
+        let options = RunOptions { engine: options.engine, ..RunOptions::default() };
+        let is_violation = |result: &SeedResult| result.violated().is_some();
+        let run = strict.run_explaining(runner, &plan.clone().with_strict_trial(), &options, &is_violation)?;
+        Ok(run.result.finding.map(|finding| finding.story).unwrap_or_default())
     }
 
     /// The first run, and the records of its faults.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use dacapo_core::finding::Finding;
+use dacapo_core::finding::{Finding, Line, Verdict};
 use dacapo_properties::{Judged, Scenario};
 use serde::{Deserialize, Serialize};
 
@@ -82,6 +82,9 @@ pub(crate) struct Local {
     pub(crate) families: BTreeMap<Family, (u64, u64)>,
     pub(crate) judged: Vec<Judged>,
     trial_kind: Option<TrialKind>,
+    /// The route and the verdict of a finding that fails only a strict campaign, and its story.
+    pub(super) lenient: Option<(String, Verdict)>,
+    pub(super) lenient_story: Vec<Line>,
 }
 
 /// What went wrong in a run.
@@ -167,6 +170,7 @@ impl SeedResult {
         let accepted = self.accepted.as_ref().map(|it| format!("{} (accepted)", it.property));
         let violated = self.violated().map(|it| it.property.clone()).or(accepted);
         self.tested.routes.conclude(self.seed, violated.as_deref());
+        self.tested.routes.set_story(&self.local.lenient_story);
         let has_failed = self.violated().is_some();
         self.tested.routes.count(self.local.trial_kind, has_failed);
         self.tested.calls_differ = calls_differ;
@@ -192,6 +196,12 @@ impl SeedResult {
         let violated = self.violated()?;
         let of_older_journal = || released::finding_with_story(&Plan::from_json(&violated.plan).ok()?, violated);
         self.finding.as_deref().cloned().or_else(of_older_journal)
+    }
+
+    /// The route and the verdict of its finding, if that fails only a strict campaign.
+    #[doc(hidden)]
+    pub const fn lenient_finding(&self) -> Option<&(String, Verdict)> {
+        self.local.lenient.as_ref()
     }
 
     /// Its violation, with what that is known by.
@@ -276,6 +286,7 @@ impl SeedResult {
                 families,
                 judged: outcome.judged.clone(),
                 trial_kind: plan.trial_outline().map(|trial| trial.kind().into()),
+                ..Local::default()
             },
         }
     }

@@ -3,7 +3,7 @@
 use std::sync::mpsc::{self, Receiver};
 
 use dacapo_core::{
-    finding::Finding,
+    finding::{Finding, Severity, Verdict},
     trace::{InProgram, What},
 };
 use dacapo_properties::Scenario;
@@ -84,8 +84,14 @@ impl FindingTap {
         (Self(receiver), options)
     }
 
+    /// The route and the verdict of a finding that would have failed a strict run.
+    pub(crate) fn lenient(&self) -> Option<(String, Verdict)> {
+        let finding = self.0.try_iter().last().filter(|finding| finding.severity == Severity::IfStrict)?;
+        Some((finding.route, finding.verdict))
+    }
+
     /// The finding behind the run's violation. It has no story, since a tap sees that before the run's own tokens are masked.
-    pub(crate) fn of_violation(self, outcome: &Outcome) -> Option<Finding> {
+    pub(crate) fn of_violation(&self, outcome: &Outcome) -> Option<Finding> {
         let property = outcome.violation.as_ref()?.property;
         // A runner may repeat a run, and the last one counts.
         let mut finding = self.0.try_iter().last().filter(|finding| finding.violates(property))?;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use dacapo_core::{
-    finding::{self, Finding, Severity, Verdict},
+    finding::{self, Finding, Line, Severity, Verdict, whole_sentences},
     readable::readable,
     trace::{InProgram, Record, What},
 };
@@ -111,6 +111,45 @@ impl<'a> RouteRow<'a> {
 struct Instance {
     seed: Option<u64>,
     text: String,
+    /// The lines that a strict campaign would print of it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    story: Vec<String>,
+}
+
+impl Instance {
+    /// Its story, or else one sentence.
+    fn told(&self) -> String {
+        let seed = self.seed.map(|seed| format!(" (seed {seed})")).unwrap_or_default();
+        let (first, rest) = self.story.split_first().unwrap_or((&self.text, &[]));
+        let rest = rest.iter().map(|line| readable(line).to_string());
+        [format!("{}{seed}", readable(first))].into_iter().chain(rest).collect::<Vec<_>>().join("\n")
+    }
+}
+
+/// `POST /orders in seed 3, …`
+fn with_seeds<'a>(instances: impl Iterator<Item = (&'a String, &'a Instance)>) -> String {
+    let with_seed = |(about, instance): (&String, &Instance)| match instance.seed {
+        Some(seed) => format!("{} in seed {seed}", readable(about)),
+        None => readable(about).to_string(),
+    };
+    instances.map(with_seed).collect::<Vec<_>>().join(", ")
+}
+
+/// Prints each story. A plain warning is told once, and then only names its other routes.
+fn print_warning(out: &dyn Printer, heading: &str, instances: &BTreeMap<String, Instance>) {
+    out.print(Layout::Sentence, &format!("{} {heading}", out.styled(Style::Strong, &"WARNING")));
+    let mut others = Vec::new();
+    for (nth, (about, instance)) in instances.iter().enumerate() {
+        if nth == 0 || !instance.story.is_empty() {
+            instance.told().lines().for_each(|line| out.print(Layout::Item, &format!("  {line}")));
+        } else {
+            others.push((about, instance));
+        }
+    }
+    if !others.is_empty() {
+        out.print(Layout::Item, &format!("  also {}", with_seeds(others.into_iter())));
+    }
+    out.blank();
 }
 
 impl Routes {
@@ -130,35 +169,27 @@ impl Routes {
         self.routes.iter().map(|(name, route)| RouteRow { name, route })
     }
 
-    /// The heading of each warning, and a sentence for each route or host that has it.
+    /// The heading of each warning, and its lines for each route or host that has it.
     pub fn warnings(&self) -> impl Iterator<Item = (&str, Vec<String>)> {
-        let sentence = |Instance { seed, text }: &Instance| {
-            let seed = seed.map(|seed| format!(" (seed {seed})")).unwrap_or_default();
-            format!("{}{seed}", readable(text))
-        };
-        self.warnings.iter().map(move |(heading, all)| (heading.as_str(), all.values().map(sentence).collect()))
+        self.warnings.iter().map(|(heading, all)| (heading.as_str(), all.values().map(Instance::told).collect()))
     }
 
     /// Prints the table, and then the warnings.
     pub fn print(&self, out: &dyn Printer) {
         self.print_table(out);
-        for (heading, sentences) in self.warnings() {
-            out.print(Layout::Sentence, &format!("{} {heading}", out.styled(Style::Strong, &"WARNING")));
-            for sentence in sentences {
-                out.print(Layout::Item, &format!("  {sentence}"));
-            }
-            out.blank();
+        for (heading, instances) in &self.warnings {
+            print_warning(out, heading, instances);
         }
     }
 
-    /// Prints one line for each warning, which names its routes or hosts with their seeds.
+    /// Prints one line for each warning without a story, which names its routes or hosts with their seeds.
     pub fn print_warnings_briefly(&self, out: &dyn Printer) {
         for (heading, instances) in &self.warnings {
-            let with_seed = |(about, instance): (&String, &Instance)| match instance.seed {
-                Some(seed) => format!("{} in seed {seed}", readable(about)),
-                None => readable(about).to_string(),
-            };
-            let about = instances.iter().map(with_seed).collect::<Vec<_>>().join(", ");
+            if instances.values().any(|instance| !instance.story.is_empty()) {
+                print_warning(out, heading, instances);
+                continue;
+            }
+            let about = with_seeds(instances.iter());
             out.print(Layout::Item, &format!("{} {heading} ({about})", out.styled(Style::Strong, &"WARNING")));
         }
     }
@@ -209,7 +240,10 @@ impl Routes {
             route.findings.extend((finding.severity == Severity::IfStrict).then(|| finding.verdict.name().to_owned()));
         }
         let (heading, about) = Self::warning_of(finding);
-        self.warnings.entry(heading).or_default().insert(about, Instance { seed: None, text: finding.to_string() });
+        self.warnings
+            .entry(heading)
+            .or_default()
+            .insert(about, Instance { seed: None, text: finding.to_string(), story: Vec::new() });
     }
 
     /// The heading of a finding that is no violation, and the route or host that it is about.
@@ -227,6 +261,13 @@ impl Routes {
     pub fn conclude(&mut self, seed: u64, violated: Option<&str>) {
         self.warnings.values_mut().flat_map(BTreeMap::values_mut).for_each(|instance| instance.seed = Some(seed));
         self.routes.values_mut().for_each(|route| route.violations.extend(violated.map(str::to_owned)));
+    }
+
+    /// Gives the finding of its one run a story.
+    pub(crate) fn set_story(&mut self, story: &[Line]) {
+        for instance in self.warnings.values_mut().flat_map(BTreeMap::values_mut) {
+            instance.story = whole_sentences(story).iter().map(Line::to_string).collect();
+        }
     }
 
     /// Counts its one run, if that is a trial.

@@ -2,10 +2,13 @@
 //!
 //! | pattern | evidence |
 //! |---|---|
+//! | deadlock | a database fails a statement with its code for that, and a request fails |
 //! | a job before its commit | a job is queued, and its worker reads a row before the transaction that writes it commits |
 //! | lost update | a value is read, another commits a change of it, and the reader overwrites that. This value is wrong |
 //! | the same in SQLite | two confirmed copies read before one of them changes a value. It stays so, unlike when they come in turn |
 //! | check then insert | two look for a row, miss each other, and insert it. There is a row too many, or one insert fails |
+//! | a lost race for a unique index | one commits to a table, its index refuses the other, and a request fails |
+//! | a stuck job | background work commits a value, a host stops, and nobody changes the row again. This value is wrong |
 //! | a call without an idempotency key | a provider takes the same call twice without a key, and that is one too many |
 //! | several commits | a host stops after one commit of a request and before another to the same store. Both objects are wrong |
 //!
@@ -14,9 +17,12 @@
 
 mod call_without_key;
 mod check_then_insert;
+mod deadlock;
 mod job_before_commit;
 mod lost_update;
 mod several_commits;
+mod stuck_job;
+mod unique_index;
 
 use dacapo_picture::detail::{
     Action, Kind,
@@ -25,7 +31,7 @@ use dacapo_picture::detail::{
 
 use super::{
     Facts,
-    trail::{Touch, Trail, is_same_work, touches},
+    trail::{Touch, Trail, is_own_request, is_same_work, touches},
 };
 
 /// Accesses are compared in threes, so only so many are looked at. Those of what is wrong come first.
@@ -35,12 +41,15 @@ const TOUCHES_MAX: usize = 200;
 type Finder = for<'a> fn(&Evidence<'a, '_>) -> Option<Decision<'a>>;
 
 /// The first that fits is named. Each decides by the meaning of actions, and never by their text.
-const PATTERNS: [Finder; 6] = [
+const PATTERNS: [Finder; 9] = [
+    deadlock::find,
     job_before_commit::find,
     lost_update::find,
     lost_update::find_of_copies,
     check_then_insert::find,
+    unique_index::find,
     call_without_key::find,
+    stuck_job::find,
     several_commits::find,
 ];
 
@@ -168,6 +177,19 @@ impl<'a> Evidence<'a, '_> {
     fn differences(&self, Touch { access, .. }: Touch<'_>) -> Vec<&'a Differing> {
         let object = Some((access.store, access.object.clone()));
         self.facts.past.detail.differing.iter().filter(|it| it.object == object).collect()
+    }
+
+    /// Whether its database has replied with one of these codes.
+    fn has_failed_with(&self, touch: Touch<'_>, codes: &[&str]) -> bool {
+        let error = self.facts.reply(touch.action).filter(|reply| reply.is_error);
+        error.is_some_and(|error| codes.iter().any(|code| error.meaning.content.contains(&format!(" {code}: "))))
+    }
+
+    /// A told request that has got a 5xx.
+    fn failed_request(&self) -> Option<&'a Action> {
+        let requests = self.all().filter_map(|it| self.facts.requests.get(&it.action.request?));
+        let mut sent = requests.flat_map(|request| request.actions.iter().copied()).filter(|it| is_own_request(it));
+        sent.find(|it| self.facts.has_failed(it))
     }
 
     fn is_surplus(&self, touch: Touch<'_>) -> bool {

@@ -1,0 +1,37 @@
+//! Background work marks a row as taken, is cut off, and the mark stays.
+
+use dacapo_picture::detail::{
+    meaning::{Operation, Store},
+    values,
+};
+
+use super::{Decision, Evidence, Touch};
+
+pub(super) fn find<'a>(evidence: &Evidence<'a, '_>) -> Option<Decision<'a>> {
+    let (facts, stop) = (evidence.facts, evidence.stop?);
+    let is_kept = |it: &Touch<'a>| it.changes() && facts.commit_of(it.action).is_some();
+    let is_update = |it: &Touch<'_>| {
+        it.access.store == Store::Table && matches!(it.access.operation, Operation::Overwrite | Operation::Change)
+    };
+    let mut updates = evidence.all().filter(|it| is_update(it) && is_kept(it) && it.action.id < stop.id);
+    let claim = updates.rfind(|it| is_background(evidence, *it) && is_wrong_mark(evidence, *it))?;
+    if evidence.all().any(|it| claim.is_before(it) && is_update(&it) && is_kept(&it) && it.may_meet(claim)) {
+        return None;
+    }
+    let remedy = "Give a job that is taken a lease, and queue it again when that runs out";
+    Some(Decision::of(vec![claim.action, stop]).named(&format!("a stuck job in {}", claim.access.label), remedy))
+}
+
+/// Whether no client waits for it.
+fn is_background(evidence: &Evidence<'_, '_>, Touch { action, .. }: Touch<'_>) -> bool {
+    let response = action.cause.and_then(|call| evidence.facts.replies.get(&call));
+    !evidence.facts.serves_http(action) || response.is_some_and(|response| response.id < action.id)
+}
+
+/// Whether it has written a value that calm runs do not end with.
+fn is_wrong_mark(evidence: &Evidence<'_, '_>, write: Touch<'_>) -> bool {
+    evidence.differences(write).iter().any(|differing| {
+        let mut cells = write.access.written.iter();
+        cells.any(|(column, value)| *column == differing.field && values(value).eq(values(&differing.value)))
+    })
+}

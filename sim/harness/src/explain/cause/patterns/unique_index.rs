@@ -1,0 +1,34 @@
+//! Two write the same value, and a unique index refuses the second.
+
+use dacapo_picture::detail::{Kind, meaning::Store};
+
+use super::{Decision, Evidence, Touch, is_same_work};
+
+/// The codes of PostgreSQL and of MySQL.
+const CODES: [&str; 2] = ["23505", "1062"];
+
+/// A statement that SQLite refuses leaves no trace but its error, which goes on with the table.
+const ERROR_OF_SQLITE: &str = "UNIQUE constraint failed: ";
+
+pub(super) fn find<'a>(evidence: &Evidence<'a, '_>) -> Option<Decision<'a>> {
+    let facts = evidence.facts;
+    // An application that handles the conflict has its bug elsewhere.
+    evidence.failed_request()?;
+    let is_kept = |it: &Touch<'a>| it.changes() && facts.commit_of(it.action).is_some();
+    for winner in evidence.all().filter(|it| it.access.store == Store::Table && is_kept(it)) {
+        let table = &winner.access.object;
+        let loser = if winner.is_of_sqlite() {
+            let error = format!("{ERROR_OF_SQLITE}{table}.");
+            let mut later = facts.past.detail.actions.iter().filter(|it| it.id > winner.action.id);
+            later.rfind(|it| it.kind == Kind::Log && it.meaning.content.contains(&error))
+        } else {
+            let mut others = evidence.all().filter(|it| !is_same_work(it.action, winner.action));
+            others.find(|it| it.access.object == *table && evidence.has_failed_with(*it, &CODES)).map(|it| it.action)
+        };
+        let Some(loser) = loser else { continue };
+        let name = format!("a lost race for a unique index of {}", winner.access.label);
+        let remedy = "Catch the conflict, and respond as if the row had been there before";
+        return Some(Decision::of(vec![winner.action, loser]).named(&name, remedy));
+    }
+    None
+}
