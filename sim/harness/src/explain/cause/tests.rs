@@ -82,6 +82,7 @@ fn story(store: Store, actions: &[Action], wording: &str) -> (String, Vec<u64>) 
     for name in ["t", "v"] {
         let mut differing = Differing::default();
         (differing.object, differing.field, differing.is_surplus) = (Some((store, name.to_owned())), "n".into(), true);
+        differing.value = "1".into();
         detail.differing.push(differing);
     }
     let records = [1, 2].map(|step| {
@@ -95,6 +96,14 @@ fn story(store: Store, actions: &[Action], wording: &str) -> (String, Vec<u64>) 
     let facts = Facts { past: &past, requests, replies, is_trial: true, state_tables: BTreeSet::new() };
     let choice = choice::choose(&facts, &focus::choose(&facts, &[1, 2]), &[1, 2]);
     (choice.decision.pattern.unwrap_or_default(), choice.steps.iter().map(|it| it.id).collect())
+}
+
+#[test]
+fn a_job_is_stuck_only_if_nobody_changes_its_mark_after_the_stop() {
+    let claim = || step(1, Store::Table, "t", Overwrite);
+    let stop = with(step(1, Store::File, "", Unknown), |it| it.kind = Kind::Stop);
+    assert!(story(Store::Table, &[claim(), stop.clone()], "").0.contains("a stuck job in t"));
+    assert_eq!(story(Store::Table, &[claim(), stop, claim()], "").0, "");
 }
 
 #[test]

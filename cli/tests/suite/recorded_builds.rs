@@ -1,0 +1,56 @@
+//! A test that compiles newer code than its service has does not pass.
+
+#![cfg(target_os = "linux")]
+
+use std::{fs::File, time::Duration};
+
+use crate::{
+    clients::{assert_prints, printed},
+    program_trial::Trial,
+    programs::python,
+};
+
+const REQUESTS: &str = "curl -s -X PUT app/seat/ann; curl -s app/plays/";
+
+/// A service with this command, which may use `./start`. The source of that is newer by so many seconds, or older.
+fn project(name: &str, compiler: &str, command: &str, newer_s: i64) -> Option<Trial> {
+    let (trial, python) = (Trial::of(name), python()?);
+    trial.write("theatre.py", include_str!("programs/theatre.py"));
+    let source = "#include <unistd.h>\nint main(int n, char **words) { return execvp(words[1], words + 1); }";
+    trial.compile(compiler, "start", source)?;
+    trial.write(
+        "compose.yaml",
+        &format!("services: {{ app: {{ command: sh -c '{command} {python} -S theatre.py' }} }}"),
+    );
+    let built = trial.scratch.join("start").metadata().unwrap().modified().unwrap();
+    let distance = Duration::from_secs(newer_s.unsigned_abs());
+    let edited = if newer_s > 0 { built + distance } else { built - distance };
+    File::open(trial.scratch.join("source.c")).unwrap().set_modified(edited).unwrap();
+    Some(trial)
+}
+
+fn sim(trial: &Trial, build: &str) -> (i32, String) {
+    printed(trial, &["sim", "--profile", "calm", "--seeds", "1", "--test", &format!("{build} && {REQUESTS}")])
+}
+
+#[test]
+fn an_old_executable_is_refused_if_the_test_compiles_its_newer_source() {
+    for (compiler, build) in [("gcc -MD", "gcc -c source.c"), ("gcc", "gcc -o start source.c")] {
+        let Some(trial) = project("builds-old", compiler, "./start", 60) else { return };
+        assert_prints(&sim(&trial, build), 2, &["app would be tested with old code: start is older than source.c"]);
+    }
+}
+
+#[test]
+fn a_test_may_build_the_same_source_in_another_way() {
+    let Some(trial) = project("builds-same", "gcc", "./start", -60) else { return };
+    let found = sim(&trial, "gcc -g -o start source.c");
+    assert_prints(&found, 0, &[]);
+    assert!(!found.1.contains("compiles at each start"), "{}", found.1);
+}
+
+#[test]
+fn a_service_that_compiles_at_its_start_is_up_to_date_and_told_of_the_cost() {
+    let Some(trial) = project("builds-own", "gcc -MD", "gcc -o start source.c; ./start", 60) else { return };
+    assert_prints(&sim(&trial, "gcc -c source.c"), 0, &["app compiles at each start: it has made start"]);
+}

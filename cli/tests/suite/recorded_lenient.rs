@@ -1,0 +1,26 @@
+//! A finding that fails only with `--strict` is told in full without it.
+
+#![cfg(target_os = "linux")]
+
+use crate::{
+    clients::{assert_prints, printed},
+    program_trial::Trial,
+    programs::python_with,
+};
+
+#[test]
+fn a_deadlock_and_a_lost_race_for_an_index_are_named_in_a_campaign_that_passes() {
+    const TEST: &str = "curl -s -X POST app/move/a/b app/move/b/a app/label/a/red app/label/b/red";
+    let Some(python) = python_with(&["psycopg2"]) else { return };
+    let trial = Trial::of("lenient");
+    trial.write("depot.py", include_str!("programs/depot.py"));
+    let db = "db: { image: postgres, environment: { POSTGRES_HOST_AUTH_METHOD: trust } }";
+    trial.write("compose.yaml", &format!("services: {{ app: {{ command: {python} depot.py }}, {db} }}"));
+    let found = printed(&trial, &["sim", "--profile", "calm", "--test", TEST]);
+    if found.1.contains("is not installed") {
+        return dacapo_testkit::skip(&found.1);
+    }
+    let patterns = ["Pattern: deadlock", "Pattern: a lost race for a unique index of bays"];
+    assert_prints(&found, 0, &[&patterns[..], &["deadlock detected", "would fail `sim --strict`"]].concat());
+    assert!(!found.1.contains("every property held"), "{}", found.1);
+}
