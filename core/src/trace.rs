@@ -6,6 +6,7 @@
 mod cluster;
 #[doc(hidden)]
 pub mod history;
+mod meeting;
 mod program;
 
 use std::{hash::Hash, sync::Arc};
@@ -14,6 +15,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::{
     cluster::{InCluster, WriteKind},
+    meeting::{Meeting, Overlap},
     program::{Assertion, Evaluation, InProgram},
 };
 use crate::{

@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::history::Entry;
+use super::{Meeting, history::Entry};
 use crate::{finding::Finding, time::Timestamp};
 
 /// Something that the supervisor of programs has seen.
@@ -94,6 +94,9 @@ pub enum InProgram {
     /// The finding that the [preceding record](Self::Compared) puts into words.
     #[doc(hidden)]
     Found(Box<Finding>),
+    /// Whether the requests of this trial's race have met.
+    #[doc(hidden)]
+    Raced(Meeting),
 }
 
 /// An assertion in a program.
@@ -157,6 +160,7 @@ impl fmt::Display for InProgram {
             Self::Trial { route, .. } => write!(f, "a trial begins, in which {route} is struck"),
             Self::Appeared { folder } => write!(f, "uses the directory {folder}, which nobody has made"),
             Self::NoServerReached => f.write_str("the clients are done, and none has reached a server"),
+            Self::Raced(meeting) => meeting.fmt(f),
             Self::Found(finding) => write!(f, "the verdict on the trial is {}", finding.verdict.name()),
             Self::History(entry) => entry.fmt(f),
             Self::Assertion(Assertion { kind, message, evaluation, .. }) => {

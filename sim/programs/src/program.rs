@@ -56,6 +56,9 @@ pub(crate) struct ProgramSpec {
     pub(crate) port: Option<u16>,
     /// Whether it is meant to end with an error now and then.
     pub(crate) may_exit: bool,
+    /// It takes one request at a time in production too, so no race is demanded of it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_one_at_a_time: bool,
     /// The signal that asks it to end.
     pub(crate) stop_signal: u32,
     /// It is the bus, whose records are part of the trace.
@@ -141,6 +144,7 @@ impl ProgramSpec {
             probe: None,
             port: None,
             may_exit: false,
+            is_one_at_a_time: false,
             stop_signal: signal::TERM,
             is_bus: false,
             is_client: false,
@@ -367,6 +371,13 @@ impl Program {
     #[must_use]
     pub fn ready_when(mut self, path: impl Into<String>) -> Self {
         self.spec.probe = Some(path.into());
+        self
+    }
+
+    /// It takes one request at a time in production too. A strict campaign of a test then passes although its routes are not raced.
+    #[must_use]
+    pub fn one_at_a_time(mut self) -> Self {
+        self.spec.is_one_at_a_time = true;
         self
     }
 

@@ -18,7 +18,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 pub(crate) use crate::observe::{Packet, Seen};
 use crate::{
     attendance::{Attendance, Stop},
-    script::{Access, Call, Heard, Hit, Moment, ParsedPlan, Script, Unloaded},
+    script::{Access, Call, Encounter, Heard, Hit, Moment, ParsedPlan, Script, Unloaded},
     system::{HostSpec, SystemSpec},
     tables::{
         copying::ServiceDisk,
@@ -261,6 +261,7 @@ pub(crate) struct Probed {
     pub(crate) moments: Vec<Moment>,
     pub(crate) calls: Vec<Call>,
     pub(crate) hit: Option<Hit>,
+    pub(crate) encounter: Option<Encounter>,
     pub(crate) gaps: BTreeSet<String>,
 }
 

@@ -134,7 +134,7 @@ impl Rows {
         let mut fold: Vec<&Record> = Vec::new();
         let mut before = Timestamp::ZERO;
         let is_detail = |record: &Record| match &record.what {
-            What::Program(InProgram::Headers { .. } | InProgram::Found(_)) => !quiet,
+            What::Program(InProgram::Headers { .. } | InProgram::Found(_) | InProgram::Raced(_)) => !quiet,
             What::Program(InProgram::Assertion(assertion)) => assertion.evaluation == Evaluation::Declared,
             _ => false,
         };

@@ -40,6 +40,9 @@ pub struct Hold {
     pub is_in_background: bool,
     /// The first step of that work. In one of the calm runs the rival comes before it.
     pub start_of_work: Option<Step>,
+    /// The step is a message that is delivered, and its reply waits.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_of_reply: bool,
 }
 
 /// What a host does by its own timer.
@@ -98,6 +101,7 @@ impl Aim {
 impl fmt::Display for Aim {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            Self::Hold(Hold { step, is_of_reply: true, .. }) => write!(f, "the reply to {step} is held"),
             Self::Hold(Hold { step, lead_us: 0, .. }) => write!(f, "{step} is held"),
             Self::Hold(Hold { step, lead_us, .. }) => {
                 write!(f, "{step} is held, and the rival comes after {}", Timestamp(*lead_us))
@@ -120,7 +124,7 @@ impl fmt::Display for Step {
 impl Hold {
     /// A hold before the response, with the rival at once.
     pub const fn of(step: Step) -> Self {
-        Self { step, lead_us: 0, is_in_background: false, start_of_work: None }
+        Self { step, lead_us: 0, is_in_background: false, start_of_work: None, is_of_reply: false }
     }
 }
 

@@ -136,6 +136,10 @@ unsafe fn dispatch(me: usize, number: usize, arguments: Arguments) -> isize {
                 if is_observed {
                     observed::after(number, arguments, result);
                 }
+                if steps::is_in_race() {
+                    observed::requests::after(number, arguments, result);
+                    steps::hand_over(number, result);
+                }
                 if let Some(kind) = step {
                     steps::after(kind, number, arguments, result);
                 }

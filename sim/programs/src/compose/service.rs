@@ -19,7 +19,7 @@ use crate::{
     system::{CodeSpec, Condition, Restart},
 };
 
-const OURS: &str = "command, entrypoint, prepare, first_start, keep_locks, ready, port, spared, without, may_exit, skip, stands_in_for, ca_files";
+const OURS: &str = "command, entrypoint, prepare, first_start, keep_locks, ready, port, spared, without, may_exit, one_at_a_time, skip, stands_in_for, ca_files";
 
 /// As many as a run can name.
 const REPLICAS_MAX: usize = 100;
@@ -130,6 +130,7 @@ impl Ours {
         spec.probe = probe.flatten();
         spec.port = fields.read("port", |port| port.number(1, u16::MAX.into()))?.map(|port| port as u16);
         spec.may_exit = fields.read("may_exit", Field::flag)?.unwrap_or_default();
+        spec.is_one_at_a_time = fields.read("one_at_a_time", Field::flag)?.unwrap_or_default();
         let ours = Self {
             entrypoint: fields.read("entrypoint", Field::words)?,
             command: fields.read("command", Field::words)?,

@@ -53,8 +53,9 @@ impl<S: Scenario> Engine<S> {
 }
 
 impl Played {
-    pub(super) fn take(&mut self, Probed { accesses, moments, calls, hit, gaps }: Probed) {
+    pub(super) fn take(&mut self, Probed { accesses, moments, calls, hit, encounter, gaps }: Probed) {
         (self.accesses, self.calls, self.hit, self.gaps) = (accesses, calls, hit, gaps);
+        self.encounter = encounter;
         self.moments.extend(moments);
     }
 

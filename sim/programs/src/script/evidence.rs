@@ -1,6 +1,6 @@
 //! What a run leaves behind besides its responses: rows in databases, and calls to providers.
 
-use dacapo_core::ServiceName;
+use dacapo_core::{ServiceName, trace::Overlap};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -80,6 +80,16 @@ pub(crate) struct Call {
     pub(crate) response: String,
     /// It is the call that was made to fail, or the last that was begun between the tried request and the fault.
     pub(crate) is_in_doubt: bool,
+}
+
+/// Whether the requests of a race have met.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(crate) struct Encounter {
+    pub(crate) overlap: Overlap,
+    /// The place of the host that has decided it.
+    pub(crate) host: usize,
+    /// The rival was read, and has waited within the held host until the hold ended.
+    pub(crate) is_rival_stuck: bool,
 }
 
 /// What came of the aim of a trial, once its step was reached.

@@ -43,6 +43,8 @@ pub(crate) struct Access {
     pub(crate) late_us: Option<u64>,
     /// Where a hold stops it from happening. Only accesses of a tried request have one.
     pub(crate) step: Option<Step>,
+    /// The places of the two hosts, if it is a message on a connection that outlasts the request.
+    pub(crate) link: Option<[usize; 2]>,
     /// How many of the run's moments came before it.
     pub(crate) moment: usize,
     pub(crate) kind: AccessKind,

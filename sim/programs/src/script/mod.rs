@@ -19,7 +19,7 @@ use dacapo_harness::plan::{Aim, Piece, Trial, TrialRequest};
 use serde::{Deserialize, Serialize};
 
 pub(crate) use self::{
-    evidence::{Call, Column, Hit, Reading, Role, Table},
+    evidence::{Call, Column, Encounter, Hit, Reading, Role, Table},
     footprint::{Access, AccessKind, Footprint, Resource},
     plans::{ParsedPlan, blank, calm},
     response::{Answer, shape, split_url, text_of},
@@ -173,6 +173,7 @@ pub(crate) struct Played {
     pub(crate) unloaded: BTreeMap<u32, Unloaded>,
     pub(crate) calls: Vec<Call>,
     pub(crate) hit: Option<Hit>,
+    pub(crate) encounter: Option<Encounter>,
     /// The traffic that could not be read, in words.
     pub(crate) gaps: BTreeSet<String>,
     /// The steps of the records of each operation.

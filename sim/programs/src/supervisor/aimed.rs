@@ -3,6 +3,7 @@
 //! The step is awaited from the sending of the first tried request until that of any other. A hold stops one connection or one
 //! thread. It ends when the rival has its response and its work has had a moment, and 2 s after the rival was due at the latest.
 //! A hold that ends before its rival was sent is no hit.
+//! If the rival still waits within the held host at the end, that host hands over its locks fairly for a moment.
 
 use std::io;
 
@@ -14,7 +15,7 @@ use dacapo_harness::{
 
 use super::{Run, SECOND_NS, US_NS};
 use crate::{
-    observe::footprint::{EventId, Held, Sieve, call_of},
+    observe::footprint::{EventId, Held, Sieve, Stopped, call_of},
     run_request::{Line, Packet, Seen},
     script::{Hit, Move, Part, SETTLE_US, Script},
 };
@@ -154,9 +155,14 @@ impl Run<'_> {
                 self.network.silence(packet.connection);
                 self.fail_call(format!("delivers {what}, and withholds the response"))
             }
+            Aim::Hold(ref hold) if hold.is_of_reply => {
+                self.network.hold_reply(packet.connection);
+                self.begin_hold(packet.hosts[0], Stopped::Reply, format!("holds the reply to {what}"))
+            }
             _ => {
                 self.network.hold(packet.connection, start);
-                self.begin_hold(format!("holds {what}"))
+                let stopped = Stopped::Message { connection: packet.connection, peer: packet.hosts[1] };
+                self.begin_hold(packet.hosts[0], stopped, format!("holds {what}"))
             }
         }
     }
@@ -168,7 +174,8 @@ impl Run<'_> {
             return Ok(());
         };
         aimed.held = Some(Held::Thread { host, thread, events: probe.journal.next_event() });
-        self.begin_hold(format!("holds thread {thread} of {} before its next use of a file", self.names[host]))
+        let text = format!("holds thread {thread} of {} before its next use of a file", self.names[host]);
+        self.begin_hold(host, Stopped::Thread(thread), text)
     }
 
     pub(super) fn release_if_due(&mut self) -> io::Result<()> {
@@ -177,12 +184,28 @@ impl Run<'_> {
         }
         let connection = self.aimed.as_ref().and_then(|aimed| aimed.connection);
         let caller = connection.and_then(|connection| self.network.release(connection, self.now_ns));
+        if let Some(race) = self.race() {
+            race.release();
+            let is_rival_stuck = race.is_rival_stuck();
+            self.hand_over_locks(is_rival_stuck);
+        }
         self.end_aim();
         self.record(&simulator(), What::Said { text: "releases what it has held".to_owned() })?;
         caller.map_or(Ok(()), |socket| self.tell_seen(Seen::Released(socket)))
     }
 
-    fn begin_hold(&mut self, text: String) -> io::Result<()> {
+    /// Says whether a rival that waits for a lock of the held host gets it as soon as it is free.
+    pub(super) fn hand_over_locks(&self, is_on: bool) {
+        let held = self.aimed.as_ref().and_then(|aimed| self.index(&aimed.step.host));
+        if let Some(process) = held.and_then(|host| self.hosts[host].process.as_ref()) {
+            process.page.life().hand_over_locks(is_on);
+        }
+    }
+
+    fn begin_hold(&mut self, host: usize, stopped: Stopped, text: String) -> io::Result<()> {
+        if let Some(race) = self.race() {
+            race.hold(host, stopped);
+        }
         if let Some(Aimed { aim: Aim::Hold(hold), state, .. }) = &mut self.aimed {
             // A slow provider excuses a 5xx, as a fault does.
             self.has_had_fault |= hold.lead_us > 0;

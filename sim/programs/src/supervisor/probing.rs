@@ -7,7 +7,7 @@ use dacapo_preload::observed::steps::{StepCall, StepKind, Telling};
 
 use super::{Run, trial::MOMENTS_MAX};
 use crate::{
-    observe::footprint::{EventId, Probe, Program, QUIET_NS, Sieve},
+    observe::footprint::{EventId, Probe, Program, QUIET_NS, Race, Sieve},
     run_request::{Ending, Line, Packet, Probed, Task},
     script::{Move, Part},
     system::HostSpec,
@@ -40,6 +40,9 @@ impl Run<'_> {
         let (Task::Play(script), Some(probe)) = (&self.request.task, &mut self.probe) else { return };
         self.tried.is_traced = script.0.iter().any(|step| matches!(step, Move::Trace));
         self.aimed = super::aimed::Aimed::of(script);
+        let is_race = |step: &Move| matches!(step, Move::Meet(_) | Move::Together([(Part::Tried(_), _), _], _));
+        let counts_meetings = self.details.trial.as_ref().is_some_and(|trial| trial.revision >= 2);
+        probe.race = (counts_meetings && script.0.iter().any(is_race)).then(Race::default);
         probe.reads_all = self.tried.is_traced || self.aimed.is_some();
         for process in self.hosts.iter().filter_map(|host| host.process.as_ref()) {
             process.page.life().tell_steps(Telling::Nothing);
@@ -51,6 +54,19 @@ impl Run<'_> {
         let probe = self.probe.as_mut()?;
         probe.journal.now_ns = self.now_ns;
         Some(probe)
+    }
+
+    pub(super) fn race(&mut self) -> Option<&mut Race> {
+        self.probe.as_mut()?.race.as_mut()
+    }
+
+    fn racer_is_sent(&mut self) {
+        let Some(Probe { race: Some(race), journal, .. }) = &mut self.probe else { return };
+        race.racer_is_sent();
+        let own = self.hosts.iter().zip(&journal.programs).filter(|(_, program)| !program.is_provider);
+        for process in own.filter_map(|(host, _)| host.process.as_ref()) {
+            process.page.life().tell_requests();
+        }
     }
 
     /// Tells a host before its turn which of its calls the probe wants.
@@ -75,7 +91,12 @@ impl Run<'_> {
         if call.kind == StepKind::Held {
             return self.thread_is_held(n, call.thread);
         }
-        probe.take_file_call(n, &call);
+        if let Some(race) = &mut probe.race {
+            race.take_call(n, &call);
+        }
+        if !call.kind.is_of_request() {
+            probe.take_file_call(n, &call);
+        }
         Ok(())
     }
 
@@ -90,12 +111,19 @@ impl Run<'_> {
         if let Some(probe) = self.probe() {
             probe.journal.begin_request(part, id);
         }
+        if matches!(part, Part::Tried(_)) {
+            self.racer_is_sent();
+        }
         self.aim_at_request(part);
     }
 
     pub(super) fn request_ends(&mut self, part: Part, id: u32) {
         if let Some(probe) = self.probe() {
             probe.journal.end_request(part);
+        }
+        if let (Some(race), Part::Tried(place)) = (self.race(), part) {
+            race.racer_is_answered(place == 1);
+            self.hand_over_locks(false);
         }
         if part == Part::Tried(1) {
             self.rival_is_answered(id);
@@ -128,8 +156,10 @@ impl Run<'_> {
         let sieve = Sieve::of(&probe.journal);
         let hit = self.aimed.as_ref().and_then(|aimed| aimed.hit(&sieve));
         let (accesses, moments) = if self.tried.is_traced { sieve.finish(MOMENTS_MAX) } else { Default::default() };
+        let is_hit = self.aimed.as_ref().map(|_| hit.as_ref().is_some_and(|hit| !hit.is_given_up));
+        let encounter = probe.race.as_ref().map(|race| race.finish(is_hit));
         let calls = probe.calls.finish(&self.network.arrived_bytes);
-        self.tell(&Line::Probed(Probed { accesses, moments, calls, hit, gaps: probe.journal.gaps }))?;
+        self.tell(&Line::Probed(Probed { accesses, moments, calls, hit, encounter, gaps: probe.journal.gaps }))?;
         Ok(if probe.journal.ended_ns.is_some() { Ending::Done } else { ending })
     }
 }

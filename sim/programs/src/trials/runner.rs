@@ -8,7 +8,7 @@ use dacapo_core::{
     Timestamp,
     digest::digest_of,
     finding::{Finding, Severity},
-    trace::{InProgram, What},
+    trace::{InProgram, Meeting, Overlap, What},
 };
 use dacapo_harness::{
     Outcome, Plan, PlanError, Profile, RunOptions, Runner,
@@ -25,7 +25,7 @@ use crate::{
     engine::{Engine, Run, masking},
     error::ForkServerError,
     run_request::{Audit, Ending, Task},
-    script::ParsedPlan,
+    script::{Encounter, ParsedPlan},
     swarm,
     system::SystemSpec,
 };
@@ -124,6 +124,12 @@ impl<S: Scenario> TrialRunner<S> {
         }
     }
 
+    /// A result that no order has proves a race, as one between the jobs of two requests.
+    fn meeting(&self, Encounter { overlap, host, .. }: Encounter, is_held: bool, is_violated: bool) -> Meeting {
+        let (host, overlap) = (&self.engine.system.hosts[host], if is_violated { Overlap::Met } else { overlap });
+        Meeting::new(overlap, host.service.to_string(), is_held, host.is_one_at_a_time)
+    }
+
     /// Compares a trial that has run with calm runs, and records what that finds. Returns what was judged and found.
     fn compare(
         &self,
@@ -144,6 +150,11 @@ impl<S: Scenario> TrialRunner<S> {
             }
             _ => return (Vec::new(), None),
         };
+        if let Some(encounter) = played.encounter {
+            let is_violated = matches!(&story, Ok(Some(story)) if story.finding.severity == Severity::Violation);
+            let meeting = self.meeting(encounter, trial.aim.is_some(), is_violated);
+            recorder.record(Timestamp(run.now_us), &phases::simulator(), What::Program(InProgram::Raced(meeting)));
+        }
         let (step, mut found) = (recorder.step(), None);
         match story {
             Ok(None) => {}

@@ -2,6 +2,8 @@
 //! runs, and changes nothing that a program can see.
 
 mod files;
+#[doc(hidden)]
+pub mod requests;
 pub mod steps;
 mod waits;
 
@@ -194,7 +196,7 @@ fn stream(fd: i32) -> Option<&'static Socket> {
 unsafe fn parts<'a>(number: usize, [_, base, count, ..]: Arguments, result: isize) -> impl Iterator<Item = &'a [u8]> {
     let (vector, count) = match number {
         _ if result <= 0 => (None, 0),
-        nr::SENDMSG => {
+        nr::SENDMSG | nr::RECVMSG => {
             // SAFETY: the caller guarantees the header.
             let header = unsafe { (base as *const MsgHdr).read_unaligned() };
             (Some(header.iov), header.iov_len)

@@ -25,6 +25,10 @@ use crate::{
 /// So often a held thread looks whether it may go on.
 const LOOK_EVERY_NS: u64 = 5_000_000;
 
+/// After a hold, so many threads pause that wake another, each for longer than Python lets a thread wait for its interpreter.
+const HANDOVERS: u32 = 40;
+const HANDOVER_NS: u64 = 6_000_000;
+
 /// The byte of a database that SQLite locks first, and the bytes of its `-shm` file that readers lock.
 const PENDING_BYTE: i64 = 1 << 30;
 const READER_BYTES: core::ops::Range<i64> = 123..128;
@@ -66,6 +70,12 @@ pub enum StepKind {
     Wake,
     /// It is no call: the thread is held from now on.
     Held,
+    /// It has sent the start of a request. The result is the request's mark, and the offset is the descriptor.
+    SendsRequest,
+    /// It has read the start of a request, which is told likewise.
+    ReadsRequest,
+    /// It has sent the start of a response. The offset is the descriptor.
+    Responds,
 }
 
 /// The content of a [`Message::Step`].
@@ -111,6 +121,9 @@ pub(super) struct Steps {
     /// The kind and the extension of the call that is to be held, and how many such calls are still to come.
     awaited: Held<(StepKind, u64)>,
     left: Held<u64>,
+    is_in_race: Held<bool>,
+    /// So many more times, a thread that wakes another lets it go first.
+    handovers: Held<u32>,
 }
 
 impl StepKind {
@@ -128,7 +141,16 @@ impl StepKind {
         Self::Transfer,
         Self::Wake,
         Self::Held,
+        Self::SendsRequest,
+        Self::ReadsRequest,
+        Self::Responds,
     ];
+
+    /// Whether it is told only in a race.
+    #[doc(hidden)]
+    pub const fn is_of_request(self) -> bool {
+        matches!(self, Self::SendsRequest | Self::ReadsRequest | Self::Responds)
+    }
 
     const fn is_held_afterwards(self) -> bool {
         matches!(self, Self::Unlock | Self::Transfer | Self::Wake)
@@ -166,6 +188,18 @@ impl Life {
         self.observed.steps.telling.set(telling);
     }
 
+    /// From now on requests and responses are told too.
+    #[doc(hidden)]
+    pub fn tell_requests(&self) {
+        self.observed.steps.is_in_race.set(true);
+    }
+
+    /// Says whether locks are fair for a while. Otherwise a thread that gives one back may take it again before its rival wakes.
+    #[doc(hidden)]
+    pub fn hand_over_locks(&self, is_on: bool) {
+        self.observed.steps.handovers.set(if is_on { HANDOVERS } else { 0 });
+    }
+
     /// The thread is held that makes the `nth` such call from now on.
     pub fn hold_at(&self, kind: StepKind, extension: &[u8], nth: u64) {
         self.observed.steps.awaited.set((kind, number_of(extension)));
@@ -186,6 +220,19 @@ pub(crate) fn is_holding() -> bool {
 
 pub(crate) fn is_on() -> bool {
     life().observed.steps.telling.get() != Telling::Nothing
+}
+
+pub(crate) fn is_in_race() -> bool {
+    life().observed.steps.is_in_race.get()
+}
+
+/// Lets the thread go first that this call has woken, while locks are handed over.
+pub(crate) fn hand_over(number: usize, result: isize) {
+    let left = &life().observed.steps.handovers;
+    if number == nr::FUTEX && result > 0 && left.get() > 0 {
+        left.set(left.get() - 1);
+        turns::stall(threads::running_place(), HANDOVER_NS);
+    }
 }
 
 /// A call begins. Returns its kind if it is told.
@@ -366,7 +413,7 @@ fn number_of(extension: &[u8]) -> u64 {
 }
 
 #[inline(never)]
-fn tell(kind: StepKind, result: isize, offset: i64, path: &[u8], data: &[u8]) {
+pub(super) fn tell(kind: StepKind, result: isize, offset: i64, path: &[u8], data: &[u8]) {
     let (process, thread) = (own().number.get().into(), threads::running().number.get().into());
     let path = &path[path.len().saturating_sub(PATH_BYTES_MAX)..];
     let numbers = [kind as i64, process, thread, threads::now_ns() as i64, result as i64, offset, path.len() as i64];

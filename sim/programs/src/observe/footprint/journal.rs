@@ -20,6 +20,9 @@ use crate::{
 /// Of events, and of moments. So many take about 150 MB.
 const ENTRIES_MAX: usize = 400_000;
 
+/// A connection that stays open for so long after its last message is kept for other requests.
+const KEPT_NS: u64 = 500_000_000;
+
 /// What is known of the program of a host.
 pub(crate) struct Program {
     pub(crate) name: NodeName,
@@ -109,6 +112,8 @@ pub(crate) struct Journal {
     /// The hosts that customers have asked. They are applications, whatever else they serve.
     pub(crate) fronts: BTreeSet<usize>,
     asked: BTreeSet<usize>,
+    /// The places of the requests that have closed a connection after using it, each with its two hosts.
+    closed: BTreeSet<(usize, [usize; 2])>,
     /// The last event that each host has done or served.
     last_events: BTreeMap<usize, EventId>,
     /// How often each host has reached each point since the first tried request was sent.
@@ -207,6 +212,20 @@ impl Journal {
         } else if packet.way == 1 && is_of_customer {
             request.response = Some((self.now_ns, self.events.len()));
         }
+    }
+
+    /// A connection between these hosts is closed, whose last event was this.
+    pub(super) fn close_after(&mut self, last: EventId, hosts: [usize; 2]) {
+        let stamp = self.events[last].stamp;
+        if self.now_ns < stamp.at_ns + KEPT_NS && self.late_us(last).is_none_or(|us| us * 1_000 < KEPT_NS) {
+            self.closed.insert((stamp.request, hosts));
+        }
+    }
+
+    /// The hosts of an event's connection, if requests may share that.
+    pub(super) fn link(&self, event: &Entry) -> Option<[usize; 2]> {
+        let hosts = [event.host, event.target.host()?];
+        (!self.closed.contains(&(event.stamp.request, hosts))).then_some(hosts)
     }
 
     /// Counts that a host has reached a point.

@@ -7,11 +7,13 @@
 //! | `services` | statements, commands and other messages to the application's own services |
 //! | `calls` | HTTP to providers, and mails |
 //! | `files`, `sqlite` | calls on files; those of SQLite as transactions |
+//! | `overlap` | whether the requests of a race have met |
 //! | `sieve` | which of all that belongs to a footprint |
 
 mod calls;
 mod files;
 mod journal;
+mod overlap;
 mod services;
 mod sieve;
 mod sqlite;
@@ -26,6 +28,7 @@ pub(crate) use self::{
     calls::CallReader,
     files::call_of,
     journal::{Journal, Program},
+    overlap::{Race, Stopped},
     sieve::{Held, QUIET_NS, Sieve},
 };
 use self::{calls::Calls, files::Files};
@@ -38,6 +41,8 @@ pub(crate) struct Probe {
     pub(crate) calls: Calls,
     /// Without this, only calls to providers are read.
     pub(crate) reads_all: bool,
+    /// Only a run with a race has one.
+    pub(crate) race: Option<Race>,
     connections: BTreeMap<u64, Connection>,
     files: Files,
 }
@@ -59,12 +64,15 @@ enum Reader {
 impl Probe {
     pub(crate) fn new(programs: Vec<Program>, reads_all: bool) -> Self {
         let (calls, connections, files) = Default::default();
-        Self { journal: Journal::new(programs), calls, reads_all, connections, files }
+        Self { journal: Journal::new(programs), calls, reads_all, race: None, connections, files }
     }
 
     /// Takes what was sent just now. Returns the event that it begins or belongs to.
     pub(crate) fn take_packet(&mut self, packet: &Packet) -> Option<EventId> {
         self.journal.follow(packet);
+        if let Some(race) = &mut self.race {
+            race.take_packet(packet, packet.hosts[0] >= self.journal.programs.len());
+        }
         if packet.hosts.iter().any(|host| *host >= self.journal.programs.len()) {
             return None;
         }
@@ -79,6 +87,9 @@ impl Probe {
         };
         let event = event.or(connection.last_event);
         connection.last_event = event;
+        if let Some(last) = event.filter(|_| packet.bytes.is_empty()) {
+            self.journal.close_after(last, packet.hosts);
+        }
         connection.is_closed[packet.way] |= packet.bytes.is_empty();
         if connection.is_closed != [true; 2] {
             self.connections.insert(packet.connection, connection);

@@ -168,6 +168,7 @@ impl<'a> Sieve<'a> {
             request: self.journal.requests[event.stamp.request].name,
             late_us: self.journal.late_us(id),
             step: event.step.clone(),
+            link: self.journal.link(event),
             moment,
             kind: event.kind,
             reads: event.reads.iter().cloned().collect(),

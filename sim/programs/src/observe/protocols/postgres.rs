@@ -1,4 +1,7 @@
 //! The protocol of PostgreSQL. A request is all up to a `Query` or `Sync`, and its reply all up to `ReadyForQuery`.
+//!
+//! In a pipeline, statements also end with a `Flush`, after which the client may wait. Their reply ends with their last result,
+//! and their transaction stays open until the `Sync`.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -46,6 +49,8 @@ enum Due {
     Description(String),
     Result(String, Vec<usize>),
     Ready,
+    /// The end of a reply that has no `ReadyForQuery`.
+    Flush,
 }
 
 impl Reader for Postgres {
@@ -59,6 +64,8 @@ impl Reader for Postgres {
         let Some(body) = rest.get(..length.checked_sub(4).filter(|it| *it < 1 << 30)?) else { return Some(0) };
         match (way, tag_bytes) {
             (0, 0) => self.start(body, out),
+            // A `Sync` that follows at once ends the request.
+            (0, _) if bytes[0] == b'H' && rest.first() == Some(&b'S') => Some(()),
             (0, _) => self.ask(bytes[0], body, out),
             _ => self.answer(bytes[0], body, out),
         }?;
@@ -111,6 +118,10 @@ impl Postgres {
             }
             // The messages of SCRAM have no zero at their end, and no password.
             b'p' => self.secrets.extend(body.strip_suffix(b"\0").map(<[u8]>::to_vec)),
+            b'H' if !self.batch.is_empty() && matches!(self.due.back(), Some(Due::Result(..))) => {
+                self.due.push_back(Due::Flush);
+                out.push(self.take_batch());
+            }
             b'S' | b'F' | b'H' | b'C' | b'X' | b'd' | b'c' | b'f' => {}
             _ => return None,
         }
@@ -123,8 +134,11 @@ impl Postgres {
 
     fn take_batch(&mut self) -> Message {
         let (batch, parsed) = (std::mem::take(&mut self.batch), std::mem::take(&mut self.parsed));
-        let body =
-            if batch.is_empty() { Body::Prepare(Query::new(parsed, Vec::new(), false)) } else { Body::Execute(batch) };
+        let body = match (batch.is_empty(), parsed.is_empty()) {
+            (true, true) => Body::Text("sync".to_owned()),
+            (true, false) => Body::Prepare(Query::new(parsed, Vec::new(), false)),
+            (false, _) => Body::Execute(batch),
+        };
         Message::request(body, Effect::Session)
     }
 
@@ -156,9 +170,13 @@ impl Postgres {
                 // That is also the reply to the `COMMIT` of a transaction that has failed.
                 let outcome = if done == "ROLLBACK" { Outcome::Failed } else { Outcome::of(done.ends_with(" 0")) };
                 self.outcomes.extend((tag != b'I').then_some(outcome));
+                let is_in_transaction = Some(!matches!(done.as_str(), "COMMIT" | "ROLLBACK"));
                 let (is_select, rows) = (done.starts_with("SELECT"), std::mem::take(&mut self.rows));
                 self.results.push(if is_select { SqlResult::Rows(rows) } else { SqlResult::Tagged(done, rows) });
                 self.results.truncate(BATCH_MAX);
+                if self.due.front() == Some(&Due::Flush) {
+                    out.push(Message { is_in_transaction, ..self.take_reply() });
+                }
             }
             (b'E', _) => {
                 let fields: BTreeMap<u8, String> =
@@ -175,14 +193,20 @@ impl Postgres {
                 let body = Body::Text(format!("NOTIFY {channel} {payload}"));
                 out.push(Message { is_alone: true, ..Message::reply(body, false) });
             }
-            (b'Z', _) => out.push(Message { is_in_transaction: Some(**body != *b"I"), ..self.take_reply() }),
+            (b'Z', _) => {
+                // After an error, the server skips all up to the `Sync`.
+                let skipped = self.due.iter().take_while(|due| **due != Due::Ready).filter(|due| **due == Due::Flush);
+                for _ in 0..=skipped.count() {
+                    out.push(Message { is_in_transaction: Some(**body != *b"I"), ..self.take_reply() });
+                }
+            }
             _ => return tag.is_ascii_alphanumeric().then_some(()),
         }
         Some(())
     }
 
     fn take_reply(&mut self) -> Message {
-        while self.due.pop_front().is_some_and(|due| due != Due::Ready) {}
+        while self.due.pop_front().is_some_and(|due| !matches!(due, Due::Ready | Due::Flush)) {}
         let reply =
             Message::reply(Body::Results(std::mem::take(&mut self.results)), std::mem::take(&mut self.has_failed));
         Message { secrets: std::mem::take(&mut self.secrets), outcomes: std::mem::take(&mut self.outcomes), ..reply }

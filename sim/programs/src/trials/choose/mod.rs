@@ -10,6 +10,7 @@
 //! | | or a change, a refused request or a writing read that conflicts with it; each is held for the other | `pairs` |
 //! | | or the same request on a second object | `second_object` |
 //! | | or nobody, so that its own job or webhook overtakes it | `holds` |
+//! | | on a connection that the rival shares, an earlier reply waits instead | `replies` |
 //! | timing | it starts together with its copy or the next change; in few ways if the footprint is precise | `races` |
 //! | provider | each call gets a 503, silence, and a slow reply with the copy meanwhile | `providers` |
 //! | strike | a kill, reset or power cut, until its jobs end; of kills that leave one state, only one | `strikes`, `equivalence` |
@@ -34,6 +35,7 @@ mod order;
 mod pairs;
 mod providers;
 mod races;
+mod replies;
 mod second_object;
 pub(super) mod slice;
 pub(super) mod strikes;
@@ -318,6 +320,7 @@ impl Suite {
                 plan.faults.push(strike);
             }
         }
+        let mut trial = self.surveyor.with_passable_hold(&trial).unwrap_or(trial);
         trial.secrets = request::secrets_in(&trial.requests);
         trial.state_tables = learned.state_tables(&trial);
         details.trial = Some(trial);

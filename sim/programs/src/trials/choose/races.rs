@@ -146,12 +146,12 @@ impl Surveyor {
     }
 
     /// That of the first tried request; empty if it is refused.
-    fn footprint(&self, trial: &Trial) -> Result<Footprint, String> {
+    pub(super) fn footprint(&self, trial: &Trial) -> Result<Footprint, String> {
         let (run, id) = (self.trace(trial)?, trial.tried[0]);
         Ok(if is_confirmed(&run, id) { Footprint::of(&run, Part::Tried(0), id) } else { Footprint::default() })
     }
 
-    fn reversed(&self, trial: &Trial) -> Trial {
+    pub(super) fn reversed(&self, trial: &Trial) -> Trial {
         let mut reversed = trial.clone();
         reversed.tried.reverse();
         reversed.route.clone_from(&self.learned.step(reversed.tried[0]).route);

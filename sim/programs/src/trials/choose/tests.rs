@@ -40,7 +40,18 @@ fn footprint(words: &str) -> Footprint {
         };
         let (step, moment) = (Some(Step::new(NodeName::of("app-0"), word.to_owned(), 1)), 2 * accesses.len());
         let (request, name) = ((Part::Before, 1), verb.to_owned());
-        accesses.push(Access { request, late_us, step, moment, kind, reads, writes, verb: name.clone(), name });
+        accesses.push(Access {
+            request,
+            late_us,
+            step,
+            link: None,
+            moment,
+            kind,
+            reads,
+            writes,
+            verb: name.clone(),
+            name,
+        });
     }
     Footprint { accesses }
 }

@@ -165,6 +165,7 @@ fn done_to_pair(trial: &Trial, run: &Played, [first, second]: [&Heard; 2]) -> Do
 fn place_of_hold(hold: &Hold, Hit { access, previous, .. }: &Hit) -> String {
     let whose = if hold.is_in_background { "the background work's" } else { "the first one's" };
     match previous {
+        _ if hold.is_of_reply => format!("between {whose} {access} and the reply to it"),
         _ if hold.lead_us > 0 => format!("when {whose} {access} had taken {} s", hold.lead_us / 1_000_000),
         Some(previous) => format!("between {whose} {previous} and its {access}"),
         None => format!("before {whose} {access}"),

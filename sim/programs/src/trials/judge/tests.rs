@@ -247,6 +247,7 @@ fn a_call_in_doubt_may_come_again_without_a_key_but_not_with_a_new_one() {
 fn a_failed_call_is_dropped_or_recorded_or_leaves_its_work_undone() {
     let leaving = |state: &'static str, writes_afterwards: bool| {
         let access = |step, resource| Access {
+            link: None,
             request: (Part::Tried(0), 1),
             late_us: None,
             step,

@@ -59,6 +59,7 @@ fn replay(exchanges: &[Exchange], accesses: &[(u32, &str)]) -> Played {
             if name.starts_with('w') { (AccessKind::Write, none, table) } else { (AccessKind::Read, table, none) };
         let (request, name) = ((Part::Before, *id), (*name).to_owned());
         run.accesses.push(Access {
+            link: None,
             request,
             late_us: None,
             step: None,

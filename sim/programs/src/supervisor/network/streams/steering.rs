@@ -11,8 +11,19 @@ impl Network {
         }
     }
 
-    /// Returns the caller's socket.
+    /// Nothing arrives that the listener sends from now on.
+    pub(in crate::supervisor) fn hold_reply(&mut self, id: u64) {
+        if let Some([_, answering]) = self.connections.get_mut(&id).map(|it| &mut it.flows) {
+            answering.held_from = Some(answering.taken_bytes);
+        }
+    }
+
+    /// Returns the caller's socket, if its own bytes were held.
     pub(in crate::supervisor) fn release(&mut self, id: u64, now_ns: u64) -> Option<Socket> {
+        if self.connections.get_mut(&id)?.flows[1].held_from.take().is_some() {
+            self.at(now_ns, Event::Arrival { connection: id, way: 1 });
+            return None;
+        }
         self.connections.get_mut(&id)?.flows[0].held_from = None;
         self.at(now_ns, Event::Arrival { connection: id, way: 0 });
         Some(self.connections.get(&id)?.ends[0].as_ref()?.socket)

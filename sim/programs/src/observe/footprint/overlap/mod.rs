@@ -1,0 +1,265 @@
+//! Decides whether the two requests of a race have met, from who has sent, read and answered them.
+//!
+//! **With a hold**, they met if the rival was answered during it. If it was not:
+//!
+//! 1. A host takes one request at a time if it has read only after the hold what was sent to it during the hold. That holds for
+//!    each hop, so a proxy that reads the rival proves nothing. In an unknown protocol, the held host must have read something.
+//! 2. So does a process that queues: one thread answers all requests, and others read them.
+//! 3. The rival is behind the hold if more was sent on the connection whose message is held.
+//! 4. Otherwise it was read and waits for a lock, so they met.
+//!
+//! A thread is held some time before its step. So its hold counts until that step: an event loop may read the rival in between.
+//!
+//! **Without a hold**, they met if both were read before either was answered, by processes that neither pass them on nor queue.
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use dacapo_core::trace::Overlap;
+use dacapo_preload::observed::{
+    requests::{GATEWAY, mark_of},
+    steps::{StepCall, StepKind},
+};
+
+use crate::{observe::Packet, script::Encounter};
+
+/// Later signs are dropped. A race has a few for each hop.
+const SIGNS_MAX: usize = 10_000;
+
+/// A host, and the number of one of its processes.
+type Process = (usize, u32);
+
+/// A thread has sent, read or answered a request.
+#[derive(Debug, Clone, Copy)]
+struct Sign {
+    kind: StepKind,
+    process: Process,
+    thread: u32,
+    descriptor: Option<u64>,
+    mark: u32,
+    period: Period,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+enum Period {
+    #[default]
+    FirstAlone,
+    /// Both are sent, and the step is still held if there is one.
+    Together,
+    Released,
+    /// Both have their responses.
+    Over,
+}
+
+/// What a hold stops on its host.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Stopped {
+    Thread(u32),
+    Message { connection: u64, peer: usize },
+    Reply,
+}
+
+/// What was seen while the rival was under way and the step was held.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Meanwhile {
+    RivalIsAnswered,
+    HostIsAsked,
+    HostTransfers,
+    HeldConnectionIsUsed,
+    /// The held host has reached the same store in another way.
+    StoreIsReached,
+}
+
+/// Follows a run from the sending of its first racer.
+#[derive(Default)]
+pub(crate) struct Race {
+    period: Period,
+    signs: Vec<Sign>,
+    /// The marks of the racers, and the host that the first was sent to.
+    marks: BTreeSet<u32>,
+    front: usize,
+    sent: usize,
+    answered: usize,
+    hold: Option<(usize, Stopped)>,
+    meanwhile: BTreeSet<Meanwhile>,
+}
+
+impl Race {
+    pub(crate) fn racer_is_sent(&mut self) {
+        self.sent += 1;
+        if self.sent == 2 && self.period == Period::FirstAlone {
+            self.period = Period::Together;
+        }
+    }
+
+    pub(crate) fn racer_is_answered(&mut self, is_rival: bool) {
+        if is_rival && self.period == Period::Together {
+            self.meanwhile.insert(Meanwhile::RivalIsAnswered);
+        }
+        self.answered += 1;
+        if self.answered == 2 {
+            self.period = Period::Over;
+        }
+    }
+
+    pub(crate) const fn has_begun(&self) -> bool {
+        self.sent > 0
+    }
+
+    pub(crate) const fn hold(&mut self, host: usize, stopped: Stopped) {
+        self.hold = Some((host, stopped));
+    }
+
+    pub(crate) fn release(&mut self) {
+        if self.period == Period::Together && !matches!(self.hold, Some((_, Stopped::Thread(_)))) {
+            self.period = Period::Released;
+        }
+    }
+
+    /// Whether the rival has waited within the held host: for its connection, or for a lock in its memory.
+    pub(crate) fn is_rival_stuck(&self) -> bool {
+        let waits_in_host = self.has_seen(Meanwhile::HeldConnectionIsUsed) || !self.has_seen(Meanwhile::StoreIsReached);
+        self.hold.is_some() && waits_in_host && !self.has_seen(Meanwhile::RivalIsAnswered)
+    }
+
+    pub(super) fn take_packet(&mut self, packet: &Packet, is_of_customer: bool) {
+        if packet.way == 1 || packet.bytes.is_empty() || !self.has_begun() || self.period == Period::Over {
+            return;
+        }
+        let [caller, listener] = packet.hosts;
+        if let Some(mark) = mark_of(&packet.bytes).filter(|_| is_of_customer) {
+            if self.marks.is_empty() {
+                self.front = listener;
+            }
+            self.marks.extend([mark, GATEWAY]);
+            let (kind, period) = (StepKind::SendsRequest, self.period);
+            self.add(Sign { kind, process: (caller, 0), thread: 0, descriptor: None, mark, period });
+        }
+        let Some((host, stopped)) = self.hold.filter(|_| self.period == Period::Together) else { return };
+        self.meanwhile.extend(match stopped {
+            Stopped::Message { connection, .. } if connection == packet.connection => {
+                Some(Meanwhile::HeldConnectionIsUsed)
+            }
+            Stopped::Message { peer, .. } if packet.hosts == [host, peer] => Some(Meanwhile::StoreIsReached),
+            _ => (listener == host).then_some(Meanwhile::HostIsAsked),
+        });
+    }
+
+    pub(crate) fn take_call(&mut self, host: usize, call: &StepCall<'_>) {
+        let &StepCall { kind, process, thread, offset: descriptor, result, .. } = call;
+        self.take(Sign {
+            kind,
+            process: (host, process),
+            thread,
+            descriptor,
+            mark: result as u32,
+            period: self.period,
+        });
+    }
+
+    /// Returns what came of the race. `is_hit` is none without a hold, and else says whether the rival was sent during it.
+    pub(crate) fn finish(&self, is_hit: Option<bool>) -> Encounter {
+        let (overlap, host) = match (is_hit, self.hold) {
+            (None, _) => self.by_timing(),
+            (Some(true), Some((host, _))) => self.by_hold(host),
+            (Some(_), _) => (Overlap::Apart, self.front),
+        };
+        let is_rival_stuck = matches!(overlap, Overlap::Met | Overlap::BehindHold) && self.is_rival_stuck();
+        Encounter { overlap, host, is_rival_stuck }
+    }
+
+    fn take(&mut self, sign: Sign) {
+        use StepKind::{Create, Delete, Lock, Rename, Responds, Transfer, Write};
+        if let Some((_, stopped)) = self.hold.filter(|it| it.0 == sign.process.0 && self.period == Period::Together) {
+            let is_held = stopped == Stopped::Thread(sign.thread);
+            match sign.kind {
+                Create | Delete | Lock | Rename | Write | Responds if is_held => self.period = Period::Released,
+                Transfer => self.meanwhile.extend([Meanwhile::HostTransfers]),
+                _ => {}
+            }
+        }
+        if sign.kind.is_of_request() {
+            self.add(sign);
+        }
+    }
+
+    fn add(&mut self, sign: Sign) {
+        self.signs.extend((self.signs.len() < SIGNS_MAX).then_some(sign));
+    }
+
+    fn has_seen(&self, what: Meanwhile) -> bool {
+        self.meanwhile.contains(&what)
+    }
+
+    fn all(&self, kind: StepKind) -> impl Iterator<Item = &Sign> {
+        self.signs.iter().filter(move |sign| sign.kind == kind)
+    }
+
+    /// The signs of the racers themselves, at each hop.
+    fn of_racers(&self, kind: StepKind) -> impl Iterator<Item = &Sign> {
+        self.all(kind).filter(|sign| sign.period != Period::Over && self.marks.contains(&sign.mark))
+    }
+
+    fn by_hold(&self, host: usize) -> (Overlap, usize) {
+        if self.has_seen(Meanwhile::RivalIsAnswered) {
+            return (Overlap::Met, host);
+        }
+        if self.has_seen(Meanwhile::HeldConnectionIsUsed) {
+            return (Overlap::BehindHold, host);
+        }
+        let is_deaf = self.has_seen(Meanwhile::HostIsAsked) && !self.has_seen(Meanwhile::HostTransfers);
+        let queue =
+            self.all(StepKind::ReadsRequest).find(|it| it.period == Period::Together && self.queues(it.process));
+        let queuing = queue.map(|read| read.process.0).filter(|_| self.is_rival_stuck());
+        match self.late_reader(host).or(is_deaf.then_some(host)).or(queuing) {
+            Some(serial) => (Overlap::OneAtATime, serial),
+            None => (Overlap::Met, host),
+        }
+    }
+
+    /// The host that has read the rival only after the hold.
+    fn late_reader(&self, held: usize) -> Option<usize> {
+        let during_hold =
+            |kind, mark| self.all(kind).filter(|it| it.period == Period::Together && it.mark == mark).count();
+        let has_waited = |read: &&Sign| {
+            let was_unread =
+                during_hold(StepKind::SendsRequest, read.mark) > during_hold(StepKind::ReadsRequest, read.mark);
+            // A proxy may keep the rival until the worker is free.
+            was_unread || read.process.0 == held && self.marks.contains(&read.mark)
+        };
+        let mut late = self.all(StepKind::ReadsRequest).filter(|read| read.period == Period::Released);
+        late.find(has_waited).map(|read| read.process.0)
+    }
+
+    fn queues(&self, process: Process) -> bool {
+        let threads = |kind| self.all(kind).filter(move |sign| sign.process == process).map(|sign| sign.thread);
+        let workers: BTreeSet<u32> = threads(StepKind::Responds).collect();
+        let has_answered_both = threads(StepKind::Responds).count() > 1;
+        has_answered_both && workers.len() == 1 && !threads(StepKind::ReadsRequest).any(|it| workers.contains(&it))
+    }
+
+    fn by_timing(&self) -> (Overlap, usize) {
+        let readers: BTreeSet<Process> = self.of_racers(StepKind::ReadsRequest).map(|sign| sign.process).collect();
+        let proxies: BTreeSet<Process> = self.of_racers(StepKind::SendsRequest).map(|sign| sign.process).collect();
+        let workers = if readers.is_subset(&proxies) { readers } else { &readers - &proxies };
+        let Some(&worker @ (host, _)) = workers.first() else { return (Overlap::Apart, self.front) };
+        if workers.len() == 1 && self.queues(worker) {
+            return (Overlap::OneAtATime, host);
+        }
+        let (mut open, mut reads_by_thread) = (BTreeSet::new(), BTreeMap::new());
+        for sign in self.signs.iter().filter(|sign| sign.period != Period::Over && workers.contains(&sign.process)) {
+            if sign.kind == StepKind::Responds {
+                open.remove(&(sign.process, sign.descriptor));
+            } else if sign.kind == StepKind::ReadsRequest && self.marks.contains(&sign.mark) {
+                open.insert((sign.process, sign.descriptor));
+                *reads_by_thread.entry((sign.process, sign.thread)).or_insert(0) += 1;
+            }
+            if open.len() > 1 {
+                return (Overlap::Met, host);
+            }
+        }
+        (if reads_by_thread.values().any(|reads| *reads > 1) { Overlap::OneAtATime } else { Overlap::Apart }, host)
+    }
+}

@@ -1,0 +1,105 @@
+//! Moves a hold to an earlier reply, if the rival cannot get past the held message.
+//!
+//! That is so where requests share one connection to their store, or a pool of one. While a reply is held, the rival's first
+//! message lines up before the next of the held request. From then on the two take turns. So the reply is chosen by which the
+//! rival's write comes right after the read on which the step acts. If the rival has the longer way, it goes first and is held.
+//!
+//! Short runs show whether the rival is stuck. One with a copy stands for all holds of a request at a store, and only if that
+//! copy is stuck is each hold tried. No trial is added.
+
+use dacapo_harness::plan::{Aim, Hold, Step, Trial};
+
+use super::{conflicts::Usage, races, survey::Surveyor};
+use crate::script::{Access, AccessKind, Move, REST_US, Script, Way, calm};
+
+/// Whose reply is held.
+#[derive(Debug, PartialEq, Eq)]
+enum Reply<'a> {
+    OfFirst(&'a Step),
+    OfRival(&'a Step),
+}
+
+impl Surveyor {
+    /// The trial with a hold that its rival can get past; none if it stays as it is. If one of the short runs fails, so does the
+    /// trial itself, which then says why.
+    pub(super) fn with_passable_hold(&self, trial: &Trial) -> Option<Trial> {
+        let (Some(Aim::Hold(hold)), &[first, second]) = (&trial.aim, &trial.tried[..]) else { return None };
+        if *hold != Hold::of(hold.step.clone()) {
+            return None;
+        }
+        let mut unaimed = trial.clone();
+        unaimed.aim = None;
+        let own = self.footprint(&unaimed).ok()?.accesses;
+        let held = own.iter().position(|access| access.step.as_ref() == Some(&hold.step))?;
+        let link = own[held].link?;
+        let first_write = own.iter().find(|access| access.link == Some(link) && !access.writes.is_empty());
+        let mut single = unaimed.clone();
+        single.tried.truncate(1);
+        let sample = first_write.unwrap_or(&own[held]).step.as_ref()?;
+        if !self.is_rival_stuck(&races::twice(&single), sample) || !self.is_rival_stuck(trial, &hold.step) {
+            return None;
+        }
+        // A request on a second object is no step of the test, and takes the same way as the first.
+        let is_alike = trial.request(first)?.route == trial.request(second)?.route;
+        let reversed = if is_alike { unaimed.clone() } else { self.reversed(&unaimed) };
+        let rival = self.footprint(&reversed).unwrap_or_default().accesses;
+        let (mut trial, step) = match reply_before(&own, held, &rival)? {
+            Reply::OfFirst(step) => (unaimed, step),
+            Reply::OfRival(step) => (reversed, step),
+        };
+        let mut hold = Hold::of(step.clone());
+        hold.is_of_reply = true;
+        trial.aim = Some(Aim::Hold(hold));
+        Some(trial)
+    }
+
+    fn is_rival_stuck(&self, trial: &Trial, step: &Step) -> bool {
+        let mut short = trial.clone();
+        (short.aim, short.look, short.after) = (Some(Aim::Hold(Hold::of(step.clone()))), Vec::new(), Vec::new());
+        short.tidy();
+        let mut script = Script::of(&short, Way::AsTried, REST_US);
+        while script.0.pop_if(|last| !matches!(last, Move::Meet(_))).is_some() {}
+        let run = self.runs.play_once(&calm(&self.blank, &short), script);
+        run.is_ok_and(|run| run.encounter.is_some_and(|encounter| encounter.is_rival_stuck))
+    }
+}
+
+/// The reply to hold in place of the access at the position `held`.
+fn reply_before<'a>(own: &'a [Access], held: usize, rival: &'a [Access]) -> Option<Reply<'a>> {
+    let mut step = Usage::default();
+    for access in own.iter().filter(|access| access.step == own[held].step) {
+        step.add(Usage::of_access(access));
+    }
+    let is_message = |access: &Access| access.link.is_some() && access.kind != AccessKind::Control;
+    let is_acted_on = |access: &Access| is_message(access) && !Usage::of_access(access).reads.is_disjoint(&step.writes);
+    let read = own[..held].iter().rposition(is_acted_on).or_else(|| own[..held].iter().rposition(is_message))?;
+    let (link, read_usage) = (own[read].link, Usage::of_access(&own[read]));
+    // The read has used another store, which the rival may reach freely.
+    if link != own[held].link {
+        return own[read].step.as_ref().map(Reply::OfFirst);
+    }
+    let up_to_read = messages(&own[..=read], link);
+    let before_write = messages(&rival[..start_of_write(rival, &read_usage).unwrap_or(0)], link);
+    match up_to_read.iter().rev().nth(before_write.len()) {
+        Some(step) => Some(Reply::OfFirst(step)),
+        None => before_write.get(before_write.len() - up_to_read.len()).copied().map(Reply::OfRival),
+    }
+}
+
+/// The position of the message that first changes what was read, or of the one that begins its transaction. A pool lends its
+/// connection for a whole transaction.
+fn start_of_write(accesses: &[Access], read: &Usage) -> Option<usize> {
+    let mut start = accesses.iter().position(|access| !Usage::of_access(access).writes.is_disjoint(&read.reads))?;
+    if accesses[start].kind == AccessKind::PendingWrite {
+        start = accesses[..start].iter().rposition(|access| access.kind == AccessKind::Control).unwrap_or(0);
+    }
+    accesses.iter().position(|access| access.step == accesses[start].step)
+}
+
+/// The steps that read or write over a link before the response.
+fn messages(accesses: &[Access], link: Option<[usize; 2]>) -> Vec<&Step> {
+    let counts = |it: &&Access| it.link == link && it.kind != AccessKind::Control && it.late_us.is_none();
+    let mut steps: Vec<&Step> = accesses.iter().filter(counts).filter_map(|access| access.step.as_ref()).collect();
+    steps.dedup();
+    steps
+}
