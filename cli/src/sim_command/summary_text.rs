@@ -175,7 +175,8 @@ pub(super) fn without_failure(tally: &Tally, info: &CampaignInfo<'_>) -> Option<
         ),
         Conclusion::Passed => {
             let but = lenient.map(|it| format!(", but {it}")).unwrap_or_default();
-            ("passed", format!("{clean} in {seeds}{but}{cut_short}"))
+            let gaps = tally.tested.routes.not_tested().map(|it| format!("; not tested: {it}")).unwrap_or_default();
+            ("passed", format!("{clean} in {seeds}{but}{cut_short}{gaps}"))
         }
         Conclusion::Interrupted => ("interrupted", format!("{held} until then")),
         _ if tally.seeds == 0 && tally.gaps.is_empty() => {

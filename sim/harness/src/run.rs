@@ -61,6 +61,11 @@ pub trait Runner: Send + Sync {
     fn run_audited(&self, plan: &Plan, options: &RunOptions, _calls: &mut Calls) -> Result<Outcome, PlanError> {
         self.run(plan, options)
     }
+    /// The requests and rivals of its recorded test, if it has one.
+    #[doc(hidden)]
+    fn claims(&self) -> Option<crate::tested::ledger::Claims> {
+        None
+    }
 }
 
 /// How a run ended.

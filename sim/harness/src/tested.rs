@@ -3,6 +3,8 @@
 mod clients;
 mod conflicts;
 mod keys;
+#[doc(hidden)]
+pub mod ledger;
 mod parked;
 mod routes;
 mod seen_in_log;

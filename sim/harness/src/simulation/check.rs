@@ -126,6 +126,9 @@ impl Check<'_> {
             return ran.and(written.map_err(CheckError::from)).map(|()| checked);
         }
         ran?;
+        if let Some(claims) = self.runner.claims() {
+            tally.tested.routes.settle(&claims, tally.trials.keys().copied());
+        }
         summarise(&tally.tested);
         warn_of_programs(&tally.tested);
         for sentence in tally.cut_short.sentences() {

@@ -10,6 +10,7 @@ use dacapo_core::{
 use dacapo_picture::words::{count, shortened};
 use serde::{Deserialize, Serialize};
 
+use super::ledger::{Claims, Ledger, Reason, Weight, some_names};
 use crate::{
     engine::phases::simulator,
     finding::released,
@@ -17,6 +18,9 @@ use crate::{
 };
 
 const ROUTE_CHARS_MAX: usize = 64;
+
+/// So many reasons for what was not tested stand below the table.
+const REASONS_MAX: usize = 6;
 
 /// Of one run or many.
 #[doc(hidden)]
@@ -27,6 +31,12 @@ pub struct Routes {
     routes: BTreeMap<String, Route>,
     /// By name, and by the route or host that they are about.
     warnings: BTreeMap<String, BTreeMap<String, Instance>>,
+    /// The trials that have not done what they aimed at, with their seeds.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    void: Vec<(u64, Reason)>,
+    /// Only a whole campaign has one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    ledger: Option<Ledger>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -165,6 +175,41 @@ impl Routes {
         self.routes.entry(route.to_owned()).or_insert(Route { untested: Some(why.to_owned()), ..Route::default() });
     }
 
+    /// Settles the claims of a campaign in which the trials of these seeds have run.
+    pub fn settle(&mut self, claims: &Claims, seeds: impl Iterator<Item = u64>) {
+        let void: BTreeMap<u64, Reason> = self.void.iter().cloned().collect();
+        self.ledger = Some(claims.settle(&seeds.map(|seed| (seed, void.get(&seed).cloned())).collect()));
+    }
+
+    pub const fn ledger(&self) -> Option<&Ledger> {
+        self.ledger.as_ref()
+    }
+
+    /// For each reason that a user should know: what it has kept from being tested, and the reason. The table tells the rest.
+    pub fn omissions(&self) -> Vec<(String, &str)> {
+        let mut lines = Vec::new();
+        for (Reason { why, .. }, mut names) in self.left_out(Weight::Named) {
+            names.retain(|name| self.routes.get(*name).is_none_or(|route| route.untested.as_ref() != Some(why)));
+            if !names.is_empty() {
+                lines.push((some_names(names), why.as_str()));
+            }
+        }
+        lines
+    }
+
+    /// Names what was not tested, for the last line. What a longer campaign would try is not among it.
+    pub fn not_tested(&self) -> Option<String> {
+        let pending = Reason::pending().why;
+        let untested = self.rows().filter(|row| row.untested().is_some_and(|why| why != pending));
+        let mut names: Vec<&str> = untested.map(|row| row.name).collect();
+        names.extend(self.left_out(Weight::Named).flat_map(|(_, names)| names));
+        (!names.is_empty()).then(|| some_names(names))
+    }
+
+    fn left_out(&self, least: Weight) -> impl Iterator<Item = (&Reason, Vec<&str>)> {
+        self.ledger.iter().flat_map(move |ledger| ledger.omissions(least))
+    }
+
     pub fn rows(&self) -> impl Iterator<Item = RouteRow<'_>> {
         self.routes.iter().map(|(name, route)| RouteRow { name, route })
     }
@@ -214,6 +259,32 @@ impl Routes {
             out.print(Layout::Item, &format!("  {:width$}  {raced:5}  {struck:6}  {findings}", name(route)));
         }
         out.blank();
+        self.print_ledger(out);
+    }
+
+    fn print_ledger(&self, out: &dyn Printer) {
+        let Some(ledger) = &self.ledger else { return };
+        for (label, account) in ledger.accounts() {
+            out.print(Layout::Status(label), &account.sums());
+        }
+        let circumstances: u64 = self.rows().filter_map(|row| Some(row.trials(TrialKind::Circumstance)?.0)).sum();
+        if circumstances > 0 {
+            out.print(Layout::Status("besides"), &count(circumstances, "circumstance", "circumstances"));
+        }
+        let omissions = self.omissions();
+        for (names, why) in omissions.iter().take(REASONS_MAX) {
+            out.print(Layout::Status("not tested"), &format!("{names}: {}", readable(why)));
+        }
+        if omissions.len() > REASONS_MAX {
+            let more = count((omissions.len() - REASONS_MAX) as u64, "more reason", "more reasons");
+            out.print(Layout::Status("not tested"), &format!("the page and --json have {more}"));
+        }
+        out.blank();
+    }
+
+    /// Says that its one run has not done what it aimed at, so that it counts as no trial of its requests.
+    fn discount(&mut self, reason: Reason) {
+        self.void = vec![(0, reason)];
     }
 
     /// Takes a record of its one run.
@@ -239,6 +310,9 @@ impl Routes {
             route.has_blind_trial |= finding.verdict.is_blind();
             route.findings.extend((finding.severity == Severity::IfStrict).then(|| finding.verdict.name().to_owned()));
         }
+        if finding.verdict.is_blind() && self.void.is_empty() {
+            self.discount(Reason::new(Weight::Named, finding.verdict.words().1));
+        }
         let (heading, about) = Self::warning_of(finding);
         self.warnings
             .entry(heading)
@@ -259,6 +333,7 @@ impl Routes {
 
     /// Says which seed its one run had, and what that has violated.
     pub fn conclude(&mut self, seed: u64, violated: Option<&str>) {
+        self.void = self.void.drain(..).filter(|_| violated.is_none()).map(|(_, reason)| (seed, reason)).collect();
         self.warnings.values_mut().flat_map(BTreeMap::values_mut).for_each(|instance| instance.seed = Some(seed));
         self.routes.values_mut().for_each(|route| route.violations.extend(violated.map(str::to_owned)));
     }
@@ -273,11 +348,15 @@ impl Routes {
     /// Counts its one run, if that is a trial.
     pub(crate) fn count(&mut self, kind: Option<TrialKind>, has_failed: bool) {
         for route in self.routes.values_mut() {
+            if kind == Some(TrialKind::Circumstance) {
+                route.struck = 0;
+            }
             route.kinds.extend(kind.map(|kind| (kind, Trials { run: 1, failed: has_failed.into() })));
         }
     }
 
     pub(super) fn add(&mut self, other: &Self) {
+        self.void.extend_from_slice(&other.void);
         for (name, more) in &other.routes {
             let new = || Route { untested: more.untested.clone(), ..Route::default() };
             let route = self.routes.entry(name.clone()).or_insert_with(new);
@@ -330,10 +409,17 @@ impl Routes {
         (!self.is_empty() && self.untested() == self.routes.len()).then(|| NOTHING.to_owned())
     }
 
-    /// Says so if only some routes were.
-    pub(super) fn gaps(&self) -> Option<String> {
-        let (untested, all) = (self.untested(), self.routes.len());
-        (0 < untested && untested < all)
-            .then(|| format!("{} of {all} untested; the table says why", count(untested as u64, "route", "routes")))
+    /// Says so if only some routes were, and what else a strict campaign lacks.
+    pub(super) fn gaps(&self) -> Vec<String> {
+        let (untested, all, mut gaps) = (self.untested(), self.routes.len(), Vec::new());
+        if 0 < untested && untested < all {
+            gaps.push(format!("{} of {all} untested; the table says why", count(untested as u64, "route", "routes")));
+        }
+        let mut names: Vec<&str> = self.left_out(Weight::Gap).flat_map(|(_, names)| names).collect();
+        names.retain(|name| self.routes.get(*name).is_none_or(|route| route.untested.is_none()));
+        if !names.is_empty() {
+            gaps.push(format!("this was not tested: {}", some_names(names)));
+        }
+        gaps
     }
 }

@@ -1,0 +1,218 @@
+//! What has become of each request of a test, and of each rival that was considered for one.
+//!
+//! The choice of trials makes a [`Claim`] for each, which names the seeds that would try it. When the campaign has ended, each
+//! claim is settled into exactly one [`State`]:
+//!
+//! * It is *tried* only if one of those trials has run, and has done what it aimed at.
+//! * Another *stands for* it only if that one was tried. Otherwise both are left out for one reason.
+//! * What is *left out* has a [`Reason`], whose [`Weight`] decides about the last line and the exit code.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use dacapo_core::readable::readable;
+use dacapo_picture::words::{count, shortened};
+use serde::{Deserialize, Serialize};
+
+/// So many names are shown in one line, each with so many characters.
+const NAMES_MAX: usize = 3;
+const NAME_CHARS_MAX: usize = 100;
+
+/// How much it matters that something is left out.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Weight {
+    /// There is nothing to try, as with a static file.
+    Harmless,
+    /// A longer campaign would try it.
+    Pending,
+    /// The last line names it.
+    Named,
+    /// It also makes a strict campaign inconclusive.
+    Gap,
+}
+
+/// Why something is left out.
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Reason {
+    pub weight: Weight,
+    /// The cause, and then what to do.
+    pub why: String,
+}
+
+/// What has become of a request or a rival.
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(tag = "state", rename_all = "snake_case")]
+pub enum State {
+    Tried,
+    StoodFor { by: String },
+    OnlyReads,
+    LeftOut(Reason),
+}
+
+/// A request or a rival, before it is known which trials have run.
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Claim {
+    /// A route, or two that race.
+    pub name: String,
+    /// For how many it is made.
+    pub count: u64,
+    pub seeds: Vec<u64>,
+    /// The position of the claim that stands for it, and the name by which that is told. No chain of these is a cycle.
+    pub stand_in: Option<(usize, String)>,
+    /// Its state without a trial and a stand-in.
+    pub otherwise: State,
+}
+
+/// All claims of a test. The journal of a partition keeps them.
+#[doc(hidden)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Claims {
+    pub requests: Vec<Claim>,
+    pub rivals: Vec<Claim>,
+}
+
+/// The settled claims of a campaign.
+#[doc(hidden)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Ledger {
+    pub requests: Account,
+    pub rivals: Account,
+}
+
+/// The requests or the rivals of a ledger, with their sums by state.
+#[doc(hidden)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Account {
+    pub all: u64,
+    pub tried: u64,
+    pub stood_for: u64,
+    pub only_reads: u64,
+    pub left_out: u64,
+    pub entries: Vec<Entry>,
+}
+
+/// All of one name and state.
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Entry {
+    pub name: String,
+    pub count: u64,
+    #[serde(flatten)]
+    pub state: State,
+}
+
+/// The trials that have run, by seed. One that does not count has a reason.
+#[doc(hidden)]
+pub type Ran = BTreeMap<u64, Option<Reason>>;
+
+impl Reason {
+    pub fn new(weight: Weight, why: impl Into<String>) -> Self {
+        Self { weight, why: why.into() }
+    }
+
+    /// That of what the campaign has not reached.
+    pub fn pending() -> Self {
+        Self::new(Weight::Pending, "its turn has not come")
+    }
+}
+
+impl Claim {
+    /// For one that has no trial yet.
+    pub fn new(name: impl Into<String>, otherwise: State) -> Self {
+        Self { name: name.into(), count: 1, seeds: Vec::new(), stand_in: None, otherwise }
+    }
+
+    fn state(&self, all: &[Self], ran: &Ran) -> State {
+        let results = || self.seeds.iter().filter_map(|seed| ran.get(seed));
+        if results().any(Option::is_none) {
+            return State::Tried;
+        }
+        if let Some((position, by)) = &self.stand_in
+            && let Some(stand_in) = all.get(*position)
+        {
+            return match stand_in.state(all, ran) {
+                State::Tried => State::StoodFor { by: by.clone() },
+                state => state,
+            };
+        }
+        match results().flatten().max() {
+            Some(reason) if self.otherwise != State::OnlyReads => State::LeftOut(reason.clone()),
+            _ => self.otherwise.clone(),
+        }
+    }
+}
+
+impl Claims {
+    pub fn settle(&self, ran: &Ran) -> Ledger {
+        Ledger { requests: Account::of(&self.requests, ran), rivals: Account::of(&self.rivals, ran) }
+    }
+}
+
+impl Ledger {
+    /// Both accounts, each with its label.
+    pub const fn accounts(&self) -> [(&'static str, &Account); 2] {
+        [("requests", &self.requests), ("rivals", &self.rivals)]
+    }
+
+    /// The names of what is left out with at least this weight, by reason, the weightiest first.
+    pub(super) fn omissions(&self, least: Weight) -> Vec<(&Reason, Vec<&str>)> {
+        let mut names: BTreeMap<&Reason, Vec<&str>> = BTreeMap::new();
+        for Entry { name, state, .. } in self.requests.entries.iter().chain(&self.rivals.entries) {
+            if let State::LeftOut(reason) = state
+                && reason.weight >= least
+            {
+                names.entry(reason).or_default().push(name);
+            }
+        }
+        names.into_iter().rev().collect()
+    }
+}
+
+impl Account {
+    fn of(claims: &[Claim], ran: &Ran) -> Self {
+        let mut counts: BTreeMap<(&str, State), u64> = BTreeMap::new();
+        for claim in claims {
+            *counts.entry((&claim.name, claim.state(claims, ran))).or_default() += claim.count;
+        }
+        let mut account = Self::default();
+        for ((name, state), count) in counts {
+            account.all += count;
+            match state {
+                State::Tried => account.tried += count,
+                State::StoodFor { .. } => account.stood_for += count,
+                State::OnlyReads => account.only_reads += count,
+                State::LeftOut(_) => account.left_out += count,
+            }
+            account.entries.push(Entry { name: name.to_owned(), count, state });
+        }
+        account
+    }
+
+    /// Such as `7 in all: 2 tried, 1 like a tried one, 4 only read`.
+    pub fn sums(&self) -> String {
+        let mut parts = vec![count(self.tried, "tried", "tried")];
+        for (number, one, many) in [
+            (self.stood_for, "like a tried one", "like a tried one"),
+            (self.only_reads, "only reads", "only read"),
+            (self.left_out, "left out", "left out"),
+        ] {
+            parts.extend((number > 0).then(|| count(number, one, many)));
+        }
+        format!("{}: {}", count(self.all, "in all", "in all"), parts.join(", "))
+    }
+}
+
+/// The first few different names, and how many more there are.
+pub(super) fn some_names(mut names: Vec<&str>) -> String {
+    let mut seen = BTreeSet::new();
+    names.retain(|name| seen.insert(*name));
+    let shown: Vec<_> = names.iter().take(NAMES_MAX).map(|name| shortened(&readable(name), NAME_CHARS_MAX)).collect();
+    match names.len() - shown.len() {
+        0 => shown.join(", "),
+        more => format!("{} and {more} more", shown.join(", ")),
+    }
+}
