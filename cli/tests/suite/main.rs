@@ -53,6 +53,7 @@ mod project;
 mod publish;
 mod readme;
 mod recorded_builds;
+mod recorded_databases;
 mod recorded_lenient;
 mod recorded_rivals;
 mod recorded_test;

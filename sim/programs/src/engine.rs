@@ -226,6 +226,7 @@ impl<S: Scenario> Engine<S> {
                     }
                 }
                 Line::Tables(raw) => run.raw_readings.push(raw),
+                Line::Report(report) => run.played.reports.push(report),
                 Line::Fixtures(dump) => run.fixtures = Some(dump),
                 Line::SecondStart(found) => run.second_start = Some(found),
                 Line::Unloaded(id, why) => drop(run.played.unloaded.insert(id, why)),

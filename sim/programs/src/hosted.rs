@@ -7,7 +7,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 
 use crate::{
     run_request::Ending,
-    script::{Heard, Part, Stage},
+    script::{Heard, Part, Stage, databases::Question},
 };
 
 /// One such message. The supervisor gives each record its step and its time.
@@ -29,6 +29,8 @@ pub(crate) enum Note {
     NotHttp(usize, String),
     /// The tables are to be read before the player runs again.
     ReadTables(Part),
+    /// The servers of SQL are to be asked before the player runs again.
+    Ask(Question),
     /// The player waits for the rest of its script.
     BranchPoint,
     /// The fixture of this request is to be loaded before the player runs again.

@@ -18,7 +18,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 pub(crate) use crate::observe::{Packet, Seen};
 use crate::{
     attendance::{Attendance, Stop},
-    script::{Access, Call, Encounter, Heard, Hit, Moment, ParsedPlan, Script, Unloaded},
+    script::{Access, Call, Encounter, Heard, Hit, Moment, ParsedPlan, Script, Unloaded, databases},
     system::{HostSpec, SystemSpec},
     tables::{
         copying::ServiceDisk,
@@ -222,6 +222,7 @@ pub(crate) enum Line {
     /// The supervisor waits for the person who attends the run.
     Stop(Stop),
     Tables(RawReading),
+    Report(databases::Report),
     Fixtures(Dump),
     SecondStart(SecondStart),
     /// The tables of a recorded test that have changed, and a sentence on those that cannot be read.

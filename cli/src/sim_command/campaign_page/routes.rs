@@ -17,7 +17,7 @@ const KINDS: [(TrialKind, &str, &str); 6] = [
 ];
 
 /// The labels of the learned lines that name something as left out, each with what that means.
-const LEFT_OUT: [(&str, &str); 8] = [
+const LEFT_OUT: [(&str, &str); 9] = [
     ("left out", "Left out"),
     ("differs", "Not tried, since a replay differs"),
     ("stores", "Not read directly"),
@@ -25,6 +25,7 @@ const LEFT_OUT: [(&str, &str); 8] = [
     ("times", "Compared only as null or not"),
     ("ignored", "Ignored as you asked"),
     ("bookkeeping", "Taken for bookkeeping"),
+    ("unseen", "Judged only with --strict"),
     ("note", "Note"),
 ];
 

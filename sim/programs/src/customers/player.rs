@@ -190,6 +190,10 @@ impl Player {
                     note(Note::Load(id));
                     sleep(Duration::from_millis(1)).await;
                 }
+                Move::Ask(ref question) => {
+                    note(Note::Ask(question.clone()));
+                    sleep(Duration::from_millis(1)).await;
+                }
                 Move::ReadTables(part) => {
                     note(Note::ReadTables(part));
                     // The supervisor ends this sleep only when it has read them.

@@ -4,7 +4,7 @@ use dacapo_picture::detail::meaning::Cell;
 pub(crate) use dacapo_picture::detail::meaning::Operation;
 
 pub(crate) use super::protocols::message::Outcome;
-use crate::script::Resource;
+use crate::script::{Resource, databases::Clarity};
 
 /// The place of an event in the journal of a trial.
 pub(crate) type EventId = usize;
@@ -21,6 +21,9 @@ pub(crate) struct Event {
     pub(crate) reads: Vec<Resource>,
     /// What it changes if it succeeds.
     pub(crate) writes: Vec<Resource>,
+    pub(crate) clarity: Clarity,
+    /// The names in a statement that only the catalogue can explain.
+    pub(crate) names: Vec<String>,
     /// A digest of the words of a statement, without its values.
     pub(crate) shape: u64,
     pub(crate) outcome: Outcome,

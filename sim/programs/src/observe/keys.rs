@@ -3,7 +3,7 @@
 use dacapo_picture::detail::Effect;
 
 use super::event::{Event, IfEmpty, Operation, Values};
-use crate::script::Resource;
+use crate::script::{Resource, databases::Clarity};
 
 /// Reads besides those that reports know.
 const READING: &str = "WATCH EVAL_RO EVALSHA_RO FCALL_RO DUMP GETBIT BITCOUNT BITPOS EXPIRETIME HSTRLEN HRANDFIELD PFCOUNT SDIFF \
@@ -12,6 +12,13 @@ const READING: &str = "WATCH EVAL_RO EVALSHA_RO FCALL_RO DUMP GETBIT BITCOUNT BI
 
 /// These have changed nothing if they reply with nil or 0. So have all that pop, move, remove or delete.
 const COUNTING: &str = "SETNX MSETNX HSETNX RENAMENX SADD UNLINK EXPIRE PEXPIRE EXPIREAT PERSIST GETEX XREADGROUP XACK";
+
+/// With those above, these are the commands that are known to change only the keys that are found in them.
+const CHANGING: &str = "APPEND SETRANGE SETBIT BITFIELD GETSET INCR INCRBY INCRBYFLOAT DECR DECRBY PEXPIREAT RENAME COPY RESTORE \
+    HDEL HINCRBY HINCRBYFLOAT LPUSH RPUSH LPUSHX RPUSHX LPOP RPOP BLPOP BRPOP LMPOP BLMPOP LMOVE BLMOVE RPOPLPUSH BRPOPLPUSH LSET \
+    LINSERT LREM LTRIM SREM SPOP SMOVE SDIFFSTORE SINTERSTORE SUNIONSTORE ZADD ZINCRBY ZREM ZREMRANGEBYSCORE ZREMRANGEBYRANK \
+    ZREMRANGEBYLEX ZPOPMIN ZPOPMAX BZPOPMIN BZPOPMAX ZMPOP BZMPOP XADD XDEL XTRIM XGROUP XCLAIM XAUTOCLAIM PFADD PFMERGE GEOADD \
+    PUBLISH JSON.SET";
 
 /// The event of these words. The first is the command's name, in capitals. `anything` stands for all keys of its server.
 pub(super) fn read(words: &[String], effect: Effect, anything: Resource, with_values: bool) -> Option<Event> {
@@ -40,6 +47,13 @@ pub(super) fn read(words: &[String], effect: Effect, anything: Resource, with_va
         _ if has_part(["INCR", "DECR", "HSET", "ZADD"]) => IfEmpty::Changed,
         _ => IfEmpty::Unknown,
     };
+    // A script may use keys that it was not given.
+    let clarity = match (operation, name.as_str()) {
+        (_, "SCAN" | "KEYS" | "DBSIZE" | "RANDOMKEY" | "EVAL_RO" | "EVALSHA_RO" | "FCALL_RO") => Clarity::UnknownRead,
+        (Operation::Unknown, _) | (_, "FLUSHDB" | "FLUSHALL") => Clarity::Unknown,
+        (Operation::Change, _) if !keys.is_empty() && !is_in(CHANGING) && !is_in(COUNTING) => Clarity::Unknown,
+        _ => Clarity::Parsed,
+    };
     let (reads, writes) = match (operation, name.as_str()) {
         (Operation::Read, _) => (keys, Vec::new()),
         (Operation::Unknown, _) | (_, "FLUSHDB" | "FLUSHALL") => (Vec::new(), vec![anything]),
@@ -49,7 +63,7 @@ pub(super) fn read(words: &[String], effect: Effect, anything: Resource, with_va
     let field = arguments.get(1).filter(|_| with_values && is_in("HGET HSET HMSET HINCRBY"));
     let values =
         field.map(|field| Values { conditions: vec![("field".to_owned(), field.clone())], ..Values::default() });
-    Some(Event { operation, verb: name.clone(), reads, writes, if_empty, values, ..Event::default() })
+    Some(Event { operation, verb: name.clone(), reads, writes, clarity, if_empty, values, ..Event::default() })
 }
 
 /// The arguments that are keys.

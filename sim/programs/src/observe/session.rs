@@ -18,7 +18,7 @@ use super::{
     },
     sql,
 };
-use crate::script::Resource;
+use crate::script::{Resource, databases::Clarity};
 
 /// The service at the listening end of a connection.
 #[derive(Clone)]
@@ -73,7 +73,10 @@ impl Peer {
             }
             Body::Unknown(_) => {
                 let event = Event::on(anything.clone(), Operation::Unknown, Outcome::Done);
-                events.push(Event { reads: vec![anything], ..event });
+                events.push(Event { reads: vec![anything], clarity: Clarity::Unreadable, ..event });
+            }
+            Body::UnknownCommand(_) => {
+                events.push(Event { operation: Operation::Upkeep, clarity: Clarity::Unknown, ..Event::default() });
             }
             _ => {}
         }

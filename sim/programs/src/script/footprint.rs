@@ -6,7 +6,7 @@ use dacapo_core::ServiceName;
 use dacapo_harness::plan::Step;
 use serde::{Deserialize, Serialize};
 
-use super::{Part, Played};
+use super::{Part, Played, databases::Unseen};
 
 /// Something that requests share.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -21,9 +21,10 @@ pub(crate) enum Resource {
     Opaque(ServiceName),
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum AccessKind {
     /// It neither reads nor writes, as a `BEGIN`, a `ROLLBACK` or a log-in.
+    #[default]
     Control,
     Read,
     /// A write that lasts only once its transaction commits.
@@ -35,7 +36,7 @@ pub(crate) enum AccessKind {
 }
 
 /// A statement, a command, a call to a provider, or a call on a file.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Access {
     /// The request that was sent last.
     pub(crate) request: (Part, u32),
@@ -50,6 +51,7 @@ pub(crate) struct Access {
     pub(crate) kind: AccessKind,
     pub(crate) reads: BTreeSet<Resource>,
     pub(crate) writes: BTreeSet<Resource>,
+    pub(crate) unseen: Unseen,
     /// Such as `UPDATE of seats`, without any value.
     pub(crate) name: String,
     /// Such as `UPDATE`, `POST` or `rename`.
@@ -82,4 +84,13 @@ impl Footprint {
     pub(crate) fn work_us(&self) -> u64 {
         self.accesses.iter().filter_map(|access| access.late_us).max().unwrap_or_default()
     }
+}
+
+/// Makes `cart:#:` of `cart:17`.
+pub(crate) fn without_ids(name: &str) -> String {
+    let mut general = String::new();
+    for word in name.split([':', '/', '.']) {
+        general.extend([if word.contains(char::is_numeric) { "#" } else { word }, ":"]);
+    }
+    general
 }

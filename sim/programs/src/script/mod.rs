@@ -1,6 +1,7 @@
 //! What the customers do in a trial or in one of its calm runs, and what they hear.
 
 mod circumstance;
+pub(crate) mod databases;
 mod evidence;
 mod footprint;
 pub(crate) mod markup;
@@ -20,7 +21,7 @@ use serde::{Deserialize, Serialize};
 
 pub(crate) use self::{
     evidence::{Call, Column, Encounter, Hit, Reading, Role, Table},
-    footprint::{Access, AccessKind, Footprint, Resource},
+    footprint::{Access, AccessKind, Footprint, Resource, without_ids},
     plans::{ParsedPlan, blank, calm},
     response::{Answer, shape, split_url, text_of},
 };
@@ -67,6 +68,8 @@ pub(crate) enum Move {
     /// From here on, the accesses of programs are told.
     Trace,
     ReadTables(Part),
+    /// The servers of SQL are asked.
+    Ask(databases::Question),
     Rest(u64),
     /// From here on, programs draw other random numbers.
     Reseed(u64),
@@ -77,8 +80,9 @@ pub(crate) enum Move {
 }
 
 /// The part of a request in a trial.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub(crate) enum Part {
+    #[default]
     Before,
     /// Its answer is neither used nor compared.
     Unheard,
@@ -169,6 +173,7 @@ pub(crate) struct Played {
     /// Only of a run that is traced.
     pub(crate) accesses: Vec<Access>,
     pub(crate) readings: Vec<Reading>,
+    pub(crate) reports: Vec<databases::Report>,
     /// Why fixtures could not be loaded, by their requests.
     pub(crate) unloaded: BTreeMap<u32, Unloaded>,
     pub(crate) calls: Vec<Call>,

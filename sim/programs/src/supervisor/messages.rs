@@ -155,6 +155,7 @@ impl Run<'_> {
             Note::Load(id) => self.tables.loader.due = Some(id),
             Note::Written(_) => unreachable!("the loader takes it"),
             Note::Reseed(offset) => self.reseed(offset),
+            Note::Ask(question) => self.tables.question = Some(question),
             Note::ReadTables(part) => self.tables.due = Some(part),
             Note::BranchPoint => self.branching.is_due = true,
             Note::End(ending) => self.end(ending),

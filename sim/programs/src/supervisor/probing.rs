@@ -152,7 +152,14 @@ impl Run<'_> {
 
     /// Tells what the probe has found. Whatever has happened after the script is no part of the run's ending.
     pub(super) fn end_probe(&mut self, ending: Ending) -> io::Result<Ending> {
-        let Some(probe) = self.probe.take() else { return Ok(ending) };
+        let Some(mut probe) = self.probe.take() else { return Ok(ending) };
+        // Their traffic may be encrypted from its first byte, or go through a Unix socket.
+        if self.tried.is_traced {
+            for host in self.hosts_of_databases() {
+                probe.journal.programs[host].is_server = true;
+                probe.journal.sql_servers.insert(host);
+            }
+        }
         let sieve = Sieve::of(&probe.journal);
         let hit = self.aimed.as_ref().and_then(|aimed| aimed.hit(&sieve));
         let (accesses, moments) = if self.tried.is_traced { sieve.finish(MOMENTS_MAX) } else { Default::default() };

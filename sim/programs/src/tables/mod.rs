@@ -13,9 +13,11 @@
 //! | `sqlite` | the files of SQLite |
 //! | `server`, `stream`, `logins` | what is the same for all servers; the connection; users and passwords |
 //! | `postgres`, `mysql` | the catalogue, the protocol and the pages of each |
+//! | `asking` | the names that hide tables, and the counters of their use |
 //! | `fixtures` | what a run has read of a server, less the fixtures |
 //! | `copying` | the rows that a recorded request carries: how they are dumped and loaded |
 
+mod asking;
 pub(crate) mod copying;
 pub(crate) mod fixtures;
 pub(crate) mod logins;

@@ -56,7 +56,7 @@ impl Product {
         }
     }
 
-    fn dialect(self) -> &'static dyn Dialect {
+    pub(super) fn dialect(self) -> &'static dyn Dialect {
         match self {
             Self::Postgres => &Postgres,
             Self::MySql => &MySql,
@@ -180,7 +180,7 @@ impl Visit<'_> {
     }
 
     /// The name is empty if the folder belongs to no database.
-    fn ask_name(&mut self, logins: &mut [Login], folder: &Path) -> Result<String, Failure> {
+    pub(super) fn ask_name(&mut self, logins: &mut [Login], folder: &Path) -> Result<String, Failure> {
         let sql = self.server.product.dialect().name_query(&folder.file_name().unwrap_or_default().to_string_lossy());
         let rows = self.in_session(logins, None, &|session| session.query(&sql))?;
         let [name] = rows.first().map(texts).unwrap_or_default();

@@ -19,6 +19,7 @@ use super::{
     Test,
     compare::Rules,
     judge::Examined,
+    learn::stores::Stores,
     progress::Progress,
     record::{
         Exchange,
@@ -50,6 +51,8 @@ pub struct Runs {
     pub(super) test: Test,
     pub(super) examined: Examined,
     pub(super) progress: Progress,
+    /// It completes the footprints of all runs, once it is learned.
+    stores: Mutex<Option<Arc<Stores>>>,
     /// By the digest of plan and script, and the bytes of all.
     kept: Mutex<(BTreeMap<u64, Kept>, usize)>,
 }
@@ -65,7 +68,7 @@ impl Runs {
         let mut engine = Engine::start(ProgramScenario::of("calm runs", &[], &[], None), system)?;
         engine.branches = branches;
         let (examined, progress, kept) = Default::default();
-        Ok(Arc::new(Self { engine, hosts, test, examined, progress, kept }))
+        Ok(Arc::new(Self { engine, hosts, test, examined, progress, stores: Mutex::default(), kept }))
     }
 
     /// Has every branch compared with its cold run. A wrong calm run could hide a finding, as a wrong trial could.
@@ -75,6 +78,10 @@ impl Runs {
 
     pub(crate) fn branches(&self) -> &Arc<Branches> {
         &self.engine.branches
+    }
+
+    pub(super) fn set_stores(&self, stores: Option<Stores>) {
+        *self.stores.lock().unwrap_or_else(PoisonError::into_inner) = stores.map(Arc::new);
     }
 
     /// Runs the test. Returns its exchanges, and notes.
@@ -104,7 +111,13 @@ impl Runs {
         let plan = ParsedPlan::new(plan.clone());
         let mut script = staged(script, plan.trial().unwrap_or(&Trial::default()));
         self.expect_confirmation(&plan, &mut script);
-        self.progress.count(|| self.engine.play(plan, script))
+        let is_traced = script.0.iter().any(|step| matches!(step, Move::Trace));
+        let stores = self.stores.lock().unwrap_or_else(PoisonError::into_inner).clone().filter(|_| is_traced);
+        let mut run = self.progress.count(|| self.engine.play(plan.clone(), script))?;
+        if let Some((stores, trial)) = stores.zip(plan.trial()) {
+            stores.complete(&mut run, trial);
+        }
+        Ok(run)
     }
 
     /// The same, unless it was played before.

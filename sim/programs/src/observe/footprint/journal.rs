@@ -14,7 +14,7 @@ use crate::{
         Packet, Point,
         event::{Event, EventId, Operation, Outcome},
     },
-    script::{AccessKind, Moment, Part, Resource},
+    script::{AccessKind, Moment, Part, Resource, databases::Clarity},
 };
 
 /// Of events, and of moments. So many take about 150 MB.
@@ -56,6 +56,10 @@ pub(super) struct Entry {
     pub(super) kind: AccessKind,
     pub(super) reads: Rc<[Resource]>,
     pub(super) writes: Vec<Resource>,
+    pub(super) clarity: Clarity,
+    /// The names in a statement that only the catalogue can explain. None if it is no statement.
+    pub(super) names: Option<Vec<String>>,
+    pub(super) is_in_transaction: bool,
     pub(super) step: Option<Step>,
     /// It is the same for events that differ only in their values.
     pub(super) shape: u64,
@@ -111,6 +115,8 @@ pub(crate) struct Journal {
     pub(crate) ended_ns: Option<u64>,
     /// The hosts that customers have asked. They are applications, whatever else they serve.
     pub(crate) fronts: BTreeSet<usize>,
+    /// The hosts that serve SQL, or pass it on.
+    pub(crate) sql_servers: BTreeSet<usize>,
     asked: BTreeSet<usize>,
     /// The places of the requests that have closed a connection after using it, each with its two hosts.
     closed: BTreeSet<(usize, [usize; 2])>,
@@ -133,8 +139,25 @@ impl Entry {
     pub(super) fn new(host: usize, target: Target, name: String, event: &Event) -> Self {
         let (shape, kind, verb) = (digest_of(0, &name) ^ event.shape, AccessKind::Control, event.verb.clone());
         let (thread, reads, writes, step, is_empty, transaction, stamp) = Default::default();
-        let mut entry =
-            Self { host, thread, target, name, verb, kind, reads, writes, step, shape, is_empty, transaction, stamp };
+        let (clarity, names, is_in_transaction) = (event.clarity, None, false);
+        let mut entry = Self {
+            host,
+            thread,
+            target,
+            name,
+            verb,
+            kind,
+            reads,
+            writes,
+            clarity,
+            names,
+            is_in_transaction,
+            step,
+            shape,
+            is_empty,
+            transaction,
+            stamp,
+        };
         entry.update(event);
         entry
     }
@@ -142,6 +165,7 @@ impl Entry {
     /// An event counts as a read of all that it names, until its outcome says that it has changed something.
     pub(super) fn update(&mut self, event: &Event) {
         (self.is_empty, self.transaction) = (event.outcome != Outcome::Done, event.transaction);
+        self.is_in_transaction = event.is_pending;
         if event.has_written() {
             (self.reads, self.writes) = (event.reads.as_slice().into(), event.writes.clone());
             self.kind = if event.is_pending { AccessKind::PendingWrite } else { AccessKind::Write };

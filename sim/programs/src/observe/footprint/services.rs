@@ -22,17 +22,34 @@ use crate::{
 /// Returns the main event that the packet begins.
 pub(super) fn take(session: &mut Session<()>, packet: &Packet, journal: &mut Journal) -> Option<EventId> {
     let (&Packet { hosts, way, ref bytes, .. }, conversation) = (packet, &mut session.conversation);
+    let was_sql = conversation.protocol == Protocol::Sql;
     let messages = if bytes.is_empty() { conversation.end(way) } else { conversation.feed(way, bytes) };
     let (protocol, listener) = (conversation.protocol, &mut journal.programs[hosts[1]]);
     listener.is_server |= matches!(protocol, Protocol::Sql | Protocol::Redis) && hosts[0] != hosts[1];
     let link = Link { hosts, protocol, peer: Peer { service: listener.service.clone(), is_provider: false } };
+    journal.sql_servers.extend((protocol == Protocol::Sql && hosts[0] != hosts[1]).then_some(hosts[1]));
+    let is_upkeep =
+        journal.sql_servers.contains(&hosts[1]) && (is_upkeep_of_tls(bytes) || was_sql && asks_for_tls(bytes));
     let messages = messages.into_iter().filter(|message| !message.is_alone);
     match (matches!(protocol, Protocol::Sql | Protocol::Redis | Protocol::Http), way) {
         (true, 0) => link.ask(session, messages, journal),
         (true, _) => messages.fold(None, |renewed, reply| link.answer(session, &reply, journal).or(renewed)),
-        (false, 0) if !bytes.is_empty() => link.add_unknown(bytes.len() as u64, journal),
+        (false, 0) if !bytes.is_empty() => link.add_unknown(bytes.len() as u64, is_upkeep, journal),
         (false, _) => None,
     }
+}
+
+/// Whether the first record of TLS belongs to the handshake, or all are too short for a statement. Their heads are not encrypted.
+const fn is_upkeep_of_tls(bytes: &[u8]) -> bool {
+    /// A log-out, and the alert that closes the connection.
+    const FAREWELL_BYTES: usize = 51;
+    matches!(bytes, [20..=22, 3, 0..=3, ..])
+        || matches!(bytes, [23, 3, 3, 0, ..=22, ..]) && bytes.len() <= FAREWELL_BYTES
+}
+
+/// Whether a client of `MySQL` answers the greeting with the short packet that begins TLS.
+const fn asks_for_tls(bytes: &[u8]) -> bool {
+    matches!(bytes, [32, 0, 0, 1, ..])
 }
 
 /// Who speaks what with whom.
@@ -81,9 +98,10 @@ impl Link {
     }
 
     /// Only its length tells a heartbeat from another message.
-    fn add_unknown(&self, bytes: u64, journal: &mut Journal) -> Option<EventId> {
+    fn add_unknown(&self, bytes: u64, is_upkeep: bool, journal: &mut Journal) -> Option<EventId> {
         let mut message = Message { body: Body::Unknown(bytes), ..Message::default() };
-        let event = Event { shape: bytes, ..self.peer.events(&mut message, false).pop()? };
+        let event = if is_upkeep { Event::default() } else { self.peer.events(&mut message, false).pop()? };
+        let event = Event { shape: bytes, ..event };
         let step = journal.step(self.hosts[0], &self.point(&event));
         journal.add(Entry { step, ..self.entry(&event, &message.body) })
     }
@@ -111,6 +129,7 @@ impl Link {
             _ if self.protocol == Protocol::Redis => (Target::Database(listener), verb.clone()),
             _ => (Target::Database(listener), self.point(event).to_string()),
         };
-        Entry::new(caller, target, name, event)
+        let names = (self.protocol == Protocol::Sql).then(|| event.names.clone());
+        Entry { names, ..Entry::new(caller, target, name, event) }
     }
 }

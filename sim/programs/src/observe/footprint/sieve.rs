@@ -14,7 +14,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::journal::{CausedMoment, Entry, Journal, Target};
 use crate::observe::event::{EventId, Operation};
-use crate::script::{Access, AccessKind, Hit, LONG_REST_US, Moment, Resource};
+use crate::script::{
+    Access, AccessKind, Hit, LONG_REST_US, Moment, Resource,
+    databases::{Clarity, Unseen},
+};
 
 /// For so long idle programs are watched. What they do each minute is seen twice.
 pub(crate) const QUIET_NS: u64 = 125_000_000_000;
@@ -78,6 +81,13 @@ impl Journal {
 }
 
 impl Entry {
+    /// A statement without any table may call a function.
+    fn may_use_data(&self) -> bool {
+        self.kind != AccessKind::Control
+            || self.clarity != Clarity::Parsed
+            || self.names.as_ref().is_some_and(|names| !names.is_empty())
+    }
+
     fn habit(&self) -> Habit {
         let writes = !self.writes.is_empty();
         (self.host, self.shape, writes, writes && self.is_empty)
@@ -173,6 +183,7 @@ impl<'a> Sieve<'a> {
             kind: event.kind,
             reads: event.reads.iter().cloned().collect(),
             writes: event.writes.iter().cloned().collect(),
+            unseen: self.unseen(event),
             name: event.name.clone(),
             verb: event.verb.clone(),
         };
@@ -187,9 +198,27 @@ impl<'a> Sieve<'a> {
         access
     }
 
+    fn unseen(&self, event: &Entry) -> Unseen {
+        let (host, is_sql) = match event.target {
+            Target::Database(host) => (host, event.names.is_some()),
+            Target::Opaque(host) if !self.is_passed_on(event) => (host, self.journal.sql_servers.contains(&host)),
+            _ => return Unseen::default(),
+        };
+        Unseen {
+            store: Some(self.journal.programs[host].service.clone()),
+            is_sql,
+            clarity: event.clarity,
+            names: event.names.clone().unwrap_or_default(),
+            is_in_transaction: event.is_in_transaction,
+            ..Unseen::default()
+        }
+    }
+
     fn is_passed_on(&self, event: &Entry) -> bool {
         match event.target {
             Target::Http(listener) => self.users.contains(&listener),
+            // What a pooler sends on is left out, as that of any server.
+            Target::Opaque(listener) if self.journal.sql_servers.contains(&listener) => listener == event.host,
             Target::Opaque(listener) => listener == event.host || self.applications.contains(&listener),
             _ => false,
         }
@@ -261,7 +290,7 @@ impl<'a> Sieve<'a> {
         for (id, event) in journal.events.iter().enumerate().rev() {
             let Some(late_us) = journal.late_us(id).filter(|_| self.classes[id] == Class::Access) else { continue };
             let is_in_time = late_us <= LONG_REST_US && journal.ended_ns.is_none_or(|ns| event.stamp.at_ns <= ns);
-            if is_in_time && event.kind != AccessKind::Control {
+            if is_in_time && event.may_use_data() {
                 working.insert((event.stamp.request, event.host));
             } else if !working.contains(&(event.stamp.request, event.host)) {
                 self.classes[id] = Class::Idle;

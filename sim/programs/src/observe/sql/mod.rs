@@ -18,7 +18,7 @@ use super::{
     event::{Event, IfEmpty, Operation},
     protocols::message::Query,
 };
-use crate::script::Resource;
+use crate::script::{Resource, databases::Clarity};
 
 /// Of a longer query the rest is not shown.
 const SHOWN_TOKENS_MAX: usize = 4_000;
@@ -93,6 +93,13 @@ fn statement(code: &[&Token<'_>], anything: &Resource) -> (Event, Outline) {
             Operation::Unknown
         }
         _ => Operation::Unknown,
+    };
+    event.names = tables::unexplained_names(code);
+    event.clarity = match (event.operation, verb) {
+        (_, "listen" | "unlisten" | "notify" | "close" | "move" | "unlock") => Clarity::Parsed,
+        (Operation::Unknown, _) => Clarity::Unknown,
+        (Operation::Upkeep, _) if names.contains(&"from") => Clarity::UnknownRead,
+        _ => Clarity::Parsed,
     };
     (event, outline)
 }

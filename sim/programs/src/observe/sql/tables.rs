@@ -1,7 +1,7 @@
 //! Finds the tables that statements of SQL read and write.
 //!
 //! A table is a name after `FROM`, `JOIN`, `USING` or `TABLE`, after a comma in such a list, or after a verb that writes. Common
-//! table expressions, functions and the catalogue are none. What views, triggers and functions use cannot be seen.
+//! table expressions, functions and the catalogue are none. What views, triggers and functions use is asked of the server.
 
 use super::{Outline, tokens::Token};
 use crate::{
@@ -82,6 +82,18 @@ pub(super) fn walk(tokens: &[&Token<'_>], event: &mut Event) -> Outline {
     }
     event.reads.retain(|table| !expressions.contains(table));
     outline
+}
+
+/// The names that may be those of functions, or of tables that only seem to belong to the catalogue.
+pub(super) fn unexplained_names(tokens: &[&Token<'_>]) -> Vec<String> {
+    let mut names = Vec::new();
+    for (at, token) in tokens.iter().enumerate() {
+        let Some(name) = &token.name else { continue };
+        if (word(tokens, at + 1) == "(" || name.starts_with("pg_")) && !names.contains(name) {
+            names.push(name.clone());
+        }
+    }
+    names
 }
 
 /// The keyword or sign at a place.

@@ -2,6 +2,7 @@
 //!
 //! `dumping` reads the fixtures of a test that is recorded, and `loading` gives one to the services.
 
+mod asking;
 mod dumping;
 mod link;
 mod loading;
@@ -23,7 +24,7 @@ use super::{Run, host, inbox::Heard};
 use crate::{
     disk::{MachineFiles, Store, Viewer},
     run_request::{Ending, Line, Task},
-    script::Part,
+    script::{Part, databases::Question},
     system::{CodeSpec, HostSpec},
     tables::{
         copying::{Access, DatabaseName, SQLITE},
@@ -39,6 +40,7 @@ use crate::{
 pub(super) struct TableReader {
     /// The reading that the player has asked for.
     pub(super) due: Option<Part>,
+    pub(super) question: Option<Question>,
     /// The host to which a connection is open.
     connected: Option<usize>,
     /// How long all readings have waited for servers to recover.
@@ -83,8 +85,9 @@ impl SqliteFile {
 }
 
 impl<'a> Run<'a> {
-    /// Makes the reading that is due, if one is.
+    /// Makes the reading or asks the question that is due, if one is.
     pub(super) fn read_tables(&mut self) -> io::Result<()> {
+        self.ask_databases()?;
         let Some(part) = self.tables.due.take() else { return Ok(()) };
         let mut raw = RawReading::empty(part);
         for files in self.machines.files(self.specs) {

@@ -2,13 +2,14 @@
 //!
 //! Two requests conflict if one writes a table, key or file that the other uses. Rows are not told apart, since that would miss
 //! inserts. A provider is no shared state: two requests do not conflict because both send a mail.
+//! What a request may use unseen counts as used.
 
 use std::collections::BTreeSet;
 
 use dacapo_harness::plan::Trial;
 
 use crate::{
-    script::{Access, AccessKind, Footprint, Resource},
+    script::{Access, AccessKind, Footprint, Resource, without_ids},
     trials::learn::Learned,
 };
 
@@ -50,11 +51,19 @@ impl Learned {
 
 impl Usage {
     pub(crate) fn of(footprint: &Footprint) -> Self {
-        Self { reads: shared_state(footprint.reads()), writes: shared_state(footprint.writes()) }
+        let (mut reads, mut writes) = (footprint.reads(), footprint.writes());
+        for access in &footprint.accesses {
+            reads.extend(access.unseen.reads.iter());
+            writes.extend(access.unseen.writes.iter());
+        }
+        Self { reads: shared_state(reads), writes: shared_state(writes) }
     }
 
     pub(super) fn of_access(access: &Access) -> Self {
-        Self { reads: shared_state(&access.reads), writes: shared_state(&access.writes) }
+        Self {
+            reads: shared_state(access.reads.union(&access.unseen.reads)),
+            writes: shared_state(access.writes.union(&access.unseen.writes)),
+        }
     }
 
     pub(crate) fn add(&mut self, other: Self) {
@@ -111,13 +120,4 @@ fn shared_state<'a>(resources: impl IntoIterator<Item = &'a Resource>) -> BTreeS
         other => Some(other.clone()),
     };
     resources.into_iter().filter_map(general).collect()
-}
-
-/// Makes `cart:#:` of `cart:17`.
-fn without_ids(name: &str) -> String {
-    let mut general = String::new();
-    for word in name.split([':', '/', '.']) {
-        general.extend([if word.contains(char::is_numeric) { "#" } else { word }, ":"]);
-    }
-    general
 }

@@ -9,7 +9,7 @@ use dacapo_core::NodeName;
 use dacapo_harness::plan::Hold;
 
 use super::{conflicts::Usage, races::LATER_HOLDS_MAX};
-use crate::script::{Access, AccessKind, Footprint, Resource};
+use crate::script::{Access, AccessKind, Footprint, Resource, databases::Clarity};
 
 /// In a long request, the first writes of so many things that it has read are likely places.
 const LIKELY_CHECKS_MAX: usize = 3;
@@ -109,6 +109,7 @@ impl Phase {
             }
             last.reads.extend(access.reads.iter().cloned());
             last.writes.extend(access.writes.iter().cloned());
+            last.unseen.add(&access.unseen);
         }
         let (background, foreground) = merged.into_iter().partition(|access| access.late_us.is_some());
         [Self { accesses: foreground, is_background: false }, Self { accesses: background, is_background: true }]
@@ -158,6 +159,8 @@ impl Phase {
     fn likeliest(&self, places: &[usize], rival: &Usage) -> Vec<usize> {
         let mut writing: Vec<usize> =
             places.iter().copied().filter(|place| !self.accesses[*place].writes.is_empty()).collect();
+        // Of encrypted messages, only the commit is certain to follow the reads.
+        writing.sort_by_key(|place| is_guessed_write(&self.accesses[*place]));
         writing.sort_by_key(|place| writes_aside(&self.accesses[*place], rival));
         let writes = || writing.iter().copied();
         let mut likeliest: Vec<usize> =
@@ -188,6 +191,10 @@ fn usage_of(accesses: &[Access]) -> Usage {
 fn writes_aside(access: &Access, rival: &Usage) -> bool {
     let written = Usage::of_access(access).writes;
     !written.is_empty() && written.is_disjoint(&rival.reads) && written.is_disjoint(&rival.writes)
+}
+
+fn is_guessed_write(access: &Access) -> bool {
+    access.unseen.clarity == Clarity::Unreadable && access.kind == AccessKind::PendingWrite
 }
 
 fn host(access: &Access) -> Option<&NodeName> {

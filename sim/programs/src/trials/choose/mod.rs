@@ -162,6 +162,7 @@ impl Suite {
         let mut blank = blank(scenario);
         blank.profile.insert_str(0, &profile.name);
         change(&mut blank);
+        runs.set_stores(None);
         runs.progress.set_stage("preparing the programs and recording the test");
         let checker = Checker { runs: &runs, blank: &blank, tell };
         let (exchanges, notes) = if let Some(file) = runs.test.har() {
@@ -323,6 +324,7 @@ impl Suite {
         let mut trial = self.surveyor.with_passable_hold(&trial).unwrap_or(trial);
         trial.secrets = request::secrets_in(&trial.requests);
         trial.state_tables = learned.state_tables(&trial);
+        trial.doubtful_tables = learned.doubtful_tables(&trial);
         details.trial = Some(trial);
         plan.set_details(&details);
         Ok(plan)

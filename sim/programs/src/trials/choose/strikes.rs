@@ -66,7 +66,7 @@ impl Allowed {
 
 impl Moment {
     /// The host that gets it, if it is a message.
-    pub(super) fn receiver(&self) -> Option<NodeName> {
+    pub(in crate::trials) fn receiver(&self) -> Option<NodeName> {
         self.point.strip_prefix(MESSAGE).map(NodeName::of)
     }
 }

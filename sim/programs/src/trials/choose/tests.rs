@@ -51,6 +51,7 @@ fn footprint(words: &str) -> Footprint {
             writes,
             verb: name.clone(),
             name,
+            ..Access::default()
         });
     }
     Footprint { accesses }

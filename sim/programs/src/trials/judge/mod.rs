@@ -21,7 +21,7 @@
 //!
 //! **Some findings fail only a strict campaign** (`verdict`): a 500 or a missing response that only a race causes; two requests that are both
 //! confirmed, although they exclude each other; a host that never starts after a power cut; a call without a timeout; a failed
-//! call that is dropped.
+//! call that is dropped; rows that differ in a table whose reads cannot be seen.
 //!
 //! **Nothing counts before it was checked.** The nearest baseline is made again with another seed, clock and timing, and what
 //! then differs is noise. A violation is run again with the long rest. No verdict depends on another trial.
@@ -228,6 +228,11 @@ impl Judge<'_> {
             ruling.verdict = self.unless_saved_late(&ruling)?;
         } else if ruling.verdict.may_mend() && self.mends_late(run)? {
             (ruling.verdict, self.rest_us) = (Verdict::MendsLate, REST_US);
+        }
+        let always_fails =
+            ruling.verdict != Verdict::NoCallDropped && severity_of(ruling.verdict, self.trial) == Severity::Violation;
+        if always_fails && ruling.verdict.may_mend() && self.rests_on_doubtful_tables(&ruling) {
+            ruling.verdict = Verdict::NoRowDiffers;
         }
         self.unless_it_hides_a_repeated_call(run, ruling).map(Some)
     }

@@ -11,7 +11,7 @@ use dacapo_harness::plan::Aim;
 
 use super::{Judge, Judgement, Mismatch, ONLY_FIRST, Ruling, Verdict, weight::excess_of};
 use crate::{
-    script::{Footprint, Part, Played, Resource, Way},
+    script::{Access, AccessKind, Footprint, Part, Played, Resource, Way, databases::Clarity},
     trials::compare::{CallExcess, Difference},
 };
 
@@ -41,6 +41,14 @@ impl Judge<'_> {
         let Some(Aim::Unavailable(failed) | Aim::Silence(failed)) = &self.trial.aim else { return false };
         let accesses = Footprint::of(run, Part::Tried(0), self.trial.tried[0]).accesses.into_iter();
         let after = Footprint { accesses: accesses.skip_while(|it| it.step.as_ref() != Some(failed)).collect() };
+        // The run of a trial has only what traffic shows.
+        let may_write = |it: &Access| {
+            let only_calls = it.kind == AccessKind::Control && !it.unseen.names.is_empty();
+            it.unseen.is_sql && (only_calls || it.unseen.clarity != Clarity::Parsed)
+        };
+        if self.trial.revision >= 2 && after.accesses.iter().any(may_write) {
+            return true;
+        }
         after.writes().into_iter().any(|resource| match resource {
             Resource::Table(name) => self.trial.state_tables.contains(name),
             Resource::Provider(_) => false,

@@ -257,6 +257,7 @@ fn a_failed_call_is_dropped_or_recorded_or_leaves_its_work_undone() {
             writes: BTreeSet::from_iter(resource),
             verb: String::new(),
             name: String::new(),
+            ..Access::default()
         };
         let run = || {
             let mut accesses =

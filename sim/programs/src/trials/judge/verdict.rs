@@ -8,7 +8,7 @@ use crate::script::Played;
 /// A name and its sentence.
 type Words = (&'static str, &'static str);
 
-const PROPERTIES: [Verdict; 18] = [
+const PROPERTIES: [Verdict; 19] = [
     Verdict::AsIfInTurn,
     Verdict::CreatedTwice,
     Verdict::ConfirmedIsDone,
@@ -20,6 +20,7 @@ const PROPERTIES: [Verdict; 18] = [
     Verdict::OneIsRefused,
     Verdict::CallTimesOut,
     Verdict::NoCallDropped,
+    Verdict::NoRowDiffers,
     Verdict::AgainAsOnce,
     Verdict::ReadsAreFresh,
     Verdict::RecoversFromBurst,
@@ -64,6 +65,7 @@ pub(crate) fn checked_properties(trial: &Trial, run: &Played) -> impl Iterator<I
     };
     let is_checked = kind.is_race() || kind == TrialKind::Circumstance || run.struck.is_some();
     let judged = judged.iter().copied().chain(trial.circumstance().map(Circumstance::property));
+    let judged = judged.chain((!trial.doubtful_tables.is_empty()).then_some(V::NoRowDiffers));
     let demanded = judged.filter(|verdict| severity_of(*verdict, trial) == Severity::Violation);
     demanded.map(move |verdict| (verdict.words(), is_checked))
 }
@@ -74,7 +76,7 @@ pub(super) const fn severity_of(verdict: Verdict, trial: &Trial) -> Severity {
     match verdict {
         V::AsIfInTurn | V::CreatedTwice | V::ConfirmedIsDone | V::AllOrNothing | V::WorksAgain => Severity::Violation,
         V::TwiceAsOnce | V::InAnyOrder if is_named => Severity::Violation,
-        V::NoErrorInRace | V::OneIsRefused | V::CallTimesOut | V::NoCallDropped | V::StartsAgain => {
+        V::NoErrorInRace | V::OneIsRefused | V::CallTimesOut | V::NoCallDropped | V::NoRowDiffers | V::StartsAgain => {
             if trial.is_strict {
                 Severity::Violation
             } else {

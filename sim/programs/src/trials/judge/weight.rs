@@ -2,6 +2,8 @@
 //!
 //! * Rows differ in *bookkeeping* if no request reads their table before its response, or if refused requests change it too.
 //!   Such a table stays state if more routes exist only to write it than write it when they refuse.
+//! * A table is *doubtful* if neither traffic nor counters tell whether a request reads it. It is judged as state, but a violation
+//!   that rests on such tables alone fails only a strict campaign.
 //! * Rows are *repaired* if their table is right at the end of the test, and not because their object was deleted.
 //! * A call is *in doubt* if a fault kept its outcome from the caller. No caller can make it exactly once without a key. A 503
 //!   leaves no doubt.
@@ -30,11 +32,24 @@ pub(in crate::trials) enum Fit<M = Mismatch> {
 impl Learned {
     /// The tables that are no bookkeeping in a trial. What only a tried webhook reads is its list of deliveries.
     pub(in crate::trials) fn state_tables(&self, trial: &Trial) -> BTreeSet<String> {
+        self.tables_read(trial, true)
+    }
+
+    /// Those of them that no request is known to read.
+    pub(in crate::trials) fn doubtful_tables(&self, trial: &Trial) -> BTreeSet<String> {
+        &self.tables_read(trial, true) - &self.tables_read(trial, false)
+    }
+
+    fn tables_read(&self, trial: &Trial, or_possibly: bool) -> BTreeSet<String> {
         let is_of_webhook = matches!(trial.kind(), TrialKind::Twice | TrialKind::Swapped);
         let mut read: BTreeSet<&Resource> = self.read_elsewhere.iter().collect();
+        read.extend(self.possibly_read_elsewhere.iter().filter(|_| or_possibly));
         for step in self.steps.iter().filter(|step| !is_of_webhook || step.route != trial.route) {
             let before_response = step.footprint.accesses.iter().filter(|access| access.late_us.is_none());
-            read.extend(before_response.flat_map(|access| &access.reads));
+            for access in before_response {
+                read.extend(&access.reads);
+                read.extend(access.unseen.reads.iter().filter(|_| or_possibly));
+            }
         }
         let refusals: Vec<&Step> = self.steps.iter().filter(|it| it.is_refused || self.shows_form_again(it)).collect();
         read.retain(|resource| !self.is_written_on_the_side(resource, &refusals));
@@ -115,6 +130,13 @@ impl Judge<'_> {
             }
         }
         Ok(ruling)
+    }
+
+    /// Whether a calm run would explain the trial if the doubtful tables were bookkeeping.
+    pub(super) fn rests_on_doubtful_tables(&self, ruling: &Ruling) -> bool {
+        let is_doubtful =
+            |it: &Difference| table_of(it).is_some_and(|table| self.trial.doubtful_tables.contains(table));
+        ruling.mismatches.iter().any(|it| !it.differences.is_empty() && it.differences.iter().all(is_doubtful))
     }
 
     /// The warning that a difference is, unless it counts.

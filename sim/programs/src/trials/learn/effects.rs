@@ -1,7 +1,8 @@
 //! Which requests change something, which only read, and which were refused. The footprint decides, whatever the method.
 //!
 //! * Housekeeping is no effect: a log that nobody reads, or what the reads of several routes write, such as a session.
-//! * A seeming read with an effect is a change if it shows nothing, or if others fare otherwise without it. So one that fills a
+//! * A request that changes rows of state before its response is never a read.
+//! * A seeming read with another effect is a change if it shows nothing, or if others fare otherwise without it. So one that fills a
 //!   cache stays a read. So does one that shows what the test has written, although it may count its views.
 //! * A POST that shows data from a store and writes none is a read if nobody fares otherwise without it.
 //! * A 2xx is a refusal only if it has no effect, and another structure than the responses of its route that have one.
@@ -98,11 +99,13 @@ impl Learned {
                 reading.insert(route);
             }
         }
+        let state = &self.state_tables(&self.whole) - &self.doubtful_tables(&self.whole);
         for heard in &replay.heard {
             let (id, route) = (heard.id, &self.step(heard.id).route);
             let is_blank = heard.answer.location().is_some() || heard.answer.status == 204;
             let changes = changing.contains(route)
                 || !self.request(id).is_read && !self.step(id).written.is_empty()
+                || self.changes_rows(id, &state)
                 || is_blank && self.is_writing_read(id);
             let is_read = !changes && (reading.contains(route) || self.request(id).is_read);
             self.request_mut(id).is_read = is_read;
@@ -144,6 +147,16 @@ impl Learned {
         let fills_cache = step.footprint.reads().iter().any(|it| matches!(it, Resource::Table(_)))
             && effects.iter().all(|it| matches!(it, Resource::Key(_) | Resource::File(_)));
         self.request(id).is_read && !step.is_named_read && step.status < 400 && !effects.is_empty() && !fills_cache
+    }
+
+    /// Whether a request that the user has not named as a read writes one of these tables before a good response.
+    fn changes_rows(&self, id: u32, tables: &BTreeSet<String>) -> bool {
+        let (step, effects) = (self.step(id), self.effects(id));
+        let prompt = step.footprint.accesses.iter().filter(|access| access.late_us.is_none());
+        let mut written = prompt.flat_map(|access| &access.writes).filter(|resource| effects.contains(resource));
+        !step.is_named_read
+            && step.status < 400
+            && written.any(|it| matches!(it, Resource::Table(name) if tables.contains(name)))
     }
 
     fn is_reading_post(&self, id: u32, answer: &Answer) -> bool {

@@ -4,6 +4,7 @@
 //! |---|---|---|
 //! | `replay` | that the test can be repeated, and its footprints | a request fares otherwise than recorded |
 //! | `settling` | how long background work goes on | some comes late |
+//! | `stores` | the tables behind views, functions and TLS | a statement is not understood |
 //! | `effects` | what changes, reads, or was refused | a footprint contradicts the method |
 //! | `fixtures` | ids that only seem to flow | an id does not name its source |
 //! | `looks` | noise, and reads that disturb | the test notices Dacapo's reads |
@@ -19,6 +20,7 @@ pub(super) mod routes;
 pub(super) mod scenes;
 mod sessions;
 mod settling;
+pub(super) mod stores;
 mod summary;
 pub(super) mod variation;
 
@@ -62,6 +64,7 @@ pub(super) struct Learned {
     pub(super) housekeeping: BTreeSet<Resource>,
     /// What the reads of a suite use that are not among the steps.
     pub(super) read_elsewhere: BTreeSet<Resource>,
+    pub(super) possibly_read_elsewhere: BTreeSet<Resource>,
     /// The routes of the reads that disturb the test if they are sent more often, and how they do.
     pub(super) intrusions: BTreeMap<String, Deviation>,
     /// For the summary: items by their labels, and whole lines on what comparisons leave out.
@@ -155,6 +158,7 @@ impl Learned {
         learned.take_replay(&replay.run, runs.test.har().is_some())?;
         learned.settle(&mut replay).map_err(failed)?;
         flows::take_fallbacks(&mut learned.whole.requests, &replay.run);
+        learned.ask_stores(&mut replay);
         learned.find_effects(&replay).map_err(failed)?;
         learned.find_fixtures(&replay, &recorded);
         learned.choose_targets(&runs.hosts);

@@ -15,7 +15,7 @@ use super::{
     gist::{Deviation, Usual},
 };
 use crate::{
-    script::{Answer, LONG_REST_US, Move, Part, Played, Script, calm},
+    script::{Answer, LONG_REST_US, Move, Part, Played, Script, calm, databases::Question},
     trials::runs::{RECORDING_SEED, Runs},
 };
 
@@ -101,10 +101,10 @@ pub(crate) fn in_order(ids: impl Iterator<Item = u32>) -> Script {
     Script(ids.map(|id| Move::Send(Part::Before, id)).collect())
 }
 
-/// The whole test, traced until its slowest job has ended.
+/// The whole test, traced until its slowest job has ended. Then the catalogue is read.
 pub(super) fn watched(whole: &Trial) -> Script {
     let mut script = in_order(whole.requests.iter().map(|request| request.id)).traced();
-    script.0.push(Move::Rest(LONG_REST_US));
+    script.0.extend([Move::Rest(LONG_REST_US), Move::Ask(Question::Catalogue)]);
     script
 }
 

@@ -62,11 +62,16 @@ impl Learned {
             self.do_not_wait(if expiring.is_empty() { &longer } else { &expiring }, &mut work);
         }
         self.whole = self.with_work(&work);
-        self.take_footprints(&replay.run);
+        self.take_settled_footprints(&replay.run);
+        Ok(())
+    }
+
+    /// What comes later than a request's own work is that of another.
+    pub(super) fn take_settled_footprints(&mut self, replay: &Played) {
+        self.take_footprints(replay);
         for (step, request) in self.steps.iter_mut().zip(&self.whole.requests) {
             step.footprint.accesses.retain(|access| access.late_us <= Some(request.work_us + PROMPT_US));
         }
-        Ok(())
     }
 
     /// How long the work of each change lasts, by a replay and by one with delayed changes.
@@ -109,8 +114,9 @@ impl Learned {
     /// The accesses after responses, each with its time.
     fn late_accesses<'a>(&'a self, run: &'a Played) -> impl Iterator<Item = (u64, &'a Access)> {
         let is_work = |access: &&Access| {
-            access.kind != AccessKind::Control
-                && access.reads.union(&access.writes).any(|resource| !self.housekeeping.contains(resource))
+            let may_call_function = access.kind == AccessKind::Control && !access.unseen.names.is_empty();
+            may_call_function
+                || access.reads.union(&access.writes).any(|resource| !self.housekeeping.contains(resource))
         };
         run.accesses.iter().filter(is_work).filter_map(|it| Some((answered_us(run, it.request.1)? + it.late_us?, it)))
     }

@@ -9,7 +9,7 @@ use super::{Learned, listed};
 use crate::script::{Played, Resource, SETTLE_US, places::COOKIE};
 
 /// The labels of the lines in their order, each with the words before its list.
-const LINES: [(&str, &str); 15] = [
+const LINES: [(&str, &str); 16] = [
     ("flows", ""),
     ("signed", "they repeat only under the recording's seed: "),
     ("reads", ""),
@@ -21,6 +21,7 @@ const LINES: [(&str, &str); 15] = [
     ("looks", "sent less often, since they change what the test sees: "),
     ("rows", "compared in "),
     ("bookkeeping", "differences only warn in "),
+    ("unseen", "nothing tells whether requests read them, so differences fail only with --strict in "),
     ("calls", "compared for "),
     ("stores", "only responses were judged for "),
     ("hints", ""),
@@ -59,7 +60,10 @@ impl Learned {
     /// Says what trials compare besides responses, by a run that has read the tables.
     pub(super) fn remark_on_evidence(&mut self, run: &Played, ignored: &[String]) {
         let state = self.state_tables(&self.whole);
+        let doubtful = self.doubtful_tables(&self.whole);
         for reading in &run.readings {
+            let unseen = reading.tables.iter().filter(|table| doubtful.contains(&table.name));
+            self.remarks.extend(unseen.map(|table| ("unseen", format!("`{}`", table.name))));
             let others = reading.tables.iter().filter(|table| !state.contains(&table.name));
             self.remarks.extend(others.map(|table| ("bookkeeping", format!("`{}`", table.name))));
             self.remarks.extend(reading.tables.iter().map(|table| ("rows", table.store.clone())));

@@ -69,6 +69,7 @@ fn replay(exchanges: &[Exchange], accesses: &[(u32, &str)]) -> Played {
             writes,
             verb: name.clone(),
             name,
+            ..Access::default()
         });
     }
     run
