@@ -55,6 +55,7 @@ mod readme;
 mod recorded_builds;
 mod recorded_databases;
 mod recorded_lenient;
+mod recorded_meetings;
 mod recorded_rivals;
 mod recorded_test;
 mod regressions;

@@ -42,7 +42,7 @@ fn pages(trial: &Trial) -> String {
     files.filter_map(|file| fs::read_to_string(file.path()).ok()).collect()
 }
 
-fn has_redis() -> bool {
+pub(crate) fn has_redis() -> bool {
     Command::new("redis-server")
         .arg("--version")
         .output()

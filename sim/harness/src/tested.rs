@@ -6,6 +6,7 @@ mod keys;
 #[doc(hidden)]
 pub mod ledger;
 mod parked;
+mod races;
 mod routes;
 mod seen_in_log;
 mod traffic;

@@ -42,7 +42,7 @@ pub(super) fn table(page: &CampaignPage<'_>) -> Markup {
                 th.mono scope="row" { (readable(row.name)) }
                 @for (kind, name, _) in KINDS { @match row.trials(kind) {
                     None => td.none.faint { "–" },
-                    Some((run, 0)) => td data-kind=(name) { span.chip.good[row.untested().is_none()] { (run) " run" } },
+                    Some((run, 0)) => td data-kind=(name) { span.chip.good[has_tested(row, kind)] { (run) " run" } },
                     Some((run, failed)) => td data-kind=(name) { span.chip.bad { (failed) " of " (run) " failed" } },
                 } }
                 td.found { (found_in(row, page)) }
@@ -50,6 +50,10 @@ pub(super) fn table(page: &CampaignPage<'_>) -> Markup {
         } }
         p.legend { @for (_, name, meaning) in KINDS { span { b { (name) } ": " (meaning) "." } } }
     } }
+}
+
+fn has_tested(row: RouteRow<'_>, kind: TrialKind) -> bool {
+    row.untested().is_none() && (row.not_raced().is_none() || !matches!(kind, TrialKind::Hold | TrialKind::Timing))
 }
 
 /// Links to what was found in a route.
@@ -63,6 +67,7 @@ fn found_in(row: RouteRow<'_>, page: &CampaignPage<'_>) -> Markup {
             span.nowrap { (quiet.identity.property) " " (findings::chip(quiet.state)) } " "
         }
         @if row.untested().is_some() { a.chip.warn href="#untested" { "untested" } " " }
+        @if row.not_raced().is_some() { a.chip.warn href="#untested" { "not raced" } " " }
         @if row.has_warning() { a.chip.warn href="#warnings" { "warning" } }
     }
 }
@@ -70,6 +75,8 @@ fn found_in(row: RouteRow<'_>, page: &CampaignPage<'_>) -> Markup {
 pub(super) fn untested(page: &CampaignPage<'_>) -> Markup {
     let (routes, info) = (&page.tally.tested.routes, page.info);
     let mut gaps: Vec<(&str, &str)> = routes.rows().filter_map(|row| Some((row.name, row.untested()?))).collect();
+    let unraced: Vec<(&str, String)> = routes.rows().filter_map(|row| Some((row.name, row.not_raced()?))).collect();
+    gaps.extend(unraced.iter().map(|(route, why)| (*route, why.as_str())));
     let of_campaign = info.cut.iter().chain(&info.verdict.untested).chain(info.verdict.warnings());
     // The routes that such a sentence counts are named above.
     let of_campaign = of_campaign.filter(|sentence| !sentence.ends_with("the table says why"));

@@ -5,12 +5,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use dacapo_core::{
     finding::{self, Finding, Line, Severity, Verdict, whole_sentences},
     readable::readable,
-    trace::{InProgram, Record, What},
+    trace::{InProgram, Meeting, Overlap, Record, What},
 };
 use dacapo_picture::words::{count, shortened};
 use serde::{Deserialize, Serialize};
 
-use super::ledger::{Claims, Ledger, Reason, Weight, some_names};
+use super::{
+    ledger::{Claims, Ledger, Reason, Weight, some_names},
+    races::{Gaps, Races},
+};
 use crate::{
     engine::phases::simulator,
     finding::released,
@@ -41,7 +44,10 @@ pub struct Routes {
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Route {
+    /// Races whose requests have not met are not among them.
     raced: u64,
+    #[serde(default, skip_serializing_if = "Races::is_empty")]
+    races: Races,
     struck: u64,
     violations: BTreeSet<String>,
     /// The properties that would be violated in a strict campaign.
@@ -109,6 +115,11 @@ impl<'a> RouteRow<'a> {
     /// Why no trial has shown anything, if none has.
     pub fn untested(self) -> Option<&'a str> {
         self.route.untested.as_deref().filter(|_| self.route.violations.is_empty())
+    }
+
+    /// Says that it was not raced, or only in part, and why.
+    pub fn not_raced(self) -> Option<String> {
+        self.route.races.shortfall()
     }
 
     pub const fn has_warning(self) -> bool {
@@ -202,6 +213,8 @@ impl Routes {
         let pending = Reason::pending().why;
         let untested = self.rows().filter(|row| row.untested().is_some_and(|why| why != pending));
         let mut names: Vec<&str> = untested.map(|row| row.name).collect();
+        let races: Vec<String> = self.unraced().routes().map(|route| format!("races of {route}")).collect();
+        names.extend(races.iter().map(String::as_str));
         names.extend(self.left_out(Weight::Named).flat_map(|(_, names)| names));
         (!names.is_empty()).then(|| some_names(names))
     }
@@ -245,7 +258,7 @@ impl Routes {
         let Some(width) = self.routes.keys().map(|route| name(route).chars().count()).max() else { return };
         out.blank();
         out.print(Layout::Item, &out.styled(Style::Faint, &format!("  {:width$}  raced  struck  findings", "route")));
-        for (route, Route { raced, struck, violations, findings, has_warning, untested, .. }) in &self.routes {
+        for (route, Route { raced, races, struck, violations, findings, has_warning, untested, .. }) in &self.routes {
             let violated = violations.iter().map(|name| out.styled(Style::Bad, name));
             let found =
                 findings.difference(violations).map(|name| format!("{} (if strict)", out.styled(Style::Strong, name)));
@@ -253,8 +266,9 @@ impl Routes {
             let findings = match untested {
                 _ if !named.is_empty() => named.join(", "),
                 Some(why) => format!("{}: {why}", out.styled(Style::Strong, &"untested")),
-                None if *has_warning => "only warnings".to_owned(),
-                None => "none".to_owned(),
+                None => {
+                    races.shortfall().unwrap_or_else(|| if *has_warning { "only warnings" } else { "none" }.to_owned())
+                }
             };
             out.print(Layout::Item, &format!("  {:width$}  {raced:5}  {struck:6}  {findings}", name(route)));
         }
@@ -294,6 +308,7 @@ impl Routes {
                 let tried = Route { raced: (*is_race).into(), untested: untested.clone(), ..Route::default() };
                 self.routes.insert(route.clone(), tried);
             }
+            What::Program(InProgram::Raced(meeting)) => self.count_race(meeting),
             What::FaultBegun { .. } => self.routes.values_mut().for_each(|route| route.struck = 1),
             // The failure of a provider is no fault of the plan.
             What::Said { .. } if record.node == simulator() => {
@@ -302,6 +317,22 @@ impl Routes {
             What::Program(InProgram::Found(finding)) if finding.severity != Severity::Violation => self.warn(finding),
             _ => {}
         }
+    }
+
+    fn count_race(&mut self, meeting: &Meeting) {
+        for route in self.routes.values_mut() {
+            route.races = Races::of(meeting);
+            route.raced = route.races.met();
+        }
+        if meeting.overlap != Overlap::Met {
+            // A timing may miss by chance. The gaps of its route say so if all do.
+            let weight = if meeting.is_held && !meeting.is_deployed_so { Weight::Named } else { Weight::Harmless };
+            self.discount(Reason::new(weight, meeting.to_string()));
+        }
+    }
+
+    fn unraced(&self) -> Gaps<'_> {
+        Gaps::of(&self.routes.iter().map(|(name, route)| (name.as_str(), &route.races)).collect::<Vec<_>>())
     }
 
     fn warn(&mut self, finding: &Finding) {
@@ -360,7 +391,10 @@ impl Routes {
         for (name, more) in &other.routes {
             let new = || Route { untested: more.untested.clone(), ..Route::default() };
             let route = self.routes.entry(name.clone()).or_insert_with(new);
-            (route.raced, route.struck) = (route.raced + more.raced, route.struck + more.struck);
+            // Webhooks, and races of earlier revisions, count as they are. A hold may take back what timings have counted.
+            let others = (route.raced + more.raced).saturating_sub(route.races.met() + more.races.met());
+            route.races.add(&more.races);
+            (route.raced, route.struck) = (others + route.races.met(), route.struck + more.struck);
             route.violations.extend(more.violations.clone());
             route.findings.extend(more.findings.clone());
             for (kind, more) in &more.kinds {
@@ -386,9 +420,11 @@ impl Routes {
             .then(|| format!("{} in the table would fail `sim --strict`", count(all as u64, "finding", "findings")))
     }
 
-    /// How many trials have raced, and how many were struck.
+    /// How many trials were sent to race, and how many were struck.
     pub fn totals(&self) -> [u64; 2] {
-        self.routes.values().fold([0, 0], |[raced, struck], route| [raced + route.raced, struck + route.struck])
+        self.routes
+            .values()
+            .fold([0, 0], |[raced, struck], route| [raced + route.raced + route.races.unmet(), struck + route.struck])
     }
 
     /// Whether a trial has missed its step, or could not read its rows.
@@ -420,6 +456,7 @@ impl Routes {
         if !names.is_empty() {
             gaps.push(format!("this was not tested: {}", some_names(names)));
         }
+        gaps.extend(self.unraced().sentences());
         gaps
     }
 }

@@ -113,6 +113,29 @@ fn only_a_write_that_changes_a_row_and_commits_lasts() {
 }
 
 #[test]
+fn statements_of_a_pipeline_that_are_flushed_apart_are_steps_apart() {
+    let (updated, failed) = (framed(b'C', "UPDATE 1\0"), framed(b'E', "SERROR\0\0"));
+    for (result, expected) in [(updated, "Read a>, PendingWrite >a, Commit >a"), (failed, "Read a>, Read a>, -")] {
+        let mut probe = Probe::logged_in();
+        probe.request(|probe| {
+            for (sql, reply) in [("select n from a", framed(b'C', "SELECT 1\0")), ("update a set n = 2", result)] {
+                let (parse, zeros) = (framed(b'P', &format!("\0{sql}\0\0\0")), "\0".repeat(8));
+                probe.send(
+                    [APP, STORE],
+                    0,
+                    [parse, framed(b'B', &zeros), framed(b'E', &zeros[..5]), framed(b'H', "")].concat(),
+                );
+                probe.send([APP, STORE], 1, reply);
+            }
+            probe.send([APP, STORE], 0, framed(b'S', ""));
+            probe.send([APP, STORE], 1, framed(b'Z', "I"));
+        });
+        assert_eq!(probe.told(), expected);
+        assert_eq!(probe.accesses().iter().map(|access| &access.step).collect::<BTreeSet<_>>().len(), 3);
+    }
+}
+
+#[test]
 fn the_commit_of_a_failed_transaction_writes_nothing() {
     let mut probe = Probe::logged_in();
     probe.request(|probe| {

@@ -1,0 +1,193 @@
+//! Which routes were raced. A race counts only if its requests met.
+//!
+//! * A hold proves more than a timing: an event loop may read two requests, and still serve them in turn. So if no hold of a
+//!   route has let its rival in, its timings do not count either.
+//! * A route without a race that counts is *not raced*. That is a gap, unless its service is deployed to take one request at a
+//!   time. It is none either if the route has nothing to hold, and other requests have met in that service: its handler never waits.
+//! * A hold that has blocked its whole service is a gap even if other holds of the route have met.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use dacapo_core::trace::{Meeting, Overlap};
+use dacapo_picture::words::count;
+use serde::{Deserialize, Serialize};
+
+const MORE_WORKERS: &str = "Give it a second worker: `--workers 2` for gunicorn, uvicorn and hypercorn, `--processes 2` for uWSGI, \
+    `--threads` for waitress and puma, `pm.max_children` for PHP-FPM, PHP_CLI_SERVER_WORKERS=2 for `php -S`, ThreadingHTTPServer for \
+    Python's http.server, or a second replica for an event loop with a blocking driver. If it is deployed like this, say \
+    `x-dacapo: { one_at_a_time: true }` in its service";
+
+/// The races of one route, by the service at which they were decided.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Races(BTreeMap<String, AtService>);
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+struct AtService {
+    holds: BTreeMap<Overlap, u64>,
+    timings: BTreeMap<Overlap, u64>,
+    is_deployed_so: bool,
+}
+
+/// Why races of a route do not count.
+#[derive(Clone, Copy)]
+struct Obstacle<'a> {
+    service: &'a str,
+    overlap: Overlap,
+    is_held: bool,
+    is_deployed_so: bool,
+}
+
+impl Races {
+    pub(super) fn of(meeting: &Meeting) -> Self {
+        let mut at = AtService { is_deployed_so: meeting.is_deployed_so, ..AtService::default() };
+        if meeting.is_held { &mut at.holds } else { &mut at.timings }.insert(meeting.overlap, 1);
+        Self([(meeting.service.clone(), at)].into())
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(super) fn add(&mut self, other: &Self) {
+        for (service, more) in &other.0 {
+            let at = self.0.entry(service.clone()).or_default();
+            at.is_deployed_so |= more.is_deployed_so;
+            for (sums, more) in [(&mut at.holds, &more.holds), (&mut at.timings, &more.timings)] {
+                for (overlap, races) in more {
+                    *sums.entry(*overlap).or_default() += races;
+                }
+            }
+        }
+    }
+
+    /// How many count.
+    pub(super) fn met(&self) -> u64 {
+        let holds = |overlap| self.0.values().filter_map(|at| at.holds.get(&overlap)).sum::<u64>();
+        if holds(Overlap::Met) == 0 && holds(Overlap::OneAtATime) + holds(Overlap::BehindHold) > 0 {
+            return 0;
+        }
+        holds(Overlap::Met) + self.0.values().filter_map(|at| at.timings.get(&Overlap::Met)).sum::<u64>()
+    }
+
+    /// How many do not.
+    pub(super) fn unmet(&self) -> u64 {
+        self.0.values().flat_map(|at| at.holds.values().chain(at.timings.values())).sum::<u64>() - self.met()
+    }
+
+    /// Says that the route was not raced, or only in part, and why.
+    pub(super) fn shortfall(&self) -> Option<String> {
+        let Obstacle { service, overlap, is_deployed_so, .. } = self.obstacle()?;
+        let extent = if self.met() == 0 { "not raced" } else { "not raced at every step" };
+        Some(format!("{extent}: {}{}", overlap.at(service), if is_deployed_so { ", as it is deployed" } else { "" }))
+    }
+
+    /// The one that says most.
+    fn obstacle(&self) -> Option<Obstacle<'_>> {
+        let mut all = Vec::new();
+        for (service, at) in &self.0 {
+            for (overlaps, is_held) in [(&at.holds, true), (&at.timings, false)] {
+                for &overlap in overlaps.keys().filter(|overlap| **overlap != Overlap::Met) {
+                    all.push(Obstacle { service, overlap, is_held, is_deployed_so: at.is_deployed_so });
+                }
+            }
+        }
+        if self.met() > 0 {
+            all.retain(|it| it.is_held && it.overlap == Overlap::OneAtATime);
+        }
+        all.into_iter().min_by_key(|it| (!it.is_held, it.overlap, it.is_deployed_so))
+    }
+
+    fn has_met_in(&self, service: &str) -> bool {
+        let has_met = |at: &AtService| at.holds.contains_key(&Overlap::Met) || at.timings.contains_key(&Overlap::Met);
+        self.met() > 0 && self.0.get(service).is_some_and(has_met)
+    }
+}
+
+/// The routes that a strict campaign lacks, by service and reason.
+pub(super) struct Gaps<'a>(BTreeMap<(&'a str, Overlap), Vec<&'a str>>);
+
+impl<'a> Gaps<'a> {
+    pub(super) fn of(routes: &[(&'a str, &'a Races)]) -> Self {
+        let mut concurrent = BTreeSet::new();
+        for (_, races) in routes {
+            concurrent.extend(races.0.keys().map(String::as_str).filter(|service| races.has_met_in(service)));
+        }
+        let mut gaps: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for &(route, races) in routes {
+            let Some(obstacle) = races.obstacle() else { continue };
+            if !obstacle.is_deployed_so && (obstacle.is_held || !concurrent.contains(obstacle.service)) {
+                gaps.entry((obstacle.service, obstacle.overlap)).or_default().push(route);
+            }
+        }
+        Self(gaps)
+    }
+
+    pub(super) fn routes(&self) -> impl Iterator<Item = &'a str> {
+        self.0.values().flatten().copied()
+    }
+
+    pub(super) fn sentences(&self) -> Vec<String> {
+        let sentence = |(&(service, overlap), routes): (&(&str, Overlap), &Vec<&str>)| {
+            let fact = format!(
+                "{} not raced, since {}",
+                count(routes.len() as u64, "route was", "routes were"),
+                overlap.at(service)
+            );
+            if overlap == Overlap::OneAtATime { format!("{fact}\n  {MORE_WORKERS}") } else { fact }
+        };
+        self.0.iter().map(sentence).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{
+        Overlap::{Apart, BehindHold, Met, OneAtATime},
+        *,
+    };
+
+    fn races(holds: &[Overlap], timings: &[Overlap], is_deployed_so: bool) -> Races {
+        let mut races = Races::default();
+        for (overlaps, is_held) in [(holds, true), (timings, false)] {
+            for overlap in overlaps {
+                races.add(&Races::of(&Meeting::new(*overlap, "app".to_owned(), is_held, is_deployed_so)));
+            }
+        }
+        races
+    }
+
+    fn gaps_of(routes: &[&Races]) -> usize {
+        Gaps::of(&routes.iter().map(|races| ("POST /a", *races)).collect::<Vec<_>>()).routes().count()
+    }
+
+    #[test]
+    fn only_races_that_met_count_and_holds_outweigh_timings() {
+        for (holds, timings, met, gaps) in [
+            (&[Met, Apart][..], &[Met, OneAtATime][..], 2, 0),
+            (&[OneAtATime], &[Met], 0, 1),
+            (&[BehindHold], &[Met], 0, 1),
+            (&[Met, OneAtATime], &[], 1, 1),
+            (&[Apart], &[Apart], 0, 1),
+            (&[], &[OneAtATime], 0, 1),
+        ] {
+            let route = races(holds, timings, false);
+            assert_eq!((route.met(), gaps_of(&[&route])), (met, gaps), "{route:?}");
+            assert_eq!(route.shortfall().is_some(), gaps > 0);
+        }
+    }
+
+    #[test]
+    fn a_service_that_is_deployed_so_is_not_raced_and_leaves_no_gap() {
+        let route = races(&[OneAtATime], &[], true);
+        assert_eq!(route.shortfall().unwrap(), "not raced: app took one request at a time, as it is deployed");
+        assert_eq!(gaps_of(&[&route]), 0);
+    }
+
+    #[test]
+    fn a_handler_that_never_waits_is_no_gap_where_other_requests_meet() {
+        let other = races(&[Met], &[], false);
+        assert_eq!(gaps_of(&[&other, &races(&[], &[OneAtATime], false)]), 0);
+        assert_eq!(gaps_of(&[&other, &races(&[OneAtATime], &[], false)]), 1);
+    }
+}
