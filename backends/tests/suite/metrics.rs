@@ -131,7 +131,8 @@ async fn the_manual_names_every_metric_and_the_dashboard_no_other() {
     exist.insert("dacapo_tick_failed_timestamp_seconds".to_owned());
     // No timer has fired.
     exist.insert("dacapo_timers_untaken".to_owned());
-    let in_a_cluster = &exist | &named_in(CLUSTER);
+    // The tests of clocks on PostgreSQL see this one.
+    let in_a_cluster = &exist | &["dacapo_clock_skew_seconds".to_owned()].into();
     assert_eq!(
         named_in(ALERTS).difference(&in_a_cluster).next(),
         None,

@@ -49,6 +49,7 @@ fn a_timer_waits_for_both_clocks_and_operators_are_told() {
         assert!(said.contains("ahead of the database's"), "{said}");
     }
     let metrics = bus.get("/metrics").body;
+    assert!(metrics.contains("dacapo_clock_skew_seconds 345"), "{metrics}");
     assert!(metrics.contains("dacapo_timers_delay_seconds 345"), "{metrics}");
     assert_eq!(fired(&bus), 1);
 
