@@ -143,6 +143,10 @@ impl Suite {
         match *self {}
     }
 
+    pub(crate) fn claims(&self) -> dacapo_harness::tested::ledger::Claims {
+        match *self {}
+    }
+
     pub(crate) fn left_out(&self) -> Vec<String> {
         match *self {}
     }

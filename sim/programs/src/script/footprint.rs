@@ -56,6 +56,8 @@ pub(crate) struct Access {
     pub(crate) name: String,
     /// Such as `UPDATE`, `POST` or `rename`.
     pub(crate) verb: String,
+    /// The digest of its words, without values, if it is a statement of SQL.
+    pub(crate) statement: Option<u64>,
 }
 
 /// The accesses of one request in a calm run, in their order. What the programs also do when idle is left out.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use dacapo_harness::{
     Outcome, Plan, PlanError, Profile, RunOptions, Runner,
     simulation::{Check, CheckError, Checked, Environment, SetupError, Which},
+    tested::ledger::Claims,
     verify::Calls,
 };
 use dacapo_properties::Scenario;
@@ -74,6 +75,10 @@ impl Runner for Trials {
         let number = if suite.has(seed) { seed } else { seed % suite.count().unwrap_or(1) + 1 };
         let plan = Plan { seed, ..suite.plan(number).unwrap_or_else(|why| panic!("{why}")) };
         if self.is_strict { plan.with_strict_trial() } else { plan }
+    }
+
+    fn claims(&self) -> Option<Claims> {
+        self.suite.as_ref().map(Suite::claims)
     }
 
     fn run(&self, plan: &Plan, options: &RunOptions) -> Result<Outcome, PlanError> {

@@ -22,7 +22,7 @@ use super::{
     learn::stores::Stores,
     progress::Progress,
     record::{
-        Exchange,
+        Exchange, Remarks,
         recording::{self, Recording},
     },
 };
@@ -85,7 +85,7 @@ impl Runs {
     }
 
     /// Runs the test. Returns its exchanges, and notes.
-    pub(super) fn record(&self, blank: &Plan) -> Result<(Vec<Exchange>, Vec<String>), String> {
+    pub(super) fn record(&self, blank: &Plan) -> Result<(Vec<Exchange>, Remarks), String> {
         let plan = ParsedPlan::new(Plan { seed: RECORDING_SEED, ..blank.clone() });
         let host = recording::host(&self.test, &self.hosts);
         let (mut recording, mut failure) = self.record_on(host.clone(), &plan)?;

@@ -174,6 +174,7 @@ impl<'a> Sieve<'a> {
 
     fn access(&self, id: EventId, moment: usize) -> Access {
         let event = &self.journal.events[id];
+        let uses_table = event.reads.iter().chain(&event.writes).any(|it| matches!(it, Resource::Table(_)));
         let mut access = Access {
             request: self.journal.requests[event.stamp.request].name,
             late_us: self.journal.late_us(id),
@@ -186,6 +187,7 @@ impl<'a> Sieve<'a> {
             unseen: self.unseen(event),
             name: event.name.clone(),
             verb: event.verb.clone(),
+            statement: (uses_table && matches!(event.target, Target::Database(_))).then_some(event.shape),
         };
         let lasts = |file: &Resource| !self.temporary.contains(&(event.stamp.request, file));
         if self.is_passed_on(event) {

@@ -8,6 +8,7 @@
 //! | hold | one step waits while a rival is served; first the first write and the commit, and in background work alike | `holds` |
 //! | | the rival is its copy | `races` |
 //! | | or a change, a refused request or a writing read that conflicts with it; each is held for the other | `pairs` |
+//! | | or the repetition of an earlier request that it needs | `repetition` |
 //! | | or the same request on a second object | `second_object` |
 //! | | or nobody, so that its own job or webhook overtakes it | `holds` |
 //! | | on a connection that the rival shares, an earlier reply waits instead | `replies` |
@@ -25,16 +26,20 @@
 //! needs it, so a long test has its first findings early. The numbers depend on nothing but the test, the programs and the faults.
 //!
 //! Every kind of trial has a limit for each target or route, so their number is linear in the test. [`Suite::left_out`] tells
-//! what lay beyond.
+//! which trials lay beyond, and [`Suite::claims`] what has become of each request and rival.
 
+mod accounting;
+mod claims;
 mod conflicts;
 mod equivalence;
 mod estimate;
 mod holds;
+mod likeness;
 mod order;
 mod pairs;
 mod providers;
 mod races;
+mod repetition;
 mod replies;
 mod second_object;
 pub(super) mod slice;
@@ -53,17 +58,19 @@ use std::{
 use dacapo_harness::{
     Family, Plan, Profile, cast,
     plan::{Aim, Trial},
+    tested::ledger::Reason,
 };
 use dacapo_picture::words::count;
 
 use self::{
+    claims::{Rival, Sent},
     estimate::{Size, TIMED_WAYS},
     order::{Draft, Drafts, Form, Queue, Tier},
-    pairs::{DISTANCE_MAX, PAIRS_OF_TARGET_MAX, Pair, Pairs},
+    pairs::{DISTANCE_MAX, Pair, Pairs},
     races::TIMINGS_OF_THREADS,
     strikes::Allowed,
     survey::{Survey, Surveyor},
-    targets::{TARGETS_OF_ROUTE_MAX, Target, VARIANTS_MAX},
+    targets::Target,
     webhooks::{Delivery, EVENTS_OF_ROUTE_MAX, Webhooks},
 };
 use super::{
@@ -71,6 +78,7 @@ use super::{
     circumstances::{self, Ground},
     learn::{Learned, listed},
     record::{
+        Remarks,
         cases::{Checker, Kept},
         har,
     },
@@ -96,7 +104,7 @@ pub struct Suite {
     surveyor: Surveyor,
     allowed: Allowed,
     targets: Vec<Target>,
-    targets_left_out: usize,
+    sent: Sent,
     /// The routes of a test client that the service does not repeat, each with the reason.
     lost_routes: BTreeMap<String, String>,
     /// By the positions of the targets.
@@ -118,7 +126,8 @@ struct Backlog {
     /// They are chosen when all other trials have their numbers.
     circumstances: Option<VecDeque<Draft>>,
     beyond_limits: usize,
-    variants_left_out: usize,
+    /// Why each rival that was surveyed would have no trial.
+    surveyed: BTreeMap<Rival, Reason>,
     /// Why calm runs with rivals have failed.
     failures: Vec<String>,
 }
@@ -132,6 +141,7 @@ enum Entry {
 enum Rivalry {
     EarlierIsHeld(Pair),
     LaterIsHeld(Pair),
+    Repetition([u32; 2]),
     SecondObject(u32),
     CopyOfVariant(u32),
     Webhook(Delivery),
@@ -165,7 +175,7 @@ impl Suite {
         runs.set_stores(None);
         runs.progress.set_stage("preparing the programs and recording the test");
         let checker = Checker { runs: &runs, blank: &blank, tell };
-        let (exchanges, notes) = if let Some(file) = runs.test.har() {
+        let (mut exchanges, Remarks { notes, omitted }) = if let Some(file) = runs.test.har() {
             har::read(&file, &runs.hosts)?
         } else {
             let (mut exchanges, notes) = runs.record(&blank)?;
@@ -179,7 +189,9 @@ impl Suite {
         if is_named && kinds.len() < profile.families.len() {
             tell("note", "of the faults that are named, trials have only crash-instance, reset and power-cut");
         }
-        let Kept { exchanges, lost_routes, read_elsewhere } = checker.keep(exchanges)?;
+        let mut sent = Sent::of(&mut exchanges, omitted);
+        let Kept { exchanges, lost_routes, read_elsewhere, unkept } = checker.keep(exchanges)?;
+        sent.unkept = unkept;
         runs.progress.set_stage("replaying the test");
         let mut learned = Learned::of(exchanges, read_elsewhere, &runs, &mut blank)?;
         learned.whole.demands_durability = is_named && kinds.contains(&Family::PowerCut);
@@ -188,14 +200,14 @@ impl Suite {
         webhooks.summary().iter().for_each(|line| tell("webhooks", line));
         let providers = runs.hosts.iter().filter(|host| learned.providers.contains(&host.service));
         let providers = providers.map(|host| host.name.clone()).collect();
-        let (targets, targets_left_out) = learned.all_targets();
+        let (targets, _) = learned.all_targets();
         Ok(Self {
             allowed: Allowed { kinds, hosts: runs.hosts.clone(), providers },
             surveys: targets.iter().map(|_| OnceLock::new()).collect(),
             pairs: learned.pairs(&targets),
             surveyor: Surveyor { runs, blank, learned },
             targets,
-            targets_left_out,
+            sent,
             lost_routes,
             webhooks,
             numbered: Mutex::default(),
@@ -254,16 +266,8 @@ impl Suite {
         let mut add = |number: usize, [one, many]: [&str; 2], why: &str| {
             lines.extend((number > 0).then(|| format!("{}; {why}", count(number as u64, one, many))));
         };
-        let why = format!("a route is tried with {TARGETS_OF_ROUTE_MAX} footprints");
-        add(self.targets_left_out, ["kind of request", "kinds of requests"], &why);
-        let why = format!("each request that is tried gets its {PAIRS_OF_TARGET_MAX} likeliest pairs");
-        add(self.pairs.left_out, ["pair of conflicting requests", "pairs of conflicting requests"], &why);
-        let why = "the rival needs a third request, which needs the first one's response";
-        add(self.pairs.indirect, ["race with background work", "races with background work"], why);
         add(self.webhooks.left_out, ["webhook", "webhooks"], &format!("a route is tried with {EVENTS_OF_ROUTE_MAX}"));
         if let Some(backlog) = self.backlog.get().map(lock) {
-            let why = format!("of those with one route and footprint, {VARIANTS_MAX} more race with their copies");
-            add(backlog.variants_left_out, ["request with other contents", "requests with other contents"], &why);
             let why = "a request with very many steps gets only its likeliest";
             add(backlog.beyond_limits, ["hold or strike", "holds and strikes"], why);
             let why = format!("a calm run has failed: {}", backlog.failures.first().map_or("", String::as_str));
@@ -364,10 +368,14 @@ impl Suite {
                         backlog.tested.push_back(queue);
                         return Some(draft);
                     }
-                    Entry::Unsurveyed(rivalry) => match self.drafts_of_rivalry(rivalry) {
-                        Ok(drafts) => backlog.enqueue(&mut queue, drafts),
-                        Err(why) => backlog.failures.push(why),
-                    },
+                    Entry::Unsurveyed(rivalry) => {
+                        let (rival, drafts) = (rivalry.rival(), self.drafts_of_rivalry(rivalry));
+                        backlog.note_survey(rival, &drafts);
+                        match drafts {
+                            Ok(drafts) => backlog.enqueue(&mut queue, drafts),
+                            Err(why) => backlog.failures.push(why),
+                        }
+                    }
                 }
             }
         }
@@ -406,9 +414,7 @@ impl Suite {
             let queue = &mut routes[turn].1;
             backlog.enqueue(queue, self.drafts_without_rival(survey));
             backlog.enqueue(queue, copies);
-            let variants = learned.variants(target, id);
-            backlog.variants_left_out += variants.len().saturating_sub(VARIANTS_MAX);
-            let variants = variants.into_iter().take(VARIANTS_MAX).map(Rivalry::CopyOfVariant);
+            let variants = learned.variants(target, id).into_iter().map(Rivalry::CopyOfVariant);
             queue.add(Tier::Likely, [Rivalry::SecondObject(id)].into_iter().chain(variants).map(Entry::Unsurveyed));
         }
         for (route, mut queue) in routes {
@@ -432,6 +438,9 @@ impl Suite {
                 rivalries.push(Rivalry::LaterIsHeld(pair));
             }
         }
+        let repeated =
+            self.pairs.repeated.iter().filter(|[_, later]| self.surveyor.learned.step(*later).route == route);
+        rivalries.extend(repeated.copied().map(Rivalry::Repetition));
         rivalries
     }
 
@@ -466,7 +475,15 @@ impl Suite {
         let surveyor = &self.surveyor;
         match rivalry {
             Rivalry::EarlierIsHeld(pair) => surveyor.races_of_earlier(&self.single(pair.ids[0])?, pair),
-            Rivalry::LaterIsHeld(pair) => surveyor.races_of_later(&self.single(pair.ids[0])?, pair),
+            Rivalry::LaterIsHeld(pair) => {
+                let drafts = surveyor.races_of_later(&self.single(pair.ids[0])?, pair)?;
+                let needs_earlier = drafts.lists.is_empty() && !self.pairs.repeated.contains(&pair.ids);
+                if needs_earlier && surveyor.learned.may_overwrite(pair.ids) {
+                    return self.drafts_of_rivalry(Rivalry::Repetition(pair.ids));
+                }
+                Ok(drafts)
+            }
+            Rivalry::Repetition([earlier, later]) => surveyor.races_with_repetition(&self.single(later)?, earlier),
             Rivalry::SecondObject(id) => surveyor.races_on_second_object(&self.single(id)?),
             Rivalry::CopyOfVariant(id) => surveyor.race_of_variant(&self.single(id)?),
             Rivalry::Webhook(Delivery { ids: [first, second], aim }) => {

@@ -8,6 +8,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use dacapo_harness::{
     Fault,
     plan::{Aim, Circumstance, Hold, Trial},
+    tested::ledger::Reason,
 };
 
 use crate::trials::circumstances::Proposal;
@@ -45,6 +46,8 @@ pub(super) struct Drafts {
     pub(super) lists: Vec<(Tier, Vec<Draft>)>,
     /// How many trials were beyond the limit of their list.
     pub(super) left_out: usize,
+    /// Why a rival has no trial, unless it is for lack of a step to hold.
+    pub(super) why_none: Option<Reason>,
 }
 
 /// Items of lists that take turns.

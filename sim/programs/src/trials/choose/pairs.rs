@@ -3,15 +3,29 @@
 //! A change races with the changes, refused requests and writing reads that conflict with it. One pair of requests stands for all
 //! of its two kinds. Each target pays for at most [`PAIRS_OF_TARGET_MAX`] pairs, so their number is linear in the test. Pairs with a
 //! refused request come first, then those about one object, then those that share what few others use, then the nearest.
+//! It pays for as many again in which both write the same, since those lose updates. Each other pair gets a reason.
 //!
 //! Footprints do not show memory. So each target also races with the next change, and with the next refusal before that.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet},
+};
 
-use dacapo_harness::plan::Piece;
+use dacapo_harness::{
+    plan::Piece,
+    tested::ledger::{Reason, Weight},
+};
 
-use super::{conflicts::Usage, targets::Target};
-use crate::{script::Resource, trials::learn::Learned};
+use super::{
+    conflicts::Usage,
+    targets::{Target, message},
+};
+use crate::{
+    observe::protocols::secrets::is_secret,
+    script::{Resource, request},
+    trials::learn::Learned,
+};
 
 /// The most conflicting pairs for each target.
 pub(super) const PAIRS_OF_TARGET_MAX: usize = 4;
@@ -33,10 +47,10 @@ pub(crate) struct Pair {
 #[derive(Debug, Default)]
 pub(crate) struct Pairs {
     pub(crate) chosen: Vec<Pair>,
-    /// How many more conflict.
-    pub(crate) left_out: usize,
-    /// How many cannot meet, since a request between them would have to be sent during the hold.
-    pub(crate) indirect: usize,
+    /// The later one needs the earlier one, and meets its [repetition](super::repetition).
+    pub(crate) repeated: Vec<[u32; 2]>,
+    /// Those that conflict, and do not race.
+    pub(crate) unchosen: Vec<([u32; 2], Reason)>,
     /// Some requests are too far apart to be considered.
     pub(crate) has_distant: bool,
 }
@@ -48,12 +62,14 @@ struct Racer<'a> {
     usage: Usage,
     /// The requests that have made what its path names.
     objects: BTreeSet<u32>,
+    /// What may name its rows: the values in its path, its texts and ids, and its credentials.
+    marks: BTreeSet<String>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Kind<'a> {
-    /// By the position of its target.
-    Change(usize),
+    /// By the position of its target, and the first request that runs the same code.
+    Change(usize, u32),
     /// By route and status.
     Refused(&'a str, u16),
     WritingRead(&'a str),
@@ -61,7 +77,10 @@ enum Kind<'a> {
 
 /// The lowest is the likeliest.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[expect(clippy::struct_excessive_bools, reason = "they are compared in turn")]
 struct Rank {
+    /// The second needs the response of the first, which has no work after that.
+    comes_too_late: bool,
     is_indirect: bool,
     lacks_refusal: bool,
     lacks_common_object: bool,
@@ -76,18 +95,26 @@ impl Learned {
         let (racers, mut pairs) = (self.racers(targets), Pairs::default());
         pairs.has_distant =
             racers.windows(DISTANCE_MAX + 2).any(|it| self.scene(it[0].id).contains(&it[DISTANCE_MAX + 1].id));
-        let mut paid = vec![0; targets.len()];
-        for (rank, kinds) in self.conflicting(&racers) {
-            let payer = kinds.into_iter().filter_map(Kind::target).min_by_key(|target| paid[*target]);
-            match payer.filter(|target| paid[*target] < PAIRS_OF_TARGET_MAX) {
-                _ if rank.is_indirect => pairs.indirect += 1,
-                Some(target) => {
-                    paid[target] += 1;
-                    pairs.chosen.push(Pair { ids: rank.ids, conflicts: true, is_adjacent: false });
-                }
-                None => pairs.left_out += 1,
-            }
+        let (mut paid, conflicting) = (vec![0; targets.len()], self.conflicting(&racers));
+        for (rank, kinds) in &conflicting {
+            let [one, other] = rank.ids.map(|id| self.usage(id).writes);
+            let most = if one.is_disjoint(&other) { PAIRS_OF_TARGET_MAX } else { 2 * PAIRS_OF_TARGET_MAX };
+            let payer = kinds.iter().filter_map(|kind| kind.target()).min_by_key(|target| paid[*target]);
+            let can_meet = !rank.comes_too_late && !rank.is_indirect;
+            let is_repeated = (!can_meet || self.uses_response(rank.ids)) && self.may_overwrite(rank.ids);
+            let is_wanted = can_meet || is_repeated;
+            let Some(target) = payer.filter(|target| is_wanted && paid[*target] < most) else {
+                pairs.unchosen.push((rank.ids, rank.why_unchosen(is_wanted)));
+                continue;
+            };
+            paid[target] += 1;
+            pairs.chosen.extend(can_meet.then_some(Pair { ids: rank.ids, conflicts: true, is_adjacent: false }));
+            pairs.repeated.extend(is_repeated.then_some(rank.ids));
         }
+        let apart =
+            Reason::new(Weight::Named, "they write the same, but never near each other in one case; send both in one");
+        let strangers = self.strangers(targets, conflicting.keys().map(|rank| rank.ids));
+        pairs.unchosen.extend(strangers.into_iter().map(|ids| (ids, apart.clone())));
         for ids in targets.iter().flat_map(|target| self.adjacent(target.requests[0], &racers)) {
             match pairs.chosen.iter_mut().find(|pair| pair.ids == ids) {
                 Some(pair) => pair.is_adjacent = true,
@@ -103,23 +130,51 @@ impl Learned {
         one.route == other.route && one.pieces().eq(other.pieces())
     }
 
+    /// One pair for each two routes that write the same, and have none among those that were considered.
+    fn strangers(&self, targets: &[Target], considered: impl Iterator<Item = [u32; 2]>) -> Vec<[u32; 2]> {
+        let routes = |ids: [u32; 2]| BTreeSet::from(ids.map(|id| &self.step(id).route));
+        let mut known: BTreeSet<_> = considered.map(routes).collect();
+        let writes: BTreeMap<u32, _> =
+            targets.iter().map(|it| (it.requests[0], self.usage(it.requests[0]).writes)).collect();
+        let mut strangers = Vec::new();
+        for (&first, own) in &writes {
+            for (&second, other) in writes.range(first + 1..) {
+                let both = routes([first, second]);
+                if both.len() == 2 && !own.is_disjoint(other) && known.insert(both) {
+                    strangers.push([first, second]);
+                }
+            }
+        }
+        strangers
+    }
+
+    fn marks(&self, id: u32) -> BTreeSet<String> {
+        let sent = message(self.request(id));
+        let mut marks: BTreeSet<String> = request::path(&sent).split('/').map(str::to_owned).collect();
+        let mut fields = request::fields_with_uploads(&sent);
+        fields.retain(|(name, value)| request::ends_like_id(name) || value.parse::<f64>().is_err());
+        fields.extend(sent.headers.into_iter().filter(|(name, _)| is_secret(name)));
+        marks.extend(fields.into_iter().map(|(_, value)| value));
+        marks
+    }
+
     fn racers(&self, targets: &[Target]) -> Vec<Racer<'_>> {
         let mut target_of = BTreeMap::new();
         for (position, target) in targets.iter().enumerate() {
             target_of.extend(target.requests.iter().map(|id| (*id, position)));
         }
-        let mut racers = Vec::new();
+        let (mut racers, mut handlers) = (Vec::new(), BTreeMap::new());
         for id in self.own_requests() {
             let (step, request) = (self.step(id), self.request(id));
             let usage = self.usage(id);
             let kind = match target_of.get(&id) {
-                Some(target) => Kind::Change(*target),
+                Some(target) => Kind::Change(*target, *handlers.entry((*target, self.handler(id))).or_insert(id)),
                 None if request.is_read && !usage.writes.is_empty() => Kind::WritingRead(&step.route),
                 None if !request.is_read && step.is_refused => Kind::Refused(&step.route, step.status),
                 None => continue,
             };
             let objects = request.path.iter().filter_map(Piece::source).chain([id]).collect();
-            racers.push(Racer { id, kind, usage, objects });
+            racers.push(Racer { id, kind, usage, objects, marks: self.marks(id) });
         }
         racers
     }
@@ -132,7 +187,7 @@ impl Learned {
                 users.entry(resource).or_default().insert(racer.kind);
             }
         }
-        let mut best: BTreeMap<[Kind<'_>; 2], Rank> = BTreeMap::new();
+        let mut best: BTreeMap<[Kind<'_>; 2], (_, Rank)> = BTreeMap::new();
         for (position, first) in racers.iter().enumerate() {
             let scene = self.scene(first.id);
             for second in racers[position + 1..].iter().take(DISTANCE_MAX).take_while(|it| scene.contains(&it.id)) {
@@ -141,6 +196,7 @@ impl Learned {
                     continue;
                 };
                 let mut rank = Rank {
+                    comes_too_late: false,
                     is_indirect: false,
                     lacks_refusal: !matches!(second.kind, Kind::Refused(..)),
                     lacks_common_object: first.objects.is_disjoint(&second.objects),
@@ -148,19 +204,24 @@ impl Learned {
                     distance: second.id - first.id,
                     ids: [first.id, second.id],
                 };
-                let is_better = |rank: Rank| best.get(&kinds).is_none_or(|other| rank < *other);
+                // Of the pairs of two kinds, the one that names the same rows is best.
+                let common = Reverse(first.marks.intersection(&second.marks).count());
+                let merit =
+                    |rank: Rank| ((rank.comes_too_late, rank.is_indirect, rank.lacks_common_object, common), rank);
+                let is_better = |rank: Rank| best.get(&kinds).is_none_or(|other| merit(rank) < *other);
                 if !is_better(rank) || self.are_equal(rank.ids) {
                     continue;
                 }
                 rank.is_indirect = self.sources_between(rank.ids).is_none();
                 // A request that needs the other's response can meet only its background work.
                 let needs_response = rank.is_indirect || self.uses_response(rank.ids);
-                if is_better(rank) && (!needs_response || self.has_background_work(first.id)) {
-                    best.insert(kinds, rank);
+                rank.comes_too_late = needs_response && !self.has_background_work(first.id);
+                if is_better(rank) {
+                    best.insert(kinds, merit(rank));
                 }
             }
         }
-        best.into_iter().map(|(kinds, rank)| (rank, kinds)).collect()
+        best.into_iter().map(|(kinds, (_, rank))| (rank, kinds)).collect()
     }
 
     fn has_background_work(&self, id: u32) -> bool {
@@ -176,17 +237,35 @@ impl Learned {
     }
 }
 
+impl Rank {
+    fn why_unchosen(self, is_beyond_limit: bool) -> Reason {
+        if is_beyond_limit {
+            Reason::new(
+                Weight::Named,
+                "each request meets only its likeliest rivals; a shorter test reaches the others",
+            )
+        } else if self.comes_too_late {
+            Reason::new(Weight::Harmless, "the second needs the response of the first")
+        } else {
+            Reason::new(
+                Weight::Named,
+                "the second could meet the first one's background work only after a third request",
+            )
+        }
+    }
+}
+
 impl Kind<'_> {
     const fn target(self) -> Option<usize> {
-        if let Self::Change(target) = self { Some(target) } else { None }
+        if let Self::Change(target, _) = self { Some(target) } else { None }
     }
 
     /// What two requests in this order stand for, if they race at all.
     fn of_pair(first: Self, second: Self) -> Option<[Self; 2]> {
         match (first, second) {
-            (Self::Change(_), Self::Change(_)) => Some([first.min(second), first.max(second)]),
+            (Self::Change(..), Self::Change(..)) => Some([first.min(second), first.max(second)]),
             // The order decides whether a cache is full, and whether the change has caused the refusal.
-            (Self::Change(_), _) | (Self::WritingRead(_), Self::Change(_)) => Some([first, second]),
+            (Self::Change(..), _) | (Self::WritingRead(_), Self::Change(..)) => Some([first, second]),
             _ => None,
         }
     }

@@ -2,7 +2,10 @@
 
 use std::sync::Arc;
 
-use dacapo_harness::plan::Trial;
+use dacapo_harness::{
+    plan::Trial,
+    tested::ledger::{Reason, Weight},
+};
 
 use super::{
     conflicts::Usage,
@@ -60,7 +63,7 @@ impl Surveyor {
     /// The likeliest race of a request with its copy.
     pub(super) fn race_of_variant(&self, single: &Trial) -> Result<Drafts, String> {
         let first = with_copy(single, &self.footprint(single)?, &self.learned.usage(single.tried[0])).take_first();
-        Ok(Drafts { lists: vec![(Tier::Likely, Vec::from_iter(first))], left_out: 0 })
+        Ok(Drafts { lists: vec![(Tier::Likely, Vec::from_iter(first))], ..Drafts::default() })
     }
 
     /// The races in which the earlier request of a pair is held, and those by timing. `single` tries that request alone.
@@ -79,8 +82,7 @@ impl Surveyor {
                 Earliest::Start
             }
             None if learned.uses_response(pair.ids) => Earliest::Response,
-            // It is refused in either order, as with a wrong password.
-            None if is_refused => return Ok(drafts),
+            None if is_refused => return Ok(none("the second is refused in either order, as with a wrong password")),
             None => Earliest::FirstEffect,
         };
         let trial = Arc::new(trial);
@@ -99,7 +101,7 @@ impl Surveyor {
     /// The races in which the later request of a pair comes first, and is held. `single` tries the earlier one alone.
     pub(super) fn races_of_later(&self, single: &Trial, pair: Pair) -> Result<Drafts, String> {
         let Meeting { trial, footprint_ahead: Some(footprint) } = self.meeting(single, pair.ids)? else {
-            return Ok(Drafts::default());
+            return Ok(none("the second does not succeed before the first"));
         };
         let rival = self.learned.usage(pair.ids[0]);
         Ok(held(&Arc::new(self.reversed(&trial)), holds::against(&footprint, &rival, Earliest::Start)))
@@ -107,7 +109,7 @@ impl Surveyor {
 
     /// The likeliest races of a request with itself on a second object.
     pub(super) fn races_on_second_object(&self, single: &Trial) -> Result<Drafts, String> {
-        let mut drafts = Drafts::default();
+        let mut drafts = none("the test makes no such object");
         for mut trial in self.learned.with_second_object(single) {
             let run = self.trace(&trial)?;
             flows::take_fallbacks(&mut trial.requests, &run);
@@ -118,6 +120,7 @@ impl Surveyor {
                 let (trial, usage) = (Arc::new(trial), self.learned.usage_in(&footprint));
                 drafts.add(Tier::Likely, &trial, holds::against(&footprint, &usage, Earliest::Start).likely);
                 drafts.add(Tier::Likely, &trial, (!usage.is_precise()).then_some(Form::Timing(0)));
+                drafts.why_none = None;
                 break;
             }
         }
@@ -157,6 +160,11 @@ impl Surveyor {
         reversed.route.clone_from(&self.learned.step(reversed.tried[0]).route);
         reversed
     }
+}
+
+/// No trials, since the two cannot race.
+fn none(why: &str) -> Drafts {
+    Drafts { why_none: Some(Reason::new(Weight::Harmless, why)), ..Drafts::default() }
 }
 
 fn held(trial: &Arc<Trial>, holds: Holds) -> Drafts {

@@ -149,6 +149,12 @@ impl Surveyor {
         beginning.tried.truncate(1);
         beginning.look.clear();
         beginning.after.clear();
+        // The racer that is dropped may carry the rows of the case. The next request loads them in its place.
+        if let Some(dropped) = trial.tried.get(1).filter(|id| **id < trial.tried[0]).and_then(|id| trial.request(*id)) {
+            let next = beginning.sent().filter(|id| *id >= dropped.id).min().unwrap_or(trial.tried[0]);
+            let heir = request_mut(&mut beginning, next);
+            heir.fixture = heir.fixture.take().or_else(|| dropped.fixture.clone());
+        }
         beginning.tidy();
         let moves = Script::of(&beginning, way, rest_us).traced().0.into_iter();
         let script = Script(moves.take_while(|it| !matches!(it, Move::Reach(Stage::Idle))).collect());

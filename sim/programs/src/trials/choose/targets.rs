@@ -1,7 +1,7 @@
 //! Which requests of a recording are tried.
 //!
-//! Changing requests with one route and one footprint run the same code, so one of them stands for all. Where a footprint is not
-//! precise, the names of the fields tell them apart too. Requests to a provider are not tried.
+//! Changing requests that are [alike](super::likeness) run the same code, so one of them stands for all. Requests to a provider
+//! are not tried.
 
 use std::{
     cmp::Reverse,
@@ -13,12 +13,9 @@ use dacapo_harness::plan::TrialRequest;
 
 use crate::{
     observe::protocols::http::Message,
-    script::{
-        Footprint, Resource, SHORT,
-        request::{self, plain},
-    },
+    script::{Resource, SHORT, request::plain},
     system::HostSpec,
-    trials::{learn::Learned, record::Resized},
+    trials::learn::Learned,
 };
 
 /// The most targets of one route.
@@ -30,22 +27,14 @@ const CANDIDATES_MAX: usize = 3;
 /// So many requests of a target that send something else also race with their copies.
 pub(super) const VARIANTS_MAX: usize = 3;
 
+/// Up to so many words of paths make targets of their own. More are likely names of objects.
+const SPELLINGS_MAX: usize = 4;
+
 /// The changing requests of one route and footprint.
 #[derive(Debug, Clone)]
 pub(crate) struct Target {
     /// The best choice comes first.
     pub(crate) requests: Vec<u32>,
-}
-
-/// What the requests of a target have in common.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct Likeness<'a> {
-    route: &'a str,
-    status: u16,
-    accesses: BTreeSet<(&'a str, Resource)>,
-    /// The accesses to SQLite all have one verb.
-    resized: &'a Resized,
-    fields: BTreeSet<String>,
 }
 
 impl Target {
@@ -64,15 +53,16 @@ impl Learned {
 
     /// The targets, and how many are beyond the limit. Each route comes once, with its likeliest, before any comes again.
     pub(crate) fn all_targets(&self) -> (Vec<Target>, usize) {
-        let mut alike: BTreeMap<Likeness<'_>, Vec<u32>> = BTreeMap::new();
+        let mut alike: BTreeMap<_, Vec<u32>> = BTreeMap::new();
         for id in self.own_requests().filter(|id| self.step(*id).changes) {
             alike.entry(self.likeness(id)).or_default().push(id);
         }
-        let mut groups: Vec<Vec<u32>> = alike.into_values().collect();
+        let mut groups: Vec<Vec<u32>> = alike.into_values().flat_map(|it| self.by_spelling(it)).collect();
         // In a suite, the requests that write most tables are likeliest to leave something half done.
         let breadth = |requests: &[u32]| Reverse(self.step(requests[0]).written.len());
         groups.sort_by_key(|requests| (breadth(requests), requests[0]));
         let (all, mut of_routes, mut targets) = (groups.len(), BTreeMap::new(), Vec::new());
+        let mut spellings = BTreeSet::new();
         for mut requests in groups {
             // One that a read follows is likeliest to show its effect. In a short test, each trial has all reads.
             let kept_in_place = usize::from(self.steps.len() <= SHORT);
@@ -81,7 +71,8 @@ impl Learned {
             });
             let turn: &mut usize = of_routes.entry(&self.step(requests[0]).route).or_default();
             *turn += 1;
-            if *turn <= TARGETS_OF_ROUTE_MAX {
+            let is_new_spelling = spellings.insert((&self.step(requests[0]).route, self.words(requests[0])));
+            if *turn <= TARGETS_OF_ROUTE_MAX || is_new_spelling {
                 targets.push((*turn, Target { requests }));
             }
         }
@@ -90,16 +81,41 @@ impl Learned {
         (targets.into_iter().map(|(_, target)| target).collect(), left_out)
     }
 
-    /// The requests of a target that may compute something else than the tried one. They have other fields, or other values
-    /// if the footprint is not precise.
+    /// The requests of a target that may compute something else than the tried one, and race with their copies too.
     pub(super) fn variants(&self, target: &Target, tried: u32) -> Vec<u32> {
-        let is_precise = self.usage(tried).is_precise();
-        let content = |id: u32| {
-            let request = self.request(id);
-            (field_names(request), (!is_precise).then(|| request::fields_with_uploads(&message(request))))
-        };
-        let mut seen = BTreeSet::from([content(tried)]);
-        target.requests.iter().copied().filter(|id| seen.insert(content(*id))).collect()
+        let others = self.stand_ins(target, tried).into_iter().skip(1);
+        others.filter(|(id, stand_in)| *stand_in == Some(*id)).map(|(id, _)| id).collect()
+    }
+
+    /// Each request of a target, the tried one first, with the one that stands for it. None does beyond the limit of variants,
+    /// unless footprints show that both do the same.
+    pub(super) fn stand_ins(&self, target: &Target, tried: u32) -> Vec<(u32, Option<u32>)> {
+        let (mut handlers, mut contents, mut all) = (BTreeMap::new(), BTreeMap::new(), Vec::new());
+        for id in [tried].into_iter().chain(target.requests.iter().copied().filter(|id| *id != tried)) {
+            let has_room = contents.len() - handlers.len() < VARIANTS_MAX;
+            let first = *handlers.entry(self.handler(id)).or_insert(id);
+            let content = (first, self.content(id));
+            let stand_in = if first == id || has_room || contents.contains_key(&content) {
+                Some(*contents.entry(content).or_insert(id))
+            } else {
+                self.usage(id).is_precise().then_some(first)
+            };
+            all.push((id, stand_in));
+        }
+        all
+    }
+
+    /// Splits requests whose statements are not seen by the words of their paths.
+    fn by_spelling(&self, alike: Vec<u32>) -> Vec<Vec<u32>> {
+        let mut groups: BTreeMap<Vec<String>, Vec<u32>> = BTreeMap::new();
+        for &id in &alike {
+            groups.entry(self.words(id)).or_default().push(id);
+        }
+        if self.shows_statements(alike[0]) || groups.len() > SPELLINGS_MAX {
+            vec![alike]
+        } else {
+            groups.into_values().collect()
+        }
     }
 
     /// The requests that go to the application, and not to a provider.
@@ -122,19 +138,6 @@ impl Learned {
         }
         providers
     }
-
-    fn likeness(&self, id: u32) -> Likeness<'_> {
-        let step = self.step(id);
-        let is_precise = self.usage(id).is_precise();
-        let fields = if is_precise { BTreeSet::new() } else { field_names(self.request(id)) };
-        Likeness {
-            route: &step.route,
-            status: step.status,
-            accesses: outline(&step.footprint, &self.housekeeping),
-            resized: &step.resized,
-            fields,
-        }
-    }
 }
 
 /// A request with the values of the replay.
@@ -146,30 +149,4 @@ pub(crate) fn message(request: &TrialRequest) -> Message {
         body: plain(&request.body).into_bytes(),
         ..Message::default()
     }
-}
-
-/// A field that chooses the handler counts with its value.
-fn field_names(request: &TrialRequest) -> BTreeSet<String> {
-    let mut names = BTreeSet::new();
-    for (name, value) in request::fields_with_uploads(&message(request)) {
-        let is_action = request::ACTIONS.contains(&name.trim_start_matches('.'));
-        names.insert(if is_action { format!("{name}={value}") } else { name.replace(char::is_numeric, "") });
-    }
-    names
-}
-
-/// Each verb with what it writes. Reads vary with caches, and the names of keys and files with the object.
-fn outline<'a>(footprint: &'a Footprint, housekeeping: &BTreeSet<Resource>) -> BTreeSet<(&'a str, Resource)> {
-    let mut outline = BTreeSet::new();
-    for access in &footprint.accesses {
-        let verb = access.verb.as_str();
-        for resource in access.writes.difference(housekeeping) {
-            outline.insert(match resource {
-                Resource::Key(_) => (verb, Resource::Key(String::new())),
-                Resource::File(_) => (verb, Resource::File(String::new())),
-                other => (verb, other.clone()),
-            });
-        }
-    }
-    outline
 }

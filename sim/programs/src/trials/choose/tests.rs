@@ -8,7 +8,10 @@ use dacapo_harness::{
     plan::{Aim, Hold, Piece, Step, TableRows},
 };
 
-use super::{conflicts::Usage, equivalence::Timeline, holds::Earliest, *};
+use super::{
+    conflicts::Usage, equivalence::Timeline, holds::Earliest, pairs::PAIRS_OF_TARGET_MAX,
+    targets::TARGETS_OF_ROUTE_MAX, *,
+};
 use crate::{
     observe::protocols::http::Message,
     program::{Program, ProgramSpec},
@@ -18,7 +21,7 @@ use crate::{
 };
 
 /// Of words such as `read:seats`. Those after a `|` come after the response. Each access has a message and a reply.
-fn footprint(words: &str) -> Footprint {
+pub(super) fn footprint(words: &str) -> Footprint {
     let (mut accesses, mut late_us) = (Vec::new(), None);
     for word in words.split_whitespace() {
         let Some((verb, names)) = word.split_once(':') else {
@@ -58,7 +61,7 @@ fn footprint(words: &str) -> Footprint {
 }
 
 /// Each line is `METHOD PATH BODY -> STATUS BODY -> FOOTPRINT`. Paths under `/bank` are those of a provider.
-fn learned(lines: &[impl AsRef<str>]) -> Learned {
+pub(super) fn learned(lines: &[impl AsRef<str>]) -> Learned {
     let (mut exchanges, mut footprints) = (Vec::new(), Vec::new());
     for line in lines {
         let parts: Vec<&str> = line.as_ref().split("->").map(str::trim).collect();
@@ -236,15 +239,15 @@ fn a_rival_that_needs_a_third_request_during_the_hold_is_counted() {
         "POST /purge/b2b2b2b2b2 -> 200 -> write:feeds",
     ]);
     let pairs = learned.pairs(&learned.all_targets().0);
-    assert_eq!((pairs.chosen.len(), pairs.indirect), (0, 1));
+    assert_eq!((pairs.chosen.len(), pairs.unchosen.len()), (0, 1));
 }
 
 #[test]
 fn pairs_are_linear_in_the_test_and_the_rest_is_counted() {
     let lines: Vec<String> = (0..100).map(|n| format!("POST /route{n} -> 200 -> read:all write:all")).collect();
     let learned = learned(&lines);
-    let (chosen, left_out) = (conflicting(&learned), learned.pairs(&learned.all_targets().0).left_out);
-    assert_eq!((chosen.len(), chosen.len() + left_out), (100 * PAIRS_OF_TARGET_MAX, 100 * 99 / 2));
+    let (chosen, left_out) = (conflicting(&learned), learned.pairs(&learned.all_targets().0).unchosen.len());
+    assert_eq!((chosen.len(), chosen.len() + left_out), (100 * 2 * PAIRS_OF_TARGET_MAX, 100 * 99 / 2));
     assert_eq!(chosen.iter().flatten().collect::<BTreeSet<_>>().len(), 100);
 }
 

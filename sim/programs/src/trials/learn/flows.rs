@@ -16,7 +16,7 @@ use crate::{
         request::{self, encoded, ends_like_id, is_hint, plain},
         words::is_of_word,
     },
-    trials::record::Exchange,
+    trials::record::{BODY_BYTES_MAX, Exchange},
 };
 
 /// Headers about one connection or one transfer. A replay has its own.
@@ -63,7 +63,8 @@ struct Offers<'a> {
 pub(crate) fn requests(exchanges: &[Exchange], reads: &[bool]) -> Vec<TrialRequest> {
     let mut offers = Offers { exchanges, reads, ..Offers::default() };
     let one = |(id, (exchange, is_read)): (u32, (&Exchange, &bool))| {
-        let Message { method, target, headers, body, .. } = &exchange.request;
+        let unpacked = offers.unpacked(&exchange.request);
+        let Message { method, target, headers, body, .. } = unpacked.as_ref().unwrap_or(&exchange.request);
         offers.routes.push(routes::last_word(&exchange.request).to_lowercase());
         let mut request = TrialRequest::new(id, exchange.service.clone(), exchange.port, method.clone());
         (request.path, request.body, request.is_read) = (offers.pieces(target), offers.of_body(body), *is_read);
@@ -241,11 +242,21 @@ impl Offers<'_> {
         }
     }
 
+    /// A compressed request is sent as it is, unless a value flows into its body.
+    fn unpacked(&self, request: &Message) -> Option<Message> {
+        request.header("content-encoding")?;
+        let mut unpacked = request.clone();
+        unpacked.decompress(BODY_BYTES_MAX);
+        let has_flow = self.of_body(&unpacked.body).iter().any(|piece| piece.source().is_some());
+        (has_flow && !unpacked.is_too_large()).then_some(unpacked)
+    }
+
     fn of_cookies(&self, header: &str) -> Vec<Piece> {
         let mut pieces = Vec::new();
-        for (n, pair) in header.split(';').map(str::trim).enumerate() {
-            let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
-            pieces.push(Piece::Text(format!("{}{name}=", if n == 0 { "" } else { "; " })));
+        for (n, pair) in header.split(';').enumerate() {
+            let (name, value) = pair.trim_start().split_once('=').unwrap_or((pair, ""));
+            let before = &pair[..pair.len() - value.len()];
+            pieces.push(Piece::Text(format!("{}{before}", if n == 0 { "" } else { ";" })));
             pieces.extend(match self.cookies.get(&(name.to_owned(), value.to_owned())) {
                 Some(from) => {
                     vec![Piece::Flow {
@@ -306,7 +317,10 @@ impl Offers<'_> {
             let field = rest.split(['&', '/', '?', '=']).next()?;
             let value = decoded(field);
             if let Some(source) = self.long.get(&value) {
-                return Some((field.len(), flow(&value, source, is_field || value != field)?));
+                return Some((
+                    field.len(),
+                    flow(&value, source, is_field && encoded(&value) == field || value != field)?,
+                ));
             }
         }
         let fits = |value: &str| {

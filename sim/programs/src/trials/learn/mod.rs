@@ -76,6 +76,9 @@ pub(super) struct Learned {
 #[derive(Default)]
 #[expect(clippy::struct_excessive_bools, reason = "they are separate facts")]
 pub(super) struct Step {
+    /// Its place in the whole recording, and those of the later reads of its poll.
+    pub(super) number: usize,
+    pub(super) polls: Vec<usize>,
     pub(super) route: String,
     /// The user has named it as a read.
     pub(super) is_named_read: bool,
@@ -112,6 +115,8 @@ impl Step {
         let (status, is_good) = (answer.status, Answer::of(answer).is_good());
         let (changes, is_refused) = (!is_read && is_good && !Answer::is_detour(status), !is_read && !is_good);
         Self {
+            number: context.number,
+            polls: context.polls.clone(),
             route,
             changes,
             is_refused,
@@ -242,7 +247,7 @@ impl Learned {
         self.housekeeping = self.find_housekeeping();
     }
 
-    /// A few requests that fare otherwise than in the recording are left untested. If most do, trials would say nothing.
+    /// Requests that fare otherwise than in the recording are left out. If all changes do, there is nothing to try.
     fn take_replay(&mut self, replay: &Played, is_har: bool) -> Result<(), String> {
         for (step, heard) in self.steps.iter_mut().zip(&replay.heard) {
             (step.status, step.has_content) = (heard.answer.status, heard.answer.has_content());
@@ -267,10 +272,13 @@ impl Learned {
             let advice = replay.unloaded.values().next().map_or(advice, |unloaded| &unloaded.why);
             let secrets = request::secrets_in(&self.whole.requests);
             let [line, said] = [&heard.line, &heard.answer.body].map(|text| clipped(&masked(text, &secrets), 300));
-            return Err(format!(
-                "the test cannot be repeated from its request {} on, {line}: {how}\n  {said}\n{advice}",
-                heard.id
-            ));
+            if !self.steps.iter().any(|step| step.changes) {
+                return Err(format!(
+                    "the test cannot be repeated from its request {} on, {line}: {how}\n  {said}\n{advice}",
+                    heard.id
+                ));
+            }
+            self.remark("note", format!("most changes cannot be repeated, from {line} on. {advice}"));
         }
         for unloaded in replay.unloaded.values() {
             self.remark("note", format!("a fixture is not whole: {}", unloaded.why));

@@ -12,7 +12,7 @@ use crate::{
     trials::record::Exchange,
 };
 
-const READING_METHODS: [&str; 7] = ["GET", "HEAD", "OPTIONS", "PROPFIND", "REPORT", "QUERY", "SEARCH"];
+pub(crate) const READING_METHODS: [&str; 7] = ["GET", "HEAD", "OPTIONS", "PROPFIND", "REPORT", "QUERY", "SEARCH"];
 
 /// A GET with one of these in its route changes something, and must not be part of a look.
 const CHANGING_WORDS: [&str; 9] =
@@ -20,6 +20,9 @@ const CHANGING_WORDS: [&str; 9] =
 
 /// From so many different last segments of a PUT or DELETE on, those are taken for names that the test has chosen.
 const NAMES_MIN: usize = 5;
+
+/// A segment with more runs of digits is a drawn token.
+const NUMBERS_OF_WORD_MAX: usize = 2;
 
 /// The routes of a recording's requests, such as `POST /orders/{id}/pay` or `POST /graphql (addOrder)`.
 pub(crate) fn of(exchanges: &[Exchange]) -> Vec<String> {
@@ -67,6 +70,17 @@ pub(crate) fn of(exchanges: &[Exchange]) -> Vec<String> {
         }
     }
     routes
+}
+
+/// The segments of a path that its route shows as `{id}`, apart from numbers and drawn tokens. Each may name a handler.
+pub(crate) fn hidden_words(request: &Message, route: &str) -> Vec<String> {
+    let hidden = path(request).split('/').zip(route.split('/')).filter(|(_, shown)| shown.starts_with("{id}"));
+    let is_word = |word: &String| {
+        let numbers = word.split(|sign: char| !sign.is_numeric()).filter(|digits| !digits.is_empty());
+        // `null` stands for a flow.
+        word != "null" && word.contains(char::is_alphabetic) && numbers.count() <= NUMBERS_OF_WORD_MAX
+    };
+    hidden.map(|(segment, _)| decoded(segment)).filter(is_word).collect()
 }
 
 /// Whether a request only reads, as far as its words say. That is a hint, which its footprint may correct.

@@ -25,6 +25,11 @@ pub(crate) enum Resize {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Context {
+    /// Its place in the whole recording, from 0, and those of the later reads of its poll.
+    #[serde(skip)]
+    pub(crate) number: usize,
+    #[serde(skip)]
+    pub(crate) polls: Vec<usize>,
     /// The name of its test case, if that is known.
     pub(crate) case: String,
     pub(crate) case_has_failed: bool,

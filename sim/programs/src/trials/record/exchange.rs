@@ -10,7 +10,7 @@ pub(crate) const REQUESTS_MAX: usize = 5_000;
 pub(crate) const BODY_BYTES_MAX: usize = 8 << 20;
 pub(crate) const BYTES_MAX: usize = 256 << 20;
 
-/// One of a recording. Bodies are not compressed.
+/// One of a recording. The body of its response is not compressed.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Exchange {
     pub(crate) service: ServiceName,
@@ -23,12 +23,17 @@ pub(crate) struct Exchange {
     pub(crate) context: Context,
 }
 
-/// Refuses a recording that has grown to so many requests and bytes with this message.
-pub(crate) fn check_size(requests: usize, bytes: usize, message: &Message) -> Result<(), String> {
+impl Message {
+    /// Whether its body cannot be recorded.
+    pub(crate) const fn is_too_large(&self) -> bool {
+        self.body_bytes > BODY_BYTES_MAX as u64
+    }
+}
+
+/// Refuses a recording that has grown to so many requests and bytes.
+pub(crate) fn check_size(requests: usize, bytes: usize) -> Result<(), String> {
     let limit = if requests > REQUESTS_MAX {
         format!("more than {REQUESTS_MAX} requests")
-    } else if message.body_bytes > BODY_BYTES_MAX as u64 {
-        format!("a body of more than {} MiB", BODY_BYTES_MAX >> 20)
     } else if bytes > BYTES_MAX {
         format!("more than {} MiB of bodies", BYTES_MAX >> 20)
     } else {

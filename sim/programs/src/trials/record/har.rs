@@ -9,12 +9,16 @@ use std::{
 
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use dacapo_core::{ServiceName, WallTime, calendar, text_file};
-use dacapo_harness::{engine::EPOCH_US, plan::TableRows};
+use dacapo_harness::{
+    engine::EPOCH_US,
+    plan::TableRows,
+    tested::ledger::{Reason, Weight},
+};
 use dacapo_picture::words::count;
-use serde::Deserialize as _;
-use serde_json::{Value, json};
+use serde::Deserialize;
+use serde_json::{Value, json, value::RawValue};
 
-use super::{Context, Exchange, Rows, check_size, static_files::looks_static};
+use super::{Cause, Context, Exchange, Omitted, Remarks, Rows, check_size, static_files::looks_static};
 use crate::{
     observe::protocols::http::Message,
     script::{request::encoded, split_url},
@@ -38,15 +42,31 @@ struct Archive {
     other_sites: BTreeSet<String>,
     /// The requests for static files, and those without a response.
     left_out: u64,
+    omitted: Omitted,
+}
+
+/// Entries stay text until their turn, since a tree of the whole file takes ten times its size.
+#[derive(Deserialize)]
+struct File<'a> {
+    #[serde(borrow)]
+    log: Log<'a>,
+}
+
+#[derive(Deserialize)]
+struct Log<'a> {
+    #[serde(borrow)]
+    entries: Vec<&'a RawValue>,
+    #[serde(borrow, rename = "_tables")]
+    tables: Option<&'a RawValue>,
 }
 
 /// The exchanges with these hosts, and notes about the others.
-pub(crate) fn read(path: &Path, hosts: &[HostSpec]) -> Result<(Vec<Exchange>, Vec<String>), String> {
+pub(crate) fn read(path: &Path, hosts: &[HostSpec]) -> Result<(Vec<Exchange>, Remarks), String> {
     let read = if path.is_dir() { read_folder(path, hosts) } else { text_of(path).and_then(|it| parse(&it, hosts)) };
     read.map_err(|why| format!("cannot use {}: {why}", path.display()))
 }
 
-pub(crate) fn parse(text: &str, hosts: &[HostSpec]) -> Result<(Vec<Exchange>, Vec<String>), String> {
+pub(crate) fn parse(text: &str, hosts: &[HostSpec]) -> Result<(Vec<Exchange>, Remarks), String> {
     archive_of(text, hosts)?.finish()
 }
 
@@ -71,7 +91,7 @@ pub(crate) fn files_in(folder: &Path) -> BTreeSet<PathBuf> {
 }
 
 /// Each file is a case. They follow each other in the order in which they began, also if they overlapped.
-fn read_folder(folder: &Path, hosts: &[HostSpec]) -> Result<(Vec<Exchange>, Vec<String>), String> {
+fn read_folder(folder: &Path, hosts: &[HostSpec]) -> Result<(Vec<Exchange>, Remarks), String> {
     let (mut archives, mut requests, mut bytes) = (Vec::new(), 0, 0);
     for file in files_in(folder) {
         let name = file.strip_prefix(folder).unwrap_or(&file).display();
@@ -79,7 +99,7 @@ fn read_folder(folder: &Path, hosts: &[HostSpec]) -> Result<(Vec<Exchange>, Vec<
         for exchange in archive.exchanges.iter().filter(|it| it.context.client.is_none()) {
             (requests, bytes) = (requests + 1, bytes + exchange.request.body.len() + exchange.answer.body.len());
         }
-        check_size(requests, bytes, &Message::default())?;
+        check_size(requests, bytes)?;
         archives.push(archive);
     }
     if archives.is_empty() {
@@ -87,7 +107,7 @@ fn read_folder(folder: &Path, hosts: &[HostSpec]) -> Result<(Vec<Exchange>, Vec<
     }
     archives.sort_by_key(|archive| archive.began_us);
     let mut whole = Archive::default();
-    for Archive { exchanges, other_sites, left_out, .. } in archives {
+    for Archive { exchanges, other_sites, left_out, omitted, .. } in archives {
         let start_us = whole.exchanges.last().map_or(0, |last| last.answered_us);
         for it in exchanges {
             whole.exchanges.push(Exchange {
@@ -98,6 +118,7 @@ fn read_folder(folder: &Path, hosts: &[HostSpec]) -> Result<(Vec<Exchange>, Vec<
         }
         whole.other_sites.extend(other_sites);
         whole.left_out += left_out;
+        whole.omitted.extend(omitted);
     }
     whole.finish()
 }
@@ -107,70 +128,120 @@ fn text_of(file: &Path) -> Result<String, String> {
         return Err(format!("it has more than {} MiB; record less", FILE_BYTES_MAX >> 20));
     }
     let bytes = fs::read(file).map_err(|error| error.to_string())?;
-    text_file::decode(&bytes).map_err(|error| error.to_string())
+    // A large file in UTF-8 is not copied.
+    String::from_utf8(bytes).or_else(|other| text_file::decode(other.as_bytes())).map_err(|error| error.to_string())
 }
 
 fn archive_of(text: &str, hosts: &[HostSpec]) -> Result<Archive, String> {
     const ADVICE: &str = "save it from the network panel of a browser";
-    let whole: Value = serde_json::from_str(text).map_err(|error| format!("it is no JSON ({error}); {ADVICE}"))?;
-    let entries =
-        whole["log"]["entries"].as_array().ok_or(format!("it has no `log.entries`, so it is no HAR; {ADVICE}"))?;
-    let began_us = |entry: &Value| local_us(text_at(&entry["startedDateTime"])).unwrap_or_default();
-    let mut entries: Vec<(usize, &Value)> = (1..).zip(entries).collect();
-    // The cases of parallel workers overlap in time, and stay together.
-    if entries.iter().all(|(_, entry)| entry["_context"].is_null()) {
-        entries.sort_by_cached_key(|(_, entry)| began_us(entry));
-    }
-    let first_us = entries.first().map_or(0, |(_, entry)| began_us(entry));
-    let tables = tables_of(&whole["log"]["_tables"]).ok_or("its `_tables` are damaged; record the test again")?;
-    let (mut exchanges, mut sites, mut left_out) = (Vec::<Exchange>::new(), BTreeSet::new(), 0);
-    let (mut requests, mut bytes, mut ended_us) = (0, 0, u64::MAX);
-    for (number, entry) in entries {
-        let wrong = |why: &str| format!("its entry {number} {why}");
-        let (Some(url), Some(method)) = (entry["request"]["url"].as_str(), entry["request"]["method"].as_str()) else {
-            return Err(wrong("has no request with `url` and `method`"));
-        };
-        let Some((site, path)) = split_url(url) else { continue };
-        let (is_ours, status) = (entry["_service"].is_string(), entry["response"]["status"].as_u64().unwrap_or(0));
-        let Some((service, port)) = service_of(entry["_service"].as_str().unwrap_or(site), hosts) else {
-            sites.insert(site.to_owned());
-            continue;
-        };
-        if !(200..600).contains(&status) || !is_ours && is_static(method, path, entry) {
-            left_out += 1;
-            continue;
+    let File { log } = serde_json::from_str(text.trim_start_matches('\u{feff}')).map_err(|error| {
+        if error.is_data() {
+            format!("it has no `log.entries`, so it is no HAR; {ADVICE}")
+        } else {
+            format!("it is no JSON ({error}); {ADVICE}")
         }
-        let mut request = message(&entry["request"], "postData").map_err(wrong)?;
-        let announces_body = request.header("content-length").is_some_and(|length| length != "0");
-        if announces_body && !is_ours && request.body.is_empty() {
-            return Err(wrong("lacks the body of its request, as browsers save uploads; record it without that step"));
-        }
-        (request.method, request.target) = (method.to_owned(), path.to_owned());
-        if request.header("host").is_none() {
-            request.headers.push(("host".to_owned(), site.to_owned()));
-        }
-        let answer = Message { status: status as u16, ..message(&entry["response"], "content").map_err(wrong)? };
-        let context =
-            context_of(entry, &tables).ok_or_else(|| wrong("has a damaged fixture; record the test again"))?;
+    })?;
+    let tables = tables_of(log.tables).ok_or("its `_tables` are damaged; record the test again")?;
+    let (mut archive, mut kept) = (Archive::default(), Vec::new());
+    let (mut requests, mut bytes, mut sent_us, mut has_cases) = (0, 0, 0, false);
+    for (number, text) in (1..).zip(log.entries) {
+        let entry: Value = serde_json::from_str(text.get()).unwrap_or_default();
+        // An entry without a time stays behind the one before it.
+        sent_us = time_us(text_at(&entry["startedDateTime"])).unwrap_or(sent_us);
+        has_cases |= !entry["_context"].is_null();
+        let exchange = archive.read(&entry, sent_us, &tables, hosts);
+        let Some(exchange) = exchange.map_err(|why| format!("its entry {number} {why}"))? else { continue };
         // Of a test client's requests, only a selection counts.
-        if context.client.is_none() {
-            (requests, bytes) = (requests + 1, bytes + request.body.len() + answer.body.len());
+        if exchange.context.client.is_none() {
+            (requests, bytes) = (requests + 1, bytes + exchange.request.body.len() + exchange.answer.body.len());
         }
-        [&request, &answer].into_iter().try_for_each(|it| check_size(requests, bytes, it))?;
-        let pause_us = began_us(entry).saturating_sub(ended_us).min(if is_ours { u64::MAX } else { PAUSE_MAX_US });
-        let took_us = (entry["time"].as_f64().unwrap_or(0.0).clamp(0.0, 3.6e6) * 1e3) as u64;
-        let sent_us = exchanges.last().map_or(0, |last| last.answered_us) + pause_us;
-        ended_us = began_us(entry) + took_us;
-        exchanges.push(Exchange { service, port, request, answer, sent_us, answered_us: sent_us + took_us, context });
+        check_size(requests, bytes)?;
+        kept.push((exchange, if entry["_service"].is_string() { u64::MAX } else { PAUSE_MAX_US }));
     }
-    Ok(Archive { exchanges, began_us: first_us, other_sites: sites, left_out })
+    // The cases of parallel workers overlap in time, and stay together.
+    if !has_cases {
+        kept.sort_by_key(|(exchange, _)| exchange.sent_us);
+    }
+    archive.began_us = kept.first().map_or(0, |(first, _)| first.sent_us);
+    let mut ended_us = u64::MAX;
+    for (exchange, pause_max_us) in kept {
+        let pause_us = exchange.sent_us.saturating_sub(ended_us).min(pause_max_us);
+        let sent_us = archive.exchanges.last().map_or(0, |last| last.answered_us) + pause_us;
+        ended_us = exchange.answered_us;
+        archive.exchanges.push(Exchange { sent_us, answered_us: sent_us + (ended_us - exchange.sent_us), ..exchange });
+    }
+    Ok(archive)
+}
+
+/// The request and the response of an entry, without their first lines.
+fn messages_of(entry: &Value, is_ours: bool) -> Result<[Message; 2], Cause<'static>> {
+    let request = message(&entry["request"], "postData").map_err(Cause::Damaged)?;
+    let answer = message(&entry["response"], "content").map_err(Cause::Damaged)?;
+    let announced: u64 = request.header("content-length").and_then(|length| length.parse().ok()).unwrap_or(0);
+    // A form is saved without the contents of its files.
+    let is_form = request.header("content-type").is_some_and(|kind| kind.contains("multipart/"));
+    if !is_ours && request.body_bytes < announced && (request.body.is_empty() || is_form) {
+        return Err(Cause::BodyNotSaved);
+    }
+    if request.is_too_large() || answer.is_too_large() { Err(Cause::TooLarge) } else { Ok([request, answer]) }
 }
 
 impl Archive {
-    fn finish(self) -> Result<(Vec<Exchange>, Vec<String>), String> {
-        let Self { exchanges, other_sites, left_out, .. } = self;
+    /// The exchange of an entry, with its true times. None if it is left out, which is then counted.
+    fn read(
+        &mut self,
+        entry: &Value,
+        sent_us: u64,
+        tables: &Rows,
+        hosts: &[HostSpec],
+    ) -> Result<Option<Exchange>, &'static str> {
+        let (Some(url), Some(method)) = (entry["request"]["url"].as_str(), entry["request"]["method"].as_str()) else {
+            return Err("has no request with `url` and `method`");
+        };
+        if entry["_webSocketMessages"].as_array().is_some_and(|all| all.iter().any(|it| it["type"] == "send")) {
+            let reason = Reason::new(Weight::Named, "its messages are not repeated");
+            self.omitted.add_named("a WebSocket".to_owned(), reason, 1);
+            return Ok(None);
+        }
+        // No request is sent for a URL such as `data:`.
+        let Some((site, path)) = split_url(url) else { return Ok(None) };
+        let (is_ours, status) = (entry["_service"].is_string(), entry["response"]["status"].as_u64().unwrap_or(0));
+        let Some((service, port)) = service_of(entry["_service"].as_str().unwrap_or(site), hosts) else {
+            self.other_sites.insert(site.to_owned());
+            let cause = if is_local(name_and_port(site).0) { Cause::UnknownPort(site) } else { Cause::OtherSite(site) };
+            self.omitted.add(method, path, cause);
+            return Ok(None);
+        };
+        let messages = match status {
+            _ if !is_ours && is_static(method, path, entry) => Err(Cause::StaticFile),
+            200..600 => messages_of(entry, is_ours),
+            _ => Err(Cause::NoResponse),
+        };
+        let [mut request, mut answer] = match messages {
+            Ok(messages) => messages,
+            Err(cause) => {
+                self.left_out += u64::from(matches!(cause, Cause::StaticFile | Cause::NoResponse));
+                self.omitted.add(method, path, cause);
+                return Ok(None);
+            }
+        };
+        (request.method, request.target, answer.status) = (method.to_owned(), path.to_owned(), status as u16);
+        if request.header("host").is_none() {
+            request.headers.push(("host".to_owned(), site.to_owned()));
+        }
+        let context = context_of(entry, tables).ok_or("has a damaged fixture; record the test again")?;
+        let took_us = (entry["time"].as_f64().unwrap_or(0.0).clamp(0.0, 3.6e6) * 1e3) as u64;
+        let answered_us = sent_us.saturating_add(took_us);
+        Ok(Some(Exchange { service, port, request, answer, sent_us, answered_us, context }))
+    }
+
+    fn finish(self) -> Result<(Vec<Exchange>, Remarks), String> {
+        let Self { exchanges, other_sites, left_out, omitted, .. } = self;
         let sites = other_sites.into_iter().take(5).collect::<Vec<_>>().join(", ");
         if exchanges.is_empty() {
+            if let Some(gap) = omitted.first_gap().filter(|_| sites.is_empty()) {
+                return Err(format!("it has no request that can be repeated; {gap}"));
+            }
             let others = if sites.is_empty() { sites } else { format!(", only to {sites}") };
             return Err(format!(
                 "it has no request to a service{others}; record the application at localhost, by a port under `ports` of the \
@@ -183,12 +254,12 @@ impl Archive {
             }),
             (!sites.is_empty()).then(|| format!("left out: other sites, such as {sites}")),
         ];
-        Ok((exchanges, notes.into_iter().flatten().collect()))
+        Ok((exchanges, Remarks { notes: notes.into_iter().flatten().collect(), omitted }))
     }
 }
 
-fn tables_of(list: &Value) -> Option<Rows> {
-    let tables = Option::<Vec<TableRows>>::deserialize(list).ok()?.unwrap_or_default();
+fn tables_of(list: Option<&RawValue>) -> Option<Rows> {
+    let tables: Vec<TableRows> = serde_json::from_str(list.map_or("[]", RawValue::get)).ok()?;
     let are_whole = tables.iter().all(|table| table.rows.iter().all(|row| row.len() == table.columns.len()));
     are_whole.then(|| tables.into_iter().map(Arc::new).collect())
 }
@@ -267,12 +338,11 @@ pub(crate) fn write(exchanges: &[Exchange]) -> String {
     text
 }
 
-/// A time such as `2026-01-02T03:04:05.678+01:00`. Only differences count, so its zone does not.
-fn local_us(text: &str) -> Option<u64> {
-    let number = |at: usize, digits: usize| text.get(at..at + digits)?.parse::<u64>().ok();
-    let day = calendar::day_number(number(0, 4)?, number(5, 2)?, number(8, 2)?)?;
-    let seconds: f64 = text.get(17..)?.split(['Z', '+', '-']).next()?.parse().ok()?;
-    Some(((day * 24 + number(11, 2)?) * 60 + number(14, 2)?) * 60_000_000 + (seconds.min(61.0) * 1e6) as u64)
+/// A time such as `2026-01-02T03:04:05.678+01:00`. Its zone may lack the colon, and is UTC if it is missing.
+fn time_us(text: &str) -> Option<u64> {
+    let (head, minutes) = text.split_at_checked(text.len().checked_sub(2)?)?;
+    let spellings = [text.to_owned(), format!("{text}Z"), format!("{head}:{minutes}"), format!("{text}:00")];
+    Some(spellings.iter().find_map(|it| calendar::parse(it))?.time.0)
 }
 
 fn text_at(value: &Value) -> &str {
@@ -309,10 +379,9 @@ fn is_static(method: &str, path: &str, entry: &Value) -> bool {
 
 /// The service and port that a browser has reached under this name.
 fn service_of(site: &str, hosts: &[HostSpec]) -> Option<(ServiceName, u16)> {
-    let (name, port) =
-        site.rsplit_once(':').and_then(|(name, port)| Some((name, port.parse().ok()?))).unwrap_or((site, 80));
+    let (name, port) = name_and_port(site);
     let mut servers = hosts.iter().filter(|host| !host.is_client && !host.is_bus);
-    if !["localhost", "127.0.0.1", "[::1]", "0.0.0.0"].contains(&name) && !name.ends_with(".localhost") {
+    if !is_local(name) {
         let is_named = |host: &&HostSpec| host.network_names().any(|own| own == name);
         return Some((servers.find(is_named)?.service.clone(), port));
     }
@@ -320,4 +389,12 @@ fn service_of(site: &str, hosts: &[HostSpec]) -> Option<(ServiceName, u16)> {
     let is_alone = |host: &HostSpec| host.published.is_empty() && servers.clone().all(|it| it.service == host.service);
     published
         .or_else(|| Some((servers.clone().find(|it| it.port == Some(port) || is_alone(it))?.service.clone(), port)))
+}
+
+fn name_and_port(site: &str) -> (&str, u16) {
+    site.rsplit_once(':').and_then(|(name, port)| Some((name, port.parse().ok()?))).unwrap_or((site, 80))
+}
+
+fn is_local(name: &str) -> bool {
+    ["localhost", "127.0.0.1", "[::1]", "0.0.0.0"].contains(&name) || name.ends_with(".localhost")
 }

@@ -82,7 +82,8 @@ fn cookies(exchange: &Exchange) -> BTreeMap<&str, &str> {
 }
 
 /// The earlier request at the later time, with the later response and the cookies of both.
-fn merged(earlier: Exchange, mut later: Exchange) -> Exchange {
+fn merged(mut earlier: Exchange, mut later: Exchange) -> Exchange {
+    earlier.context.polls.push(later.context.number);
     later.answer.headers.splice(..0, earlier.answer.headers.into_iter().filter(|(name, _)| name == "set-cookie"));
     Exchange { request: earlier.request, context: earlier.context, ..later }
 }

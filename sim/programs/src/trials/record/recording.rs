@@ -6,12 +6,14 @@ use dacapo_core::{
     ServiceName,
     trace::{Record, What},
 };
+use dacapo_harness::tested::ledger::{Reason, Weight};
 use dacapo_picture::words::count;
 
 use super::{
-    BODY_BYTES_MAX, Context, Exchange, check_size,
+    BODY_BYTES_MAX, Cause, Context, Exchange, Omitted, Remarks, check_size,
     hooks::{self, Cases},
     logs::Logs,
+    own_servers::OwnServers,
     static_files,
 };
 use crate::{
@@ -42,6 +44,7 @@ pub(crate) struct Recording {
     /// The places of the exchanges that are left out as static files. Only their statuses are kept.
     static_files: BTreeSet<usize>,
     cases: Cases,
+    own_servers: OwnServers,
     /// For each exchange, the place of its case.
     case_places: Vec<Option<usize>>,
     /// Whether the test has changed a database since its last request.
@@ -59,6 +62,8 @@ struct Connection {
     open: VecDeque<usize>,
     /// What it is unless it is HTTP/1.
     speech: Speech,
+    /// The service and port to which the test has sent something else than HTTP/1, unless that is a provider.
+    unread_at: Option<String>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -117,6 +122,9 @@ impl Recording {
 
     fn take_packet(&mut self, at_us: u64, packet: &Packet, hosts: &[HostSpec]) -> Result<(), String> {
         let [Some(caller), Some(listener)] = packet.hosts.map(|n| hosts.get(n)) else { return Ok(()) };
+        if caller.is_test && listener.is_test {
+            self.own_servers.take(packet, self.cases.is_client_waiting());
+        }
         if !caller.is_test || listener.is_test {
             return Ok(());
         }
@@ -126,11 +134,16 @@ impl Recording {
                 [b'P', b'R', b'I', b' ', ..] => Speech::Http2,
                 _ => Speech::Unknown,
             };
-            Connection { parser: Parser::new(BODY_BYTES_MAX), open: VecDeque::new(), speech }
+            Connection { parser: Parser::new(BODY_BYTES_MAX), open: VecDeque::new(), speech, unread_at: None }
         });
         let (service, port) = (&listener.service, packet.ports[1] as u16);
         for mut message in connection.parser.feed(packet.way, &packet.bytes) {
-            message.decompress(BODY_BYTES_MAX);
+            if packet.way == 1 {
+                message.decompress(BODY_BYTES_MAX);
+            }
+            if message.is_too_large() {
+                message.body = Vec::new();
+            }
             if let Some(&place) = connection.open.front().filter(|_| packet.way == 1)
                 && static_files::is_left_out(&self.exchanges[place].request, &message, &self.exchanges[..place])
             {
@@ -138,7 +151,7 @@ impl Recording {
                 self.static_files.insert(place);
             }
             self.bytes += message.body.len();
-            check_size(self.exchanges.len() - self.static_files.len().min(STATIC_FILES_MAX), self.bytes, &message)?;
+            check_size(self.exchanges.len() - self.static_files.len().min(STATIC_FILES_MAX), self.bytes)?;
             if packet.way == 0 {
                 message.target = split_url(&message.target).map(|(_, path)| path.to_owned()).unwrap_or(message.target);
                 connection.open.push_back(self.exchanges.len());
@@ -158,6 +171,12 @@ impl Recording {
         }
         if connection.parser.is_foreign() {
             self.others.insert((connection.speech, format!("{service}:{port}")));
+            // The frames that only close a WebSocket or keep it open ask for nothing.
+            let is_control = |first: &u8| connection.speech == Speech::Upgraded && (0x88..=0x8a).contains(first);
+            let asks = packet.way == 0 && packet.bytes.first().is_some_and(|first| !is_control(first));
+            if asks && listener.network.public_names.is_empty() {
+                connection.unread_at = Some(format!("{service}:{port}"));
+            }
         }
         Ok(())
     }
@@ -201,13 +220,14 @@ impl Recording {
     }
 
     /// The exchanges of a test that has passed, and notes about what else it did.
-    pub(crate) fn finish(mut self) -> Result<(Vec<Exchange>, Vec<String>), String> {
+    pub(crate) fn finish(mut self) -> Result<(Vec<Exchange>, Remarks), String> {
         for (exchange, case) in self.exchanges.iter_mut().zip(&self.case_places) {
             if let Some(case) = case {
                 self.cases.assign(*case, &mut exchange.context);
             }
         }
         let dumped = self.cases.rows_of_services().unwrap_or_default();
+        let mut omitted = self.cases.take_omitted();
         let (of_hooks, mut notes) = self.cases.finish();
         let of_cases = notes.len();
         for (speech, whom) in &self.others {
@@ -216,6 +236,10 @@ impl Recording {
                 !of_hooks.is_empty() || dumped.iter().any(|it| whom.split(':').next() == Some(it.service.as_str()));
             if !is_expected {
                 notes.push(speech.note(whom));
+            }
+            if !is_expected || *speech != Speech::Unknown {
+                let unread = self.connections.values().filter(|it| it.unread_at.as_ref() == Some(whom));
+                unread.filter(|it| it.speech == *speech).for_each(|_| speech.omit(whom, is_expected, &mut omitted));
             }
         }
         if let Some(Exchange { request, .. }) = self.exchanges.iter().find(|it| it.answer.status == 0) {
@@ -230,14 +254,22 @@ impl Recording {
         for (place, mut exchange) in self.exchanges.into_iter().enumerate() {
             // A request that is left out passes its fixture on.
             fixture = exchange.context.fixture.take().or(fixture);
-            if exchange.answer.status != 0 && !self.static_files.contains(&place) {
+            let Exchange { request, answer, .. } = &exchange;
+            if self.static_files.contains(&place) {
+                omitted.add(&request.method, &request.target, Cause::StaticFile);
+            } else if answer.status == 0 {
+                omitted.add(&request.method, &request.target, Cause::NoResponse);
+            } else if request.is_too_large() || answer.is_too_large() {
+                omitted.add(&request.method, &request.target, Cause::TooLarge);
+            } else {
                 exchange.context.fixture = fixture.take();
                 kept.push(exchange);
             }
         }
         kept.extend(of_hooks);
+        self.own_servers.omit(&kept, &mut omitted);
         let why = match self.others.first() {
-            _ if !kept.is_empty() => return Ok((kept, notes)),
+            _ if !kept.is_empty() => return Ok((kept, Remarks { notes, omitted })),
             _ if !self.static_files.is_empty() => "it asks only for static files, which are left out".to_owned(),
             Some((speech, whom)) if *speech != Speech::Unknown => speech.note(whom),
             _ => "if it calls the application in its own process, only the clients of Django, Starlette, FastAPI, httpx, Flask \
@@ -247,11 +279,17 @@ impl Recording {
                 .to_owned(),
         };
         let lines = [format!("the test has passed, but has sent no request of HTTP/1 that got a response: {why}")];
-        Err([&lines[..], &notes[..of_cases]].concat().join("\n"))
+        Err([&lines[..], &notes[..of_cases], omitted.first_gap().as_slice()].concat().join("\n"))
     }
 }
 
 impl Speech {
+    /// Counts a connection as one request. It is a gap unless it may be one to a store.
+    fn omit(self, whom: &str, may_be_to_store: bool, omitted: &mut Omitted) {
+        let weight = if may_be_to_store || self == Self::Unknown { Weight::Named } else { Weight::Gap };
+        omitted.add_named(format!("a connection to {whom}"), Reason::new(weight, self.note(whom)), 1);
+    }
+
     fn note(self, whom: &str) -> String {
         match self {
             Self::Tls => {

@@ -9,7 +9,7 @@ use serde_json::json;
 
 use super::{
     learn::{Learned, flows, routes},
-    record::{Context, Exchange, REQUESTS_MAX, har},
+    record::{Context, Exchange, REQUESTS_MAX, Remarks, har},
 };
 use crate::{
     observe::protocols::{http::Message, secrets::masked},
@@ -109,7 +109,7 @@ fn a_browsers_file_loses_static_files_and_other_sites_and_a_damaged_one_names_it
     };
     let parse = |entries: Vec<_>| har::parse(&json!({ "log": { "entries": entries } }).to_string(), &hosts());
     let urls = ["http://localhost:8080/a?b#c", "http://localhost:8080/a.css?v=1", "https://cdn.example/x", "data:,x"];
-    let (exchanges, notes) = parse(urls.map(entry).into()).expect("it is a HAR");
+    let (exchanges, Remarks { notes, .. }) = parse(urls.map(entry).into()).expect("it is a HAR");
     let [Exchange { port: 80, request, answer, .. }] = &exchanges[..] else { panic!("{exchanges:?}") };
     assert_eq!((request.target.as_str(), answer.headers.len(), notes.len()), ("/a?b", 2, 2));
     for (entries, why) in [
@@ -215,4 +215,30 @@ fn uploads_to_one_path_are_told_apart_by_their_action() {
         upload
     });
     assert_eq!(routes::of(&exchanges), ["POST / (add)", "POST / (remove)"]);
+}
+
+#[test]
+fn entries_follow_their_true_times_whatever_their_zones() {
+    let entry = |(path, time): (&str, &str)| {
+        let request = json!({ "method": "POST", "url": format!("http://app{path}") });
+        json!({ "startedDateTime": format!("2026-03-01T{time}"), "request": request, "response": { "status": 200 } })
+    };
+    let entries = [("/4", "05:00:03-0500"), ("/3", "10:00:02"), ("/2", "10:00:01Z"), ("/1", "15:30:00.5+05:30")];
+    let text = json!({ "log": { "entries": entries.map(entry) } }).to_string();
+    let (exchanges, _) = har::parse(&text, &hosts()).expect("it is a HAR");
+    assert_eq!(exchanges.iter().map(|it| it.request.target.as_str()).collect::<String>(), "/1/2/3/4");
+    assert_eq!(exchanges[1].sent_us, 500_000);
+}
+
+#[test]
+fn cookies_repeated_headers_and_compressed_bodies_are_sent_as_recorded() {
+    let mut sent = exchange("POST /b?at=a1:b2:c3:d4", "");
+    let headers = [("cookie", "a=1;b;  c=="), ("x-tag", "1"), ("x-tag", "2"), ("content-encoding", "gzip")];
+    sent.request.headers = headers.map(|(name, value)| (name.into(), value.into())).into();
+    let mut packer = flate2::read::GzEncoder::new(&b"{}"[..], flate2::Compression::fast());
+    std::io::copy(&mut packer, &mut sent.request.body).expect("it is in memory");
+    let again = &flows::requests(&[exchange("POST /a", r#"{"at":"a1:b2:c3:d4"}"#), sent.clone()], &[false; 2])[1];
+    let headers: Vec<_> = again.headers.iter().map(|(name, value)| (name.clone(), request::plain(value))).collect();
+    assert_eq!((request::plain(&again.path), headers), (sent.request.target, sent.request.headers));
+    assert_eq!(request::filled(&again.body, &mut |_, _| None), sent.request.body);
 }

@@ -17,7 +17,10 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dacapo_harness::Plan;
+use dacapo_harness::{
+    Plan,
+    tested::ledger::{self, State, Weight},
+};
 use dacapo_picture::words::count;
 
 use self::{
@@ -27,7 +30,10 @@ use self::{
 use super::{Exchange, REQUESTS_MAX};
 use crate::{
     script::Resource,
-    trials::{learn::listed, runs::Runs},
+    trials::{
+        learn::{listed, routes},
+        runs::Runs,
+    },
 };
 
 /// So many runs check scenes.
@@ -49,6 +55,28 @@ pub(crate) struct Kept {
     pub(crate) lost_routes: BTreeMap<String, String>,
     /// What the reads use that are not kept. Those tables are no bookkeeping.
     pub(crate) read_elsewhere: BTreeSet<Resource>,
+    /// All other requests, by their numbers.
+    pub(crate) unkept: BTreeMap<usize, Unkept>,
+}
+
+/// What has become of a request that is not kept.
+pub(crate) enum Unkept {
+    /// The request with this number is kept in its place.
+    Like(usize),
+    Is(State),
+}
+
+impl Unkept {
+    fn left_out(weight: Weight, why: impl Into<String>) -> Self {
+        Self::Is(State::LeftOut(ledger::Reason::new(weight, why)))
+    }
+
+    fn of_failed_case(exchange: &Exchange) -> Self {
+        if exchange.context.written().is_empty() && routes::is_read(exchange, &exchange.request.target) {
+            return Self::Is(State::OnlyReads);
+        }
+        Self::left_out(Weight::Named, "its case has failed")
+    }
 }
 
 impl Checker<'_> {
@@ -63,6 +91,8 @@ impl Checker<'_> {
         if inside.is_empty() {
             return Ok(Kept { exchanges: outside, ..Kept::default() });
         }
+        let failed = inside.iter().filter(|it| it.context.case_has_failed);
+        let failed: Vec<_> = failed.map(|it| (it.context.number, Unkept::of_failed_case(it))).collect();
         let mut selection =
             Selection::of(self.without_failed_cases(inside), REQUESTS_MAX.saturating_sub(outside.len()));
         for _ in 0..ROUNDS_MAX {
@@ -79,6 +109,7 @@ impl Checker<'_> {
             BTreeSet::new()
         });
         let mut kept = Kept { read_elsewhere, ..selection.finish() };
+        kept.unkept.extend(failed);
         kept.exchanges.splice(..0, outside);
         if kept.exchanges.is_empty() && !kept.lost_routes.is_empty() {
             return Err(

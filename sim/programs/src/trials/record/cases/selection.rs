@@ -14,7 +14,9 @@ use std::{
     ops::Range,
 };
 
-use super::{Kept, check::Miss, lines_on_misses, requests};
+use dacapo_harness::tested::ledger::{State, Weight};
+
+use super::{Kept, Unkept, check::Miss, lines_on_misses, requests};
 use crate::{
     observe::protocols::http::Message,
     script::{Answer, request::secrets_of},
@@ -67,6 +69,8 @@ struct Kind<'a> {
     written: &'a BTreeSet<String>,
     resized: &'a Resized,
     follows: Option<&'a str>,
+    /// Those of its path that a guessed route hides.
+    words: Vec<String>,
 }
 
 impl Selection {
@@ -88,7 +92,9 @@ impl Selection {
                 {
                     // A test often follows the redirect of a form to a page that writes on the side.
                     let rival = follows.filter(|_| exchange.request.method != "GET");
-                    let alike = kinds.entry(Kind { route, status, written, resized, follows: rival }).or_default();
+                    let alike = kinds
+                        .entry(Kind { route, status, written, resized, follows: rival, words: words(exchange, route) })
+                        .or_default();
                     if alike.last().is_none_or(|other| *other < first) {
                         alike.push(at);
                         last_new = at;
@@ -223,7 +229,45 @@ impl Selection {
             }
         }
         let exchanges = self.kept.iter().flat_map(|it| self.exchanges_of(it)).collect();
-        Kept { exchanges, lost_routes, ..Kept::default() }
+        Kept { exchanges, lost_routes, unkept: self.unkept(), ..Kept::default() }
+    }
+
+    /// A kept request stands for those with its route and status that have changed the same tables in the same way.
+    fn unkept(&self) -> BTreeMap<usize, Unkept> {
+        let kind = |at: usize| {
+            let (exchange, route) = (&self.all[at], self.routes[at].as_str());
+            let InProcess { written, resized, .. } = client(exchange);
+            Kind {
+                route,
+                status: exchange.answer.status,
+                written,
+                resized,
+                follows: None,
+                words: words(exchange, route),
+            }
+        };
+        let kept: BTreeSet<usize> =
+            self.kept.iter().flat_map(|it| it.lender.iter().chain(&it.requests)).copied().collect();
+        let stand_ins: BTreeMap<_, _> = kept.iter().map(|at| (kind(*at), self.all[*at].context.number)).collect();
+        let (writing, mut unkept) = (self.writing_routes(0..self.all.len()), BTreeMap::new());
+        for (at, exchange) in self.all.iter().enumerate().filter(|(at, _)| !kept.contains(at)) {
+            let (route, status, writes) =
+                (&self.routes[at], exchange.answer.status, !client(exchange).written.is_empty());
+            let is_refused = status >= 400 || Answer::is_detour(status) || writing.contains(route);
+            let fate = if !writes && routes::is_read(exchange, route) {
+                Unkept::Is(State::OnlyReads)
+            } else if let Some(number) = stand_ins.get(&kind(at)) {
+                Unkept::Like(*number)
+            } else if !writes && is_refused {
+                Unkept::left_out(Weight::Harmless, "it changes no row in the test")
+            } else if let Some((_, miss)) = self.misses.iter().find(|(other, _)| kind(**other) == kind(at)) {
+                Unkept::left_out(Weight::Gap, format!("the service does not repeat it: {}", miss.reason.words()[0]))
+            } else {
+                Unkept::left_out(Weight::Gap, "the suite has too many kinds of requests; run it in parts")
+            };
+            unkept.insert(exchange.context.number, fate);
+        }
+        unkept
     }
 
     /// One read of each route that no kept scene has, with its rows. The longest response has likely used most tables.
@@ -289,6 +333,10 @@ impl Attempt {
     fn len(&self) -> usize {
         self.requests.len() + usize::from(self.lender.is_some())
     }
+}
+
+fn words(exchange: &Exchange, route: &str) -> Vec<String> {
+    if client(exchange).route.is_empty() { routes::hidden_words(&exchange.request, route) } else { Vec::new() }
 }
 
 fn client(exchange: &Exchange) -> &InProcess {

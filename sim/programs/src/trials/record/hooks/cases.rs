@@ -7,7 +7,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use dacapo_core::ServiceName;
-use dacapo_harness::plan::TableRows;
+use dacapo_harness::{
+    plan::TableRows,
+    tested::ledger::{Reason, Weight},
+};
 use dacapo_picture::words::count;
 
 use super::{
@@ -16,7 +19,7 @@ use super::{
 };
 use crate::{
     observe::protocols::http::Message,
-    trials::record::{BODY_BYTES_MAX, Context, Exchange, InProcess, Rows, static_files},
+    trials::record::{BODY_BYTES_MAX, Cause, Context, Exchange, InProcess, Omitted, Rows, static_files},
 };
 
 /// The most requests, and the most bytes of their bodies and rows. Only a selection of them is replayed.
@@ -39,6 +42,7 @@ pub(crate) struct Cases {
     dumped: Tables,
     of_services: Tables,
     notes: BTreeSet<String>,
+    omitted: Omitted,
     ended: usize,
     requests: usize,
     body_bytes: usize,
@@ -76,7 +80,11 @@ impl Cases {
     pub(crate) fn take(&mut self, at_us: u64, line: &str) {
         let Line { worker: name, event } = match Line::parse(line) {
             Ok(line) => line,
-            Err(why) => return self.note(format!("a line of a hook is left out: {why}")),
+            Err(why) => {
+                let reason = Reason::new(Weight::Named, "it cannot be read, and may tell of a request");
+                self.omitted.add_named("a line of a hook".to_owned(), reason, 1);
+                return self.note(format!("a line of a hook is left out: {why}"));
+            }
         };
         let is_full = self.is_full();
         let worker = self.workers.entry(name).or_default();
@@ -87,6 +95,7 @@ impl Cases {
                     self.ended += 1;
                 }
             }
+            Event::Request(it) if is_full => self.omitted.add(&it.method, &it.target, Cause::RecordingIsFull),
             _ if is_full => {}
             Event::Case { name } => {
                 worker.case = Some(self.all.len());
@@ -107,9 +116,10 @@ impl Cases {
             Event::Response(response) => {
                 let Some(sent) = worker.unanswered.remove(&response.id) else { return };
                 let after = worker.tables.seen_with(&sent.request.databases, &self.dumped);
+                let (method, target) = (sent.request.method.clone(), sent.request.target.clone());
                 match self.all[sent.case].add(sent, response, at_us, after) {
                     Ok(bytes) => self.body_bytes += bytes,
-                    Err(why) => self.note(why),
+                    Err(cause) => self.omitted.add(&method, &target, cause),
                 }
             }
             Event::Note { text } => self.note(text),
@@ -158,6 +168,19 @@ impl Cases {
         (self.ended, self.requests)
     }
 
+    /// Whether a request of a test client is under way in a case that still runs.
+    pub(crate) fn is_client_waiting(&self) -> bool {
+        self.workers.values().any(|worker| worker.unanswered.values().any(|it| Some(it.case) == worker.case))
+    }
+
+    /// The requests that have become no exchanges, once the test has ended.
+    pub(crate) fn take_omitted(&mut self) -> Omitted {
+        for Unanswered { request, .. } in self.workers.values().flat_map(|worker| worker.unanswered.values()) {
+            self.omitted.add(&request.method, &request.target, Cause::NoResponse);
+        }
+        std::mem::take(&mut self.omitted)
+    }
+
     /// The exchanges, and notes about what is left out.
     pub(crate) fn finish(mut self) -> (Vec<Exchange>, Vec<String>) {
         let unanswered: usize = self.workers.values().map(|worker| worker.unanswered.len()).sum();
@@ -188,14 +211,24 @@ impl Cases {
 
 impl Case {
     /// Returns the bytes of the bodies that it keeps.
-    fn add(&mut self, sent: Unanswered, response: Response, answered_us: u64, after: Rows) -> Result<usize, String> {
+    fn add(
+        &mut self,
+        sent: Unanswered,
+        response: Response,
+        answered_us: u64,
+        after: Rows,
+    ) -> Result<usize, Cause<'static>> {
         let time_us = sent.request.time_ms.map(|ms| ms.saturating_mul(1_000));
         let is_sequel = self.goes_on_with(&sent, time_us);
         let Request { method, target, headers, .. } = sent.request;
-        let request = Message { method, target, ..message(headers, response.request_body)? };
-        let answer = Message { status: response.status, ..message(response.headers, response.body)? };
+        let request = Message { method, target, ..message(headers, response.request_body) };
+        let mut answer = Message { status: response.status, ..message(response.headers, response.body) };
+        answer.decompress(BODY_BYTES_MAX);
         if static_files::is_left_out(&request, &answer, &self.exchanges) {
-            return Ok(0);
+            return Err(Cause::StaticFile);
+        }
+        if request.is_too_large() || answer.is_too_large() {
+            return Err(Cause::TooLarge);
         }
         let (written, resized) = rows::written(&sent.before, &after);
         let client = InProcess {
@@ -227,14 +260,9 @@ impl Case {
     }
 }
 
-fn message(mut headers: Vec<(String, String)>, body: Vec<u8>) -> Result<Message, String> {
+fn message(mut headers: Vec<(String, String)>, body: Vec<u8>) -> Message {
     for (name, _) in &mut headers {
         name.make_ascii_lowercase();
     }
-    let mut message = Message { headers, body_bytes: body.len() as u64, body, ..Message::default() };
-    message.decompress(BODY_BYTES_MAX);
-    if message.body_bytes > BODY_BYTES_MAX as u64 {
-        return Err(format!("a request is left out, since a body has more than {} MiB", BODY_BYTES_MAX >> 20));
-    }
-    Ok(message)
+    Message { headers, body_bytes: body.len() as u64, body, ..Message::default() }
 }

@@ -1,0 +1,41 @@
+"""A jar of coins in SQLite. Each route has a lock of its own, so only two different routes lose an update."""
+
+import collections
+import socket
+import sqlite3
+import threading
+
+locks: dict[str, threading.Lock] = collections.defaultdict(threading.Lock)
+
+
+def sql(text: str) -> list[tuple[int]]:
+    database = sqlite3.connect("jar.db", isolation_level=None, timeout=60)
+    try:
+        return database.execute(text).fetchall()
+    finally:
+        database.close()
+
+
+def handle(method: str, path: str) -> tuple[int, str]:
+    with locks[path]:
+        coins = sql("select coins from jar")[0][0]
+        if method == "GET":
+            return 200, f'{{"coins": {coins}}}'
+        coins += -1 if path == "/take" else 5
+        if coins < 0:
+            return 409, "{}"
+        sql(f"update jar set coins = {coins}")
+        return 200, "{}"
+
+
+def serve(connection: socket.socket) -> None:
+    with connection:
+        if words := connection.recv(9999).decode().split():
+            status, body = handle(words[0], words[1])
+            connection.sendall(f"HTTP/1.1 {status} -\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode())
+
+
+sql("create table if not exists jar as select 0 as coins")
+listener = socket.create_server(("0.0.0.0", 8000))
+while True:
+    threading.Thread(target=serve, args=listener.accept()[:1]).start()

@@ -1,0 +1,90 @@
+//! Tells the [claims](super::claims) what the choice of trials has decided so far. That takes no run.
+
+use dacapo_harness::tested::ledger::{Claims, Reason, Weight};
+
+use super::{
+    Backlog, Entry, Rivalry, Suite,
+    claims::{Claimant, Rival},
+    lock,
+    order::{Draft, Drafts, Form, Queue},
+};
+
+impl Suite {
+    /// Each request and rival of the test, with the trials that try it.
+    pub fn claims(&self) -> Claims {
+        let mut claimant = Claimant::new(&self.surveyor.learned, &self.sent);
+        let backlog = self.backlog.get().map(lock);
+        for (ids, reason) in &self.pairs.unchosen {
+            claimant.add_rival(Rival::Pair(*ids), reason.clone());
+        }
+        // Only tested routes have turns, in which their pairs get another reason.
+        let without_turn = Reason::new(Weight::Harmless, "no read shows the effect of the request that would be held");
+        for ids in self.pairs.chosen.iter().map(|pair| pair.ids).chain(self.pairs.repeated.iter().copied()) {
+            let reason = if backlog.is_some() { without_turn.clone() } else { Reason::pending() };
+            claimant.add_rival(Rival::Pair(ids), reason);
+        }
+        for ((seed, target), survey) in (1..).zip(&self.targets).zip(&self.surveys) {
+            match survey.get() {
+                Some(Ok(survey)) => {
+                    claimant.add_target(target, survey.trial.tried[0], survey.trial.untested.as_deref());
+                    claimant.add_trial(&super::races::twice(&survey.trial), Some(seed));
+                }
+                Some(Err(_)) => claimant.add_target(target, target.requests[0], Some("a calm run of it has failed")),
+                None => claimant.add_target(target, target.requests[0], None),
+            }
+        }
+        if let Some(backlog) = &backlog {
+            backlog.tell(&mut claimant);
+        }
+        for (seed, Draft { trial, form }) in (self.targets.len() as u64 + 1..).zip(&*lock(&self.numbered)) {
+            // A circumstance is about the application, and not about the request at which it begins.
+            if !matches!(form, Form::Circumstance { .. }) {
+                claimant.add_trial(trial, Some(seed));
+            }
+        }
+        claimant.finish()
+    }
+}
+
+impl Backlog {
+    /// Remembers why a rival has no trial, if its survey gives it none.
+    pub(super) fn note_survey(&mut self, rival: Option<Rival>, drafts: &Result<Drafts, String>) {
+        let Some(rival) = rival else { return };
+        let reason = match drafts {
+            Ok(Drafts { why_none: Some(reason), .. }) => reason.clone(),
+            Ok(_) => Reason::new(Weight::Harmless, "it cannot come between two steps that conflict with it"),
+            Err(_) => Reason::new(Weight::Gap, "a calm run of the two has failed"),
+        };
+        let known = self.surveyed.entry(rival).or_insert_with(|| reason.clone());
+        *known = reason.max(known.clone());
+    }
+
+    fn tell(&self, claimant: &mut Claimant<'_>) {
+        for (rival, reason) in &self.surveyed {
+            claimant.add_rival(*rival, reason.clone());
+        }
+        for entry in self.tested.iter().flat_map(Queue::items) {
+            match entry {
+                Entry::Ready(draft) => claimant.add_trial(&draft.trial, None),
+                Entry::Unsurveyed(rivalry) => {
+                    if let Some(rival) = rivalry.rival() {
+                        claimant.add_rival(rival, Reason::pending());
+                    }
+                }
+            }
+        }
+    }
+}
+
+impl Rivalry {
+    /// None if only its survey shows whether there is a rival. That one is known by its trials.
+    pub(super) const fn rival(&self) -> Option<Rival> {
+        match self {
+            Self::EarlierIsHeld(pair) | Self::LaterIsHeld(pair) => Some(Rival::Pair(pair.ids)),
+            Self::Repetition(ids) => Some(Rival::Pair(*ids)),
+            Self::CopyOfVariant(id) => Some(Rival::Copy(*id)),
+            Self::SecondObject(id) => Some(Rival::Derived(*id)),
+            _ => None,
+        }
+    }
+}

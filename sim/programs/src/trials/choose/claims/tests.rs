@@ -1,0 +1,91 @@
+//! What becomes of made-up requests.
+
+use dacapo_harness::{draw::Stream, tested::ledger::Ran};
+
+use super::*;
+use crate::trials::{
+    choose::{
+        races::twice,
+        tests::{footprint, learned},
+    },
+    record::Cause,
+    tests::exchange,
+};
+
+#[test]
+fn each_request_has_one_state_and_is_tried_only_by_a_trial_that_counts() {
+    const REQUESTS: [&str; 7] =
+        ["GET /a", "GET /a", "POST /a", "POST /a/step1", "POST /a/step2", "PUT /b/7", "POST /search"];
+    for seed in 0..200 {
+        let mut stream = Stream::new(seed, "ledger");
+        let (mut exchanges, mut omitted) = (Vec::new(), Omitted::default());
+        let all = stream.between(1, 60);
+        for _ in 0..all {
+            let request = *stream.pick(&REQUESTS);
+            let body = if request.starts_with("GET") { 0 } else { stream.between(0, 9) };
+            let mut one = exchange(&format!("{request} word{body}"), "");
+            one.answer.status = *stream.pick(&[200, 200, 200, 307, 409, 0]);
+            match one.answer.status {
+                0 => omitted.add(&one.request.method, &one.request.target, Cause::NoResponse),
+                _ => exchanges.push(one),
+            }
+        }
+        let sent = Sent::of(&mut exchanges, omitted);
+        let (mut learned, _) = Learned::with_polls_as_waits(exchanges, &[]).expect("no read is named");
+        for step in learned.steps.iter_mut().filter(|step| step.changes) {
+            step.footprint = footprint(stream.pick::<&str>(&["", "read:a write:a", "write:b"]));
+        }
+        let (targets, mut claimant, mut ran) = (learned.all_targets().0, Claimant::new(&learned, &sent), Ran::new());
+        for (number, target) in (1..).zip(&targets) {
+            claimant.add_target(target, target.requests[0], None);
+            claimant.add_trial(&twice(&learned.slices(target.requests[0])[0]), Some(number));
+            let results = [None, Some(None), Some(Some(Reason::new(Weight::Gap, "they have not met")))];
+            ran.extend(stream.pick(&results).clone().map(|result| (number, result)));
+        }
+        let (ledger, counting) = (claimant.finish().settle(&ran), ran.values().filter(|it| it.is_none()).count());
+        for (account, all) in [(&ledger.requests, all), (&ledger.rivals, targets.len() as u64)] {
+            assert_eq!(account.tried + account.stood_for + account.only_reads + account.left_out, all, "seed {seed}");
+            assert_eq!(account.entries.iter().map(|entry| entry.count).sum::<u64>(), all, "seed {seed}");
+            assert_eq!(account.tried, counting as u64, "seed {seed}");
+        }
+        let entries = &ledger.requests.entries;
+        let is_tried = |by: &str| entries.iter().any(|it| it.state == State::Tried && by.ends_with(&it.name));
+        for entry in entries {
+            match &entry.state {
+                State::StoodFor { by } => assert!(is_tried(by), "seed {seed}"),
+                State::LeftOut(reason) => assert!(!reason.why.contains("no reason"), "seed {seed}"),
+                State::Tried | State::OnlyReads => {}
+            }
+        }
+    }
+}
+
+#[test]
+fn no_number_of_spellings_keeps_a_request_from_being_tried() {
+    for all in [2, 30] {
+        let lines: Vec<_> = (0..all).map(|n| format!("POST /cart/step{n} -> 200 -> read:cart write:cart")).collect();
+        let learned = learned(&lines);
+        let tried = learned.all_targets().0.into_iter().map(|it| 1 + learned.variants(&it, it.requests[0]).len());
+        assert_eq!(tried.sum::<usize>(), all);
+    }
+}
+
+#[test]
+fn a_request_stands_only_for_those_with_its_statements() {
+    let mut learned = learned(&["POST /rpc -> 200 -> read:rates write:cart"; 4]);
+    for (step, statements) in learned.steps.iter_mut().zip([[1, 2], [1, 2], [3, 2], [1, 4]]) {
+        for (access, statement) in step.footprint.accesses.iter_mut().zip(statements) {
+            access.statement = Some(statement);
+        }
+    }
+    let targets = learned.all_targets().0;
+    assert_eq!(learned.stand_ins(&targets[0], 1), [(1, Some(1)), (2, Some(1)), (3, Some(3))]);
+    assert_eq!(targets[1].requests, [4]);
+}
+
+#[test]
+fn the_pair_that_names_the_same_row_races_and_not_the_nearest() {
+    let lines = ["/jars/1/fill", "/jars/2/fill", "/jars/1/take"];
+    let learned = learned(&lines.map(|path| format!("POST {path} -> 200 -> read:jars write:jars")));
+    assert!(learned.pairs(&learned.all_targets().0).chosen.iter().any(|pair| pair.ids == [1, 3]));
+}

@@ -1,0 +1,137 @@
+//! When one changing request stands for another.
+//!
+//! A route is only a name, which is guessed from the spelling of paths. So requests of one route are told apart by what they do:
+//!
+//! | they differ in | each gets |
+//! |---|---|
+//! | status, what they write, or their statements on the tables that they write | all trials |
+//! | a word of the path, where no statement is seen, as with SQLite | all trials; among very many words, a copy and rivals |
+//! | any other statement or transaction, or a word of the path | a race with its copy, and rivals |
+//! | the names of fields; or values, where no statement is seen | a race with its copy, up to a limit |
+
+use std::collections::BTreeSet;
+
+use dacapo_harness::plan::TrialRequest;
+
+use super::targets::message;
+use crate::{
+    observe::protocols::secrets::is_secret,
+    script::{Access, AccessKind, Footprint, Resource, places::is_token, request},
+    trials::{
+        learn::{Learned, routes},
+        record::Resized,
+    },
+};
+
+/// What the requests of a target have in common.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Likeness<'a> {
+    route: &'a str,
+    status: u16,
+    accesses: BTreeSet<(&'a str, Resource)>,
+    statements: BTreeSet<u64>,
+    /// The accesses to SQLite all have one verb.
+    resized: &'a Resized,
+    fields: BTreeSet<String>,
+}
+
+/// The signs that two requests of a target have run different code.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Handler {
+    words: Vec<String>,
+    statements: BTreeSet<u64>,
+    /// It reads in a transaction of its own before it first writes, as far as no statement is seen.
+    reads_apart: bool,
+}
+
+impl Learned {
+    pub(super) fn likeness(&self, id: u32) -> Likeness<'_> {
+        let (step, usage) = (self.step(id), self.usage(id));
+        let on_written = self.statements(id).filter(|it| it.resources().any(|used| usage.writes.contains(used)));
+        Likeness {
+            route: &step.route,
+            status: step.status,
+            accesses: outline(&step.footprint, &self.housekeeping),
+            statements: on_written.filter_map(|access| access.statement).collect(),
+            resized: &step.resized,
+            fields: if usage.is_precise() { BTreeSet::new() } else { field_names(self.request(id)) },
+        }
+    }
+
+    pub(super) fn handler(&self, id: u32) -> Handler {
+        let before_write = self.step(id).footprint.accesses.iter().take_while(|access| access.writes.is_empty());
+        // The transaction of SQLite that writes begins with a read too.
+        let reads = before_write.filter(|it| it.kind == AccessKind::Read && it.resources().any(is_table));
+        Handler {
+            words: self.words(id),
+            statements: self.statements(id).filter_map(|access| access.statement).collect(),
+            reads_apart: !self.shows_statements(id) && reads.count() > 1,
+        }
+    }
+
+    /// What a request sends that may choose its code unseen.
+    pub(super) fn content(&self, id: u32) -> BTreeSet<String> {
+        let (request, is_precise) = (self.request(id), self.usage(id).is_precise());
+        let mut content = field_names(request);
+        if is_precise && self.shows_statements(id) {
+            return content;
+        }
+        let literal = request::without_flows(request);
+        let mut values = request::fields_with_uploads(&if is_precise { literal.clone() } else { message(request) });
+        if values.is_empty() {
+            values.push((String::new(), String::from_utf8_lossy(&literal.body).into_owned()));
+        }
+        // Amounts are left out where the tables are known.
+        values.retain(|(_, value)| !is_precise || value.parse::<f64>().is_err());
+        content.insert(request::path(&literal).to_owned());
+        let is_drawn = |value: &str| is_token(value) && value.contains(char::is_numeric);
+        values.extend(literal.headers.into_iter().filter(|(name, value)| !is_secret(name) && !is_drawn(value)));
+        content.extend(values.into_iter().map(|(name, value)| format!("{name}={value}")));
+        content
+    }
+
+    /// The words of its path that its route hides, and that it has not taken from a response.
+    pub(super) fn words(&self, id: u32) -> Vec<String> {
+        routes::hidden_words(&request::without_flows(self.request(id)), &self.step(id).route)
+    }
+
+    pub(super) fn shows_statements(&self, id: u32) -> bool {
+        self.statements(id).any(|access| !access.writes.is_empty())
+    }
+
+    /// Those before its response. What comes later may be the work of another request.
+    fn statements(&self, id: u32) -> impl Iterator<Item = &Access> {
+        let own = self.step(id).footprint.accesses.iter().filter(|it| it.statement.is_some() && it.late_us.is_none());
+        own.filter(|it| it.kind != AccessKind::Control && !it.resources().any(|used| self.housekeeping.contains(used)))
+    }
+}
+
+const fn is_table(resource: &Resource) -> bool {
+    matches!(resource, Resource::Table(_))
+}
+
+/// A field that chooses the handler counts with its value.
+fn field_names(request: &TrialRequest) -> BTreeSet<String> {
+    let mut names = BTreeSet::new();
+    for (name, value) in request::fields_with_uploads(&message(request)) {
+        let is_action = request::ACTIONS.contains(&name.trim_start_matches('.'));
+        names.insert(if is_action { format!("{name}={value}") } else { name.replace(char::is_numeric, "") });
+    }
+    names
+}
+
+/// Each verb with what it writes. Reads vary with caches, and the names of keys and files with the object.
+fn outline<'a>(footprint: &'a Footprint, housekeeping: &BTreeSet<Resource>) -> BTreeSet<(&'a str, Resource)> {
+    let mut outline = BTreeSet::new();
+    for access in &footprint.accesses {
+        let verb = access.verb.as_str();
+        for resource in access.writes.difference(housekeeping) {
+            outline.insert(match resource {
+                Resource::Key(_) => (verb, Resource::Key(String::new())),
+                Resource::File(_) => (verb, Resource::File(String::new())),
+                other => (verb, other.clone()),
+            });
+        }
+    }
+    outline
+}
