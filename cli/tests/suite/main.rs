@@ -20,6 +20,7 @@ mod images;
 mod judging;
 mod kill9;
 mod languages;
+mod ledger;
 mod lua;
 mod lua_bank;
 mod lua_table;

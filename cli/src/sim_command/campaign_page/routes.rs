@@ -1,7 +1,10 @@
 //! The routes of a test by kinds of trials, and what was not tested.
 
 use dacapo_core::readable::readable;
-use dacapo_harness::tested::{RouteRow, TrialKind};
+use dacapo_harness::tested::{
+    RouteRow, TrialKind,
+    ledger::{Account, State, Weight},
+};
 use maud::{Markup, html};
 
 use super::{CampaignPage, findings};
@@ -49,6 +52,27 @@ pub(super) fn table(page: &CampaignPage<'_>) -> Markup {
             } } }
         } }
         p.legend { @for (_, name, meaning) in KINDS { span { b { (name) } ": " (meaning) "." } } }
+        @if let Some(ledger) = page.tally.tested.routes.ledger() {
+            (account("Requests", &ledger.requests)) (account("Rivals", &ledger.rivals))
+        }
+    } }
+}
+
+/// The sums of the requests or the rivals, which open to show what has become of each.
+fn account(title: &str, account: &Account) -> Markup {
+    html! { details.twin {
+        summary { (title) ", " (account.sums()) }
+        dl.reasons { @for entry in &account.entries {
+            dt { (readable(&entry.name)) @if entry.count > 1 { " × " (entry.count) } }
+            dd { @match &entry.state {
+                State::Tried => "tried",
+                State::StoodFor { by } => { "like " (readable(by)) },
+                State::OnlyReads => "only reads",
+                State::LeftOut(reason) => {
+                    span.chip.warn[reason.weight > Weight::Harmless] { "left out" } " " (readable(&reason.why))
+                },
+            } }
+        } }
     } }
 }
 
@@ -77,6 +101,8 @@ pub(super) fn untested(page: &CampaignPage<'_>) -> Markup {
     let mut gaps: Vec<(&str, &str)> = routes.rows().filter_map(|row| Some((row.name, row.untested()?))).collect();
     let unraced: Vec<(&str, String)> = routes.rows().filter_map(|row| Some((row.name, row.not_raced()?))).collect();
     gaps.extend(unraced.iter().map(|(route, why)| (*route, why.as_str())));
+    let omissions = routes.omissions();
+    gaps.extend(omissions.iter().map(|(names, why)| (names.as_str(), *why)));
     let of_campaign = info.cut.iter().chain(&info.verdict.untested).chain(info.verdict.warnings());
     // The routes that such a sentence counts are named above.
     let of_campaign = of_campaign.filter(|sentence| !sentence.ends_with("the table says why"));

@@ -19,6 +19,7 @@ use dacapo_harness::{
 
 use super::{
     conflicts::Usage,
+    repetition::APART,
     targets::{Target, message},
 };
 use crate::{
@@ -47,7 +48,7 @@ pub(crate) struct Pair {
 #[derive(Debug, Default)]
 pub(crate) struct Pairs {
     pub(crate) chosen: Vec<Pair>,
-    /// The later one needs the earlier one, and meets its [repetition](super::repetition).
+    /// The later one meets a [repetition](super::repetition) of the earlier one.
     pub(crate) repeated: Vec<[u32; 2]>,
     /// Those that conflict, and do not race.
     pub(crate) unchosen: Vec<([u32; 2], Reason)>,
@@ -111,10 +112,16 @@ impl Learned {
             pairs.chosen.extend(can_meet.then_some(Pair { ids: rank.ids, conflicts: true, is_adjacent: false }));
             pairs.repeated.extend(is_repeated.then_some(rank.ids));
         }
-        let apart =
-            Reason::new(Weight::Named, "they write the same, but never near each other in one case; send both in one");
-        let strangers = self.strangers(targets, conflicting.keys().map(|rank| rank.ids));
-        pairs.unchosen.extend(strangers.into_iter().map(|ids| (ids, apart.clone())));
+        for ids in self.strangers(targets, conflicting.keys().map(|rank| rank.ids)) {
+            let own = (0..targets.len()).filter(|target| ids.contains(&targets[*target].requests[0]));
+            match own.min_by_key(|target| paid[*target]).filter(|target| paid[*target] < PAIRS_OF_TARGET_MAX) {
+                Some(target) if self.may_overwrite(ids) => {
+                    paid[target] += 1;
+                    pairs.repeated.push(ids);
+                }
+                _ => pairs.unchosen.push((ids, Reason::new(Weight::Named, APART))),
+            }
+        }
         for ids in targets.iter().flat_map(|target| self.adjacent(target.requests[0], &racers)) {
             match pairs.chosen.iter_mut().find(|pair| pair.ids == ids) {
                 Some(pair) => pair.is_adjacent = true,

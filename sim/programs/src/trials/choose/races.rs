@@ -157,7 +157,8 @@ impl Surveyor {
     pub(super) fn reversed(&self, trial: &Trial) -> Trial {
         let mut reversed = trial.clone();
         reversed.tried.reverse();
-        reversed.route.clone_from(&self.learned.step(reversed.tried[0]).route);
+        let first = trial.request(reversed.tried[0]).expect("a trial has the requests that it sends");
+        reversed.route.clone_from(&first.route);
         reversed
     }
 }

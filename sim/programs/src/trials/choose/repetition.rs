@@ -1,11 +1,12 @@
-//! The races of a pair whose later request needs the earlier one, as a withdrawal needs a deposit.
+//! The races of two changes that cannot meet where the test sends them. One is sent once more, as the rival of the other.
 //!
-//! Those two cannot meet. So the earlier request is sent as in the test, and then once more as the rival of the later one.
+//! * The later one needs the earlier one, as a withdrawal needs a deposit. Then the earlier one is also sent as in the test.
+//! * They belong to different cases. Then the repetition takes the credentials of the other, and the object in its path.
 
 use std::sync::Arc;
 
 use dacapo_harness::{
-    plan::{Piece, Trial},
+    plan::{Piece, Trial, TrialRequest},
     tested::ledger::{Reason, Weight},
 };
 
@@ -16,12 +17,16 @@ use super::{
     survey::Surveyor,
 };
 use crate::{
+    observe::protocols::secrets::is_secret,
     script::{AccessKind, Answer, Footprint, Part},
     trials::learn::Learned,
 };
 
 /// Repetitions count their ids down from this one. Other requests that trials add count up from the end of the test.
 const LAST_ID: u32 = Trial::IDS as u32 - 1;
+
+/// Why two changes of different cases do not race.
+pub(super) const APART: &str = "they write the same, but never near each other in one case; send both in one";
 
 impl Learned {
     /// Whether two changes write the same, other than the row that the first makes and the second names.
@@ -45,11 +50,14 @@ impl Surveyor {
     /// The likeliest holds of each for the other. `single` tries the later request alone.
     pub(super) fn races_with_repetition(&self, single: &Trial, earlier: u32) -> Result<Drafts, String> {
         let (later, id, mut drafts) = (single.tried[0], LAST_ID - earlier, Drafts::default());
-        drafts.why_none = Some(Reason::new(Weight::Harmless, "the second needs the first, which cannot be sent twice"));
-        let Some(original) = single.request(earlier).filter(|_| single.request(id).is_none()) else {
-            return Ok(drafts);
+        let mut repetition = if let Some(original) = single.request(earlier) {
+            drafts.why_none =
+                Some(Reason::new(Weight::Harmless, "the second needs the first, which cannot be sent twice"));
+            original.clone()
+        } else {
+            drafts.why_none = Some(Reason::new(Weight::Named, APART));
+            moved_beside(self.learned.request(earlier), single.request(later).expect("it is tried"))
         };
-        let mut repetition = original.clone();
         (repetition.id, repetition.fixture) = (id, None);
         for (tried, [held, rival]) in [([id, later], [earlier, later]), ([later, id], [later, earlier])] {
             let mut trial = single.clone();
@@ -67,4 +75,31 @@ impl Surveyor {
         }
         Ok(drafts)
     }
+}
+
+/// A request with the credentials of another, and with its path as far as their routes agree.
+fn moved_beside(request: &TrialRequest, other: &TrialRequest) -> TrialRequest {
+    let mut moved = request.clone();
+    moved.headers.retain(|(name, _)| !is_secret(name));
+    moved.headers.extend(other.headers.iter().filter(|(name, _)| is_secret(name)).cloned());
+    let [own, others] = [request, other].map(|it| it.route.split(' ').nth(1).unwrap_or_default().split('/'));
+    let common = own.zip(others).take_while(|(own, others)| own == others).count();
+    moved.path = [split_path(&other.path, common).0, split_path(&request.path, common).1].concat();
+    moved
+}
+
+/// Splits a path before its `nth` slash, counted from 1, or else before its query.
+fn split_path(path: &[Piece], nth: usize) -> (Vec<Piece>, Vec<Piece>) {
+    let mut slashes = 0;
+    for (position, piece) in path.iter().enumerate() {
+        let Piece::Text(text) = piece else { continue };
+        for (at, sign) in text.match_indices(['/', '?']) {
+            slashes += 1;
+            if slashes == nth || sign == "?" {
+                let [head, tail] = [&text[..at], &text[at..]].map(|part| [Piece::Text(part.to_owned())]);
+                return ([&path[..position], &head].concat(), [&tail, &path[position + 1..]].concat());
+            }
+        }
+    }
+    (path.to_vec(), Vec::new())
 }

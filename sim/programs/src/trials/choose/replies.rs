@@ -9,7 +9,11 @@
 
 use dacapo_harness::plan::{Aim, Hold, Step, Trial};
 
-use super::{conflicts::Usage, races, survey::Surveyor};
+use super::{
+    conflicts::Usage,
+    races,
+    survey::{Surveyor, without_rival},
+};
 use crate::script::{Access, AccessKind, Move, REST_US, Script, Way, calm};
 
 /// Whose reply is held.
@@ -33,8 +37,7 @@ impl Surveyor {
         let held = own.iter().position(|access| access.step.as_ref() == Some(&hold.step))?;
         let link = own[held].link?;
         let first_write = own.iter().find(|access| access.link == Some(link) && !access.writes.is_empty());
-        let mut single = unaimed.clone();
-        single.tried.truncate(1);
+        let single = without_rival(&unaimed);
         let sample = first_write.unwrap_or(&own[held]).step.as_ref()?;
         if !self.is_rival_stuck(&races::twice(&single), sample) || !self.is_rival_stuck(trial, &hold.step) {
             return None;

@@ -145,21 +145,27 @@ impl Surveyor {
 
     /// All trials with the same beginning share this run.
     fn trace_for(&self, trial: &Trial, way: Way, rest_us: u64) -> Result<Arc<Played>, String> {
-        let mut beginning = trial.clone();
-        beginning.tried.truncate(1);
+        let mut beginning = without_rival(trial);
         beginning.look.clear();
         beginning.after.clear();
-        // The racer that is dropped may carry the rows of the case. The next request loads them in its place.
-        if let Some(dropped) = trial.tried.get(1).filter(|id| **id < trial.tried[0]).and_then(|id| trial.request(*id)) {
-            let next = beginning.sent().filter(|id| *id >= dropped.id).min().unwrap_or(trial.tried[0]);
-            let heir = request_mut(&mut beginning, next);
-            heir.fixture = heir.fixture.take().or_else(|| dropped.fixture.clone());
-        }
         beginning.tidy();
         let moves = Script::of(&beginning, way, rest_us).traced().0.into_iter();
         let script = Script(moves.take_while(|it| !matches!(it, Move::Reach(Stage::Idle))).collect());
         self.runs.play_once(&calm(&self.blank, &beginning), script)
     }
+}
+
+/// The trial with only its first racer. If the other carries the rows of the case, the next request loads them in its place.
+pub(super) fn without_rival(trial: &Trial) -> Trial {
+    let mut single = trial.clone();
+    single.tried.truncate(1);
+    if let Some(&dropped) = trial.tried.get(1).filter(|id| **id < trial.tried[0])
+        && let Some(fixture) = request_mut(&mut single, dropped).fixture.take()
+    {
+        let next = trial.before.iter().copied().filter(|id| *id >= dropped).fold(trial.tried[0], u32::min);
+        request_mut(&mut single, next).fixture.get_or_insert(fixture);
+    }
+    single
 }
 
 /// Work that the usual pause covers changes nothing, so that no calm run is made again.
