@@ -297,6 +297,7 @@ fn conclude(
     trials::complete(&mut tally, &trials::routes(suite));
     let extent = Extent::of(arguments, config, suite, (&tally, ended))?;
     extent.add_doubt(&mut tally);
+    extent.settle(&mut tally);
     if let Some(suite) = suite.filter(|suite| suite.count().is_some() && ended != CampaignEnd::Interrupted) {
         earlier::add_retrials(&mut earlier, config, suite)?;
     }

@@ -2,7 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use dacapo_harness::campaign::{end::CampaignEnd, tally::Tally, verdict::Verdict};
+use dacapo_harness::{
+    campaign::{end::CampaignEnd, tally::Tally, verdict::Verdict},
+    tested::ledger::Claims,
+};
 use serde::{Deserialize, Serialize};
 
 use super::{CampaignConfig, arguments::SimArguments, word};
@@ -28,6 +31,9 @@ pub(super) struct Extent {
     substitutes: BTreeSet<String>,
     /// Its trials may have passed as wrong branches.
     is_in_doubt: bool,
+    /// The requests and rivals of its test. Each partition knows all.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    claims: Option<Claims>,
 }
 
 impl Extent {
@@ -54,7 +60,15 @@ impl Extent {
             at_risk = [suite.has(1), struck > 0 || has_strike(config, suite)?];
         }
         let is_in_doubt = suite.is_in_doubt();
-        Ok(Self { has_test: true, trials: suite.count(), at_risk, unused_file: None, substitutes, is_in_doubt })
+        Ok(Self {
+            has_test: true,
+            trials: suite.count(),
+            at_risk,
+            unused_file: None,
+            substitutes,
+            is_in_doubt,
+            claims: Some(suite.claims()),
+        })
     }
 
     /// That of all partitions together. Each has fetched its own images.
@@ -72,6 +86,13 @@ impl Extent {
     pub(super) fn add_doubt(&self, tally: &mut Tally) {
         if self.is_in_doubt && !tally.gaps.iter().any(|gap| gap == Suite::DOUBT) {
             tally.gaps.push(Suite::DOUBT.to_owned());
+        }
+    }
+
+    /// Gives a whole campaign its ledger.
+    pub(super) fn settle(&self, tally: &mut Tally) {
+        if let Some(claims) = self.claims.as_ref().filter(|_| !tally.is_part) {
+            tally.tested.routes.settle(claims, tally.trials.keys().copied());
         }
     }
 

@@ -182,6 +182,7 @@ pub(crate) fn conclude(
         CampaignEnd::TimeOver
     });
     let extent = Extent::merged(ends.iter().map(|end| &end.extent));
+    extent.settle(&mut tally);
     let mut review = Review::of(&earlier, &config.subject, &mut tally, saver.directory())?;
     review.began = began;
     if extent.is_complete(&tally, ended) {
