@@ -42,6 +42,7 @@ pub enum Verdict {
     MailedAgain,
     NoErrorInTurn,
     SessionDiffers,
+    RefusesWithError,
     JobRunsOnce,
     JobIsResumed,
 }
@@ -103,7 +104,10 @@ impl Verdict {
             Self::ReplicasDiffer => ("replicas_differ", "a second replica would change the results"),
             Self::MailedAgain => ("mailed_again", "a request that is sent again sends its mail again"),
             Self::NoErrorInTurn => {
-                ("no_error_in_turn", "no request gets a 5xx when requests come one after the other and nothing fails")
+                ("no_error_in_turn", "no 5xx does harm when requests come one after the other and nothing fails")
+            }
+            Self::RefusesWithError => {
+                ("refuses_with_error", "a request gets a 5xx, although nothing races and nothing fails")
             }
             Self::SessionDiffers => {
                 ("session_differs", "only a session differs, or a message that it holds for the next page")

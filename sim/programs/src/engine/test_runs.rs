@@ -76,5 +76,6 @@ impl Played {
             What::FaultBegun { .. } => self.struck = Some(step),
             _ => {}
         }
+        self.exceptions.see(at.0, what);
     }
 }

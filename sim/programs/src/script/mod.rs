@@ -3,6 +3,7 @@
 mod circumstance;
 pub(crate) mod databases;
 mod evidence;
+mod exceptions;
 mod footprint;
 pub(crate) mod markup;
 pub(crate) mod places;
@@ -178,6 +179,7 @@ pub(crate) struct Played {
     pub(crate) unloaded: BTreeMap<u32, Unloaded>,
     pub(crate) calls: Vec<Call>,
     pub(crate) hit: Option<Hit>,
+    pub(crate) exceptions: exceptions::Exceptions,
     pub(crate) encounter: Option<Encounter>,
     /// The traffic that could not be read, in words.
     pub(crate) gaps: BTreeSet<String>,
@@ -222,6 +224,12 @@ impl Script {
 pub(crate) fn wait_us(request: &TrialRequest) -> u64 {
     let least_us = if request.is_read { 0 } else { SETTLE_US };
     if request.work_us == 0 { least_us } else { least_us.max(request.work_us + SETTLE_US / 2) }
+}
+
+/// Whether both racers of a trial only read.
+pub(crate) fn races_two_reads(trial: &Trial) -> bool {
+    let is_read = |id: &u32| trial.request(*id).is_some_and(|request| request.is_read);
+    trial.revision >= 2 && trial.tried.len() == 2 && trial.tried.iter().all(is_read)
 }
 
 /// Adds the loading of fixtures to a script, and moves its branch point before the first.
@@ -312,7 +320,9 @@ impl Writer<'_> {
             !read.is_intrusive && !racers.any(|racer| racer.is_read && racer.route == read.route)
         };
         let mut reads = trial.look.iter().filter(is_harmless);
-        let Some(&read) = reads.clone().find(can_be_formed).or_else(|| reads.next()) else { return };
+        // Two racing reads may be all the reads that there are.
+        let racer = trial.look.first().filter(|_| races_two_reads(trial));
+        let Some(&read) = reads.clone().find(can_be_formed).or_else(|| reads.next()).or(racer) else { return };
         self.moves.push(Move::Together([(Part::Unheard, read); 2], 0));
         // Its own background work would be a third racer.
         if self.is_current() {

@@ -10,12 +10,15 @@
 //! | | or a change, a refused request or a writing read that conflicts with it; each is held for the other | `pairs` |
 //! | | or the repetition of an earlier request that it needs | `repetition` |
 //! | | or the same request on a second object | `second_object` |
+//! | | or the same request as another user | `users` |
 //! | | or nobody, so that its own job or webhook overtakes it | `holds` |
 //! | | on a connection that the rival shares, an earlier reply waits instead | `replies` |
 //! | timing | it starts together with its copy or the next change; in few ways if the footprint is precise | `races` |
 //! | provider | each call gets a 503, silence, and a slow reply with the copy meanwhile | `providers` |
 //! | strike | a kill, reset or power cut, until its jobs end; of kills that leave one state, only one | `strikes`, `equivalence` |
 //! | webhook | it comes twice, and swapped with the next | `webhooks` |
+//!
+//! Besides, two reads of one route race with each other (`reads`), after the trials of all targets.
 //!
 //! A trial belongs to the route whose work is held or hit. Earlier jobs end before it begins (`survey`). A target whose effect no
 //! read, row or call shows is *untested*, and only races with its copy. The faults that a campaign leaves out are left out of
@@ -39,6 +42,7 @@ mod order;
 mod pairs;
 mod providers;
 mod races;
+mod reads;
 mod repetition;
 mod replies;
 mod second_object;
@@ -46,6 +50,7 @@ pub(super) mod slice;
 pub(super) mod strikes;
 pub(super) mod survey;
 pub(super) mod targets;
+mod users;
 mod webhooks;
 
 use std::{
@@ -86,7 +91,7 @@ use super::{
 };
 use crate::{
     observe::protocols::secrets,
-    script::{Answer, blank, request},
+    script::{Answer, blank, races_two_reads, request},
 };
 
 /// The most strikes of one request. Those that are left out are the least likely.
@@ -123,6 +128,8 @@ struct Backlog {
     /// One for each route. The first has its turn.
     tested: VecDeque<Queue<Entry>>,
     untested: VecDeque<Draft>,
+    /// The races of each list join the untested trials when those have their numbers.
+    reads: VecDeque<Vec<reads::ReadPair>>,
     /// They are chosen when all other trials have their numbers.
     circumstances: Option<VecDeque<Draft>>,
     beyond_limits: usize,
@@ -143,6 +150,7 @@ enum Rivalry {
     LaterIsHeld(Pair),
     Repetition([u32; 2]),
     SecondObject(u32),
+    OtherUser(u32),
     CopyOfVariant(u32),
     Webhook(Delivery),
 }
@@ -307,11 +315,14 @@ impl Suite {
             (Plan { seed, ..blank.clone() }, blank.details(), Trial::clone(&trial));
         match form {
             Form::Timing(nth) => {
-                details.linux = Some(trial.schedule(nth));
+                let linux = details.linux.insert(trial.schedule(nth));
+                if nth == 0 && races_two_reads(&trial) {
+                    linux.file_call_us = reads::FILE_CALL_US;
+                }
                 // Replicas share a database, and the threads of one share their memory too.
                 let service = &learned.request(trial.tried[0]).service;
                 let instances = runs.hosts.iter().filter(|host| host.service == *service).count();
-                trial.asks_one_instance = instances > 1 && TIMINGS_OF_THREADS.contains(&nth);
+                trial.asks_one_instance |= instances > 1 && TIMINGS_OF_THREADS.contains(&nth);
             }
             Form::Aim(aim) => trial.aim = Some(aim),
             Form::Circumstance { circumstance, faults, lasting_us } => {
@@ -379,6 +390,14 @@ impl Suite {
                 }
             }
         }
+        while backlog.untested.is_empty()
+            && let Some(candidates) = backlog.reads.pop_front()
+        {
+            match self.surveyor.races_of_reads(&candidates) {
+                Ok(drafts) => backlog.untested.extend(drafts.lists.into_iter().flat_map(|(_, list)| list)),
+                Err(why) => backlog.failures.push(why),
+            }
+        }
         backlog
             .untested
             .pop_front()
@@ -395,6 +414,8 @@ impl Suite {
     /// Surveys all targets, and lines up the trials of each route.
     fn whole_backlog(&self) -> Backlog {
         let (learned, mut backlog) = (&self.surveyor.learned, Backlog::default());
+        let users = users::Users::of(learned);
+        backlog.reads = learned.pairs_of_reads().into();
         let mut routes: Vec<(&str, Queue<Entry>)> = Vec::new();
         for (position, target) in self.targets.iter().enumerate() {
             // Its first race tells why a survey has failed.
@@ -416,6 +437,9 @@ impl Suite {
             backlog.enqueue(queue, copies);
             let variants = learned.variants(target, id).into_iter().map(Rivalry::CopyOfVariant);
             queue.add(Tier::Likely, [Rivalry::SecondObject(id)].into_iter().chain(variants).map(Entry::Unsurveyed));
+            if !users.others(id).is_empty() {
+                queue.add(Tier::Likely, [Entry::Unsurveyed(Rivalry::OtherUser(id))]);
+            }
         }
         for (route, mut queue) in routes {
             let deliveries = self.webhooks.deliveries.iter().filter(|it| learned.step(it.ids[0]).route == route);
@@ -485,6 +509,7 @@ impl Suite {
             }
             Rivalry::Repetition([earlier, later]) => surveyor.races_with_repetition(&self.single(later)?, earlier),
             Rivalry::SecondObject(id) => surveyor.races_on_second_object(&self.single(id)?),
+            Rivalry::OtherUser(id) => surveyor.races_with_other_user(&self.single(id)?),
             Rivalry::CopyOfVariant(id) => surveyor.race_of_variant(&self.single(id)?),
             Rivalry::Webhook(Delivery { ids: [first, second], aim }) => {
                 let mut drafts = Drafts::default();

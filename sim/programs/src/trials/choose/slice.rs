@@ -121,7 +121,7 @@ impl Learned {
     }
 
     /// The requests before `end` that these need, directly or not.
-    fn needs(&self, mut wanted: Vec<u32>, end: u32) -> BTreeSet<u32> {
+    pub(super) fn needs(&self, mut wanted: Vec<u32>, end: u32) -> BTreeSet<u32> {
         let mut all = BTreeSet::new();
         while let Some(id) = wanted.pop() {
             if !all.insert(id) {

@@ -133,6 +133,14 @@ impl Difference {
         }
     }
 
+    /// Whether only a number or a flag differs.
+    pub(in crate::trials) fn is_of_measure(&self) -> bool {
+        let (Change::Value { here, calm, .. } | Change::Line { here, calm }) = &self.change else { return false };
+        let [here, calm] = [here, calm]
+            .map(|text| text.replace(|sign: char| sign.is_numeric() || sign == '.', "").replace("true", "false"));
+        here == calm
+    }
+
     /// Whether the trial lacks a value, an item, a row or a call that the calm run has.
     pub(in crate::trials) const fn is_loss(&self) -> bool {
         match &self.change {

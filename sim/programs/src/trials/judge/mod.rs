@@ -8,6 +8,7 @@
 //! | trial | baselines | module |
 //! |---|---|---|
 //! | race | both orders; without a racer that was refused; the rival before the background work; an order that looks as soon as the race | `race` |
+//! | two reads | both orders, for each response by itself | `reads` |
 //! | webhook | sent once, or in the test's order | `race` |
 //! | strike, failing provider, delay | carried out, if confirmed; else lost or unanswered, and then retried | `strike` |
 //! | circumstance | the same requests without it | `circumstances` |
@@ -23,6 +24,8 @@
 //! confirmed, although they exclude each other; a host that never starts after a power cut; a call without a timeout; a failed
 //! call that is dropped; rows that differ in a table whose reads cannot be seen.
 //!
+//! **A 5xx of a calm run is no yardstick**, and is reported itself (`server_errors`). **A session only warns** (`sessions`).
+//!
 //! **Nothing counts before it was checked.** The nearest baseline is made again with another seed, clock and timing, and what
 //! then differs is noise. A violation is run again with the long rest. No verdict depends on another trial.
 //! The first trial of each finding is repeated from cold, and so are the baselines from which a violation differs.
@@ -34,6 +37,9 @@
 
 mod providers;
 mod race;
+mod reads;
+mod server_errors;
+mod sessions;
 pub(crate) mod story;
 mod strike;
 #[cfg(test)]
@@ -67,7 +73,7 @@ use super::{
 };
 use crate::{
     engine::masking::given_secrets,
-    script::{Answer, Heard, LONG_REST_US, ParsedPlan, Part, Played, REST_US, Script, Way},
+    script::{Answer, Heard, LONG_REST_US, ParsedPlan, Part, Played, REST_US, Script, Way, races_two_reads},
 };
 
 /// Only the first tried request is sent, or both in the test's order, or both in the other.
@@ -107,6 +113,11 @@ pub(super) enum Conditions {
     /// The host that the trial takes down is restarted while it is idle.
     Restarted,
     OfTrial,
+    /// Calm, and it tells its accesses.
+    Traced,
+    /// Calm, or as in the trial, with pages loaded once more before they are compared.
+    Reloaded,
+    ReloadedTrial,
 }
 
 /// The error says why a calm run has failed.
@@ -135,11 +146,19 @@ pub(crate) fn judge(runs: &Runs, plan: &ParsedPlan, trial: &Trial, run: &Played)
                 let faults = plan.faults.iter().take(1).filter_map(strikes::idle_restart).collect();
                 runs.play_once(&Plan { faults, ..plan.calm(trial) }, script)
             }
+            Conditions::Traced => runs.play_once(&plan.calm(trial), script.traced()),
+            Conditions::Reloaded => runs.play_once(&plan.calm(trial), sessions::reloading(script, trial)),
+            Conditions::ReloadedTrial => runs.play_once(plan, sessions::reloading(script, trial)),
             Conditions::OfTrial => runs.play_once(plan, script),
         }
     };
-    let judge = Judge { play, plan, trial, rules: Rules::of(trial, &runs.test.ignored), rest_us: REST_US };
-    let Some(ruling) = judge.decide(run, &runs.examined)?.or_else(|| missed_step(trial, run)) else { return Ok(None) };
+    let judge = || Judge { play, plan, trial, rules: Rules::of(trial, &runs.test.ignored), rest_us: REST_US };
+    let ruling = judge().decide(run, &runs.examined)?.or_else(|| missed_step(trial, run));
+    if let Some((story, calm)) = judge().error_of_calm_run(run, ruling.as_ref())? {
+        runs.branches().confirm(&[digest_of(0, &(&story.finding.route, story.finding.verdict))], &calm.receipt);
+        return Ok(Some(story));
+    }
+    let Some(ruling) = ruling else { return Ok(None) };
     let baseline = |mismatch: &Mismatch| play(Conditions::Calm, mismatch.way, REST_US);
     let is_violation = matches!(severity_of(ruling.verdict, trial), Severity::Violation);
     let baselines = ruling.mismatches.iter().filter(|_| is_violation).map(baseline).collect::<Result<Vec<_>, _>>()?;
@@ -226,6 +245,10 @@ impl Judge<'_> {
             }
         } else if ruling.verdict == Verdict::ForgetsAtRestart {
             ruling.verdict = self.unless_saved_late(&ruling)?;
+        } else if ruling.verdict.may_mend()
+            && let Some(mismatch) = self.mismatch_of_session(run, &ruling)?
+        {
+            ruling = Ruling { verdict: Verdict::SessionDiffers, mismatches: vec![mismatch] };
         } else if ruling.verdict.may_mend() && self.mends_late(run)? {
             (ruling.verdict, self.rest_us) = (Verdict::MendsLate, REST_US);
         }
@@ -247,6 +270,13 @@ impl Judge<'_> {
         let Some(Heard { line, answer, .. }) = calm.of(Part::Tried(0)).find(|it| !it.answer.is_good()) else {
             return Ok(());
         };
+        // That 5xx is reported itself.
+        if answer.status >= 500
+            && self.trial.revision >= 2
+            && matches!(self.trial.kind(), TrialKind::Timing | TrialKind::Hold)
+        {
+            return Ok(());
+        }
         // A body that tells of errors is no refusal if the request has an effect.
         if answer.is_success() && !self.rules.between(&calm, &*self.calm(self.omitted())?).is_empty() {
             return Ok(());
@@ -272,6 +302,7 @@ impl Judge<'_> {
         let mut varied = Vec::new();
         loop {
             let ruling = match self.trial.kind() {
+                TrialKind::Timing | TrialKind::Hold if races_two_reads(self.trial) => self.two_reads(run)?,
                 TrialKind::Timing | TrialKind::Hold | TrialKind::SlowCall => self.race(run)?,
                 TrialKind::Twice | TrialKind::Swapped => self.webhook(run)?,
                 TrialKind::Strike | TrialKind::Delay => self.strike(run)?,

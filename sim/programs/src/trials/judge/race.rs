@@ -5,7 +5,8 @@
 use dacapo_harness::plan::{Piece, TrialRequest};
 
 use super::{
-    Conditions, IN_ORDER, Judge, Judgement, Mismatch, ONLY_FIRST, REVERSED, Ruling, TrialKind, Verdict,
+    Conditions, IN_ORDER, Judge, Judgement, Mismatch, ONLY_FIRST, REVERSED, Ruling, Severity, TrialKind, Verdict,
+    severity_of,
     weight::{Fit, excess_of, is_of_response},
 };
 use crate::{
@@ -84,9 +85,12 @@ impl Judge<'_> {
             _ => (Verdict::InAnyOrder, &[IN_ORDER]),
         };
         Ok(match self.best_fit(run, ways)? {
-            Fit::Explains(warning) => warning,
+            Fit::Explains(warning) => self.lost_early_webhook(run)?.or(warning),
             // An event that is out of date may be dropped, with the mails that it would have caused.
             Fit::Fails(mismatches) if verdict == Verdict::InAnyOrder && mismatches.iter().any(only_lacks_calls) => None,
+            Fit::Fails(mismatches) if severity_of(verdict, self.trial) == Severity::Warning => {
+                self.lost_early_webhook(run)?.or(Some(Ruling { verdict, mismatches }))
+            }
             Fit::Fails(mismatches) => Some(Ruling { verdict, mismatches }),
         })
     }
@@ -120,7 +124,7 @@ impl Judge<'_> {
     }
 
     /// The orders in which both racers can be sent, and that can end differently.
-    fn orders(&self) -> Vec<Way> {
+    pub(super) fn orders(&self) -> Vec<Way> {
         let first = self.trial.tried[0];
         // Of two copies, later requests use the values of the first, which may have been served last.
         let is_of_first = |piece: &Piece| match piece {
@@ -264,7 +268,7 @@ impl Search {
     }
 }
 
-fn racer(run: &Played, place: usize) -> Option<&Heard> {
+pub(super) fn racer(run: &Played, place: usize) -> Option<&Heard> {
     run.of(Part::Tried(place)).next()
 }
 
@@ -274,6 +278,6 @@ fn end_of_racers_us(run: &Played) -> u64 {
     times.into_iter().flatten().max().unwrap_or_default()
 }
 
-fn only_lacks_calls(mismatch: &Mismatch) -> bool {
+pub(super) fn only_lacks_calls(mismatch: &Mismatch) -> bool {
     mismatch.differences.iter().all(|it| excess_of(it) == Some(CallExcess::Missing))
 }

@@ -10,9 +10,9 @@ use dacapo_harness::{
 };
 use dacapo_picture::detail::meaning::Differing;
 
-use super::{Ruling, Severity, TrialKind, Verdict, severity_of};
+use super::{Ruling, Severity, TrialKind, Verdict, reads, server_errors, severity_of};
 use crate::{
-    script::{Heard, Hit, Part, Played, Role, Way},
+    script::{Heard, Hit, Part, Played, Role, Way, races_two_reads},
     trials::{
         choose::strikes,
         circumstances::{self, Account},
@@ -81,6 +81,7 @@ pub(super) fn of(plan: &Plan, trial: &Trial, run: &Played, ruling: &Ruling, give
         summary.push(outcome);
     }
     story.extend(pattern.map(|pattern| LineKind::Pattern.line(format!("Pattern: {pattern}."))));
+    story.extend(pattern_of_pair(trial, ruling).map(|text| LineKind::Pattern.line(text)));
     if matches!(verdict, Verdict::TwiceAsOnce | Verdict::InAnyOrder) && severity == Severity::Warning {
         let route = shlex::try_quote(&trial.route).unwrap_or_default();
         summary.push(format!("if it is a webhook, demand this with --test-webhook {route}"));
@@ -151,6 +152,9 @@ fn done_to_pair(trial: &Trial, run: &Played, [first, second]: [&Heard; 2]) -> Do
         TrialKind::Twice => "was sent twice in turn".to_owned(),
         TrialKind::Swapped => format!("was overtaken by {rival}"),
         _ if is_copy => "was sent twice at once".to_owned(),
+        _ if trial.request(second.id).is_some_and(|it| it.is_as_other_user) => {
+            format!("was sent together with another user's {rival}")
+        }
         _ => format!("was sent together with {rival}"),
     };
     let they = if is_copy { "" } else { "they " };
@@ -238,6 +242,16 @@ fn original_duplicate<'a>(run: &Played, first: &Difference, all: &'a [Difference
     all.iter().filter(|it| it.part == first.part && references(it).is_some()).min_by_key(|it| references(it))
 }
 
+/// The mistakes that the responses of two requests show, and no step does.
+fn pattern_of_pair(trial: &Trial, ruling: &Ruling) -> Option<&'static str> {
+    let is_of_racer = matches!(ruling.nearest()?.differences.first()?.part, Part::Tried(_));
+    match ruling.verdict {
+        Verdict::AsIfInTurn if is_of_racer && races_two_reads(trial) => Some(reads::PATTERN),
+        Verdict::NoErrorInTurn => Some(server_errors::EARLY_WEBHOOK),
+        _ => None,
+    }
+}
+
 /// What is wrong, for the verdicts that rest on no difference.
 fn outcome(verdict: Verdict, run: &Played, tried: &[&Heard]) -> Option<String> {
     match verdict {
@@ -290,7 +304,7 @@ fn is_copy(trial: &Trial) -> bool {
     trial.tried.first() == trial.tried.get(1)
 }
 
-fn with_body(heard: &Heard) -> String {
+pub(super) fn with_body(heard: &Heard) -> String {
     format!("{} {}", heard.line, heard.sent).trim_end().to_owned()
 }
 

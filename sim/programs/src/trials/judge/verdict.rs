@@ -8,7 +8,7 @@ use crate::script::Played;
 /// A name and its sentence.
 type Words = (&'static str, &'static str);
 
-const PROPERTIES: [Verdict; 19] = [
+const PROPERTIES: [Verdict; 20] = [
     Verdict::AsIfInTurn,
     Verdict::CreatedTwice,
     Verdict::ConfirmedIsDone,
@@ -20,6 +20,7 @@ const PROPERTIES: [Verdict; 19] = [
     Verdict::OneIsRefused,
     Verdict::CallTimesOut,
     Verdict::NoCallDropped,
+    Verdict::NoErrorInTurn,
     Verdict::NoRowDiffers,
     Verdict::AgainAsOnce,
     Verdict::ReadsAreFresh,
@@ -53,14 +54,14 @@ pub(crate) fn checked_properties(trial: &Trial, run: &Played) -> impl Iterator<I
     let kind = trial.kind();
     let judged: &[Verdict] = match kind {
         TrialKind::Timing | TrialKind::Hold | TrialKind::SlowCall => {
-            &[V::AsIfInTurn, V::CreatedTwice, V::NoErrorInRace, V::OneIsRefused]
+            &[V::AsIfInTurn, V::CreatedTwice, V::NoErrorInRace, V::OneIsRefused, V::NoErrorInTurn]
         }
         TrialKind::Delay => &[V::AsIfInTurn],
         TrialKind::Strike => &[V::ConfirmedIsDone, V::AllOrNothing, V::WorksAgain],
         TrialKind::Unavailable => &[V::ConfirmedIsDone, V::AllOrNothing, V::WorksAgain, V::NoCallDropped],
         TrialKind::Silence => &[V::ConfirmedIsDone, V::AllOrNothing, V::WorksAgain, V::CallTimesOut],
         TrialKind::Twice => &[V::TwiceAsOnce],
-        TrialKind::Swapped => &[V::InAnyOrder],
+        TrialKind::Swapped => &[V::InAnyOrder, V::NoErrorInTurn],
         TrialKind::Circumstance => &[],
     };
     let is_checked = kind.is_race() || kind == TrialKind::Circumstance || run.struck.is_some();
@@ -76,7 +77,13 @@ pub(super) const fn severity_of(verdict: Verdict, trial: &Trial) -> Severity {
     match verdict {
         V::AsIfInTurn | V::CreatedTwice | V::ConfirmedIsDone | V::AllOrNothing | V::WorksAgain => Severity::Violation,
         V::TwiceAsOnce | V::InAnyOrder if is_named => Severity::Violation,
-        V::NoErrorInRace | V::OneIsRefused | V::CallTimesOut | V::NoCallDropped | V::NoRowDiffers | V::StartsAgain => {
+        V::NoErrorInTurn
+        | V::NoErrorInRace
+        | V::OneIsRefused
+        | V::CallTimesOut
+        | V::NoCallDropped
+        | V::NoRowDiffers
+        | V::StartsAgain => {
             if trial.is_strict {
                 Severity::Violation
             } else {

@@ -113,7 +113,9 @@ impl Judge<'_> {
         }
         let warning = |verdict| Some(Ruling { verdict, mismatches: vec![with_excuse(Some(verdict))?] });
         Fit::Explains(
-            [Verdict::CallInDoubt, Verdict::RepairedLater, Verdict::BookkeepingDiffers].into_iter().find_map(warning),
+            [Verdict::CallInDoubt, Verdict::RepairedLater, Verdict::BookkeepingDiffers, Verdict::SessionDiffers]
+                .into_iter()
+                .find_map(warning),
         )
     }
 
@@ -142,6 +144,7 @@ impl Judge<'_> {
     /// The warning that a difference is, unless it counts.
     fn excuse(&self, difference: &Difference, repaired: &BTreeSet<&str>) -> Option<Verdict> {
         match (table_of(difference), excess_of(difference)) {
+            (Some(table), _) if self.trial.session_tables.contains(table) => Some(Verdict::SessionDiffers),
             (Some(table), _) if !self.trial.state_tables.contains(table) => Some(Verdict::BookkeepingDiffers),
             (Some(table), _) if repaired.contains(table) => Some(Verdict::RepairedLater),
             (_, Some(CallExcess::RepeatInDoubt | CallExcess::MissingInDoubt)) => {

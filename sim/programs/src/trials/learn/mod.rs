@@ -8,6 +8,7 @@
 //! | `effects` | what changes, reads, or was refused | a footprint contradicts the method |
 //! | `fixtures` | ids that only seem to flow | an id does not name its source |
 //! | `looks` | noise, and reads that disturb | the test notices Dacapo's reads |
+//! | `session_stores` | the tables, keys and files that hold sessions | never |
 //! | `sessions` | log-ins to repeat after a restart | the test logs in |
 
 mod effects;
@@ -18,6 +19,7 @@ mod looks;
 pub(super) mod replay;
 pub(super) mod routes;
 pub(super) mod scenes;
+mod session_stores;
 mod sessions;
 mod settling;
 pub(super) mod stores;
@@ -172,6 +174,7 @@ impl Learned {
         }
         let (rules, run) = learned.learn_noise(&replay).map_err(failed)?;
         learned.left_out = rules.summary(&run);
+        learned.find_session_stores(&replay.run, &run);
         learned.remark_on_evidence(&run, &runs.test.ignored);
         learned.find_lost_log_ins(&replay);
         Ok(learned)

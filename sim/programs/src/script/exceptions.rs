@@ -1,0 +1,90 @@
+//! What programs print about the requests that they fail with a 5xx. A calm run keeps no other output.
+
+use std::collections::BTreeMap;
+
+use dacapo_core::trace::What;
+use dacapo_picture::words::clipped;
+
+/// Some servers log an error only after their response.
+const LATE_US: u64 = 100_000;
+
+/// A longer line is cut.
+const LINE_CHARS_MAX: usize = 1_000;
+
+/// Follows the records of a run whose requests come one after the other.
+#[derive(Debug, Default)]
+pub(crate) struct Exceptions {
+    /// By the operations that got a 5xx.
+    kept: BTreeMap<u64, String>,
+    /// The operation that was sent last, if it has failed, and when.
+    failed: Option<(u64, u64)>,
+    /// The likeliest line since then.
+    best: Option<(Likelihood, String)>,
+    /// The last line, unless that was a frame.
+    previous: Option<String>,
+}
+
+/// Whether a line tells of an error, and whether it stands beside frames.
+type Likelihood = (bool, bool);
+
+impl Exceptions {
+    /// The exception of an operation that got a 5xx, or else the last line that was printed meanwhile.
+    pub(crate) fn of(&self, operation: u64) -> Option<&str> {
+        self.kept.get(&operation).map(String::as_str)
+    }
+
+    /// Takes a record whose secrets are masked.
+    pub(crate) fn see(&mut self, at_us: u64, what: &What) {
+        match what {
+            What::OperationSent { .. } => (self.failed, self.best, self.previous) = (None, None, Some(String::new())),
+            What::OperationAnswered { operation, status: 500.., .. } => self.failed = Some((*operation, at_us)),
+            What::Said { text } if self.failed.is_none_or(|(_, us)| at_us <= us + LATE_US) => self.hear(text),
+            _ => return,
+        }
+        if let (Some((operation, _)), Some((_, line))) = (self.failed, &self.best) {
+            self.kept.insert(operation, line.clone());
+        }
+    }
+
+    /// An exception stands above or below its frames, which are set in.
+    fn hear(&mut self, text: &str) {
+        let (line, has_frames) = if text.starts_with([' ', '\t']) {
+            (self.previous.take().unwrap_or_default(), true)
+        } else {
+            let line = clipped(text, LINE_CHARS_MAX);
+            (line.clone(), self.previous.replace(line).is_none())
+        };
+        let small = line.to_lowercase();
+        let ends_traceback = has_frames && self.best.as_ref().is_some_and(|(_, it)| it.starts_with("Traceback"));
+        let is_error =
+            ends_traceback || ["error", "exception", "panic", "traceback"].iter().any(|it| small.contains(it));
+        let is_likelier = self.best.as_ref().is_none_or(|(best, _)| (is_error, has_frames) >= *best);
+        if is_likelier && line.contains(char::is_alphabetic) && !line.contains(" HTTP/1.") {
+            self.best = Some(((is_error, has_frames), line));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_exception_is_found_above_or_below_its_frames() {
+        for (output, exception) in [
+            (
+                "Server Error: /a\nTraceback (most recent call last):\n  File a\nDoesNotExist: b\ndone",
+                "DoesNotExist: b",
+            ),
+            ("start\nTypeError: no id\n    at app.js:13\n}\nsent an error", "TypeError: no id"),
+            ("no rows\n\"POST /a HTTP/1.1\" 500", "no rows"),
+        ] {
+            let mut exceptions = Exceptions { previous: Some(String::new()), ..Exceptions::default() };
+            exceptions.see(0, &What::OperationAnswered { operation: 7, attempt: 1, status: 500, body: String::new() });
+            for line in output.lines() {
+                exceptions.see(1, &What::Said { text: line.to_owned() });
+            }
+            assert_eq!(exceptions.of(7), Some(exception));
+        }
+    }
+}

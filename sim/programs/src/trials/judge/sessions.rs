@@ -1,0 +1,118 @@
+//! Differences in sessions only warn, since most frameworks let the last request of a user overwrite the whole session.
+//!
+//! `learn/session_stores.rs` says what a session is, and `weight` excuses its rows. Responses are excused here, in three cases:
+//!
+//! * The tried requests change nothing but their session.
+//! * A message is shown once: no difference is left if each page that gets a cookie is loaded once more.
+//! * A session's row differs, no other row or call does, and the responses that differ are made of compared rows alone.
+//!
+//! A request that fails is never excused, and neither is a race of two users, who have no session in common.
+
+use dacapo_harness::plan::{Trial, TrialRequest};
+
+use super::{Conditions, Judge, Mismatch, Ruling, weight::Fit};
+use crate::{
+    script::{Footprint, Move, Part, Played, Resource, Role, Script, Way},
+    trials::compare::{Difference, Origin},
+};
+
+impl Judge<'_> {
+    /// The mismatch with a calm run that differs only by a session, if there is one.
+    pub(super) fn mismatch_of_session(&self, run: &Played, ruling: &Ruling) -> Result<Option<Mismatch>, String> {
+        let tried = || self.trial.tried.iter().filter_map(|id| self.trial.request(*id));
+        let has_failure = run.heard.iter().any(|heard| heard.part >= Part::Look && heard.answer.has_failed());
+        if self.trial.revision < 2 || has_failure || tried().any(|request| request.is_as_other_user) {
+            return Ok(None);
+        }
+        for mismatch in &ruling.mismatches {
+            let is_of_user = |difference: &Difference| {
+                difference.part >= Part::Look
+                    && self.request_of(difference).is_some_and(|it| has_cookie(self.trial, it))
+            };
+            let Some(first) = mismatch.differences.first().filter(|first| is_of_user(first)) else { continue };
+            // Where sessions are rows, those must show it. The requests may also have changed something in memory.
+            let may_differ = self.trial.session_tables.is_empty()
+                || self.sessions_differ([run, &*self.calm(mismatch.way)?], Part::Look);
+            // A page that empties the session may show a lost message beside a lost update.
+            let is_shown_once = self.request_of(first).is_some_and(|page| page.changes_only_session);
+            if tried().all(|request| request.changes_only_session) && may_differ && !is_shown_once
+                || mismatch.differences.iter().all(is_of_user) && self.fits_without_messages(mismatch.way)?
+            {
+                return Ok(Some(mismatch.clone()));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Whether at most a session differs once its messages were shown.
+    fn fits_without_messages(&self, way: Way) -> Result<bool, String> {
+        let run = (self.play)(Conditions::ReloadedTrial, Way::AsTried, self.rest_us)?;
+        let calm = (self.play)(Conditions::Reloaded, way, self.rest_us)?;
+        let Fit::Fails(Mismatch { differences, .. }) = self.fit(&run, &calm, way) else { return Ok(true) };
+        if !run.unread().is_empty() || !self.sessions_differ([&run, &calm], differences[0].part.max(Part::Look)) {
+            return Ok(false);
+        }
+        let traced = (self.play)(Conditions::Traced, way, self.rest_us)?;
+        Ok(differences.iter().all(|difference| {
+            let Some(request) = self.request_of(difference) else { return false };
+            let footprint = Footprint::of(&traced, difference.part, request.id);
+            footprint.reads().iter().all(|resource| matches!(resource, Resource::Table(_)))
+        }))
+    }
+
+    fn sessions_differ(&self, runs: [&Played; 2], part: Part) -> bool {
+        let [own, calm] = runs.map(|run| contents_of_sessions(self.trial, run, part));
+        own != calm
+    }
+
+    /// The request whose response differs.
+    fn request_of(&self, difference: &Difference) -> Option<&TrialRequest> {
+        let Origin::Response { operation, .. } = difference.origin else { return None };
+        self.trial.request((operation % Trial::IDS) as u32)
+    }
+}
+
+/// The script in which each page that may show a message is loaded once before it is compared.
+pub(super) fn reloading(script: Script, trial: &Trial) -> Script {
+    let is_page =
+        |it: &TrialRequest| has_cookie(trial, it) && (it.is_read || it.method == "GET" && it.changes_only_session);
+    let mut moves = Vec::new();
+    for step in script.0 {
+        match step {
+            Move::Send(Part::Look | Part::LookAgain | Part::After, id) if trial.request(id).is_some_and(is_page) => {
+                moves.extend([Move::Send(Part::Unheard, id), step]);
+            }
+            Move::UnlessConfirmed(retry) => moves.push(Move::UnlessConfirmed(reloading(Script(retry), trial).0)),
+            _ => moves.push(step),
+        }
+    }
+    Script(moves)
+}
+
+fn has_cookie(trial: &Trial, request: &TrialRequest) -> bool {
+    trial.keeps_cookies || request.headers.iter().any(|(name, _)| name == "cookie")
+}
+
+/// The texts in the rows of sessions. The comparison of rows takes a signed text for noise, so here it loses its time and signature.
+fn contents_of_sessions(trial: &Trial, run: &Played, part: Part) -> Vec<String> {
+    let tables = run.readings.iter().filter(|reading| reading.part == part).flat_map(|reading| &reading.tables);
+    let mut contents = Vec::new();
+    for table in tables.filter(|table| trial.session_tables.contains(&table.name)) {
+        for (column, value) in table.added.iter().flat_map(|row| table.columns.iter().zip(row)) {
+            let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+            if column.role == Role::Plain && !column.is_key && text.parse::<f64>().is_err() {
+                contents.push(without_times(&text));
+            }
+        }
+    }
+    contents.sort_unstable();
+    contents
+}
+
+fn without_times(text: &str) -> String {
+    if text.starts_with(['{', '[']) {
+        let is_time = |part: &&str| part.starts_with(char::is_numeric) && part.contains(':');
+        return text.split('"').filter(|part| !is_time(part)).collect();
+    }
+    text.split(':').next().unwrap_or_default().to_owned()
+}

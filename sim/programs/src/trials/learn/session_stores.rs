@@ -1,0 +1,136 @@
+//! Where the application keeps its sessions. No name decides that: a session is what a cookie's value addresses.
+//!
+//! * A key or a file is one if its name has that value.
+//! * A table is one if that value is its primary key, or if it stands beside nothing but ids, times and one encoded text.
+//!   A table with a quantity, or to which another refers, holds objects of the application, such as wallets or users.
+
+use std::collections::BTreeSet;
+
+use serde_json::Value;
+
+use super::Learned;
+use crate::script::{
+    Column, Played, Resource, Role, Table,
+    places::decoded,
+    request::{is_hint, plain},
+};
+
+/// A shorter word of a cookie is a setting or a name, and no secret.
+const TOKEN_BYTES_MIN: usize = 12;
+
+/// A text of so many bytes without a blank is encoded data.
+const ENCODED_BYTES_MIN: usize = 40;
+
+/// A larger number counts the time since 1970.
+const QUANTITY_MAX: f64 = 1e9;
+
+/// The long words of the cookies of a test.
+#[derive(Default)]
+struct Tokens(BTreeSet<String>);
+
+impl Learned {
+    /// `replay` has given the footprints, and `run` has read the tables.
+    pub(super) fn find_session_stores(&mut self, replay: &Played, run: &Played) {
+        let mut tokens = Tokens::default();
+        let sent = self.whole.requests.iter().flat_map(|request| &request.headers);
+        for (_, cookies) in sent.filter(|(name, _)| name == "cookie") {
+            plain(cookies).split(';').for_each(|cookie| tokens.add(cookie));
+        }
+        let received = replay.heard.iter().chain(&run.heard).flat_map(|heard| &heard.answer.headers);
+        for (_, cookie) in received.filter(|(name, _)| name == "set-cookie") {
+            tokens.add(cookie.split(';').next().unwrap_or_default());
+        }
+        let tables: Vec<&Table> = run.readings.iter().flat_map(|reading| &reading.tables).collect();
+        let names = tokens.session_tables(&tables);
+        let is_session = |resource: &&Resource| match resource {
+            Resource::Table(name) => names.contains(name),
+            Resource::Key(name) | Resource::File(name) => tokens.are_in(name),
+            _ => false,
+        };
+        for id in self.ids() {
+            let effects = self.effects(id);
+            let changes_only_session = !effects.is_empty() && effects.iter().all(is_session);
+            self.request_mut(id).changes_only_session = changes_only_session;
+        }
+        for name in &names {
+            self.remark("sessions", format!("differences only warn in `{name}`"));
+        }
+        self.whole.session_tables = names;
+    }
+}
+
+impl Tokens {
+    /// Takes `name=value`. The value may have a prefix and a signature.
+    fn add(&mut self, cookie: &str) {
+        let value = decoded(cookie.split_once('=').unwrap_or_default().1);
+        let words = value.split(|sign: char| !sign.is_alphanumeric() && !matches!(sign, '-' | '_'));
+        self.0.extend(words.filter(|word| word.len() >= TOKEN_BYTES_MIN).map(str::to_owned));
+    }
+
+    fn are_in(&self, text: &str) -> bool {
+        self.0.iter().any(|token| text.contains(token))
+    }
+
+    fn session_tables(&self, tables: &[&Table]) -> BTreeSet<String> {
+        let mut names = BTreeSet::new();
+        for table in tables {
+            if !names.contains(&table.name) && table.added.iter().any(|row| self.is_session(&table.columns, row)) {
+                names.insert(table.name.clone());
+            }
+        }
+        for column in tables.iter().flat_map(|table| &table.columns) {
+            if let Role::Reference { table, .. } = &column.role {
+                names.remove(table);
+            }
+        }
+        names
+    }
+
+    fn is_session(&self, columns: &[Column], row: &[Value]) -> bool {
+        let has_token = |value: &Value| value.as_str().is_some_and(|text| self.are_in(text));
+        let Some(address) = row.iter().position(has_token) else { return false };
+        let mut contents = Vec::new();
+        for (position, (column, value)) in columns.iter().zip(row).enumerate() {
+            if position == address || column.role != Role::Plain || is_hint(&column.name) {
+                continue;
+            }
+            match value.as_f64().or_else(|| value.as_str()?.parse().ok()) {
+                Some(number) if number < QUANTITY_MAX => return false,
+                Some(_) => {}
+                None => contents.push(value),
+            }
+        }
+        let is_sole_key = columns.iter().enumerate().all(|(position, it)| it.is_key == (position == address));
+        is_sole_key || matches!(contents[..], [only] if is_encoded(only))
+    }
+}
+
+fn is_encoded(value: &Value) -> bool {
+    let is_data = |text: &str| text.starts_with('{') || text.len() >= ENCODED_BYTES_MIN && !text.contains(' ');
+    value.is_object() || value.as_str().is_some_and(is_data)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::trials::compare::tests::table;
+
+    #[test]
+    fn a_table_holds_sessions_by_its_rows_and_never_by_its_name() {
+        let (token, mut tokens) = ("k3j5h7g9f1d2s4a6", Tokens::default());
+        tokens.add(&format!("visit=s%3A{token}.signature"));
+        for (columns, row, is_session) in [
+            ("code:key data until", json!([token, "Saved", 1_800_000_000]), true),
+            ("id:key code data", json!([1, format!("v:{token}"), "{}"]), true),
+            ("code:key data", json!(["a talk at a conference", "{}"]), false),
+            ("code:key cents", json!([token, 40]), false),
+            ("id:key code name", json!([1, token, "ann"]), false),
+            ("code:key item:key", json!([token, "lamp"]), false),
+        ] {
+            let found = tokens.session_tables(&[&table("sessions", columns, json!([row]))]);
+            assert_eq!(!found.is_empty(), is_session, "{columns}");
+        }
+    }
+}
