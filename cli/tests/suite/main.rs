@@ -63,6 +63,7 @@ mod regressions;
 mod released;
 mod released_program;
 mod saved;
+mod scheduled_jobs;
 mod serve;
 mod streams;
 mod support;

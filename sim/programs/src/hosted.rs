@@ -41,6 +41,8 @@ pub(crate) enum Note {
     End(Ending),
     /// This is added to the seeds of all programs.
     Reseed(u64),
+    /// No request comes for so many microseconds, so the time may leap.
+    Pass(u64),
     /// An attempt at the request with this id begins, and ends.
     Sending(Part, u32),
     Answered(Part, u32),

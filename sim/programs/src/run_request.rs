@@ -258,6 +258,7 @@ pub(crate) struct SecondStart {
 /// What is known only at the end of a trial's run. See [`Played`](crate::script::Played).
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Probed {
+    pub(crate) waited: crate::script::Waited,
     pub(crate) accesses: Vec<Access>,
     pub(crate) moments: Vec<Moment>,
     pub(crate) calls: Vec<Call>,

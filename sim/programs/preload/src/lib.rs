@@ -90,6 +90,8 @@ mod ipc;
 #[cfg(target_os = "linux")]
 mod layout;
 #[cfg(target_os = "linux")]
+mod leap;
+#[cfg(target_os = "linux")]
 pub mod libc;
 #[cfg(target_os = "linux")]
 pub mod life;

@@ -93,6 +93,7 @@ pub(crate) struct Member {
     pub(crate) news: Held<u32>,
     pub(crate) wanted_news: Held<u32>,
     pub(crate) wake_ns: Held<u64>,
+    pub(crate) sleepers: crate::leap::Sleepers,
     /// Its threads that wait for a lock.
     pub(crate) locked: Held<u32>,
     /// The words of shared memory that its threads wait for, a bit for each kind of address; and those that were woken.
@@ -120,6 +121,7 @@ pub(crate) struct Member {
 impl Member {
     /// Clears what an earlier process has left at this place. The new one wants a turn.
     fn reset(&self) {
+        self.sleepers.reset();
         for zero in [&self.parent, &self.change, &self.bereavement] {
             zero.set(0);
         }

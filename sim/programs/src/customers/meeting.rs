@@ -37,6 +37,12 @@ pub(super) async fn meet<T>(hold: &Hold, first: impl Future<Output = T>, rival: 
     both.into()
 }
 
+/// Returns when a step is held, and after so long at the latest.
+pub(super) async fn held_within(patience: Duration) {
+    let began = Instant::now();
+    until(|| Hosted::is_holding() || began.elapsed() >= patience).await;
+}
+
 /// Returns when nothing is held.
 pub(super) async fn released() {
     until(|| !Hosted::is_holding()).await;

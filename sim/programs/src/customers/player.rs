@@ -175,12 +175,21 @@ impl Player {
                 Move::ShareResponse => self.state.borrow_mut().shares_response = true,
                 Move::Aim(Aim::Hold(ref aim)) => hold = Some(aim),
                 // The supervisor finds these in the script.
-                Move::Aim(_) | Move::Trace | Move::BranchPoint => {}
+                Move::Aim(_) | Move::Trace | Move::KeepHabits | Move::BranchPoint => {}
                 Move::Reach(Stage::Idle) if hold.is_some() => {
                     meeting::released().await;
                     note(Note::Stage(Stage::Idle));
                 }
                 Move::Rest(us) => sleep(Duration::from_micros(us)).await,
+                Move::Pass(us) => {
+                    note(Note::Pass(us));
+                    sleep(Duration::from_micros(us)).await;
+                }
+                Move::PassUntilHeld(us) => {
+                    note(Note::Pass(us));
+                    meeting::held_within(Duration::from_micros(us)).await;
+                }
+                Move::Renew => self.state.borrow_mut().kept.values_mut().for_each(|it| it.rank = (true, Part::Before)),
                 Move::Reseed(offset) => note(Note::Reseed(offset)),
                 Move::Reach(stage) => note(Note::Stage(stage)),
                 Move::Expect(ref answer) => self.state.borrow_mut().confirmation = Some(answer.clone()),

@@ -53,10 +53,11 @@ impl<S: Scenario> Engine<S> {
 }
 
 impl Played {
-    pub(super) fn take(&mut self, Probed { accesses, moments, calls, hit, encounter, gaps }: Probed) {
+    pub(super) fn take(&mut self, Probed { waited, accesses, moments, calls, hit, encounter, gaps }: Probed) {
         (self.accesses, self.calls, self.hit, self.gaps) = (accesses, calls, hit, gaps);
         self.encounter = encounter;
         self.moments.extend(moments);
+        self.waited = waited;
     }
 
     /// Takes the record that gets this step and time, and masks the secrets in it.

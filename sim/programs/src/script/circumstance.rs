@@ -13,6 +13,7 @@ impl Writer<'_> {
                 let again = [Move::Rest(REST_US + self.work_us(id)), Move::Send(Part::Unheard, id)];
                 self.insert_before(Stage::Answered, again);
             }
+            (Circumstance::HoursPass { us }, _) => self.hours_later(*us, way),
             (Circumstance::ReadsFirst, _) => {
                 let reads = self.trial.look.iter().map(|read| Move::Send(Part::Unheard, *read));
                 self.insert_before(Stage::Sent, reads.chain([Move::Rest(SETTLE_US)]));

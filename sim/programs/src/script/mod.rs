@@ -5,6 +5,7 @@ pub(crate) mod databases;
 mod evidence;
 mod exceptions;
 mod footprint;
+pub(crate) mod hours;
 pub(crate) mod markup;
 pub(crate) mod places;
 mod plans;
@@ -23,6 +24,7 @@ use serde::{Deserialize, Serialize};
 pub(crate) use self::{
     evidence::{Call, Column, Encounter, Hit, Reading, Role, Table},
     footprint::{Access, AccessKind, Footprint, Resource, without_ids},
+    hours::{HOURS_US, Waited, in_words},
     plans::{ParsedPlan, blank, calm},
     response::{Answer, shape, split_url, text_of},
 };
@@ -72,6 +74,14 @@ pub(crate) enum Move {
     /// The servers of SQL are asked.
     Ask(databases::Question),
     Rest(u64),
+    /// A long rest, in which the time leaps while the programs are idle.
+    Pass(u64),
+    /// Such a rest, which ends when a step is held.
+    PassUntilHeld(u64),
+    /// The accesses of this run include all that programs do by their timers.
+    KeepHabits,
+    /// From here on, a request that succeeds again replaces the values of its earlier response.
+    Renew,
     /// From here on, programs draw other random numbers.
     Reseed(u64),
     Reach(Stage),
@@ -179,6 +189,7 @@ pub(crate) struct Played {
     pub(crate) unloaded: BTreeMap<u32, Unloaded>,
     pub(crate) calls: Vec<Call>,
     pub(crate) hit: Option<Hit>,
+    pub(crate) waited: Waited,
     pub(crate) exceptions: exceptions::Exceptions,
     pub(crate) encounter: Option<Encounter>,
     /// The traffic that could not be read, in words.
@@ -201,7 +212,9 @@ impl Script {
         writer.pause();
         writer.moves.extend(writer.is_current().then_some(Move::BranchPoint));
         let circumstance = trial.circumstance().filter(|_| matches!(way, Way::AsTried | Way::Control(_)));
-        if let [first, second] = trial.tried[..] {
+        if let Some(job) = &trial.job {
+            writer.scheduled(job, way, rest_us);
+        } else if let [first, second] = trial.tried[..] {
             writer.pair([first, second], way, rest_us);
         } else {
             writer.single(trial.tried[0], if circumstance.is_some() { Way::InTurn(&[0]) } else { way }, rest_us);
@@ -353,7 +366,11 @@ impl Writer<'_> {
             Way::Unanswered => self.moves.push(Move::Send(Part::Unheard, id)),
             _ => {}
         }
-        let rest_us = if matches!(trial.aim, Some(Aim::Silence(_))) { LONG_REST_US } else { rest_us };
+        let rest_us = if matches!(trial.aim, Some(Aim::Silence(_))) {
+            rest_us - rest_us % HOURS_US + LONG_REST_US
+        } else {
+            rest_us
+        };
         self.moves.push(Move::Reach(Stage::Answered));
         self.rest(rest_us - REST_US / 2 + self.work_us(id));
         self.moves.push(Move::Reach(Stage::Idle));
@@ -390,7 +407,10 @@ impl Writer<'_> {
     }
 
     fn rest(&mut self, us: u64) {
-        self.moves.push(Move::Rest(us));
+        match us {
+            HOURS_US.. => self.moves.extend([Move::Rest(us % HOURS_US), Move::Pass(us - us % HOURS_US)]),
+            _ => self.moves.push(Move::Rest(us)),
+        }
     }
 
     fn work_us(&self, id: u32) -> u64 {

@@ -12,7 +12,7 @@ impl Run<'_> {
         let settings = &self.request.plan.settings;
         let change_ns = self.faults.next_change_us(self.plan_us()).map_or(u64::MAX, |us| us.saturating_mul(US_NS));
         let mut reach_ns = settings.latency_us.0 * US_NS;
-        let mut horizon_ns = self.until_ns.min(self.tidied_ns + TIDY_EVERY_NS);
+        let mut horizon_ns = self.until_ns.min(self.tidied_ns + TIDY_EVERY_NS).min(self.leaps.next_ns());
         match self.origin_ns {
             Some(origin_ns) => horizon_ns = horizon_ns.min(origin_ns.saturating_add(change_ns)),
             // With whatever a host does, the plan may begin.

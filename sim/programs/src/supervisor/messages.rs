@@ -154,6 +154,7 @@ impl Run<'_> {
             Note::Ready(n) => self.starts[n].awaits_probe = false,
             Note::Load(id) => self.tables.loader.due = Some(id),
             Note::Written(_) => unreachable!("the loader takes it"),
+            Note::Pass(us) => self.begin_long_wait(us)?,
             Note::Reseed(offset) => self.reseed(offset),
             Note::Ask(question) => self.tables.question = Some(question),
             Note::ReadTables(part) => self.tables.due = Some(part),

@@ -8,6 +8,7 @@
 //! | `lives` | hosts start and stop as the faults want it |
 //! | `container` | what a life in an image is told of its container |
 //! | `horizon` | how far a host may be ahead of the run |
+//! | `leaps` | hours that pass at the cost of seconds |
 //! | `starts` | when a program is ready, and what it means if it ends by itself |
 //! | `relapses` | servers that start again, and never work |
 //! | `runtimes`, `suspects` | how programs say that they have failed; what that means for the run |
@@ -47,6 +48,7 @@ mod hold;
 mod horizon;
 pub(crate) mod host;
 pub(crate) mod inbox;
+mod leaps;
 mod linux;
 mod lives;
 mod machines;
@@ -209,6 +211,7 @@ struct Run<'a> {
     tried: trial::Tried,
     probe: Option<crate::observe::footprint::Probe>,
     aimed: Option<aimed::Aimed>,
+    leaps: leaps::Leaps,
     /// Records so far.
     step: u64,
     /// The fault table's changes that were carried out.
@@ -267,6 +270,7 @@ impl<'a> Run<'a> {
             tried: trial::Tried::default(),
             probe: None,
             aimed: None,
+            leaps: leaps::Leaps::default(),
             step: 0,
             changes: u64::MAX,
             ending: None,
@@ -330,6 +334,7 @@ impl<'a> Run<'a> {
 
     /// Does all that is due now, and moves the clock to what is due next. No process runs between two steps.
     fn step(&mut self) -> io::Result<Option<Ending>> {
+        self.leap_if_due();
         self.hold_at_time()?;
         self.change_faults()?;
         self.move_hosts()?;
@@ -338,6 +343,7 @@ impl<'a> Run<'a> {
         self.take_turns()?;
         self.read_tables()?;
         self.load_fixture()?;
+        self.excuse_panics_by_leap();
         self.look_at_starts();
         self.note_milestones();
         let phase = self.phase;
@@ -373,7 +379,7 @@ impl<'a> Run<'a> {
         if !self.request.prepares() && (0..self.starts.len()).any(is_due) {
             return self.now_ns;
         }
-        let mut next = self.until_ns.min(self.network.next_due_ns().unwrap_or(u64::MAX));
+        let mut next = self.until_ns.min(self.leaps.next_ns()).min(self.network.next_due_ns().unwrap_or(u64::MAX));
         next = next.min(self.awaits_servers_ns().unwrap_or(u64::MAX)).min(self.release_ns().unwrap_or(u64::MAX));
         if let Some(change_us) = self.origin_ns.and(self.faults.next_change_us(now_us)) {
             next = next.min(origin_ns + change_us * US_NS);
@@ -589,7 +595,9 @@ impl<'a> Run<'a> {
             return Ok(());
         }
         self.look_at_history(n);
-        self.program_ended(n, end)?;
+        if !self.excuse_end_by_leap(n, end) {
+            self.program_ended(n, end)?;
+        }
         let name = self.names[n].clone();
         self.record(&name, What::Stopped { reason: host::describe(end) })
     }

@@ -43,7 +43,9 @@ impl Run<'_> {
         let is_race = |step: &Move| matches!(step, Move::Meet(_) | Move::Together([(Part::Tried(_), _), _], _));
         let counts_meetings = self.details.trial.as_ref().is_some_and(|trial| trial.revision >= 2);
         probe.race = (counts_meetings && script.0.iter().any(is_race)).then(Race::default);
-        probe.reads_all = self.tried.is_traced || self.aimed.is_some();
+        let leaps = script.0.iter().any(|step| matches!(step, Move::Pass(_)));
+        probe.journal.keeps_habits = script.0.iter().any(|step| matches!(step, Move::KeepHabits));
+        probe.reads_all = leaps || self.tried.is_traced || self.aimed.is_some();
         for process in self.hosts.iter().filter_map(|host| host.process.as_ref()) {
             process.page.life().tell_steps(Telling::Nothing);
         }
@@ -103,6 +105,7 @@ impl Run<'_> {
     /// Returns the event that the packet belongs to.
     pub(super) fn probe_packet(&mut self, packet: &Packet) -> io::Result<Option<EventId>> {
         let event = self.probe().and_then(|probe| probe.take_packet(packet));
+        self.note_packet_of_wait(packet);
         self.aim_at_packet(packet, event)?;
         Ok(event)
     }
@@ -114,6 +117,7 @@ impl Run<'_> {
         if matches!(part, Part::Tried(_)) {
             self.racer_is_sent();
         }
+        self.leaps.end();
         self.aim_at_request(part);
     }
 
@@ -162,11 +166,21 @@ impl Run<'_> {
         }
         let sieve = Sieve::of(&probe.journal);
         let hit = self.aimed.as_ref().and_then(|aimed| aimed.hit(&sieve));
-        let (accesses, moments) = if self.tried.is_traced { sieve.finish(MOMENTS_MAX) } else { Default::default() };
+        let moments_max = if probe.journal.keeps_habits { usize::MAX } else { MOMENTS_MAX };
+        let waited = std::mem::take(&mut self.leaps.waited);
+        let (accesses, moments) = if self.tried.is_traced { sieve.finish(moments_max) } else { Default::default() };
         let is_hit = self.aimed.as_ref().map(|_| hit.as_ref().is_some_and(|hit| !hit.is_given_up));
         let encounter = probe.race.as_ref().map(|race| race.finish(is_hit));
         let calls = probe.calls.finish(&self.network.arrived_bytes);
-        self.tell(&Line::Probed(Probed { accesses, moments, calls, hit, encounter, gaps: probe.journal.gaps }))?;
+        self.tell(&Line::Probed(Probed {
+            waited,
+            accesses,
+            moments,
+            calls,
+            hit,
+            encounter,
+            gaps: probe.journal.gaps,
+        }))?;
         Ok(if probe.journal.ended_ns.is_some() { Ending::Done } else { ending })
     }
 }

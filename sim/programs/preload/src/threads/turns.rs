@@ -296,7 +296,8 @@ fn leave_turn() {
     member.wanted_news.set(wanted);
     member.locked.set(locked);
     member.awaited_words.set(words);
-    member.wake_ns.set(wake_ns);
+    member.wake_ns.set(wake_ns.max(member.sleepers.not_before_ns.get()));
+    member.sleepers.note(now_ns(), all().map(|thread| thread.due_ns.get()));
     match life().choose_runner().or_else(|| life().runs_ahead().then(|| life().choose_runner())?) {
         Some(next) if core::ptr::eq(next, member) => return hear(member.news.replace(0)),
         Some(next) => next.wake(),

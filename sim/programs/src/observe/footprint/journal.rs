@@ -113,6 +113,8 @@ pub(crate) struct Journal {
     pub(crate) quiet_since_ns: u64,
     /// When the script has ended. What follows only shows what programs do when idle.
     pub(crate) ended_ns: Option<u64>,
+    /// The run looks for scheduled jobs, so polls and late work are accesses too.
+    pub(crate) keeps_habits: bool,
     /// The hosts that customers have asked. They are applications, whatever else they serve.
     pub(crate) fronts: BTreeSet<usize>,
     /// The hosts that serve SQL, or pass it on.

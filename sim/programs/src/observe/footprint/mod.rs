@@ -8,6 +8,7 @@
 //! | `calls` | HTTP to providers, and mails |
 //! | `files`, `sqlite` | calls on files; those of SQLite as transactions |
 //! | `overlap` | whether the requests of a race have met |
+//! | `timers` | what applications write while no request comes |
 //! | `sieve` | which of all that belongs to a footprint |
 
 mod calls;
@@ -19,6 +20,7 @@ mod sieve;
 mod sqlite;
 #[cfg(test)]
 mod tests;
+mod timers;
 
 use std::collections::BTreeMap;
 

@@ -104,8 +104,10 @@ impl<'a> Sieve<'a> {
         sieve.applications = journal.events.iter().filter(is_of_application).map(|event| event.host).collect();
         sieve.leave_out_servers();
         sieve.leave_out_code_and_logs();
-        sieve.leave_out_habits();
-        sieve.end_background_work();
+        if !journal.keeps_habits {
+            sieve.leave_out_habits();
+            sieve.end_background_work();
+        }
         sieve.users = sieve.accesses().map(|(_, event)| event.host).collect();
         sieve
     }

@@ -16,6 +16,7 @@
 //! | timing | it starts together with its copy or the next change; in few ways if the footprint is precise | `races` |
 //! | provider | each call gets a 503, silence, and a slow reply with the copy meanwhile | `providers` |
 //! | strike | a kill, reset or power cut, until its jobs end; of kills that leave one state, only one | `strikes`, `equivalence` |
+//! | job | a scheduled job for which it leaves work is held for its peer or a request, and killed | `scheduled` |
 //! | webhook | it comes twice, and swapped with the next | `webhooks` |
 //!
 //! Besides, two reads of one route race with each other (`reads`), after the trials of all targets.
@@ -45,6 +46,7 @@ mod races;
 mod reads;
 mod repetition;
 mod replies;
+mod scheduled;
 mod second_object;
 pub(super) mod slice;
 pub(super) mod strikes;
@@ -130,6 +132,8 @@ struct Backlog {
     untested: VecDeque<Draft>,
     /// The races of each list join the untested trials when those have their numbers.
     reads: VecDeque<Vec<reads::ReadPair>>,
+    /// Those of scheduled jobs, which are looked for when the routes have had their turns.
+    scheduled: Option<VecDeque<Draft>>,
     /// They are chosen when all other trials have their numbers.
     circumstances: Option<VecDeque<Draft>>,
     beyond_limits: usize,
@@ -264,7 +268,7 @@ impl Suite {
         let backlog = lock(self.backlog.get()?);
         let waiting = || backlog.tested.iter().flat_map(Queue::items);
         let all = self.targets.len() + lock(&self.numbered).len() + waiting().count() + backlog.untested.len();
-        let all = all + backlog.circumstances.as_ref()?.len();
+        let all = all + backlog.scheduled.as_ref()?.len() + backlog.circumstances.as_ref()?.len();
         waiting().all(|entry| matches!(entry, Entry::Ready(_))).then_some(all as u64)
     }
 
@@ -401,7 +405,19 @@ impl Suite {
         backlog
             .untested
             .pop_front()
+            .or_else(|| self.next_of_jobs(backlog))
             .or_else(|| backlog.circumstances.get_or_insert_with(|| self.circumstances()).pop_front())
+    }
+
+    fn next_of_jobs(&self, backlog: &mut Backlog) -> Option<Draft> {
+        if backlog.scheduled.is_none() {
+            let surveys: Vec<_> = (0..self.targets.len()).filter_map(|target| self.survey(target).ok()).collect();
+            let (drafts, failures) = self.surveyor.trials_of_jobs(&surveys, &self.allowed);
+            backlog.beyond_limits += drafts.left_out;
+            backlog.failures.extend(failures);
+            backlog.scheduled = Some(drafts.lists.into_iter().flat_map(|(_, list)| list).collect());
+        }
+        backlog.scheduled.as_mut()?.pop_front()
     }
 
     fn circumstances(&self) -> VecDeque<Draft> {

@@ -8,6 +8,8 @@
 //! * Before a difference counts, its calm run is made again with another seed and clock, and what then differs is noise.
 //! * A finding fails only a strict campaign.
 
+mod hours;
+
 use dacapo_harness::{
     Fault, Plan,
     plan::{Circumstance, Trial},
@@ -22,7 +24,7 @@ use super::{
 use crate::script::Played;
 
 /// In the order of their seeds.
-const ALL: &[&dyn Rule] = &[];
+const ALL: &[&dyn Rule] = &[&hours::HoursPass];
 
 /// One kind of circumstance.
 pub(super) trait Rule {
@@ -82,7 +84,7 @@ pub(super) fn rule_of(trial: &Trial) -> Option<&'static dyn Rule> {
         Circumstance::Burst => None,
         Circumstance::Restart { .. } => None,
         Circumstance::Away { .. } => None,
-        Circumstance::HoursPass { .. } => None,
+        Circumstance::HoursPass { .. } => Some(&hours::HoursPass),
         Circumstance::Replicas { .. } => None,
     }
 }

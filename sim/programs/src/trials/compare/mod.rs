@@ -25,6 +25,7 @@ mod noise;
 mod places;
 mod references;
 mod released;
+mod repeats;
 mod responses;
 mod rows;
 mod rules;

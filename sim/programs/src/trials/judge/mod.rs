@@ -11,6 +11,7 @@
 //! | two reads | both orders, for each response by itself | `reads` |
 //! | webhook | sent once, or in the test's order | `race` |
 //! | strike, failing provider, delay | carried out, if confirmed; else lost or unanswered, and then retried | `strike` |
+//! | scheduled job | its peer or the request before or after it; without the kill | `scheduled` |
 //! | circumstance | the same requests without it | `circumstances` |
 //!
 //! A response with a good status is a refusal only if its structure differs from the calm confirmation, and a baseline without
@@ -27,7 +28,8 @@
 //! **A 5xx of a calm run is no yardstick**, and is reported itself (`server_errors`). **A session only warns** (`sessions`).
 //!
 //! **Nothing counts before it was checked.** The nearest baseline is made again with another seed, clock and timing, and what
-//! then differs is noise. A violation is run again with the long rest. No verdict depends on another trial.
+//! then differs is noise. A violation is run again with the long rest, and after a fault with hours (`leases`).
+//! No verdict depends on another trial.
 //! The first trial of each finding is repeated from cold, and so are the baselines from which a violation differs.
 //!
 //! A hold that outlasts its sender's timeout is no race, and is not judged: silence and resets try that failure. A trial whose
@@ -35,9 +37,11 @@
 //!
 //! A finding belongs to the route whose work was held or struck.
 
+mod leases;
 mod providers;
 mod race;
 mod reads;
+pub(super) mod scheduled;
 mod server_errors;
 mod sessions;
 pub(crate) mod story;
@@ -48,6 +52,7 @@ mod verdict;
 pub(super) mod weight;
 
 use std::{
+    cell::Cell,
     collections::BTreeSet,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
@@ -113,6 +118,8 @@ pub(super) enum Conditions {
     /// The host that the trial takes down is restarted while it is idle.
     Restarted,
     OfTrial,
+    /// Calm, with a trace of the hours after the tried request.
+    Timers,
     /// Calm, and it tells its accesses.
     Traced,
     /// Calm, or as in the trial, with pages loaded once more before they are compared.
@@ -136,6 +143,8 @@ pub(super) struct Judge<'a> {
 
 /// Judges the run of a trial. The error says which calm run has failed.
 pub(crate) fn judge(runs: &Runs, plan: &ParsedPlan, trial: &Trial, run: &Played) -> Result<Option<Story>, String> {
+    // The rest of the last run that has repeated the trial, which is the one that decides.
+    let waited_us = Cell::new(REST_US);
     let play = &|conditions, way, rest_us| {
         let script = Script::of(trial, way, rest_us);
         match conditions {
@@ -149,7 +158,11 @@ pub(crate) fn judge(runs: &Runs, plan: &ParsedPlan, trial: &Trial, run: &Played)
             Conditions::Traced => runs.play_once(&plan.calm(trial), script.traced()),
             Conditions::Reloaded => runs.play_once(&plan.calm(trial), sessions::reloading(script, trial)),
             Conditions::ReloadedTrial => runs.play_once(plan, sessions::reloading(script, trial)),
-            Conditions::OfTrial => runs.play_once(plan, script),
+            Conditions::OfTrial => {
+                waited_us.set(rest_us);
+                runs.play_once(plan, script)
+            }
+            Conditions::Timers => runs.play_once(&plan.calm(trial), Script::of_timers(trial)),
         }
     };
     let judge = || Judge { play, plan, trial, rules: Rules::of(trial, &runs.test.ignored), rest_us: REST_US };
@@ -164,7 +177,10 @@ pub(crate) fn judge(runs: &Runs, plan: &ParsedPlan, trial: &Trial, run: &Played)
     let baselines = ruling.mismatches.iter().filter(|_| is_violation).map(baseline).collect::<Result<Vec<_>, _>>()?;
     let receipts = run.receipt.iter().chain(baselines.iter().filter_map(|calm| calm.receipt.as_ref()));
     runs.branches().confirm(&ruling.marks(trial), receipts);
-    Ok(Some(story::of(plan, trial, run, &ruling, &given_secrets(&runs.engine.system.hosts, plan))))
+    Ok(Some(
+        story::of(plan, trial, run, &ruling, &given_secrets(&runs.engine.system.hosts, plan))
+            .after_wait(trial, waited_us.get()),
+    ))
 }
 
 /// A saved trial would pass in silence once a change has renamed its step.
@@ -228,6 +244,9 @@ impl Judge<'_> {
         if run.hit.as_ref().is_some_and(|hit| hit.is_given_up) {
             return Ok(None);
         }
+        if self.trial.job.is_some() {
+            return self.scheduled(run);
+        }
         let known = self.rules.clone();
         let ruling = self.without_noise(run)?;
         // A saved trial of revision 0 knows noise by its name alone, which says nothing of the campaign's trials.
@@ -249,7 +268,7 @@ impl Judge<'_> {
             && let Some(mismatch) = self.mismatch_of_session(run, &ruling)?
         {
             ruling = Ruling { verdict: Verdict::SessionDiffers, mismatches: vec![mismatch] };
-        } else if ruling.verdict.may_mend() && self.mends_late(run)? {
+        } else if ruling.verdict.may_mend() && self.mends_in_time(run)? {
             (ruling.verdict, self.rest_us) = (Verdict::MendsLate, REST_US);
         }
         let always_fails =

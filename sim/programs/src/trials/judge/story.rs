@@ -12,7 +12,7 @@ use dacapo_picture::detail::meaning::Differing;
 
 use super::{Ruling, Severity, TrialKind, Verdict, reads, server_errors, severity_of};
 use crate::{
-    script::{Heard, Hit, Part, Played, Role, Way, races_two_reads},
+    script::{HOURS_US, Heard, Hit, Part, Played, Role, Way, in_words, races_two_reads},
     trials::{
         choose::strikes,
         circumstances::{self, Account},
@@ -48,6 +48,7 @@ pub(super) fn of(plan: &Plan, trial: &Trial, run: &Played, ruling: &Ruling, give
     let (verdict, severity) = (ruling.verdict, severity_of(ruling.verdict, trial));
     let tried: Vec<&Heard> = [0, 1].into_iter().flat_map(|n| run.of(Part::Tried(n))).collect();
     let account = circumstances::rule_of(trial).map(|rule| rule.tell(trial, run, ruling));
+    let account = account.or_else(|| super::scheduled::tell(plan, trial, run, ruling));
     let done = match (&tried[..], &account) {
         (_, Some(Account { done, .. })) => Done { short: done.clone(), long: format!("{done}.") },
         _ if verdict == Verdict::StepIsMissed => done_in_vain(trial),
@@ -109,6 +110,18 @@ pub(super) fn of(plan: &Plan, trial: &Trial, run: &Played, ruling: &Ruling, give
 }
 
 impl Story {
+    /// With how long the work was given, if that has mended it, or if a job may be stuck.
+    pub(super) fn after_wait(mut self, trial: &Trial, waited_us: u64) -> Self {
+        let (finding, waited) = (&mut self.finding, in_words(waited_us));
+        let has_job = trial.request(trial.tried[0]).is_some_and(|request| request.work_us > 0);
+        if finding.verdict == Verdict::MendsLate && trial.revision >= 2 {
+            finding.summary.extend(["; all is right after a wait of ", &waited]);
+        } else if finding.verdict.may_mend() && has_job && waited_us >= HOURS_US {
+            finding.story.push(LineKind::Difference.line(format!("a wait of {waited} does not mend it")));
+        }
+        self
+    }
+
     /// With how the run has ended, in the place of a difference.
     pub(super) fn ending(mut self, how: &str) -> Self {
         self.finding.summary.push_str(how.lines().next().unwrap_or_default());

@@ -8,7 +8,7 @@ use crate::script::Played;
 /// A name and its sentence.
 type Words = (&'static str, &'static str);
 
-const PROPERTIES: [Verdict; 20] = [
+const PROPERTIES: [Verdict; 22] = [
     Verdict::AsIfInTurn,
     Verdict::CreatedTwice,
     Verdict::ConfirmedIsDone,
@@ -29,6 +29,8 @@ const PROPERTIES: [Verdict; 20] = [
     Verdict::RecoversFromOutage,
     Verdict::WorksHoursLater,
     Verdict::ReplicasAgree,
+    Verdict::JobRunsOnce,
+    Verdict::JobIsResumed,
 ];
 
 /// What trials judge: names and sentences.
@@ -53,6 +55,9 @@ pub(crate) fn checked_properties(trial: &Trial, run: &Played) -> impl Iterator<I
     use Verdict as V;
     let kind = trial.kind();
     let judged: &[Verdict] = match kind {
+        TrialKind::Delay if trial.job.is_some() => &[V::JobRunsOnce],
+        TrialKind::Hold if trial.job.is_some() => &[V::AsIfInTurn],
+        TrialKind::Strike if trial.job.is_some() => &[V::JobIsResumed],
         TrialKind::Timing | TrialKind::Hold | TrialKind::SlowCall => {
             &[V::AsIfInTurn, V::CreatedTwice, V::NoErrorInRace, V::OneIsRefused, V::NoErrorInTurn]
         }
@@ -83,7 +88,9 @@ pub(super) const fn severity_of(verdict: Verdict, trial: &Trial) -> Severity {
         | V::CallTimesOut
         | V::NoCallDropped
         | V::NoRowDiffers
-        | V::StartsAgain => {
+        | V::StartsAgain
+        | V::JobRunsOnce
+        | V::JobIsResumed => {
             if trial.is_strict {
                 Severity::Violation
             } else {

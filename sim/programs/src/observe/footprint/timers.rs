@@ -1,0 +1,24 @@
+//! What the journal says of applications while no request comes.
+
+use super::{
+    EventId,
+    journal::{Entry, Journal, Target},
+};
+use crate::observe::event::Operation;
+
+impl Journal {
+    /// Whether a host is neither a store nor a provider.
+    pub(crate) fn is_application(&self, host: usize) -> bool {
+        let program = &self.programs[host];
+        !program.is_provider && (!program.is_server || self.fronts.contains(&host))
+    }
+
+    /// The shape and the time of each write of an application from this event on. A line in a log is none.
+    pub(crate) fn writes_since(&self, first: EventId) -> impl Iterator<Item = (u64, u64)> {
+        let is_write = |event: &&Entry| {
+            let may_be_log = event.target == Target::File(Operation::Change);
+            self.is_application(event.host) && event.writes.iter().any(|it| !may_be_log || self.data_files.contains(it))
+        };
+        self.events[first..].iter().filter(is_write).map(|event| (event.shape, event.stamp.at_ns))
+    }
+}

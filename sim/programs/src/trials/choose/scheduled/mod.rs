@@ -1,0 +1,207 @@
+//! The trials of scheduled jobs: of what a host does by its own timer, seconds or hours after a request has left work for it.
+//!
+//! One run shows what timers use. Hours then pass after each target that writes some of that, and `jobs` finds the footprints.
+//! Each job is tried once, after the first request that gives it work:
+//!
+//! * **Its peer.** It is held before it has claimed its work, until another host has looked for that work too. Its own next run
+//!   is a peer if that comes within half a minute. A job that may hold a lease waits only for seconds.
+//! * **A request** that conflicts with it is sent while it is held.
+//! * **Its host is killed** before its first effect, and after each.
+//!
+//! A job that its request waits for has had the last two as background work. One that has the same effects at every run only
+//! meets requests, since no count of its effects is the right one.
+
+mod jobs;
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use dacapo_harness::{
+    Harm, Trigger,
+    plan::{Hold, ScheduledJob, Trial},
+};
+
+use self::jobs::Job;
+use super::{
+    conflicts::Usage,
+    holds::{self, Earliest},
+    order::{Drafts, Form, Tier},
+    strikes::{self, Allowed},
+    survey::{Survey, Surveyor},
+};
+use crate::{
+    script::{ANSWER, AccessKind, HOURS_US, Played, REST_US, Script, calm},
+    trials::{compare::Rules, judge::scheduled::repeated_call},
+};
+
+/// Hours pass after all targets if there are so few, since a request may set a timer in memory. They pass after so many at most.
+const FEW_TARGETS: usize = 4;
+const TARGETS_MAX: usize = 16;
+
+/// For each job: the requests that it meets, the holds for each of those and for its peer, and its kills.
+const RIVALS_MAX: usize = 3;
+const HOLDS_MAX: usize = 2;
+const KILLS_MAX: usize = 8;
+
+/// For so long a job waits for its own next run, and at most for so long if it may hold a lease. Any hold adds 2 s.
+const OVERLAP_US: u64 = 30_000_000;
+const LEASED_US: u64 = 2_000_000;
+
+/// So many effects name a job.
+const NAMED_EFFECTS_MAX: usize = 3;
+
+impl Surveyor {
+    /// Also returns why calm runs have failed.
+    pub(super) fn trials_of_jobs(&self, surveys: &[&Survey], allowed: &Allowed) -> (Drafts, Vec<String>) {
+        let (mut drafts, mut failures, mut known) = (Drafts::default(), Vec::new(), BTreeSet::new());
+        for survey in drafts.at_most(TARGETS_MAX, self.feeding_timers(surveys)) {
+            failures.extend(self.add_jobs_after(survey, allowed, &mut known, &mut drafts).err());
+        }
+        (drafts, failures)
+    }
+
+    /// The targets that may leave work for a timer.
+    fn feeding_timers<'a>(&self, surveys: &[&'a Survey]) -> Vec<&'a Survey> {
+        let latest = surveys.iter().max_by_key(|survey| survey.trial.before.len());
+        let run = latest.filter(|_| surveys.len() > FEW_TARGETS).and_then(|it| self.trace_timers(&it.trial).ok());
+        let Some(run) = run else { return surveys.to_vec() };
+        let mut timers = Usage::default();
+        for access in jobs::late(&run) {
+            timers.add(Usage::of_access(access));
+        }
+        let feeds = |survey: &&Survey| {
+            let written = Usage { writes: self.learned.usage_in(&survey.footprint).writes, ..Usage::default() };
+            written.conflicts_with(&timers) || self.learned.step(survey.trial.tried[0]).must_not_wait
+        };
+        surveys.iter().copied().filter(feeds).collect()
+    }
+
+    fn add_jobs_after(
+        &self,
+        survey: &Survey,
+        allowed: &Allowed,
+        known: &mut BTreeSet<Vec<String>>,
+        drafts: &mut Drafts,
+    ) -> Result<(), String> {
+        let run = self.trace_timers(&survey.trial)?;
+        let repeat = repeated_call(&run, &Rules::of(&survey.trial, &self.runs.test.ignored));
+        // The end of the hours has cut their last leap short, so no trial would find a job there again.
+        for job in jobs::of(&run).into_iter().filter(|job| job.ends_us() < HOURS_US - REST_US) {
+            let accesses = &job.footprint.accesses;
+            let repeats = repeat.as_ref().is_some_and(|repeat| accesses.iter().any(|it| it.step == repeat.access.step));
+            if repeats {
+                // Its calm run is wrong already. The shortest hold shows that, and nothing else can be compared with it.
+                drafts.add(Tier::Likely, &job.trial(&survey.trial, 0), accesses[0].step.clone().map(Hold::of));
+                return Ok(());
+            }
+            if !known.insert(job.effects()) {
+                continue;
+            }
+            let mut background = survey.footprint.accesses.iter().filter(|it| it.late_us.is_some());
+            let is_awaited = background.any(|it| !it.writes.is_empty() && job.effects().contains(&it.name));
+            if !job.is_habit {
+                job.add_peer(&survey.trial, drafts);
+            }
+            if !is_awaited {
+                self.add_rivals(&survey.trial, &job, drafts)?;
+            }
+            if !is_awaited && !job.is_habit {
+                job.add_kills(&survey.trial, &run, allowed, drafts);
+            }
+        }
+        Ok(())
+    }
+
+    /// The rivals are the test's next changes, one of each route, and a copy of the request that has left the work.
+    fn add_rivals(&self, single: &Trial, job: &Job, drafts: &mut Drafts) -> Result<(), String> {
+        let (learned, id, mut routes) = (&self.learned, single.tried[0], BTreeSet::new());
+        let mut rivals: Vec<u32> = single.after.iter().copied().chain([id]).collect();
+        rivals.retain(|rival| {
+            learned.step(*rival).changes
+                && learned.sources_between([id, *rival]).is_some()
+                && !job.holds_for(&learned.usage(*rival)).is_empty()
+                && routes.insert(&learned.step(*rival).route)
+        });
+        let written = Usage::of(&job.footprint).writes;
+        rivals.sort_by_key(|rival| learned.usage(*rival).writes.is_disjoint(&written));
+        for rival in drafts.at_most(RIVALS_MAX, rivals) {
+            let race = learned.with_rival(single, rival);
+            // What the rival needs is sent first, and may move the job's steps.
+            let moved = jobs::of(&*self.trace_timers(&race)?).into_iter().find(|it| it.effects() == job.effects());
+            let Some(moved) = moved else {
+                drafts.left_out += 1;
+                continue;
+            };
+            let holds = drafts.at_most(HOLDS_MAX, moved.holds_for(&learned.usage(rival)));
+            drafts.add(Tier::Likely, &moved.trial(&race, 0), holds);
+        }
+        Ok(())
+    }
+
+    fn trace_timers(&self, trial: &Trial) -> Result<Arc<Played>, String> {
+        let mut beginning = trial.clone();
+        beginning.tried.truncate(1);
+        beginning.look.clear();
+        beginning.after.clear();
+        beginning.tidy();
+        self.runs.play_once(&calm(&self.blank, &beginning), Script::of_timers(&beginning))
+    }
+}
+
+impl Job {
+    /// A trial that waits for it. The test's later requests would come hours too late.
+    fn trial(&self, trial: &Trial, hold_us: u64) -> Arc<Trial> {
+        let (mut trial, mut job, mut effects) = (trial.clone(), ScheduledJob::default(), self.effects());
+        effects.truncate(NAMED_EFFECTS_MAX);
+        let host = self.host.as_str();
+        job.name = format!("{} ({})", host.strip_suffix("-0").unwrap_or(host), effects.join(", "));
+        (job.due_us, job.hold_us) = (self.ends_us(), hold_us);
+        trial.job = Some(job);
+        trial.after.clear();
+        trial.tidy();
+        Arc::new(trial)
+    }
+
+    /// A hold of its first step is a calm order.
+    fn holds_for(&self, rival: &Usage) -> Vec<Hold> {
+        let holds = holds::against(&self.footprint, rival, Earliest::Response);
+        let all = holds.likely.into_iter().chain(holds.later);
+        all.filter(|hold| hold.start_of_work.as_ref() != Some(&hold.step)).collect()
+    }
+
+    fn add_peer(&self, single: &Trial, drafts: &mut Drafts) {
+        let Some(next_us) = self.peer_us.or(self.next_poll_us) else { return };
+        let accesses = &self.footprint.accesses;
+        let claim = accesses.iter().position(|it| it.has_lasting_effect() && !it.is_call_to_provider());
+        let mut holds = self.holds_for(&Usage::of(&self.footprint));
+        let position = |hold: &Hold| accesses.iter().position(|it| it.step.as_ref() == Some(&hold.step));
+        // A call that waits for long times out, and a commit that waits keeps its locks. So writes come first.
+        holds.sort_by_key(|hold| {
+            position(hold).map(|at| (accesses[at].is_call_to_provider(), accesses[at].kind == AccessKind::Commit, at))
+        });
+        for hold in holds.into_iter().take(HOLDS_MAX) {
+            let hold_us = if self.may_have_lease || claim.is_some_and(|claim| position(&hold) > Some(claim)) {
+                next_us.min(LEASED_US)
+            } else {
+                self.peer_us.unwrap_or_default().max(OVERLAP_US)
+            };
+            drafts.add(Tier::Likely, &self.trial(single, hold_us), [hold]);
+        }
+    }
+
+    fn add_kills(&self, single: &Trial, run: &Played, allowed: &Allowed, drafts: &mut Drafts) {
+        let mut footprint = self.footprint.clone();
+        let moments = || self.footprint.accesses.iter().map(|access| access.moment);
+        let (Some(first), Some(last)) = (moments().min(), moments().max()) else { return };
+        for access in &mut footprint.accesses {
+            access.moment -= first;
+        }
+        let own = &run.moments[first..run.moments.len().min(last + 1)];
+        let all = strikes::of(&self.host, own, &footprint, allowed);
+        let kills = all.likely.into_iter().chain(all.later).filter(|strike| {
+            matches!(&strike.what, Harm::Crash { host, .. } if *host == self.host)
+                && matches!(&strike.trigger, Trigger::On { point, .. } if point != ANSWER)
+        });
+        let kills = drafts.at_most(KILLS_MAX, kills.collect());
+        drafts.add(Tier::Likely, &self.trial(single, 0), kills.into_iter().map(Form::Strike));
+    }
+}

@@ -1,0 +1,99 @@
+//! Hours pass without a request, as in any night. Servers close idle connections, and the tokens of providers expire.
+//!
+//! * The test runs first, and fills pools and caches. After the wait come its reads, and then all its requests anew.
+//! * It is a finding if one of those gets a 5xx or no response, and does not without the wait. Nothing else is compared, so
+//!   expired logins and reservations are no finding. A request that fails is not repeated: the first user would see the error.
+//! * If a leap of the time has disturbed a heartbeat, the finding must also show without leaps.
+//! * There are only as many trials as it takes to reach each service and each provider once.
+
+use std::{cmp::Reverse, collections::BTreeSet};
+
+use dacapo_core::{ServiceName, finding::Verdict};
+use dacapo_harness::plan::{Circumstance, Trial};
+
+use super::{Account, Ground, Proposal, Rule};
+use crate::{
+    script::{
+        HOURS_US, Heard, Part, Played, Resource,
+        hours::{WITHOUT_HOURS, WITHOUT_LEAPS},
+        in_words,
+    },
+    trials::{
+        judge::{Judge, Judgement, Mismatch, Ruling},
+        learn::Learned,
+    },
+};
+
+const PATTERN: &str = "something that is kept between requests has expired, such as a pooled connection or a provider's \
+    token. Check it before each use (as `pool_pre_ping` does), or renew it sooner than the other side drops it";
+
+pub(super) struct HoursPass;
+
+impl Rule for HoursPass {
+    fn choose(&self, ground: &Ground<'_>) -> Vec<Proposal> {
+        let mut trials: Vec<&Trial> = ground.surveys.iter().map(|survey| &survey.trial).collect();
+        trials.sort_by_key(|trial| (trial.untested.is_some(), Reverse((trial.requests.len(), trial.look.len()))));
+        let (mut reached, mut proposals) = (BTreeSet::new(), Vec::new());
+        for trial in trials {
+            let services = services_of(ground.learned, trial);
+            if !services.is_subset(&reached) {
+                reached.extend(services);
+                proposals.push(Proposal::of(trial.clone(), Circumstance::HoursPass { us: HOURS_US }));
+            }
+        }
+        proposals
+    }
+
+    fn judge(&self, judge: &Judge<'_>, run: &Played) -> Judgement {
+        if !after_the_wait(run).any(|heard| heard.answer.has_failed()) {
+            return Ok(None);
+        }
+        let control = judge.calm(WITHOUT_HOURS)?;
+        let Some(pair) = first_failure(run, &control) else { return Ok(None) };
+        if run.waited.is_disturbed && first_failure(&*judge.calm(WITHOUT_LEAPS)?, &control).is_none() {
+            return Ok(None);
+        }
+        let differences = judge.rules.between_responses([run, &control], pair);
+        let mismatch = (!differences.is_empty()).then_some(Mismatch { way: WITHOUT_HOURS, differences });
+        Ok(mismatch.map(|mismatch| Ruling { verdict: Verdict::WorksHoursLater, mismatches: vec![mismatch] }))
+    }
+
+    fn tell(&self, trial: &Trial, _: &Played, _: &Ruling) -> Account {
+        let us = if let Some(Circumstance::HoursPass { us }) = trial.circumstance() { *us } else { HOURS_US };
+        Account {
+            done: format!(
+                "was sent with the rest of the test, and all came again after {} without a request",
+                in_words(us)
+            ),
+            otherwise: "without the wait",
+            outcome: None,
+            pattern: Some(PATTERN.to_owned()),
+        }
+    }
+}
+
+/// The services that the requests of a trial are sent to, and the providers that they call.
+fn services_of<'a>(learned: &'a Learned, trial: &Trial) -> BTreeSet<&'a ServiceName> {
+    let mut services = BTreeSet::new();
+    for id in trial.sent() {
+        services.insert(&learned.request(id).service);
+        let footprint = &learned.step(id).footprint;
+        for resource in footprint.reads().into_iter().chain(footprint.writes()) {
+            if let Resource::Provider(provider) = resource {
+                services.insert(provider);
+            }
+        }
+    }
+    services
+}
+
+fn after_the_wait(run: &Played) -> impl Iterator<Item = &Heard> {
+    let from_tried = run.heard.iter().skip_while(|heard| heard.part != Part::Tried(0));
+    from_tried.filter(|heard| matches!(heard.part, Part::Unheard | Part::Before))
+}
+
+/// The first request that fails only after the wait, in both runs. A limit of the rate hides what it would get without.
+fn first_failure<'a>(run: &'a Played, control: &'a Played) -> Option<[&'a Heard; 2]> {
+    let mut pairs = after_the_wait(run).zip(after_the_wait(control)).map(<[&Heard; 2]>::from);
+    pairs.find(|[own, usual]| own.answer.has_failed() && !usual.answer.has_failed() && usual.answer.status != 429)
+}

@@ -1,0 +1,231 @@
+//! Judges the trials of scheduled jobs, hours after the job, when all leases have run out.
+//!
+//! | the job | must end as if | or else |
+//! |---|---|---|
+//! | waits for its peer | the two had run in turn | `job_runs_once` |
+//! | waits for a request | that had come before it or after it, or not at all if it was refused | `as_if_in_turn` |
+//! | is killed | it had not been | `job_is_resumed` |
+//!
+//! What also changes with a longer wait does not count, and after a kill neither does what any restart changes. A kill that only
+//! loses or repeats the last call warns: without an idempotency key, a job has to choose between the two.
+//!
+//! A calm run can be wrong itself: see [`repeated_call`].
+
+use dacapo_harness::{Plan, plan::Trial};
+
+use super::{
+    Conditions, IN_ORDER, Judge, Judgement, Mismatch, ONLY_FIRST, Ruling, Verdict,
+    weight::{Fit, excess_of},
+};
+use crate::{
+    script::{
+        Access, AccessKind, Call, HOURS_US, LONG_REST_US, Part, Played, Resource, Way, hours::LONG_BEFORE_JOB, in_words,
+    },
+    trials::{
+        choose::strikes,
+        circumstances::Account,
+        compare::{CallExcess, Difference, Rules},
+    },
+};
+
+/// The reads of one run of a job come within this time before its call.
+const ONE_RUN_US: u64 = 500_000;
+
+/// A call that a job makes although it was made already.
+pub(in crate::trials) struct Repeat<'a> {
+    pub(in crate::trials) access: &'a Access,
+    differences: Vec<Difference>,
+}
+
+/// In a trace of timers: the call that the tried request has made with success, and that the very next run of a job makes again.
+///
+/// It must come exactly twice, and get the same response, so it is neither a heartbeat nor a poll. A job that has first let a
+/// run go by is meant to come later, and so is a mail after minutes.
+pub(in crate::trials) fn repeated_call<'a>(run: &'a Played, rules: &Rules) -> Option<Repeat<'a>> {
+    let is_call = |it: &&Access| it.reads.iter().chain(&it.writes).any(|it| matches!(it, Resource::Provider(_)));
+    let own: Vec<&Access> = run.accesses.iter().filter(|it| it.request.0 == Part::Tried(0)).collect();
+    let accesses: Vec<&Access> = own.iter().copied().filter(is_call).collect();
+    let calls: Vec<(usize, &Call)> =
+        run.calls.iter().enumerate().filter(|it| it.1.request.0 == Part::Tried(0)).collect();
+    if accesses.len() != calls.len() {
+        return None;
+    }
+    (0..calls.len()).filter(|first| accesses[*first].late_us.is_none()).find_map(|first| {
+        let equal: Vec<usize> = (0..calls.len()).filter(|other| are_equal(calls[first].1, calls[*other].1)).collect();
+        let [_, second] = equal[..] else { return None };
+        let (access, (position, call)) = (accesses[second], calls[second]);
+        let is_reminder = call.method == "MAIL" && access.late_us > Some(LONG_REST_US);
+        if is_reminder || !is_of_next_poll(&own, access) {
+            return None;
+        }
+        let differences = rules.surplus_of_call(run, position);
+        (!differences.is_empty()).then_some(Repeat { access, differences })
+    })
+}
+
+/// Whether both have succeeded, and are equal but for the ids in their responses.
+fn are_equal(one: &Call, other: &Call) -> bool {
+    fn words(call: &Call) -> impl Iterator<Item = &str> {
+        call.response.split(|it: char| !it.is_alphanumeric()).filter(|word| !word.contains(char::is_numeric))
+    }
+    (&one.provider, &one.method, &one.path, &one.body) == (&other.provider, &other.method, &other.path, &other.body)
+        && [one, other].iter().all(|call| (200..300).contains(&call.status))
+        && words(one).eq(words(other))
+}
+
+/// Whether a call follows a read that its host makes for the first time since the response, and again later.
+fn is_of_next_poll(all: &[&Access], call: &Access) -> bool {
+    let Some(call_us) = call.late_us else { return false };
+    let reads = || all.iter().filter(|it| it.kind == AccessKind::Read).filter_map(|it| Some((&it.name, it.late_us?)));
+    let began_us = call_us.saturating_sub(ONE_RUN_US);
+    reads().filter(|(_, at_us)| (began_us..=call_us).contains(at_us)).any(|(poll, _)| {
+        let times = || reads().filter(|(name, _)| *name == poll).map(|(_, at_us)| at_us);
+        times().all(|at_us| at_us >= began_us) && times().any(|at_us| at_us > call_us + LONG_REST_US)
+    })
+}
+
+impl Judge<'_> {
+    pub(super) fn scheduled(&mut self, run: &Played) -> Judgement {
+        if run.hit.is_none() && run.struck.is_none() {
+            return Ok(Some(Ruling::bare(Verdict::StepIsMissed)));
+        }
+        match self.hold() {
+            None => self.killed_job(run),
+            Some(hold) if hold.start_of_work.is_none() => self.job_after_request(),
+            Some(_) if self.trial.tried.len() == 1 => self.job_and_peer(run),
+            Some(_) => self.job_and_request(run),
+        }
+    }
+
+    fn job_after_request(&self) -> Judgement {
+        let trace = (self.play)(Conditions::Timers, ONLY_FIRST, self.rest_us)?;
+        let Some(Repeat { differences, .. }) = repeated_call(&trace, &self.rules) else { return Ok(None) };
+        // A schedule that is due anyway makes its call without the request too.
+        let omitted = self.calm(Way::Omitted)?;
+        let caused = self.rules.between(&*self.calm(ONLY_FIRST)?, &omitted);
+        if !caused.iter().any(|it| it.has_place_of(&differences[0]) && it.surplus() >= 2) {
+            return Ok(None);
+        }
+        Ok(Some(Ruling { verdict: Verdict::JobRunsOnce, mismatches: vec![Mismatch { way: ONLY_FIRST, differences }] }))
+    }
+
+    /// Peers that start together may meet in a calm run too. So the yardstick is the run in which one of them begins late.
+    fn job_and_peer(&mut self, run: &Played) -> Judgement {
+        let ruling = self.ruling_on_job(run, &[Way::BeforeWork], Verdict::JobRunsOnce)?;
+        // A text may only say which of them has done the work.
+        Ok(ruling.filter(|ruling| !ruling.mismatches[0].differences.iter().all(Difference::is_of_text)))
+    }
+
+    fn job_and_request(&mut self, run: &Played) -> Judgement {
+        let is_confirmed = |run: &Played| run.of(Part::Tried(1)).all(|rival| rival.answer.is_good());
+        let mut ways = vec![Way::BeforeWork, IN_ORDER, LONG_BEFORE_JOB];
+        if !is_confirmed(run) {
+            ways.push(ONLY_FIRST);
+        } else if !is_confirmed(&*self.calm(IN_ORDER)?) {
+            // A request that was confirmed has not come too late.
+            ways.retain(|way| *way != IN_ORDER);
+        }
+        let Some(mut ruling) = self.ruling_on_job(run, &ways, Verdict::AsIfInTurn)? else { return Ok(None) };
+        // The job has made its calls, and then left the state alone because of a request that may also come after it.
+        let differs_only = |way, in_calls: bool| {
+            let mismatch = ruling.mismatches.iter().find(|it| it.way == way);
+            mismatch.is_some_and(|it| it.differences.iter().all(|it| excess_of(it).is_some() == in_calls))
+        };
+        if differs_only(IN_ORDER, false) && differs_only(Way::BeforeWork, true) {
+            return Ok(None);
+        }
+        ruling.mismatches.truncate(1);
+        Ok(Some(ruling))
+    }
+
+    fn killed_job(&mut self, run: &Played) -> Judgement {
+        let Some(mut ruling) = self.ruling_on_job(run, &[ONLY_FIRST], Verdict::JobIsResumed)? else { return Ok(None) };
+        if ruling.verdict != Verdict::JobIsResumed {
+            return Ok(Some(ruling));
+        }
+        let restarted = (self.play)(Conditions::Restarted, ONLY_FIRST, self.rest_us)?;
+        let mismatch = &mut ruling.mismatches[0];
+        mismatch.drop_places_of(&self.rules.between(&restarted, &*self.calm(ONLY_FIRST)?));
+        if mismatch.only_counts_attempts() {
+            return Ok(None);
+        }
+        if mismatch.differences.iter().all(|it| excess_of(it) == Some(CallExcess::Missing)) {
+            ruling.verdict = Verdict::CallInDoubt;
+        }
+        Ok(Some(ruling))
+    }
+
+    /// The verdict, unless one of these runs explains the trial apart from noise and drift.
+    fn ruling_on_job(&mut self, run: &Played, ways: &[Way], verdict: Verdict) -> Judgement {
+        if matches!(self.best_fit(run, ways)?, Fit::Explains(None)) {
+            return Ok(None);
+        }
+        // With another seed, a hold would miss its step. So only runs without one show noise.
+        let plain: &[Way] = if self.trial.tried.len() == 2 { &[IN_ORDER, LONG_BEFORE_JOB] } else { &[ONLY_FIRST] };
+        for &way in plain {
+            self.learn_values([&*self.calm(way)?, &*(self.play)(Conditions::Varied, way, self.rest_us)?]);
+        }
+        let mut ruling = match self.best_fit(run, ways)? {
+            Fit::Explains(None) => return Ok(None),
+            Fit::Explains(Some(warning)) => warning,
+            Fit::Fails(mismatches) => Ruling { verdict, mismatches },
+        };
+        self.drop_what_drifts(&mut ruling.mismatches)?;
+        let is_explained =
+            ruling.mismatches.iter().any(|it| it.differences.iter().all(Difference::lacks_only_a_repeat));
+        Ok((!is_explained).then_some(ruling))
+    }
+
+    /// Takes what differs between two calm runs for noise, but for their calls: peers may have met in one of them by chance.
+    fn learn_values(&mut self, runs: [&Played; 2]) {
+        let [one, other] = runs.map(|run| Played {
+            heard: run.heard.clone(),
+            readings: run.readings.clone(),
+            calls: if runs[0].calls.len() == runs[1].calls.len() { run.calls.clone() } else { Vec::new() },
+            ..Played::default()
+        });
+        self.rules.learn([&one, &other]);
+    }
+}
+
+/// The words for a finding; none unless its trial is of a job.
+pub(super) fn tell(plan: &Plan, trial: &Trial, run: &Played, ruling: &Ruling) -> Option<Account> {
+    let job = trial.job.as_ref()?;
+    let held = format!("was held before its {}", run.hit.as_ref().map_or("", |hit| &hit.access));
+    let (what, otherwise, pattern) = if let Some(strike) = plan.faults.first() {
+        (
+            format!("ran, and {}; then {} passed", strikes::describe(strike), in_words(HOURS_US)),
+            "without the kill",
+            "a scheduled job is not safe to interrupt. Write the effects of each item and its mark in one transaction, or \
+             claim the item with a lease that runs out, and make each effect safe to repeat",
+        )
+    } else if let Some(rival) = run.of(Part::Tried(1)).next() {
+        (
+            format!("{held}, while {} got {}", rival.line, rival.answer.status),
+            "if that request comes before the job",
+            "a scheduled job acts on what it has read, after a request has changed that. Repeat the condition in the job's \
+             write (UPDATE … WHERE), or lock the rows when it reads them (SELECT … FOR UPDATE)",
+        )
+    } else if ruling.mismatches.iter().any(|mismatch| mismatch.way == ONLY_FIRST) {
+        (
+            "repeated a call that the request had made itself".to_owned(),
+            "from the request alone",
+            "a request does the work, and also leaves it due for a scheduled job. Let only one of them do it, or give the \
+             call an idempotency key",
+        )
+    } else {
+        (
+            format!("{held} until another run of it had come"),
+            "if the two run in turn",
+            "two runs of a scheduled job take the same work. Claim each item in one statement before acting on it (UPDATE … \
+             WHERE … RETURNING, or SELECT … FOR UPDATE SKIP LOCKED), or let only one run at a time",
+        )
+    };
+    let is_finding = matches!(ruling.verdict, Verdict::JobRunsOnce | Verdict::JobIsResumed | Verdict::AsIfInTurn);
+    Some(Account {
+        done: format!("was sent, and {} later a scheduled job of {} {what}", in_words(job.due_us), job.name),
+        otherwise,
+        outcome: None,
+        pattern: is_finding.then(|| pattern.to_owned()),
+    })
+}
