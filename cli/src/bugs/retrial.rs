@@ -4,19 +4,21 @@
 //!
 //! 1. It still has trials of the finding's route, and still sends its rival.
 //! 2. Their calm runs show each value that was wrong, and compare it.
-//! 3. All races of the route have run, or all strikes if the finding is of a strike. None fails, unless that is accepted
-//!    and was found by comparing it with calm runs.
+//! 3. All races of the route have run, or all strikes if the finding is of a strike, or those of its circumstance. None fails,
+//!    unless that is accepted and was found by comparing it with calm runs.
 //! 4. One of them has reached its step, and has judged the property.
 //!
 //! Otherwise the finding is undecided.
 
 use std::collections::BTreeSet;
 
+use dacapo_core::finding::Verdict;
 use dacapo_harness::{
     Plan,
     bugbase::standing::Standing,
     campaign::tally::Tally,
     finding::{Identity, State},
+    plan::TrialOutline,
 };
 use dacapo_properties::Scenario;
 use serde::{Deserialize, Serialize};
@@ -41,7 +43,7 @@ pub(crate) struct FreshTrials {
 struct Entry {
     seed: u64,
     route: String,
-    is_race: bool,
+    group: Group,
 }
 
 /// What today's test can show of one finding.
@@ -58,6 +60,24 @@ pub(crate) struct Retrial {
     pub(crate) obstacle: Option<String>,
 }
 
+/// Only trials of its own group decide a finding.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Group {
+    Races,
+    Failures,
+    Circumstance(Verdict),
+}
+
+impl Group {
+    fn of(trial: &TrialOutline) -> Self {
+        match trial.circumstance() {
+            Some(circumstance) => Self::Circumstance(circumstance.property()),
+            None if trial.kind().is_race() => Self::Races,
+            None => Self::Failures,
+        }
+    }
+}
+
 impl FreshTrials {
     /// Derives them, which takes calm runs of all routes.
     pub(crate) fn of(config: &CampaignConfig, suite: &Suite) -> anyhow::Result<Self> {
@@ -68,7 +88,7 @@ impl FreshTrials {
             let Ok(plan) = config.plan(&*scenario, Seed(seed)) else { continue };
             let trial = plan.trial_outline().unwrap_or_default();
             sent.extend(trial.requests.iter().map(|request| request.route.clone()));
-            entries.push(Entry { seed, is_race: trial.kind().is_race(), route: trial.route });
+            entries.push(Entry { seed, group: Group::of(&trial), route: trial.route });
         }
         Ok(Self { config: config.clone(), scenario, entries, sent })
     }
@@ -76,8 +96,8 @@ impl FreshTrials {
     /// What they can show of the finding of a saved plan.
     pub(crate) fn retrial(&self, saved: &Plan, identity: &Identity) -> anyhow::Result<Retrial> {
         let trial = saved.trial_outline().unwrap_or_default();
-        let (route, is_race) = (&trial.route, trial.kind().is_race());
-        let own = self.entries.iter().filter(|entry| entry.route == *route && entry.is_race == is_race);
+        let (route, group) = (&trial.route, Group::of(&trial));
+        let own = self.entries.iter().filter(|entry| entry.route == *route && entry.group == group);
         let seeds: Vec<u64> = own.map(|entry| entry.seed).collect();
         let is_gone = |route: &&String| !route.is_empty() && !self.sent.contains(*route);
         let obstacle = match [route].into_iter().chain(trial.rival()).find(is_gone) {

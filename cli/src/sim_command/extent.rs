@@ -153,7 +153,9 @@ fn has_strike(config: &CampaignConfig, suite: &Suite) -> anyhow::Result<bool> {
     let scenario = config.subject.scenario()?;
     let seeds = (1..u64::MAX).take_while(|seed| suite.has(*seed));
     let mut plans = seeds.filter_map(|seed| config.plan(&*scenario, Seed(seed)).ok());
-    Ok(plans.any(|plan| plan.trial_outline().is_some_and(|trial| !trial.kind().is_race())))
+    Ok(plans.any(|plan| {
+        plan.trial_outline().is_some_and(|trial| !trial.kind().is_race() && trial.circumstance().is_none())
+    }))
 }
 
 #[cfg(test)]

@@ -62,6 +62,7 @@ mod recorded_test;
 mod regressions;
 mod released;
 mod released_program;
+mod repeated_requests;
 mod saved;
 mod scheduled_jobs;
 mod serve;

@@ -9,7 +9,7 @@ use std::{
 use dacapo_core::{ServiceName, trace::What};
 use dacapo_harness::{
     Harm,
-    plan::{Aim, Piece, Trial, TrialRequest},
+    plan::{Aim, Circumstance, Piece, Trial, TrialRequest},
 };
 use dacapo_picture::words::clipped;
 use tokio::{
@@ -171,6 +171,8 @@ impl Player {
                     }
                     note(Note::Stage(Stage::Idle));
                 }
+                Move::Burst { id, is_in_turn: false } => self.send_at_once(id, Circumstance::BURST).await,
+                Move::Burst { id, is_in_turn: true } => self.send_in_turn(id, Circumstance::BURST).await,
                 Move::Greet(ref service, port) => self.greet(service, port).await,
                 Move::ShareResponse => self.state.borrow_mut().shares_response = true,
                 Move::Aim(Aim::Hold(ref aim)) => hold = Some(aim),
@@ -208,6 +210,24 @@ impl Player {
                     // The supervisor ends this sleep only when it has read them.
                     sleep(Duration::from_millis(1)).await;
                 }
+            }
+        }
+    }
+
+    /// The first copy is the tried request.
+    async fn send_at_once(&self, id: u32, copies: usize) {
+        if copies == 1 {
+            return note(Note::Heard(self.send(Part::Tried(0), id, 0, 0).await));
+        }
+        tokio::join!(Box::pin(self.send_at_once(id, copies - 1)), self.send(Part::Unheard, id, 0, 0));
+    }
+
+    /// Ends at the first copy that gets no response.
+    async fn send_in_turn(&self, id: u32, copies: usize) {
+        note(Note::Heard(self.send(Part::Tried(0), id, 0, 0).await));
+        for _ in 1..copies {
+            if self.send(Part::Unheard, id, 0, 0).await.answer.status == 0 {
+                break;
             }
         }
     }

@@ -1,6 +1,6 @@
 //! What the customers do in a trial or in one of its calm runs, and what they hear.
 
-mod circumstance;
+pub(crate) mod circumstance;
 pub(crate) mod databases;
 mod evidence;
 mod exceptions;
@@ -62,6 +62,11 @@ pub(crate) enum Move {
     Load(u32),
     /// Two at once, the second so many microseconds later.
     Together([(Part, u32); 2], i32),
+    /// Many copies of the tried request.
+    Burst {
+        id: u32,
+        is_in_turn: bool,
+    },
     /// The first, and the second while the first one's step is held; after its response if that step never comes.
     Meet([(Part, u32); 2]),
     /// From here on, the second racer may use the values of the first one's response.

@@ -31,9 +31,11 @@ impl Run<'_> {
         self.record(&self.names[n].clone(), What::Program(InProgram::Warning { property, text }))
     }
 
-    /// Takes the first line of a message of HTTP. A 5xx is usual while programs start, and after a fault.
+    /// Takes the first line of a message of HTTP. A 5xx is usual while programs start, and after a fault. Under a circumstance,
+    /// the trial judges it.
     pub(super) fn look_at_http(&mut self, from: usize, to: usize, line: &str) -> io::Result<()> {
-        if self.has_had_fault || self.origin_ns.is_none() || from == to {
+        let has_circumstance = self.details.trial.as_ref().is_some_and(|trial| trial.circumstance().is_some());
+        if self.has_had_fault || has_circumstance || self.origin_ns.is_none() || from == to {
             return Ok(());
         }
         let line = line.trim_start_matches("HTTP/1.0 ");

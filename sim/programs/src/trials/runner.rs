@@ -142,6 +142,11 @@ impl<S: Scenario> TrialRunner<S> {
         let played = &run.played;
         let story = match &run.ending {
             Some(Ending::Done) => self.calm_runs().and_then(|runs| judge::judge(&runs, plan, trial, played)),
+            Some(ending) if trial.circumstance().is_some() => {
+                let Some(how) = exit_in(ending) else { return (Vec::new(), None) };
+                let how = masked(&how, &trial.secrets);
+                self.calm_runs().map(|runs| judge::after_exit(&runs, plan, trial, played, &how))
+            }
             Some(ending @ (Ending::DoesNotRestart(how) | Ending::Panicked(_, how))) => {
                 // A program that panics before anything was asked of it does not start either.
                 let is_unasked = played.steps.values().all(|steps| steps.first().copied() < played.struck);
@@ -186,5 +191,15 @@ impl<S: Scenario> TrialRunner<S> {
             sometimes: Vec::new(),
         };
         (judge::checked_properties(trial, played).map(judged).collect(), found)
+    }
+}
+
+/// How a program has ended, if that has ended the run.
+fn exit_in(ending: &Ending) -> Option<String> {
+    match ending {
+        Ending::Panicked(host, how) => Some(format!("{host}: {how}")),
+        Ending::Exited(exit) => Some(format!("{} ended by itself with code {}: {}", exit.host, exit.code, exit.said)),
+        Ending::DoesNotRestart(how) => Some(how.clone()),
+        _ => None,
     }
 }

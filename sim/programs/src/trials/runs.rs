@@ -11,7 +11,7 @@ use dacapo_core::digest::digest_of;
 use dacapo_harness::{
     Plan,
     finding::Place,
-    plan::Trial,
+    plan::{Circumstance, Trial},
     secrets::{masked, without},
 };
 
@@ -175,6 +175,7 @@ impl Runs {
     /// Adds the calm confirmation to the script of a plan that tries one request. The judge reports it if that run fails.
     pub(crate) fn expect_confirmation(&self, plan: &ParsedPlan, script: &mut Script) {
         if let Some(trial) = plan.trial().filter(|trial| trial.revision > 0 && trial.tried.len() == 1)
+            && trial.circumstance() != Some(&Circumstance::Burst)
             && let Ok(calm) = self.play_in_turn(plan, trial)
             && let Some(heard) = calm.of(Part::Tried(0)).next()
         {

@@ -6,9 +6,13 @@
 //! * Such a trial tries one request, so it has the snapshots and calm runs of that request's strikes.
 //! * The number of trials grows with routes or with hosts, and never with their product. Their seeds follow all others.
 //! * Before a difference counts, its calm run is made again with another seed and clock, and what then differs is noise.
-//! * A finding fails only a strict campaign.
+//! * A finding fails only a strict campaign. So does a program that ends only under a circumstance.
 
+mod burst;
 mod hours;
+mod intent;
+mod reads_first;
+mod sent_again;
 
 use dacapo_harness::{
     Fault, Plan,
@@ -24,7 +28,7 @@ use super::{
 use crate::script::Played;
 
 /// In the order of their seeds.
-const ALL: &[&dyn Rule] = &[&hours::HoursPass];
+const ALL: &[&dyn Rule] = &[&sent_again::SentAgain, &reads_first::ReadsFirst, &burst::Burst, &hours::HoursPass];
 
 /// One kind of circumstance.
 pub(super) trait Rule {
@@ -79,9 +83,9 @@ pub(super) fn choose(ground: &Ground<'_>) -> Vec<Proposal> {
 /// None unless the trial has a circumstance.
 pub(super) fn rule_of(trial: &Trial) -> Option<&'static dyn Rule> {
     match trial.circumstance()? {
-        Circumstance::SentAgain => None,
-        Circumstance::ReadsFirst => None,
-        Circumstance::Burst => None,
+        Circumstance::SentAgain => Some(&sent_again::SentAgain),
+        Circumstance::ReadsFirst => Some(&reads_first::ReadsFirst),
+        Circumstance::Burst => Some(&burst::Burst),
         Circumstance::Restart { .. } => None,
         Circumstance::Away { .. } => None,
         Circumstance::HoursPass { .. } => Some(&hours::HoursPass),

@@ -199,7 +199,7 @@ fn path_of(call: &Call) -> &str {
 }
 
 /// Such as `POST /v1/charges/{id}/refund`.
-fn route_of(call: &Call) -> String {
+pub(in crate::trials) fn route_of(call: &Call) -> String {
     let mut segments = Vec::new();
     for segment in path_of(call).split('/') {
         let is_version = segment.strip_prefix('v').is_some_and(|rest| rest.len() <= 2 && is_number(rest));
@@ -233,7 +233,7 @@ fn body_in_words(call: &Node) -> String {
 }
 
 /// The values in the provider's response that it has made up: tokens, long numbers, and numbers with a hint.
-fn issued_by(call: &Call, rules: &Rules) -> Vec<(FieldPath, String)> {
+pub(in crate::trials) fn issued_by(call: &Call, rules: &Rules) -> Vec<(FieldPath, String)> {
     let mut response = match serde_json::from_str(&call.response) {
         Ok(json) => Node::of_json(&json),
         Err(_) => Node::of_text(&call.response),

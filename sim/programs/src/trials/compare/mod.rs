@@ -16,7 +16,7 @@
 //!
 //! A trial of revision 0 is compared by its responses alone, and names its noise in an older form (`released`).
 
-mod calls;
+pub(super) mod calls;
 mod diff;
 mod difference;
 mod identifiers;

@@ -63,7 +63,7 @@ use dacapo_core::{
 };
 use dacapo_harness::{
     Harm, Plan,
-    plan::{Aim, Hold, Trial},
+    plan::{Aim, Circumstance, Hold, Trial},
 };
 
 pub(crate) use self::verdict::checked_properties;
@@ -196,6 +196,13 @@ pub(crate) fn after_power_cut(plan: &Plan, trial: &Trial, run: &Played, is_at_st
         .then(|| story::of(plan, trial, run, &Ruling::bare(verdict), &BTreeSet::new()).ending(how))
 }
 
+/// The finding for a run of a circumstance in which a program ends. None if its calm run fails too.
+pub(crate) fn after_exit(runs: &Runs, plan: &ParsedPlan, trial: &Trial, run: &Played, how: &str) -> Option<Story> {
+    let ruling = Ruling::bare(trial.circumstance()?.property());
+    runs.play_in_turn(plan, trial).ok()?;
+    Some(story::of(plan, trial, run, &ruling, &BTreeSet::new()).without_outcome().ending(how))
+}
+
 /// The defaults of many stores lose the last moments before a power cut, and would fail every request.
 fn excuses_power_cut(plan: &Plan, trial: &Trial) -> bool {
     !trial.demands_durability && plan.faults.iter().any(|fault| matches!(fault.what, Harm::PowerCut { .. }))
@@ -205,6 +212,11 @@ impl Ruling {
     /// One that rests on no comparison.
     pub(super) const fn bare(verdict: Verdict) -> Self {
         Self { verdict, mismatches: Vec::new() }
+    }
+
+    /// One that rests on one calm run.
+    pub(super) fn of(verdict: Verdict, mismatch: Mismatch) -> Self {
+        Self { mismatches: vec![mismatch], ..Self::bare(verdict) }
     }
 
     /// Digests of which equal findings share one. Only violations are told apart by their places.
@@ -282,7 +294,10 @@ impl Judge<'_> {
     /// A saved trial would pass in vain once its route or its password has changed.
     fn check_that_it_tests(&self, run: &Played) -> Result<(), String> {
         let is_own = |it: &&Heard| matches!(it.part, Part::Tried(_) | Part::Retry) && it.id == self.trial.tried[0];
-        if run.heard.iter().filter(is_own).any(|it| it.answer.is_good()) {
+        // A burst also tries refusals.
+        if self.trial.circumstance() == Some(&Circumstance::Burst)
+            || run.heard.iter().filter(is_own).any(|it| it.answer.is_good())
+        {
             return Ok(());
         }
         let calm = self.calm(self.carried_out())?;

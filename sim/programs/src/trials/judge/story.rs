@@ -57,6 +57,8 @@ pub(super) fn of(plan: &Plan, trial: &Trial, run: &Played, ruling: &Ruling, give
     };
     let mut summary = Vec::new();
     let mut story = Vec::from_iter(tried.first().map(|heard| LineKind::Request.line(with_body(heard))));
+    // A program may end before the response.
+    story.extend((story.is_empty() && account.is_some()).then(|| LineKind::Request.line(&trial.route)));
     story.push(LineKind::Sentence.line(done.long));
     story.push(LineKind::DifferencesHeading.line("What followed fits no calm run:"));
     let mut operations: Vec<u64> = tried.iter().map(|heard| heard.operation).collect();
@@ -110,6 +112,16 @@ pub(super) fn of(plan: &Plan, trial: &Trial, run: &Played, ruling: &Ruling, give
 }
 
 impl Story {
+    /// With only what was done.
+    pub(super) fn without_outcome(mut self) -> Self {
+        let Finding { summary, story, .. } = &mut self.finding;
+        if let Some(outcome) = story.iter().find(|line| line.kind == LineKind::Difference) {
+            summary.truncate(summary.trim_end_matches(&outcome.text).len());
+        }
+        story.retain(|line| !matches!(line.kind, LineKind::Difference | LineKind::Pattern));
+        self
+    }
+
     /// With how long the work was given, if that has mended it, or if a job may be stuck.
     pub(super) fn after_wait(mut self, trial: &Trial, waited_us: u64) -> Self {
         let (finding, waited) = (&mut self.finding, in_words(waited_us));

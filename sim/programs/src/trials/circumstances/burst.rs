@@ -1,0 +1,111 @@
+//! A request comes 50 times at once, and the service must work again afterwards.
+//!
+//! Each route gets one burst, reads too, and another if the test also has a refusal of it: errors are where connections leak.
+//! What the copies get and what they change is not judged, so a service may shed load.
+//!
+//! It is a finding if a read or one more copy then gets a 5xx or no response, also after ten minutes, and does not after a single
+//! request. A change that alone gets a 5xx other than 500 may have met a quota. The same requests in turn tell a leak from a deadlock.
+
+use std::collections::BTreeSet;
+
+use dacapo_core::finding::Verdict;
+use dacapo_harness::plan::{Circumstance, Trial};
+
+use super::{Account, Ground, Proposal, Rule};
+use crate::{
+    script::{
+        Answer, Heard, Part, Played, Way,
+        circumstance::{BURST_IN_TURN, WITHOUT_BURST},
+    },
+    trials::judge::{Conditions, Judge, Judgement, Mismatch, Ruling},
+};
+
+/// Within this rest, a single worker serves a burst of requests that take ten seconds each.
+const RECOVERY_US: u64 = 600_000_000;
+
+/// So many reads show whether the service still works.
+const LOOK_MAX: usize = 2;
+
+const LEAK: &str = "leak. As many requests in turn do the same, so each keeps something, such as a connection of a pool. \
+    Give it back on every path, also after a refusal or an error";
+const DEADLOCK: &str = "pool deadlock. As many requests in turn do no harm, so they wait for each other, as when each holds \
+    a connection and needs a second. Use one for the whole request, and give every wait a timeout";
+const DAMAGE: &str = "lasting damage by load. As many requests in turn do no harm. Give connections back also when a request \
+    fails or times out, and guard what the requests share";
+
+pub(super) struct Burst;
+
+impl Rule for Burst {
+    fn choose(&self, Ground { learned, surveys, .. }: &Ground<'_>) -> Vec<Proposal> {
+        let tested: Vec<&Trial> = surveys.iter().map(|it| &it.trial).filter(|it| it.untested.is_none()).collect();
+        let (mut seen, mut proposals) = (BTreeSet::new(), Vec::new());
+        let targets = tested.iter().map(|trial| (*trial, trial.tried[0]));
+        let others = tested.iter().flat_map(|trial| trial.after.iter().chain(&trial.before).map(|id| (*trial, *id)));
+        for (trial, id) in targets.chain(others) {
+            let (step, request) = (learned.step(id), learned.request(id));
+            // A burst compares no effect, so it must not make a route count as tested.
+            let is_eligible = request.is_read || tested.iter().any(|it| it.route == step.route);
+            let is_served = (200..500).contains(&step.status) && !Answer::is_detour(step.status);
+            let is_own = !learned.providers.contains(&request.service);
+            if is_eligible && is_served && is_own && seen.insert((&step.route, step.status >= 400)) {
+                proposals.push(Proposal::of(ending_at(trial, id, &step.route), Circumstance::Burst));
+            }
+        }
+        proposals
+    }
+
+    fn judge(&self, judge: &Judge<'_>, run: &Played) -> Judgement {
+        if failures(run).is_empty() {
+            return Ok(None);
+        }
+        let mismatch = |run: &Played, way| {
+            let (calm, mut differences) = (judge.calm(way)?, Vec::new());
+            for own in failures(run) {
+                if let Some(other) = calm.of(own.part).find(|it| it.id == own.id && !it.answer.has_failed()) {
+                    differences.extend(judge.rules.between_responses([run, &calm], [own, other]));
+                }
+            }
+            Ok::<_, String>((!differences.is_empty()).then_some(Mismatch { way, differences }))
+        };
+        let Some(with_single) = mismatch(run, WITHOUT_BURST)? else { return Ok(None) };
+        let late = (judge.play)(Conditions::OfTrial, Way::AsTried, RECOVERY_US)?;
+        if mismatch(&late, WITHOUT_BURST)?.is_none() {
+            return Ok(None);
+        }
+        // A leak may also end the program.
+        let nearest = mismatch(run, BURST_IN_TURN).ok().flatten().unwrap_or(with_single);
+        Ok(Some(Ruling::of(Verdict::RecoversFromBurst, nearest)))
+    }
+
+    fn tell(&self, _: &Trial, run: &Played, ruling: &Ruling) -> Account {
+        let hangs = failures(run).iter().any(|heard| heard.answer.body == Answer::TOO_LATE);
+        let (otherwise, pattern) = match ruling.nearest().map(|mismatch| mismatch.way) {
+            Some(BURST_IN_TURN) => ("if they come in turn", if hangs { DEADLOCK } else { DAMAGE }),
+            _ => ("if it comes once", LEAK),
+        };
+        Account {
+            done: format!("was sent {} times at once", Circumstance::BURST),
+            otherwise,
+            outcome: Some(format!("the service has not recovered after {} minutes", RECOVERY_US / 60_000_000)),
+            pattern: Some(pattern.to_owned()),
+        }
+    }
+}
+
+/// The trial that tries any request of another, and sends no later change.
+fn ending_at(whole: &Trial, id: u32, route: &str) -> Trial {
+    let mut trial = whole.clone();
+    let in_order = whole.before.iter().chain(&whole.tried).chain(&whole.after);
+    trial.before = in_order.copied().take_while(|other| *other != id).collect();
+    (trial.tried, trial.after, trial.route) = (vec![id], Vec::new(), route.to_owned());
+    trial.look.retain(|read| *read != id && id >= whole.tried[0]);
+    trial.look.truncate(LOOK_MAX);
+    trial.tidy();
+    trial
+}
+
+/// The requests after the burst that have failed.
+fn failures(run: &Played) -> Vec<&Heard> {
+    let has_failed = |it: &&Heard| if it.is_read { it.answer.has_failed() } else { it.answer.is_unhandled() };
+    run.heard.iter().filter(|heard| heard.part >= Part::Look).filter(has_failed).collect()
+}

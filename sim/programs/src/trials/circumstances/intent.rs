@@ -1,0 +1,126 @@
+//! How a request says that its copy means the same, and nothing new.
+
+use dacapo_harness::plan::{Piece, Trial, TrialRequest};
+
+use crate::{
+    observe::protocols::web::idempotency_key,
+    script::request::{fields_with_uploads, fixed_ids, is_hint, path, plain, without_flows},
+};
+
+/// A UUID may as well name an author or a device. It names the request's own object if the name of its field has no other words
+/// than these and those of the route's last segment.
+const OWN_WORDS: [&str; 16] = [
+    "id",
+    "uid",
+    "uuid",
+    "guid",
+    "key",
+    "client",
+    "local",
+    "request",
+    "operation",
+    "mutation",
+    "transaction",
+    "submission",
+    "nonce",
+    "data",
+    "input",
+    "variables",
+];
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Intent {
+    /// An idempotency key.
+    Key,
+    /// A UUID that the client has made for it.
+    Uuid,
+    /// It names an object. That is an intent only if it pays for the object.
+    Object,
+}
+
+impl Intent {
+    /// That of the tried request.
+    pub(super) fn of(trial: &Trial) -> Option<Self> {
+        let request = trial.request(trial.tried[0])?;
+        let (message, body) = (without_flows(request), plain(&request.body));
+        if idempotency_key(&message, &body).is_some_and(|key| !key.is_empty()) {
+            return Some(Self::Key);
+        }
+        let fields = fields_with_uploads(&message);
+        let own = fields.iter().filter(|(name, _)| is_own_field(name, &request.route)).map(|(_, value)| &**value);
+        let mut own = own.chain(path(&message).rsplit('/').next().filter(|_| request.method == "PUT"));
+        if own.any(|value| is_uuid(value) && !is_known_before(trial, value)) {
+            return Some(Self::Uuid);
+        }
+        let names_object = request.route.contains('{')
+            || request.path.iter().chain(&request.body).any(|piece| matches!(piece, Piece::Flow { .. }))
+            || !fixed_ids(request).is_empty()
+            || fields.iter().any(|(name, _)| is_hint(name));
+        names_object.then_some(Self::Object)
+    }
+}
+
+/// Whether it is a POST that sends nothing but ids and values of earlier responses, as a button does.
+pub(super) fn is_button(request: &TrialRequest) -> bool {
+    let fields = fields_with_uploads(&without_flows(request));
+    request.method == "POST" && fields.iter().all(|(name, value)| is_hint(name) || value == "null")
+}
+
+/// `draft.id` and `draftId` are of `POST /drafts`, and `author.id` is not.
+fn is_own_field(path: &str, route: &str) -> bool {
+    let subject = route.rsplit('/').find(|it| !it.is_empty() && !it.starts_with('{')).unwrap_or_default();
+    let (subject, mut spaced) = (subject.to_lowercase(), String::new());
+    let is_index = |name: &&str| name.starts_with(char::is_numeric);
+    // The items of a batch are its own objects, whatever their list is called.
+    for name in path.rsplit('.').take_while(|name| !is_index(name)) {
+        for sign in name.chars().chain([' ']) {
+            spaced.extend((sign.is_uppercase() && spaced.ends_with(char::is_lowercase)).then_some(' '));
+            spaced.push(sign);
+        }
+    }
+    let spaced = spaced.to_lowercase();
+    let mut words = spaced.split(|sign: char| !sign.is_alphanumeric()).filter(|word| !word.is_empty());
+    !spaced.is_empty() && words.all(|word| OWN_WORDS.contains(&word) || subject.contains(word.trim_end_matches('y')))
+}
+
+fn is_uuid(text: &str) -> bool {
+    let groups: Vec<usize> = text.split('-').map(str::len).collect();
+    matches!(groups[..], [8, 4, 4, 4, 12] | [32]) && text.chars().all(|sign| sign == '-' || sign.is_ascii_hexdigit())
+}
+
+/// Whether an earlier change or a fixture has it, so that it refers to something.
+fn is_known_before(trial: &Trial, uuid: &str) -> bool {
+    let mut earlier = trial.before.iter().filter_map(|id| trial.request(*id)).filter(|request| !request.is_read);
+    let fixtures = serde_json::to_string(&trial.tables).expect("rows are JSON");
+    earlier.any(|request| plain(&request.path).contains(uuid) || plain(&request.body).contains(uuid))
+        || fixtures.contains(uuid)
+        || fixtures.contains(&uuid.replace('-', ""))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::trials::compare::tests::trial;
+
+    #[test]
+    fn a_uuid_is_an_intent_only_if_it_is_new_and_of_the_requests_own_object() {
+        for (earlier, body, is_intent) in [
+            ("", r#"{"id":"U"}"#, true),
+            ("", r#"{"entryID":"U"}"#, true),
+            ("", r#"{"entry":{"client_uuid":"U"}}"#, true),
+            ("", r#"{"batch":[{"id":"U"}]}"#, true),
+            ("", r#"{"tags":["U"]}"#, false),
+            ("", r#"{"author":{"id":"U"}}"#, false),
+            ("", r#"{"device_id":"U"}"#, false),
+            ("", r#"{"id":"7"}"#, false),
+            (r#"{"id":"U"}"#, r#"{"id":"U"}"#, false),
+        ] {
+            let mut trial = trial(&["POST /users", "POST /entries"]);
+            (trial.before, trial.tried) = (vec![1], vec![2]);
+            for (request, body) in trial.requests.iter_mut().zip([earlier, body]) {
+                request.body = vec![Piece::Text(body.replace('U', "3f2b8c1e-9d4a-4e7b-8a61-5c0d2e9f7b13"))];
+            }
+            assert_eq!(Intent::of(&trial) == Some(Intent::Uuid), is_intent, "{body}");
+        }
+    }
+}

@@ -1,0 +1,109 @@
+//! The test's reads come before a change too, so that caches are full. Each target that a read can precede gets one trial.
+//!
+//! A value of a later read is *stale* if all of this holds:
+//!
+//! * It differs from the calm run, in which the change shows there. So a count of views is not stale.
+//! * It is what the early read has got, and what a run has that reads early and omits the change. So a read may use something up.
+//! * No row has it. So a read may store what it shows, as when the first view of an invoice fixes its address.
+//!
+//! It is a finding if the value is the same after two minutes and one more read. Otherwise it only warns.
+
+use dacapo_core::finding::Verdict;
+use dacapo_harness::plan::{Circumstance, Trial};
+
+use super::{Account, Ground, Proposal, Rule};
+use crate::{
+    script::{
+        Heard, LONG_REST_US, Part, Played, Way,
+        circumstance::{READS_ONLY, READS_TWICE, early_reads},
+    },
+    trials::{
+        compare::{Change, Difference, Origin},
+        judge::{Conditions, Judge, Judgement, Mismatch, ONLY_FIRST, Ruling, weight::table_of},
+    },
+};
+
+const PATTERN: &str = "stale cache. The earlier read has filled a cache, and this change leaves it as it is. \
+    After the commit, delete every entry that the change affects, also those of lists";
+
+pub(super) struct ReadsFirst;
+
+impl Rule for ReadsFirst {
+    fn choose(&self, ground: &Ground<'_>) -> Vec<Proposal> {
+        let trials = ground.surveys.iter().map(|survey| &survey.trial);
+        let trials = trials.filter(|trial| trial.untested.is_none() && !early_reads(trial).is_empty());
+        trials.map(|trial| Proposal::of(trial.clone(), Circumstance::ReadsFirst)).collect()
+    }
+
+    fn judge(&self, judge: &Judge<'_>, run: &Played) -> Judgement {
+        let calm = judge.calm(ONLY_FIRST)?;
+        let all = judge.rules.between(run, &calm);
+        let mut stale: Vec<Suspect<'_>> = all.iter().filter_map(|it| Suspect::of(judge, run, it)).collect();
+        stale.retain(|it| it.is_as_early(run) && !all.iter().any(|row| has_value_of(row, it.difference)));
+        if stale.is_empty() {
+            return Ok(None);
+        }
+        let (omitted, reads_only) = (judge.calm(Way::Omitted)?, judge.calm(READS_ONLY)?);
+        stale.retain(|it| !it.is_equal_in([&calm, &omitted]) && it.is_equal_in([run, &reads_only]));
+        if stale.is_empty() {
+            return Ok(None);
+        }
+        let late = (judge.play)(Conditions::Calm, READS_TWICE, LONG_REST_US)?;
+        let (lasting, passing): (Vec<_>, Vec<_>) = stale.into_iter().partition(|it| it.is_equal_in([run, &late]));
+        let (verdict, told) =
+            if lasting.is_empty() { (Verdict::MendsLate, passing) } else { (Verdict::ReadsAreFresh, lasting) };
+        let differences = told.iter().map(|it| it.difference.clone()).collect();
+        Ok(Some(Ruling::of(verdict, Mismatch { way: ONLY_FIRST, differences })))
+    }
+
+    fn tell(&self, _: &Trial, _: &Played, ruling: &Ruling) -> Account {
+        let state = if ruling.verdict == Verdict::MendsLate { "fresh" } else { "still stale" };
+        Account {
+            done: "was sent after the test's reads".to_owned(),
+            otherwise: "without the earlier read",
+            outcome: Some(format!("the read is {state} after 2 minutes")),
+            pattern: Some(PATTERN.to_owned()),
+        }
+    }
+}
+
+/// A value of a read that differs from the calm run.
+struct Suspect<'a> {
+    judge: &'a Judge<'a>,
+    read: &'a Heard,
+    difference: &'a Difference,
+}
+
+impl<'a> Suspect<'a> {
+    fn of(judge: &'a Judge<'a>, run: &'a Played, difference: &'a Difference) -> Option<Self> {
+        let Origin::Response { operation, is_read: true, .. } = difference.origin else { return None };
+        Some(Self { judge, difference, read: run.heard.iter().find(|heard| heard.operation == operation)? })
+    }
+
+    /// An early page may also have a message that it shows once, so only its status counts.
+    fn is_as_early(&self, run: &Played) -> bool {
+        let mut early = run.of(Part::Unheard).filter(|early| early.line == self.read.line);
+        early.any(|it| it.answer.is_page() && self.read.answer.is_page() || self.is_equal([run, run], [self.read, it]))
+    }
+
+    fn is_equal_in(&self, runs: [&Played; 2]) -> bool {
+        let [one, other] = runs.map(|run| run.of(self.read.part).find(|heard| heard.id == self.read.id));
+        one.zip(other).is_some_and(|(one, other)| self.is_equal(runs, [one, other]))
+    }
+
+    fn is_equal(&self, runs: [&Played; 2], responses: [&Heard; 2]) -> bool {
+        let (path, differences) = (&self.difference.path, self.judge.rules.between_responses(runs, responses));
+        responses[0].answer.status == responses[1].answer.status
+            && !differences.iter().any(|other| path.starts_with(&other.path))
+    }
+}
+
+/// Whether a row differs from the calm run as a response does.
+fn has_value_of(row: &Difference, response: &Difference) -> bool {
+    match (table_of(row), &row.change, &response.change) {
+        (Some(_), Change::Value { here, calm, .. }, Change::Line { here: line, calm: calm_line }) => {
+            line.contains(here.trim_matches('"')) && calm_line.contains(calm.trim_matches('"'))
+        }
+        (table, in_row, in_response) => table.is_some() && in_row == in_response,
+    }
+}

@@ -1,0 +1,244 @@
+//! A change is sent again after its response, as by a second click or a client that has missed the response.
+//!
+//! A copy may mean something new, such as a second comment. So only requests that name their [`Intent`] are tried, once for each
+//! route. The effect of the copy is compared with that of the first request, and these are findings:
+//!
+//! | intent | the copy |
+//! |---|---|
+//! | an idempotency key | repeats a call, a change that a read shows, or all changes of rows |
+//! | a UUID of the client's | repeats a payment, adds again to what a read shows, or adds to all the same tables |
+//! | an object that the first request has *settled* | repeats a payment, or books the object's price again where a read shows it |
+//!
+//! A request settles an object if it changes a value that its copy leaves alone, such as a status. It does not if the object keeps
+//! count of both, or has a total with room for both: those are instalments. A repeated mail only warns.
+//!
+//! A call is a payment if it has an amount and the application keeps its receipt, or if its path has a hint.
+
+use std::collections::BTreeSet;
+
+use dacapo_core::finding::Verdict;
+use dacapo_harness::plan::{Circumstance, Trial};
+use serde_json::Value;
+
+use super::{
+    Account, Ground, Proposal, Rule,
+    intent::{Intent, is_button},
+};
+use crate::{
+    observe::protocols::http::Message,
+    script::{
+        Call, Part, Played, Resource, Role, Table, Way,
+        request::{ends_like_id, fields},
+    },
+    trials::{
+        compare::{
+            CallExcess, Change, Difference, Origin,
+            calls::{issued_by, route_of},
+        },
+        judge::{
+            Judge, Judgement, Mismatch, ONLY_FIRST, Ruling,
+            weight::{is_of_response, table_of},
+        },
+    },
+};
+
+/// A call moves money if the last segment of its path is one of these, or its plural.
+const PAYMENT_HINTS: [&str; 7] = ["charge", "pay", "payment", "capture", "refund", "transfer", "payout"];
+
+/// Smaller numbers are mostly flags and ids, and larger ones times and telephone numbers.
+const AMOUNTS: std::ops::Range<f64> = 5.0..1e8;
+
+const IGNORED_KEY: &str = "ignored idempotency key. Store the key under a unique index, in the transaction of the effect, \
+    and answer a repeat with the first response";
+const STORED_AGAIN: &str = "resent request. The client's UUID shows that both are one. Put a unique index on it, and answer \
+    a repeat with the object that exists";
+const PAID_AGAIN: &str = "double submit. Nothing checks that the object is paid already. Check that first, and give any call \
+    an idempotency key that is made of the object's id";
+
+pub(super) struct SentAgain;
+
+impl Rule for SentAgain {
+    fn choose(&self, ground: &Ground<'_>) -> Vec<Proposal> {
+        let (mut routes, mut proposals) = (BTreeSet::new(), Vec::new());
+        for survey in ground.surveys.iter().filter(|survey| survey.trial.untested.is_none()) {
+            let trial = &survey.trial;
+            let calls = survey.footprint.writes().iter().any(|it| matches!(it, Resource::Provider(_)));
+            let may_pay = calls || is_button(ground.learned.request(trial.tried[0]));
+            let has_intent = Intent::of(trial).is_some_and(|intent| intent != Intent::Object || may_pay);
+            if has_intent && routes.insert((&trial.route, calls)) {
+                proposals.push(Proposal::of(trial.clone(), Circumstance::SentAgain));
+            }
+        }
+        proposals
+    }
+
+    fn judge(&self, judge: &Judge<'_>, run: &Played) -> Judgement {
+        let once = judge.calm(ONLY_FIRST)?;
+        let all = judge.rules.between(run, &once);
+        let Some(intent) = Intent::of(judge.trial).filter(|_| !all.is_empty()) else { return Ok(None) };
+        let first = judge.rules.between(&once, &*judge.calm(Way::Omitted)?);
+        let effects =
+            Effects { judge, once: &once, twice: run, first: state(judge, &first), second: state(judge, &all) };
+        let calls: Vec<_> = all.iter().filter_map(|it| Some((it, effects.repeated_call(it)?))).collect();
+        let payment = calls.iter().map(|(_, call)| *call).find(|call| effects.is_payment(call));
+        let is_twice = match intent {
+            Intent::Key => payment.is_some() || effects.repeats(|_| true) || calls.iter().any(|it| !is_mail(it.1)),
+            Intent::Uuid => payment.is_some() || effects.repeats(is_addition),
+            Intent::Object if !effects.settles(payment) => return Ok(None),
+            Intent::Object => payment.is_some() || effects.books_price_again(),
+        };
+        let calls = calls.iter().filter(|(_, call)| is_twice || is_mail(call)).map(|(difference, _)| *difference);
+        let differences: Vec<_> = calls.chain(effects.second.iter().copied().filter(|_| is_twice)).cloned().collect();
+        let verdict = if is_twice { Verdict::AgainAsOnce } else { Verdict::MailedAgain };
+        Ok((!differences.is_empty()).then(|| Ruling::of(verdict, Mismatch { way: ONLY_FIRST, differences })))
+    }
+
+    fn tell(&self, trial: &Trial, _: &Played, ruling: &Ruling) -> Account {
+        let (how, pattern) = match Intent::of(trial) {
+            Some(Intent::Key) => ("with the same idempotency key", IGNORED_KEY),
+            Some(Intent::Uuid) => ("with the same UUID", STORED_AGAIN),
+            _ => ("for the same object", PAID_AGAIN),
+        };
+        Account {
+            done: format!("was sent again after its response, {how}"),
+            otherwise: "if it is sent once",
+            outcome: None,
+            pattern: (ruling.verdict == Verdict::AgainAsOnce).then(|| pattern.to_owned()),
+        }
+    }
+}
+
+/// What the first request and its copy have each changed in reads and rows.
+struct Effects<'a> {
+    judge: &'a Judge<'a>,
+    once: &'a Played,
+    twice: &'a Played,
+    first: Vec<&'a Difference>,
+    second: Vec<&'a Difference>,
+}
+
+impl Effects<'_> {
+    /// The call behind a difference, if both requests have made it.
+    fn repeated_call(&self, difference: &Difference) -> Option<&Call> {
+        let Origin::Call { excess: CallExcess::Extra, route, .. } = &difference.origin else { return None };
+        let made_in =
+            |part| self.twice.calls.iter().find(|it| it.request.0 == part && it.status < 400 && route_of(it) == *route);
+        made_in(Part::Unheard).and(made_in(Part::Tried(0)))
+    }
+
+    fn is_payment(&self, call: &Call) -> bool {
+        let route = route_of(call).to_lowercase();
+        let segment = route.rsplit('/').find(|it| !matches!(*it, "" | "{id}")).unwrap_or_default();
+        let is_stored = |receipt: &str| {
+            let tables = self.once.readings.iter().flat_map(|reading| &reading.tables);
+            tables.flat_map(|table| table.added.iter().flatten()).any(|value| value.as_str() == Some(receipt))
+        };
+        let keeps_receipt = issued_by(call, &self.judge.rules).iter().any(|(_, receipt)| is_stored(receipt));
+        PAYMENT_HINTS.contains(&segment.trim_end_matches('s'))
+            || keeps_receipt && !amounts_of(call).is_empty() && !is_mail(call)
+    }
+
+    /// Whether the copy has changed the same again. Some rows alone may be a log of attempts.
+    fn repeats(&self, counts: fn(&Difference) -> bool) -> bool {
+        let is_repeated = |one: &&Difference| self.second.iter().any(|other| counts(other) && is_alike(one, other));
+        let (reads, mut rows): (Vec<&Difference>, Vec<_>) = self.first.iter().partition(|it| is_of_response(it));
+        rows.retain(|it| counts(it));
+        reads.iter().any(is_repeated) || !rows.is_empty() && rows.iter().all(is_repeated)
+    }
+
+    /// The values that only the first request has changed.
+    fn settled(&self) -> impl Iterator<Item = &Difference> {
+        let values = self.first.iter().copied().filter(|it| !is_addition(it) || self.second.is_empty());
+        values.filter(|one| !self.second.iter().any(|other| is_alike(one, other)))
+    }
+
+    fn settles(&self, payment: Option<&Call>) -> bool {
+        let is_of_object = |one: &Difference| self.settled().any(|other| source(one) == source(other));
+        // A count that the first request has brought to zero is what was due.
+        let keeps_count = self.second.iter().any(|it| is_of_object(it) && numbers(it).is_some_and(|it| it[1] != 0.0));
+        let amount = payment.and_then(|call| amounts_of(call).into_iter().reduce(f64::max));
+        let has_room = amount.is_some_and(|amount| self.prices().iter().any(|total| *total >= 2.0 * amount));
+        let is_instalment = keeps_count || has_room && self.second.iter().any(|it| is_addition(it));
+        self.settled().next().is_some() && !is_instalment
+    }
+
+    /// The amounts in the rows that were settled.
+    fn prices(&self) -> Vec<f64> {
+        self.settled().flat_map(|difference| amounts_in_row(self.once, difference)).collect()
+    }
+
+    fn books_price_again(&self) -> bool {
+        let (trial, prices) = (self.judge.trial, self.prices());
+        let is_price = |amount: f64| prices.iter().any(|price| (price - amount.abs()).abs() < 0.005);
+        let moves_by_price = |it: &Difference| numbers(it).is_some_and(|[twice, once]| is_price(twice - once));
+        // A new row alone may be a version in the object's history, so a sum has to move.
+        trial.request(trial.tried[0]).is_some_and(is_button)
+            && self.second.iter().any(|it| is_of_response(it) && moves_by_price(it))
+    }
+}
+
+/// The differences of the look, without bookkeeping.
+fn state<'a>(judge: &Judge<'_>, all: &'a [Difference]) -> Vec<&'a Difference> {
+    let is_state = |it: &&Difference| table_of(it).is_none_or(|table| judge.trial.state_tables.contains(table));
+    all.iter().filter(|it| it.part == Part::Look).filter(is_state).collect()
+}
+
+/// Its read, table or route of a provider.
+fn source(difference: &Difference) -> &str {
+    let (Origin::Response { line: name, .. } | Origin::Table { name, .. } | Origin::Call { route: name, .. }) =
+        &difference.origin;
+    name
+}
+
+/// Whether both change the same value, or add to the same list, page or table.
+fn is_alike(one: &Difference, other: &Difference) -> bool {
+    let add_rows = table_of(one).is_some() && is_addition(one) && is_addition(other);
+    source(one) == source(other) && (add_rows || one.path == other.path)
+}
+
+const fn is_addition(difference: &Difference) -> bool {
+    match &difference.change {
+        Change::Items { counts, .. }
+        | Change::Lines { counts, .. }
+        | Change::Copies { counts, .. }
+        | Change::Duplicates { counts } => counts[0] > counts[1],
+        _ => false,
+    }
+}
+
+/// The new and the old value, if both are numbers.
+fn numbers(difference: &Difference) -> Option<[f64; 2]> {
+    let Change::Value { here, calm, .. } = &difference.change else { return None };
+    Some([number(here)?, number(calm)?])
+}
+
+fn number(text: &str) -> Option<f64> {
+    text.trim_matches('"').parse().ok()
+}
+
+fn amount(name: &str, text: &str) -> Option<f64> {
+    number(text).filter(|number| AMOUNTS.contains(number) && !ends_like_id(name))
+}
+
+/// Providers take mails by HTTP too.
+fn is_mail(call: &Call) -> bool {
+    call.method == "MAIL" || call.body.contains('@') || call.body.contains("%40") || call.path.contains("mail")
+}
+
+fn amounts_of(call: &Call) -> Vec<f64> {
+    let headers = vec![("content-type".to_owned(), call.content_type.clone())];
+    let message = Message { headers, body: call.body.clone().into_bytes(), ..Message::default() };
+    fields(&message).iter().filter_map(|(name, value)| amount(name, value)).collect()
+}
+
+/// Empty unless the difference is of a row.
+fn amounts_in_row(run: &Played, difference: &Difference) -> Vec<f64> {
+    let Origin::Table { name, keys: [Some(key), _], .. } = &difference.origin else { return Vec::new() };
+    let mut tables = run.readings.iter().filter(|it| it.part == Part::Look).flat_map(|it| &it.tables);
+    let Some(Table { columns, added, .. }) = tables.find(|table| table.name == *name) else { return Vec::new() };
+    let has_key =
+        |row: &&Vec<Value>| *row == key || columns.iter().zip(*row).filter(|it| it.0.is_key).map(|it| it.1).eq(key);
+    let cells = columns.iter().zip(added.iter().find(has_key).into_iter().flatten());
+    let cells = cells.filter(|(column, _)| column.role == Role::Plain && !column.is_key);
+    cells.filter_map(|(column, value)| amount(&column.name, &value.to_string())).collect()
+}
