@@ -83,10 +83,12 @@ impl Rule for Burst {
             Some(BURST_IN_TURN) => ("if they come in turn", if hangs { DEADLOCK } else { DAMAGE }),
             _ => ("if it comes once", LEAK),
         };
+        let exception = failures(run).iter().find_map(|heard| run.exceptions.of(heard.operation));
+        let printed = exception.map(|line| format!(", and prints: {line}")).unwrap_or_default();
         Account {
             done: format!("was sent {} times at once", Circumstance::BURST),
             otherwise,
-            outcome: Some(format!("the service has not recovered after {} minutes", RECOVERY_US / 60_000_000)),
+            outcome: Some(format!("the service has not recovered after {} minutes{printed}", RECOVERY_US / 60_000_000)),
             pattern: Some(pattern.to_owned()),
         }
     }

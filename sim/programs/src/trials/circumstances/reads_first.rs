@@ -48,7 +48,7 @@ impl Rule for ReadsFirst {
         if stale.is_empty() {
             return Ok(None);
         }
-        let late = (judge.play)(Conditions::Calm, READS_TWICE, LONG_REST_US)?;
+        let late = (judge.play)(Conditions::OfTrial, READS_TWICE, LONG_REST_US)?;
         let (lasting, passing): (Vec<_>, Vec<_>) = stale.into_iter().partition(|it| it.is_equal_in([run, &late]));
         let (verdict, told) =
             if lasting.is_empty() { (Verdict::MendsLate, passing) } else { (Verdict::ReadsAreFresh, lasting) };
@@ -57,11 +57,11 @@ impl Rule for ReadsFirst {
     }
 
     fn tell(&self, _: &Trial, _: &Played, ruling: &Ruling) -> Account {
-        let state = if ruling.verdict == Verdict::MendsLate { "fresh" } else { "still stale" };
+        let stays = ruling.verdict == Verdict::ReadsAreFresh;
         Account {
             done: "was sent after the test's reads".to_owned(),
             otherwise: "without the earlier read",
-            outcome: Some(format!("the read is {state} after 2 minutes")),
+            outcome: stays.then(|| "the read is still stale after 2 minutes".to_owned()),
             pattern: Some(PATTERN.to_owned()),
         }
     }
