@@ -6,6 +6,7 @@ mod fixtures;
 pub(crate) mod masking;
 mod outcome;
 mod preparing;
+mod replicas;
 mod single_start;
 mod test_runs;
 
@@ -81,7 +82,10 @@ impl<S: Scenario> Engine<S> {
     }
 
     fn request(&self, plan: ParsedPlan, options: &RunOptions) -> RunRequest {
-        let (system, preparation) = self.beginning(&plan);
+        let (mut system, preparation) = self.beginning(&plan);
+        if let Some((service, count)) = plan.trial().and_then(|trial| trial.replicas.as_ref()) {
+            system.set_replicas(service, *count);
+        }
         let plan = plan.with_seed_of_trial();
         let script = plan.trial().filter(|it| !it.tried.is_empty()).map(|it| Script::of(it, Way::AsTried, REST_US));
         RunRequest {
@@ -211,6 +215,7 @@ impl<S: Scenario> Engine<S> {
                     }
                 }
                 Line::Probed(probed) => run.played.take(probed),
+                Line::Hosts(reports) => run.played.hosts = reports,
                 Line::Struck => run.played.struck = Some(recorder.step()),
                 Line::Heard(mut heard) => {
                     if let Some(trial) = beyond_trunk {

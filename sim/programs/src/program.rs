@@ -17,7 +17,7 @@ use crate::{
     root::{MountSpec, Root},
     runtime::RuntimeSpec,
     signal,
-    system::{CodeSpec, Condition, FirstStart, HealthTimes, HostSpec, Restart},
+    system::{CodeSpec, Condition, FirstStart, HealthTimes, HostSpec, Presence, Restart},
     topology::NetworkSpec,
 };
 
@@ -36,6 +36,9 @@ pub(crate) struct ProgramSpec {
     /// Its name in a compose file, if plans have another.
     pub(crate) written_name: Option<ServiceName>,
     pub(crate) instances: usize,
+    /// Its project says that several instances will run at once, however many it has.
+    pub(crate) will_have_replicas: bool,
+    pub(crate) presence: Presence,
     pub(crate) code: CodeSpec,
     /// Its steps of preparation.
     pub(crate) steps: Vec<CodeSpec>,
@@ -133,6 +136,8 @@ impl ProgramSpec {
             service,
             written_name: None,
             instances,
+            will_have_replicas: false,
+            presence: Presence::Usual,
             code,
             steps: Vec::new(),
             first_start: FirstStart::default(),

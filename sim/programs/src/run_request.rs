@@ -18,7 +18,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 pub(crate) use crate::observe::{Packet, Seen};
 use crate::{
     attendance::{Attendance, Stop},
-    script::{Access, Call, Encounter, Heard, Hit, Moment, ParsedPlan, Script, Unloaded, databases},
+    script::{Access, Call, Encounter, Heard, Hit, HostReport, Moment, ParsedPlan, Script, Unloaded, databases},
     system::{HostSpec, SystemSpec},
     tables::{
         copying::ServiceDisk,
@@ -238,6 +238,7 @@ pub(crate) enum Line {
     Probed(Probed),
     /// The last record is that of a call to a provider which is made to fail.
     Struck,
+    Hosts(Vec<HostReport>),
     Heard(Heard),
     Moment(Moment),
     /// Something for the detail of a report, with its time in microseconds.

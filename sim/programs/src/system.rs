@@ -79,6 +79,16 @@ impl Deref for HostSpec {
     }
 }
 
+/// Whether a host is in a run as its system says.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Presence {
+    Usual,
+    /// It is a second replica that only this run has.
+    Added,
+    /// It is a replica that this run does not start.
+    Absent,
+}
+
 /// What a process runs.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) enum CodeSpec {

@@ -81,10 +81,12 @@ impl Service {
             return Ok(None);
         }
         let restart = restart(fields.take("restart").or(deploy.map("restart_policy")?.take("condition")))?;
+        let will_have_replicas = has_several_at_once(&deploy);
         let ignored = ["resources", "labels", "placement", "mode", "endpoint_mode", "update_config", "rollback_config"];
         deploy.ignore(&ignored, name, &mut project.ignored);
         deploy.finish()?;
         let mut spec = ProgramSpec::new(names::of_service(name, field)?, replicas, CodeSpec::Command(Vec::new()));
+        spec.will_have_replicas = will_have_replicas;
         (spec.is_client, spec.restart) = (is_client, restart);
         super::health::read(fields.map("healthcheck")?, &mut spec, &mut project.notes)?;
         networks::read(&mut fields, &mut ours, &mut spec, project)?;
@@ -144,6 +146,15 @@ impl Ours {
         fields.finish_ours(OURS)?;
         Ok(ours)
     }
+}
+
+/// Whether `deploy` asks for an instance on each node, or starts the new one before it stops the old.
+fn has_several_at_once(deploy: &Fields) -> bool {
+    deploy.0.iter().any(|(key, field)| match key.as_str() {
+        "mode" => field.to_json() == "global",
+        "update_config" => field.to_json()["order"] == "start-first",
+        _ => false,
+    })
 }
 
 /// Without a policy, Compose never starts a service again. But such a file says nothing of how the service is run in

@@ -70,6 +70,8 @@ struct State {
     kept: BTreeMap<u32, Kept>,
     /// How often each was sent.
     sent: BTreeMap<u32, u64>,
+    /// The instance that gets the next request.
+    replica: usize,
     shares_response: bool,
     secrets: BTreeSet<String>,
     cookies: Cookies,
@@ -96,8 +98,11 @@ struct Filled {
 
 impl Player {
     pub(crate) fn of(request: &RunRequest, trial: Trial) -> Self {
-        let restarts =
-            request.plan.faults.iter().any(|it| matches!(it.what, Harm::Crash { .. } | Harm::PowerCut { .. }));
+        let restarts = request
+            .plan
+            .faults
+            .iter()
+            .any(|it| matches!(it.what, Harm::Crash { .. } | Harm::PowerCut { .. } | Harm::Leave { .. }));
         Self {
             repeats_log_ins: restarts || trial.requests.iter().all(|it| it.is_read || !it.is_intrusive),
             hosts: request.system.hosts.iter().map(|host| host.service.clone()).collect(),
@@ -174,6 +179,11 @@ impl Player {
                 Move::Burst { id, is_in_turn: false } => self.send_at_once(id, Circumstance::BURST).await,
                 Move::Burst { id, is_in_turn: true } => self.send_in_turn(id, Circumstance::BURST).await,
                 Move::Greet(ref service, port) => self.greet(service, port).await,
+                Move::ToReplica(replica) => self.state.borrow_mut().replica = replica,
+                Move::Watch(id) => {
+                    note(Note::Sending(Part::Unheard, id));
+                    note(Note::Answered(Part::Unheard, id));
+                }
                 Move::ShareResponse => self.state.borrow_mut().shares_response = true,
                 Move::Aim(Aim::Hold(ref aim)) => hold = Some(aim),
                 // The supervisor finds these in the script.
@@ -263,9 +273,10 @@ impl Player {
         }
         let nth = *self.state.borrow_mut().sent.entry(id).and_modify(|nth| *nth += 1).or_default();
         let (operation, customer) = (u64::from(id) + nth * Trial::IDS, lane as u32);
+        let replica = lane + self.state.borrow().replica;
         let instances: Vec<usize> = (0..self.hosts.len()).filter(|n| self.hosts[*n] == *service).collect();
         let (from, to) =
-            (self.hosts.len(), instances[if self.trial.asks_one_instance { 0 } else { lane % instances.len() }]);
+            (self.hosts.len(), instances[if self.trial.asks_one_instance { 0 } else { replica % instances.len() }]);
         let (shown_path, shown_body, mut attempt) =
             (self.shown(&path), self.shown(&multipart::describe(&body).unwrap_or_else(|| text_of(&body, false))), 0);
         let answer = loop {

@@ -26,9 +26,12 @@ pub(crate) fn early_reads(trial: &Trial) -> Vec<u32> {
 
 impl Writer<'_> {
     /// Changes the whole calm script into that of the trial, or of one of its [controls](Way::Control).
-    pub(super) fn add_circumstance(&mut self, circumstance: &Circumstance, way: Way) {
+    pub(super) fn add_circumstance(&mut self, circumstance: &Circumstance, way: Way, rest_us: u64) {
         let id = self.trial.tried[0];
         match (circumstance, way) {
+            (Circumstance::Restart { .. }, _) => self.restart(way, rest_us),
+            (Circumstance::Away { us, .. }, _) => self.outage(*us, rest_us),
+            (Circumstance::Replicas { is_demanded, .. }, _) => self.replicas(*is_demanded, way, rest_us),
             (Circumstance::SentAgain, _) => {
                 let again = [Move::Rest(REST_US + self.work_us(id)), Move::Send(Part::Unheard, id)];
                 self.insert_before(Stage::Answered, again);
@@ -36,7 +39,6 @@ impl Writer<'_> {
             (Circumstance::HoursPass { us }, _) => self.hours_later(*us, way),
             (Circumstance::ReadsFirst, _) => self.read_first(way),
             (Circumstance::Burst, _) => self.burst(id, way),
-            _ => {}
         }
     }
 

@@ -2,9 +2,11 @@
 
 pub(crate) mod circumstance;
 pub(crate) mod databases;
+pub(crate) mod deployment;
 mod evidence;
 mod exceptions;
 mod footprint;
+mod hosts;
 pub(crate) mod hours;
 pub(crate) mod markup;
 pub(crate) mod places;
@@ -24,6 +26,7 @@ use serde::{Deserialize, Serialize};
 pub(crate) use self::{
     evidence::{Call, Column, Encounter, Hit, Reading, Role, Table},
     footprint::{Access, AccessKind, Footprint, Resource, without_ids},
+    hosts::{HostReport, HostRole},
     hours::{HOURS_US, Waited, in_words},
     plans::{ParsedPlan, blank, calm},
     response::{Answer, shape, split_url, text_of},
@@ -75,6 +78,10 @@ pub(crate) enum Move {
     Aim(Aim),
     /// From here on, the accesses of programs are told.
     Trace,
+    /// From here on, requests go to this instance of their service, if it has so many.
+    ToReplica(usize),
+    /// From here on, calls to providers are told, as if this request had been sent unheard.
+    Watch(u32),
     ReadTables(Part),
     /// The servers of SQL are asked.
     Ask(databases::Question),
@@ -188,6 +195,7 @@ pub(crate) struct Played {
     pub(crate) moments: Vec<Moment>,
     /// Only of a run that is traced.
     pub(crate) accesses: Vec<Access>,
+    pub(crate) hosts: Vec<HostReport>,
     pub(crate) readings: Vec<Reading>,
     pub(crate) reports: Vec<databases::Report>,
     /// Why fixtures could not be loaded, by their requests.
@@ -226,7 +234,7 @@ impl Script {
         }
         writer.later_requests();
         if let Some(circumstance) = circumstance {
-            writer.add_circumstance(circumstance, way);
+            writer.add_circumstance(circumstance, way, rest_us);
         }
         staged(Self(writer.moves), trial)
     }

@@ -16,7 +16,7 @@ use crate::{
     disk::{Disk, MachineFiles, RunFolder, Setup, SharedDisk, Trouble, View, Viewer},
     prepared,
     run_request::{Preparation, RunRequest, prepared_hosts},
-    system::HostSpec,
+    system::{HostSpec, Presence},
 };
 
 /// The disks of a run, by the names of their machines, in a folder that is gone with them.
@@ -53,7 +53,9 @@ impl Machines {
     pub(super) fn furnish(&mut self, request: &RunRequest) -> io::Result<()> {
         let (prepared, behaviour) = (prepared_hosts(&request.system.hosts), request.plan.behaviour());
         let hosts = if request.prepares() { prepared } else { &request.system.hosts };
-        for (n, host) in hosts.iter().enumerate() {
+        // The disks are laid out as they were prepared, without an added replica.
+        let usual = request.system.hosts.iter().take_while(|host| host.presence != Presence::Added).count();
+        for (n, host) in hosts.iter().enumerate().filter(|(_, host)| host.presence != Presence::Absent) {
             let is_first = !self.disks.contains_key(&host.machine);
             let mut disk = self.disk(&host.machine)?;
             // One preparation serves plans of any age.
@@ -68,7 +70,7 @@ impl Machines {
                     io::Error::new(error.kind(), format!("cannot give {} to {}: {error}", saved.display(), host.name))
                 })?;
             }
-            let setup = Setup::new(&mut disk, host, &request.system.hosts, saved.is_some());
+            let setup = Setup::new(&mut disk, host, &request.system.hosts[..usual], saved.is_some());
             let view = setup.finish(behaviour.own_tmp && !request.prepares())?;
             drop(disk);
             self.views.insert(host.name.clone(), view);

@@ -17,6 +17,7 @@
 //! | `bus` | the records of the bus, and the programs at the other ends of its connections |
 //! | `phases` | from the start of the programs to the last look of the customers |
 //! | `trial`, `builds` | the runs of a recorded test; whether its services have today's code |
+//! | `deployment` | those with a restart, an outage or a second replica |
 //! | `tables` | the rows of their databases |
 //! | `probing`, `aimed` | what their requests use and call; the step that a trial holds or fails |
 //! | `branching`, `snapshot` | runs that begin alike; a frozen run that goes on many times |
@@ -39,6 +40,7 @@ mod bus;
 mod capture;
 mod clients;
 mod container;
+mod deployment;
 mod effort;
 mod exec;
 mod first_starts;

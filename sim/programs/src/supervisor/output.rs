@@ -42,6 +42,14 @@ impl LastOutput {
         line.unwrap_or_default().chars().take(TELLING_CHARS_MAX).collect()
     }
 
+    /// The last line that names an error, of a program that still runs. Empty if there is none.
+    pub(super) fn last_error(&self) -> String {
+        let mut lines = self.0.iter().rev().map(|(_, line)| line.trim());
+        let marks = ["error:", "error(", "error [", "exception:", "panic: "];
+        let line = lines.find(|line| marks.iter().any(|mark| line.to_lowercase().contains(mark)));
+        line.unwrap_or_default().chars().take(TELLING_CHARS_MAX).collect()
+    }
+
     /// The last lines below a heading, for an error.
     pub(super) fn shown(&self) -> String {
         if self.0.is_empty() {

@@ -164,6 +164,7 @@ impl Run<'_> {
                 probe.journal.sql_servers.insert(host);
             }
         }
+        self.report_hosts(&probe)?;
         let sieve = Sieve::of(&probe.journal);
         let hit = self.aimed.as_ref().and_then(|aimed| aimed.hit(&sieve));
         let moments_max = if probe.journal.keeps_habits { usize::MAX } else { MOMENTS_MAX };

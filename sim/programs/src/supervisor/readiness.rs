@@ -18,8 +18,11 @@ impl Run<'_> {
         if self.request.prepares() {
             return self.preparing.running.contains(&n);
         }
-        let is_early =
-            (self.clients.contains_key(&n) || self.specs[n].is_test || self.awaits_bus(n)) && self.origin_ns.is_none();
+        let is_early = (self.clients.contains_key(&n)
+            || self.specs[n].is_test
+            || self.awaits_bus(n)
+            || self.awaits_first_replica(n))
+            && self.origin_ns.is_none();
         self.hosts[n].life > 0 || !(is_early || self.starts[n].is_done || self.waits_for(n).is_some())
     }
 

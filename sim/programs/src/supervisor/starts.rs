@@ -17,7 +17,7 @@ use super::{
 };
 use crate::{
     run_request::{Ending, Exit, Line, RunRequest},
-    system::{HostSpec, Restart},
+    system::{HostSpec, Presence, Restart},
 };
 
 /// A process that ended by itself is started again after this.
@@ -105,6 +105,7 @@ impl Start {
             awaits_health: spec.health.is_some() && !spec.is_client,
             awaits_setup: spec.awaits_setup && !spec.is_client,
             is_done: spec.is_client && !request.plan.details().clients.contains_key(&spec.name)
+                || spec.presence == Presence::Absent
                 || crate::prepared::has_completed(request, spec),
             is_awaited: is_asked || spec.probe.is_some(),
             must_listen: (is_asked && request.system.client.is_none()) || spec.probe.is_some(),
@@ -268,6 +269,9 @@ impl Run<'_> {
                 self.starts[n].is_excused |= is_fault_on;
                 self.look_at_life(n);
             }
+            if self.starts[n].panic.is_some() && self.outlives_hosts() {
+                self.starts[n].panic = None;
+            }
             let start = &self.starts[n];
             // Who panics at each first start cannot start. Who gets further the next time has still panicked.
             let may_never_start = start.must_listen && start.is_failing() && !start.was_up && !self.has_had_fault;
@@ -282,8 +286,16 @@ impl Run<'_> {
         if failing.peek().is_some_and(|it| self.now_ns >= it.since_ns + allowed_ns)
             && (failing.clone().all(|it| it.counted > RETRIES_NS.len()) || failing.any(is_hopeless))
         {
-            let ending = self.cannot_start();
-            self.end(ending);
+            if self.outlives_hosts() { self.give_up_starts() } else { self.end(self.cannot_start()) }
+        }
+    }
+
+    /// The hosts that cannot start stay down, and nothing waits for them.
+    fn give_up_starts(&mut self) {
+        for (host, start) in self.hosts.iter_mut().zip(&mut self.starts) {
+            if host.process.is_none() && start.failing.take().is_some() {
+                (start.is_done, start.is_awaited, host.starts_ns) = (true, false, u64::MAX);
+            }
         }
     }
 

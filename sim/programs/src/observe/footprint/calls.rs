@@ -40,7 +40,7 @@ pub(crate) struct Calls {
     /// The connection that a trial has ended for its provider. What the provider says to that is no response.
     pub(crate) cut_off: Option<u64>,
     /// The caller and the listener of all connections so far.
-    peers: BTreeSet<[usize; 2]>,
+    pub(super) peers: BTreeSet<[usize; 2]>,
     /// Those whose connection a fault has broken, and that have made no new one.
     unaware: BTreeSet<[usize; 2]>,
 }

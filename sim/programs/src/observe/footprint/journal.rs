@@ -119,6 +119,8 @@ pub(crate) struct Journal {
     pub(crate) fronts: BTreeSet<usize>,
     /// The hosts that serve SQL, or pass it on.
     pub(crate) sql_servers: BTreeSet<usize>,
+    /// The ids of the requests that have reached each host before their response.
+    pub(crate) asked_by: BTreeMap<usize, BTreeSet<u32>>,
     asked: BTreeSet<usize>,
     /// The places of the requests that have closed a connection after using it, each with its two hosts.
     closed: BTreeSet<(usize, [usize; 2])>,
@@ -233,6 +235,7 @@ impl Journal {
         let [caller, listener] = packet.hosts;
         let is_of_customer = caller >= self.programs.len();
         if packet.way == 0 && !packet.bytes.is_empty() && (is_of_customer || self.asked.contains(&caller)) {
+            self.asked_by.entry(listener).or_default().insert(request.name.1);
             self.asked.insert(listener);
             self.fronts.extend(is_of_customer.then_some(listener));
         } else if packet.way == 1 && is_of_customer {

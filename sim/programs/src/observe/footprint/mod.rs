@@ -9,12 +9,14 @@
 //! | `files`, `sqlite` | calls on files; those of SQLite as transactions |
 //! | `overlap` | whether the requests of a race have met |
 //! | `timers` | what applications write while no request comes |
+//! | `roles` | which hosts are applications, and which are their stores |
 //! | `sieve` | which of all that belongs to a footprint |
 
 mod calls;
 mod files;
 mod journal;
 mod overlap;
+mod roles;
 mod services;
 mod sieve;
 mod sqlite;

@@ -58,7 +58,7 @@ impl Allowed {
         self.admits(&mut reset(host, peer, at(host, ANSWER, 1)))
     }
 
-    fn admits(&self, strike: &mut Fault) -> bool {
+    pub(crate) fn admits(&self, strike: &mut Fault) -> bool {
         let is_spared = self.hosts.iter().any(|host| host.is_spared && strike.what.hosts().contains(&&host.name));
         self.kinds.contains(&strike.family) && !is_spared && left_out::narrow(strike, &self.hosts)
     }

@@ -9,9 +9,13 @@
 //! * A finding fails only a strict campaign. So does a program that ends only under a circumstance.
 
 mod burst;
+pub(super) mod hosts;
 mod hours;
 mod intent;
+mod outage;
 mod reads_first;
+mod replicas;
+pub(super) mod restart;
 mod sent_again;
 
 use dacapo_harness::{
@@ -28,7 +32,15 @@ use super::{
 use crate::script::Played;
 
 /// In the order of their seeds.
-const ALL: &[&dyn Rule] = &[&sent_again::SentAgain, &reads_first::ReadsFirst, &burst::Burst, &hours::HoursPass];
+const ALL: &[&dyn Rule] = &[
+    &sent_again::SentAgain,
+    &reads_first::ReadsFirst,
+    &burst::Burst,
+    &hours::HoursPass,
+    &restart::Restart,
+    &outage::Outage,
+    &replicas::Replicas,
+];
 
 /// One kind of circumstance.
 pub(super) trait Rule {
@@ -82,15 +94,15 @@ pub(super) fn choose(ground: &Ground<'_>) -> Vec<Proposal> {
 
 /// None unless the trial has a circumstance.
 pub(super) fn rule_of(trial: &Trial) -> Option<&'static dyn Rule> {
-    match trial.circumstance()? {
-        Circumstance::SentAgain => Some(&sent_again::SentAgain),
-        Circumstance::ReadsFirst => Some(&reads_first::ReadsFirst),
-        Circumstance::Burst => Some(&burst::Burst),
-        Circumstance::Restart { .. } => None,
-        Circumstance::Away { .. } => None,
-        Circumstance::HoursPass { .. } => Some(&hours::HoursPass),
-        Circumstance::Replicas { .. } => None,
-    }
+    Some(match trial.circumstance()? {
+        Circumstance::SentAgain => &sent_again::SentAgain,
+        Circumstance::ReadsFirst => &reads_first::ReadsFirst,
+        Circumstance::Burst => &burst::Burst,
+        Circumstance::Restart { .. } => &restart::Restart,
+        Circumstance::Away { .. } => &outage::Outage,
+        Circumstance::HoursPass { .. } => &hours::HoursPass,
+        Circumstance::Replicas { .. } => &replicas::Replicas,
+    })
 }
 
 impl Proposal {

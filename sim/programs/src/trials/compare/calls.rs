@@ -39,7 +39,7 @@ pub(super) const MAIL: &str = "MAIL";
 pub(super) struct RouteCalls<'a> {
     pub(super) provider: &'a ServiceName,
     pub(super) route: String,
-    calls: [Vec<&'a Call>; 2],
+    pub(super) calls: [Vec<&'a Call>; 2],
     /// How many calls of the trial were in doubt, and have not arrived.
     lost_in_doubt: usize,
 }
@@ -208,7 +208,7 @@ pub(in crate::trials) fn route_of(call: &Call) -> String {
     format!("{} {}", call.method, segments.join("/")).trim_end().to_owned()
 }
 
-fn body_of(call: &Call, rules: &Rules) -> Node {
+pub(super) fn body_of(call: &Call, rules: &Rules) -> Node {
     if let Ok(json) = serde_json::from_str::<Value>(&call.body) {
         let mut body = Node::of_json(&json);
         // A token in the text of a mail must not hide the amount beside it.

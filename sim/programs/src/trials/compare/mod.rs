@@ -19,6 +19,7 @@
 pub(super) mod calls;
 mod diff;
 mod difference;
+mod effects;
 mod identifiers;
 mod mapping;
 mod noise;

@@ -41,6 +41,7 @@ mod leases;
 mod providers;
 mod race;
 mod reads;
+mod restarted;
 pub(super) mod scheduled;
 mod server_errors;
 mod sessions;
@@ -117,6 +118,7 @@ pub(super) enum Conditions {
     Hurried(u64),
     /// The host that the trial takes down is restarted while it is idle.
     Restarted,
+    Altered(circumstances::hosts::Alteration),
     OfTrial,
     /// Calm, with a trace of the hours after the tried request.
     Timers,
@@ -149,6 +151,7 @@ pub(crate) fn judge(runs: &Runs, plan: &ParsedPlan, trial: &Trial, run: &Played)
         let script = Script::of(trial, way, rest_us);
         match conditions {
             Conditions::Calm => runs.play_once(&plan.calm(trial), script),
+            Conditions::Altered(alteration) => runs.play_once(&alteration.of(plan, run), script),
             Conditions::Varied => runs.play_varied(plan, trial, script, 0),
             Conditions::Hurried(by_us) => runs.play_once(&plan.calm(trial), variation::hurried(script, by_us)),
             Conditions::Restarted => {
@@ -172,6 +175,11 @@ pub(crate) fn judge(runs: &Runs, plan: &ParsedPlan, trial: &Trial, run: &Played)
         return Ok(Some(story));
     }
     let Some(ruling) = ruling else { return Ok(None) };
+    match restarted::examine(runs, plan, run, &ruling, play)? {
+        restarted::Told::AsRuled => {}
+        restarted::Told::Nothing => return Ok(None),
+        restarted::Told::Harm(story) => return Ok(Some(*story)),
+    }
     let baseline = |mismatch: &Mismatch| play(Conditions::Calm, mismatch.way, REST_US);
     let is_violation = matches!(severity_of(ruling.verdict, trial), Severity::Violation);
     let baselines = ruling.mismatches.iter().filter(|_| is_violation).map(baseline).collect::<Result<Vec<_>, _>>()?;

@@ -56,7 +56,10 @@ pub(super) fn of(plan: &Plan, trial: &Trial, run: &Played, ruling: &Ruling, give
         _ => done_to_one(plan, trial, run),
     };
     let mut summary = Vec::new();
-    let mut story = Vec::from_iter(tried.first().map(|heard| LineKind::Request.line(with_body(heard))));
+    let among_others = || run.of(Part::After).find(|heard| heard.id == trial.tried[0]);
+    let mut story = Vec::from_iter(
+        tried.first().copied().or_else(among_others).map(|heard| LineKind::Request.line(with_body(heard))),
+    );
     // A program may end before the response.
     story.extend((story.is_empty() && account.is_some()).then(|| LineKind::Request.line(&trial.route)));
     story.push(LineKind::Sentence.line(done.long));
@@ -65,6 +68,9 @@ pub(super) fn of(plan: &Plan, trial: &Trial, run: &Played, ruling: &Ruling, give
     for Told { condition, differences } in first_differences(trial, run, ruling) {
         let condition = account.as_ref().map_or(condition, |account| account.otherwise);
         let is_retried = run.of(Part::Retry).next().is_some();
+        // These use the parts of a trial for rounds of their own.
+        let has_rounds = trial.circumstance().and_then(Circumstance::host).is_some();
+        let when = |it: &Difference, is_retried| if has_rounds { "" } else { when(it, is_retried) };
         let framed = |it: &Difference, words: String| format!("{}{words} {condition}", when(it, is_retried));
         summary.extend((summary.len() < 2).then(|| framed(differences[0], differences[0].sentence(&trial.secrets))));
         for difference in &differences {

@@ -42,7 +42,7 @@ use super::{
 };
 use crate::{
     observe::protocols::secrets::masked,
-    script::{Answer, Footprint, Part, Played, Resource, SETTLE_US, places::decoded, request},
+    script::{Answer, Footprint, HostReport, Part, Played, Resource, SETTLE_US, places::decoded, request},
 };
 
 /// The seed of all trials and their calm runs, unless requests are signed.
@@ -60,6 +60,8 @@ pub(super) struct Learned {
     pub(super) steps: Vec<Step>,
     /// The requests that are tried: one of each route and footprint.
     pub(super) targets: Vec<u32>,
+    /// What the hosts are in a replay of the whole test.
+    pub(super) hosts: Vec<HostReport>,
     /// The services that stand in for the outside.
     pub(super) providers: BTreeSet<ServiceName>,
     /// What requests write whatever they ask for, such as an access log.
@@ -247,6 +249,7 @@ impl Learned {
         for (id, step) in (1..).zip(&mut self.steps) {
             step.footprint = Footprint::of(replay, Part::Before, id);
         }
+        self.hosts.clone_from(&replay.hosts);
         self.housekeeping = self.find_housekeeping();
     }
 

@@ -1,0 +1,48 @@
+//! Runs with one instance of a service more than its system has, or with only the first.
+//!
+//! They begin from the preparation of the usual system, so each of its hosts keeps its place.
+
+use dacapo_core::ServiceName;
+use dacapo_harness::cast;
+
+use crate::system::{FirstStart, Presence, Restart, SystemSpec};
+
+impl SystemSpec {
+    /// With a count of 1 the service has one instance, and with any other at least two.
+    pub(super) fn set_replicas(&mut self, service: &ServiceName, count: u32) {
+        if count == 1 { self.keep_one_replica(service) } else { self.add_replica(service) }
+    }
+
+    /// Gives a service a second instance, unless it has one. Both are on one machine, as after `docker compose up --scale`.
+    fn add_replica(&mut self, service: &ServiceName) {
+        let Some(first) = self.hosts.iter_mut().find(|host| host.service == *service && host.instances == 1) else {
+            return;
+        };
+        // Either may lose a race for a migration, and is then started again.
+        first.program.may_exit = true;
+        let mut second = first.clone();
+        second.name = cast::instance(service, 1);
+        let program = &mut second.program;
+        (program.presence, program.health, program.restart) = (Presence::Added, None, Restart::OnFailure);
+        (program.steps, program.first_start, program.hostname) = (Vec::new(), FirstStart::default(), None);
+        program.network.addresses.clear();
+        program.network.containers.clear();
+        for (name, value) in &mut program.variables {
+            if name == "HOSTNAME" && value == first.name.as_str() {
+                *value = second.name.to_string();
+            }
+        }
+        self.hosts.push(second);
+    }
+
+    /// Only the first instance of a service starts, and has its names.
+    fn keep_one_replica(&mut self, service: &ServiceName) {
+        for host in self.hosts.iter_mut().filter(|host| host.service == *service).skip(1) {
+            let program = &mut host.program;
+            (program.presence, program.service) = (Presence::Absent, ServiceName::of("absent-replica"));
+            (program.hostname, program.probe, program.health) = (None, None, None);
+            program.aliases.clear();
+            program.published.clear();
+        }
+    }
+}

@@ -1,0 +1,199 @@
+//! What the circumstances about hosts share: their requests, their further runs, and which calls are effects.
+//!
+//! A call is an *effect* if it is a mail or has a mail's address, if it carries a text that the test has sent, or if its route
+//! is never called without the test's changes. Otherwise it is a heartbeat, a registration or the like. A call that gets a secret
+//! for none of the test's texts fetches a token, and is no effect.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use dacapo_core::{NodeName, finding::Verdict};
+use dacapo_harness::{
+    Fault, Plan, Trigger,
+    plan::{Circumstance, Trial},
+};
+
+use super::Ground;
+use crate::{
+    observe::protocols::secrets::{self, masked},
+    script::{ANSWER, Call, HostReport, HostRole, LONG_REST_US, Played, Way, places::decoded, request},
+    trials::{
+        choose::strikes,
+        compare::Difference,
+        judge::{Conditions, Judge, Mismatch, Ruling},
+    },
+};
+
+/// Of a suite, so many tests meet an outage or a second replica. Of each, so many requests are sent, within this time.
+const TESTS_MAX: usize = 3;
+const REQUESTS_MAX: usize = 200;
+const PAUSES_MAX_US: u64 = 1_200_000_000;
+
+const LOOK_MAX: usize = 12;
+
+/// How the plan of a further run differs from that of its trial.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::trials) enum Alteration {
+    /// The host restarts at an earlier time too.
+    RestartedTwice,
+    /// All that use the store restart each time that it is back.
+    RestartedCallers,
+    OneReplica,
+}
+
+impl Alteration {
+    /// `run` is that of the trial.
+    pub(in crate::trials) fn of(self, plan: &Plan, run: &Played) -> Plan {
+        let (mut altered, mut details) = (plan.clone(), plan.details());
+        let trial = details.trial.get_or_insert_default();
+        let mut restart = |host: &NodeName, nth| {
+            let id = altered.faults.iter().map(|fault| fault.id).max().unwrap_or_default() + 1;
+            altered.faults.push(Fault { id, trigger: at(host, ANSWER, nth), ..strikes::when_idle(host) });
+        };
+        match (self, trial.circumstance().cloned()) {
+            (Self::RestartedTwice, Some(Circumstance::Restart { host })) => restart(&host, 1),
+            (Self::RestartedCallers, Some(Circumstance::Away { host, .. })) => {
+                for caller in callers(run, &host) {
+                    restart(&caller.name, 1);
+                    restart(&caller.name, 2);
+                }
+            }
+            (Self::OneReplica, Some(Circumstance::Replicas { service, .. })) => trial.replicas = Some((service, 1)),
+            _ => unreachable!("each circumstance asks for its own alteration"),
+        }
+        altered.set_details(&details);
+        altered
+    }
+}
+
+impl Ground<'_> {
+    /// The first host of each service that has this role, and keeps running.
+    pub(super) fn hosts_that_are(&self, role: HostRole) -> Vec<&HostReport> {
+        let mut services = BTreeSet::new();
+        let firsts = self.learned.hosts.iter().filter(|host| services.insert(&host.service));
+        firsts.filter(|host| host.role == role && host.is_running).collect()
+    }
+
+    /// Trials that send a whole test. Of a suite, those are taken that have the most routes between them.
+    pub(super) fn whole_tests(&self) -> Vec<Trial> {
+        let mut scenes: BTreeMap<u32, &Trial> = BTreeMap::new();
+        for trial in self.surveys.iter().map(|survey| &survey.trial) {
+            let first = scenes.entry(*self.learned.scene(trial.tried[0]).start()).or_insert(trial);
+            if trial.tried < first.tried {
+                *first = trial;
+            }
+        }
+        let routes = |trial: &Trial| -> BTreeSet<&str> {
+            self.learned.scene(trial.tried[0]).map(|id| self.learned.step(id).route.as_str()).collect()
+        };
+        let (mut covered, mut chosen) = (BTreeSet::new(), Vec::new());
+        while chosen.len() < TESTS_MAX
+            && let Some(best) = scenes.values().max_by_key(|trial| routes(trial).difference(&covered).count())
+            && !routes(best).is_subset(&covered)
+        {
+            covered.extend(routes(best));
+            chosen.extend(self.whole_test(best));
+        }
+        chosen
+    }
+
+    /// The test around a tried request. It ends before a signed one, which needs the random numbers of the recording.
+    fn whole_test(&self, single: &Trial) -> Option<Trial> {
+        let (learned, tried) = (self.learned, single.tried[0]);
+        let (mut trial, scene) = (learned.whole.clone(), learned.scene(tried));
+        for surveyed in self.surveys.iter().filter_map(|it| it.trial.request(it.trial.tried[0])) {
+            if let Some(request) = trial.requests.iter_mut().find(|request| request.id == surveyed.id) {
+                request.work_us = surveyed.work_us;
+            }
+        }
+        let (mut ids, mut pauses_us) = (Vec::new(), 0);
+        for request in scene.clone().take(REQUESTS_MAX).filter_map(|id| trial.request(id)) {
+            pauses_us += request.pause_us + request.work_us;
+            if request.is_signed || pauses_us > PAUSES_MAX_US {
+                break;
+            }
+            ids.push(request.id);
+        }
+        let (last, place) = (*ids.last()?, ids.iter().position(|id| *id == tried)?);
+        trial.before = single.before.iter().filter(|id| *id < scene.start()).chain(&ids[..place]).copied().collect();
+        (trial.route, trial.tried, trial.after) = (single.route.clone(), vec![tried], ids[place + 1..].to_vec());
+        trial.look = learned.look(last, &|id| ids.contains(&id) || trial.before.contains(&id), &[], LOOK_MAX);
+        trial.look.retain(|read| !learned.request(*read).is_intrusive && !learned.request(*read).is_signed);
+        trial.untested.clone_from(&single.untested);
+        trial.tidy();
+        Some(trial)
+    }
+}
+
+/// `anyway` are the calls at its route in a run without the test's changes.
+pub(super) fn is_effect(call: &Call, anyway: &[&Call], trial: &Trial) -> bool {
+    let changes = trial.requests.iter().filter(|request| !request.is_read);
+    let mut texts = changes.flat_map(|it| request::fields(&request::without_flows(it))).map(|(_, text)| text);
+    let has = |call: &Call, text: &str| content(call).contains(text);
+    let is_of_test = |text: &str| text.len() >= 3 && text.contains(char::is_alphabetic) && has(call, text);
+    if texts.any(|text| is_of_test(&text) && !anyway.iter().any(|other| has(other, &text))) {
+        return true;
+    }
+    secrets::find(&call.response).is_empty() && (is_mail(call) || anyway.is_empty())
+}
+
+pub(super) fn is_mail(call: &Call) -> bool {
+    let is_domain = |text: &str| text.starts_with(char::is_alphabetic) && text.contains('.');
+    let is_address = |word: &str| word.split_once('@').is_some_and(|(name, rest)| !name.is_empty() && is_domain(rest));
+    call.method == "MAIL" || content(call).split(['"', ' ', '&', '=']).any(|it| is_address(it) && !it.contains("://"))
+}
+
+fn content(call: &Call) -> String {
+    decoded(&format!("{} {}", call.path, call.body))
+}
+
+/// The run of the trial's script with longer waits.
+pub(super) fn patient(judge: &Judge<'_>, conditions: Conditions) -> Result<Arc<Played>, String> {
+    (judge.play)(conditions, Way::AsTried, LONG_REST_US)
+}
+
+/// None if nothing differs.
+pub(super) fn ruling(verdict: Verdict, way: Way, differences: Vec<Difference>) -> Option<Ruling> {
+    let is_wrong = !differences.is_empty();
+    let mut ruling = Ruling::bare(verdict);
+    ruling.mismatches.push(Mismatch { way, differences });
+    is_wrong.then_some(ruling)
+}
+
+pub(super) fn at(host: &NodeName, point: &str, nth: u64) -> Trigger {
+    Trigger::On { host: host.clone(), point: point.to_owned(), identity: None, nth }
+}
+
+pub(super) fn report<'a>(run: &'a Played, host: &NodeName) -> Option<&'a HostReport> {
+    run.hosts.iter().find(|report| report.name == *host)
+}
+
+/// The hosts that have connected to a store, and are none themselves.
+pub(super) fn callers<'a>(run: &'a Played, store: &NodeName) -> Vec<&'a HostReport> {
+    let all = report(run, store).into_iter().flat_map(|store| &store.callers).filter_map(|name| report(run, name));
+    all.filter(|caller| caller.role != HostRole::Store).collect()
+}
+
+/// Whether a host is down at the end of a run, and not at that of its calm run.
+pub(super) fn stays_down(host: &NodeName, run: &Played, calm: &Played) -> bool {
+    [run, calm].map(|it| report(it, host).is_some_and(|host| host.is_running)) == [false, true]
+}
+
+/// Such as `worker stays down, and last wrote: connection refused`.
+pub(super) fn last_words(host: &HostReport, trial: &Trial) -> Option<String> {
+    let (service, said) = (&host.service, masked(&host.said, &trial.secrets));
+    match (host.is_running, said.is_empty()) {
+        (true, true) => None,
+        (true, false) => Some(format!("{service} last wrote: {said}")),
+        (false, true) => Some(format!("{service} stays down")),
+        (false, false) => Some(format!("{service} stays down, and last wrote: {said}")),
+    }
+}
+
+/// Those of the differences for which this holds.
+pub(super) fn only(mut differences: Vec<Difference>, holds: impl Fn(&Difference) -> bool) -> Vec<Difference> {
+    differences.retain(holds);
+    differences
+}

@@ -1,0 +1,148 @@
+//! A database, cache or broker is away for a while. Each has one trial for a test, with two outages.
+//!
+//! The store is asked to end, so it keeps what it usually keeps. Reads come meanwhile, and may fail. What differs afterwards is run
+//! again with minutes for recovery, and once more with a restart of all that use the store. It is a finding if
+//!
+//! * one of them stays down;
+//! * a request fails, a result differs or an effect is missing, and that restart mends it. Otherwise the store has lost state.
+//!
+//! A request may fail a few times on dead connections. If a change did, it may be half done, and only lasting failures count.
+
+use dacapo_core::{NodeName, finding::Verdict};
+use dacapo_harness::{
+    Family, Fault, Harm,
+    plan::{Circumstance, Trial},
+};
+
+use super::{
+    Account, Ground, Proposal, Rule,
+    hosts::{self, Alteration, only, patient, ruling},
+};
+use crate::{
+    left_out,
+    script::{Heard, HostRole, IDLE, Part, Played, Way},
+    trials::{
+        choose::strikes,
+        compare::{CallExcess, Difference, Origin},
+        judge::{Conditions, Judge, Judgement, Ruling},
+    },
+};
+
+/// Many clients give up after half a minute.
+const AWAY_US: u64 = 45_000_000;
+
+const ENDS: &str =
+    "a program that ends with its connection. Connect again in a loop, or give the service `restart: always`";
+const FAILS: &str = "a broken connection or a failure that is kept. Drop a connection that has failed, and connect again without a limit";
+const STALLS: &str = "a worker, subscription or cache that is not renewed after an error. Catch the error inside the loop, connect and \
+                      subscribe again, and cache no failure";
+
+pub(super) struct Outage;
+
+impl Rule for Outage {
+    fn choose(&self, ground: &Ground<'_>) -> Vec<Proposal> {
+        let (tests, mut proposals) = (ground.whole_tests(), Vec::new());
+        for host in ground.hosts_that_are(HostRole::Store).into_iter().map(|store| &store.name) {
+            let leave = |id: u32| Fault {
+                id,
+                family: Family::GracefulRestart,
+                trigger: hosts::at(host, IDLE, id.into()),
+                duration_us: AWAY_US,
+                what: Harm::Leave { host: host.clone() },
+            };
+            let is_allowed = ground.allowed.admits(&mut strikes::when_idle(host))
+                && left_out::narrow(&mut leave(1), &ground.allowed.hosts);
+            for trial in tests.iter().filter(|_| is_allowed) {
+                let away = Circumstance::Away { host: host.clone(), us: AWAY_US };
+                proposals.push(Proposal { faults: vec![leave(1), leave(2)], ..Proposal::of(trial.clone(), away) });
+            }
+        }
+        proposals
+    }
+
+    fn judge(&self, judge: &Judge<'_>, run: &Played) -> Judgement {
+        let (store, _) = store_of(judge.trial);
+        if why_untested(run, store).is_some() {
+            return Ok(Some(Ruling::bare(Verdict::StepIsMissed)));
+        }
+        let has_victim = |run: &Played, calm: &Played| {
+            hosts::callers(calm, store).iter().any(|caller| hosts::stays_down(&caller.name, run, calm))
+        };
+        let calm = judge.calm(Way::AsTried)?;
+        let (early, is_down) = (damage(judge, run, &calm), has_victim(run, &calm));
+        if early.is_empty() && !is_down {
+            return Ok(None);
+        }
+        let [late, calm] = [patient(judge, Conditions::OfTrial)?, patient(judge, Conditions::Calm)?];
+        let lasting = only(damage(judge, &late, &calm), |it| early.iter().any(|other| other.is_at(it)));
+        if is_down && has_victim(&late, &calm) {
+            let found = ruling(Verdict::RecoversFromOutage, Way::AsTried, lasting);
+            return Ok(found.or(Some(Ruling::bare(Verdict::RecoversFromOutage))));
+        }
+        if lasting.is_empty() {
+            return Ok(None);
+        }
+        let restarted = patient(judge, Conditions::Altered(Alteration::RestartedCallers))?;
+        let anyway = judge.rules.between(&restarted, &calm);
+        let stays = |it: &Difference| {
+            anyway.iter().any(|other| other.has_origin_of(it) && (other.is_breakdown() || !it.is_breakdown()))
+        };
+        let (lost, mended): (Vec<_>, Vec<_>) = lasting.into_iter().partition(stays);
+        let lost = only(lost, |it| it.is_loss() || it.is_breakdown());
+        Ok(ruling(Verdict::RecoversFromOutage, Way::AsTried, mended)
+            .or_else(|| ruling(Verdict::ForgetsAtRestart, Way::AsTried, lost)))
+    }
+
+    fn tell(&self, trial: &Trial, run: &Played, ruling: &Ruling) -> Account {
+        let (store, us) = store_of(trial);
+        let name = store.as_str().trim_end_matches("-0");
+        let done = match why_untested(run, store) {
+            Some(why) => format!("was sent, but {name} {why}, so its outage is not tested"),
+            None => format!("was sent in two rounds of its test, each after {name} was away for {} s", us / 1_000_000),
+        };
+        let mut account = Account { done, otherwise: "without the outage", outcome: None, pattern: None };
+        if ruling.verdict != Verdict::RecoversFromOutage {
+            return account;
+        }
+        // A migration has ended before.
+        let callers: Vec<_> = hosts::callers(run, store).into_iter().filter(|it| it.is_lasting).collect();
+        let fails = ruling.nearest().is_some_and(|mismatch| mismatch.differences.iter().any(Difference::is_breakdown));
+        let mut words: Vec<String> = callers.iter().filter_map(|host| hosts::last_words(host, trial)).collect();
+        let pattern = if callers.iter().all(|caller| caller.is_running) {
+            words.insert(0, format!("it is still so 3 minutes after {name} is back, but not if its clients restart"));
+            if fails { FAILS } else { STALLS }
+        } else {
+            ENDS
+        };
+        (account.outcome, account.pattern) = (Some(words.join("; ")), Some(pattern.to_owned()));
+        account
+    }
+}
+
+/// The differences that a lack of recovery can cause, in the order of the run.
+fn damage(judge: &Judge<'_>, run: &Played, calm: &Played) -> Vec<Difference> {
+    // Each attempt has two records.
+    let was_repeated = |heard: &Heard| run.steps.get(&heard.operation).is_some_and(|steps| steps.len() > 2);
+    let may_be_half_done = run.heard.iter().any(|heard| !heard.is_read && was_repeated(heard));
+    let mut all = only(judge.rules.between(run, calm), |it| match &it.origin {
+        _ if may_be_half_done => it.is_breakdown(),
+        Origin::Response { .. } => true,
+        Origin::Table { name, .. } => judge.trial.state_tables.contains(name),
+        Origin::Call { excess, .. } => *excess == CallExcess::Missing,
+    });
+    all.sort_by_key(|it| (it.part != Part::After, it.part != Part::Retry));
+    all
+}
+
+fn why_untested(run: &Played, store: &NodeName) -> Option<&'static str> {
+    match hosts::report(run, store).filter(|_| run.struck.is_some()) {
+        None => Some("was never away"),
+        Some(store) if !store.is_running || store.starts < 2 => Some("did not come back"),
+        Some(_) => None,
+    }
+}
+
+fn store_of(trial: &Trial) -> (&NodeName, u64) {
+    let Some(Circumstance::Away { host, us }) = trial.circumstance() else { unreachable!("it has this rule") };
+    (host, *us)
+}

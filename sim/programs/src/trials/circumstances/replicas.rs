@@ -1,0 +1,212 @@
+//! Two replicas of an application are asked in turn. Each application has one trial for a test, which is compared with a run
+//! that has one replica. Whatever differs is run again with longer waits, and with all requests sent to the first of the two.
+//!
+//! * A *job runs twice* if an [effect](hosts), a row or an amount is doubled even then. What each replica adds once without
+//!   the test's changes is its registration. What recurs must come about twice as fast.
+//! * A *result differs* if that needs the turns, and lasts for some seconds. A replica may tell its own name.
+//!
+//! Unless the project says that the service has several replicas, both only warn. A proxy chooses the replica itself. If
+//! the second does not start, or gets none of the requests, that is not tested.
+
+use std::sync::Arc;
+
+use dacapo_core::{ServiceName, finding::Verdict};
+use dacapo_harness::plan::{Circumstance, Trial};
+
+use super::{
+    Account, Ground, Proposal, Rule,
+    hosts::{self, Alteration, only, patient, ruling},
+};
+use crate::{
+    script::{
+        HostReport, HostRole, LONG_REST_US, Part, Played, REST_US, Way,
+        deployment::{IN_THE_DAY, TO_FIRST_REPLICA, WITHOUT_CHANGES},
+    },
+    trials::{
+        compare::Difference,
+        judge::{
+            Conditions, Judge, Judgement, Ruling,
+            weight::{is_of_response, table_of},
+        },
+    },
+};
+
+/// What recurs is doubled from this factor on. The replicas' timers do not tick together.
+const DOUBLED: f64 = 1.75;
+
+const JOB: &str = "a job that each replica runs. Claim each run or item in the database, by a unique key or one UPDATE, or run the \
+                   job in a service with one replica";
+const SESSION: &str = "a session or secret that only one replica has. Keep sessions in a shared store, and give all replicas the same secret";
+const STATE: &str = "state or a cache that each replica keeps for itself. Keep it in a shared store, or tell all replicas of each change";
+
+pub(super) struct Replicas;
+
+impl Rule for Replicas {
+    fn choose(&self, ground: &Ground<'_>) -> Vec<Proposal> {
+        let (tests, mut proposals) = (ground.whole_tests(), Vec::new());
+        for host in [HostRole::Application, HostRole::Proxy].into_iter().flat_map(|it| ground.hosts_that_are(it)) {
+            let Some(spec) = ground.allowed.hosts.iter().find(|spec| spec.name == host.name) else { continue };
+            let is_demanded = spec.instances > 1 || spec.will_have_replicas;
+            let is_tried = !spec.is_spared && !spec.is_bus && (is_demanded || host.role == HostRole::Application);
+            for mut trial in tests.iter().filter(|_| is_tried).cloned() {
+                trial.replicas = Some((host.service.clone(), 2));
+                proposals
+                    .push(Proposal::of(trial, Circumstance::Replicas { service: host.service.clone(), is_demanded }));
+            }
+        }
+        proposals
+    }
+
+    fn judge(&self, judge: &Judge<'_>, run: &Played) -> Judgement {
+        let (service, is_demanded) = service_of(judge.trial);
+        let untested = why_untested(run, judge.trial).map(|_| Ruling::bare(Verdict::StepIsMissed));
+        let replicas = replicas_of(run, service);
+        if !are_running(&replicas) {
+            return Ok(untested);
+        }
+        let verdict = if is_demanded { Verdict::ReplicasAgree } else { Verdict::ReplicasDiffer };
+        let is_front = judge.trial.requests.iter().any(|request| request.service == *service);
+        let pair = Pair { judge, replicas, is_front, is_demanded };
+        // The members of a cluster cannot work alone.
+        let is_whole = |one: &Arc<Played>| !judge.rules.between(one, run).iter().any(Difference::is_breakdown);
+        let one = pair.with_one(Way::AsTried, REST_US).ok().filter(is_whole);
+        if let Some(one) = &one {
+            if pair.differences(run, one)?.is_empty() {
+                return Ok(untested);
+            }
+            if let Some(found) = ruling(verdict, TO_FIRST_REPLICA, pair.doubled_by_jobs(one)?) {
+                return Ok(Some(found));
+            }
+        }
+        let has_baseline = is_front || one.is_some() && !pair.replicas[0].asked_by.is_empty();
+        let differences = if has_baseline { pair.caused_by_turns(run)? } else { Vec::new() };
+        let is_blind = !is_front && one.is_none();
+        Ok(ruling(verdict, Way::AsTried, differences)
+            .or(untested)
+            .or(is_blind.then(|| Ruling::bare(Verdict::StepIsMissed))))
+    }
+
+    fn tell(&self, trial: &Trial, run: &Played, ruling: &Ruling) -> Account {
+        let (service, is_demanded) = service_of(trial);
+        let mut done = format!("was sent with the rest of its test, while {service} had two replicas");
+        let pattern = match ruling.nearest() {
+            None => None,
+            Some(mismatch) if mismatch.way == TO_FIRST_REPLICA => Some(JOB),
+            Some(mismatch) => {
+                done.push_str(" that were asked in turn");
+                Some(if mismatch.differences[0].is_denial() { SESSION } else { STATE })
+            }
+        };
+        if ruling.verdict == Verdict::StepIsMissed {
+            let why = why_untested(run, trial).unwrap_or_else(|| "one alone does not work".to_owned());
+            done = format!("was sent, but two replicas of {service} are not tested: {why}");
+        }
+        let outcome = (!is_demanded).then(|| format!("if {service} will have several, say so with `deploy.replicas`"));
+        Account { done, otherwise: "with one replica", outcome, pattern: pattern.map(str::to_owned) }
+    }
+}
+
+/// Compares the runs with two replicas and with one.
+struct Pair<'a> {
+    judge: &'a Judge<'a>,
+    replicas: Vec<&'a HostReport>,
+    /// The test asks the service itself, so a script can choose the replica.
+    is_front: bool,
+    is_demanded: bool,
+}
+
+impl Pair<'_> {
+    fn doubled_by_jobs(&self, one: &Played) -> Result<Vec<Difference>, String> {
+        let is_of_job = |it: &Difference| it.amounts().is_some() && (it.part == Part::LookAgain || !is_of_response(it));
+        let early = only(self.differences(&*self.with_two(TO_FIRST_REPLICA, REST_US)?, one)?, is_of_job);
+        if early.is_empty() {
+            return Ok(early);
+        }
+        let late = self.differences(
+            &*self.with_two(TO_FIRST_REPLICA, LONG_REST_US)?,
+            &*self.with_one(Way::AsTried, LONG_REST_US)?,
+        )?;
+        let empty = [self.with_two(WITHOUT_CHANGES, REST_US)?, self.with_one(WITHOUT_CHANGES, REST_US)?];
+        let anyway = self.judge.rules.between(&empty[0], &empty[1]);
+        // Behind a proxy the turns go on, so a response may show what one replica has in memory.
+        let has_turns = !self.is_front && !self.replicas[1].asked_by.is_empty();
+        let is_doubled = |early: &Difference, late: &Difference| match (early.amounts(), late.amounts()) {
+            _ if !is_of_response(early) && table_of(early).is_none() => true,
+            _ if has_turns && is_of_response(early) => false,
+            (first, last) if first == last => !anyway.iter().any(|other| other.is_at(early)),
+            (Some([two, one]), Some([later_two, later_one])) => (later_two - two) / (later_one - one) >= DOUBLED,
+            _ => false,
+        };
+        Ok(only(early, |it| late.iter().any(|late| late.is_at(it) && is_doubled(it, late))))
+    }
+
+    fn caused_by_turns(&self, run: &Played) -> Result<Vec<Difference>, String> {
+        let without_turns = |rest_us| {
+            if self.is_front { self.with_two(TO_FIRST_REPLICA, rest_us) } else { self.with_one(Way::AsTried, rest_us) }
+        };
+        let early = only(self.differences(run, &*without_turns(REST_US)?)?, |it| table_of(it).is_none());
+        if early.is_empty() {
+            return Ok(early);
+        }
+        let late = self.differences(&*patient(self.judge, Conditions::OfTrial)?, &*without_turns(LONG_REST_US)?)?;
+        Ok(only(early, |it| late.iter().any(|late| late.is_at(it))))
+    }
+
+    /// Responses and rows of state that differ, and effects that are doubled, in the order of the run.
+    fn differences(&self, run: &Played, other: &Played) -> Result<Vec<Difference>, String> {
+        let Judge { rules, trial, .. } = self.judge;
+        let usual_name = self.replicas[0].name.as_str();
+        let mut all = only(rules.between(run, other), |it| {
+            let counts = is_of_response(it) || table_of(it).is_some_and(|table| trial.state_tables.contains(table));
+            counts && !self.replicas[1..].iter().any(|host| it.is_only_of_name(host.name.as_str(), usual_name))
+        });
+        let is_day_sound = !run.waited.is_disturbed && !other.waited.is_disturbed;
+        let [calls, usual] = [run, other].map(|run| rules.tally(run, &|it| is_day_sound || it.request.1 != IN_THE_DAY));
+        for (kind, calls) in &calls.0 {
+            let counts = [calls.len(), usual.count(kind)];
+            if counts[1] > 0 && counts[0] as f64 >= DOUBLED * counts[1] as f64 {
+                let empty = self.with_two(WITHOUT_CHANGES, REST_US)?;
+                if hosts::is_effect(calls[0], &rules.tally(&empty, &|_| true).beside(kind), trial) {
+                    all.push(rules.surplus_of(kind, calls[0], counts));
+                }
+            }
+        }
+        all.sort_by_key(|it| it.part != Part::After);
+        Ok(all)
+    }
+
+    fn with_two(&self, way: Way, rest_us: u64) -> Result<Arc<Played>, String> {
+        (self.judge.play)(Conditions::OfTrial, way, rest_us)
+    }
+
+    fn with_one(&self, way: Way, rest_us: u64) -> Result<Arc<Played>, String> {
+        // All services with one replica share the calm run.
+        let conditions = if self.is_demanded { Conditions::Altered(Alteration::OneReplica) } else { Conditions::Calm };
+        (self.judge.play)(conditions, way, rest_us)
+    }
+}
+
+fn why_untested(run: &Played, trial: &Trial) -> Option<String> {
+    let replicas = replicas_of(run, service_of(trial).0);
+    if !are_running(&replicas) {
+        let words = replicas.iter().find(|host| !host.is_running).and_then(|host| hosts::last_words(host, trial));
+        return Some(words.map_or_else(|| "there is no second one".to_owned(), |words| format!("one of {words}")));
+    }
+    let asked: Vec<_> = replicas.iter().filter(|host| !host.asked_by.is_empty()).collect();
+    matches!(asked[..], [only] if only.asked_by.len() > 1).then(|| "all requests have reached the same one".to_owned())
+}
+
+fn are_running(replicas: &[&HostReport]) -> bool {
+    replicas.len() > 1 && replicas.iter().all(|host| host.is_running)
+}
+
+fn replicas_of<'a>(run: &'a Played, service: &ServiceName) -> Vec<&'a HostReport> {
+    run.hosts.iter().filter(|host| host.service == *service).collect()
+}
+
+fn service_of(trial: &Trial) -> (&ServiceName, bool) {
+    let Some(Circumstance::Replicas { service, is_demanded }) = trial.circumstance() else {
+        unreachable!("it has this rule")
+    };
+    (service, *is_demanded)
+}

@@ -1,0 +1,165 @@
+//! An idle application restarts. Each has one trial, after as many of the test's changes as possible.
+//!
+//! Whatever looks harmful is run again with longer waits, and with two restarts. It is a finding if
+//!
+//! * a request fails from then on, unless it also fails without the test's changes: that is lost state;
+//! * an [effect](hosts) comes again, or once more with each restart. A call that recurs anyway counts only if it is a mail;
+//! * each restart adds to what a read shows. What only the first one does is a migration, or a job that was due.
+//!
+//! Lost state only warns. A strike that an idle restart explains is judged in this way too, so that every route's state is met.
+
+use dacapo_core::{NodeName, finding::Verdict};
+use dacapo_harness::{
+    Plan,
+    plan::{Aim, Circumstance, Trial},
+};
+
+use super::{
+    Account, Ground, Proposal, Rule,
+    hosts::{self, Alteration, only, patient, ruling},
+};
+use crate::{
+    script::{Call, HostRole, ParsedPlan, Part, Played, REST_US, Way, deployment::WITHOUT_CHANGES},
+    trials::{
+        choose::strikes,
+        compare::Difference,
+        judge::{
+            Conditions, Judge, Judgement, Ruling,
+            weight::{excess_of, is_of_response},
+        },
+    },
+};
+
+/// A call that a calm run makes so often recurs by itself.
+const RECURRING: usize = 3;
+
+const FAILS: &str =
+    "a start that works only once. Let the start cope with the data, files and locks that an earlier run has left";
+const REPEATS: &str =
+    "work that each start does again. Store that it was done, or when the job last ran, and check that at the start";
+const ADDS: &str = "data that each start adds again. Give it a unique key, or store that the step was done and check that at the start";
+
+pub(super) struct Restart;
+
+impl Rule for Restart {
+    fn choose(&self, ground: &Ground<'_>) -> Vec<Proposal> {
+        // A test may end by removing what it has made.
+        let state = |trial: &&Trial| -> i32 {
+            let sent = trial.before.iter().chain(&trial.tried).filter_map(|id| trial.request(*id));
+            sent.filter(|it| !it.is_read).map(|it| if it.method == "DELETE" { -1 } else { 1 }).sum()
+        };
+        let trials = ground.surveys.iter().map(|survey| &survey.trial);
+        let Some(trial) = trials.max_by_key(|it| (it.untested.is_none(), state(it))) else { return Vec::new() };
+        let mut proposals = Vec::new();
+        for host in ground.hosts_that_are(HostRole::Application) {
+            let (mut fault, circumstance) =
+                (strikes::when_idle(&host.name), Circumstance::Restart { host: host.name.clone() });
+            if ground.allowed.admits(&mut fault) {
+                proposals.push(Proposal { faults: vec![fault], ..Proposal::of(trial.clone(), circumstance) });
+            }
+        }
+        proposals
+    }
+
+    fn judge(&self, judge: &Judge<'_>, run: &Played) -> Judgement {
+        let host = host_of(judge.trial);
+        if run.struck.is_none() || hosts::report(run, host).is_none_or(|host| host.starts < 2) {
+            return Ok(Some(Ruling::bare(Verdict::StepIsMissed)));
+        }
+        let calm = judge.calm(Way::AsTried)?;
+        let responses = only(judge.rules.between(run, &calm), is_of_response);
+        let is_down = hosts::stays_down(host, run, &calm);
+        if is_down || responses.iter().any(Difference::is_breakdown) {
+            let [late, calm] = [patient(judge, Conditions::OfTrial)?, patient(judge, Conditions::Calm)?];
+            let empty = (judge.play)(Conditions::Calm, WITHOUT_CHANGES, REST_US)?;
+            let of_lost_state = only(judge.rules.between(&empty, &calm), Difference::is_breakdown);
+            let lasts = |it: &Difference| it.is_breakdown() && !of_lost_state.iter().any(|other| other.is_at(it));
+            let found =
+                ruling(Verdict::RestartIsHarmless, Way::AsTried, only(judge.rules.between(&late, &calm), lasts));
+            if found.is_some() || is_down && hosts::stays_down(host, &late, &calm) {
+                return Ok(found.or(Some(Ruling::bare(Verdict::RestartIsHarmless))));
+            }
+        }
+        let harm = [repeated_effects(judge, run, &calm)?, additions(judge, &responses)?].concat();
+        let lost = only(responses, |it| it.part != Part::Retry && (it.is_loss() || it.is_breakdown()));
+        Ok(ruling(Verdict::RestartIsHarmless, Way::AsTried, harm)
+            .or_else(|| ruling(Verdict::ForgetsAtRestart, Way::AsTried, lost)))
+    }
+
+    fn tell(&self, trial: &Trial, run: &Played, ruling: &Ruling) -> Account {
+        let host = host_of(trial);
+        let name = host.as_str().trim_end_matches("-0");
+        let done = if ruling.verdict == Verdict::StepIsMissed {
+            format!("was sent, but {name} did not restart, so that is not tested")
+        } else {
+            format!("was sent, and {name} restarted when it was idle")
+        };
+        let (outcome, pattern) = match ruling.nearest().map(|mismatch| &mismatch.differences[0]) {
+            _ if ruling.verdict != Verdict::RestartIsHarmless => (None, None),
+            Some(first) if excess_of(first).is_some() => (None, Some(REPEATS)),
+            Some(first) if !first.is_breakdown() => (None, Some(ADDS)),
+            _ => (hosts::report(run, host).and_then(|host| hosts::last_words(host, trial)), Some(FAILS)),
+        };
+        Account { done, otherwise: "without the restart", outcome, pattern: pattern.map(str::to_owned) }
+    }
+}
+
+/// Whether a difference after a restart may be more than lost state.
+pub(in crate::trials) fn may_be_harm(difference: &Difference) -> bool {
+    difference.is_breakdown() || difference.amounts().is_some_and(|[here, calm]| here > calm)
+}
+
+/// The plan in which the application that a strike takes down restarts after that request instead.
+pub(in crate::trials) fn in_place_of_strike(plan: &ParsedPlan, trial: &Trial, run: &Played) -> Option<ParsedPlan> {
+    let fault = plan.faults.first().and_then(strikes::idle_restart)?;
+    let host = hosts::report(run, fault.what.hosts().first()?).filter(|host| host.role != HostRole::Store)?;
+    let (mut restart, mut details) = (Plan { faults: vec![fault], ..plan.calm(trial) }, plan.details().clone());
+    details.trial.as_mut()?.aim = Some(Aim::Circumstance(Circumstance::Restart { host: host.name.clone() }));
+    restart.set_details(&details);
+    Some(ParsedPlan::new(restart))
+}
+
+fn repeated_effects(judge: &Judge<'_>, run: &Played, calm: &Played) -> Result<Vec<Difference>, String> {
+    // What a later request calls again follows from lost state.
+    let is_unasked = &|call: &Call| call.request.0 < Part::LogIn;
+    let [mut suspects, usual] = [run, calm].map(|run| judge.rules.tally(run, is_unasked));
+    suspects.0.retain(|kind, calls| calls.len() > usual.count(kind));
+    if suspects.0.is_empty() {
+        return Ok(Vec::new());
+    }
+    let empty = (judge.play)(Conditions::OfTrial, WITHOUT_CHANGES, REST_US)?;
+    let (anyway, mut found) = (judge.rules.tally(&empty, is_unasked), Vec::new());
+    suspects.0.retain(|kind, calls| hosts::is_effect(calls[0], &anyway.beside(kind), judge.trial));
+    for (kind, calls) in &suspects.0 {
+        let count = |conditions| patient(judge, conditions).map(|run| judge.rules.tally(&run, is_unasked).count(kind));
+        let (never, once) = (count(Conditions::Calm)?, count(Conditions::OfTrial)?);
+        let counts = once > never && (never < RECURRING || hosts::is_mail(calls[0]));
+        if counts && (never == 1 || count(Conditions::Altered(Alteration::RestartedTwice))? > once) {
+            found.push(judge.rules.surplus_of(kind, calls[0], [calls.len(), usual.count(kind)]));
+        }
+    }
+    Ok(found)
+}
+
+/// The last restart comes at the same time in both runs, so what is only in memory is equal.
+fn additions(judge: &Judge<'_>, responses: &[Difference]) -> Result<Vec<Difference>, String> {
+    let grows = |it: &Difference| it.amounts().map(|[here, calm]| here > calm);
+    let suspects = only(responses.to_vec(), |it| it.part == Part::Look && grows(it).is_some());
+    if suspects.is_empty() {
+        return Ok(suspects);
+    }
+    let twice = patient(judge, Conditions::Altered(Alteration::RestartedTwice))?;
+    let further = judge.rules.between(&twice, &*patient(judge, Conditions::OfTrial)?);
+    let suspects = only(suspects, |it| further.iter().any(|more| more.is_at(it) && grows(more) == grows(it)));
+    if suspects.is_empty() {
+        return Ok(suspects);
+    }
+    // A restart shifts the ticks of what grows with time, as a list of heartbeats does.
+    let with_time = judge.rules.between(&*patient(judge, Conditions::Calm)?, &*judge.calm(Way::AsTried)?);
+    Ok(only(suspects, |it| !with_time.iter().any(|other| other.is_at(it))))
+}
+
+fn host_of(trial: &Trial) -> &NodeName {
+    let Some(Circumstance::Restart { host }) = trial.circumstance() else { unreachable!("it has this rule") };
+    host
+}

@@ -1,0 +1,130 @@
+//! Counts what happens more often in one run than in another: calls with the same content, items, and amounts.
+
+use std::collections::BTreeMap;
+
+use dacapo_core::ServiceName;
+
+use super::{CallExcess, Difference, Origin, Rules, calls, difference::Change};
+use crate::script::{Call, Played, places::LONG, tree::NOISE};
+
+/// Calls that are equal but for times and tokens. Calm runs may never make them, and so teach nothing of their noise.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(in crate::trials) struct CallKind {
+    provider: ServiceName,
+    route: String,
+    path: String,
+    body: String,
+}
+
+/// The calls of a run that count, by their kinds.
+pub(in crate::trials) struct Tally<'a>(pub(in crate::trials) BTreeMap<CallKind, Vec<&'a Call>>);
+
+impl Rules {
+    pub(in crate::trials) fn tally<'a>(&self, run: &'a Played, counts: &dyn Fn(&Call) -> bool) -> Tally<'a> {
+        let mut kinds: BTreeMap<CallKind, Vec<&Call>> = BTreeMap::new();
+        for of_route in calls::by_route(self, [run, run], &|_| true) {
+            for call in of_route.calls[0].iter().filter(|call| counts(call)) {
+                let (path, body) = (without_tokens(&call.path), without_tokens(&call.body));
+                let kind = CallKind { provider: call.provider.clone(), route: of_route.route.clone(), path, body };
+                kinds.entry(kind).or_default().push(call);
+            }
+        }
+        Tally(kinds)
+    }
+
+    /// The difference that a trial and a calm run have so many calls like this one.
+    pub(in crate::trials) fn surplus_of(&self, kind: &CallKind, call: &Call, counts: [usize; 2]) -> Difference {
+        let body = calls::body_of(call, self);
+        let like = if body.is_empty() { String::new() } else { super::sentence::telling(&body) };
+        Difference {
+            part: crate::script::Part::After,
+            origin: Origin::Call {
+                provider: kind.provider.clone(),
+                excess: CallExcess::Extra,
+                route: kind.route.clone(),
+            },
+            path: Vec::new(),
+            change: Change::Copies { like, counts },
+        }
+    }
+}
+
+impl Tally<'_> {
+    pub(in crate::trials) fn count(&self, kind: &CallKind) -> usize {
+        self.0.get(kind).map_or(0, Vec::len)
+    }
+
+    /// All calls at the route of this kind.
+    pub(in crate::trials) fn beside(&self, kind: &CallKind) -> Vec<&Call> {
+        let of_route = self.0.iter().filter(|(it, _)| (&it.provider, &it.route) == (&kind.provider, &kind.route));
+        of_route.flat_map(|(_, calls)| calls).copied().collect()
+    }
+}
+
+impl Difference {
+    /// Whether a request gets a 5xx or no response, and does not in the calm run.
+    pub(in crate::trials) const fn is_breakdown(&self) -> bool {
+        matches!(self.change, Change::Status { here, calm } if matches!((here.code, calm.code), (0 | 500.., 1..500)))
+    }
+
+    /// Whether it is a 401, a 403 or a redirect, as for a lost session.
+    pub(in crate::trials) const fn is_denial(&self) -> bool {
+        matches!(self.change, Change::Status { here, .. } if matches!(here.code, 302 | 303 | 401 | 403))
+    }
+
+    /// The count or the number in the trial, and that in the calm run. Of two lines, the first numbers that differ, or else
+    /// their lengths in words if the trial has more.
+    pub(in crate::trials) fn amounts(&self) -> Option<[f64; 2]> {
+        let number = |text: &str| text.trim_matches('"').parse::<f64>().ok();
+        let counted = |[here, calm]: [usize; 2]| (here > calm).then_some([here as f64, calm as f64]);
+        match &self.change {
+            Change::Items { counts, .. }
+            | Change::Lines { counts, .. }
+            | Change::Copies { counts, .. }
+            | Change::Duplicates { counts } => counted(*counts),
+            Change::Value { here, calm, .. } => Some([number(here)?, number(calm)?]),
+            Change::Line { here, calm } => {
+                let [here, calm] = [here, calm].map(|line| line.split(is_between).collect::<Vec<_>>());
+                if here.len() != calm.len() {
+                    return counted([here.len(), calm.len()]);
+                }
+                let (here, calm) = here.into_iter().zip(calm).find(|(here, calm)| here != calm)?;
+                Some([number(here)?, number(calm)?])
+            }
+            _ => None,
+        }
+    }
+
+    /// Whether it is gone once the trial's text has one name for the other.
+    pub(in crate::trials) fn is_only_of_name(&self, name: &str, usual: &str) -> bool {
+        let (Change::Value { here, calm, .. } | Change::Line { here, calm }) = &self.change else { return false };
+        here.replace(name, usual) == calm.replace(name, usual)
+    }
+
+    /// Whether a difference between two other runs of the same requests is in the same field.
+    pub(in crate::trials) fn is_at(&self, other: &Self) -> bool {
+        self.has_origin_of(other) && self.path == other.path
+    }
+
+    /// Whether it is in the same response, table or route of a provider.
+    pub(in crate::trials) fn has_origin_of(&self, other: &Self) -> bool {
+        let has_same_origin = match (&self.origin, &other.origin) {
+            (Origin::Response { operation: one, .. }, Origin::Response { operation: other, .. }) => {
+                one.abs_diff(*other).is_multiple_of(dacapo_harness::plan::Trial::IDS)
+            }
+            (Origin::Table { name: one, .. }, Origin::Table { name: other, .. }) => one == other,
+            (one, other) => one == other,
+        };
+        has_same_origin && self.part == other.part
+    }
+}
+
+fn is_between(letter: char) -> bool {
+    !letter.is_alphanumeric() && !"-_.@".contains(letter)
+}
+
+fn without_tokens(text: &str) -> String {
+    let is_token = |word: &str| word.len() >= LONG && word.contains(char::is_numeric) && !word.contains('@');
+    let words = text.split(|letter| is_between(letter) && letter != ':');
+    words.map(|word| if is_token(word) { NOISE } else { word }).collect::<Vec<_>>().join(" ")
+}

@@ -1,0 +1,48 @@
+//! A strike that an idle restart explains has only lost state, unless that restart does harm of its own.
+
+use super::{Conditions, Play, Ruling, Verdict, judge, story::Story, weight::excess_of};
+use crate::{
+    script::{ParsedPlan, Played, REST_US, Script, Way},
+    trials::{
+        circumstances::restart::{in_place_of_strike, may_be_harm},
+        compare::{CallExcess, Rules},
+        runs::Runs,
+    },
+};
+
+/// What is told of a trial.
+pub(super) enum Told {
+    AsRuled,
+    /// The start only fetches a token, or its harm does not need this request and is told by another trial.
+    Nothing,
+    Harm(Box<Story>),
+}
+
+pub(super) fn examine(
+    runs: &Runs,
+    plan: &ParsedPlan,
+    run: &Played,
+    ruling: &Ruling,
+    play: Play<'_>,
+) -> Result<Told, String> {
+    let differences = || ruling.mismatches.iter().flat_map(|mismatch| &mismatch.differences);
+    let is_suspect = ruling.verdict == Verdict::ForgetsAtRestart && differences().any(may_be_harm);
+    let strike = plan.trial().filter(|it| is_suspect && it.revision >= 2 && it.circumstance().is_none());
+    let Some((strike, restart)) = strike.and_then(|it| Some((it, in_place_of_strike(plan, it, run)?))) else {
+        return Ok(Told::AsRuled);
+    };
+    let trial = restart.trial().expect("it has that of the strike");
+    let restarted = runs.play_once(&restart, Script::of(trial, Way::AsTried, REST_US))?;
+    let harm = judge(runs, &restart, trial, &restarted)?.filter(|it| it.finding.verdict == Verdict::RestartIsHarmless);
+    let Some(mut story) = harm else {
+        let has_lost = differences().any(|it| excess_of(it) != Some(CallExcess::Extra));
+        return Ok(if has_lost { Told::AsRuled } else { Told::Nothing });
+    };
+    let [without, calm] = [Conditions::Restarted, Conditions::Calm].map(|it| play(it, Way::Omitted, REST_US));
+    let anyway = Rules::of(strike, &runs.test.ignored).between(&*without?, &*calm?);
+    if differences().filter(|it| may_be_harm(it)).all(|it| anyway.iter().any(|other| other.is_at(it))) {
+        return Ok(Told::Nothing);
+    }
+    (story.finding.kind, story.steps, story.differing) = (strike.kind(), Vec::from_iter(run.struck), Vec::new());
+    Ok(Told::Harm(story.into()))
+}
