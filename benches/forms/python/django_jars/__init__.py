@@ -1,0 +1,1 @@
+"""The application in Django, where `save()` writes every field."""
