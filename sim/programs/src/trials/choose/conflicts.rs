@@ -44,7 +44,8 @@ impl Learned {
 
     /// What all requests write on the side, such as a log, is left out.
     pub(super) fn usage_in(&self, footprint: &Footprint) -> Usage {
-        let (Usage { reads, writes }, housekeeping) = (Usage::of(footprint), shared_state(&self.housekeeping));
+        let (Usage { reads, writes }, housekeeping) =
+            (Usage::of(footprint), shared_state(&self.housekeeping_in(footprint)));
         Usage { reads: &reads - &housekeeping, writes: &writes - &housekeeping }
     }
 }

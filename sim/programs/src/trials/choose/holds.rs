@@ -67,6 +67,15 @@ pub(super) fn against(footprint: &Footprint, rival: &Usage, earliest: Earliest) 
     holds
 }
 
+/// Whether one statement may read and then write what the rival writes, as a procedure does. No hold can come in between.
+pub(super) fn has_inner_race(footprint: &Footprint, rival: &Usage) -> bool {
+    let mut statements = footprint.accesses.iter().filter(|access| access.unseen.is_sql && !is_guessed_write(access));
+    statements.any(|access| {
+        let Usage { reads, writes } = Usage::of_access(access);
+        reads.intersection(&writes).any(|table| rival.writes.contains(table))
+    })
+}
+
 /// The holds without a rival. After a request has told a queue or a provider, its job or webhook may overtake its next write.
 /// That is unlikely to matter for a job that uses nothing of the rest of the request, such as one that only sends a mail.
 pub(super) fn alone(footprint: &Footprint) -> Holds {

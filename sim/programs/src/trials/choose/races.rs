@@ -25,6 +25,9 @@ pub(super) const LATER_HOLDS_MAX: usize = 8;
 /// The timings that switch between the threads of one instance most often. They find races in memory.
 pub(super) const TIMINGS_OF_THREADS: [usize; 2] = [1, 4];
 
+/// The timings in which the second request arrives while the database writes the first one's commit.
+const TIMINGS_OF_COMMITS: [usize; 2] = [0, 3];
+
 /// Two different requests, and what is sent before them.
 struct Meeting {
     /// It tries them in the order of the test.
@@ -87,7 +90,11 @@ impl Surveyor {
         };
         let trial = Arc::new(trial);
         if pair.conflicts {
-            drafts = held(&trial, holds::against(&self.footprint(&trial)?, &rival, earliest));
+            let footprint = self.footprint(&trial)?;
+            drafts = held(&trial, holds::against(&footprint, &rival, earliest));
+            if earliest == Earliest::Start && holds::has_inner_race(&footprint, &rival) {
+                drafts.add(Tier::Later, &Arc::new(self.reversed(&trial)), TIMINGS_OF_COMMITS.map(Form::Timing));
+            }
         }
         if pair.is_adjacent && own.is_precise() && rival.is_precise() {
             drafts.add(Tier::Later, &trial, [Form::Timing(TIMINGS_OF_THREADS[0])]);
@@ -104,7 +111,11 @@ impl Surveyor {
             return Ok(none("the second does not succeed before the first"));
         };
         let rival = self.learned.usage(pair.ids[0]);
-        Ok(held(&Arc::new(self.reversed(&trial)), holds::against(&footprint, &rival, Earliest::Start)))
+        let mut drafts = held(&Arc::new(self.reversed(&trial)), holds::against(&footprint, &rival, Earliest::Start));
+        if holds::has_inner_race(&footprint, &rival) {
+            drafts.add(Tier::Later, &Arc::new(trial), TIMINGS_OF_COMMITS.map(Form::Timing));
+        }
+        Ok(drafts)
     }
 
     /// The likeliest races of a request with itself on a second object.

@@ -165,8 +165,9 @@ impl Learned {
         let has_data =
             answer.body.contains(|sign: char| sign == '[' || sign.is_numeric()) || self.shows_written(id, answer);
         let shows = answer.status == 200 && answer.has_content() && has_data && !answer.is_page();
+        let housekeeping = self.housekeeping_in(footprint);
         let only_reads = !footprint.reads().is_empty()
-            && footprint.accesses.iter().all(|access| access.writes.is_subset(&self.housekeeping));
+            && footprint.accesses.iter().all(|access| access.writes.is_subset(&housekeeping));
         self.request(id).method == "POST" && shows && only_reads
     }
 

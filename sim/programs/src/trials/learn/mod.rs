@@ -18,6 +18,7 @@ pub(super) mod gist;
 mod looks;
 pub(super) mod replay;
 pub(super) mod routes;
+mod routine;
 pub(super) mod scenes;
 mod session_stores;
 mod sessions;
@@ -66,6 +67,7 @@ pub(super) struct Learned {
     pub(super) providers: BTreeSet<ServiceName>,
     /// What requests write whatever they ask for, such as an access log.
     pub(super) housekeeping: BTreeSet<Resource>,
+    pub(super) routines: BTreeMap<Resource, routine::Routine>,
     /// What the reads of a suite use that are not among the steps.
     pub(super) read_elsewhere: BTreeSet<Resource>,
     pub(super) possibly_read_elsewhere: BTreeSet<Resource>,
@@ -251,6 +253,7 @@ impl Learned {
         }
         self.hosts.clone_from(&replay.hosts);
         self.housekeeping = self.find_housekeeping();
+        self.routines = self.find_routines();
     }
 
     /// Requests that fare otherwise than in the recording are left out. If all changes do, there is nothing to try.

@@ -69,7 +69,7 @@ impl Stores {
         }
         let mut tables: Resources = stores.catalogue.tables.iter().cloned().map(Resource::Table).collect();
         let is_seen = replay.accesses.iter().any(|access| access.unseen.is_sql);
-        stores.is_unobserved = !is_seen && !tables.is_empty();
+        stores.is_unobserved = !is_seen && (stores.catalogue.has_gaps || !tables.is_empty());
         let mut kinds_of_keys = BTreeSet::new();
         for access in &replay.accesses {
             let Some(store) = &access.unseen.store else { continue };
