@@ -25,9 +25,10 @@ use crate::{
 /// So often a held thread looks whether it may go on.
 const LOOK_EVERY_NS: u64 = 5_000_000;
 
-/// After a hold, so many threads pause that wake another, each for longer than Python lets a thread wait for its interpreter.
-const HANDOVERS: u32 = 40;
-const HANDOVER_NS: u64 = 6_000_000;
+/// After a hold, so many threads pause that wake another, each for so long. A pause of 5 ms would make the threads of Python
+/// take the interpreter from each other in a loop.
+const HANDOVERS: u32 = 400;
+const HANDOVER_NS: u64 = 500_000;
 
 /// The byte of a database that SQLite locks first, and the bytes of its `-shm` file that readers lock.
 const PENDING_BYTE: i64 = 1 << 30;

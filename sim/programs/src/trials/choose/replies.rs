@@ -4,17 +4,23 @@
 //! message lines up before the next of the held request. From then on the two take turns. So the reply is chosen by which the
 //! rival's write comes right after the read on which the step acts. If the rival has the longer way, it goes first and is held.
 //!
+//! A thread that opens SQLite anew for each statement may do so under a lock. It is then held at the end of the statement before.
+//!
 //! Short runs show whether the rival is stuck. One with a copy stands for all holds of a request at a store, and only if that
 //! copy is stuck is each hold tried. No trial is added.
 
 use dacapo_harness::plan::{Aim, Hold, Step, Trial};
+use dacapo_preload::observed::steps::StepKind;
 
 use super::{
     conflicts::Usage,
     races,
     survey::{Surveyor, without_rival},
 };
-use crate::script::{Access, AccessKind, Move, REST_US, Script, Way, calm};
+use crate::{
+    observe::footprint::call_of,
+    script::{Access, AccessKind, Move, REST_US, Script, Way, calm},
+};
 
 /// Whose reply is held.
 #[derive(Debug, PartialEq, Eq)]
@@ -35,7 +41,11 @@ impl Surveyor {
         unaimed.aim = None;
         let own = self.footprint(&unaimed).ok()?.accesses;
         let held = own.iter().position(|access| access.step.as_ref() == Some(&hold.step))?;
-        let link = own[held].link?;
+        let Some(link) = own[held].link else {
+            let earlier = end_of_last_connection(&own[..held], &hold.step)?;
+            unaimed.aim = Some(Aim::Hold(Hold::of(earlier)));
+            return self.is_rival_stuck(trial, &hold.step).then_some(unaimed);
+        };
         let first_write = own.iter().find(|access| access.link == Some(link) && !access.writes.is_empty());
         let single = without_rival(&unaimed);
         let sample = first_write.unwrap_or(&own[held]).step.as_ref()?;
@@ -65,6 +75,14 @@ impl Surveyor {
         let run = self.runs.play_once(&calm(&self.blank, &short), script);
         run.is_ok_and(|run| run.encounter.is_some_and(|encounter| encounter.is_rival_stuck))
     }
+}
+
+/// The step at which the previous connection to SQLite has given back its lock, if this step follows the read of the schema with
+/// which a new one begins.
+fn end_of_last_connection(earlier: &[Access], step: &Step) -> Option<Step> {
+    let kinds = [call_of(earlier.last()?.step.as_ref()?)?.0, call_of(step)?.0];
+    let follows_schema = kinds == [StepKind::Open, StepKind::Unlock] && step.nth > 1;
+    follows_schema.then(|| Step::new(step.host.clone(), step.point.clone(), step.nth - 1))
 }
 
 /// The reply to hold in place of the access at the position `held`.

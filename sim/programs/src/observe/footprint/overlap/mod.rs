@@ -177,6 +177,7 @@ impl Race {
             match sign.kind {
                 Create | Delete | Lock | Rename | Write | Responds if is_held => self.period = Period::Released,
                 Transfer => self.meanwhile.extend([Meanwhile::HostTransfers]),
+                Lock if matches!(stopped, Stopped::Thread(_)) => self.meanwhile.extend([Meanwhile::StoreIsReached]),
                 _ => {}
             }
         }
