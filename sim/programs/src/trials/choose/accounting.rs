@@ -63,6 +63,9 @@ impl Backlog {
         for (rival, reason) in &self.surveyed {
             claimant.add_rival(*rival, reason.clone());
         }
+        for candidates in &self.reads {
+            claimant.add_rival(Rival::OtherRead(candidates[0].id), Reason::pending());
+        }
         for entry in self.tested.iter().flat_map(Queue::items) {
             match entry {
                 Entry::Ready(draft) => claimant.add_trial(&draft.trial, None),
@@ -83,8 +86,9 @@ impl Rivalry {
             Self::EarlierIsHeld(pair) | Self::LaterIsHeld(pair) => Some(Rival::Pair(pair.ids)),
             Self::Repetition(ids) => Some(Rival::Pair(*ids)),
             Self::CopyOfVariant(id) => Some(Rival::Copy(*id)),
+            Self::OtherUser(id) => Some(Rival::OtherUser(*id)),
             Self::SecondObject(id) => Some(Rival::Derived(*id)),
-            _ => None,
+            Self::Webhook(_) => None,
         }
     }
 }

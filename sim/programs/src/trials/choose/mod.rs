@@ -397,7 +397,11 @@ impl Suite {
         while backlog.untested.is_empty()
             && let Some(candidates) = backlog.reads.pop_front()
         {
-            match self.surveyor.races_of_reads(&candidates) {
+            let drafts = self.surveyor.races_of_reads(&candidates);
+            if !drafts.as_ref().is_ok_and(|it| it.why_none.is_none()) {
+                backlog.note_survey(Some(Rival::OtherRead(candidates[0].id)), &drafts);
+            }
+            match drafts {
                 Ok(drafts) => backlog.untested.extend(drafts.lists.into_iter().flat_map(|(_, list)| list)),
                 Err(why) => backlog.failures.push(why),
             }

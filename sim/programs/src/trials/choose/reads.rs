@@ -6,7 +6,10 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use dacapo_harness::plan::{Piece, Trial, TrialRequest};
+use dacapo_harness::{
+    plan::{Piece, Trial, TrialRequest},
+    tested::ledger::{Reason, Weight},
+};
 
 use super::{
     holds::Phase,
@@ -169,8 +172,9 @@ impl Surveyor {
             let trial = Arc::new(trial);
             drafts.add(Tier::Likely, &trial, [0, TIMINGS_OF_THREADS[0]].map(Form::Timing));
             drafts.add(Tier::Likely, &trial, holds);
-            break;
+            return Ok(drafts);
         }
+        drafts.why_none = Some(Reason::new(Weight::Harmless, "both get the same response, or it is refused"));
         Ok(drafts)
     }
 }

@@ -10,7 +10,10 @@ use std::{
     sync::Arc,
 };
 
-use dacapo_harness::plan::{Piece, Trial, TrialRequest};
+use dacapo_harness::{
+    plan::{Piece, Trial, TrialRequest},
+    tested::ledger::{Reason, Weight},
+};
 
 use super::{
     holds::{self, Earliest},
@@ -216,8 +219,9 @@ impl Surveyor {
             drafts.add(Tier::Likely, &trial, holds);
             // Users also share the memory of a process, which no footprint shows.
             drafts.add(if needs_timing { Tier::Likely } else { Tier::Later }, &trial, [Form::Timing(0)]);
-            break;
+            return Ok(drafts);
         }
+        drafts.why_none = Some(Reason::new(Weight::Harmless, "no other user of the test may send it"));
         Ok(drafts)
     }
 }

@@ -12,7 +12,7 @@ use dacapo_harness::{
 
 use super::targets::{TARGETS_OF_ROUTE_MAX, Target, VARIANTS_MAX};
 use crate::{
-    script::Answer,
+    script::{Answer, races_two_reads},
     trials::{
         learn::{Learned, routes},
         record::{Exchange, Omitted, cases::Unkept},
@@ -36,6 +36,10 @@ pub(super) enum Rival {
     Pair([u32; 2]),
     /// A request that is made from this one.
     Derived(u32),
+    /// This request with other credentials.
+    OtherUser(u32),
+    /// Another read of the route of this one.
+    OtherRead(u32),
 }
 
 /// Collects the claims.
@@ -140,7 +144,9 @@ impl<'a> Claimant<'a> {
         let name = match rival {
             Rival::Copy(id) => format!("{} against its copy", route(id)),
             Rival::Pair([first, second]) => format!("{} against {}", route(first), route(second)),
-            Rival::Derived(id) => format!("{} against itself for another object or user", route(id)),
+            Rival::Derived(id) => format!("{} against itself for another object", route(id)),
+            Rival::OtherUser(id) => format!("{} against itself as another user", route(id)),
+            Rival::OtherRead(id) => format!("{} against another read of it", route(id)),
         };
         self.rivals.entry(rival).or_insert_with(|| Claim::new(name, State::LeftOut(Reason::pending())))
     }
@@ -177,6 +183,8 @@ impl Learned {
             _ if !self.has_step(first) => return None,
             _ if first == second => Rival::Copy(first),
             _ if self.has_step(second) => Rival::Pair([first, second]),
+            _ if races_two_reads(trial) => Rival::OtherRead(first),
+            _ if trial.request(second).is_some_and(|it| it.is_as_other_user) => Rival::OtherUser(first),
             Some(original) => Rival::Pair([original, first]),
             None => Rival::Derived(first),
         })
