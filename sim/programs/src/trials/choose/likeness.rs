@@ -6,8 +6,8 @@
 //! |---|---|
 //! | status, what they write, or their statements on the tables that they write | all trials |
 //! | a word of the path, where no statement is seen, as with SQLite | all trials; among very many words, a copy and rivals |
-//! | any other statement or transaction, or a word of the path | a race with its copy, and rivals |
-//! | the names of fields; or values, where no statement is seen | a race with its copy, up to a limit |
+//! | any other statement or transaction, or a word of the path; names of fields, where no statement is seen | a race with its copy, and rivals |
+//! | the names of fields; or values, where no statement is seen | the same, up to a limit |
 
 use std::collections::BTreeSet;
 
@@ -42,6 +42,8 @@ pub(super) struct Handler {
     statements: BTreeSet<u64>,
     /// It reads in a transaction of its own before it first writes, as far as no statement is seen.
     reads_apart: bool,
+    /// The names of its fields, as far as no statement is seen.
+    fields: BTreeSet<String>,
 }
 
 impl Learned {
@@ -66,6 +68,7 @@ impl Learned {
             words: self.words(id),
             statements: self.statements(id).filter_map(|access| access.statement).collect(),
             reads_apart: !self.shows_statements(id) && reads.count() > 1,
+            fields: if self.shows_statements(id) { BTreeSet::new() } else { field_names(self.request(id)) },
         }
     }
 

@@ -97,7 +97,11 @@ impl Learned {
         pairs.has_distant =
             racers.windows(DISTANCE_MAX + 2).any(|it| self.scene(it[0].id).contains(&it[DISTANCE_MAX + 1].id));
         let (mut paid, conflicting) = (vec![0; targets.len()], self.conflicting(&racers));
-        for (rank, kinds) in &conflicting {
+        // Each two targets have one pair before their variants have any.
+        let mut seen = BTreeSet::new();
+        let (firsts, of_variants): (Vec<_>, Vec<_>) =
+            conflicting.iter().partition(|(_, kinds)| seen.insert(kinds.map(Kind::general)));
+        for (rank, kinds) in firsts.into_iter().chain(of_variants) {
             let [one, other] = rank.ids.map(|id| self.usage(id).writes);
             let most = if one.is_disjoint(&other) { PAIRS_OF_TARGET_MAX } else { 2 * PAIRS_OF_TARGET_MAX };
             let payer = kinds.iter().filter_map(|kind| kind.target()).min_by_key(|target| paid[*target]);
@@ -166,16 +170,21 @@ impl Learned {
     }
 
     fn racers(&self, targets: &[Target]) -> Vec<Racer<'_>> {
-        let mut target_of = BTreeMap::new();
+        let mut kinds = BTreeMap::new();
         for (position, target) in targets.iter().enumerate() {
-            target_of.extend(target.requests.iter().map(|id| (*id, position)));
+            let mut handlers = BTreeMap::new();
+            for (id, stand_in) in self.stand_ins(target, target.requests[0]) {
+                let first = *handlers.entry(self.handler(id)).or_insert(id);
+                let alike = stand_in.filter(|_| !self.shows_statements(id)).unwrap_or(first);
+                kinds.insert(id, Kind::Change(position, alike));
+            }
         }
-        let (mut racers, mut handlers) = (Vec::new(), BTreeMap::new());
+        let mut racers = Vec::new();
         for id in self.own_requests() {
             let (step, request) = (self.step(id), self.request(id));
             let usage = self.usage(id);
-            let kind = match target_of.get(&id) {
-                Some(target) => Kind::Change(*target, *handlers.entry((*target, self.handler(id))).or_insert(id)),
+            let kind = match kinds.get(&id) {
+                Some(kind) => *kind,
                 None if request.is_read && !usage.writes.is_empty() => Kind::WritingRead(&step.route),
                 None if !request.is_read && step.is_refused => Kind::Refused(&step.route, step.status),
                 None => continue,
@@ -265,6 +274,11 @@ impl Rank {
 impl Kind<'_> {
     const fn target(self) -> Option<usize> {
         if let Self::Change(target, _) = self { Some(target) } else { None }
+    }
+
+    /// The same for all requests of a target.
+    const fn general(self) -> Self {
+        if let Self::Change(target, _) = self { Self::Change(target, 0) } else { self }
     }
 
     /// What two requests in this order stand for, if they race at all.

@@ -33,7 +33,8 @@ impl Learned {
     pub(super) fn may_overwrite(&self, [first, second]: [u32; 2]) -> bool {
         let [own, other] = [first, second].map(|id| self.usage(id).writes);
         let path = &self.request(second).path;
-        let only_makes = own.len() == 1 && path.iter().filter_map(Piece::source).any(|source| source == first);
+        let is_named = path.iter().filter_map(Piece::source).any(|source| source == first);
+        let only_makes = is_named && own.len() == 1 && !self.shows_statements(first);
         let accesses = self.step(first).footprint.accesses.iter();
         let mut updates = accesses.filter(|access| access.verb != "INSERT" && access.kind != AccessKind::Commit);
         let updates_common = updates.any(|access| !Usage::of_access(access).writes.is_disjoint(&other));

@@ -88,7 +88,7 @@ impl Learned {
     }
 
     /// Each request of a target, the tried one first, with the one that stands for it. None does beyond the limit of variants,
-    /// unless footprints show that both do the same.
+    /// unless both have run the same statements.
     pub(super) fn stand_ins(&self, target: &Target, tried: u32) -> Vec<(u32, Option<u32>)> {
         let (mut handlers, mut contents, mut all) = (BTreeMap::new(), BTreeMap::new(), Vec::new());
         for id in [tried].into_iter().chain(target.requests.iter().copied().filter(|id| *id != tried)) {
@@ -98,7 +98,7 @@ impl Learned {
             let stand_in = if first == id || has_room || contents.contains_key(&content) {
                 Some(*contents.entry(content).or_insert(id))
             } else {
-                self.usage(id).is_precise().then_some(first)
+                self.shows_statements(id).then_some(first)
             };
             all.push((id, stand_in));
         }

@@ -89,7 +89,9 @@ impl<'a> Claimant<'a> {
     /// Says which request of a target is tried, and why its trials show nothing, if that is so.
     pub(super) fn add_target(&mut self, target: &Target, tried: u32, untested: Option<&str>) {
         let learned = self.learned;
-        let weight = if learned.effects(tried).is_empty() { Weight::Harmless } else { Weight::Named };
+        // Without any footprint, its state may be in memory.
+        let only_looks = learned.effects(tried).is_empty() && !learned.usage(tried).reads.is_empty();
+        let weight = if only_looks { Weight::Harmless } else { Weight::Named };
         let reason = untested.map_or_else(Reason::pending, |why| Reason::new(weight, why));
         self.add_rival(Rival::Copy(tried), reason.clone());
         for (id, stand_in) in learned.stand_ins(target, tried) {
@@ -98,7 +100,9 @@ impl<'a> Claimant<'a> {
             if let Some(other) = stand_in {
                 self.let_stand(learned.step(other).number, number);
             } else if untested.is_none() {
-                let why = format!("its statements are not seen, and {VARIANTS_MAX} more contents of a route are tried");
+                let why = format!(
+                    "some of its requests; where no statement is seen, only {VARIANTS_MAX} more contents are tried"
+                );
                 self.requests[number].otherwise = left_out(Weight::Named, why);
             }
         }

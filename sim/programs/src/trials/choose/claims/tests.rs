@@ -1,11 +1,12 @@
 //! What becomes of made-up requests.
 
-use dacapo_harness::{draw::Stream, tested::ledger::Ran};
+use dacapo_harness::{draw::Stream, plan::Fixture, tested::ledger::Ran};
 
 use super::*;
 use crate::trials::{
     choose::{
         races::twice,
+        survey::without_rival,
         tests::{footprint, learned},
     },
     record::Cause,
@@ -88,4 +89,15 @@ fn the_pair_that_names_the_same_row_races_and_not_the_nearest() {
     let lines = ["/jars/1/fill", "/jars/2/fill", "/jars/1/take"];
     let learned = learned(&lines.map(|path| format!("POST {path} -> 200 -> read:jars write:jars")));
     assert!(learned.pairs(&learned.all_targets().0).chosen.iter().any(|pair| pair.ids == [1, 3]));
+}
+
+#[test]
+fn a_racer_keeps_the_rows_that_its_rival_carries() {
+    let learned = learned(&["POST /join -> 200 -> write:members", "POST /join -> 404 -> read:members"]);
+    let mut trial = learned.with_rival(&learned.slices(1)[0], 2);
+    trial.requests[0].fixture = Some(Fixture::new(None, Vec::new()));
+    trial.tried.reverse();
+    let mut single = without_rival(&trial);
+    single.tidy();
+    assert!(matches!(&single.requests[..], [only] if only.id == 2 && only.fixture.is_some()));
 }
