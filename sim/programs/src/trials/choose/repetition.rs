@@ -56,7 +56,7 @@ impl Surveyor {
                 Some(Reason::new(Weight::Harmless, "the second needs the first, which cannot be sent twice"));
             original.clone()
         } else {
-            drafts.why_none = Some(Reason::new(Weight::Named, APART));
+            drafts.why_none = Some(Reason::new(Weight::Gap, APART));
             moved_beside(self.learned.request(earlier), single.request(later).expect("it is tried"))
         };
         (repetition.id, repetition.fixture) = (id, None);
