@@ -53,7 +53,7 @@ fn terminal_page_and_json_count_alike_and_an_upload_without_its_body_is_a_gap() 
     let entries = [fill, fill, ("POST", "/photo", "99"), ("GET", "/a.css", "0"), ("GET", "/jar", "0")].map(entry);
     trial.write("a.har", &json!({ "log": { "entries": entries } }).to_string());
     let sums = "5 in all: 1 tried, 1 like a tried one, 1 only reads, 2 left out";
-    let strict = sim(&trial, "a.har", &["-n", "1", "--strict", "--report", "report"]);
+    let strict = sim(&trial, "a.har", &["-n", "2", "--strict", "--report", "report"]);
     assert_prints(&strict, 3, &[sums, "POST /photo: the HAR file lacks its body", "was not tested: POST /photo"]);
     assert!(fs::read_to_string(trial.scratch.join("report/index.html")).expect("is written").contains(sums));
 

@@ -44,6 +44,17 @@ impl Suite {
         }
         claimant.finish()
     }
+
+    /// Why a circumstance does not make its route a tested one: the route is untested otherwise, or all changes are.
+    pub(super) fn why_untested(&self, route: &str) -> Option<String> {
+        let trials = || self.surveys.iter().filter_map(|survey| Some(&survey.get()?.as_ref().ok()?.trial));
+        if let Some(why) = trials().filter(|trial| trial.route == route).map(|trial| &trial.untested).min() {
+            return why.clone();
+        }
+        let is_in_vain = !self.targets.is_empty() && trials().all(|trial| trial.untested.is_some());
+        let why = self.routes().get(route).copied().or(is_in_vain.then_some("no read shows the effect of any change"));
+        why.map(str::to_owned)
+    }
 }
 
 impl Backlog {

@@ -331,6 +331,7 @@ impl Suite {
             Form::Aim(aim) => trial.aim = Some(aim),
             Form::Circumstance { circumstance, faults, lasting_us } => {
                 trial.aim = Some(Aim::Circumstance(circumstance));
+                trial.untested = trial.untested.or_else(|| self.why_untested(&trial.route));
                 plan.mask.extend(faults.iter().map(|fault| (fault.family, 1)));
                 plan.faults.extend(faults);
                 plan.settings.duration_us = lasting_us.unwrap_or(plan.settings.duration_us);
