@@ -106,7 +106,7 @@ pub(super) fn untested(page: &CampaignPage<'_>) -> Markup {
     let of_campaign = info.cut.iter().chain(&info.verdict.untested).chain(info.verdict.warnings());
     // The routes that such a sentence counts are named above.
     let of_campaign = of_campaign.filter(|sentence| !sentence.ends_with("the table says why"));
-    gaps.extend(of_campaign.map(|sentence| ("The campaign", sentence.as_str())));
+    gaps.extend(of_campaign.flat_map(|sentence| sentence.lines()).map(|line| ("The campaign", line.trim())));
     for (kind, name, _) in KINDS {
         if routes.rows().all(|row| row.trials(kind).is_none()) {
             gaps.push((name, why_none(kind, info.cut.is_some())));

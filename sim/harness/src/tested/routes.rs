@@ -213,9 +213,14 @@ impl Routes {
         let pending = Reason::pending().why;
         let untested = self.rows().filter(|row| row.untested().is_some_and(|why| why != pending));
         let mut names: Vec<&str> = untested.map(|row| row.name).collect();
-        let races: Vec<String> = self.unraced().routes().map(|route| format!("races of {route}")).collect();
-        names.extend(races.iter().map(String::as_str));
         names.extend(self.left_out(Weight::Named).flat_map(|(_, names)| names));
+        let races: Vec<String> = self
+            .unraced()
+            .routes()
+            .filter(|route| !names.contains(route))
+            .map(|route| format!("races of {route}"))
+            .collect();
+        names.extend(races.iter().map(String::as_str));
         (!names.is_empty()).then(|| some_names(names))
     }
 

@@ -33,7 +33,7 @@ impl Surveyor {
     /// The trial with a hold that its rival can get past; none if it stays as it is. If one of the short runs fails, so does the
     /// trial itself, which then says why.
     pub(super) fn with_passable_hold(&self, trial: &Trial) -> Option<Trial> {
-        let (Some(Aim::Hold(hold)), &[first, second]) = (&trial.aim, &trial.tried[..]) else { return None };
+        let (Some(Aim::Hold(hold)), [_, _]) = (&trial.aim, &trial.tried[..]) else { return None };
         if *hold != Hold::of(hold.step.clone()) {
             return None;
         }
@@ -52,9 +52,7 @@ impl Surveyor {
         if !self.is_rival_stuck(&races::twice(&single), sample) || !self.is_rival_stuck(trial, &hold.step) {
             return None;
         }
-        // A request on a second object is no step of the test, and takes the same way as the first.
-        let is_alike = trial.request(first)?.route == trial.request(second)?.route;
-        let reversed = if is_alike { unaimed.clone() } else { self.reversed(&unaimed) };
+        let reversed = self.reversed(&unaimed);
         let rival = self.footprint(&reversed).unwrap_or_default().accesses;
         let (mut trial, step) = match reply_before(&own, held, &rival)? {
             Reply::OfFirst(step) => (unaimed, step),
