@@ -85,6 +85,7 @@ impl Writer<'_> {
         if way != Way::Omitted {
             self.leave_work();
         }
+        let log_ins: Vec<u32> = trial.before.iter().copied().filter(|id| trial.log_ins.contains(id)).collect();
         let until_job_us = job.due_us + 2 * REST_US;
         let mut left_us = until_job_us + HOURS_US + rest_us;
         if let Some(&rival) = trial.tried.get(1).filter(|_| way != Way::InTurn(&[0])) {
@@ -92,10 +93,10 @@ impl Writer<'_> {
                 self.moves.push(Move::PassUntilHeld(until_job_us));
                 left_us -= until_job_us;
             }
+            self.send_all(Part::LogIn, &log_ins);
             self.moves.extend([Move::ShareResponse, Move::Send(Part::Tried(1), rival)]);
         }
         self.moves.extend([Move::Pass(left_us), Move::Reach(Stage::Idle), Move::Rest(REST_US / 2)]);
-        let log_ins: Vec<u32> = trial.before.iter().copied().filter(|id| trial.log_ins.contains(id)).collect();
         self.send_all(Part::LogIn, &log_ins);
         self.look(Part::Look);
     }

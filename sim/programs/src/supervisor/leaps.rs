@@ -30,6 +30,9 @@ const MINUTE_NS: u64 = 60 * SECOND_NS;
 const LEAP_MIN_NS: u64 = 10 * SECOND_NS;
 const LEAP_MAX_NS: u64 = 30 * MINUTE_NS;
 
+/// After so many leaps, rare timers may be late too.
+const EXACT_LEAPS_MAX: u32 = 60;
+
 /// The times of day at which schedules are usually due, the roundest first.
 const ROUND_NS: [u64; 4] = [30 * MINUTE_NS, 5 * MINUTE_NS, MINUTE_NS, 10 * SECOND_NS];
 
@@ -70,6 +73,8 @@ struct Wait {
     /// When the next leap is considered.
     next_ns: u64,
     leaps: u32,
+    /// The timers that were once further away than a whole leap.
+    rare_timers: BTreeSet<u64>,
     put_off_ns: u64,
     busy_until_ns: u64,
     /// The first event of the journal that was not looked at.
@@ -213,13 +218,16 @@ impl Wait {
         self.put_off_ns < PUT_OFF_MAX_NS && ends.any(|until_ns| *until_ns > now_ns)
     }
 
-    /// Where a leap from now ends. Only one in three may be cut very short for a timer, so that their number is bounded.
-    fn landing_ns(&self, now_ns: u64, wall_ns: u64, timers: &[u64]) -> u64 {
+    /// Where a leap from now ends. It passes no rare timer. Only one in three may be cut very short for a frequent one.
+    fn landing_ns(&mut self, now_ns: u64, wall_ns: u64, timers: &[u64]) -> u64 {
         let longest_ns = ((now_ns - self.began_ns) / 2).clamp(LEAP_MIN_NS, LEAP_MAX_NS);
+        self.rare_timers.retain(|ns| *ns > now_ns && timers.contains(ns));
+        self.rare_timers.extend(timers.iter().filter(|ns| **ns > now_ns + longest_ns));
+        let rare_ns = self.rare_timers.first().copied().filter(|_| self.leaps < EXACT_LEAPS_MAX).unwrap_or(u64::MAX);
         let shortest_ns = if self.leaps.is_multiple_of(3) { MARGIN_NS } else { longest_ns / 2 };
         let timer = timers.iter().filter(|ns| (now_ns + shortest_ns..=now_ns + longest_ns).contains(*ns)).max();
         let round_ns = ROUND_NS.into_iter().find(|ns| *ns <= longest_ns).unwrap_or(LEAP_MIN_NS);
-        timer.copied().unwrap_or(now_ns + longest_ns - (wall_ns + longest_ns) % round_ns)
+        timer.copied().unwrap_or(now_ns + longest_ns - (wall_ns + longest_ns) % round_ns).min(rare_ns)
     }
 }
 
@@ -246,6 +254,12 @@ mod tests {
             assert!(all.len() <= 64, "{} leaps for {seconds} s", all.len());
             assert!(all.iter().any(|ns| *ns > LEAP_MAX_NS && ns.is_multiple_of(period_ns)), "{seconds} s");
         }
+    }
+
+    #[test]
+    fn an_hourly_sleeper_is_never_late() {
+        let (period_ns, all) = (3_607 * SECOND_NS, landings(3_607 * SECOND_NS));
+        assert!((1..9).all(|nth| all.contains(&(nth * period_ns))), "{all:?}");
     }
 
     #[test]

@@ -277,6 +277,9 @@ impl Judge<'_> {
         if self.trial.circumstance().is_some() {
             return Ok(Some(ruling));
         }
+        if self.only_lacks_repeat_of_job(&ruling)? {
+            return Ok(None);
+        }
         if excuses_power_cut(self.plan, self.trial) {
             if ruling.verdict.may_mend() {
                 ruling.verdict =

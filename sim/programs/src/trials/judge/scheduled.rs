@@ -97,6 +97,16 @@ impl Judge<'_> {
         }
     }
 
+    /// Whether any trial is only blamed for lacking the call that a job repeats in calm runs. That has a trial of its own.
+    pub(super) fn only_lacks_repeat_of_job(&self, ruling: &Ruling) -> Result<bool, String> {
+        let is_repeat = |it: &Difference| excess_of(it).is_some() && it.lacks_only_a_repeat();
+        let mismatch = ruling.mismatches.iter().find(|it| it.differences.iter().all(is_repeat));
+        let Some(mismatch) = mismatch.filter(|_| self.trial.revision >= 2) else { return Ok(false) };
+        let trace = (self.play)(Conditions::Timers, ONLY_FIRST, self.rest_us)?;
+        let repeat = repeated_call(&trace, &self.rules);
+        Ok(repeat.is_some_and(|repeat| mismatch.differences.iter().all(|it| it.has_place_of(&repeat.differences[0]))))
+    }
+
     fn job_after_request(&self) -> Judgement {
         let trace = (self.play)(Conditions::Timers, ONLY_FIRST, self.rest_us)?;
         let Some(Repeat { differences, .. }) = repeated_call(&trace, &self.rules) else { return Ok(None) };

@@ -5,7 +5,7 @@
 //!
 //! * **Its peer.** It is held before it has claimed its work, until another host has looked for that work too. Its own next run
 //!   is a peer if that comes within half a minute. A job that may hold a lease waits only for seconds.
-//! * **A request** that conflicts with it is sent while it is held.
+//! * **A request** that conflicts with it is sent while it is held. If its login has expired by then, that is repeated first.
 //! * **Its host is killed** before its first effect, and after each.
 //!
 //! A job that its request waits for has had the last two as background work. One that has the same effects at every run only
@@ -17,7 +17,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use dacapo_harness::{
     Harm, Trigger,
-    plan::{Hold, ScheduledJob, Trial},
+    plan::{Aim, Hold, Piece, ScheduledJob, Trial},
 };
 
 use self::jobs::Job;
@@ -29,7 +29,7 @@ use super::{
     survey::{Survey, Surveyor},
 };
 use crate::{
-    script::{ANSWER, AccessKind, HOURS_US, Played, REST_US, Script, calm},
+    script::{ANSWER, AccessKind, HOURS_US, Part, Played, REST_US, Script, Way, calm},
     trials::{compare::Rules, judge::scheduled::repeated_call},
 };
 
@@ -131,10 +131,34 @@ impl Surveyor {
                 drafts.left_out += 1;
                 continue;
             };
-            let holds = drafts.at_most(HOLDS_MAX, moved.holds_for(&learned.usage(rival)));
-            drafts.add(Tier::Likely, &moved.trial(&race, 0), holds);
+            let mut holds = moved.holds_for(&learned.usage(rival));
+            holds.truncate(HOLDS_MAX);
+            let Some(first) = holds.first() else { continue };
+            let race = self.with_valid_login(moved.trial(&race, 0), first)?;
+            drafts.add(Tier::Likely, &race, holds);
         }
         Ok(())
+    }
+
+    /// The race in which the sources of the rival's headers are sent again, if it is served as in the test only then.
+    fn with_valid_login(&self, race: Arc<Trial>, hold: &Hold) -> Result<Arc<Trial>, String> {
+        let is_served = |trial: &Trial| {
+            let mut aimed = trial.clone();
+            aimed.aim = Some(Aim::Hold(hold.clone()));
+            let run = self.play(&aimed, Way::BeforeWork)?;
+            Ok::<_, String>(run.of(Part::Tried(1)).all(|rival| self.learned.step(rival.id).is_like(&rival.answer)))
+        };
+        let (mut renewed, mut wanted) = (Trial::clone(&race), vec![race.tried[1]]);
+        while let Some(id) = wanted.pop() {
+            for piece in self.learned.request(id).headers.iter().flat_map(|(_, value)| value) {
+                // A cookie comes of its first page and of the login. Other responses only renew it.
+                if let Piece::Flow { from, .. } = piece {
+                    wanted.extend(from.iter().rev().take(2).filter(|source| renewed.log_ins.insert(**source)));
+                }
+            }
+        }
+        let helps = renewed.log_ins != race.log_ins && !is_served(&race)? && is_served(&renewed)?;
+        Ok(if helps { Arc::new(renewed) } else { race })
     }
 
     fn trace_timers(&self, trial: &Trial) -> Result<Arc<Played>, String> {
@@ -178,7 +202,9 @@ impl Job {
         holds.sort_by_key(|hold| {
             position(hold).map(|at| (accesses[at].is_call_to_provider(), accesses[at].kind == AccessKind::Commit, at))
         });
-        for hold in holds.into_iter().take(HOLDS_MAX) {
+        let is_call = |hold: &Hold| position(hold).is_some_and(|at| accesses[at].is_call_to_provider());
+        holds.truncate(holds.iter().filter(|hold| !is_call(hold)).count().clamp(1, HOLDS_MAX));
+        for hold in holds {
             let hold_us = if self.may_have_lease || claim.is_some_and(|claim| position(&hold) > Some(claim)) {
                 next_us.min(LEASED_US)
             } else {
