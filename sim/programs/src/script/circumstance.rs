@@ -62,7 +62,7 @@ impl Writer<'_> {
                 *step = Move::Burst { id, is_in_turn: way == BURST_IN_TURN };
             }
         }
-        self.moves.push(Move::Send(Part::After, id));
+        self.moves.push(Move::Send(Part::Look, id));
     }
 
     fn insert_before(&mut self, stage: Stage, moves: impl IntoIterator<Item = Move>) {

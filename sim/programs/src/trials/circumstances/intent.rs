@@ -8,8 +8,15 @@ use crate::{
 };
 
 /// A UUID may as well name an author or a device. It names the request's own object if the name of its field has no other words
-/// than these and those of the route's last segment.
-const OWN_WORDS: [&str; 16] = [
+/// than these, those of the route's last segment, and the names of the tables that it writes.
+const OWN_WORDS: [&str; 23] = [
+    "draft",
+    "offline",
+    "sync",
+    "temp",
+    "unique",
+    "dedup",
+    "txn",
     "id",
     "uid",
     "uuid",
@@ -28,29 +35,36 @@ const OWN_WORDS: [&str; 16] = [
     "variables",
 ];
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Intent {
     /// An idempotency key.
     Key,
     /// A UUID that the client has made for it.
-    Uuid,
+    Uuid(String),
     /// It names an object. That is an intent only if it pays for the object.
     Object,
 }
 
 impl Intent {
-    /// That of the tried request.
-    pub(super) fn of(trial: &Trial) -> Option<Self> {
+    /// That of the tried request, which writes these tables.
+    pub(super) fn of<'a>(trial: &Trial, tables: impl IntoIterator<Item = &'a str>) -> Option<Self> {
         let request = trial.request(trial.tried[0])?;
         let (message, body) = (without_flows(request), plain(&request.body));
         if idempotency_key(&message, &body).is_some_and(|key| !key.is_empty()) {
             return Some(Self::Key);
         }
         let fields = fields_with_uploads(&message);
-        let own = fields.iter().filter(|(name, _)| is_own_field(name, &request.route)).map(|(_, value)| &**value);
+        let segment = request.route.rsplit('/').find(|it| !it.is_empty() && !it.starts_with('{'));
+        // A row of `post_comments` is a comment.
+        let mut subjects = Vec::from_iter(segment);
+        for table in tables {
+            subjects.extend(table.rsplit('_').next());
+        }
+        let subject = subjects.join(" ").to_lowercase();
+        let own = fields.iter().filter(|(name, _)| is_own_field(name, &subject)).map(|(_, value)| &**value);
         let mut own = own.chain(path(&message).rsplit('/').next().filter(|_| request.method == "PUT"));
-        if own.any(|value| is_uuid(value) && !is_known_before(trial, value)) {
-            return Some(Self::Uuid);
+        if let Some(uuid) = own.find(|value| is_uuid(value) && !is_known_before(trial, value)) {
+            return Some(Self::Uuid(uuid.to_owned()));
         }
         let names_object = request.route.contains('{')
             || request.path.iter().chain(&request.body).any(|piece| matches!(piece, Piece::Flow { .. }))
@@ -66,10 +80,9 @@ pub(super) fn is_button(request: &TrialRequest) -> bool {
     request.method == "POST" && fields.iter().all(|(name, value)| is_hint(name) || value == "null")
 }
 
-/// `draft.id` and `draftId` are of `POST /drafts`, and `author.id` is not.
-fn is_own_field(path: &str, route: &str) -> bool {
-    let subject = route.rsplit('/').find(|it| !it.is_empty() && !it.starts_with('{')).unwrap_or_default();
-    let (subject, mut spaced) = (subject.to_lowercase(), String::new());
+/// `note.id` and `noteId` are of the subject `notes`, and `author.id` is not.
+fn is_own_field(path: &str, subject: &str) -> bool {
+    let mut spaced = String::new();
     let is_index = |name: &&str| name.starts_with(char::is_numeric);
     // The items of a batch are its own objects, whatever their list is called.
     for name in path.rsplit('.').take_while(|name| !is_index(name)) {
@@ -109,6 +122,7 @@ mod tests {
             ("", r#"{"entryID":"U"}"#, true),
             ("", r#"{"entry":{"client_uuid":"U"}}"#, true),
             ("", r#"{"batch":[{"id":"U"}]}"#, true),
+            ("", r#"{"note_id":"U"}"#, true),
             ("", r#"{"tags":["U"]}"#, false),
             ("", r#"{"author":{"id":"U"}}"#, false),
             ("", r#"{"device_id":"U"}"#, false),
@@ -120,7 +134,7 @@ mod tests {
             for (request, body) in trial.requests.iter_mut().zip([earlier, body]) {
                 request.body = vec![Piece::Text(body.replace('U', "3f2b8c1e-9d4a-4e7b-8a61-5c0d2e9f7b13"))];
             }
-            assert_eq!(Intent::of(&trial) == Some(Intent::Uuid), is_intent, "{body}");
+            assert_eq!(matches!(Intent::of(&trial, ["device_notes"]), Some(Intent::Uuid(_))), is_intent, "{body}");
         }
     }
 }

@@ -64,7 +64,12 @@ impl Rule for SentAgain {
             let trial = &survey.trial;
             let calls = survey.footprint.writes().iter().any(|it| matches!(it, Resource::Provider(_)));
             let may_pay = calls || is_button(ground.learned.request(trial.tried[0]));
-            let has_intent = Intent::of(trial).is_some_and(|intent| intent != Intent::Object || may_pay);
+            let tables = survey
+                .footprint
+                .writes()
+                .into_iter()
+                .filter_map(|it| if let Resource::Table(name) = it { Some(name.as_str()) } else { None });
+            let has_intent = Intent::of(trial, tables).is_some_and(|intent| intent != Intent::Object || may_pay);
             if has_intent && routes.insert((&trial.route, calls)) {
                 proposals.push(Proposal::of(trial.clone(), Circumstance::SentAgain));
             }
@@ -75,17 +80,21 @@ impl Rule for SentAgain {
     fn judge(&self, judge: &Judge<'_>, run: &Played) -> Judgement {
         let once = judge.calm(ONLY_FIRST)?;
         let all = judge.rules.between(run, &once);
-        let Some(intent) = Intent::of(judge.trial).filter(|_| !all.is_empty()) else { return Ok(None) };
-        let first = judge.rules.between(&once, &*judge.calm(Way::Omitted)?);
+        let Some(intent) = Intent::of(judge.trial, grown_tables(&all)).filter(|_| !all.is_empty()) else {
+            return Ok(None);
+        };
+        let omitted = judge.calm(Way::Omitted)?;
+        let exists = |uuid: &str| omitted.of(Part::Look).any(|it| it.answer.is_good() && it.answer.body.contains(uuid));
+        let first = judge.rules.between(&once, &omitted);
         let effects =
             Effects { judge, once: &once, twice: run, first: state(judge, &first), second: state(judge, &all) };
         let calls: Vec<_> = all.iter().filter_map(|it| Some((it, effects.repeated_call(it)?))).collect();
         let payment = calls.iter().map(|(_, call)| *call).find(|call| effects.is_payment(call));
         let is_twice = match intent {
             Intent::Key => payment.is_some() || effects.repeats(|_| true) || calls.iter().any(|it| !is_mail(it.1)),
-            Intent::Uuid => payment.is_some() || effects.repeats(is_addition),
-            Intent::Object if !effects.settles(payment) => return Ok(None),
-            Intent::Object => payment.is_some() || effects.books_price_again(),
+            Intent::Uuid(uuid) if !exists(&uuid) => payment.is_some() || effects.repeats(is_addition),
+            _ if !effects.settles(payment) => return Ok(None),
+            _ => payment.is_some() || effects.books_price_again(),
         };
         let calls = calls.iter().filter(|(_, call)| is_twice || is_mail(call)).map(|(difference, _)| *difference);
         let differences: Vec<_> = calls.chain(effects.second.iter().copied().filter(|_| is_twice)).cloned().collect();
@@ -94,9 +103,10 @@ impl Rule for SentAgain {
     }
 
     fn tell(&self, trial: &Trial, _: &Played, ruling: &Ruling) -> Account {
-        let (how, pattern) = match Intent::of(trial) {
+        let tables = ruling.mismatches.iter().flat_map(|mismatch| grown_tables(&mismatch.differences));
+        let (how, pattern) = match Intent::of(trial, tables) {
             Some(Intent::Key) => ("with the same idempotency key", IGNORED_KEY),
-            Some(Intent::Uuid) => ("with the same UUID", STORED_AGAIN),
+            Some(Intent::Uuid(_)) => ("with the same UUID", STORED_AGAIN),
             _ => ("for the same object", PAID_AGAIN),
         };
         Account {
@@ -181,6 +191,10 @@ impl Effects<'_> {
 fn state<'a>(judge: &Judge<'_>, all: &'a [Difference]) -> Vec<&'a Difference> {
     let is_state = |it: &&Difference| table_of(it).is_none_or(|table| judge.trial.state_tables.contains(table));
     all.iter().filter(|it| it.part == Part::Look).filter(is_state).collect()
+}
+
+fn grown_tables(differences: &[Difference]) -> impl Iterator<Item = &str> {
+    differences.iter().filter(|it| is_addition(it)).filter_map(table_of)
 }
 
 /// Its read, table or route of a provider.
