@@ -32,11 +32,12 @@ fn races(name: &str, setup: &str, requests: &str, flags: &[&str]) -> Option<(i32
 }
 
 #[test]
-fn a_lost_update_is_found_behind_whatever_hides_its_table() {
+fn a_table_is_state_whatever_hides_its_read() {
     let routes = ["view", "function", "procedure", "trigger", "child", "partition"];
     let requests = format!("-X POST 'app/{{{}}}'", routes.join(","));
-    let Some((_, text)) = races("hidden", "", &requests, &["-n", "6"]) else { return };
-    assert_eq!(text.matches("VIOLATED as_if_in_turn").count(), routes.len(), "{text}");
+    let Some(found) = races("hidden", "", &requests, &["-n", "1"]) else { return };
+    assert_prints(&found, 1, &["6 changing", "VIOLATED as_if_in_turn", "`likes`: n is 11"]);
+    assert!(!found.1.contains("\nbookkeeping") && !found.1.contains("\nunseen"), "{}", found.1);
 }
 
 #[test]

@@ -116,6 +116,19 @@ fn footprints_tell_changes_reads_and_refusals_whatever_their_methods_and_words()
 }
 
 #[test]
+fn a_request_that_changes_rows_of_state_is_no_read_also_if_reads_note_their_visits_there() {
+    let exchanges =
+        recording(&["GET /home -> 200 1", "GET /page -> 200 1", "POST /pay -> 200 1", "POST /sum -> 200 1"]);
+    let mut accesses = vec![(2, "r views"), (2, "w views"), (3, "w users")];
+    accesses.extend((1..=4).flat_map(|id| [(id, "r users"), (id, "w users")]));
+    let (mut learned, run) = (learned(&exchanges), replay(&exchanges, &accesses));
+    learned.take_footprints(&run);
+    let doubtful = learned.doubtful(&run);
+    learned.classify(&run, &doubtful, &[]);
+    assert_eq!(learned.ids().filter(|id| learned.step(*id).changes).collect::<Vec<_>>(), [2, 3]);
+}
+
+#[test]
 fn late_work_belongs_to_the_change_with_which_it_moves_or_else_to_the_one_that_has_queued_it() {
     let exchanges = recording(&["POST /exports -> 202", "POST /mails -> 202", "POST /notes -> 201"]);
     let [mut run, mut delayed] =
