@@ -8,6 +8,7 @@ use crate::{
     programs::python,
 };
 
+const NO_FAULTS: &str = "--without=crash-instance,reset,power-cut";
 const UUID: &str = "3f2b8c1e-9d4a-4e7b-8a61-5c0d2e9f7b13";
 
 struct Guild(Trial);
@@ -34,7 +35,7 @@ impl Guild {
     }
 
     fn run(&self, line: &str) -> (i32, String) {
-        printed(&self.0, &line.split(' ').chain(["--profile", "calm", "--test", "sh test.sh"]).collect::<Vec<_>>())
+        printed(&self.0, &line.split(' ').chain([NO_FAULTS, "--test", "sh test.sh"]).collect::<Vec<_>>())
     }
 
     fn strict(&self) -> (i32, String) {
@@ -74,6 +75,7 @@ fn a_second_comment_invitation_or_instalment_is_no_finding_and_a_second_mail_war
 fn a_stale_read_fails_only_a_strict_campaign_and_is_replayed_accepted_and_fixed_as_any_finding() {
     let Some(guild) = Guild::with_test("stale", "post comment; curl -s app/cached") else { return };
     assert_prints(&guild.run("sim --no-shrink"), 0, &["reads_are_fresh"]);
+    assert_prints(&guild.run("sim --strict --profile calm"), 0, &[]);
     let (found, told) = (guild.strict(), ["VIOLATED reads_are_fresh", "GET /cached", "Pattern: stale cache"]);
     assert_prints(&found, 1, &told);
     let bug = &found.1[found.1.find("bug-").expect("it is saved")..][..12];

@@ -9,6 +9,7 @@ use crate::{
 };
 
 const CALM: &str = "--profile=calm";
+const NO_FAULTS: &str = "--without=crash-instance,reset,power-cut";
 const KILLS: &str = "--faults=crash-instance";
 
 /// Runs a strict campaign on the library with this job and period. Its test has a login that lasts for 15 minutes.
@@ -33,8 +34,8 @@ fn assert_campaign(job: &str, faults: &str, code: i32, told: &[&str]) {
 #[test]
 fn a_token_that_is_kept_for_hours_is_found_and_an_expired_login_is_no_finding() {
     let told = ["VIOLATED works_hours_later", "after 9 hours without a request", "a provider's token"];
-    assert_campaign("token 60", CALM, 1, &told);
-    assert_campaign("token-renewed 60", CALM, 0, &[]);
+    assert_campaign("token 60", NO_FAULTS, 1, &told);
+    assert_campaign("token-renewed 60", NO_FAULTS, 0, &[]);
 }
 
 #[test]

@@ -137,6 +137,7 @@ const fn why_none(kind: TrialKind, is_cut: bool) -> &'static str {
         TrialKind::Strike => "the chosen faults allow none, or no request has an effect that can be seen",
         TrialKind::Provider => "no request calls a service with `stands_in_for`, or the chosen faults lack `reset`",
         TrialKind::Webhook => "no request looks like a webhook; --test-webhook names their routes",
+        TrialKind::Circumstance => "--profile calm or --faults leaves them out, or no request could be tried",
         _ => "no request could be tried",
     }
 }

@@ -110,6 +110,8 @@ const LONE_HOLDS_MAX: usize = 8;
 pub struct Suite {
     surveyor: Surveyor,
     allowed: Allowed,
+    /// The campaign is calm, or names its faults.
+    is_narrowed: bool,
     targets: Vec<Target>,
     sent: Sent,
     /// The routes of a test client that the service does not repeat, each with the reason.
@@ -215,6 +217,7 @@ impl Suite {
         let (targets, _) = learned.all_targets();
         Ok(Self {
             allowed: Allowed { kinds, hosts: runs.hosts.clone(), providers },
+            is_narrowed: is_named || profile.families.is_empty(),
             surveys: targets.iter().map(|_| OnceLock::new()).collect(),
             pairs: learned.pairs(&targets),
             surveyor: Surveyor { runs, blank, learned },
@@ -426,10 +429,9 @@ impl Suite {
     }
 
     fn circumstances(&self) -> VecDeque<Draft> {
-        let Surveyor { runs, blank, learned } = &self.surveyor;
         let surveys = (0..self.targets.len()).filter_map(|target| self.survey(target).ok()).collect();
-        let ground = Ground { learned, runs, blank, allowed: &self.allowed, surveys };
-        circumstances::choose(&ground).into_iter().map(Draft::from).collect()
+        let ground = Ground { learned: &self.surveyor.learned, allowed: &self.allowed, surveys };
+        circumstances::choose(&ground, self.is_narrowed).into_iter().map(Draft::from).collect()
     }
 
     /// Surveys all targets, and lines up the trials of each route.

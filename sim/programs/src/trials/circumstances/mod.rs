@@ -5,6 +5,7 @@
 //!
 //! * Such a trial tries one request, so it has the snapshots and calm runs of that request's strikes.
 //! * The number of trials grows with routes or with hosts, and never with their product. Their seeds follow all others.
+//! * A calm campaign has none, and one that names its faults has only the circumstances of those.
 //! * Before a difference counts, its calm run is made again with another seed and clock, and what then differs is noise.
 //! * A finding fails only a strict campaign. So does a program that ends only under a circumstance.
 
@@ -19,7 +20,7 @@ pub(super) mod restart;
 mod sent_again;
 
 use dacapo_harness::{
-    Fault, Plan,
+    Fault,
     plan::{Circumstance, Trial},
 };
 
@@ -27,7 +28,6 @@ use super::{
     choose::{strikes::Allowed, survey::Survey},
     judge::{Judge, Judgement, Ruling},
     learn::Learned,
-    runs::Runs,
 };
 use crate::script::Played;
 
@@ -44,6 +44,11 @@ const ALL: &[&dyn Rule] = &[
 
 /// One kind of circumstance.
 pub(super) trait Rule {
+    /// Whether its trials have a fault, which it checks against those that are allowed.
+    fn has_fault(&self) -> bool {
+        false
+    }
+
     /// Its trials for a test.
     fn choose(&self, ground: &Ground<'_>) -> Vec<Proposal>;
 
@@ -57,8 +62,6 @@ pub(super) trait Rule {
 /// What is known of a test when its circumstances are chosen.
 pub(super) struct Ground<'a> {
     pub(super) learned: &'a Learned,
-    pub(super) runs: &'a Runs,
-    pub(super) blank: &'a Plan,
     pub(super) allowed: &'a Allowed,
     /// Of each target whose calm runs have succeeded, also if it is untested.
     pub(super) surveys: Vec<&'a Survey>,
@@ -87,9 +90,9 @@ pub(super) struct Account {
     pub(super) pattern: Option<String>,
 }
 
-/// The trials of all circumstances.
-pub(super) fn choose(ground: &Ground<'_>) -> Vec<Proposal> {
-    ALL.iter().flat_map(|rule| rule.choose(ground)).collect()
+/// The trials of all circumstances, or only of those with a fault.
+pub(super) fn choose(ground: &Ground<'_>, only_faults: bool) -> Vec<Proposal> {
+    ALL.iter().filter(|rule| rule.has_fault() || !only_faults).flat_map(|rule| rule.choose(ground)).collect()
 }
 
 /// None unless the trial has a circumstance.

@@ -40,6 +40,10 @@ const STALLS: &str = "a worker, subscription or cache that is not renewed after 
 pub(super) struct Outage;
 
 impl Rule for Outage {
+    fn has_fault(&self) -> bool {
+        true
+    }
+
     fn choose(&self, ground: &Ground<'_>) -> Vec<Proposal> {
         let (tests, mut proposals) = (ground.whole_tests(), Vec::new());
         for host in ground.hosts_that_are(HostRole::Store).into_iter().map(|store| &store.name) {

@@ -42,6 +42,10 @@ const ADDS: &str = "data that each start adds again. Give it a unique key, or st
 pub(super) struct Restart;
 
 impl Rule for Restart {
+    fn has_fault(&self) -> bool {
+        true
+    }
+
     fn choose(&self, ground: &Ground<'_>) -> Vec<Proposal> {
         // A test may end by removing what it has made.
         let state = |trial: &&Trial| -> i32 {
