@@ -79,11 +79,9 @@ fn a_500_of_a_calm_run_is_told_with_its_exception_and_only_warns_without_an_effe
 fn the_500_of_an_early_webhook_counts_only_if_its_effect_is_lost() {
     let test = "curl -sX POST app/hook_created app/hook_paid; curl -s app/plan";
     let told = ["VIOLATED no_error_in_turn", "a webhook that comes early", "no such plan"];
-    assert_club(
-        "early",
-        test,
-        &[("bug", 1, &told), ("twin", 0, &[]), ("fetching", 0, &[]), ("later", 0, &["refuses_with_error"])],
-    );
+    assert_club("early", test, &[("bug", 1, &told), ("twin", 0, &[]), ("later", 0, &["refuses_with_error"])]);
+    let repeating = "curl -sX POST app/hook_created app/hook_paid app/hook_paid; curl -s app/plan";
+    assert_club("repeated", repeating, &[("bug", 0, &[])]);
 }
 
 #[test]

@@ -60,8 +60,7 @@ def enrol(_: str) -> Response:
 
 
 def hook_created(_: str) -> Response:
-    state = "paid" if MODE == "fetching" else "new"
-    sql("insert or ignore into plans values (1, ?)", state)
+    sql("insert or ignore into plans values (1, 'new')")
     return 200, ""
 
 
@@ -109,11 +108,11 @@ def serve(link: socket.socket) -> None:
 
 
 SCHEMA = """
-create table members (name text primary key);
-create table invitations as select 'golden' as kind;
-create table plans (id integer primary key, state text);
-create table visits (code text primary key, notes text);
-create table jar as select 0 as coins;
+create table if not exists members (name text primary key);
+create table if not exists invitations as select 'golden' as kind;
+create table if not exists plans (id integer primary key, state text);
+create table if not exists visits (code text primary key, notes text);
+create table if not exists jar as select 0 as coins;
 """
 sqlite3.connect("/club.db").executescript(SCHEMA)
 listener = socket.create_server(("", 80))

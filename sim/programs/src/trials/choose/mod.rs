@@ -324,7 +324,8 @@ impl Suite {
             Form::Timing(nth) => {
                 let linux = details.linux.insert(trial.schedule(nth));
                 if nth == 0 && races_two_reads(&trial) {
-                    linux.file_call_us = reads::FILE_CALL_US;
+                    // Without any delay the two stay in step, and so meet wherever they wait.
+                    linux.file_call_us = 0;
                 }
                 // Replicas share a database, and the threads of one share their memory too.
                 let service = &learned.request(trial.tried[0]).service;

@@ -32,9 +32,6 @@ const CANDIDATES_MAX: usize = 3;
 /// The rival of a read is sought among so many earlier reads of its route.
 const NEIGHBOURS_MAX: usize = 20;
 
-/// The longest call on a file when two reads start together. Loading a template must outlast the jitter of the network.
-pub(super) const FILE_CALL_US: u32 = 5_000;
-
 /// A read of the test, and the read that races with it.
 #[derive(Debug, Clone)]
 pub(super) struct ReadPair {
@@ -170,7 +167,7 @@ impl Surveyor {
             // What a read has noted goes into its last statement, or into its response.
             let holds = phase.accesses.iter().rev().filter_map(|access| phase.hold(access)).take(2);
             let trial = Arc::new(trial);
-            drafts.add(Tier::Likely, &trial, [0, TIMINGS_OF_THREADS[0]].map(Form::Timing));
+            drafts.add(Tier::Likely, &trial, [0].into_iter().chain(TIMINGS_OF_THREADS).map(Form::Timing));
             drafts.add(Tier::Likely, &trial, holds);
             return Ok(drafts);
         }

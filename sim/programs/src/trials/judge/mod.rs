@@ -170,7 +170,7 @@ pub(crate) fn judge(runs: &Runs, plan: &ParsedPlan, trial: &Trial, run: &Played)
     };
     let judge = || Judge { play, plan, trial, rules: Rules::of(trial, &runs.test.ignored), rest_us: REST_US };
     let ruling = judge().decide(run, &runs.examined)?.or_else(|| missed_step(trial, run));
-    if let Some((story, calm)) = judge().error_of_calm_run(run, ruling.as_ref())? {
+    if let Some((story, calm)) = judge().error_of_calm_run(run, ruling.as_ref(), &runs.hosts)? {
         runs.branches().confirm(&[digest_of(0, &(&story.finding.route, story.finding.verdict))], &calm.receipt);
         return Ok(Some(story));
     }

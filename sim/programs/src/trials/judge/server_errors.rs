@@ -25,7 +25,8 @@ use super::{
     weight::Fit,
 };
 use crate::{
-    script::{AccessKind, Footprint, Heard, MESSAGE, Part, Played, Way},
+    script::{AccessKind, Footprint, Heard, Part, Played, Way},
+    system::HostSpec,
     trials::compare::{Difference, Origin},
 };
 
@@ -49,6 +50,7 @@ impl Judge<'_> {
         mut self,
         run: &Played,
         ruling: Option<&Ruling>,
+        hosts: &[HostSpec],
     ) -> Result<Option<(Story, Arc<Played>)>, String> {
         if self.trial.revision < 2 || self.trial.circumstance().is_some() {
             return Ok(None);
@@ -69,7 +71,7 @@ impl Judge<'_> {
         } else {
             return Ok(None);
         };
-        Ok(Some((self.story_of(&failure, verdict, effect.as_ref())?, failure.calm)))
+        Ok(Some((self.story_of(&failure, verdict, effect.as_ref(), self.last_steps(&failure, hosts)?), failure.calm)))
     }
 
     /// The ruling on swapped webhooks of which the early one got a 5xx, if its effect is missing to the end of the test.
@@ -146,7 +148,7 @@ impl Judge<'_> {
     }
 
     /// It tells the calm run, since the trial's own run may show nothing wrong.
-    fn story_of(&self, failure: &Failure, verdict: Verdict, effect: Option<&Difference>) -> Result<Story, String> {
+    fn story_of(&self, failure: &Failure, verdict: Verdict, effect: Option<&Difference>, steps: Vec<Line>) -> Story {
         let (trial, Failure { calm, heard, .. }) = (self.trial, failure);
         let route = trial.request(heard.id).map_or(&trial.route, |request| &request.route);
         let severity = severity_of(verdict, trial);
@@ -170,17 +172,17 @@ impl Judge<'_> {
             finding.story.push(LineKind::Difference.line(format!("{} without it", effect.evidence(&trial.secrets))));
         }
         finding.story.push(LineKind::Heading.line("What it did last in that run:"));
-        finding.story.extend(self.last_steps(failure)?);
+        finding.story.extend(steps);
         finding.story.push(LineKind::Detail.line(printed));
-        Ok(Story { finding, steps: Vec::new(), differing: Vec::new() })
+        Story { finding, steps: Vec::new(), differing: Vec::new() }
     }
 
-    fn last_steps(&self, Failure { way, heard, .. }: &Failure) -> Result<Vec<Line>, String> {
+    fn last_steps(&self, Failure { way, heard, .. }: &Failure, hosts: &[HostSpec]) -> Result<Vec<Line>, String> {
         let traced = (self.play)(Conditions::Traced, *way, self.rest_us)?;
         let mut lines = Vec::new();
         for access in Footprint::of(&traced, heard.part, heard.id).accesses {
-            let peer = access.step.as_ref().and_then(|step| step.point.strip_prefix(MESSAGE));
-            let place = peer.map(|host| format!(" at {host}")).unwrap_or_default();
+            let peer = access.link.and_then(|[_, peer]| hosts.get(peer));
+            let place = peer.map(|host| format!(" at {}", host.name)).unwrap_or_default();
             if access.late_us.is_none() && access.kind != AccessKind::Control {
                 lines.push(LineKind::Detail.line(format!("{}{place}", access.name)));
             }
