@@ -10,6 +10,7 @@ mod clients;
 mod compose;
 mod compose_network;
 mod conformance;
+mod deployments;
 mod engines;
 mod findings;
 mod forget;

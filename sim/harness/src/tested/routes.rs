@@ -37,6 +37,9 @@ pub struct Routes {
     /// The trials that have not done what they aimed at, with their seeds.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     void: Vec<(u64, Reason)>,
+    /// The hosts whose circumstances have not come about.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    missed_hosts: BTreeSet<String>,
     /// Only a whole campaign has one.
     #[serde(skip_serializing_if = "Option::is_none")]
     ledger: Option<Ledger>,
@@ -220,7 +223,8 @@ impl Routes {
             .filter(|route| !names.contains(route))
             .map(|route| format!("races of {route}"))
             .collect();
-        names.extend(races.iter().map(String::as_str));
+        let missed: Vec<String> = self.missed_hosts.iter().map(|host| format!("a circumstance of {host}")).collect();
+        names.extend(races.iter().chain(&missed).map(String::as_str));
         (!names.is_empty()).then(|| some_names(names))
     }
 
@@ -349,6 +353,7 @@ impl Routes {
         if finding.verdict.is_blind() && self.void.is_empty() {
             self.discount(Reason::new(Weight::Named, finding.verdict.words().1));
         }
+        self.missed_hosts.extend(finding.host.clone().filter(|_| finding.verdict == Verdict::StepIsMissed));
         let (heading, about) = Self::warning_of(finding);
         self.warnings
             .entry(heading)
@@ -393,6 +398,7 @@ impl Routes {
 
     pub(super) fn add(&mut self, other: &Self) {
         self.void.extend_from_slice(&other.void);
+        self.missed_hosts.extend(other.missed_hosts.iter().cloned());
         for (name, more) in &other.routes {
             let new = || Route { untested: more.untested.clone(), ..Route::default() };
             let route = self.routes.entry(name.clone()).or_insert_with(new);

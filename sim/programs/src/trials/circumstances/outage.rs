@@ -78,7 +78,10 @@ impl Rule for Outage {
             return Ok(None);
         }
         let [late, calm] = [patient(judge, Conditions::OfTrial)?, patient(judge, Conditions::Calm)?];
-        let lasting = only(damage(judge, &late, &calm), |it| early.iter().any(|other| other.is_at(it)));
+        // A recurring job has missed its ticks, and has recovered if it goes on in both runs.
+        let with_time = [judge.rules.between(run, &late), judge.rules.between(&*judge.calm(Way::AsTried)?, &calm)];
+        let goes_on = |it: &Difference| with_time.iter().all(|all| all.iter().any(|other| other.is_at(it)));
+        let lasting = only(damage(judge, &late, &calm), |it| early.iter().any(|other| other.is_at(it)) && !goes_on(it));
         if is_down && has_victim(&late, &calm) {
             let found = ruling(Verdict::RecoversFromOutage, Way::AsTried, lasting);
             return Ok(found.or(Some(Ruling::bare(Verdict::RecoversFromOutage))));

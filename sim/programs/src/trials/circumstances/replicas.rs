@@ -101,7 +101,9 @@ impl Rule for Replicas {
             let why = why_untested(run, trial).unwrap_or_else(|| "one alone does not work".to_owned());
             done = format!("was sent, but two replicas of {service} are not tested: {why}");
         }
-        let outcome = (!is_demanded).then(|| format!("if {service} will have several, say so with `deploy.replicas`"));
+        // A warning has no story, so its line has the remedy.
+        let outcome =
+            pattern.filter(|_| !is_demanded).map(|it| format!("that is {it}. `deploy.replicas` demands this"));
         Account { done, otherwise: "with one replica", outcome, pattern: pattern.map(str::to_owned) }
     }
 }
@@ -190,7 +192,9 @@ fn why_untested(run: &Played, trial: &Trial) -> Option<String> {
     let replicas = replicas_of(run, service_of(trial).0);
     if !are_running(&replicas) {
         let words = replicas.iter().find(|host| !host.is_running).and_then(|host| hosts::last_words(host, trial));
-        return Some(words.map_or_else(|| "there is no second one".to_owned(), |words| format!("one of {words}")));
+        return Some(
+            words.map_or_else(|| "there is no second one".to_owned(), |words| format!("a replica of {words}")),
+        );
     }
     let asked: Vec<_> = replicas.iter().filter(|host| !host.asked_by.is_empty()).collect();
     matches!(asked[..], [only] if only.asked_by.len() > 1).then(|| "all requests have reached the same one".to_owned())

@@ -1,6 +1,6 @@
 //! A strike that an idle restart explains has only lost state, unless that restart does harm of its own.
 
-use super::{Conditions, Play, Ruling, Verdict, judge, story::Story, weight::excess_of};
+use super::{Conditions, ONLY_FIRST, Play, Ruling, Verdict, judge, story::Story, weight::excess_of};
 use crate::{
     script::{ParsedPlan, Played, REST_US, Script, Way},
     trials::{
@@ -13,7 +13,7 @@ use crate::{
 /// What is told of a trial.
 pub(super) enum Told {
     AsRuled,
-    /// The start only fetches a token, or its harm does not need this request and is told by another trial.
+    /// The start only migrates or fetches a token, or its harm does not need this request and is told by another trial.
     Nothing,
     Harm(Box<Story>),
 }
@@ -34,12 +34,18 @@ pub(super) fn examine(
     let trial = restart.trial().expect("it has that of the strike");
     let restarted = runs.play_once(&restart, Script::of(trial, Way::AsTried, REST_US))?;
     let harm = judge(runs, &restart, trial, &restarted)?.filter(|it| it.finding.verdict == Verdict::RestartIsHarmless);
+    let rules = Rules::of(strike, &runs.test.ignored);
     let Some(mut story) = harm else {
-        let has_lost = differences().any(|it| excess_of(it) != Some(CallExcess::Extra));
+        // A surplus is lost state only if the request has removed it.
+        let [done, omitted] = [ONLY_FIRST, Way::Omitted].map(|way| play(Conditions::Calm, way, REST_US));
+        let effects = rules.between(&*done?, &*omitted?);
+        let mut of_state = differences().filter(|it| excess_of(it) != Some(CallExcess::Extra));
+        let has_lost =
+            of_state.any(|it| !may_be_harm(it) || it.is_breakdown() || effects.iter().any(|own| own.has_origin_of(it)));
         return Ok(if has_lost { Told::AsRuled } else { Told::Nothing });
     };
     let [without, calm] = [Conditions::Restarted, Conditions::Calm].map(|it| play(it, Way::Omitted, REST_US));
-    let anyway = Rules::of(strike, &runs.test.ignored).between(&*without?, &*calm?);
+    let anyway = rules.between(&*without?, &*calm?);
     if differences().filter(|it| may_be_harm(it)).all(|it| anyway.iter().any(|other| other.is_at(it))) {
         return Ok(Told::Nothing);
     }

@@ -83,9 +83,12 @@ pub(super) fn of(plan: &Plan, trial: &Trial, run: &Played, ruling: &Ruling, give
             operations.push(operation);
         }
     }
+    // A circumstance says itself why it has not come about.
+    let is_told = verdict == Verdict::StepIsMissed && trial.circumstance().and_then(Circumstance::host).is_some();
+    summary.extend(is_told.then(|| "the other trials still count".to_owned()));
     let (own_outcome, pattern) =
         account.filter(|_| !verdict.is_blind()).map(|it| (it.outcome, it.pattern)).unwrap_or_default();
-    if let Some(outcome) = own_outcome.or_else(|| outcome(verdict, run, &tried)) {
+    if let Some(outcome) = own_outcome.or_else(|| outcome(verdict, run, &tried)).filter(|_| !is_told) {
         story.push(LineKind::Difference.line(&outcome));
         summary.push(outcome);
     }
