@@ -57,10 +57,10 @@ fn an_hourly_job_is_held_until_its_peer_has_run() {
 }
 
 #[test]
-fn a_request_comes_between_the_read_and_the_write_of_an_expiry() {
+fn a_request_logs_in_again_and_comes_between_the_read_and_the_write_of_an_expiry() {
     let told = ["VIOLATED as_if_in_turn", "while POST /return got 200", "Repeat the condition"];
-    assert_campaign("expire-overdue-blindly 300", CALM, 1, &told);
-    assert_campaign("expire-overdue 300", CALM, 0, &[]);
+    assert_campaign("expire-overdue-blindly 500", CALM, 1, &told);
+    assert_campaign("expire-overdue 500", CALM, 0, &[]);
 }
 
 #[test]

@@ -4,7 +4,7 @@
 //! * A leap is half as long as the wait so far, and half an hour at most. So timers of different lengths keep their order.
 //! * Some schedulers drop a run that is late. So a leap ends when a sleeping thread is due, or else at a round time of day.
 //! * Servers wake before their clients, which would time out. Children wake before their parents, which watch their heartbeats.
-//! * Time does not leap while messages flow, a provider is awaited, a step is held, or a new kind of write has just happened.
+//! * Time does not leap while messages flow, a provider is awaited, a step is held, or a new kind of work has just begun.
 //!   All that is bounded, so the cost of a wait does not depend on how often programs poll.
 //! * A leap can still break what heartbeats keep alive. If a program fails, it is started again and is not accused. That, or a
 //!   server that closes a connection which was in use, marks the wait as *disturbed*.
@@ -79,6 +79,8 @@ struct Wait {
     busy_until_ns: u64,
     /// The first event of the journal that was not looked at.
     next_event: EventId,
+    /// The shapes of the queries that have found something. The first time, a job may have found its work.
+    finds: BTreeSet<u64>,
     /// The connections on which a provider is awaited, each with until when.
     calls: BTreeMap<u64, u64>,
     /// The open connections to servers that were used since the first leap.
@@ -148,7 +150,7 @@ impl Run<'_> {
     pub(super) fn leap_if_due(&mut self) {
         let now_ns = self.now_ns;
         let Some(mut wait) = self.leaps.wait.take_if(|wait| wait.next_ns <= now_ns) else { return };
-        self.count_writes(&mut wait);
+        self.look_for_work(&mut wait);
         if now_ns >= wait.ends_ns {
             return;
         }
@@ -171,13 +173,18 @@ impl Run<'_> {
         self.leaps.wait = Some(wait);
     }
 
-    fn count_writes(&mut self, wait: &mut Wait) {
+    fn look_for_work(&mut self, wait: &mut Wait) {
         let Some(probe) = &self.probe else { return };
         for (shape, at_ns) in probe.journal.writes_since(wait.next_event) {
             let times = self.leaps.waited.writes.entry(shape).or_default();
             *times += 1;
             let pause_ns = if *times <= NEW_TIMES { MARGIN_NS } else { QUIET_NS };
             wait.busy_until_ns = wait.busy_until_ns.max(at_ns + pause_ns);
+        }
+        for (shape, at_ns) in probe.journal.finds_since(wait.next_event) {
+            if wait.finds.insert(shape) {
+                wait.busy_until_ns = wait.busy_until_ns.max(at_ns + MARGIN_NS);
+            }
         }
         wait.next_event = probe.journal.next_event();
     }

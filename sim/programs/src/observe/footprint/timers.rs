@@ -4,13 +4,20 @@ use super::{
     EventId,
     journal::{Entry, Journal, Target},
 };
-use crate::observe::event::Operation;
+use crate::{observe::event::Operation, script::AccessKind};
 
 impl Journal {
     /// Whether a host is neither a store nor a provider.
     pub(crate) fn is_application(&self, host: usize) -> bool {
         let program = &self.programs[host];
         !program.is_provider && (!program.is_server || self.fronts.contains(&host))
+    }
+
+    /// The shape and the time of each query that has found something, from this event on.
+    pub(crate) fn finds_since(&self, first: EventId) -> impl Iterator<Item = (u64, u64)> {
+        let queries = self.events[first..].iter().filter(|event| matches!(event.target, Target::Database(_)));
+        let finds = queries.filter(|event| event.kind == AccessKind::Read && !event.is_empty);
+        finds.map(|event| (event.shape, event.stamp.at_ns))
     }
 
     /// The shape and the time of each write of an application from this event on. A line in a log is none.

@@ -13,6 +13,9 @@ use crate::script::{Access, AccessKind, Footprint, Part, Played};
 const READS_GAP_US: u64 = 500_000;
 const EFFECTS_GAP_US: u64 = 5_000_000;
 
+/// A poller sleeps for longer than this.
+const PAUSE_US: u64 = 20_000;
+
 /// An effect is a habit if it comes in so many different minutes.
 const HABIT_MINUTES: usize = 4;
 
@@ -104,14 +107,19 @@ fn stretches(all: &[&Access], habits: &BTreeSet<&str>) -> Vec<(usize, usize)> {
     found
 }
 
-/// Where the accesses begin that lead up to an effect. A name that comes again is of an earlier poll.
+/// Where the accesses begin that lead up to an effect. A name that comes again after a pause is of an earlier poll.
 fn start_of(all: &[&Access], effect: usize) -> usize {
-    let (mut start, mut names) = (effect, BTreeSet::new());
+    let mut start = effect;
     while let Some(earlier) = start.checked_sub(1).map(|at| all[at]) {
-        // A write of SQLite has a read of its own. A job may compute for a while after it has found its work.
-        let is_of_effect = earlier.step == all[effect].step;
-        let gap_us = if names.is_empty() && earlier.writes.is_empty() { EFFECTS_GAP_US } else { READS_GAP_US };
-        if !is_of_effect && (at_us(earlier) + gap_us < at_us(all[start]) || !names.insert(&earlier.name)) {
+        // A write of SQLite has a read of its own, with the same step.
+        let known = all[start..effect].iter().find(|it| it.step != all[effect].step);
+        let longest_gap_us = match known {
+            // A job may compute for a while after it has found its work.
+            None if earlier.writes.is_empty() && earlier.name != all[effect].name => u64::MAX,
+            _ if all[start..=effect].iter().any(|it| it.name == earlier.name) => PAUSE_US,
+            _ => READS_GAP_US,
+        };
+        if at_us(all[start]).saturating_sub(at_us(earlier)) > longest_gap_us {
             break;
         }
         start -= 1;
