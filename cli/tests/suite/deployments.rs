@@ -12,7 +12,7 @@ const JOIN: &str = "curl -sX POST app/join";
 const SPARED: &str = ", x-dacapo: { spared: true }";
 const TWO: &str = ", deploy: { replicas: 2 }";
 const KILLS: [&str; 2] = ["--faults", "crash-instance"];
-const CALM: [&str; 2] = ["--profile", "calm"];
+const NO_FAULTS: [&str; 2] = ["--without", "crash-instance,reset,power-cut"];
 
 /// A strict campaign. `app` and `store` follow the commands of those services in the compose file.
 fn campaign(app: &str, store: &str, test: &str, flags: [&str; 2]) -> Option<(i32, String)> {
@@ -84,36 +84,36 @@ fn a_secret_of_one_replica_fails_only_if_the_project_has_several() {
         (", deploy: { update_config: { order: start-first } }", 1, "secret that only one replica has"),
         ("", 0, "replicas_differ"),
     ] {
-        let found = campaign(&format!("own-secret{deploy}"), "", &test, CALM);
+        let found = campaign(&format!("own-secret{deploy}"), "", &test, NO_FAULTS);
         expect(found.as_ref(), code, &[verdict, "GET /me answers 401"], &[]);
     }
     // The response names its replica.
-    expect(campaign("", "", &test, CALM).as_ref(), 0, &[], &["replicas_differ", "step_is_missed"]);
+    expect(campaign("", "", &test, NO_FAULTS).as_ref(), 0, &[], &["replicas_differ", "step_is_missed"]);
 }
 
 #[test]
 fn the_cache_of_a_replica_may_lag_only_for_seconds() {
     let test = format!("curl -s app/cached; {JOIN}; curl -s app/cached");
     expect(
-        campaign(TWO, "", &test, CALM).as_ref(),
+        campaign(TWO, "", &test, NO_FAULTS).as_ref(),
         1,
         &["VIOLATED replicas_agree", "each replica keeps for itself"],
         &[],
     );
-    expect(campaign(&format!("brief-cache{TWO}"), "", &test, CALM).as_ref(), 0, &[], &[]);
+    expect(campaign(&format!("brief-cache{TWO}"), "", &test, NO_FAULTS).as_ref(), 0, &[], &[]);
 }
 
 #[test]
 fn each_replica_may_send_heartbeats_but_only_one_the_mails_of_a_job() {
     let test = format!("{JOIN}; curl -s app/readers");
-    let found = campaign(&format!("digests heartbeat nightly{TWO}"), "", &test, CALM);
+    let found = campaign(&format!("digests heartbeat nightly{TWO}"), "", &test, NO_FAULTS);
     expect(found.as_ref(), 1, &["VIOLATED replicas_agree", "POST /mail/ann", "a job that each replica runs"], &[]);
-    expect(campaign(&format!("digests heartbeat claims{TWO}"), "", &test, CALM).as_ref(), 0, &[], &[]);
+    expect(campaign(&format!("digests heartbeat claims{TWO}"), "", &test, NO_FAULTS).as_ref(), 0, &[], &[]);
 }
 
 #[test]
 fn a_second_replica_that_cannot_start_is_not_tested() {
-    let told = campaign("single", "", &format!("{JOIN}; curl -s app/readers"), CALM);
+    let told = campaign("single", "", &format!("{JOIN}; curl -s app/readers"), NO_FAULTS);
     expect(
         told.as_ref(),
         0,
