@@ -6,7 +6,7 @@
 //! 2. Their calm runs show each value that was wrong, and compare it.
 //! 3. All races of the route have run, or all strikes if the finding is of a strike, or those of its circumstance. None fails,
 //!    unless that is accepted and was found by comparing it with calm runs.
-//! 4. One of them has reached its step, and has judged the property.
+//! 4. One of them has reached its step, and has judged the property. If steps of a race were held, rivals got in.
 //!
 //! Otherwise the finding is undecided.
 
@@ -56,6 +56,9 @@ pub(crate) struct Retrial {
     pub(crate) unseen: Option<String>,
     /// The test no longer sends its route.
     pub(crate) is_route_gone: bool,
+    /// Its route, if it was found by a race.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    raced_route: Option<String>,
     /// Any other reason why they cannot decide it.
     pub(crate) obstacle: Option<String>,
 }
@@ -109,7 +112,8 @@ impl FreshTrials {
             None => None,
         };
         let unseen = if obstacle.is_none() { self.unseen(&seeds, identity)? } else { None };
-        Ok(Retrial { seeds, unseen, is_route_gone: is_gone(&route), obstacle })
+        let raced_route = (group == Group::Races).then(|| route.clone());
+        Ok(Retrial { seeds, unseen, is_route_gone: is_gone(&route), raced_route, obstacle })
     }
 
     fn unseen(&self, seeds: &[u64], identity: &Identity) -> anyhow::Result<Option<String>> {
@@ -159,6 +163,13 @@ impl Retrial {
         let judged: Vec<&Vec<String>> = self.seeds.iter().filter_map(|seed| tally.trials.get(seed)).collect();
         if judged.len() < self.seeds.len() {
             return Some(format!("only {} of its {} trials have run", judged.len(), self.seeds.len()));
+        }
+        if let Some(row) = tally.tested.routes.rows().find(|row| self.raced_route.as_deref() == Some(row.name))
+            && let Some(why) = row.not_raced().filter(|_| row.was_held_in_vain())
+        {
+            return Some(format!(
+                "its route was {why}; add a worker, or say `one_at_a_time` if production has only one"
+            ));
         }
         let is_judged = judged.into_iter().flatten().any(|name| name == property || !is_of_trials(property));
         (!is_judged).then(|| format!("no trial of its route has judged {property}; use the flags that have found it"))

@@ -31,7 +31,7 @@ pub(super) struct Extent {
     substitutes: BTreeSet<String>,
     /// Its trials may have passed as wrong branches.
     is_in_doubt: bool,
-    /// The requests and rivals of its test. Each partition knows all.
+    /// The requests and rivals of its test. A partition knows the trials up to its last one.
     #[serde(skip_serializing_if = "Option::is_none")]
     claims: Option<Claims>,
 }
@@ -74,8 +74,18 @@ impl Extent {
     /// That of all partitions together. Each has fetched its own images.
     pub(super) fn merged<'a>(mut parts: impl Iterator<Item = &'a Self>) -> Self {
         let mut whole = parts.next().cloned().unwrap_or_default();
-        whole.substitutes.extend(parts.flat_map(|part| part.substitutes.clone()));
+        for part in parts {
+            whole.substitutes.extend(part.substitutes.clone());
+            if part.last_claimed_seed() > whole.last_claimed_seed() {
+                whole.claims.clone_from(&part.claims);
+            }
+        }
         whole
+    }
+
+    fn last_claimed_seed(&self) -> Option<u64> {
+        let Claims { requests, rivals } = self.claims.as_ref()?;
+        requests.iter().chain(rivals).flat_map(|claim| &claim.seeds).copied().max()
     }
 
     pub(super) fn is_empty(&self) -> bool {

@@ -63,3 +63,19 @@ fn terminal_page_and_json_count_alike_and_an_upload_without_its_body_is_a_gap() 
     let counts = ["all", "tried", "stood_for", "only_reads", "left_out"].map(|key| &ledger["requests"][key]);
     assert_eq!((code, json!(counts)), (0, json!([5, 1, 1, 1, 2])));
 }
+
+#[test]
+fn a_request_whose_own_calm_run_fails_is_left_out_and_its_seed_goes_to_another() {
+    let Some(trial) = jar("ledger-calm-failure") else { return };
+    let test = "curl -fd '' app:8000/light app:8000/douse && curl app:8000/jar";
+    let named = ["untested: a calm run of it has failed", "2 seeds; not tested: POST /light"];
+    assert_prints(&sim(&trial, test, &["-n", "2"]), 0, &named);
+}
+
+#[test]
+fn headers_keep_their_spelling_also_in_the_saved_recording() {
+    let Some(trial) = jar("ledger-spelling") else { return };
+    for test in ["curl -fd '' -H 'X-StampID: 1' app:8000/stamp && curl app:8000/jar", ".dacapo/test.har"] {
+        assert_prints(&sim(&trial, test, &["-n", "1"]), 0, &["2 in all: 1 tried, 1 only reads"]);
+    }
+}

@@ -1,11 +1,14 @@
 """A jar of coins in SQLite. Each route has a lock of its own, so only two different routes lose an update."""
 
 import collections
+import os
 import socket
 import sqlite3
 import threading
 
 locks: dict[str, threading.Lock] = collections.defaultdict(threading.Lock)
+# The program aborts if /light is not followed by /douse.
+fuse = threading.Timer(60, os.abort)
 
 
 def sql(text: str) -> list[tuple[int]]:
@@ -18,6 +21,10 @@ def sql(text: str) -> list[tuple[int]]:
 
 def handle(method: str, path: str) -> tuple[int, str]:
     with locks[path]:
+        if path == "/light" and fuse.ident is None:
+            fuse.start()
+        if path == "/douse":
+            fuse.cancel()
         coins = sql("select coins from jar")[0][0]
         if method == "GET":
             return 200, f'{{"coins": {coins}}}'
@@ -31,7 +38,8 @@ def handle(method: str, path: str) -> tuple[int, str]:
 def serve(connection: socket.socket) -> None:
     with connection:
         if words := connection.recv(9999).decode().split():
-            status, body = handle(words[0], words[1])
+            is_refused = words[1] == "/stamp" and "X-StampID:" not in words
+            status, body = (400, "{}") if is_refused else handle(words[0], words[1])
             connection.sendall(f"HTTP/1.1 {status} -\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode())
 
 

@@ -107,6 +107,9 @@ pub struct TrialRequest {
     pub method: String,
     pub path: Vec<Piece>,
     pub headers: Vec<(String, Vec<Piece>)>,
+    /// The names of headers that are sent with capitals. All others are sent in small letters.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub spellings: BTreeSet<String>,
     pub body: Vec<Piece>,
     /// How long the test waited before it.
     pub pause_us: u64,
@@ -244,6 +247,7 @@ impl TrialRequest {
             pause_us: 0,
             is_read: false,
             route: String::new(),
+            spellings: BTreeSet::new(),
             work_us: 0,
             is_signed: false,
             is_intrusive: false,

@@ -5,6 +5,8 @@
 //! * A route without a race that counts is *not raced*. That is a gap, unless its service is deployed to take one request at a
 //!   time. It is none either if the route has nothing to hold, and other requests have met in that service: its handler never waits.
 //! * A hold that has blocked its whole service is a gap even if other holds of the route have met.
+//! * The last line names more than the gaps. A handler that seems never to wait may block on a store that is not seen, and a rival
+//!   that stayed behind one held message has not tried that step.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -82,6 +84,17 @@ impl Races {
         Some(format!("{extent}: {}{}", overlap.at(service), if is_deployed_so { ", as it is deployed" } else { "" }))
     }
 
+    /// Whether it has a shortfall that its deployment does not explain.
+    pub(super) fn falls_short(&self) -> bool {
+        self.obstacle().is_some_and(|it| !it.is_deployed_so)
+    }
+
+    /// Whether a step was held and no rival got in, though one would in production.
+    pub(super) fn was_held_in_vain(&self) -> bool {
+        let is_blocked = |it: Obstacle<'_>| it.is_held && (self.met() == 0 || it.overlap == Overlap::OneAtATime);
+        self.falls_short() && self.obstacle().is_some_and(is_blocked)
+    }
+
     /// The one that says most.
     fn obstacle(&self) -> Option<Obstacle<'_>> {
         let mut all = Vec::new();
@@ -93,7 +106,7 @@ impl Races {
             }
         }
         if self.met() > 0 {
-            all.retain(|it| it.is_held && it.overlap == Overlap::OneAtATime);
+            all.retain(|it| it.is_held && matches!(it.overlap, Overlap::OneAtATime | Overlap::BehindHold));
         }
         all.into_iter().min_by_key(|it| (!it.is_held, it.overlap, it.is_deployed_so))
     }
@@ -116,15 +129,12 @@ impl<'a> Gaps<'a> {
         let mut gaps: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for &(route, races) in routes {
             let Some(obstacle) = races.obstacle() else { continue };
-            if !obstacle.is_deployed_so && (obstacle.is_held || !concurrent.contains(obstacle.service)) {
+            let has_never_met = races.falls_short() && !obstacle.is_held && !concurrent.contains(obstacle.service);
+            if has_never_met || races.was_held_in_vain() {
                 gaps.entry((obstacle.service, obstacle.overlap)).or_default().push(route);
             }
         }
         Self(gaps)
-    }
-
-    pub(super) fn routes(&self) -> impl Iterator<Item = &'a str> {
-        self.0.values().flatten().copied()
     }
 
     pub(super) fn sentences(&self) -> Vec<String> {
@@ -158,7 +168,7 @@ mod tests {
     }
 
     fn gaps_of(routes: &[&Races]) -> usize {
-        Gaps::of(&routes.iter().map(|races| ("POST /a", *races)).collect::<Vec<_>>()).routes().count()
+        Gaps::of(&routes.iter().map(|races| ("POST /a", *races)).collect::<Vec<_>>()).0.values().flatten().count()
     }
 
     #[test]
@@ -182,6 +192,14 @@ mod tests {
         let route = races(&[OneAtATime], &[], true);
         assert_eq!(route.shortfall().unwrap(), "not raced: app took one request at a time, as it is deployed");
         assert_eq!(gaps_of(&[&route]), 0);
+    }
+
+    #[test]
+    fn what_is_no_gap_still_falls_short() {
+        for route in [races(&[], &[OneAtATime], false), races(&[Met, BehindHold], &[Met], false)] {
+            assert_eq!(gaps_of(&[&races(&[Met], &[], false), &route]), 0);
+            assert!(route.falls_short() && !route.was_held_in_vain(), "{route:?}");
+        }
     }
 
     #[test]

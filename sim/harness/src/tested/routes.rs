@@ -125,6 +125,11 @@ impl<'a> RouteRow<'a> {
         self.route.races.shortfall()
     }
 
+    /// Whether its holds prove nothing, since no rival got in.
+    pub fn was_held_in_vain(self) -> bool {
+        self.route.races.was_held_in_vain()
+    }
+
     pub const fn has_warning(self) -> bool {
         self.route.has_warning
     }
@@ -218,10 +223,9 @@ impl Routes {
         let mut names: Vec<&str> = untested.map(|row| row.name).collect();
         names.extend(self.left_out(Weight::Named).flat_map(|(_, names)| names));
         let races: Vec<String> = self
-            .unraced()
-            .routes()
-            .filter(|route| !names.contains(route))
-            .map(|route| format!("races of {route}"))
+            .rows()
+            .filter(|row| row.route.races.falls_short() && !names.contains(&row.name))
+            .map(|row| format!("races of {}", row.name))
             .collect();
         let missed: Vec<String> = self.missed_hosts.iter().map(|host| format!("a circumstance of {host}")).collect();
         names.extend(races.iter().chain(&missed).map(String::as_str));
@@ -267,7 +271,9 @@ impl Routes {
         let Some(width) = self.routes.keys().map(|route| name(route).chars().count()).max() else { return };
         out.blank();
         out.print(Layout::Item, &out.styled(Style::Faint, &format!("  {:width$}  raced  struck  findings", "route")));
-        for (route, Route { raced, races, struck, violations, findings, has_warning, untested, .. }) in &self.routes {
+        for (route, Route { raced, races, struck, violations, findings, has_warning, untested, kinds, .. }) in
+            &self.routes
+        {
             let violated = violations.iter().map(|name| out.styled(Style::Bad, name));
             let found =
                 findings.difference(violations).map(|name| format!("{} (if strict)", out.styled(Style::Strong, name)));
@@ -275,6 +281,9 @@ impl Routes {
             let findings = match untested {
                 _ if !named.is_empty() => named.join(", "),
                 Some(why) => format!("{}: {why}", out.styled(Style::Strong, &"untested")),
+                None if !has_warning && kinds.keys().eq([&TrialKind::Circumstance]) => {
+                    format!("none in {}", count(kinds[&TrialKind::Circumstance].run, "circumstance", "circumstances"))
+                }
                 None => {
                     races.shortfall().unwrap_or_else(|| if *has_warning { "only warnings" } else { "none" }.to_owned())
                 }

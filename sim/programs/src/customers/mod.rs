@@ -17,6 +17,7 @@ mod memory;
 mod patience;
 mod player;
 mod request;
+mod spelling;
 
 use std::{
     cell::RefCell,

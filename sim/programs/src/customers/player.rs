@@ -247,7 +247,7 @@ impl Player {
         let ask = async |to| loop {
             let (from, headers) = (self.hosts.len(), vec![("host".to_owned(), "localhost".to_owned())]);
             let attempt = Attempt { from, to, method: "GET", path: "/favicon.ico", headers, body: &[] };
-            let has_started = match http::exchange(attempt, port).await {
+            let has_started = match http::exchange(attempt, port, &BTreeSet::new()).await {
                 Ok(response) => !matches!(response.status, 502..=504),
                 Err(failure) => !matches!(failure, http::NoResponse::Other(_)),
             };
@@ -294,8 +294,11 @@ impl Player {
                 },
             );
             note(Note::Sending(part, id));
-            let asked =
-                http::exchange(Attempt { from, to, method, path: &path, headers: headers.clone(), body: &body }, *port);
+            let asked = http::exchange(
+                Attempt { from, to, method, path: &path, headers: headers.clone(), body: &body },
+                *port,
+                &request.spellings,
+            );
             let answered = timeout(if is_patient { PATIENCE } else { IMPATIENCE }, asked).await;
             note(Note::Answered(part, id));
             let answer = match answered

@@ -7,7 +7,10 @@ use dacapo_preload::observed::steps::{StepCall, StepKind, Telling};
 
 use super::{Run, trial::MOMENTS_MAX};
 use crate::{
-    observe::footprint::{EventId, Probe, Program, QUIET_NS, Race, Sieve},
+    observe::{
+        footprint::{EventId, Probe, Program, QUIET_NS, Race, Sieve},
+        protocols::conversation::Pipelines,
+    },
     run_request::{Ending, Line, Packet, Probed, Task},
     script::{Move, Part},
     system::HostSpec,
@@ -27,7 +30,10 @@ impl Run<'_> {
             is_provider: !spec.network.public_names.is_empty(),
             is_server: spec.is_bus,
         };
-        self.probe = Some(Probe::new(self.specs.iter().map(program).collect(), true));
+        let probe = self.probe.insert(Probe::new(self.specs.iter().map(program).collect(), true));
+        if self.details.trial.as_ref().is_some_and(|trial| trial.revision < 2) {
+            probe.pipelines = Pipelines::EndAtSync;
+        }
         self.network.sent.get_or_insert_default();
         // A trunk reads everything, since any of its branches may need that.
         if self.branching.whole.is_none() {

@@ -31,7 +31,7 @@ use crate::{
     error::ForkServerError,
     program::Program,
     scenario::ProgramScenario,
-    script::{Move, ParsedPlan, Part, Played, REST_US, Script, Way, staged},
+    script::{Move, ParsedPlan, Part, Played, REST_US, Script, Way, request::secrets_in, staged},
     system::{HostSpec, SystemSpec},
 };
 
@@ -113,7 +113,11 @@ impl Runs {
         self.expect_confirmation(&plan, &mut script);
         let is_traced = script.0.iter().any(|step| matches!(step, Move::Trace));
         let stores = self.stores.lock().unwrap_or_else(PoisonError::into_inner).clone().filter(|_| is_traced);
-        let mut run = self.progress.count(|| self.engine.play(plan.clone(), script))?;
+        let mut run = self.progress.count(|| self.engine.play(plan.clone(), script)).map_err(|why| {
+            // It quotes what a program has printed, and pages show it.
+            let sent = plan.trial().map(|trial| secrets_in(&trial.requests)).unwrap_or_default();
+            without(&masked(&why, &sent), &given_secrets(&self.hosts, &plan))
+        })?;
         if let Some((stores, trial)) = stores.zip(plan.trial()) {
             stores.complete(&mut run, trial);
         }

@@ -37,7 +37,7 @@ pub(crate) use self::{
 };
 use self::{calls::Calls, files::Files};
 pub(crate) use super::event::EventId;
-use super::{Packet, session::Session};
+use super::{Packet, protocols::conversation::Pipelines, session::Session};
 
 /// Follows one run.
 pub(crate) struct Probe {
@@ -45,6 +45,7 @@ pub(crate) struct Probe {
     pub(crate) calls: Calls,
     /// Without this, only calls to providers are read.
     pub(crate) reads_all: bool,
+    pub(crate) pipelines: Pipelines,
     /// Only a run with a race has one.
     pub(crate) race: Option<Race>,
     connections: BTreeMap<u64, Connection>,
@@ -68,7 +69,15 @@ enum Reader {
 impl Probe {
     pub(crate) fn new(programs: Vec<Program>, reads_all: bool) -> Self {
         let (calls, connections, files) = Default::default();
-        Self { journal: Journal::new(programs), calls, reads_all, race: None, connections, files }
+        Self {
+            journal: Journal::new(programs),
+            calls,
+            reads_all,
+            pipelines: Pipelines::default(),
+            race: None,
+            connections,
+            files,
+        }
     }
 
     /// Takes what was sent just now. Returns the event that it begins or belongs to.
@@ -126,7 +135,9 @@ impl Probe {
         } else if let Some(reader) = CallReader::of(packet, &mut self.journal) {
             Reader::Provider(Box::new(reader))
         } else if self.reads_all {
-            Reader::Service(Box::default())
+            let mut session = Box::<Session<()>>::default();
+            session.conversation.pipelines = self.pipelines;
+            Reader::Service(session)
         } else {
             Reader::Unread
         };

@@ -136,6 +136,23 @@ fn statements_of_a_pipeline_that_are_flushed_apart_are_steps_apart() {
 }
 
 #[test]
+fn for_an_earlier_trial_a_pipeline_stays_one_step() {
+    let mut probe = probe();
+    probe.pipelines = super::Pipelines::EndAtSync;
+    probe.send([APP, STORE], 0, "\0\0\0\x12\0\x03\0\0user\0ann\0\0");
+    probe.send([APP, STORE], 1, framed(b'Z', "I"));
+    probe.request(|probe| {
+        for sql in ["select n from a", "update a set n = 2"] {
+            let (parse, zeros) = (framed(b'P', &format!("\0{sql}\0\0\0")), "\0".repeat(8));
+            let flushed = [parse, framed(b'B', &zeros), framed(b'E', &zeros[..5]), framed(b'H', "")];
+            probe.send([APP, STORE], 0, flushed.concat());
+        }
+        probe.send([APP, STORE], 0, framed(b'S', ""));
+    });
+    assert_eq!(probe.accesses().iter().map(|access| &access.step).collect::<BTreeSet<_>>().len(), 1);
+}
+
+#[test]
 fn the_commit_of_a_failed_transaction_writes_nothing() {
     let mut probe = Probe::logged_in();
     probe.request(|probe| {

@@ -2,6 +2,7 @@
 
 use dacapo_picture::words::{clipped, count};
 
+pub(crate) use super::postgres::Pipelines;
 use super::{lines::Lines, message::Message, mysql::MySql, postgres::Postgres, redis::Redis, web::Web};
 
 /// Of one value, such as a parameter or a column.
@@ -37,6 +38,7 @@ pub(crate) enum Protocol {
 #[derive(Default)]
 pub(crate) struct Conversation {
     pub(crate) protocol: Protocol,
+    pub(crate) pipelines: Pipelines,
     reader: Option<Box<dyn Reader>>,
     unread: [Vec<u8>; 2],
     has_line_ends: bool,
@@ -112,7 +114,9 @@ impl Conversation {
         let bytes = &self.unread[way][..];
         let line = bytes.iter().position(|byte| *byte == b'\n').map(|end| bytes[..end].trim_ascii_end());
         let (protocol, reader): (_, Box<dyn Reader>) = match (way, bytes, line) {
-            (0, [0, 0, _, _, 0, 3, ..] | [0, 0, 0, _, 4, 210, ..], _) => (Protocol::Sql, Box::<Postgres>::default()),
+            (0, [0, 0, _, _, 0, 3, ..] | [0, 0, 0, _, 4, 210, ..], _) => {
+                (Protocol::Sql, Box::new(Postgres::new(self.pipelines)))
+            }
             (0, [0, ..], _) if bytes.len() < 6 => return,
             (0, [b'*', b'1'..=b'9', ..], _) => (Protocol::Redis, Box::<Redis>::default()),
             (1, [_, 0, 0, 0, 10, ..], _) => (Protocol::Sql, Box::<MySql>::default()),

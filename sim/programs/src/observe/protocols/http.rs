@@ -1,6 +1,9 @@
 //! Reads both directions of a connection of HTTP/1, in whatever pieces they come.
 
-use std::{collections::VecDeque, io::Read};
+use std::{
+    collections::{BTreeSet, VecDeque},
+    io::Read,
+};
 
 const HEAD_BYTES_MAX: usize = 256 << 10;
 const HEADERS_MAX: usize = 256;
@@ -18,6 +21,8 @@ pub(crate) struct Message {
     pub(crate) status: u16,
     /// Names are in small letters.
     pub(crate) headers: Vec<(String, String)>,
+    /// The names that a request has sent with capitals.
+    pub(crate) spellings: BTreeSet<String>,
     /// Without the framing of chunks, and cut at the parser's limit.
     pub(crate) body: Vec<u8>,
     /// The length of the whole body.
@@ -58,6 +63,15 @@ struct Foreign;
 impl Message {
     pub(crate) fn header(&self, name: &str) -> Option<&str> {
         self.headers.iter().find(|(own, _)| own == name).map(|(_, value)| value.as_str())
+    }
+
+    pub(crate) fn keep_spellings<'a>(&mut self, names: impl Iterator<Item = &'a str>) {
+        self.spellings = names.filter(|name| name.contains(char::is_uppercase)).map(str::to_owned).collect();
+    }
+
+    /// The name of a header as it was sent.
+    pub(crate) fn spelled<'a>(&'a self, name: &'a str) -> &'a str {
+        self.spellings.iter().find(|sent| sent.eq_ignore_ascii_case(name)).map_or(name, String::as_str)
     }
 
     /// Undoes its `Content-Encoding`, and keeps up to so many bytes. It stays as it is if that fails.
@@ -175,6 +189,9 @@ impl Parser {
             return if bytes.len() > HEAD_BYTES_MAX { Err(Foreign) } else { Ok(0) };
         };
         let headers = headers.iter().take_while(|header| !header.name.is_empty());
+        if way == 0 {
+            message.keep_spellings(headers.clone().map(|header| header.name));
+        }
         message.headers =
             headers.map(|it| (it.name.to_ascii_lowercase(), String::from_utf8_lossy(it.value).into_owned())).collect();
         self.asked.extend((way == 0).then_some(message.method == "HEAD"));

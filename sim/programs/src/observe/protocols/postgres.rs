@@ -19,6 +19,7 @@ const CANCEL: usize = 80_877_102;
 
 #[derive(Default)]
 pub(super) struct Postgres {
+    pipelines: Pipelines,
     has_started: bool,
     asks_for_encryption: bool,
     statements: BTreeMap<String, Statement>,
@@ -34,6 +35,15 @@ pub(super) struct Postgres {
     outcomes: Vec<Outcome>,
     has_failed: bool,
     secrets: Vec<Vec<u8>>,
+}
+
+/// Where a request of a pipeline ends.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Pipelines {
+    #[default]
+    EndAtFlush,
+    /// Trials before revision 2 count their steps so.
+    EndAtSync,
 }
 
 #[derive(Default)]
@@ -74,6 +84,10 @@ impl Reader for Postgres {
 }
 
 impl Postgres {
+    pub(super) fn new(pipelines: Pipelines) -> Self {
+        Self { pipelines, ..Self::default() }
+    }
+
     fn start(&mut self, mut body: &[u8], out: &mut Vec<Message>) -> Option<()> {
         match number(&mut body, 4)? {
             code if ENCRYPTION.contains(&code) => self.asks_for_encryption = true,
@@ -118,7 +132,10 @@ impl Postgres {
             }
             // The messages of SCRAM have no zero at their end, and no password.
             b'p' => self.secrets.extend(body.strip_suffix(b"\0").map(<[u8]>::to_vec)),
-            b'H' if !self.batch.is_empty() && matches!(self.due.back(), Some(Due::Result(..))) => {
+            b'H' if self.pipelines == Pipelines::EndAtFlush
+                && !self.batch.is_empty()
+                && matches!(self.due.back(), Some(Due::Result(..))) =>
+            {
                 self.due.push_back(Due::Flush);
                 out.push(self.take_batch());
             }

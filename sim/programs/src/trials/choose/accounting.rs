@@ -18,7 +18,7 @@ impl Suite {
             claimant.add_rival(Rival::Pair(*ids), reason.clone());
         }
         // Only tested routes have turns, in which their pairs get another reason.
-        let without_turn = Reason::new(Weight::Harmless, "no read shows the effect of the request that would be held");
+        let without_turn = Reason::new(Weight::Harmless, "the request that would be held is untested");
         for ids in self.pairs.chosen.iter().map(|pair| pair.ids).chain(self.pairs.repeated.iter().copied()) {
             let reason = if backlog.is_some() { without_turn.clone() } else { Reason::pending() };
             claimant.add_rival(Rival::Pair(ids), reason);
@@ -29,14 +29,15 @@ impl Suite {
                     claimant.add_target(target, survey.trial.tried[0], survey.trial.untested.as_deref());
                     claimant.add_trial(&super::races::twice(&survey.trial), Some(seed));
                 }
-                Some(Err(_)) => claimant.add_target(target, target.requests[0], Some("a calm run of it has failed")),
+                Some(Err(_)) => claimant.add_failed_target(target),
                 None => claimant.add_target(target, target.requests[0], None),
             }
         }
         if let Some(backlog) = &backlog {
             backlog.tell(&mut claimant);
         }
-        for (seed, Draft { trial, form }) in (self.targets.len() as u64 + 1..).zip(&*lock(&self.numbered)) {
+        let freed = self.failed_targets().map(|(position, _)| position as u64 + 1);
+        for (seed, Draft { trial, form }) in freed.chain(self.targets.len() as u64 + 1..).zip(&*lock(&self.numbered)) {
             // A circumstance is about the application, and not about the request at which it begins.
             if !matches!(form, Form::Circumstance { .. }) {
                 claimant.add_trial(trial, Some(seed));

@@ -28,6 +28,7 @@
 //! First each target has the likeliest race with its copy, which finds most. Then the routes take turns, each with its likeliest
 //! trial that is left (`order`). Untested routes follow, and `circumstances` come last. A calm run is made only when the next trial
 //! needs it, so a long test has its first findings early. The numbers depend on nothing but the test, the programs and the faults.
+//! A target whose own calm run fails is left out, and its number goes to the next trial that has none.
 //!
 //! Every kind of trial has a limit for each target or route, so their number is linear in the test. [`Suite::left_out`] tells
 //! which trials lay beyond, and [`Suite::claims`] what has become of each request and rival.
@@ -270,7 +271,8 @@ impl Suite {
     pub fn count(&self) -> Option<u64> {
         let backlog = lock(self.backlog.get()?);
         let waiting = || backlog.tested.iter().flat_map(Queue::items);
-        let all = self.targets.len() + lock(&self.numbered).len() + waiting().count() + backlog.untested.len();
+        let first_races = self.targets.len() - self.failed_targets().count();
+        let all = first_races + lock(&self.numbered).len() + waiting().count() + backlog.untested.len();
         let all = all + backlog.scheduled.as_ref()?.len() + backlog.circumstances.as_ref()?.len();
         waiting().all(|entry| matches!(entry, Entry::Ready(_))).then_some(all as u64)
     }
@@ -288,6 +290,7 @@ impl Suite {
             let why = format!("a calm run has failed: {}", backlog.failures.first().map_or("", String::as_str));
             add(backlog.failures.len(), ["rival", "rivals"], &why);
         }
+        lines.extend(self.failed_targets().map(|(_, why)| why));
         if self.pairs.has_distant {
             lines.push(format!("races of requests that are more than {DISTANCE_MAX} changes apart"));
         }
@@ -306,6 +309,9 @@ impl Suite {
         let why = |changes| if changes { "its turn has not come" } else { "it never succeeds in the test" };
         let mut routes: BTreeMap<&str, &str> =
             steps.iter().map(|it| (it.route.as_str(), it.unrepeatable.as_deref().unwrap_or(why(it.changes)))).collect();
+        for (position, _) in self.failed_targets() {
+            routes.insert(&learned.step(self.targets[position].requests[0]).route, claims::FAILS_CALMLY);
+        }
         for (route, reason) in &self.lost_routes {
             if !steps.iter().any(|step| step.changes && step.route == *route) {
                 routes.insert(route, reason);
@@ -356,8 +362,10 @@ impl Suite {
 
     fn draft(&self, seed: u64) -> Result<Draft, String> {
         if (1..=self.targets.len() as u64).contains(&seed) {
-            let mut races = self.races_with_copy(self.survey(seed as usize - 1)?);
-            return Ok(races.take_first().expect("each request races with its copy"));
+            return match self.survey(seed as usize - 1) {
+                Ok(survey) => Ok(self.races_with_copy(survey).take_first().expect("each request races with its copy")),
+                Err(why) => self.later_draft(seed).ok_or(why),
+            };
         }
         self.later_draft(seed).ok_or_else(|| {
             self.later_draft(u64::MAX);
@@ -368,10 +376,13 @@ impl Suite {
 
     /// A trial after the first race of each target. All before it get their numbers too.
     fn later_draft(&self, seed: u64) -> Option<Draft> {
-        let position = usize::try_from(seed).ok()?.checked_sub(self.targets.len() + 1)?;
+        let place = usize::try_from(seed).ok()?.checked_sub(1)?;
+        let backlog = self.backlog.get_or_init(|| self.whole_backlog().into());
+        let freed = self.failed_targets().filter(|(position, _)| *position < place).count();
+        let position = freed + place.saturating_sub(self.targets.len());
         let known = || lock(&self.numbered).get(position).cloned();
         if known().is_none() {
-            let mut backlog = lock(self.backlog.get_or_init(|| self.whole_backlog().into()));
+            let mut backlog = lock(backlog);
             while known().is_none() {
                 let next = self.take_next(&mut backlog)?;
                 lock(&self.numbered).push(next);
@@ -442,7 +453,6 @@ impl Suite {
         backlog.reads = learned.pairs_of_reads().into();
         let mut routes: Vec<(&str, Queue<Entry>)> = Vec::new();
         for (position, target) in self.targets.iter().enumerate() {
-            // Its first race tells why a survey has failed.
             let Ok(survey) = self.survey(position) else { continue };
             let (id, route) = (survey.trial.tried[0], survey.trial.route.as_str());
             let mut copies = self.races_with_copy(survey);
@@ -551,6 +561,12 @@ impl Suite {
             Some(survey) => Ok(survey.trial.clone()),
             None => self.surveyor.shortest_trial(id),
         }
+    }
+
+    /// The positions of the targets whose surveys have failed so far, each with the reason.
+    fn failed_targets(&self) -> impl Iterator<Item = (usize, String)> {
+        let surveyed = (0..self.targets.len()).filter(|position| self.surveys[*position].get().is_some());
+        surveyed.filter_map(|position| Some((position, self.survey(position).err()?)))
     }
 
     fn survey(&self, position: usize) -> Result<&Survey, String> {

@@ -68,6 +68,7 @@ pub(crate) fn requests(exchanges: &[Exchange], reads: &[bool]) -> Vec<TrialReque
         offers.routes.push(routes::last_word(&exchange.request).to_lowercase());
         let mut request = TrialRequest::new(id, exchange.service.clone(), exchange.port, method.clone());
         (request.path, request.body, request.is_read) = (offers.pieces(target), offers.of_body(body), *is_read);
+        request.spellings.clone_from(&exchange.request.spellings);
         for (name, value) in headers {
             let pieces = match name.as_str() {
                 name if OWN_HEADERS.contains(&name) || *is_read && CONDITIONS.contains(&name) => continue,

@@ -149,7 +149,7 @@ fn archive_of(text: &str, hosts: &[HostSpec]) -> Result<Archive, String> {
         // An entry without a time stays behind the one before it.
         sent_us = time_us(text_at(&entry["startedDateTime"])).unwrap_or(sent_us);
         has_cases |= !entry["_context"].is_null();
-        let exchange = archive.read(&entry, sent_us, &tables, hosts);
+        let exchange = archive.read(number, &entry, sent_us, &tables, hosts);
         let Some(exchange) = exchange.map_err(|why| format!("its entry {number} {why}"))? else { continue };
         // Of a test client's requests, only a selection counts.
         if exchange.context.client.is_none() {
@@ -175,7 +175,8 @@ fn archive_of(text: &str, hosts: &[HostSpec]) -> Result<Archive, String> {
 
 /// The request and the response of an entry, without their first lines.
 fn messages_of(entry: &Value, is_ours: bool) -> Result<[Message; 2], Cause<'static>> {
-    let request = message(&entry["request"], "postData").map_err(Cause::Damaged)?;
+    let mut request = message(&entry["request"], "postData").map_err(Cause::Damaged)?;
+    request.keep_spellings(pairs(&entry["request"]["headers"]).map(|(name, _)| name));
     let answer = message(&entry["response"], "content").map_err(Cause::Damaged)?;
     let announced: u64 = request.header("content-length").and_then(|length| length.parse().ok()).unwrap_or(0);
     // A form is saved without the contents of its files.
@@ -190,13 +191,16 @@ impl Archive {
     /// The exchange of an entry, with its true times. None if it is left out, which is then counted.
     fn read(
         &mut self,
+        number: usize,
         entry: &Value,
         sent_us: u64,
         tables: &Rows,
         hosts: &[HostSpec],
     ) -> Result<Option<Exchange>, &'static str> {
         let (Some(url), Some(method)) = (entry["request"]["url"].as_str(), entry["request"]["method"].as_str()) else {
-            return Err("has no request with `url` and `method`");
+            let reason = Reason::new(Weight::Gap, "it has no request with `url` and `method`");
+            self.omitted.add_named(format!("entry {number} of a HAR file"), reason, 1);
+            return Ok(None);
         };
         if entry["_webSocketMessages"].as_array().is_some_and(|all| all.iter().any(|it| it["type"] == "send")) {
             let reason = Reason::new(Weight::Named, "its messages are not repeated");
@@ -291,8 +295,11 @@ fn add_context<'a>(entry: &mut Value, context: &'a Context, pool: &mut TablePool
 /// The text of a file with these exchanges.
 pub(crate) fn write(exchanges: &[Exchange]) -> String {
     let part = |message: &Message| {
-        let headers: Vec<Value> =
-            message.headers.iter().map(|(name, value)| json!({ "name": name, "value": value })).collect();
+        let headers: Vec<Value> = message
+            .headers
+            .iter()
+            .map(|(name, value)| json!({ "name": message.spelled(name), "value": value }))
+            .collect();
         json!({ "httpVersion": "HTTP/1.1", "headers": headers, "cookies": [], "headersSize": -1, "bodySize": message.body.len() })
     };
     let body = |message: &Message| {

@@ -112,8 +112,10 @@ fn a_browsers_file_loses_static_files_and_other_sites_and_a_damaged_one_names_it
     let (exchanges, Remarks { notes, .. }) = parse(urls.map(entry).into()).expect("it is a HAR");
     let [Exchange { port: 80, request, answer, .. }] = &exchanges[..] else { panic!("{exchanges:?}") };
     assert_eq!((request.target.as_str(), answer.headers.len(), notes.len()), ("/a?b", 2, 2));
+    let (_, Remarks { omitted, .. }) = parse(vec![entry(urls[0]), json!({})]).expect("one entry is whole");
+    assert!(omitted.first_gap().is_some_and(|gap| gap.starts_with("entry 2 of a HAR file")));
     for (entries, why) in [
-        (vec![entry(urls[0]), json!({})], "its entry 2 has no request"),
+        (vec![json!({})], "entry 1 of a HAR file is left out"),
         (vec![entry("http://localhost:3000/")], "only to localhost:3000"),
         (vec![entry(urls[0]); REQUESTS_MAX + 1], "more than 5000 requests"),
     ] {

@@ -19,6 +19,9 @@ use crate::{
     },
 };
 
+/// Why a target has no trial. The line `left out` says how that run has ended.
+pub(super) const FAILS_CALMLY: &str = "a calm run of it has failed";
+
 /// What is known of a test's requests before they are replayed.
 #[derive(Default)]
 pub(crate) struct Sent {
@@ -105,6 +108,12 @@ impl<'a> Claimant<'a> {
                 );
                 self.requests[number].otherwise = left_out(Weight::Named, why);
             }
+        }
+    }
+
+    pub(super) fn add_failed_target(&mut self, target: &Target) {
+        for &id in &target.requests {
+            self.requests[self.learned.step(id).number].otherwise = left_out(Weight::Gap, FAILS_CALMLY);
         }
     }
 
