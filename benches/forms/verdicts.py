@@ -34,9 +34,13 @@ def is_the_lost_update(form: Form, violation: Line) -> bool:
 
 
 def why_untested(form: Form, summary: Line) -> str | None:
-    for route, told in (summary.get("trials") or {}).get("routes", {}).items():
-        if told["untested"] and (names(route, form, "rename") or names(route, form, "deposit")):
-            return f"{route}: {told['untested']}"
+    trials = summary.get("trials") or {}
+    reasons = [(route, told["untested"]) for route, told in trials.get("routes", {}).items() if told["untested"]]
+    for account in trials.get("ledger", {}).values():
+        reasons += [(entry["name"], entry["why"]) for entry in account["entries"] if entry.get("weight") in ("named", "gap")]
+    for name, why in reasons:
+        if names(name, form, "rename") or names(name, form, "deposit"):
+            return f"{name}: {why}"
     return None
 
 
