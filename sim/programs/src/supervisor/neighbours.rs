@@ -15,10 +15,17 @@ impl Run<'_> {
             return;
         }
         let mut others = self.neighbours(n).filter_map(|other| self.life(other));
-        let is_linked = life.has_called_neighbour() || life.has_named_pipe() && others.any(Life::has_named_pipe);
+        let is_caller = life.has_called_neighbour();
+        let is_linked = is_caller || life.has_named_pipe() && others.any(Life::has_named_pipe);
         drop(others);
         if is_linked {
             self.linked_machines.insert(&spec.machine);
+        }
+        if is_caller {
+            let neighbours: Vec<usize> = self.neighbours(n).collect();
+            if let Some(probe) = &mut self.probe {
+                probe.journal.follow_to_neighbours(n, &neighbours);
+            }
         }
         self.wake_neighbours(n);
     }

@@ -243,6 +243,17 @@ impl Journal {
         }
     }
 
+    /// Follows the last request over a Unix socket. Its bytes are not seen, so it may have reached any of the caller's neighbours.
+    pub(crate) fn follow_to_neighbours(&mut self, caller: usize, neighbours: &[usize]) {
+        let Some(request) = self.requests.last().filter(|request| !request.is_answered) else { return };
+        if self.asked.contains(&caller) {
+            for &neighbour in neighbours {
+                self.asked_by.entry(neighbour).or_default().insert(request.name.1);
+                self.asked.insert(neighbour);
+            }
+        }
+    }
+
     /// A connection between these hosts is closed, whose last event was this.
     pub(super) fn close_after(&mut self, last: EventId, hosts: [usize; 2]) {
         let stamp = self.events[last].stamp;

@@ -93,6 +93,18 @@ impl Probe {
 }
 
 #[test]
+fn what_a_request_causes_behind_a_unix_socket_is_no_background_work() {
+    for (caller, late_us) in [(APP, None), (STORE, Some(0))] {
+        let mut probe = Probe::logged_in();
+        probe.request(|probe| {
+            probe.journal.follow_to_neighbours(caller, &[WORKER]);
+            probe.query(WORKER, "delete from a", "DELETE 1, I");
+        });
+        assert_eq!(probe.accesses()[0].late_us, late_us);
+    }
+}
+
+#[test]
 fn only_a_write_that_changes_a_row_and_commits_lasts() {
     for (sql, reply, expected) in [
         ("delete from a; delete from b", "DELETE 10, DELETE 0, I", "Write >a, Read b>"),
