@@ -245,12 +245,8 @@ impl Journal {
 
     /// Follows the last request over a Unix socket. Its bytes are not seen, so it may have reached any of the caller's neighbours.
     pub(crate) fn follow_to_neighbours(&mut self, caller: usize, neighbours: &[usize]) {
-        let Some(request) = self.requests.last().filter(|request| !request.is_answered) else { return };
-        if self.asked.contains(&caller) {
-            for &neighbour in neighbours {
-                self.asked_by.entry(neighbour).or_default().insert(request.name.1);
-                self.asked.insert(neighbour);
-            }
+        if self.asked.contains(&caller) && self.requests.last().is_some_and(|request| !request.is_answered) {
+            self.asked.extend(neighbours);
         }
     }
 
