@@ -79,3 +79,10 @@ fn headers_keep_their_spelling_also_in_the_saved_recording() {
         assert_prints(&sim(&trial, test, &["-n", "1"]), 0, &["2 in all: 1 tried, 1 only reads"]);
     }
 }
+
+#[test]
+fn gets_that_change_a_table_are_no_housekeeping_however_many_they_are() {
+    let Some(trial) = jar("ledger-writing-gets") else { return };
+    let test = "curl -f app:8000/fill app:8000/take app:8000/fill app:8000/jar";
+    assert_prints(&sim(&trial, test, &["-n", "2"]), 0, &["4 in all: 2 tried, 1 like a tried one, 1 only reads"]);
+}

@@ -19,14 +19,14 @@ def sql(text: str) -> list[tuple[int]]:
         database.close()
 
 
-def handle(method: str, path: str) -> tuple[int, str]:
+def handle(path: str) -> tuple[int, str]:
     with locks[path]:
         if path == "/light" and fuse.ident is None:
             fuse.start()
         if path == "/douse":
             fuse.cancel()
         coins = sql("select coins from jar")[0][0]
-        if method == "GET":
+        if path in ("/jar", "/favicon.ico"):
             return 200, f'{{"coins": {coins}}}'
         coins += -1 if path == "/take" else 5
         if coins < 0:
@@ -39,7 +39,7 @@ def serve(connection: socket.socket) -> None:
     with connection:
         if words := connection.recv(9999).decode().split():
             is_refused = words[1] == "/stamp" and "X-StampID:" not in words
-            status, body = (400, "{}") if is_refused else handle(words[0], words[1])
+            status, body = (400, "{}") if is_refused else handle(words[1])
             connection.sendall(f"HTTP/1.1 {status} -\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode())
 
 

@@ -1,6 +1,7 @@
 //! Which requests change something, which only read, and which were refused. The footprint decides, whatever the method.
 //!
 //! * Housekeeping is no effect: a log that nobody reads, or what the reads of several routes write, such as a session.
+//!   A table is none if a route that only reads it shows something else without those writes.
 //! * A request that changes rows of state before its response is never a read.
 //! * A seeming read with another effect is a change if it shows nothing, or if others fare otherwise without it. So one that fills a
 //!   cache stays a read. So does one that shows what the test has written, although it may count its views.
@@ -58,8 +59,41 @@ impl Learned {
         all.into_keys().cloned().collect()
     }
 
+    /// Takes one run for each table of the housekeeping that some route only reads.
+    fn confirm_housekeeping(&mut self, replay: &Replay<'_>) {
+        let sources: BTreeSet<u32> =
+            self.whole.requests.iter().flat_map(TrialRequest::pieces).filter_map(Piece::source).collect();
+        for table in self.routines.keys().cloned().collect::<Vec<_>>() {
+            let reads = self.ids().filter(|id| self.request(*id).is_read);
+            let (mut writers, mut readers): (BTreeSet<u32>, BTreeSet<u32>) =
+                reads.partition(|id| self.step(*id).footprint.writes().contains(&table));
+            let writing_routes: BTreeSet<&String> = writers.iter().map(|id| &self.step(*id).route).collect();
+            readers.retain(|id| {
+                let step = self.step(*id);
+                step.footprint.reads().contains(&table) && !writing_routes.contains(&step.route)
+            });
+            // Others need what such a page hands out, such as the token of a form.
+            writers.retain(|id| !sources.contains(id) && !self.step(*id).is_named_read);
+            // A page that takes a message out of a session is missed for that alone.
+            let has_cookie =
+                |id| self.whole.keeps_cookies || self.request(id).headers.iter().any(|it| it.0 == "cookie");
+            writers.retain(|id| !(has_cookie(*id) && replay.run.answer_to(*id).is_some_and(Answer::is_page)));
+            // Nor does it tell of this table if a request with another effect is missed.
+            writers.retain(|id| self.effects(*id).is_empty());
+            if !readers.is_empty()
+                && !writers.is_empty()
+                && let Ok(without) = replay.play(&self.whole, in_order(self.ids().filter(|id| !writers.contains(id))))
+                && replay.deviations(&without).iter().any(|(id, _)| readers.contains(id))
+            {
+                self.housekeeping.remove(&table);
+                self.routines.remove(&table);
+            }
+        }
+    }
+
     /// Corrects what method and words have suggested. That takes one run if a footprint contradicts them.
     pub(super) fn find_effects(&mut self, replay: &Replay<'_>) -> Result<(), String> {
+        self.confirm_housekeeping(replay);
         let (doubtful, mut victims) = (self.doubtful(&replay.run), Vec::new());
         if !doubtful.is_empty() {
             let without = replay.play(&self.whole, in_order(self.ids().filter(|id| !doubtful.contains(id))))?;
