@@ -36,13 +36,13 @@ fn swapped_webhooks_only_warn_until_their_route_is_named() {
     assert_prints(&sim("--test-webhook=/hooks/*"), 1, &["version is 1, but 2", "POST /hooks/{id} (in_any_order)"]);
 }
 
-/// Runs a strict campaign without faults for each mode of the club, and checks its exit code and words.
-fn assert_club(name: &str, test: &str, modes: &[(&str, i32, &[&str])]) {
+/// Runs a strict campaign without faults for each mode of the society, and checks its exit code and words.
+fn assert_society(name: &str, test: &str, modes: &[(&str, i32, &[&str])]) {
     let Some(python) = python() else { return };
     for (mode, code, told) in modes {
         let trial = Trial::of(&format!("rivals-{name}-{mode}"));
-        trial.write("club.py", include_str!("programs/club.py"));
-        trial.write("compose.yaml", &format!("services: {{ app: {{ command: {python} -S club.py {mode} }} }}"));
+        trial.write("society.py", include_str!("programs/society.py"));
+        trial.write("compose.yaml", &format!("services: {{ app: {{ command: {python} -S society.py {mode} }} }}"));
         let arguments = ["sim", "--profile", "calm", "--strict", "--no-shrink", "-j", "1", "--test", test];
         assert_prints(&printed(&trial, &arguments), *code, told);
     }
@@ -53,14 +53,14 @@ fn another_user_races_for_an_invitation_unless_it_is_personal() {
     let test = "curl -sX POST -H 'X-Guest: who=ann' app/join; \
                 for it in ann bob; do curl -sH \"X-Guest: who=$it\" app/members; done";
     let told = ["VIOLATED as_if_in_turn", "another user's POST /join", "ann bob"];
-    assert_club("users", test, &[("bug", 1, &told), ("twin", 0, &[]), ("personal", 0, &[])]);
+    assert_society("users", test, &[("bug", 1, &told), ("twin", 0, &[]), ("personal", 0, &[])]);
 }
 
 #[test]
 fn two_reads_get_their_own_responses_but_may_be_counted_or_turned_away() {
     let test = "curl -sb who=ann app/greeting; curl -sb who=bob app/greeting";
     let told = ["VIOLATED as_if_in_turn", "Pattern: two reads share state"];
-    assert_club(
+    assert_society(
         "reads",
         test,
         &[("bug", 1, &told), ("twin", 0, &[]), ("gauge", 0, &["answers_only"]), ("busy", 0, &[])],
@@ -72,21 +72,21 @@ fn a_500_of_a_calm_run_is_told_with_its_exception_and_only_warns_without_an_effe
     let test = "curl -sX POST app/enrol; curl -s app/members";
     let told = ["POST /enrol (no_error_in_turn)", "sent a second time", "the copy lags"];
     let warned = ["refuses_with_error", "UNIQUE constraint"];
-    assert_club("errors", test, &[("bug", 1, &told), ("twin", 0, &[]), ("unique", 0, &warned)]);
+    assert_society("errors", test, &[("bug", 1, &told), ("twin", 0, &[]), ("unique", 0, &warned)]);
 }
 
 #[test]
 fn the_500_of_an_early_webhook_counts_only_if_its_effect_is_lost() {
     let test = "curl -sX POST app/hook_created app/hook_paid; curl -s app/plan";
     let told = ["VIOLATED no_error_in_turn", "a webhook that comes early", "no such plan"];
-    assert_club("early", test, &[("bug", 1, &told), ("twin", 0, &[]), ("later", 0, &["refuses_with_error"])]);
+    assert_society("early", test, &[("bug", 1, &told), ("twin", 0, &[]), ("later", 0, &["refuses_with_error"])]);
     let repeating = "curl -sX POST app/hook_created app/hook_paid app/hook_paid; curl -s app/plan";
-    assert_club("repeated", repeating, &[("bug", 0, &[])]);
+    assert_society("repeated", repeating, &[("bug", 0, &[])]);
 }
 
 #[test]
 fn a_session_and_its_messages_only_warn_and_hide_no_lost_update() {
     let test = "curl -sb who=k3j5h7g9f1d2s4a6 -X POST app/donate; curl -sb who=k3j5h7g9f1d2s4a6 app/jar";
     let (told, warned) = (["VIOLATED as_if_in_turn", "coins is 1, but 2"], ["session_differs"]);
-    assert_club("sessions", test, &[("bug", 1, &told), ("twin", 0, &warned), ("lasting", 0, &warned)]);
+    assert_society("sessions", test, &[("bug", 1, &told), ("twin", 0, &warned), ("lasting", 0, &warned)]);
 }

@@ -1,120 +1,99 @@
-"""A club. Its argument chooses a mistake, the twin without it, or a decoy."""
+"""A club's web application. Each route but the first few has one mistake, which CAREFUL=1 corrects."""
 
-import _thread
+import contextlib
+import gzip
+import json
+import os
 import socket
-import sqlite3
-import sys
+import threading
 import time
 
-MODE = sys.argv[1]
-Response = tuple[int, str]
-shared = {"visitor": ""}
-open_pages: list[str] = []
+CAREFUL = bool(os.environ.get("CAREFUL"))
+lock = threading.Lock() if CAREFUL else contextlib.nullcontext()
+online, holds = [], []
+FORGETFUL = bool(os.environ.get("FORGETFUL"))
+life = os.urandom(4).hex() if FORGETFUL else ""
 
 
-def sql(text: str, *values: str) -> str:
-    """Returns the first column of all rows."""
-    db = sqlite3.connect("/club.db", isolation_level=None, timeout=30)
-    try:
-        return " ".join(sorted(str(row[0]) for row in db.execute(text, values)))
-    finally:
-        db.close()
+def load():
+    with open("/club") as file:
+        return json.load(file)
 
 
-def join(user: str) -> Response:
-    if MODE == "personal" and user != "ann":
-        return 403, ""
-    take = "delete from invitations returning 1"
-    if not sql(take if MODE == "twin" else "select 1 from invitations"):
-        return 404, ""
-    sql("insert or ignore into members values (?)", user)
-    sql(take)
-    return 200, ""
+def save(**changes):
+    state, name = load() | changes, f"/club.{os.urandom(4).hex()}"
+    with open(name, "w") as file:
+        json.dump(state, file)
+    os.rename(name, "/club")
 
 
-def members(_: str) -> Response:
-    return 200, sql("select name from members")
+def handle(route, head, body):
+    state = load()
+    if route == "GET /login":
+        return 200, f'<form><input type="hidden" name="csrf" value="{state["csrf"]}"></form>', ""
+    if route == "POST /login" and state["csrf"].encode().replace(b"+", b"%2B") in body:
+        print("logs in with", body.split(b"=")[-1].decode(), flush=True)
+        return 303, "", f"Set-Cookie: sid={state['sid']}{life}\r\nLocation: /club\r\n"
+    if state["sid"] + life not in head:
+        return 403, {"error": "log in first"}, ""
+    if route in ("GET /club", "POST /report"):
+        held = sum(at > time.time() - 60 for at in holds)
+        return 200, state["shown"] | {"now": time.time(), "online": len(online), "held": held}, ""
+    shown = state["shown"]
+    if route == "POST /votes":
+        shown["votes"] += 1
+    elif route == "POST /seats":
+        shown["free"] -= 1
+        if not CAREFUL:
+            save(shown=shown)
+        shown["seats"].append({"id": os.urandom(8).hex()})
+    elif route == "PUT /logo" and body.count(b"\xff\x00") == 3:
+        shown["logo"] = len(body)
+        if not CAREFUL:
+            threading.Timer(3 if FORGETFUL else 0.2, save, kwargs={"shown": shown}).start()
+            return 201, {}, ""
+    elif route == "POST /chair":
+        if shown["chair"]:
+            return 409, {}, ""
+        shown["chair"] = "ann"
+    elif route == "POST /reports":
+        if state["busy"]:
+            return 423, {}, ""
+        save(busy=not CAREFUL)
+        shown["reported"] = True
+    elif route == "POST /holds":
+        if holds:
+            return 409, {}, ""
+        time.sleep(0.01)
+        holds.append(time.time())
+    elif route == "POST /online":
+        online.append(1)
+    elif route != "POST /pings" and not any(route == f"POST /seats/{seat['id']}" for seat in shown["seats"]):
+        return 404, {}, ""
+    save(shown=shown, busy=False)
+    return 201, (shown["seats"] or [{}])[-1], ""
 
 
-def greeting(user: str) -> Response:
-    if MODE == "busy" and open_pages:
-        return 429, ""
-    shared["visitor"] = user
-    open_pages.append(user)
-    time.sleep(0.05)
-    load = len(open_pages) if MODE == "gauge" else 0
-    open_pages.remove(user)
-    name = shared["visitor"] if MODE == "bug" else user
-    return 200, f'{{"name": "{name}", "load": {load}}}'
+def serve(link):
+    with link, link.makefile("rb") as stream:
+        while stream.peek(1)[:1].isalpha():
+            head = b"".join(iter(stream.readline, b"\r\n")).decode()
+            length = head.lower().partition("content-length:")[2].split()[:1] or [0]
+            body = stream.read(int(length[0]))
+            with lock:
+                status, answer, more = handle(head.split(" HTTP")[0], head, body)
+            data = (answer if isinstance(answer, str) else json.dumps(answer)).encode()
+            if "gzip" in head:
+                data, more = gzip.compress(data), more + "Content-Encoding: gzip\r\n"
+            chunks = b"".join(b"%x\r\n%s\r\n" % (len(part), part) for part in (data[:9], data[9:]) if part)
+            link.sendall(f"HTTP/1.1 {status} -\r\n{more}Transfer-Encoding: chunked\r\n\r\n".encode() + chunks + b"0\r\n\r\n")
 
 
-def enrol(_: str) -> Response:
-    if MODE == "unique":
-        sql("insert into members values ('ann')")
-        return 201, ""
-    is_first = not sql("select 1 from members")
-    sql("insert into members select 'guest' || count(*) from members")
-    if MODE == "bug" and not is_first:
-        raise LookupError("the copy lags")
-    return 201, ""
-
-
-def hook_created(_: str) -> Response:
-    sql("insert or ignore into plans values (1, 'new')")
-    return 200, ""
-
-
-def hook_paid(user: str) -> Response:
-    if MODE == "twin":
-        hook_created(user)
-    if sql("update plans set state = 'paid' returning 1"):
-        return 200, ""
-    if MODE == "later":
-        return 503, ""
-    raise LookupError("no such plan")
-
-
-def plan(_: str) -> Response:
-    return 200, sql("select state from plans")
-
-
-def donate(cookie: str) -> Response:
-    notes = sql("select notes from visits where code = ?", cookie)
-    coins = sql("select coins from jar") if MODE == "bug" else "coins"
-    sql(f"update jar set coins = {coins} + 1")
-    sql("replace into visits values (?, ?)", cookie, notes + "Thanks!")
-    return 200, ""
-
-
-def jar(cookie: str) -> Response:
-    notes = sql("select notes from visits where code = ?", cookie)
-    if MODE != "lasting":
-        sql("update visits set notes = '' where code = ?", cookie)
-    coins = sql("select coins from jar")
-    return 200, f'{{"notes": "{notes}", "coins": {coins}}}'
-
-
-def serve(link: socket.socket) -> None:
-    with link:
-        request = link.recv(9999).decode()
-        user = request.partition("who=")[2].partition("\r")[0]
-        try:
-            status, body = globals()[request.split()[1][1:]](user)
-        except (LookupError, sqlite3.Error) as error:
-            print(repr(error), file=sys.stderr)
-            status, body = 500, ""
-        head = f"HTTP/1.0 {status} -\r\nContent-Length: {len(body)}\r\n\r\n"
-        link.sendall((head + body).encode())
-
-
-SCHEMA = """
-create table if not exists members (name text primary key);
-create table if not exists invitations as select 'golden' as kind;
-create table if not exists plans (id integer primary key, state text);
-create table if not exists visits (code text primary key, notes text);
-create table if not exists jar as select 0 as coins;
-"""
-sqlite3.connect("/club.db").executescript(SCHEMA)
+if not os.path.exists("/club"):
+    with open("/club", "w") as first:
+        secrets = {"csrf": "+" + os.urandom(8).hex(), "sid": os.urandom(8).hex()}
+        json.dump(secrets | {"busy": False, "shown": {"votes": 0, "free": 9, "seats": [], "chair": None}}, first)
+    os.sync()
 listener = socket.create_server(("", 80))
 while True:
-    _thread.start_new_thread(serve, (listener.accept()[0],))
+    threading.Thread(target=serve, args=[listener.accept()[0]]).start()
