@@ -102,6 +102,10 @@ pub(super) fn of(plan: &Plan, trial: &Trial, run: &Played, ruling: &Ruling, give
         operations.iter().filter_map(|it| run.steps.get(it)).flatten().copied().chain(run.struck).collect();
     steps.sort_unstable();
     steps.dedup();
+    // The statements of two reads in step cannot be told apart, and would suggest a wrong cause.
+    if trial.kind() == TrialKind::Timing && pattern_of_pair(trial, ruling).is_some() {
+        steps.clear();
+    }
     let is_about_host = matches!(verdict, Verdict::LostAtPowerCut | Verdict::ForgetsAtRestart | Verdict::StartsAgain);
     let host = plan.faults.first().and_then(|fault| Some(fault.what.hosts().first()?.to_string()));
     let mut differs: Vec<Vec<Location>> = ruling.wrong_values(trial).into_iter().map(Vec::from_iter).collect();
