@@ -72,6 +72,14 @@ fn a_second_comment_invitation_or_instalment_is_no_finding_and_a_second_mail_war
 }
 
 #[test]
+fn a_copy_may_repeat_a_call_that_reads_make_too() {
+    let test = r#"post order/guarded '{"idempotency_key":"k1"}'; curl -s app/notes/guarded"#;
+    let Some(guild) = Guild::with_test("again-guarded", test) else { return };
+    guild.fix();
+    assert_prints(&guild.strict(), 0, &[]);
+}
+
+#[test]
 fn a_stale_read_fails_only_a_strict_campaign_and_is_replayed_accepted_and_fixed_as_any_finding() {
     let Some(guild) = Guild::with_test("stale", "post comment; curl -s app/cached") else { return };
     assert_prints(&guild.run("sim --no-shrink"), 0, &["reads_are_fresh"]);

@@ -102,6 +102,8 @@ def handle(method: str, path: str, body: str) -> tuple[int, object]:
     name, _, rest = path[1:].partition("/")
     if "provider" in sys.argv:
         return 200, {}
+    if rest == "guarded":
+        call("/introspect", {})
     if name == "pool":
         return use_pool(rest), {}
     with lock:

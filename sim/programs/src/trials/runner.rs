@@ -7,7 +7,7 @@ use std::sync::{Arc, OnceLock};
 use dacapo_core::{
     Timestamp,
     digest::digest_of,
-    finding::{Finding, Severity},
+    finding::{Finding, Severity, Verdict},
     trace::{InProgram, Meeting, Overlap, What},
 };
 use dacapo_harness::{
@@ -142,6 +142,10 @@ impl<S: Scenario> TrialRunner<S> {
         let played = &run.played;
         let story = match &run.ending {
             Some(Ending::Done) => self.calm_runs().and_then(|runs| judge::judge(&runs, plan, trial, played)),
+            Some(Ending::BeyondLimits(why) | Ending::Unusable(why)) => {
+                let Some(story) = judge::unfinished(trial, why) else { return (Vec::new(), None) };
+                Ok(Some(story))
+            }
             Some(ending) if trial.circumstance().is_some() => {
                 let Some(how) = exit_in(ending) else { return (Vec::new(), None) };
                 let how = masked(&how, &trial.secrets);
@@ -155,6 +159,7 @@ impl<S: Scenario> TrialRunner<S> {
             }
             _ => return (Vec::new(), None),
         };
+        let story = story.or_else(|why| judge::unfinished(trial, &why).map(Some).ok_or(why));
         if let Some(encounter) = played.encounter {
             let is_violated = matches!(&story, Ok(Some(story)) if story.finding.severity == Severity::Violation);
             let meeting = self.meeting(encounter, trial.aim.is_some(), is_violated);
@@ -183,11 +188,13 @@ impl<S: Scenario> TrialRunner<S> {
                 recorder.accuse(phases::beyond_limits(step, format!("a calm run to compare with has failed: {why}")));
             }
         }
+        let is_missed = trial.circumstance().is_some()
+            && found.as_ref().is_some_and(|it: &Finding| it.verdict == Verdict::StepIsMissed);
         let judged = |((name, sentence), is_checked)| Judged {
             name,
             sentence,
             source: "docs/YOUR-TEST.md",
-            checks: u64::from(is_checked),
+            checks: u64::from(is_checked && !is_missed),
             sometimes: Vec::new(),
         };
         (judge::checked_properties(trial, played).map(judged).collect(), found)

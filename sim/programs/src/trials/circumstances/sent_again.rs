@@ -128,12 +128,12 @@ struct Effects<'a> {
 }
 
 impl Effects<'_> {
-    /// The call behind a difference, if both requests have made it.
+    /// The call behind a difference, if both requests have made it. One that reads make too checks a token or the like.
     fn repeated_call(&self, difference: &Difference) -> Option<&Call> {
         let Origin::Call { excess: CallExcess::Extra, route, .. } = &difference.origin else { return None };
         let made_in =
             |part| self.twice.calls.iter().find(|it| it.request.0 == part && it.status < 400 && route_of(it) == *route);
-        made_in(Part::Unheard).and(made_in(Part::Tried(0)))
+        made_in(Part::Unheard).and(made_in(Part::Tried(0))).filter(|_| made_in(Part::Look).is_none())
     }
 
     fn is_payment(&self, call: &Call) -> bool {

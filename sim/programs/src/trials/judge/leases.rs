@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use super::{Conditions, Judge, Mismatch, weight::is_of_response};
 use crate::{
-    script::{HOURS_US, Played, REST_US, Way},
+    script::{HOURS_US, LONG_REST_US, Played, REST_US, Way},
     trials::compare::Difference,
 };
 
@@ -23,7 +23,12 @@ impl Judge<'_> {
         // The hours cost no more than the two minutes, and mostly show that nothing ever changes.
         match may_have_lease.then(|| self.after_hours()) {
             Some(Ok(late)) if self.rules.between(&late, run).is_empty() => Ok(false),
-            Some(Ok(_)) => Ok(self.mends_late(run)? || self.is_taken_up_again()?),
+            Some(Ok(_)) => {
+                // Hours that cannot be compared excuse nothing.
+                let mends = self.mends_late(run)? || self.is_taken_up_again().unwrap_or(false);
+                self.rest_us = LONG_REST_US;
+                Ok(mends)
+            }
             _ => self.mends_late(run),
         }
     }

@@ -49,6 +49,7 @@ pub(crate) mod story;
 mod strike;
 #[cfg(test)]
 mod tests;
+mod unfinished;
 mod verdict;
 pub(super) mod weight;
 
@@ -67,9 +68,9 @@ use dacapo_harness::{
     plan::{Aim, Circumstance, Hold, Trial},
 };
 
-pub(crate) use self::verdict::checked_properties;
 pub use self::verdict::{ALL_TRIAL_PROPERTIES, TRIAL_PROPERTIES};
 use self::{story::Story, verdict::severity_of};
+pub(crate) use self::{unfinished::unfinished, verdict::checked_properties};
 use super::{
     choose::strikes,
     circumstances,

@@ -144,6 +144,9 @@ impl Judge<'_> {
         if differs_only(IN_ORDER, false) && differs_only(Way::BeforeWork, true) {
             return Ok(None);
         }
+        if ruling.verdict == Verdict::AsIfInTurn && self.rests_on_doubtful_tables(&ruling) {
+            ruling.verdict = Verdict::NoRowDiffers;
+        }
         ruling.mismatches.truncate(1);
         Ok(Some(ruling))
     }

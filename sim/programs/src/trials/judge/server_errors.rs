@@ -89,6 +89,10 @@ impl Judge<'_> {
         let is_spared = |heard: &Heard| counterpart(run, heard).is_some_and(|own| own.answer.is_success());
         for mismatch in &ruling.mismatches {
             let Some(failure) = self.first_failure(mismatch.way, is_spared)? else { continue };
+            // What fails only without the tried request misses its object, so the trial has a part of the effect.
+            if matches!((mismatch.way, failure.heard.part), (Way::Lost, Part::Look) | (Way::Omitted, _)) {
+                continue;
+            }
             let mut is_spoiled = failure.accounts_for(mismatch);
             // An order in which no racer fails is a yardstick.
             if matches!(failure.heard.part, Part::Tried(_)) && self.trial.tried.len() == 2 {

@@ -71,6 +71,27 @@ fn counting(way: Way) -> Played {
 }
 
 #[test]
+fn a_circumstance_without_a_verdict_leaves_only_a_strict_campaign_undecided() {
+    let mut trial = trying(&[1], Some(Aim::Circumstance(Circumstance::Burst)));
+    let finding = unfinished(&trial, "app-0 spins").unwrap().finding;
+    assert!(finding.verdict.is_blind() && finding.summary.ends_with("is not tested: app-0 spins"));
+    assert!(unfinished(&trying(&[1, 2], None), "").is_none());
+    trial.is_strict = true;
+    assert!(unfinished(&trial, "").is_none());
+}
+
+#[test]
+fn a_read_that_fails_without_its_object_excuses_no_half_of_that_object() {
+    let (trial, half) = (&trying(&[1], None), showing("half"));
+    let lost = Arc::new(Played::default().with_response(Part::Look, 3, 500, "{}"));
+    let play = &|_, _, _| Ok(Arc::clone(&lost));
+    let judge = Judge { play, plan: &blank(""), trial, rules: Rules::of(trial, &[]), rest_us: REST_US };
+    let mismatch = Mismatch { way: Way::Lost, differences: judge.rules.between(&half, &lost) };
+    let ruling = Ruling::of(Verdict::AllOrNothing, mismatch);
+    assert!(judge.error_of_calm_run(&half, Some(&ruling), &[]).unwrap().is_none());
+}
+
+#[test]
 fn a_good_status_is_a_refusal_only_with_another_structure_and_without_an_effect() {
     let race = |seats: u32, body: &'static str| {
         let run = || showing(seats).with_statuses(&[200]).with_response(Part::Tried(1), 2, 200, body);

@@ -1,10 +1,11 @@
 //! Where the application keeps its sessions. No name decides that: a session is what a cookie's value addresses.
 //!
+//! * A value that a path or a query has too is the id of an object, such as the current team, and addresses no session.
 //! * A key or a file is one if its name has that value.
 //! * A table is one if that value is its primary key, or if it stands beside nothing but ids, times and one encoded text.
 //!   A table with a quantity, or to which another refers, holds objects of the application, such as wallets or users.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
@@ -24,9 +25,9 @@ const ENCODED_BYTES_MIN: usize = 40;
 /// A larger number counts the time since 1970.
 const QUANTITY_MAX: f64 = 1e9;
 
-/// The long words of the cookies of a test.
+/// The long words of the cookies of a test, by the names of those.
 #[derive(Default)]
-struct Tokens(BTreeSet<String>);
+struct Tokens(BTreeMap<String, BTreeSet<String>>);
 
 impl Learned {
     /// `replay` has given the footprints, and `run` has read the tables.
@@ -39,6 +40,9 @@ impl Learned {
         let received = replay.heard.iter().chain(&run.heard).flat_map(|heard| &heard.answer.headers);
         for (_, cookie) in received.filter(|(name, _)| name == "set-cookie") {
             tokens.add(cookie.split(';').next().unwrap_or_default());
+        }
+        for request in &self.whole.requests {
+            tokens.drop_cookies_in(&plain(&request.path));
         }
         let tables: Vec<&Table> = run.readings.iter().flat_map(|reading| &reading.tables).collect();
         let names = tokens.session_tables(&tables);
@@ -62,13 +66,20 @@ impl Learned {
 impl Tokens {
     /// Takes `name=value`. The value may have a prefix and a signature.
     fn add(&mut self, cookie: &str) {
-        let value = decoded(cookie.split_once('=').unwrap_or_default().1);
+        let (name, value) = cookie.split_once('=').unwrap_or_default();
+        let value = decoded(value);
         let words = value.split(|sign: char| !sign.is_alphanumeric() && !matches!(sign, '-' | '_'));
-        self.0.extend(words.filter(|word| word.len() >= TOKEN_BYTES_MIN).map(str::to_owned));
+        let tokens = words.filter(|word| word.len() >= TOKEN_BYTES_MIN).map(str::to_owned);
+        self.0.entry(name.trim().to_owned()).or_default().extend(tokens);
+    }
+
+    /// Forgets the cookies of which a path has a word, with their values in all runs.
+    fn drop_cookies_in(&mut self, path: &str) {
+        self.0.retain(|_, tokens| !tokens.iter().any(|token| path.contains(token)));
     }
 
     fn are_in(&self, text: &str) -> bool {
-        self.0.iter().any(|token| text.contains(token))
+        self.0.values().flatten().any(|token| text.contains(token))
     }
 
     fn session_tables(&self, tables: &[&Table]) -> BTreeSet<String> {
@@ -116,6 +127,16 @@ mod tests {
 
     use super::*;
     use crate::trials::compare::tests::table;
+
+    #[test]
+    fn a_cookie_with_the_id_of_an_object_addresses_no_session() {
+        let mut tokens = Tokens::default();
+        for cookie in ["visit=k3j5h7g9f1d2s4a6", " team=0a1b2c3d4e5f6a7b", "team=7b6a5f4e3d2c1b0a"] {
+            tokens.add(cookie);
+        }
+        tokens.drop_cookies_in("/teams/0a1b2c3d4e5f6a7b/credits");
+        assert!(tokens.are_in("visits:k3j5h7g9f1d2s4a6") && !tokens.are_in("credits:7b6a5f4e3d2c1b0a"));
+    }
 
     #[test]
     fn a_table_holds_sessions_by_its_rows_and_never_by_its_name() {
