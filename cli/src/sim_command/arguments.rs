@@ -176,7 +176,8 @@ pub(crate) struct SimArguments {
     #[arg(long)]
     pub(super) keep_going: bool,
     /// End as inconclusive instead of warning: if a handler or a route is never called, a request has no route, no two
-    /// requests overlap, or a program is not ready in time. Also, missing directories are not created for programs
+    /// requests overlap, or a program is not ready in time. Also, missing directories are not created for programs. With
+    /// --test, findings that are marked "if strict" fail, such as those of circumstances
     #[arg(long)]
     pub(super) strict: bool,
     /// Print all counters: faults by kind, checks by property, coverage marks. Also print each finding in full

@@ -102,7 +102,10 @@ impl Review {
         let used = tally.cut_short.by_finding();
         for acceptance in accepted::of(subject)? {
             let is_replayed = all.iter().any(|it| matches!(&it.replay, Replay::Accepted(own) if *own == acceptance));
-            if !is_replayed && !used.contains_key(&acceptance) {
+            // Its finding may fail only a strict campaign.
+            let is_warned_of =
+                tally.tested.routes.warnings().any(|(heading, _)| heading.starts_with(&acceptance.property));
+            if !is_replayed && !is_warned_of && !used.contains_key(&acceptance) {
                 self.warnings.push(format!(
                     "the acceptance of {} for {:?} ({}) matches nothing in this campaign; remove it if its finding is fixed",
                     readable(&acceptance.property),

@@ -43,6 +43,8 @@ fn a_restart_must_not_repeat_a_mail_add_to_a_read_or_break_a_route() {
     ] {
         let found = campaign(mistake, SPARED, &format!("{JOIN}; curl -s app/readers app/plans"), KILLS);
         expect(found.as_ref(), 1, &["VIOLATED restart_is_harmless", what, pattern], &["forgets_at_restart"]);
+        // No strike repeats what the restart does without any request.
+        expect(found.as_ref().filter(|_| mistake == "seeds"), 1, &["passed, 1 failed"], &[]);
     }
 }
 

@@ -92,6 +92,7 @@ fn a_stale_read_fails_only_a_strict_campaign_and_is_replayed_accepted_and_fixed_
         r#"x-dacapo: { accept: [{ property: reads_are_fresh, message: "POST /comment was **", reason: cheap }] }"#;
     guild.edit_compose(|text| text + acceptance);
     assert_prints(&guild.strict(), 0, &["accepted"]);
+    assert!(!guild.run("sim --no-shrink").1.contains("matches nothing"));
     guild.edit_compose(|text| text.replace(acceptance, ""));
     guild.fix();
     assert_prints(&guild.strict(), 0, &["1 new trial of its route could see it"]);

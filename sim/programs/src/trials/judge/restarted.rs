@@ -5,7 +5,7 @@ use crate::{
     script::{ParsedPlan, Played, REST_US, Script, Way},
     trials::{
         circumstances::restart::{in_place_of_strike, may_be_harm},
-        compare::{CallExcess, Rules},
+        compare::{CallExcess, Difference, Rules},
         runs::Runs,
     },
 };
@@ -46,7 +46,11 @@ pub(super) fn examine(
     };
     let [without, calm] = [Conditions::Restarted, Conditions::Calm].map(|it| play(it, Way::Omitted, REST_US));
     let anyway = rules.between(&*without?, &*calm?);
-    if differences().filter(|it| may_be_harm(it)).all(|it| anyway.iter().any(|other| other.is_at(it))) {
+    // Of a test with fixtures, the restart's own trial has only the reads of one case.
+    let is_told_elsewhere = |it: &Difference| {
+        anyway.iter().any(|other| other.is_at(it) || strike.tables.is_empty() && it.has_place_of(other))
+    };
+    if differences().filter(|it| may_be_harm(it)).all(is_told_elsewhere) {
         return Ok(Told::Nothing);
     }
     (story.finding.kind, story.steps, story.differing) = (strike.kind(), Vec::from_iter(run.struck), Vec::new());
