@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::*;
 use crate::{
-    script::{Access, AccessKind, Call, Hit, Reading, Resource, blank},
+    script::{Access, AccessKind, Call, Hit, HostReport, HostRole, Reading, Resource, blank},
     trials::compare::tests::{call, heard, table, trial},
 };
 
@@ -68,6 +68,28 @@ fn counting(way: Way) -> Played {
     let Way::InTurn(order) = way else { panic!("{way:?}") };
     let answered = |run: Played, n: &usize| run.with_response(Part::Tried(*n), *n as u32 + 1, 200, "{}");
     order.iter().fold(showing(order.len()), answered)
+}
+
+#[test]
+fn a_strike_has_judged_the_restart_of_an_application_only_if_there_was_one() {
+    let mut trial = trying(&[1], None);
+    trial.is_strict = true;
+    for starts in [1, 2] {
+        let host = HostReport {
+            name: NodeName::of("app-0"),
+            service: trial.requests[0].service.clone(),
+            role: HostRole::Application,
+            asked_by: [].into(),
+            callers: [].into(),
+            starts,
+            is_running: true,
+            is_lasting: true,
+            said: String::new(),
+        };
+        let run = Played { hosts: vec![host], struck: Some(1), ..Played::default() };
+        let is_judged = checked_properties(&trial, &run).any(|it| it == (Verdict::RestartIsHarmless.words(), true));
+        assert_eq!(is_judged, starts == 2);
+    }
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use dacapo_core::finding::{Severity, TrialKind, Verdict};
 use dacapo_harness::plan::{Aim, Circumstance, Trial};
 
-use crate::script::Played;
+use crate::script::{HostRole, Played};
 
 /// A name and its sentence.
 type Words = (&'static str, &'static str);
@@ -72,6 +72,10 @@ pub(crate) fn checked_properties(trial: &Trial, run: &Played) -> impl Iterator<I
     let is_checked = kind.is_race() || kind == TrialKind::Circumstance || run.struck.is_some();
     let judged = judged.iter().copied().chain(trial.circumstance().map(Circumstance::property));
     let judged = judged.chain((!trial.doubtful_tables.is_empty()).then_some(V::NoRowDiffers));
+    // A strike also finds the harm of a restart, and so must be able to call it fixed.
+    let is_strike = kind == TrialKind::Strike && trial.revision >= 2 && trial.job.is_none();
+    let has_restarted = run.hosts.iter().any(|host| host.role != HostRole::Store && host.starts > 1);
+    let judged = judged.chain((is_strike && has_restarted).then_some(V::RestartIsHarmless));
     let demanded = judged.filter(|verdict| severity_of(*verdict, trial) == Severity::Violation);
     demanded.map(move |verdict| (verdict.words(), is_checked))
 }
