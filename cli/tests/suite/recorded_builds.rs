@@ -22,10 +22,14 @@ fn project(name: &str, compiler: &str, command: &str, newer_s: i64) -> Option<Tr
         "compose.yaml",
         &format!("services: {{ app: {{ command: sh -c '{command} {python} -S theatre.py' }} }}"),
     );
-    let built = trial.scratch.join("start").metadata().unwrap().modified().unwrap();
+    let built =
+        trial.scratch.join("start").metadata().expect("the file is there").modified().expect("the file is there");
     let distance = Duration::from_secs(newer_s.unsigned_abs());
     let edited = if newer_s > 0 { built + distance } else { built - distance };
-    File::open(trial.scratch.join("source.c")).unwrap().set_modified(edited).unwrap();
+    File::open(trial.scratch.join("source.c"))
+        .expect("the file is there")
+        .set_modified(edited)
+        .expect("the file is there");
     Some(trial)
 }
 

@@ -40,7 +40,7 @@ use crate::{
 const OTHERS: &str = "";
 
 /// The worst first: data that is lost or wrong, then a service that fails, then a single request that does.
-const BY_HARM: [&str; 22] = [
+const BY_HARM: [&str; 23] = [
     "confirmed_is_done",
     "all_or_nothing",
     "as_if_in_turn",
@@ -48,6 +48,7 @@ const BY_HARM: [&str; 22] = [
     "twice_as_once",
     "in_any_order",
     "one_is_refused",
+    "no_row_differs",
     "again_as_once",
     "job_runs_once",
     "job_is_resumed",

@@ -30,6 +30,7 @@ const REASONS_MAX: usize = 6;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 #[non_exhaustive]
+#[expect(clippy::struct_field_names, reason = "journals and `--json` have these names")]
 pub struct Routes {
     routes: BTreeMap<String, Route>,
     /// By name, and by the route or host that they are about.

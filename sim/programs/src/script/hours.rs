@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Move, Part, REST_US, Script, Stage, Way, Writer, staged};
 
-/// The longest wait. It is a night, and more than the 8 hours after which MySQL closes an idle connection.
+/// The longest wait. It is a night, and more than the 8 hours after which `MySQL` closes an idle connection.
 pub(crate) const HOURS_US: u64 = 9 * 3_600_000_000;
 
 /// The controls of "hours pass": only seconds pass, or a little more than the longest leap passes without any.

@@ -93,7 +93,7 @@ impl Surveyor {
             let footprint = self.footprint(&trial)?;
             drafts = held(&trial, holds::against(&footprint, &rival, earliest));
             if earliest == Earliest::Start && holds::has_inner_race(&footprint, &rival) {
-                drafts.add(Tier::Later, &Arc::new(self.reversed(&trial)), TIMINGS_OF_COMMITS.map(Form::Timing));
+                drafts.add(Tier::Later, &Arc::new(Self::reversed(&trial)), TIMINGS_OF_COMMITS.map(Form::Timing));
             }
         }
         if pair.is_adjacent && own.is_precise() && rival.is_precise() {
@@ -111,7 +111,7 @@ impl Surveyor {
             return Ok(none("the second does not succeed before the first"));
         };
         let rival = self.learned.usage(pair.ids[0]);
-        let mut drafts = held(&Arc::new(self.reversed(&trial)), holds::against(&footprint, &rival, Earliest::Start));
+        let mut drafts = held(&Arc::new(Self::reversed(&trial)), holds::against(&footprint, &rival, Earliest::Start));
         if holds::has_inner_race(&footprint, &rival) {
             drafts.add(Tier::Later, &Arc::new(trial), TIMINGS_OF_COMMITS.map(Form::Timing));
         }
@@ -143,7 +143,7 @@ impl Surveyor {
         let shortest = self.learned.with_rival(single, ids[1]);
         if !self.learned.uses_response(ids) {
             for trial in [shortest.clone(), self.learned.with_prepared_rival(single, ids[1])] {
-                let ahead = self.trace(&self.reversed(&trial))?;
+                let ahead = self.trace(&Self::reversed(&trial))?;
                 if self.succeeds(&ahead, ids[1]) && self.succeeds(&*self.trace(&trial)?, ids[0]) {
                     return Ok(Meeting { trial, footprint_ahead: Some(Footprint::of(&ahead, Part::Tried(0), ids[1])) });
                 }
@@ -165,7 +165,7 @@ impl Surveyor {
         Ok(if is_confirmed(&run, id) { Footprint::of(&run, Part::Tried(0), id) } else { Footprint::default() })
     }
 
-    pub(super) fn reversed(&self, trial: &Trial) -> Trial {
+    pub(super) fn reversed(trial: &Trial) -> Trial {
         let mut reversed = trial.clone();
         reversed.tried.reverse();
         let first = trial.request(reversed.tried[0]).expect("a trial has the requests that it sends");

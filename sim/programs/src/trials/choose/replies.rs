@@ -52,7 +52,7 @@ impl Surveyor {
         if !self.is_rival_stuck(&races::twice(&single), sample) || !self.is_rival_stuck(trial, &hold.step) {
             return None;
         }
-        let reversed = self.reversed(&unaimed);
+        let reversed = Self::reversed(&unaimed);
         let rival = self.footprint(&reversed).unwrap_or_default().accesses;
         let (mut trial, step) = match reply_before(&own, held, &rival)? {
             Reply::OfFirst(step) => (unaimed, step),

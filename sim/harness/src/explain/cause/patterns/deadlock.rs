@@ -2,7 +2,7 @@
 
 use super::{Decision, Evidence, Touch, is_same_work};
 
-/// The codes of PostgreSQL and of MySQL.
+/// The codes of PostgreSQL and of `MySQL`.
 const CODES: [&str; 2] = ["40P01", "1213"];
 
 pub(super) fn find<'a>(evidence: &Evidence<'a, '_>) -> Option<Decision<'a>> {

@@ -4,7 +4,7 @@ use dacapo_picture::detail::{Kind, meaning::Store};
 
 use super::{Decision, Evidence, Touch, is_same_work};
 
-/// The codes of PostgreSQL and of MySQL.
+/// The codes of PostgreSQL and of `MySQL`.
 const CODES: [&str; 2] = ["23505", "1062"];
 
 /// A statement that SQLite refuses leaves no trace but its error, which goes on with the table.
