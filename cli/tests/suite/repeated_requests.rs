@@ -27,7 +27,8 @@ impl Guild {
     }
 
     fn edit_compose(&self, edit: impl Fn(String) -> String) {
-        self.0.write("compose.yaml", &edit(std::fs::read_to_string(self.0.scratch.join("compose.yaml")).unwrap()));
+        let text = std::fs::read_to_string(self.0.scratch.join("compose.yaml")).expect("it was written");
+        self.0.write("compose.yaml", &edit(text));
     }
 
     fn fix(&self) {

@@ -58,7 +58,8 @@ impl Played {
 
 /// `run` is the trial, also with the long rest.
 fn verdict(trial: &Trial, run: impl Fn() -> Played, calm: impl Fn(Way) -> Played) -> Option<Verdict> {
-    let play = &|conditions, way, _| Ok(Arc::new(if conditions == Conditions::OfTrial { run() } else { calm(way) }));
+    let is_of_trial = |conditions| matches!(conditions, Conditions::OfTrial | Conditions::ReloadedTrial);
+    let play = &|conditions, way, _| Ok(Arc::new(if is_of_trial(conditions) { run() } else { calm(way) }));
     let judge = Judge { play, plan: &blank(""), trial, rules: Rules::of(trial, &[]), rest_us: REST_US };
     judge.decide(&run(), &Examined::default()).unwrap().map(|ruling| ruling.verdict)
 }

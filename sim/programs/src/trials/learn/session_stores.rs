@@ -4,6 +4,7 @@
 //! * A key or a file is one if its name has that value.
 //! * A table is one if that value is its primary key, or if it stands beside nothing but ids, times and one encoded text.
 //!   A table with a quantity, or to which another refers, holds objects of the application, such as wallets or users.
+//!   So does one with a column for a text that the test has entered, such as a name or an address.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +14,7 @@ use super::Learned;
 use crate::script::{
     Column, Played, Resource, Role, Table,
     places::decoded,
-    request::{is_hint, plain},
+    request::{fields, is_hint, plain, without_flows},
 };
 
 /// A shorter word of a cookie is a setting or a name, and no secret.
@@ -45,7 +46,10 @@ impl Learned {
             tokens.drop_cookies_in(&plain(&request.path));
         }
         let tables: Vec<&Table> = run.readings.iter().flat_map(|reading| &reading.tables).collect();
-        let names = tokens.session_tables(&tables);
+        let changes = self.whole.requests.iter().filter(|request| !request.is_read);
+        let entered = changes.flat_map(|request| fields(&without_flows(request))).map(|(_, text)| text);
+        let entered = entered.filter(|text| text.contains(char::is_alphabetic) && text != "null").collect();
+        let names = tokens.session_tables(&tables, &entered);
         let is_session = |resource: &&Resource| match resource {
             Resource::Table(name) => names.contains(name),
             Resource::Key(name) | Resource::File(name) => tokens.are_in(name),
@@ -82,12 +86,16 @@ impl Tokens {
         self.0.values().flatten().any(|token| text.contains(token))
     }
 
-    fn session_tables(&self, tables: &[&Table]) -> BTreeSet<String> {
+    fn session_tables(&self, tables: &[&Table], entered: &BTreeSet<String>) -> BTreeSet<String> {
         let mut names = BTreeSet::new();
         for table in tables {
             if !names.contains(&table.name) && table.added.iter().any(|row| self.is_session(&table.columns, row)) {
                 names.insert(table.name.clone());
             }
+        }
+        let is_entered = |value: &Value| value.as_str().is_some_and(|text| entered.contains(text));
+        for table in tables.iter().filter(|table| table.added.iter().flatten().any(is_entered)) {
+            names.remove(&table.name);
         }
         for column in tables.iter().flat_map(|table| &table.columns) {
             if let Role::Reference { table, .. } = &column.role {
@@ -146,11 +154,13 @@ mod tests {
             ("code:key data until", json!([token, "Saved", 1_800_000_000]), true),
             ("id:key code data", json!([1, format!("v:{token}"), "{}"]), true),
             ("code:key data", json!(["a talk at a conference", "{}"]), false),
+            ("code:key email plan", json!([token, "ann@example.com", "free"]), false),
             ("code:key cents", json!([token, 40]), false),
             ("id:key code name", json!([1, token, "ann"]), false),
             ("code:key item:key", json!([token, "lamp"]), false),
         ] {
-            let found = tokens.session_tables(&[&table("sessions", columns, json!([row]))]);
+            let found = tokens
+                .session_tables(&[&table("sessions", columns, json!([row]))], &["ann@example.com".to_owned()].into());
             assert_eq!(!found.is_empty(), is_session, "{columns}");
         }
     }
