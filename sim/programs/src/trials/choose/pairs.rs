@@ -106,7 +106,9 @@ impl Learned {
             let most = if one.is_disjoint(&other) { PAIRS_OF_TARGET_MAX } else { 2 * PAIRS_OF_TARGET_MAX };
             let payer = kinds.iter().filter_map(|kind| kind.target()).min_by_key(|target| paid[*target]);
             let can_meet = !rank.comes_too_late && !rank.is_indirect;
-            let is_repeated = (!can_meet || self.uses_response(rank.ids)) && self.may_overwrite(rank.ids);
+            // A repetition has a job of its own, and says nothing of the one whose object the second names.
+            let needs_job = rank.is_indirect && !self.writes_before_response(rank.ids[0], &other);
+            let is_repeated = (!can_meet || self.uses_response(rank.ids)) && !needs_job && self.may_overwrite(rank.ids);
             let is_wanted = can_meet || is_repeated;
             let Some(target) = payer.filter(|target| is_wanted && paid[*target] < most) else {
                 pairs.unchosen.push((rank.ids, rank.why_unchosen(is_wanted)));
@@ -238,6 +240,11 @@ impl Learned {
             }
         }
         best.into_iter().map(|(kinds, (_, rank))| (rank, kinds)).collect()
+    }
+
+    fn writes_before_response(&self, id: u32, resources: &BTreeSet<Resource>) -> bool {
+        let mut prompt = self.step(id).footprint.accesses.iter().filter(|access| access.late_us.is_none());
+        prompt.any(|access| !Usage::of_access(access).writes.is_disjoint(resources))
     }
 
     fn has_background_work(&self, id: u32) -> bool {
