@@ -113,6 +113,12 @@ impl Cases {
                 worker.unanswered.insert(request.id, Unanswered { request, sent_us: at_us, before, case, earlier });
                 self.requests += 1;
             }
+            Event::Opened { database } => {
+                for sent in worker.unanswered.values_mut() {
+                    sent.before = worker.tables.added_to(&sent.before, &database);
+                    sent.request.databases.push(database.clone());
+                }
+            }
             Event::Response(response) => {
                 let Some(sent) = worker.unanswered.remove(&response.id) else { return };
                 let after = worker.tables.seen_with(&sent.request.databases, &self.dumped);

@@ -25,6 +25,10 @@ pub(super) enum Event {
     },
     Rows(Table),
     Request(Request),
+    /// The rows just told of this database are those from before the requests that are under way.
+    Opened {
+        database: String,
+    },
     Response(Response),
     Note {
         text: String,

@@ -59,6 +59,12 @@ impl Tables {
         let others = dumped.0.values().filter(|it| !names.contains(it.table.as_str()));
         own.chain(others).cloned().collect()
     }
+
+    /// These rows, with its tables of one database in place of those with the same names.
+    pub(super) fn added_to(&self, rows: &Rows, database: &str) -> Rows {
+        let earlier = Self(rows.iter().map(|table| (key(table), Arc::clone(table))).collect());
+        self.seen_with(&[database.to_owned()], &earlier)
+    }
 }
 
 /// The names of the tables whose rows differ, and those with more or fewer rows.

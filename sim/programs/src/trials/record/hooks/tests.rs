@@ -159,6 +159,19 @@ fn flasks_client_is_recorded_with_the_file_of_each_case() {
 }
 
 #[test]
+fn a_file_that_a_request_is_the_first_to_open_is_in_its_fixture() {
+    let Some(python) = python_with("flask") else { return };
+    let script = format!(
+        "export JARS=jars.db
+         {python} -c 'from flask_suite import *; sql(\"insert into jar values (1, 5, null)\")'
+         {python} -c 'from flask_suite import *; test_deposits(app.test_client())'"
+    );
+    let (output, all) = run(&script);
+    assert_eq!(all.iter().map(fixture).collect::<Value>(), json!([[[[1, 5, null]]], null]), "{output}");
+    assert!(all[0].context.client.as_ref().is_some_and(|client| client.written.contains("jar")));
+}
+
+#[test]
 fn what_a_plugin_of_pytest_patches_is_no_mock() {
     let Some(python) = python_with("flask") else { return };
     let script = format!(

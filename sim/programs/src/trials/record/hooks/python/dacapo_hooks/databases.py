@@ -7,14 +7,14 @@ from __future__ import annotations
 
 import os
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import closing, suppress
 from itertools import chain
 from typing import Any
 from weakref import WeakKeyDictionary, WeakSet, ref
 
 from . import rows
-from .events import around, noting
+from .events import around, emit, noting
 from .rows import Database
 
 KINDS = {"postgresql": "postgres", "mysql": "mysql", "mariadb": "mysql", "sqlite": "sqlite"}
@@ -30,11 +30,25 @@ recent_sqlites: list[str | ref[Any]] = []
 # The transactions of SQLAlchemy that have written, or that a session has joined.
 transactions: WeakSet[Any] = WeakSet()
 
+# The ids of the requests that have no response yet.
+unanswered: set[int] = set()
+
 
 def report_rows() -> list[str]:
     """Reports the tables that have changed, and returns the names of the databases that were read."""
+    return report(list(of_django()) or chain(of_sqlalchemy(), of_sqlite()))
+
+
+def report_opened(path: str) -> None:
+    """Reports a file that a request is the first to open. It still has the rows from before that request."""
+    with noting("the rows of a database were not read"):
+        for name in report(of_file(path)):
+            emit("opened", database=name)
+
+
+def report(databases: Iterable[Database]) -> list[str]:
     names: list[str] = []
-    for database in list(of_django()) or chain(of_sqlalchemy(), of_sqlite()):
+    for database in databases:
         with noting("the rows of a database were not read"), rows.reading(database) as reader:
             if reader.name not in names:
                 reader.report_changes()
@@ -43,8 +57,12 @@ def report_rows() -> list[str]:
     return names
 
 
+def is_django() -> bool:
+    return "django.test.client" in sys.modules and bool(sys.modules["django.conf"].settings.configured)
+
+
 def of_django() -> Iterator[Database]:
-    if "django.test.client" not in sys.modules or not sys.modules["django.conf"].settings.configured:
+    if not is_django():
         return
     for wrapper in sys.modules["django.db"].connections.all():
         if wrapper.alias == "default" and wrapper.connection is None:
@@ -70,9 +88,14 @@ def of_sqlite() -> Iterator[Database]:
             yield from (Database("sqlite", ":memory:", it, False) for it, _ in connections if it is place())
         elif writers := [it for it, path in connections if path == place and it.in_transaction]:
             yield Database("sqlite", place, writers[0], True)
-        elif os.path.exists(place):
-            with closing(sys.modules["sqlite3"].Connection(place, timeout=0)) as connection:
-                yield Database("sqlite", place, connection, False)
+        else:
+            yield from of_file(place)
+
+
+def of_file(path: str) -> Iterator[Database]:
+    if os.path.exists(path):
+        with closing(sys.modules["sqlite3"].Connection(path, timeout=0)) as connection:
+            yield Database("sqlite", path, connection, False)
 
 
 def mark_used(place: str | ref[Any]) -> None:
@@ -108,6 +131,8 @@ def patch_sqlite(module: Any) -> None:
             if isinstance(connection, Connection):
                 sqlite_paths[connection] = path
             if path:
+                if unanswered and path not in recent_sqlites and not is_django():
+                    report_opened(path)
                 mark_used(path)
         return connection
 

@@ -85,9 +85,11 @@ class Exchange:
                 headers=self.request_headers,
                 databases=names,
             )
+            databases.unanswered.add(self.id)
             pause()
 
     def end(self) -> None:
+        databases.unanswered.discard(self.id)
         with noting("a request was not recorded"):
             databases.report_rows()
             if max(len(self.request_body), len(self.body)) > BODY_BYTES_MAX:
