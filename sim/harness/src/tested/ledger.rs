@@ -4,6 +4,7 @@
 //! claim is settled into exactly one [`State`]:
 //!
 //! * It is *tried* only if one of those trials has run, and has done what it aimed at.
+//! * A pair whose holds have all missed their steps is a gap. A timing that has met does not try those steps.
 //! * Another *stands for* it only if that one was tried. Otherwise both are left out for one reason.
 //! * What is *left out* has a [`Reason`], whose [`Weight`] decides about the last line and the exit code.
 
@@ -61,6 +62,9 @@ pub struct Claim {
     /// For how many it is made.
     pub count: u64,
     pub seeds: Vec<u64>,
+    /// Those of the seeds that hold one of two conflicting requests for the other.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub holds: Vec<u64>,
     /// The position of the claim that stands for it, and the name by which that is told. No chain of these is a cycle.
     pub stand_in: Option<(usize, String)>,
     /// Its state without a trial and a stand-in.
@@ -123,7 +127,15 @@ impl Reason {
 impl Claim {
     /// For one that has no trial yet.
     pub fn new(name: impl Into<String>, otherwise: State) -> Self {
-        Self { name: name.into(), count: 1, seeds: Vec::new(), stand_in: None, otherwise }
+        Self { name: name.into(), count: 1, seeds: Vec::new(), holds: Vec::new(), stand_in: None, otherwise }
+    }
+
+    /// Makes it a gap if each of its holds is among the seeds that have missed their steps.
+    pub(super) fn demand_a_hold(&mut self, missed: &BTreeSet<u64>) {
+        if !self.holds.is_empty() && self.holds.iter().all(|seed| missed.contains(seed)) {
+            self.seeds.clear();
+            self.otherwise = State::LeftOut(Reason::new(Weight::Gap, "no step that was to be held has come"));
+        }
     }
 
     fn state(&self, all: &[Self], ran: &Ran) -> State {

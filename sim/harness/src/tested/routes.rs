@@ -41,6 +41,9 @@ pub struct Routes {
     /// The hosts whose circumstances have not come about.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     missed_hosts: BTreeSet<String>,
+    /// The seeds of the races whose held step never came.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    missed_holds: BTreeSet<u64>,
     /// Only a whole campaign has one.
     #[serde(skip_serializing_if = "Option::is_none")]
     ledger: Option<Ledger>,
@@ -198,6 +201,8 @@ impl Routes {
     /// Settles the claims of a campaign in which the trials of these seeds have run.
     pub fn settle(&mut self, claims: &Claims, seeds: impl Iterator<Item = u64>) {
         let void: BTreeMap<u64, Reason> = self.void.iter().cloned().collect();
+        let mut claims = claims.clone();
+        claims.rivals.iter_mut().for_each(|rival| rival.demand_a_hold(&self.missed_holds));
         self.ledger = Some(claims.settle(&seeds.map(|seed| (seed, void.get(&seed).cloned())).collect()));
     }
 
@@ -347,6 +352,7 @@ impl Routes {
             // A timing may miss by chance. The gaps of its route say so if all do.
             let weight = if meeting.is_held && !meeting.is_deployed_so { Weight::Named } else { Weight::Harmless };
             self.discount(Reason::new(weight, meeting.to_string()));
+            self.missed_holds.extend((weight == Weight::Named && meeting.overlap == Overlap::Apart).then_some(0));
         }
     }
 
@@ -385,6 +391,7 @@ impl Routes {
     /// Says which seed its one run had, and what that has violated.
     pub fn conclude(&mut self, seed: u64, violated: Option<&str>) {
         self.void = self.void.drain(..).filter(|_| violated.is_none()).map(|(_, reason)| (seed, reason)).collect();
+        self.missed_holds = self.missed_holds.iter().filter(|_| violated.is_none()).map(|_| seed).collect();
         self.warnings.values_mut().flat_map(BTreeMap::values_mut).for_each(|instance| instance.seed = Some(seed));
         self.routes.values_mut().for_each(|route| route.violations.extend(violated.map(str::to_owned)));
     }
@@ -408,6 +415,7 @@ impl Routes {
 
     pub(super) fn add(&mut self, other: &Self) {
         self.void.extend_from_slice(&other.void);
+        self.missed_holds.extend(&other.missed_holds);
         self.missed_hosts.extend(other.missed_hosts.iter().cloned());
         for (name, more) in &other.routes {
             let new = || Route { untested: more.untested.clone(), ..Route::default() };
@@ -479,5 +487,30 @@ impl Routes {
         }
         gaps.extend(self.unraced().sentences());
         gaps
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tested::ledger::{Claim, State};
+
+    #[test]
+    fn a_timing_does_not_try_a_pair_whose_holds_have_all_missed() {
+        for (second_hold, tried, gaps) in [(Overlap::Apart, 0, 1), (Overlap::Met, 1, 0)] {
+            let mut all = Routes::default();
+            for (seed, overlap, is_held) in
+                [(1, Overlap::Apart, true), (2, second_hold, true), (3, Overlap::Met, false)]
+            {
+                let mut one = Routes::default();
+                one.count_race(&Meeting::new(overlap, "app".to_owned(), is_held, false));
+                one.conclude(seed, None);
+                all.add(&one);
+            }
+            let mut pair = Claim::new("POST /a against POST /b", State::LeftOut(Reason::pending()));
+            (pair.seeds, pair.holds) = (vec![1, 2, 3], vec![1, 2]);
+            all.settle(&Claims { requests: Vec::new(), rivals: vec![pair] }, 1..=3);
+            assert_eq!((all.ledger().unwrap().rivals.tried, all.gaps().len()), (tried, gaps));
+        }
     }
 }

@@ -42,6 +42,9 @@ impl Suite {
             if !matches!(form, Form::Circumstance { .. }) {
                 claimant.add_trial(trial, Some(seed));
             }
+            if matches!(form, Form::Aim(_)) {
+                claimant.add_hold(trial, seed);
+            }
         }
         claimant.finish()
     }

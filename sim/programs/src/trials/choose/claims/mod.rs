@@ -139,6 +139,13 @@ impl<'a> Claimant<'a> {
         }
     }
 
+    /// Says that an added trial holds a step.
+    pub(super) fn add_hold(&mut self, trial: &Trial, seed: u64) {
+        if let Some(pair @ Rival::Pair(_)) = self.learned.rival_in(trial).filter(|_| trial.untested.is_none()) {
+            self.rival(pair).holds.push(seed);
+        }
+    }
+
     pub(super) fn finish(mut self) -> Claims {
         self.requests.extend(self.sent.omitted.claims());
         Claims { requests: self.requests, rivals: self.rivals.into_values().collect() }
