@@ -1,6 +1,9 @@
 //! Tells the [claims](super::claims) what the choice of trials has decided so far. That takes no run.
 
-use dacapo_harness::tested::ledger::{Claims, Reason, Weight};
+use dacapo_harness::{
+    plan::Aim,
+    tested::ledger::{Claims, Reason, Weight},
+};
 
 use super::{
     Backlog, Entry, Rivalry, Suite,
@@ -42,7 +45,7 @@ impl Suite {
             if !matches!(form, Form::Circumstance { .. }) {
                 claimant.add_trial(trial, Some(seed));
             }
-            if matches!(form, Form::Aim(_)) {
+            if matches!(form, Form::Aim(Aim::Hold(_))) {
                 claimant.add_hold(trial, seed);
             }
         }
