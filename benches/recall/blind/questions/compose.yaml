@@ -1,0 +1,5 @@
+services:
+  app:
+    extends: { file: ../../kit/services.yaml, service: python }
+    command: /usr/bin/python3 -BS questions.py
+    ports: ["8000:8000"]

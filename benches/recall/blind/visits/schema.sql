@@ -1,0 +1,1 @@
+create table hits (request_key text primary key, site text not null, path text not null);
