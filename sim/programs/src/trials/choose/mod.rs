@@ -54,6 +54,7 @@ pub(super) mod strikes;
 pub(super) mod survey;
 pub(super) mod targets;
 mod users;
+mod web_tokens;
 mod webhooks;
 
 use std::{

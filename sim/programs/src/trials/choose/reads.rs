@@ -108,7 +108,7 @@ impl Learned {
     fn contrast(&self, ids: [u32; 2], users: &Users<'_>) -> Option<Contrast> {
         let [one, other] = ids.map(|id| self.request(id));
         let is_plain = |(name, _): &&(String, Vec<Piece>)| !users.is_credential(name) && name != "referer";
-        if users.credentials(ids[0]).identity() != users.credentials(ids[1]).identity() {
+        if !users.credentials(ids[0]).is_like(&users.credentials(ids[1])) {
             Some(Contrast::User)
         } else if (plain(&one.path), plain(&one.body)) != (plain(&other.path), plain(&other.body)) {
             Some(Contrast::Path)

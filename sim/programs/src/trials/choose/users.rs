@@ -19,6 +19,7 @@ use super::{
     holds::{self, Earliest},
     order::{Drafts, Form, Tier},
     survey::Surveyor,
+    web_tokens::lasting_words,
 };
 use crate::{
     observe::protocols::secrets::is_secret,
@@ -46,13 +47,22 @@ pub(super) struct Users<'a> {
 
 impl Credentials {
     /// What stays equal when a cookie is renewed: the requests that have first issued them, or else their text.
-    pub(super) fn identity(&self) -> BTreeSet<String> {
+    fn identity(&self) -> BTreeSet<String> {
         let mut marks = BTreeSet::new();
         for (_, value) in &self.0 {
             let sources: Vec<String> = value.iter().filter_map(Piece::source).map(|id| id.to_string()).collect();
             marks.extend(if sources.is_empty() { vec![plain(value)] } else { sources });
         }
         marks
+    }
+
+    /// Whether they are the same, apart from a renewed cookie or a token that was issued again.
+    pub(super) fn is_like(&self, other: &Self) -> bool {
+        let [own, others] =
+            [self, other].map(|it| it.0.iter().map(|(name, value)| (name, lasting_words(&plain(value)))));
+        // Those of another log-in have the text of the original until a run fills them in.
+        let has_other_text = self.0.iter().zip(&other.0).any(|((_, own), (_, others))| plain(own) != plain(others));
+        self.identity() == other.identity() || has_other_text && own.eq(others)
     }
 
     /// The request with these in the place of its own.
@@ -75,7 +85,7 @@ impl Credentials {
     /// Whether they are a part of the others, or have those as a part, as one browser has before and after its log-in.
     fn is_same_user(&self, other: &Self) -> bool {
         let (own, others) = (self.identity(), other.identity());
-        own.is_subset(&others) || others.is_subset(&own)
+        own.is_subset(&others) || others.is_subset(&own) || self.is_like(other)
     }
 }
 
