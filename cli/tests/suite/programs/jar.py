@@ -7,7 +7,7 @@ import sqlite3
 import threading
 
 locks: dict[str, threading.Lock] = collections.defaultdict(threading.Lock)
-# The program aborts if /light is not followed by /douse.
+# The program aborts if /light is not followed by /douse. These two share a lock.
 fuse = threading.Timer(60, os.abort)
 
 
@@ -20,7 +20,7 @@ def sql(text: str) -> list[tuple[int]]:
 
 
 def handle(path: str) -> tuple[int, str]:
-    with locks[path]:
+    with locks["fuse" if path in ("/light", "/douse") else path]:
         if path == "/light" and fuse.ident is None:
             fuse.start()
         if path == "/douse":
