@@ -44,7 +44,7 @@ impl Life {
         self.neighbours.has_called.get()
     }
 
-    /// Whether it has opened a named pipe.
+    /// Whether it has opened a named pipe, or waits to.
     pub fn has_named_pipe(&self) -> bool {
         self.neighbours.has_named_pipe.get()
     }

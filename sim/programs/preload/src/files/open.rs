@@ -217,7 +217,9 @@ fn open_seen(folder: i32, path: &[u8], flags: i32, mode: u32) -> Result<isize, i
     loop {
         match open_own(&place, flags, mode) {
             // A named pipe that nobody reads yet.
-            Err(errno::ENXIO) if !has(abi::NONBLOCK) && system::status(&place.upper(), 0)?.is(abi::S_IFIFO) => {}
+            Err(errno::ENXIO) if !has(abi::NONBLOCK) && system::status(&place.upper(), 0)?.is(abi::S_IFIFO) => {
+                crate::life::life().neighbours.has_named_pipe.set(true);
+            }
             result => return result,
         }
         if let Woken::Interrupted { restarts } = threads::wait(threads::running_place(), Wait::Anything, None) {
