@@ -1,3 +1,5 @@
+//! Which orders of reads, answers and locks show that two requests have met.
+
 use super::*;
 
 const PROXY: usize = 0;
