@@ -37,13 +37,13 @@ fn a_table_is_state_whatever_hides_its_read() {
     let requests = format!("-X POST 'app/{{{}}}'", routes.join(","));
     let Some(found) = races("hidden", "", &requests, &["-n", "1"]) else { return };
     assert_prints(&found, 1, &["6 changing", "VIOLATED as_if_in_turn", "`likes`: n is 11"]);
-    assert!(!found.1.contains("\nbookkeeping") && !found.1.contains("\nunseen"), "{}", found.1);
+    assert!(!found.1.contains("differences only warn") && !found.1.contains("only with --strict in"), "{}", found.1);
 }
 
 #[test]
 fn over_tls_two_routes_race_for_their_table_and_an_update_alone_is_no_read() {
     let Some(found) = races("tls", WITH_TLS, "-X POST app/touch app/right app/book", &[]) else { return };
-    assert_prints(&found, 1, &["VIOLATED as_if_in_turn", "`seats`", "message to db", "only warn in `visits`\n"]);
+    assert_prints(&found, 1, &["VIOLATED as_if_in_turn", "`seats`", "message to db", "only warn in `visits` estimate"]);
     assert_eq!(found.1.matches("VIOLATED").count(), 1, "{}", found.1);
 }
 

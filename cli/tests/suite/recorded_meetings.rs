@@ -75,7 +75,7 @@ fn an_update_is_lost_although_all_requests_use_one_connection() {
 #[test]
 fn a_race_is_not_fixed_by_taking_workers_away() {
     let Some(trial) = system("threads", "sqlite", "") else { return };
-    assert_prints(&sim(&trial, SHOUT, &[]), 1, &["VIOLATED as_if_in_turn"]);
+    assert_prints(&sim(&trial, SHOUT_AND_APPEND, &[]), 1, &["VIOLATED as_if_in_turn"]);
     trial.write("workers.py", &include_str!("programs/workers.py").replace(r#"== "one-worker""#, r#"== "threads""#));
     assert_prints(&printed(&trial, &["bugs", "rerun"]), 3, &["its route was not raced"]);
 }
