@@ -1,12 +1,16 @@
-//! Tells housekeeping in a table from a request's own change of it.
+//! Tells housekeeping in a table or a key from a request's own change of it.
 //!
 //! If each request notes a visit in `users`, one that renames a user still changes that table. It shows by writing the table more
-//! often than any read does, or with another statement.
+//! often than any read does, or with another statement. And if some read only renews the expiry of a key, whoever
+//! changes its value does so on purpose.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Learned;
-use crate::script::{AccessKind, Footprint, Resource};
+use crate::script::{Access, AccessKind, Footprint, Resource, without_ids};
+
+/// The commands of Redis that change nothing but the expiry of a key.
+const RENEWALS: [&str; 5] = ["EXPIRE", "PEXPIRE", "EXPIREAT", "PEXPIREAT", "GETEX"];
 
 /// How reads write a table on the side.
 #[derive(Default)]
@@ -26,24 +30,40 @@ impl Learned {
                 routine.statements.extend(statements);
             }
         }
+        for key in self.housekeeping.iter().filter(|it| matches!(it, Resource::Key(_))) {
+            let mut reads = self.ids().filter(|id| self.request(*id).is_read).map(|id| &self.step(id).footprint);
+            let is_new = !routines.keys().any(|known| is_alike(known, key));
+            if is_new && reads.any(|it| it.writes().contains(key) && writes_of(it, key).is_empty()) {
+                routines.insert(key.clone(), Routine::default());
+            }
+        }
         routines
     }
 
-    /// The housekeeping, without the tables that this footprint changes in a way of its own.
+    /// The housekeeping, without the tables and keys that this footprint changes in a way of its own.
     pub(crate) fn housekeeping_in(&self, footprint: &Footprint) -> BTreeSet<Resource> {
         let mut housekeeping = self.housekeeping.clone();
         for (table, routine) in &self.routines {
             let statements = writes_of(footprint, table);
             if statements.len() > routine.writes_max || statements.iter().any(|it| !routine.statements.contains(it)) {
-                housekeeping.remove(table);
+                housekeeping.retain(|other| !is_alike(other, table));
             }
         }
         housekeeping
     }
 }
 
-/// The statement of each write to a table.
+/// The statement of each write to a table, or to the value of a key.
 fn writes_of(footprint: &Footprint, table: &Resource) -> Vec<Option<u64>> {
-    let writes = footprint.accesses.iter().filter(|it| it.kind != AccessKind::Commit && it.writes.contains(table));
-    writes.map(|access| access.statement).collect()
+    let is_renewal = |access: &Access| RENEWALS.iter().any(|verb| access.verb.eq_ignore_ascii_case(verb));
+    let changes = footprint.accesses.iter().filter(|it| it.kind != AccessKind::Commit && !is_renewal(it));
+    changes.filter(|it| it.writes.iter().any(|written| is_alike(written, table))).map(|it| it.statement).collect()
+}
+
+/// The ids in a key differ between runs.
+fn is_alike(one: &Resource, other: &Resource) -> bool {
+    match (one, other) {
+        (Resource::Key(one), Resource::Key(other)) => without_ids(one) == without_ids(other),
+        _ => one == other,
+    }
 }

@@ -241,3 +241,15 @@ fn a_part_of_a_test_may_fare_as_recorded_where_the_whole_has_met_a_limit() {
     let is_like = |status| step.is_like(&Answer { status, ..Answer::default() });
     assert_eq!([302, 429, 500].map(is_like), [true, true, false]);
 }
+
+#[test]
+fn a_key_whose_expiry_reads_renew_is_state_for_those_who_change_its_value() {
+    let exchanges = recording(&["POST /currency -> 200", "GET /lamp -> 200", "GET /basket -> 200"]);
+    let (mut learned, mut run) = (learned(&exchanges), replay(&exchanges, &[(1, "w s"), (2, "w s"), (3, "w s")]));
+    for (access, verb) in run.accesses.iter_mut().zip(["SET", "SET", "EXPIRE"]) {
+        (access.verb, access.writes) = (verb.to_owned(), [Resource::Key("basket:7".to_owned())].into());
+    }
+    learned.take_footprints(&run);
+    let is_own = [1, 2, 3].map(|id| learned.housekeeping_in(&learned.step(id).footprint).is_empty());
+    assert_eq!(is_own, [true, true, false]);
+}
