@@ -31,7 +31,7 @@ fn a_refused_request_comes_between_a_check_and_its_write() {
 fn swapped_webhooks_only_warn_until_their_route_is_named() {
     const TEST: &str = "curl -s -X POST app/hooks/1 app/hooks/2; curl -s app/plays/";
     let Some(trial) = theatre("rivals-webhooks") else { return };
-    let sim = |flag| printed(&trial, &["sim", "--profile", "calm", "--test", TEST, "--seed", "4", "--no-shrink", flag]);
+    let sim = |flag| printed(&trial, &["sim", "--profile", "calm", "--test", TEST, "--seed", "5", "--no-shrink", flag]);
     assert_prints(&sim("--strict"), 0, &["perhaps POST /hooks/{id}", "WARNING in_any_order"]);
     assert_prints(&sim("--test-webhook=/hooks/*"), 1, &["version is 1, but 2", "POST /hooks/{id} (in_any_order)"]);
 }
