@@ -4,7 +4,8 @@
 //!
 //! * The tried requests change nothing but their session.
 //! * A message is shown once: no difference is left if each page that gets a cookie is loaded once more.
-//! * A session's row differs, no other row or call does, and the responses that differ are made of compared rows alone.
+//! * A session's row differs, no other row or call does, and the responses that differ are made of compared rows alone. That excuses no
+//!   other status if both racers write one more table: a lost update there may hide in noise, as that of a salted password does.
 //!
 //! A request that fails is never excused, and neither is a race of two users, who have no session in common.
 
@@ -13,7 +14,7 @@ use dacapo_harness::plan::{Trial, TrialRequest};
 use super::{Conditions, Judge, Mismatch, Ruling, weight::Fit};
 use crate::{
     script::{Footprint, Move, Part, Played, Resource, Role, Script, Way},
-    trials::compare::{Difference, Origin},
+    trials::compare::{Change, Difference, Origin},
 };
 
 impl Judge<'_> {
@@ -53,6 +54,15 @@ impl Judge<'_> {
             return Ok(false);
         }
         let traced = (self.play)(Conditions::Traced, way, self.rest_us)?;
+        if let [first, second] = self.trial.tried[..]
+            && first != second
+            && differences.iter().any(|difference| matches!(difference.change, Change::Status { .. }))
+        {
+            let racers = [(0, first), (1, second)].map(|(nth, id)| Footprint::of(&traced, Part::Tried(nth), id));
+            if write_common_table(self.trial, &racers) {
+                return Ok(false);
+            }
+        }
         Ok(differences.iter().all(|difference| {
             let Some(request) = self.request_of(difference) else { return false };
             let footprint = Footprint::of(&traced, difference.part, request.id);
@@ -89,6 +99,12 @@ pub(super) fn reloading(script: Script, trial: &Trial) -> Script {
     Script(moves)
 }
 
+/// Whether both write a table that holds no sessions.
+fn write_common_table(trial: &Trial, [one, other]: &[Footprint; 2]) -> bool {
+    let is_state = |it: &&Resource| matches!(it, Resource::Table(name) if !trial.session_tables.contains(name));
+    one.writes().intersection(&other.writes()).any(is_state)
+}
+
 fn has_cookie(trial: &Trial, request: &TrialRequest) -> bool {
     trial.keeps_cookies || request.headers.iter().any(|(name, _)| name == "cookie")
 }
@@ -115,4 +131,23 @@ fn without_times(text: &str) -> String {
         return text.split('"').filter(|part| !is_time(part)).collect();
     }
     text.split(':').next().unwrap_or_default().to_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Footprint, Resource, Trial, write_common_table};
+    use crate::script::{Access, AccessKind};
+
+    fn writing(tables: [&str; 2]) -> Footprint {
+        let writes = tables.iter().map(|name| Resource::Table((*name).to_owned())).collect();
+        Footprint { accesses: vec![Access { kind: AccessKind::Write, writes, ..Access::default() }] }
+    }
+
+    #[test]
+    fn racers_may_hide_a_lost_update_only_in_a_table_that_both_write_beside_their_session() {
+        let mut trial = Trial::default();
+        trial.session_tables.insert("sessions".to_owned());
+        assert!(write_common_table(&trial, &[["sessions", "users"], ["users", "log"]].map(writing)));
+        assert!(!write_common_table(&trial, &[["sessions", "users"], ["sessions", "log"]].map(writing)));
+    }
 }
