@@ -144,16 +144,19 @@ impl Learned {
     }
 
     /// One pair for each two routes that write the same, and have none among those that were considered.
-    fn strangers(&self, targets: &[Target], considered: impl Iterator<Item = [u32; 2]>) -> Vec<[u32; 2]> {
+    /// Sessions do not count, since each case has its own.
+    pub(super) fn strangers(&self, targets: &[Target], considered: impl Iterator<Item = [u32; 2]>) -> Vec<[u32; 2]> {
         let routes = |ids: [u32; 2]| BTreeSet::from(ids.map(|id| &self.step(id).route));
         let mut known: BTreeSet<_> = considered.map(routes).collect();
         let writes: BTreeMap<u32, _> =
             targets.iter().map(|it| (it.requests[0], self.usage(it.requests[0]).writes)).collect();
+        let is_session =
+            |it: &Resource| matches!(it, Resource::Table(name) if self.whole.session_tables.contains(name));
         let mut strangers = Vec::new();
         for (&first, own) in &writes {
             for (&second, other) in writes.range(first + 1..) {
                 let both = routes([first, second]);
-                if both.len() == 2 && !own.is_disjoint(other) && known.insert(both) {
+                if both.len() == 2 && !own.intersection(other).all(is_session) && known.insert(both) {
                     strangers.push([first, second]);
                 }
             }

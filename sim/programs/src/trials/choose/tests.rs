@@ -378,3 +378,14 @@ fn a_long_request_is_held_before_the_first_write_of_each_table_that_it_has_read(
     assert_eq!(likely, "write:buckets write:users");
     assert!(later.starts_with("write:f"), "{later}");
 }
+
+#[test]
+fn routes_of_different_cases_are_no_rivals_for_their_sessions_alone() {
+    let mut learned = learned(&[
+        "POST /join -> 200 -> write:sessions write:users",
+        "POST /note -> 200 -> write:sessions write:notes",
+        "POST /rename -> 200 -> write:users",
+    ]);
+    learned.whole.session_tables.insert("sessions".to_owned());
+    assert_eq!(learned.strangers(&learned.all_targets().0, std::iter::empty()), [[1, 3]]);
+}
