@@ -19,7 +19,10 @@ use dacapo_harness::tested::ledger::{State, Weight};
 use super::{Kept, Unkept, check::Miss, lines_on_misses, requests};
 use crate::{
     observe::protocols::http::Message,
-    script::{Answer, request::secrets_of},
+    script::{
+        Answer,
+        request::{fields_with_uploads, secrets_of},
+    },
     trials::{
         choose::{slice::AFTER_MAX, targets::TARGETS_OF_ROUTE_MAX},
         learn::{listed, routes, scenes::has_value},
@@ -108,7 +111,9 @@ impl Selection {
         drop_refused_forms(&mut kinds);
         let (all_kinds, mut kinds) = (kinds.len(), within_limits(kinds));
         for alike in &mut kinds {
-            alike.sort_by_key(|at| (client(&all[*at]).obstacles(), at + 1 == scenes[*at].end, scenes[*at].len()));
+            alike.sort_by_cached_key(|at| {
+                (client(&all[*at]).obstacles(), may_do_nothing(&all[*at]), at + 1 == scenes[*at].end, scenes[*at].len())
+            });
         }
         let (attempted, kept, repeated, misses) = Default::default();
         Self { all, routes, scenes, kinds, room, attempted, kept, repeated, misses, all_kinds, housekeeping }
@@ -333,6 +338,13 @@ impl Attempt {
     fn len(&self) -> usize {
         self.requests.len() + usize::from(self.lender.is_some())
     }
+}
+
+/// Whether it writes no row and names none. The reset of a password has one status for all addresses, and mails only to a known one.
+fn may_do_nothing(exchange: &Exchange) -> bool {
+    let InProcess { written, rows, .. } = client(exchange);
+    let is_stored = |(_, text): &(String, String)| !text.is_empty() && has_value(rows, text);
+    written.is_empty() && exchange.answer.status < 400 && !fields_with_uploads(&exchange.request).iter().any(is_stored)
 }
 
 fn words(exchange: &Exchange, route: &str) -> Vec<String> {

@@ -214,3 +214,12 @@ fn the_patterns_of_frameworks_become_routes() {
         assert_eq!(routes::of(&all), ["POST /jars/{id}/fill"]);
     }
 }
+
+#[test]
+fn of_changes_that_write_no_row_one_that_names_a_row_is_kept() {
+    let mut all = [case(&[r#"POST /remind {"jar":"9"}"#]), case(&[r#"POST /remind {"jar":"7"}"#])].concat();
+    for exchange in &mut all {
+        client(exchange).written.clear();
+    }
+    assert_eq!(Selection::of(all, REQUESTS_MAX).next_attempts(), [Attempt { requests: vec![1], lender: None }]);
+}
