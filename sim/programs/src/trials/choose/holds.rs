@@ -1,7 +1,8 @@
 //! The steps at which a request is held.
 //!
 //! A hold matters only between two accesses that conflict with the rival; elsewhere it equals a calm order. Two reads in a row
-//! need no hold between them. The likeliest places are before the first write of something that was read, before the first write
+//! need no hold between them, unless the second may take a lock that comes too late for the first.
+//! The likeliest places are before the first write of something that was read, before the first write
 //! of all, and before the commits of those. The work before the response and the work after it each have such places.
 //! Writes of what the rival uses come first, since every transaction of SQLite conflicts by its reads.
 
@@ -142,6 +143,18 @@ impl Phase {
         })
     }
 
+    /// Whether the access at this position opens a file or selects from a table once more, right before it is written.
+    fn may_lock_late(&self, place: usize) -> bool {
+        let access = &self.accesses[place];
+        let mut resources = access.reads.iter().filter(|resource| is_file(resource) || access.statement.is_some());
+        resources.any(|resource| {
+            let mut later = self.accesses[place + 1..].iter().filter(|it| it.step.is_some());
+            let next_use = later.find(|it| it.resources().any(|other| other == resource));
+            self.accesses[..place].iter().any(|earlier| earlier.reads.contains(resource))
+                && next_use.is_some_and(|next| next.writes.contains(resource))
+        })
+    }
+
     /// The positions of the accesses before which a hold can matter.
     fn places(&self, rival: &Usage) -> Vec<usize> {
         let (mut places, mut previous) = (Vec::new(), None::<&Access>);
@@ -150,7 +163,8 @@ impl Phase {
             let writes = !access.writes.is_empty();
             let matters = match previous {
                 Some(previous) => {
-                    access.is_call_to_provider() || conflicts && (writes || previous.has_lasting_effect())
+                    access.is_call_to_provider()
+                        || conflicts && (writes || previous.has_lasting_effect() || self.may_lock_late(place))
                 }
                 // A job may write what its request has read, and a file may get what was read from memory.
                 None => conflicts && writes && (self.is_background || access.writes.iter().any(is_file)),

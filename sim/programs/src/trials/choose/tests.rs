@@ -243,6 +243,15 @@ fn a_rival_that_needs_a_third_request_during_the_hold_is_counted() {
 }
 
 #[test]
+fn a_request_is_also_held_before_a_second_read_that_may_take_its_lock() {
+    let mut own = footprint("read:jars read:jars,users read:jars,lids write:jars");
+    own.accesses.iter_mut().for_each(|access| access.statement = Some(1));
+    let holds = holds::against(&own, &Usage::of(&footprint("write:jars")), Earliest::Start);
+    let points: Vec<&str> = holds.likely.iter().chain(&holds.later).map(|hold| hold.step.point.as_str()).collect();
+    assert_eq!(points, ["write:jars", "read:jars,lids"]);
+}
+
+#[test]
 fn pairs_are_linear_in_the_test_and_the_rest_is_counted() {
     let lines: Vec<String> = (0..100).map(|n| format!("POST /route{n} -> 200 -> read:all write:all")).collect();
     let learned = learned(&lines);
