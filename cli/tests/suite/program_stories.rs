@@ -57,11 +57,12 @@ fn races_are_named_by_their_steps_and_a_500_has_its_exception() {
     let told = [
         "Pattern: lost update of stock.likes",
         "Pattern: check then insert in users",
+        "Pattern: a lost race for a unique index of stars",
         "seats 0 → -1",
         "IntegrityError: UNIQUE constraint failed: stars.name",
     ];
     assert_prints(&found, 1, &told);
-    assert_eq!(found.1.matches("Pattern:").count(), 2, "the seat loses no update: {}", found.1);
+    assert_eq!(found.1.matches("Pattern:").count(), 3, "the seat loses no update: {}", found.1);
 }
 
 #[test]
