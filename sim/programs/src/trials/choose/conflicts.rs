@@ -91,6 +91,14 @@ impl Usage {
         self.contested(other).next().is_some()
     }
 
+    /// Whether it writes only files, and reads none of those. A run that ends before their first reader takes them for logs,
+    /// and shows no write.
+    pub(super) fn may_pass_for_logging(&self) -> bool {
+        !self.writes.is_empty()
+            && self.writes.is_disjoint(&self.reads)
+            && self.writes.iter().all(|resource| matches!(resource, Resource::File(_)))
+    }
+
     /// Whether it tells what the request does. It does not for state in memory, in plain files, or behind an unknown protocol.
     pub(super) fn is_precise(&self) -> bool {
         self.writes.iter().any(|resource| matches!(resource, Resource::Table(_) | Resource::Key(_)))

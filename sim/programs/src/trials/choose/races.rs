@@ -110,6 +110,9 @@ impl Surveyor {
         let Meeting { trial, footprint_ahead: Some(footprint) } = self.meeting(single, pair.ids)? else {
             return Ok(none("the second does not succeed before the first"));
         };
+        if footprint.writes().is_empty() && self.learned.usage(pair.ids[1]).may_pass_for_logging() {
+            return Ok(none("the second shows no write before the first"));
+        }
         let rival = self.learned.usage(pair.ids[0]);
         let mut drafts = held(&Arc::new(Self::reversed(&trial)), holds::against(&footprint, &rival, Earliest::Start));
         if holds::has_inner_race(&footprint, &rival) {
@@ -148,8 +151,18 @@ impl Surveyor {
                     return Ok(Meeting { trial, footprint_ahead: Some(Footprint::of(&ahead, Part::Tried(0), ids[1])) });
                 }
             }
+            let ahead = self.trace(&Self::reversed(&shortest))?;
+            if self.may_succeed(&ahead, ids[1]) && self.may_succeed(&*self.trace(&shortest)?, ids[0]) {
+                let footprint_ahead = Some(Footprint::of(&ahead, Part::Tried(0), ids[1]));
+                return Ok(Meeting { trial: shortest, footprint_ahead });
+            }
         }
         Ok(Meeting { trial: shortest, footprint_ahead: None })
+    }
+
+    /// The status alone decides for a request whose write the run may not show.
+    fn may_succeed(&self, run: &Played, id: u32) -> bool {
+        self.succeeds(run, id) || is_confirmed(run, id) && self.learned.usage(id).may_pass_for_logging()
     }
 
     /// A refusal may have a good status. Then it does not write what the request otherwise writes.

@@ -67,7 +67,13 @@ impl Surveyor {
             trial.route.clone_from(&self.learned.step(held).route);
             let run = self.trace(&trial)?;
             let footprint = Footprint::of(&run, Part::Tried(0), tried[0]);
-            if !run.answer_to(tried[0]).is_some_and(Answer::is_success) || footprint.writes().is_empty() {
+            if !run.answer_to(tried[0]).is_some_and(Answer::is_success) {
+                break;
+            }
+            if footprint.writes().is_empty() {
+                if self.learned.usage(held).may_pass_for_logging() {
+                    continue;
+                }
                 break;
             }
             drafts.why_none = None;

@@ -32,11 +32,12 @@ pub(super) fn footprint(words: &str) -> Footprint {
             "call" => Resource::Provider(ServiceName::of(name)),
             "send" => Resource::Opaque(ServiceName::of(name)),
             "get" | "set" => Resource::Key(name.to_owned()),
+            "open" | "append" => Resource::File(name.to_owned()),
             _ => Resource::Table(name.to_owned()),
         };
         let (used, none) = (names.split(',').map(resource).collect(), BTreeSet::new());
         let (kind, reads, writes) = match verb {
-            "read" | "get" => (AccessKind::Read, used, none),
+            "read" | "get" | "open" => (AccessKind::Read, used, none),
             "pending" => (AccessKind::PendingWrite, none, used),
             "commit" => (AccessKind::Commit, none, used),
             _ => (AccessKind::Write, none, used),
@@ -249,6 +250,15 @@ fn a_request_is_also_held_before_a_second_read_that_may_take_its_lock() {
     let holds = holds::against(&own, &Usage::of(&footprint("write:jars")), Earliest::Start);
     let points: Vec<&str> = holds.likely.iter().chain(&holds.later).map(|hold| hold.step.point.as_str()).collect();
     assert_eq!(points, ["write:jars", "read:jars,lids"]);
+}
+
+#[test]
+fn a_request_that_only_appends_to_a_file_may_pass_for_logging() {
+    let may_pass = |words| Usage::of(&footprint(words)).may_pass_for_logging();
+    assert!(may_pass("append:notes") && may_pass("read:users append:notes"));
+    for words in ["open:notes", "open:notes append:notes", "append:notes write:users"] {
+        assert!(!may_pass(words), "{words}");
+    }
 }
 
 #[test]
