@@ -59,11 +59,11 @@ pub(super) fn learn<'a>(
 fn estimate(trials: u64, time: Duration, jobs: usize, is_verified: bool) -> String {
     let at_once = std::thread::available_parallelism().map_or(jobs, |processors| jobs.min(processors.get()));
     format!(
-        "the whole test has about {}, which take about {} with {}; findings{} add to that",
+        "the whole test has about {}, which take about {} with {}; circumstances{} and findings add to that",
         count(trials, "trial", "trials"),
         roughly(time / at_once.max(1) as u32),
         count(jobs as u64, "job", "jobs"),
-        if is_verified { " and --verify" } else { "" },
+        if is_verified { ", --verify" } else { "" },
     )
 }
 
