@@ -128,6 +128,10 @@ impl Learned {
                 _ => pairs.unchosen.push((ids, Reason::new(Weight::Named, APART))),
             }
         }
+        for ids in targets.iter().filter_map(|target| self.with_overwriting_read(target.requests[0])) {
+            let why = "the change writes only what reads write too, such as a session that each request saves";
+            pairs.unchosen.push((ids, Reason::new(Weight::Named, why)));
+        }
         for ids in targets.iter().flat_map(|target| self.adjacent(target.requests[0], &racers)) {
             match pairs.chosen.iter_mut().find(|pair| pair.ids == ids) {
                 Some(pair) => pair.is_adjacent = true,
@@ -162,6 +166,21 @@ impl Learned {
             }
         }
         strangers
+    }
+
+    /// A change that writes nothing but housekeeping may have its effect there. Returns it with a read that could undo that.
+    fn with_overwriting_read(&self, id: u32) -> Option<[u32; 2]> {
+        if !self.usage(id).writes.is_empty() {
+            return None;
+        }
+        let written = Usage::of(&self.step(id).footprint).writes;
+        let overwrites = |other: &u32| {
+            let Usage { reads, writes } = Usage::of(&self.step(*other).footprint);
+            self.request(*other).is_read && reads.intersection(&writes).any(|it| written.contains(it))
+        };
+        let scene = self.scene(id);
+        let read = self.own_requests().filter(|other| *other > id && scene.contains(other)).find(overwrites)?;
+        Some([id, read])
     }
 
     fn marks(&self, id: u32) -> BTreeSet<String> {

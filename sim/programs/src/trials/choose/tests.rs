@@ -262,6 +262,18 @@ fn a_request_that_only_appends_to_a_file_may_pass_for_logging() {
 }
 
 #[test]
+fn a_change_of_what_each_read_saves_again_is_named_as_not_raced() {
+    let mut learned = learned(&[
+        "POST /consent -> 200 -> read:sessions write:sessions",
+        "POST /orders -> 200 -> read:sessions write:orders write:sessions",
+        "GET /poll -> 200 -> read:sessions write:sessions",
+    ]);
+    learned.housekeeping.insert(Resource::Table("sessions".to_owned()));
+    let unchosen = learned.pairs(&learned.all_targets().0).unchosen;
+    assert_eq!(unchosen.iter().map(|(ids, _)| *ids).collect::<Vec<_>>(), [[1, 3]]);
+}
+
+#[test]
 fn pairs_are_linear_in_the_test_and_the_rest_is_counted() {
     let lines: Vec<String> = (0..100).map(|n| format!("POST /route{n} -> 200 -> read:all write:all")).collect();
     let learned = learned(&lines);
