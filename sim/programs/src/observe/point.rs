@@ -29,6 +29,11 @@ pub(crate) enum Point {
 }
 
 impl Point {
+    /// Its name in [`FILE_CALLS`], if it is one of those.
+    pub(crate) const fn file_call(&self) -> Option<&'static str> {
+        if let Self::File { call, .. } = self { Some(FILE_CALLS[*call]) } else { None }
+    }
+
     /// The service that it names.
     pub(crate) fn service(&self) -> Option<&str> {
         match self {

@@ -10,7 +10,6 @@
 //! copy is stuck is each hold tried. No trial is added.
 
 use dacapo_harness::plan::{Aim, Hold, Step, Trial};
-use dacapo_preload::observed::steps::StepKind;
 
 use super::{
     conflicts::Usage,
@@ -18,7 +17,7 @@ use super::{
     survey::{Surveyor, without_rival},
 };
 use crate::{
-    observe::footprint::call_of,
+    observe::Point,
     script::{Access, AccessKind, Move, REST_US, Script, Way, calm},
 };
 
@@ -78,8 +77,9 @@ impl Surveyor {
 /// The step at which the previous connection to SQLite has given back its lock, if this step follows the read of the schema with
 /// which a new one begins.
 fn end_of_last_connection(earlier: &[Access], step: &Step) -> Option<Step> {
-    let kinds = [call_of(earlier.last()?.step.as_ref()?)?.0, call_of(step)?.0];
-    let follows_schema = kinds == [StepKind::Open, StepKind::Unlock] && step.nth > 1;
+    let call_of = |step: &Step| step.point.parse::<Point>().ok()?.file_call();
+    let calls = [call_of(earlier.last()?.step.as_ref()?)?, call_of(step)?];
+    let follows_schema = calls == ["open", "unlock"] && step.nth > 1;
     follows_schema.then(|| Step::new(step.host.clone(), step.point.clone(), step.nth - 1))
 }
 
