@@ -134,8 +134,9 @@ impl CampaignPage<'_> {
                 @for (heading, sentences) in &of_trials { details.card.warn.warning data-searched {
                     summary { (heading) }
                     @for sentence in sentences {
-                        @if sentence.contains('\n') { pre data-line { (sentence) } }
-                        @else { p data-line { (sentence) } }
+                        @let (first, story) = sentence.split_once('\n').unwrap_or((sentence, ""));
+                        p data-line { (first) }
+                        @if !story.is_empty() { pre data-line { (story) } }
                     }
                 } }
             } }
