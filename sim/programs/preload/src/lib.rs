@@ -109,6 +109,7 @@ pub mod message;
 mod musl;
 #[cfg(target_os = "linux")]
 pub mod names;
+#[cfg(target_os = "linux")]
 mod neighbours;
 #[cfg(target_os = "linux")]
 pub mod observed;
