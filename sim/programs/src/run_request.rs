@@ -261,6 +261,7 @@ pub(crate) struct SecondStart {
 pub(crate) struct Probed {
     pub(crate) waited: crate::script::Waited,
     pub(crate) accesses: Vec<Access>,
+    pub(crate) frames: Vec<crate::script::RequestFrames>,
     pub(crate) moments: Vec<Moment>,
     pub(crate) calls: Vec<Call>,
     pub(crate) hit: Option<Hit>,

@@ -187,7 +187,7 @@ impl Player {
                 Move::ShareResponse => self.state.borrow_mut().shares_response = true,
                 Move::Aim(Aim::Hold(ref aim)) => hold = Some(aim),
                 // The supervisor finds these in the script.
-                Move::Aim(_) | Move::Trace | Move::KeepHabits | Move::BranchPoint => {}
+                Move::Aim(_) | Move::Trace | Move::ReadStacks | Move::KeepHabits | Move::BranchPoint => {}
                 Move::Reach(Stage::Idle) if hold.is_some() => {
                     meeting::released().await;
                     note(Note::Stage(Stage::Idle));

@@ -53,8 +53,9 @@ impl<S: Scenario> Engine<S> {
 }
 
 impl Played {
-    pub(super) fn take(&mut self, Probed { waited, accesses, moments, calls, hit, encounter, gaps }: Probed) {
+    pub(super) fn take(&mut self, Probed { waited, accesses, frames, moments, calls, hit, encounter, gaps }: Probed) {
         (self.accesses, self.calls, self.hit, self.gaps) = (accesses, calls, hit, gaps);
+        self.frames = frames;
         self.encounter = encounter;
         self.moments.extend(moments);
         self.waited = waited;

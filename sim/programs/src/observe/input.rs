@@ -3,6 +3,8 @@
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 
+use super::stacks::Stack;
+
 /// What the detail of a run is made from. Hosts are their places; of each pair, the caller's is first.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Seen {
@@ -10,6 +12,8 @@ pub(crate) enum Seen {
     Call(usize, #[serde(serialize_with = "write_bytes", deserialize_with = "read_bytes")] Vec<u8>),
     /// Such a call while a fixture is loaded. It changes files, but is not the application's work.
     Loading(usize, #[serde(serialize_with = "write_bytes", deserialize_with = "read_bytes")] Vec<u8>),
+    /// The stack at the call that is told next.
+    Stack(Stack),
     /// Two sockets, each with its host and number, are connected.
     Connected { sockets: [(usize, u32); 2], hosts: [usize; 2], ports: [u32; 2] },
     /// The call of a socket is refused.

@@ -7,6 +7,7 @@ use dacapo_harness::plan::Step;
 use serde::{Deserialize, Serialize};
 
 use super::{Part, Played, databases::Unseen};
+use crate::observe::stacks::Frame;
 
 /// Something that requests share.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -58,6 +59,14 @@ pub(crate) struct Access {
     pub(crate) verb: String,
     /// The digest of its words, without values, if it is a statement of SQL.
     pub(crate) statement: Option<u64>,
+}
+
+/// All frames that one service had on its stacks at the accesses of a request, and of its background work.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct RequestFrames {
+    pub(crate) request: (Part, u32),
+    pub(crate) service: ServiceName,
+    pub(crate) frames: BTreeSet<Frame>,
 }
 
 /// The accesses of one request in a calm run, in their order. What the programs also do when idle is left out.

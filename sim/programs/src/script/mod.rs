@@ -25,7 +25,7 @@ use serde::{Deserialize, Serialize};
 
 pub(crate) use self::{
     evidence::{Call, Column, Encounter, Hit, Reading, Role, Table},
-    footprint::{Access, AccessKind, Footprint, Resource, without_ids},
+    footprint::{Access, AccessKind, Footprint, RequestFrames, Resource, without_ids},
     hosts::{HostReport, HostRole},
     hours::{HOURS_US, Waited, in_words},
     plans::{ParsedPlan, blank, calm},
@@ -78,6 +78,8 @@ pub(crate) enum Move {
     Aim(Aim),
     /// From here on, the accesses of programs are told.
     Trace,
+    /// The stacks of programs are read too. In a run with a trunk, that begins at its last branch point.
+    ReadStacks,
     /// From here on, requests go to this instance of their service, if it has so many.
     ToReplica(usize),
     /// From here on, calls to providers are told, as if this request had been sent unheard.
@@ -195,6 +197,8 @@ pub(crate) struct Played {
     pub(crate) moments: Vec<Moment>,
     /// Only of a run that is traced.
     pub(crate) accesses: Vec<Access>,
+    /// Only of a run that reads stacks.
+    pub(crate) frames: Vec<RequestFrames>,
     pub(crate) hosts: Vec<HostReport>,
     pub(crate) readings: Vec<Reading>,
     pub(crate) reports: Vec<databases::Report>,
@@ -242,6 +246,12 @@ impl Script {
     /// This script, in a run that tells its accesses.
     pub(crate) fn traced(mut self) -> Self {
         self.0.insert(0, Move::Trace);
+        self
+    }
+
+    /// This traced script, in a run that also tells the frames of each request.
+    pub(crate) fn with_stacks(mut self) -> Self {
+        self.0.insert(0, Move::ReadStacks);
         self
     }
 }

@@ -89,7 +89,8 @@ pub(crate) fn split(request: &RunRequest) -> Option<(Script, Script)> {
     let Task::Play(Script(moves)) = &request.task else { return None };
     let (trunk, sequel) = moves.split_at(moves.iter().position(|it| matches!(it, Move::BranchPoint))?);
     // These stand first in a script, and change nothing before the tried request.
-    let (late, trunk): (Vec<_>, _) = trunk.iter().cloned().partition(|it| matches!(it, Move::Trace | Move::Expect(_)));
+    let (late, trunk): (Vec<_>, _) =
+        trunk.iter().cloned().partition(|it| matches!(it, Move::Trace | Move::ReadStacks | Move::Expect(_)));
     Some((Script(trunk), Script([&late, sequel].concat())))
 }
 

@@ -182,6 +182,7 @@ impl Run<'_> {
         self.tell(&Line::Probed(Probed {
             waited,
             accesses,
+            frames: Vec::new(),
             moments,
             calls,
             hit,

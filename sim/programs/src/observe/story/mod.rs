@@ -39,7 +39,7 @@ use self::{
     sqlite::Databases,
     ties::{Source, Thread, Tie, Ties},
 };
-use super::{Seen, files::FileCall, protocols::secrets, session::Peer};
+use super::{Seen, files::FileCall, protocols::secrets, session::Peer, stacks::Stack};
 use crate::{script::ParsedPlan, system::HostSpec};
 
 /// Of the tokens in the paths of one run.
@@ -84,6 +84,8 @@ pub(crate) struct Observer {
     racer: Option<usize>,
     /// Hosts that have stopped since the last request was sent.
     restarted: BTreeSet<usize>,
+    /// That of the call that is being taken. It is empty between calls.
+    stack: Stack,
     ties: Ties,
     connections: Connections,
     files: Files,
@@ -174,6 +176,7 @@ impl Observer {
                 }
             }
             Seen::Waits(host, waits) => self.waits(host, waits),
+            Seen::Stack(stack) => self.stack = stack,
             Seen::Call(host, bytes) => {
                 let Some(call) = Call::decode(&bytes) else { return };
                 let thread = Thread { host, process: call.process, number: call.thread };
@@ -186,6 +189,7 @@ impl Observer {
                     _ if host < self.machines.len() => self.on_file(thread, call.object, FileCall::of(&call)),
                     _ => {}
                 }
+                self.stack = Stack::default();
             }
         }
     }
