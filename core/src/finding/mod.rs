@@ -4,6 +4,7 @@
 //! shown and saved, and nothing that a finding is known by.
 
 mod location;
+mod source;
 mod story;
 mod verdict;
 
@@ -13,6 +14,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::{
     location::{Location, Name},
+    source::Source,
     story::{Line, LineKind, whole_sentences},
     verdict::{Severity, Verdict},
 };
@@ -90,6 +92,9 @@ impl Finding {
         self.summary = masked(&self.summary);
         for line in &mut self.story {
             line.text = masked(&line.text);
+            if let Some(source) = &mut line.source {
+                source.mask(masked);
+            }
         }
         for location in self.differs.iter_mut().flatten() {
             location.mask(masked);

@@ -1,14 +1,25 @@
 //! The lines of a story. The terminal and the pages lay them out by their kinds.
 
-use std::fmt;
+use std::{
+    fmt,
+    hash::{Hash, Hasher},
+};
 
 use serde::{Deserialize, Serialize};
 
-#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+use super::Source;
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Line {
     pub kind: LineKind,
     pub text: String,
+    /// It tells one of the few steps that decide the outcome.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_deciding: bool,
+    /// Where the application has made that step, if that is certain.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source: Option<Box<Source>>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -37,7 +48,14 @@ pub enum LineKind {
 impl LineKind {
     /// A line of this kind.
     pub fn line(self, text: impl Into<String>) -> Line {
-        Line { kind: self, text: text.into() }
+        Line { kind: self, text: text.into(), is_deciding: false, source: None }
+    }
+}
+
+/// Only its words are part of a fingerprint.
+impl Hash for Line {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        (self.kind, &self.text).hash(state);
     }
 }
 

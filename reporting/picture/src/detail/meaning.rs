@@ -1,5 +1,7 @@
 //! What actions mean for the data, and which data is wrong. Stories are made from this while a run is in memory. It is not stored.
 
+use std::sync::Arc;
+
 /// A column with a value. Keys and files have values without a column.
 pub type Cell = (String, String);
 
@@ -23,6 +25,27 @@ pub struct Meaning {
     pub is_empty: bool,
     /// How its transaction stands afterwards.
     pub transaction: Transaction,
+    /// The calls that have led to it, the innermost first. It is empty unless they are certain.
+    pub stack: Arc<[Frame]>,
+}
+
+/// A call in a program's stack, as its runtime names it.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub struct Frame {
+    /// The path that the program or its compiler has seen.
+    pub file: String,
+    /// From 1. It is 0 if it is not known.
+    pub line: u32,
+    /// It may be empty.
+    pub function: String,
+}
+
+impl Frame {
+    /// A call at this line.
+    pub fn new(file: &str, line: u32, function: &str) -> Self {
+        Self { file: file.to_owned(), line, function: function.to_owned() }
+    }
 }
 
 /// The state of a transaction. An action outside of one commits itself.

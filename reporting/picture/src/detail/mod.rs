@@ -9,7 +9,7 @@ mod stored;
 
 use std::collections::BTreeMap;
 
-use dacapo_core::{NodeName, Timestamp, readable::readable};
+use dacapo_core::{NodeName, Timestamp, finding::Source, readable::readable};
 use serde::{Deserialize, Serialize};
 
 pub use self::{
@@ -103,6 +103,10 @@ pub struct Action {
     /// It is one of the few told steps that decide the outcome, such as a stale read and the write that rests on it.
     #[serde(skip_serializing_if = "is_default")]
     pub is_deciding: bool,
+    /// Where the application has made it, if that is certain.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "is_default")]
+    pub source: Option<Box<Source>>,
     /// What it does to data.
     #[doc(hidden)]
     #[serde(skip)]

@@ -3,7 +3,10 @@
 use std::collections::BTreeSet;
 
 use dacapo_core::{
-    finding::LineKind::{Detail, Heading, Pattern, Step},
+    finding::{
+        Line,
+        LineKind::{Detail, Heading, Pattern, Step},
+    },
     trace::{InProgram, What},
 };
 use dacapo_picture::{
@@ -31,6 +34,11 @@ pub(super) fn tell<'a>(facts: &Facts<'a, '_>, mut focus: Focus<'a, '_>, named: &
         focus.why = Why::Race(object, 0);
     }
     let (mut lines, deciding) = (vec![Heading.line(heading(facts, &focus, &choice))], deciding_words(facts, &choice));
+    let decides: BTreeSet<u64> = choice.decision.steps.iter().map(|it| it.id).collect();
+    let about = |action: &Action, mut line: Line| {
+        (line.is_deciding, line.source) = (decides.contains(&action.id), action.source.clone());
+        line
+    };
     for action in &choice.steps {
         let (letter, whose) = owner(facts, &focus, action);
         let mark = if action.is_guess { '?' } else { ' ' };
@@ -42,7 +50,7 @@ pub(super) fn tell<'a>(facts: &Facts<'a, '_>, mut focus: Focus<'a, '_>, named: &
             _ => String::new(),
         };
         let (words, remark) = (words(facts, action, &deciding), remark(facts, action, &focus.why));
-        lines.push(Step.line(format!("{letter}{mark} {words}{remark}{whose}{when}")));
+        lines.push(about(action, Step.line(format!("{letter}{mark} {words}{remark}{whose}{when}"))));
         if action.at > previous.at {
             previous = action;
         }
@@ -53,14 +61,13 @@ pub(super) fn tell<'a>(facts: &Facts<'a, '_>, mut focus: Focus<'a, '_>, named: &
         lines.push(Step.line(format!("   {}: {lost}", record.node)));
     }
     let Choice { steps, mut undone, decision, .. } = choice;
-    let decides: BTreeSet<u64> = decision.steps.iter().map(|it| it.id).collect();
     if !undone.is_empty() {
         let more = (undone.len() > UNDONE_MAX).then(|| format!(" ({UNDONE_MAX} of {} steps)", undone.len()));
         lines.push(Heading.line(format!("Left undone, of what it does without faults{}:", more.unwrap_or_default())));
         undone.sort_by_key(|it| !decides.contains(&it.id));
         undone.truncate(UNDONE_MAX);
         undone.sort_by_key(|it| it.id);
-        lines.extend(undone.iter().map(|it| Detail.line(format!("   {}", words(facts, it, &deciding)))));
+        lines.extend(undone.iter().map(|it| about(it, Detail.line(format!("   {}", words(facts, it, &deciding))))));
     }
     lines.extend(decision.pattern.map(|text| Pattern.line(text)));
     let first = focus.requests.iter().filter_map(|it| it.actions.iter().find(|it| !it.is_routine()));

@@ -56,6 +56,7 @@ fn undone(
         let mut action = Action::new(Kind::Undone, it.text.clone());
         (action.host, action.peer, action.object) = (it.host.clone(), it.peer.clone(), it.object.clone());
         (action.machine, action.meaning) = (it.machine.clone(), it.meaning.clone());
+        action.source.clone_from(&it.source);
         (action.at, action.request, action.cause) = (stop.at, stop.request, Some(from).filter(|id| *id > 0));
         action
     });
