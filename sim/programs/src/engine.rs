@@ -205,6 +205,7 @@ impl<S: Scenario> Engine<S> {
                 Line::Advice(sentence) => crate::prepared::tell_once(&sentence),
                 Line::Refused(sentence) => run.refusals.suspect(sentence),
                 line @ (Line::Packet(..)
+                | Line::Activity(_)
                 | Line::Hook(..)
                 | Line::Rows(_)
                 | Line::NoteOnRows(_)

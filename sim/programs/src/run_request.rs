@@ -21,7 +21,7 @@ use crate::{
     script::{Access, Call, Encounter, Heard, Hit, HostReport, Moment, ParsedPlan, Script, Unloaded, databases},
     system::{HostSpec, SystemSpec},
     tables::{
-        copying::ServiceDisk,
+        copying::{ServiceDisk, activity::Activity},
         fixtures::{Dump, RawReading, Wanted},
     },
 };
@@ -225,6 +225,7 @@ pub(crate) enum Line {
     Report(databases::Report),
     Fixtures(Dump),
     SecondStart(SecondStart),
+    Activity(Activity),
     /// The tables of a recorded test that have changed, and a sentence on those that cannot be read.
     Rows(Vec<TableRows>),
     NoteOnRows(String),

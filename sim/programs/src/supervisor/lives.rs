@@ -222,6 +222,7 @@ impl Run<'_> {
                 if spec.is_test {
                     // That shows which files of SQLite it uses.
                     page.life().tell_steps(Telling::Files);
+                    page.life().tell_actors();
                 }
             }
             host::set_clocks(page, epoch_us, now_us * US_NS, clocks);

@@ -50,7 +50,7 @@ impl Run<'_> {
                 }
                 Heard::Message(Message::Step(_)) if self.tables.is_copying_at(n) => {}
                 Heard::Message(Message::Step(call)) if self.specs.get(n).is_some_and(|spec| spec.is_test) => {
-                    self.tables.dumper.take_call(&call);
+                    self.take_call_of_test(n, call)?;
                 }
                 Heard::Message(Message::Step(call)) => self.probe_call(n, &call)?,
                 Heard::Message(Message::Uncompiled(path)) => {
@@ -131,6 +131,7 @@ impl Run<'_> {
             }
             Message::AddedEnded(status) => self.health_check_ended(n, status == 0),
             Message::Observed(call) => self.tell_seen(Seen::Call(n, call)),
+            Message::Step(call) => self.tell_reporter(&call),
             Message::Remark(remark) => self.say(n, text(&remark)),
             // Only our own hosts are believed.
             Message::Hosted(_) if self.specs.get(n).is_some_and(|spec| !spec.is_bus) => Ok(()),

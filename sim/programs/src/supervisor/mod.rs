@@ -592,7 +592,7 @@ impl<'a> Run<'a> {
         }
         if self.specs[n].is_test {
             self.check_builds(n)?;
-            self.tell_service_disk(&self.specs[n], *end != End::Code(0))?;
+            self.tell_service_disk_at_end(&self.specs[n], *end != End::Code(0))?;
             self.end(if matches!(end, End::Code(0)) { Ending::Done } else { Ending::TestFailed(host::describe(end)) });
             return Ok(());
         }

@@ -24,6 +24,7 @@ use super::{
     record::{
         Exchange, Remarks,
         recording::{self, Recording},
+        serial,
     },
 };
 use crate::{
@@ -87,8 +88,13 @@ impl Runs {
     /// Runs the test. Returns its exchanges, and notes.
     pub(super) fn record(&self, blank: &Plan) -> Result<(Vec<Exchange>, Remarks), String> {
         let plan = ParsedPlan::new(Plan { seed: RECORDING_SEED, ..blank.clone() });
-        let host = recording::host(&self.test, &self.hosts);
+        let mut host = recording::host(&self.test, &self.hosts);
+        serial::ask(&mut host.program);
         let (mut recording, mut failure) = self.record_on(host.clone(), &plan)?;
+        if recording.refuses_serial_flags {
+            host = recording::host(&self.test, &self.hosts);
+            (recording, failure) = self.record_on(host.clone(), &plan)?;
+        }
         if let Some(disk) = recording.service_disk.take() {
             (recording, failure) = self.record_on(disk.receive(host, &self.hosts), &plan)?;
         }

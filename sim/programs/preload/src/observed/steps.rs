@@ -77,6 +77,12 @@ pub enum StepKind {
     ReadsRequest,
     /// It has sent the start of a response. The offset is the descriptor.
     Responds,
+    /// It opens a connection. The result is its own port. This and the next two are told only of a recorded test.
+    Connects,
+    /// It begins to listen. The result is the port.
+    Listens,
+    /// It is about to write to the file of assertions.
+    Reports,
 }
 
 /// The content of a [`Message::Step`].
@@ -123,6 +129,7 @@ pub(super) struct Steps {
     awaited: Held<(StepKind, u64)>,
     left: Held<u64>,
     is_in_race: Held<bool>,
+    is_test: Held<bool>,
     /// So many more times, a thread that wakes another lets it go first.
     handovers: Held<u32>,
 }
@@ -145,6 +152,9 @@ impl StepKind {
         Self::SendsRequest,
         Self::ReadsRequest,
         Self::Responds,
+        Self::Connects,
+        Self::Listens,
+        Self::Reports,
     ];
 
     /// Whether it is told only in a race.
@@ -195,6 +205,12 @@ impl Life {
         self.observed.steps.is_in_race.set(true);
     }
 
+    /// From now on it is also told which thread connects, listens and reports.
+    #[doc(hidden)]
+    pub fn tell_actors(&self) {
+        self.observed.steps.is_test.set(true);
+    }
+
     /// Says whether locks are fair for a while. Otherwise a thread that gives one back may take it again before its rival wakes.
     #[doc(hidden)]
     pub fn hand_over_locks(&self, is_on: bool) {
@@ -225,6 +241,13 @@ pub(crate) fn is_on() -> bool {
 
 pub(crate) fn is_in_race() -> bool {
     life().observed.steps.is_in_race.get()
+}
+
+/// Tells which thread makes this call, if the life is that of a recorded test.
+pub(crate) fn tell_actor(kind: StepKind, port: u32) {
+    if life().observed.steps.is_test.get() {
+        tell(kind, port as isize, -1, &[], &[]);
+    }
 }
 
 /// Lets the thread go first that this call has woken, while locks are handed over.

@@ -26,6 +26,7 @@ use crate::{
     descriptors::kind::netlink,
     held::Held,
     linux,
+    observed::steps::{self, StepKind},
     raw::{self, Arguments, WOULD_WAIT, failed},
     shared_page::{CONNECTED, CONTROL_SOCKET_FD, Caller, FDS_MAX, LONG, SHORT, TUNED, Tell, Told, WANTS_PORT},
     signals, threads,
@@ -320,6 +321,7 @@ pub unsafe fn listen(me: usize, arguments: Arguments) -> isize {
     options.backlog = (arguments[1] as u32).min(BACKLOG_MAX);
     socket.options.set(options);
     tell_tuning(me, fd, socket);
+    steps::tell_actor(StepKind::Listens, own[1]);
     tell_of(me, fd, Tell::Listen, own, [0; 2], socket.families());
     0
 }
@@ -408,6 +410,7 @@ pub unsafe fn connect(me: usize, arguments: Arguments) -> isize {
     raw::set_option(fd, abi::SO_SNDBUF, 1);
     while raw::send(fd, &[0; 2048]) > 0 {}
     let local = [socket.own[0].load(Relaxed), socket.own[1].load(Relaxed)];
+    steps::tell_actor(StepKind::Connects, local[1]);
     tell_of(me, fd, Tell::Connect, peer.place, local, peer.families);
     if waiting::blocks(fd) { await_answer(me, fd, socket) } else { failed(errno::EINPROGRESS) }
 }

@@ -109,6 +109,11 @@ impl Parser {
         self.is_foreign
     }
 
+    /// The message of a way whose head is read, and whose body is not whole yet.
+    pub(crate) fn unfinished(&self, way: usize) -> Option<&Message> {
+        (self.ways[way].awaits != Awaits::Head).then_some(&self.ways[way].message)
+    }
+
     /// Takes the next bytes of a way, or none at its end. Returns the messages that they complete, without interim answers.
     pub(crate) fn feed(&mut self, way: usize, bytes: &[u8]) -> Vec<Message> {
         let (mut unread, mut at, mut whole) = (std::mem::take(&mut self.ways[way].unread), 0, Vec::new());

@@ -1,6 +1,7 @@
 //! Dumps the databases that a test uses while it is recorded. Only the server runs meanwhile, and nothing arrives anywhere.
 //!
 //! * For a hook, the databases that the test has used since the last dump are read before and after each request.
+//! * For a server on the test's host, they are read before any packet of HTTP arrives there, or at its client.
 //! * A test that speaks HTTP gets a fixture only where it has changed a database itself. So a server is read when the test
 //!   turns to it, and again before the test's next request. Of SQLite, the test's own writes tell that.
 //! * A test that uses no database causes no dump.
@@ -22,7 +23,9 @@ use crate::{
     supervisor::Run,
     tables::{
         copying::{
-            Access, DatabaseName, Dumped, Known, ROWS_MAX, SQLITE, database_of_client,
+            Access, DatabaseName, Dumped, Known, ROWS_MAX, SQLITE,
+            activity::{Activity, Actor},
+            database_of_client,
             placing::Target,
             told::{Change, Told},
         },
@@ -30,18 +33,28 @@ use crate::{
     },
 };
 
+/// How a file of SQLite begins, as far as a write is told.
+const SQLITE_HEAD: &[u8] = b"SQLite f";
+
 /// Servers are their places among [`Run::servers`].
 #[derive(Debug, Default)]
 pub(in crate::supervisor) struct Dumper {
     connections: BTreeMap<u64, Peer>,
-    /// What the test has used since the last dump for a hook. The latest is the last.
-    used: Vec<Peer>,
+    /// The thread that has last opened a connection from each port.
+    pub(super) callers: BTreeMap<u32, Actor>,
+    /// What the test has used since the last dump for a request in its process, and who has. The latest is the last.
+    used: Vec<(Peer, BTreeSet<Actor>)>,
+    /// The files that it has written meanwhile, and that may be copies of a database.
+    copies: BTreeMap<String, Actor>,
+    /// The connections on which a server of the test owes a response.
+    asking: BTreeSet<u64>,
+    pub(super) has_asked_itself: bool,
     /// The digest of each server's rows when the test turned to it, since its last request.
     before: BTreeMap<usize, u64>,
     /// The files of SQLite that the test has opened, and whether it has written each since its last request.
     pub(super) files: BTreeMap<String, bool>,
-    /// A test client serves a request, so what the test's process sends is the application's.
-    is_serving: bool,
+    /// The workers whose test client serves a request. What the test's host sends meanwhile is the application's.
+    serving: BTreeSet<String>,
     /// The databases whose rows the hook of the last request tells itself; none before the first.
     pub(super) of_hook: Option<Vec<String>>,
     at_start: BTreeMap<usize, Vec<Target>>,
@@ -66,6 +79,8 @@ enum Peer {
 #[derive(Deserialize)]
 struct HookLine {
     dacapo_test: String,
+    #[serde(default)]
+    worker: String,
     /// The hook tells the rows of these itself.
     #[serde(default)]
     databases: Option<Vec<String>>,
@@ -75,25 +90,33 @@ type Dumps = Vec<(DatabaseName, Dumped)>;
 
 impl Dumper {
     /// Takes a call on a file that the test has made.
-    pub(in crate::supervisor) fn take_call(&mut self, bytes: &[u8]) {
-        let Some(call) = StepCall::decode(bytes) else { return };
+    pub(super) fn take_call_on_file(&mut self, call: &StepCall<'_>, actor: Actor) {
         let path = String::from_utf8_lossy(call.path);
         let name = path.strip_suffix("-wal").or_else(|| path.strip_suffix("-shm")).unwrap_or(&path);
         if call.kind == StepKind::Lock {
             self.files.entry(name.to_owned()).or_default();
-            self.uses(Peer::File(name.to_owned()));
+            self.uses(Peer::File(name.to_owned()), actor);
         } else if call.kind == StepKind::Write
             && !path.ends_with("-shm")
             && let Some(is_written) = self.files.get_mut(name)
         {
             *is_written = true;
-            self.uses(Peer::File(name.to_owned()));
+            self.uses(Peer::File(name.to_owned()), actor);
+        } else if call.kind == StepKind::Write && (call.data.is_empty() || call.data == SQLITE_HEAD) {
+            self.copies.insert(path.to_string(), actor);
         }
     }
 
-    fn uses(&mut self, peer: Peer) {
-        self.used.retain(|other| *other != peer);
-        self.used.push(peer);
+    fn uses(&mut self, peer: Peer, actor: Actor) {
+        let place = self.used.iter().rposition(|(other, _)| *other == peer);
+        let mut actors = place.map(|place| self.used.remove(place).1).unwrap_or_default();
+        actors.insert(actor);
+        self.used.push((peer, actors));
+    }
+
+    /// The databases whose rows a hook tells for the request that is under way.
+    fn left_to_hook(&self) -> Vec<String> {
+        self.of_hook.clone().filter(|_| !self.serving.is_empty()).unwrap_or_default()
     }
 }
 
@@ -101,7 +124,10 @@ impl Run<'_> {
     /// Takes a packet of a recorded test before it is told, and before it arrives.
     pub(in crate::supervisor) fn dump_for_packet(&mut self, packet: &Packet) -> io::Result<()> {
         let [Some(caller), Some(listener)] = packet.hosts.map(|n| self.specs.get(n)) else { return Ok(()) };
-        if !caller.is_test || listener.is_test || packet.way == 1 {
+        if caller.is_test && listener.is_test {
+            return self.dump_for_own_server(packet);
+        }
+        if !caller.is_test || packet.way == 1 {
             return Ok(());
         }
         let known = self.tables.dumper.connections.remove(&packet.connection);
@@ -110,16 +136,20 @@ impl Run<'_> {
         }
         let mut peer = known.unwrap_or_else(|| self.peer_of(packet));
         match &mut peer {
-            Peer::Http if !self.tables.dumper.is_serving => {
+            Peer::Http if self.tables.dumper.serving.is_empty() => {
                 self.tell_service_disk(caller, false)?;
                 self.dump_for_outside_request()?;
             }
             Peer::Server(nth, database) => {
                 self.turn_to_server(*nth)?;
-                *database = database_of_client(self.servers()[*nth].server.product, &packet.bytes).or(database.take());
+                if let Some(name) = database_of_client(self.servers()[*nth].server.product, &packet.bytes) {
+                    self.dump_before_first_use(*nth, &name)?;
+                    *database = Some(name);
+                }
                 // So short a packet asks for TLS, or logs out.
                 if packet.bytes.len() > 8 {
-                    self.tables.dumper.uses(peer.clone());
+                    let actor = self.tables.dumper.callers.get(&packet.ports[0]).copied().unwrap_or_default();
+                    self.tables.dumper.uses(peer.clone(), actor);
                 }
             }
             _ => {}
@@ -130,45 +160,103 @@ impl Run<'_> {
 
     /// Takes a line of a hook before it is told. The hook sleeps after those that need a dump.
     pub(in crate::supervisor) fn dump_for_hook(&mut self, line: &str) -> io::Result<()> {
-        let Ok(HookLine { dacapo_test: event, databases }) = serde_json::from_str(line) else { return Ok(()) };
+        let Ok(HookLine { dacapo_test: event, worker, databases }) = serde_json::from_str(line) else { return Ok(()) };
         let dumper = &mut self.tables.dumper;
+        if matches!(event.as_str(), "response" | "outcome") {
+            dumper.serving.remove(&worker);
+        }
         let change = match event.as_str() {
             "request" => {
                 dumper.of_hook = Some(databases.unwrap_or_default());
+                dumper.serving.insert(worker);
                 Change::Any
             }
             "response" => Change::OfRows,
             _ => return Ok(()),
         };
-        dumper.is_serving = change == Change::Any;
-        let (of_hook, mut used, mut dumps) =
-            (dumper.of_hook.clone().unwrap_or_default(), std::mem::take(&mut dumper.used), Dumps::new());
-        // A later dump replaces one with the same tables, so guesses come first.
-        used.sort_by_key(|peer| !matches!(peer, Peer::Server(_, None)));
-        for peer in used {
-            match peer {
-                Peer::Server(nth, Some(name)) if !of_hook.contains(&name) => {
-                    dumps.extend(self.dump_database(nth, &name)?);
-                }
-                Peer::Server(nth, None) if of_hook.is_empty() => {
-                    let earlier = self.tables.dumper.digests.clone();
-                    let all = self.dump_server(nth)?.into_iter();
-                    dumps.extend(all.filter(|(name, dumped)| earlier.get(name) != Some(&dumped.digest())));
-                }
-                Peer::File(name) if of_hook.is_empty() => dumps.extend(self.dump_file_of_test(name)?),
-                _ => {}
+        let of_hook = dumper.of_hook.clone().unwrap_or_default();
+        self.dump_used(change, &of_hook)
+    }
+
+    fn dump_for_own_server(&mut self, packet: &Packet) -> io::Result<()> {
+        let dumper = &mut self.tables.dumper;
+        dumper.asking.remove(&packet.connection);
+        let first = || if begins_request(&packet.bytes) { Peer::Http } else { Peer::Other };
+        if packet.bytes.is_empty() || *dumper.connections.entry(packet.connection).or_insert_with(first) != Peer::Http {
+            return Ok(());
+        }
+        dumper.has_asked_itself = true;
+        dumper.asking.extend((packet.way == 0).then_some(packet.connection));
+        let of_hook = dumper.left_to_hook();
+        self.dump_used(if packet.way == 0 { Change::Any } else { Change::OfRows }, &of_hook)
+    }
+
+    /// Tells the changes and the users of all that was used, but for what a hook tells itself.
+    fn dump_used(&mut self, change: Change, of_hook: &[String]) -> io::Result<()> {
+        self.use_copied_databases();
+        let mut used = std::mem::take(&mut self.tables.dumper.used);
+        // The database that was used last is the likeliest, so guesses come first.
+        used.sort_by_key(|(peer, _)| !matches!(peer, Peer::Server(_, None)));
+        for (peer, actors) in used {
+            for (name, dumped) in self.dump_peer(peer, of_hook)? {
+                let name = self.tell_rows_of_test(name, dumped, change)?;
+                self.tell(&Line::Activity(Activity::Used(name, actors.clone())))?;
             }
         }
-        for (name, _) in &mut dumps {
-            name.service.clear();
+        Ok(())
+    }
+
+    fn dump_peer(&mut self, peer: Peer, of_hook: &[String]) -> io::Result<Dumps> {
+        Ok(match peer {
+            Peer::Server(nth, Some(name)) if !of_hook.contains(&name) => {
+                Dumps::from_iter(self.dump_database(nth, &name)?)
+            }
+            Peer::Server(nth, None) if of_hook.is_empty() => {
+                let earlier = self.tables.dumper.digests.clone();
+                let all = self.dump_server(nth)?.into_iter();
+                all.filter(|(name, dumped)| earlier.get(name) != Some(&dumped.digest())).collect()
+            }
+            Peer::File(name) if of_hook.is_empty() => Dumps::from_iter(self.dump_file_of_test(name)?),
+            _ => Dumps::new(),
+        })
+    }
+
+    /// A case may copy a template, which only its request opens.
+    fn use_copied_databases(&mut self) {
+        let test = self.specs.len() - 1;
+        for (name, actor) in std::mem::take(&mut self.tables.dumper.copies) {
+            let files = self.files_of(test);
+            if files.path_of(test, name.as_ref()).is_some_and(|path| !sqlite::table_names(&files, &path).is_empty()) {
+                self.tables.dumper.uses(Peer::File(name), actor);
+            }
         }
-        let news = self.news(dumps, change)?;
-        if news.is_empty() { Ok(()) } else { self.tell(&Line::Rows(news)) }
+    }
+
+    /// A pool may connect only when a request needs it, to a database that was made from a template.
+    fn dump_before_first_use(&mut self, nth: usize, database: &str) -> io::Result<()> {
+        let name = DatabaseName { service: String::new(), ..self.servers()[nth].database(database) };
+        let dumper = &self.tables.dumper;
+        let is_idle = dumper.serving.is_empty() && dumper.asking.is_empty();
+        if is_idle || dumper.told.has(&name) || dumper.left_to_hook().contains(&name.name) {
+            return Ok(());
+        }
+        let Some((_, dumped)) = self.dump_database(nth, database)? else { return Ok(()) };
+        let name = self.tell_rows_of_test(name, dumped, Change::Any)?;
+        self.tell(&Line::Activity(Activity::Opens(name)))
+    }
+
+    /// Such rows belong to no service yet. Returns the name under which they are told.
+    fn tell_rows_of_test(&mut self, name: DatabaseName, dumped: Dumped, change: Change) -> io::Result<DatabaseName> {
+        let name = DatabaseName { service: String::new(), ..name };
+        let news = self.news(vec![(name.clone(), dumped)], change)?;
+        if !news.is_empty() {
+            self.tell(&Line::Rows(news))?;
+        }
+        Ok(name)
     }
 
     fn peer_of(&mut self, packet: &Packet) -> Peer {
-        let letters = packet.bytes.iter().take_while(|byte| byte.is_ascii_uppercase()).count();
-        if letters > 0 && packet.bytes.get(letters) == Some(&b' ') {
+        if begins_request(&packet.bytes) {
             return Peer::Http;
         }
         let server = self.servers().iter().position(|it| it.server.host == packet.hosts[1]);
@@ -286,6 +374,11 @@ impl Run<'_> {
     fn note(&mut self, text: String) -> io::Result<()> {
         if self.tables.dumper.notes.insert(text.clone()) { self.tell(&Line::NoteOnRows(text)) } else { Ok(()) }
     }
+}
+
+fn begins_request(bytes: &[u8]) -> bool {
+    let letters = bytes.iter().take_while(|byte| byte.is_ascii_uppercase()).count();
+    letters > 0 && bytes.get(letters) == Some(&b' ')
 }
 
 fn digest_of_all(dumps: &Dumps) -> u64 {

@@ -2,6 +2,7 @@
 //!
 //! `dumping` reads the fixtures of a test that is recorded, and `loading` gives one to the services.
 
+mod actors;
 mod asking;
 mod dumping;
 mod link;

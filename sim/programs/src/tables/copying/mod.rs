@@ -9,11 +9,13 @@
 //!
 //! | module | content |
 //! |---|---|
+//! | `activity` | which thread of a test uses which database |
 //! | `placing` | which database of the services gets the rows of which database of the test |
 //! | `server`, `postgres`, `mysql` | what is the same for all servers; the statements of each |
 //! | `sqlite` | loads a file, in a process of the service's host |
 //! | `told` | which dumped tables are news |
 
+pub(crate) mod activity;
 mod mysql;
 pub(crate) mod placing;
 mod postgres;
@@ -51,7 +53,7 @@ const MYSQL: &str = "mysql";
 pub(crate) type TableName = (String, String);
 
 /// What tells a database from all others. See the fields of [`TableRows`].
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct DatabaseName {
     pub(crate) kind: String,
     pub(crate) service: String,

@@ -1,7 +1,4 @@
 //! Finds the tables of a dump that a recording does not have yet.
-//!
-//! Many suites make a database for each case or worker. One with the tables of an earlier one is told under that one's name,
-//! so a fixture has only the database that was used last.
 
 use std::collections::BTreeMap;
 
@@ -29,16 +26,13 @@ pub(crate) enum Change {
 }
 
 impl Told {
+    pub(crate) fn has(&self, database: &DatabaseName) -> bool {
+        self.0.contains_key(database)
+    }
+
     /// Returns the tables that have changed. One that was dropped is empty.
     pub(crate) fn news(&mut self, database: &DatabaseName, dumped: Dumped, change: Change) -> Vec<TableRows> {
         let mut tables: BTreeMap<_, _> = dumped.tables.into_iter().map(|table| (name_of(&table), table)).collect();
-        let earlier = self.0.iter().find(|(other, told)| {
-            database.service.is_empty()
-                && other.service.is_empty()
-                && other.kind == database.kind
-                && told.keys().eq(tables.keys())
-        });
-        let database = earlier.map_or(database, |(name, _)| name).clone();
         let told = self.0.entry(database.clone()).or_default();
         for name in told.keys().filter(|name| !dumped.too_large.contains(name)) {
             tables.entry(name.clone()).or_default();
@@ -76,7 +70,7 @@ mod tests {
     use super::{super::ROWS_MAX, *};
 
     #[test]
-    fn only_changed_tables_are_told_and_a_new_database_replaces_one_with_the_same_tables() {
+    fn only_changed_tables_are_told() {
         let mut told = Told::default();
         let mut news = |name: &str, tables: &[(&str, &[u8])]| {
             let mut dumped = Dumped::default();
@@ -89,7 +83,7 @@ mod tests {
             all.iter().map(|it| format!("{}.{} {}", it.database, it.table, it.rows.len())).collect::<Vec<_>>()
         };
         assert_eq!(news("one", &[("a", &[1, 2]), ("b", &[]), ("large", &[0; ROWS_MAX + 1])]), ["one.a 2", "one.b 0"]);
-        assert_eq!(news("two", &[("a", &[2, 1]), ("b", &[3])]), ["one.b 1"]);
+        assert_eq!(news("one", &[("a", &[2, 1]), ("b", &[3])]), ["one.b 1"]);
         assert_eq!(news("one", &[("b", &[3])]), ["one.a 0"]);
     }
 }

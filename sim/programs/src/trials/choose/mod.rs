@@ -194,10 +194,10 @@ impl Suite {
         let (mut exchanges, Remarks { notes, omitted }) = if let Some(file) = runs.test.har() {
             har::read(&file, &runs.hosts)?
         } else {
-            let (mut exchanges, notes) = runs.record(&blank)?;
-            checker.complete(&mut exchanges)?;
+            let (mut exchanges, mut remarks) = runs.record(&blank)?;
+            checker.complete(&mut exchanges, &mut remarks.omitted)?;
             save(&har::write(&exchanges));
-            (exchanges, notes)
+            (exchanges, remarks)
         };
         for note in notes.into_iter().chain(note_on(&runs.test)) {
             tell("note", &note);

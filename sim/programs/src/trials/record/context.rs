@@ -41,8 +41,18 @@ pub(crate) struct Context {
     pub(crate) borrows: bool,
     /// The test's wall clock, in microseconds since 1970.
     pub(crate) time_us: Option<u64>,
-    /// Only if a test client has served it in the test's own process.
+    /// Only if the test has served it itself, with a test client or a server of its own.
     pub(crate) client: Option<InProcess>,
+    #[serde(skip)]
+    pub(crate) unproven: Option<Unproven>,
+}
+
+/// A server of the test that may be the application, or something else.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Unproven {
+    pub(crate) listener: usize,
+    /// Whether the application seems to call it.
+    pub(crate) is_called: bool,
 }
 
 /// What a hook has seen of a request.

@@ -2,7 +2,7 @@
 
 use dacapo_core::ServiceName;
 
-use super::Context;
+use super::{Context, InProcess};
 use crate::observe::protocols::http::Message;
 
 /// The most requests of a recording, the largest body, and the most bytes of all bodies.
@@ -21,6 +21,18 @@ pub(crate) struct Exchange {
     pub(crate) sent_us: u64,
     pub(crate) answered_us: u64,
     pub(crate) context: Context,
+}
+
+impl Exchange {
+    /// One that the test has served itself. Its service is found later.
+    pub(super) fn in_process(
+        [request, answer]: [Message; 2],
+        [sent_us, answered_us]: [u64; 2],
+        client: InProcess,
+    ) -> Self {
+        let context = Context { client: Some(client), ..Context::default() };
+        Self { service: ServiceName::of("test"), port: 0, request, answer, sent_us, answered_us, context }
+    }
 }
 
 impl Message {

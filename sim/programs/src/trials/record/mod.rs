@@ -1,9 +1,11 @@
 //! The requests of a test with their responses: from the simulated network (`recording`), from test clients (`hooks`) or from a
 //! file (`har`). `static_files` and `polls` are left out, and `cases` chooses what is kept of a large suite.
+//! `own_servers` records the servers that a test runs itself. `serial` and `databases` give each request its own rows.
 //! `omitted` counts all that is not recorded.
 
 pub(super) mod cases;
 mod context;
+mod databases;
 mod exchange;
 pub(super) mod har;
 mod hooks;
@@ -12,11 +14,13 @@ mod omitted;
 mod own_servers;
 pub(super) mod polls;
 pub(super) mod recording;
+pub(super) mod serial;
 pub(crate) mod service;
+mod speech;
 pub(super) mod static_files;
 
 pub(super) use self::{
-    context::{Context, InProcess, Resize, Resized, Rows},
+    context::{Context, InProcess, Resize, Resized, Rows, Unproven},
     exchange::{BODY_BYTES_MAX, Exchange, REQUESTS_MAX, check_size},
     omitted::{Cause, Omitted, Remarks},
 };

@@ -35,6 +35,9 @@ pub(crate) enum Cause<'a> {
     OtherSite(&'a str),
     UnknownPort(&'a str),
     OwnServer,
+    NoPort,
+    Mock,
+    Unfinished,
     Browser,
     RecordingIsFull,
 }
@@ -43,7 +46,7 @@ impl Omitted {
     pub(crate) fn add(&mut self, method: &str, target: &str, cause: Cause<'_>) {
         let weight = match cause {
             _ if READING_METHODS.contains(&method) => Weight::Harmless,
-            Cause::StaticFile | Cause::Browser => Weight::Harmless,
+            Cause::StaticFile | Cause::Browser | Cause::Mock => Weight::Harmless,
             Cause::OtherSite(_) => Weight::Named,
             _ => Weight::Gap,
         };
@@ -95,8 +98,12 @@ impl Cause<'_> {
             Self::OtherSite(_) => "it goes to a site that is no service".to_owned(),
             Self::UnknownPort(site) => format!("no service is at {site}; add that port to the `ports` of its service"),
             Self::OwnServer => {
-                "it goes to a server that the test has started itself; point the test at the running service".to_owned()
+                "it goes to a server that the test has started itself, and the service has none of its routes"
+                    .to_owned()
             }
+            Self::NoPort => "the test serves it itself; give the application's service `ports`".to_owned(),
+            Self::Mock => "it goes to a mock that the test runs".to_owned(),
+            Self::Unfinished => "the test has not sent all of its body".to_owned(),
             Self::Browser => "it steers a browser".to_owned(),
             Self::RecordingIsFull => "the recording is full; record the suite in parts".to_owned(),
         }
@@ -104,7 +111,7 @@ impl Cause<'_> {
 }
 
 /// A path without its query, ids and tokens, which may be secret.
-fn without_values(target: &str) -> String {
+pub(super) fn without_values(target: &str) -> String {
     let segments = target.split('?').next().unwrap_or_default().split('/');
     segments.map(|it| if is_token(it) || it.parse::<u64>().is_ok() { "{id}" } else { it }).collect::<Vec<_>>().join("/")
 }

@@ -6,14 +6,15 @@ use dacapo_core::{
     ServiceName,
     trace::{Record, What},
 };
-use dacapo_harness::tested::ledger::{Reason, Weight};
 use dacapo_picture::words::count;
 
 use super::{
-    BODY_BYTES_MAX, Cause, Context, Exchange, Omitted, Remarks, check_size,
+    BODY_BYTES_MAX, Cause, Context, Exchange, Remarks, check_size,
     hooks::{self, Cases},
     logs::Logs,
     own_servers::OwnServers,
+    serial,
+    speech::Speech,
     static_files,
 };
 use crate::{
@@ -23,7 +24,7 @@ use crate::{
     run_request::{Line, Packet},
     script::split_url,
     system::{CodeSpec, HostSpec},
-    tables::copying::ServiceDisk,
+    tables::copying::{ServiceDisk, activity::Activity},
     trials::{Test, progress::Progress},
 };
 
@@ -53,6 +54,7 @@ pub(crate) struct Recording {
     lines: VecDeque<String>,
     logs: Logs,
     pub(crate) service_disk: Option<ServiceDisk>,
+    pub(crate) refuses_serial_flags: bool,
 }
 
 #[derive(Debug)]
@@ -64,14 +66,6 @@ struct Connection {
     speech: Speech,
     /// The service and port to which the test has sent something else than HTTP/1, unless that is a provider.
     unread_at: Option<String>,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Speech {
-    Tls,
-    Http2,
-    Upgraded,
-    Unknown,
 }
 
 /// The host on which a test runs.
@@ -97,13 +91,26 @@ impl Recording {
     /// Takes what the supervisor tells. It is an error if the test passes a limit.
     pub(crate) fn take(&mut self, line: Line, hosts: &[HostSpec], progress: &Progress) -> Result<(), String> {
         match line {
-            Line::Packet(at_us, packet) => self.take_packet(at_us, &packet, hosts)?,
+            Line::Packet(at_us, packet) => {
+                let answered = self.own_servers.answered();
+                self.take_packet(at_us, &packet, hosts)?;
+                if self.own_servers.answered() > answered {
+                    progress.set_recorded(self.progress());
+                }
+            }
+            Line::Activity(Activity::Listens(actor, port)) => _ = self.own_servers.listen(actor, port),
+            Line::Activity(Activity::Reports(actor)) => self.cases.reporter = actor,
+            Line::Activity(Activity::Used(name, actors)) => self.cases.databases.take_use(&name, actors),
+            Line::Activity(Activity::Opens(name)) => self.cases.databases.backdate(&name),
             Line::Hook(at_us, event) => {
-                self.cases.take(at_us, &event);
+                if let Some((method, target)) = self.cases.take(at_us, &event) {
+                    self.own_servers.cede(&method, &target);
+                }
                 progress.set_recorded(self.progress());
             }
             Line::Rows(changed) => {
-                self.has_new_rows = true;
+                // The dump for a request from outside is told even if no table is news.
+                self.has_new_rows |= changed.iter().all(|table| !table.service.is_empty());
                 self.cases.take_dump(changed);
             }
             Line::NoteOnRows(text) => self.cases.note(text),
@@ -123,17 +130,13 @@ impl Recording {
     fn take_packet(&mut self, at_us: u64, packet: &Packet, hosts: &[HostSpec]) -> Result<(), String> {
         let [Some(caller), Some(listener)] = packet.hosts.map(|n| hosts.get(n)) else { return Ok(()) };
         if caller.is_test && listener.is_test {
-            self.own_servers.take(packet, self.cases.is_client_waiting());
+            self.own_servers.take(at_us, packet, &mut self.cases);
         }
         if !caller.is_test || listener.is_test {
             return Ok(());
         }
         let connection = self.connections.entry(packet.connection).or_insert_with(|| {
-            let speech = match packet.bytes[..] {
-                [0x16, 3, ..] => Speech::Tls,
-                [b'P', b'R', b'I', b' ', ..] => Speech::Http2,
-                _ => Speech::Unknown,
-            };
+            let speech = Speech::of(&packet.bytes);
             Connection { parser: Parser::new(BODY_BYTES_MAX), open: VecDeque::new(), speech, unread_at: None }
         });
         let (service, port) = (&listener.service, packet.ports[1] as u16);
@@ -154,6 +157,7 @@ impl Recording {
             check_size(self.exchanges.len() - self.static_files.len().min(STATIC_FILES_MAX), self.bytes)?;
             if packet.way == 0 {
                 message.target = split_url(&message.target).map(|(_, path)| path.to_owned()).unwrap_or(message.target);
+                self.own_servers.cede_to_service(&message);
                 connection.open.push_back(self.exchanges.len());
                 let (service, request, answer) = (service.clone(), message, Message::default());
                 let mut context = Context::default();
@@ -171,10 +175,7 @@ impl Recording {
         }
         if connection.parser.is_foreign() {
             self.others.insert((connection.speech, format!("{service}:{port}")));
-            // The frames that only close a WebSocket or keep it open ask for nothing.
-            let is_control = |first: &u8| connection.speech == Speech::Upgraded && (0x88..=0x8a).contains(first);
-            let asks = packet.way == 0 && packet.bytes.first().is_some_and(|first| !is_control(first));
-            if asks && listener.network.public_names.is_empty() {
+            if connection.speech.asks(packet) && listener.network.public_names.is_empty() {
                 connection.unread_at = Some(format!("{service}:{port}"));
             }
         }
@@ -184,11 +185,12 @@ impl Recording {
     /// How many cases have ended, and how many requests were sent.
     const fn progress(&self) -> (usize, usize) {
         let (cases, requests) = self.cases.progress();
-        (cases, requests + self.exchanges.len())
+        (cases, requests + self.exchanges.len() + self.own_servers.answered())
     }
 
     /// Takes a line of the test's output.
     fn hear(&mut self, line: &str) {
+        self.refuses_serial_flags |= serial::is_refusal(line);
         if self.lines.len() == LINES_MAX {
             self.lines.pop_front();
         }
@@ -227,13 +229,16 @@ impl Recording {
             }
         }
         let dumped = self.cases.rows_of_services().unwrap_or_default();
-        let mut omitted = self.cases.take_omitted();
+        let mut omitted = self.own_servers.finish(&mut self.cases);
+        omitted.extend(self.cases.take_omitted());
         let (of_hooks, mut notes) = self.cases.finish();
         let of_cases = notes.len();
+        let has_application =
+            of_hooks.iter().any(|it| it.context.unproven.is_none() || !it.context.written().is_empty());
         for (speech, whom) in &self.others {
             // An application in the test's process talks to its stores, and fixtures repeat what a test writes to a database.
             let is_expected =
-                !of_hooks.is_empty() || dumped.iter().any(|it| whom.split(':').next() == Some(it.service.as_str()));
+                has_application || dumped.iter().any(|it| whom.split(':').next() == Some(it.service.as_str()));
             if !is_expected {
                 notes.push(speech.note(whom));
             }
@@ -267,7 +272,6 @@ impl Recording {
             }
         }
         kept.extend(of_hooks);
-        self.own_servers.omit(&kept, &mut omitted);
         let why = match self.others.first() {
             _ if !kept.is_empty() => return Ok((kept, Remarks { notes, omitted })),
             _ if !self.static_files.is_empty() => "it asks only for static files, which are left out".to_owned(),
@@ -280,29 +284,5 @@ impl Recording {
         };
         let lines = [format!("the test has passed, but has sent no request of HTTP/1 that got a response: {why}")];
         Err([&lines[..], &notes[..of_cases], omitted.first_gap().as_slice()].concat().join("\n"))
-    }
-}
-
-impl Speech {
-    /// Counts a connection as one request. It is a gap unless it may be one to a store.
-    fn omit(self, whom: &str, may_be_to_store: bool, omitted: &mut Omitted) {
-        let weight = if may_be_to_store || self == Self::Unknown { Weight::Named } else { Weight::Gap };
-        omitted.add_named(format!("a connection to {whom}"), Reason::new(weight, self.note(whom)), 1);
-    }
-
-    fn note(self, whom: &str) -> String {
-        match self {
-            Self::Tls => {
-                format!("the test speaks TLS to {whom}, which cannot be read; let it use http:// and a plain port")
-            }
-            Self::Http2 => format!("the test speaks HTTP/2 to {whom}, which is not recorded; let it use HTTP/1.1"),
-            Self::Upgraded => {
-                format!("what the test and {whom} send after an upgrade, as over a WebSocket, is not recorded")
-            }
-            Self::Unknown => format!(
-                "the test also talks to {whom} directly, not by HTTP. Trials repeat only the rows that it writes to \
-                 PostgreSQL, MySQL, MariaDB or SQLite. Put other data into a `prepare` step"
-            ),
-        }
     }
 }

@@ -29,7 +29,7 @@ pub(crate) struct InService {
 impl Test {
     /// None unless its command is one of Compose.
     pub(crate) fn service(&self) -> Result<Option<InService>, String> {
-        let tolerated = self.command.strip_suffix("true").and_then(|rest| rest.trim_end().strip_suffix("||"));
+        let tolerated = self.tolerated();
         let words = shlex::split(tolerated.unwrap_or(&self.command)).unwrap_or_default();
         let words: Vec<&str> = words.iter().map(String::as_str).collect();
         let (["docker" | "podman", "compose", rest @ ..] | ["docker-compose" | "podman-compose", rest @ ..]) =
@@ -53,6 +53,15 @@ impl Test {
         };
         named.command = rest.map(str::to_owned).collect();
         if named.is_exec && named.command.is_empty() { Err(USAGE.to_owned()) } else { Ok(Some(named)) }
+    }
+
+    /// Whether its command ends with `|| true`.
+    pub(super) fn may_fail(&self) -> bool {
+        self.tolerated().is_some()
+    }
+
+    fn tolerated(&self) -> Option<&str> {
+        self.command.strip_suffix("true").and_then(|rest| rest.trim_end().strip_suffix("||"))
     }
 
     /// The same with the program of that service.

@@ -5,7 +5,10 @@ use std::{collections::BTreeSet, net::Ipv4Addr};
 use dacapo_core::ServiceName;
 
 use super::Checker;
-use crate::{script::request, trials::record::Exchange};
+use crate::{
+    script::request,
+    trials::record::{Cause, Exchange, Omitted},
+};
 
 /// So many requests are sent to each port.
 const SAMPLES_MAX: usize = 6;
@@ -23,14 +26,28 @@ struct Front {
 
 impl Checker<'_> {
     /// Completes a new recording: a service for the requests of a test client, and a time for each fixture.
-    pub(in crate::trials) fn complete(&self, all: &mut [Exchange]) -> Result<(), String> {
+    pub(in crate::trials) fn complete(&self, all: &mut Vec<Exchange>, omitted: &mut Omitted) -> Result<(), String> {
         let epoch_us = self.blank.details().epoch_us();
-        for exchange in all.iter_mut().filter(|it| it.context.fixture.is_some()) {
+        for exchange in all.iter_mut().filter(|it| it.context.fixture.is_some() || it.context.client.is_some()) {
             exchange.context.time_us.get_or_insert(epoch_us + exchange.sent_us);
+        }
+        // The requests from outside can be tried without a port.
+        if self.fronts().is_empty() && all.iter().any(|it| it.context.client.is_none()) {
+            for Exchange { request, .. } in all.extract_if(.., |it| it.context.client.is_some()) {
+                omitted.add(&request.method, &request.target, Cause::NoPort);
+            }
         }
         if all.iter().any(|it| it.context.client.is_some()) {
             let front = self.best_front(all)?;
             all.iter_mut().filter(|it| it.context.client.is_some()).for_each(|it| front.address(it));
+            self.leave_out_strangers(all, omitted);
+            if all.is_empty() {
+                return Err(format!(
+                    "the test asks only servers that it runs itself, and {}:{} has none of their routes. If those are the \
+                     application, let the test serve it below the same prefix as the service does",
+                    front.service, front.port
+                ));
+            }
         }
         Ok(())
     }
@@ -113,7 +130,9 @@ fn samples(all: &[Exchange]) -> Vec<Exchange> {
         .filter(|it| it.answer.status < 400)
         .filter_map(|it| Some((it, it.context.client.as_ref()?)))
         .collect();
-    good.sort_by_key(|(it, client)| (client.written.is_empty(), it.request.method == "GET", client.obstacles()));
+    good.sort_by_key(|(it, client)| {
+        (client.written.is_empty(), it.context.unproven.is_some(), it.request.method == "GET", client.obstacles())
+    });
     let mut paths = BTreeSet::new();
     good.retain(|(it, _)| paths.insert(request::path(&it.request)));
     let mut samples = Vec::new();

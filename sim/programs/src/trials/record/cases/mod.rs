@@ -3,6 +3,7 @@
 //! | step | what it does |
 //! |---|---|
 //! | `front` | finds the service that serves what a test client has served in the test's own process |
+//! | `listeners` | leaves out the servers of the test that are not that service |
 //! | `selection` | chooses [scenes](super::scenes), without any run, so that each kind of request occurs once |
 //! | `check` | sends those to the service, and says why a request does not repeat |
 //!
@@ -11,6 +12,7 @@
 
 mod check;
 mod front;
+mod listeners;
 mod selection;
 #[cfg(test)]
 mod tests;
@@ -145,6 +147,9 @@ impl Checker<'_> {
             format!(" in {}", count(cases.len() as u64, "case", "cases"))
         };
         (self.tell)("suite", &format!("{} of a test client{within}", requests(all.len())));
+        if self.runs.test.may_fail() && all.iter().any(|it| it.context.case.is_empty()) {
+            (self.tell)("note", "cases that have failed are not left out where no hook tells names and outcomes");
+        }
         let failed = || all.iter().filter(|it| it.context.case_has_failed);
         if failed().next().is_some() {
             let names = listed(failed().map(|it| it.context.case.clone()).collect());

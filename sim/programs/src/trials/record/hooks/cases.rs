@@ -1,12 +1,14 @@
-//! Makes exchanges of the events of hooks.
+//! Makes exchanges of the events of hooks, and of what the test's own servers have answered.
 //!
 //! The requests of a case stay together, in the order of their responses. Those between two cases form a case without a
 //! name. A request gets a fixture if it is the first of its case, or if the test has changed rows or its clock since the
 //! previous response. A line that cannot be read costs only itself, and a limit costs only what comes after it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::Range,
+};
 
-use dacapo_core::ServiceName;
 use dacapo_harness::{
     plan::TableRows,
     tested::ledger::{Reason, Weight},
@@ -19,12 +21,17 @@ use super::{
 };
 use crate::{
     observe::protocols::http::Message,
-    trials::record::{BODY_BYTES_MAX, Cause, Context, Exchange, InProcess, Omitted, Rows, static_files},
+    tables::copying::{SQLITE, activity::Actor},
+    trials::record::{
+        BODY_BYTES_MAX, Cause, Context, Exchange, InProcess, Omitted, Rows,
+        databases::{Around, Databases, Origin, Tick},
+        static_files,
+    },
 };
 
 /// The most requests, and the most bytes of their bodies and rows. Only a selection of them is replayed.
-const REQUESTS_MAX: usize = 100_000;
-const BYTES_MAX: usize = 1 << 30;
+pub(crate) const REQUESTS_MAX: usize = 100_000;
+pub(crate) const BYTES_MAX: usize = 1 << 30;
 
 /// More notes than a person reads.
 pub(super) const NOTES_MAX: usize = 12;
@@ -38,9 +45,13 @@ pub(crate) struct Cases {
     all: Vec<Case>,
     workers: BTreeMap<String, Worker>,
     versions: Versions,
-    /// What Dacapo has dumped for the requests of hooks, and for those over the network.
-    dumped: Tables,
+    /// What Dacapo has dumped for the requests that the test serves itself, and for those to services.
+    pub(in crate::trials::record) databases: Databases,
     of_services: Tables,
+    /// The thread that writes the next line.
+    pub(crate) reporter: Actor,
+    /// How many requests may have the rows of another case.
+    in_doubt: u64,
     notes: BTreeSet<String>,
     omitted: Omitted,
     ended: usize,
@@ -53,8 +64,9 @@ struct Case {
     name: String,
     has_failed: bool,
     exchanges: Vec<Exchange>,
-    /// The rows after its last response.
+    /// The rows after its last response, and the tick of that.
     left: Rows,
+    answered_at: Tick,
 }
 
 #[derive(Debug, Default)]
@@ -69,25 +81,42 @@ struct Worker {
 struct Unanswered {
     request: Request,
     sent_us: u64,
+    origin: Origin,
+    /// The rows that its hook has told.
     before: Rows,
     case: usize,
-    /// How many responses its case had when it was sent.
-    earlier: usize,
+    /// What it has asked of the test's own servers.
+    mocks: BTreeSet<String>,
+}
+
+/// An exchange that does not have its rows yet.
+pub(in crate::trials::record) struct Answered {
+    pub(crate) exchange: Exchange,
+    pub(crate) rows: Around,
+    pub(crate) ticks: Range<Tick>,
 }
 
 impl Cases {
-    /// Takes the line of a hook.
-    pub(crate) fn take(&mut self, at_us: u64, line: &str) {
-        let Line { worker: name, event } = match Line::parse(line) {
+    /// Takes the line of a hook. Returns the method and the target if a request begins.
+    pub(crate) fn take(&mut self, at_us: u64, line: &str) -> Option<(String, String)> {
+        let line = match Line::parse(line) {
             Ok(line) => line,
             Err(why) => {
                 let reason = Reason::new(Weight::Named, "it cannot be read, and may tell of a request");
                 self.omitted.add_named("a line of a hook".to_owned(), reason, 1);
-                return self.note(format!("a line of a hook is left out: {why}"));
+                self.note(format!("a line of a hook is left out: {why}"));
+                return None;
             }
         };
+        let begun =
+            if let Event::Request(it) = &line.event { Some((it.method.clone(), it.target.clone())) } else { None };
+        self.take_event(at_us, line);
+        begun
+    }
+
+    fn take_event(&mut self, at_us: u64, Line { worker: name, event }: Line) {
         let is_full = self.is_full();
-        let worker = self.workers.entry(name).or_default();
+        let worker = self.workers.entry(name.clone()).or_default();
         match event {
             Event::Outcome { passed } => {
                 if let Some(case) = worker.case.take() {
@@ -108,25 +137,26 @@ impl Cases {
                 if case == self.all.len() {
                     self.all.push(Case::default());
                 }
-                let before = worker.tables.seen_with(&request.databases, &self.dumped);
-                let earlier = self.all[case].exchanges.len();
-                worker.unanswered.insert(request.id, Unanswered { request, sent_us: at_us, before, case, earlier });
+                let origin =
+                    Origin { since: self.databases.tick(), actor: self.reporter, worker: name, case: Some(case) };
+                let (before, mocks) = (worker.tables.of(&request.databases), BTreeSet::new());
+                worker
+                    .unanswered
+                    .insert(request.id, Unanswered { request, sent_us: at_us, origin, before, case, mocks });
                 self.requests += 1;
             }
             Event::Opened { database } => {
                 for sent in worker.unanswered.values_mut() {
-                    sent.before = worker.tables.added_to(&sent.before, &database);
+                    let opened = worker.tables.of(std::slice::from_ref(&database));
+                    sent.before = rows::joined(opened, std::mem::take(&mut sent.before));
                     sent.request.databases.push(database.clone());
                 }
             }
             Event::Response(response) => {
                 let Some(sent) = worker.unanswered.remove(&response.id) else { return };
-                let after = worker.tables.seen_with(&sent.request.databases, &self.dumped);
-                let (method, target) = (sent.request.method.clone(), sent.request.target.clone());
-                match self.all[sent.case].add(sent, response, at_us, after) {
-                    Ok(bytes) => self.body_bytes += bytes,
-                    Err(cause) => self.omitted.add(&method, &target, cause),
-                }
+                let (case, after) = (sent.case, worker.tables.of(&sent.request.databases));
+                let answered = sent.answered(response, at_us, after, &mut self.databases);
+                self.add(case, answered);
             }
             Event::Note { text } => self.note(text),
             Event::Unknown => {}
@@ -138,9 +168,39 @@ impl Cases {
         if self.is_full() {
             return;
         }
-        for table in tables {
-            let place = if table.service.is_empty() { &mut self.dumped } else { &mut self.of_services };
-            place.set(self.versions.share(table));
+        let (own, of_services): (Vec<_>, _) = tables.into_iter().partition(|table| table.service.is_empty());
+        self.databases.take_dump(own, &mut self.versions);
+        for table in of_services {
+            self.of_services.set(self.versions.share(table));
+        }
+    }
+
+    /// Adds a case with the name and the outcome of one that has ended, if one is given. Returns its place.
+    pub(crate) fn begin_part_of(&mut self, whole: Option<usize>) -> usize {
+        let part = |whole: &Case| Case { name: whole.name.clone(), has_failed: whole.has_failed, ..Case::default() };
+        self.all.push(whole.map(|place| part(&self.all[place])).unwrap_or_default());
+        self.all.len() - 1
+    }
+
+    /// Adds an exchange to the case at this place, or counts it as left out.
+    pub(in crate::trials::record) fn add(&mut self, case: usize, answered: Answered) {
+        let Exchange { request, answer, .. } = &answered.exchange;
+        if static_files::is_left_out(request, answer, &self.all[case].exchanges) {
+            self.omitted.add(&request.method, &request.target, Cause::StaticFile);
+        } else if request.is_too_large() || answer.is_too_large() {
+            self.omitted.add(&request.method, &request.target, Cause::TooLarge);
+        } else {
+            self.body_bytes += request.body.len() + answer.body.len();
+            self.in_doubt += u64::from(answered.rows.is_in_doubt);
+            self.all[case].add(answered);
+        }
+    }
+
+    /// Says that the request which has begun at this tick has called a mock.
+    pub(crate) fn add_mock(&mut self, since: Tick, mock: &str) {
+        let mut all = self.workers.values_mut().flat_map(|worker| worker.unanswered.values_mut());
+        if let Some(sent) = all.find(|sent| sent.origin.since == since) {
+            sent.mocks.insert(mock.to_owned());
         }
     }
 
@@ -174,9 +234,11 @@ impl Cases {
         (self.ended, self.requests)
     }
 
-    /// Whether a request of a test client is under way in a case that still runs.
-    pub(crate) fn is_client_waiting(&self) -> bool {
-        self.workers.values().any(|worker| worker.unanswered.values().any(|it| Some(it.case) == worker.case))
+    /// The ticks of the requests of test clients that are under way in cases that still run.
+    pub(crate) fn waiting(&self) -> impl Iterator<Item = Tick> {
+        let workers = self.workers.values();
+        let sent = workers.flat_map(|worker| worker.unanswered.values().filter(|it| Some(it.case) == worker.case));
+        sent.map(|it| it.origin.since)
     }
 
     /// The requests that have become no exchanges, once the test has ended.
@@ -200,6 +262,12 @@ impl Cases {
             let requests = count(unanswered as u64, "request", "requests");
             self.notes.insert(format!("left out: {requests} of a test client without a whole response"));
         }
+        if self.in_doubt > 0 {
+            self.notes.insert(format!(
+                "{} overlapped with the work of other cases, and may have their rows; run one case at a time",
+                count(self.in_doubt, "request", "requests")
+            ));
+        }
         let mut exchanges = Vec::new();
         for case in 0..self.all.len() {
             for mut exchange in std::mem::take(&mut self.all[case].exchanges) {
@@ -215,54 +283,54 @@ impl Cases {
     }
 }
 
-impl Case {
-    /// Returns the bytes of the bodies that it keeps.
-    fn add(
-        &mut self,
-        sent: Unanswered,
-        response: Response,
-        answered_us: u64,
-        after: Rows,
-    ) -> Result<usize, Cause<'static>> {
-        let time_us = sent.request.time_ms.map(|ms| ms.saturating_mul(1_000));
-        let is_sequel = self.goes_on_with(&sent, time_us);
-        let Request { method, target, headers, .. } = sent.request;
+impl Unanswered {
+    /// `after` is what its hook has told.
+    fn answered(self, response: Response, answered_us: u64, after: Rows, dumped: &mut Databases) -> Answered {
+        let Request { method, target, headers, time_ms, databases, .. } = self.request;
         let request = Message { method, target, ..message(headers, response.request_body) };
         let mut answer = Message { status: response.status, ..message(response.headers, response.body) };
         answer.decompress(BODY_BYTES_MAX);
-        if static_files::is_left_out(&request, &answer, &self.exchanges) {
-            return Err(Cause::StaticFile);
+        let mut around = dumped.around(&self.origin, [&request, &answer]);
+        for (all, own) in [(&mut around.before, self.before), (&mut around.after, after)] {
+            // A hook that tells any rows tells those of all files.
+            all.retain(|table| databases.is_empty() || table.kind != SQLITE);
+            *all = rows::joined(own, std::mem::take(all));
         }
-        if request.is_too_large() || answer.is_too_large() {
-            return Err(Cause::TooLarge);
-        }
-        let (written, resized) = rows::written(&sent.before, &after);
+        around.is_in_doubt &= databases.is_empty();
         let client = InProcess {
             route: response.route.unwrap_or_default(),
-            written,
-            resized,
-            rows: sent.before.clone(),
-            mocks: response.mocks,
+            mocks: response.mocks.into_iter().chain(self.mocks).collect(),
             settings: response.settings,
             forced_authentication: response.forced_authentication,
+            ..InProcess::default()
         };
-        let fixture = (!is_sequel).then_some(sent.before);
-        let context = Context { fixture, time_us, client: Some(client), ..Context::default() };
-        let (service, sent_us, bytes) = (ServiceName::of("test"), sent.sent_us, request.body.len() + answer.body.len());
-        self.exchanges.push(Exchange { service, port: 0, request, answer, sent_us, answered_us, context });
-        self.left = after;
-        Ok(bytes)
+        let mut exchange = Exchange::in_process([request, answer], [self.sent_us, answered_us], client);
+        exchange.context.time_us = time_ms.map(|ms| ms.saturating_mul(1_000));
+        Answered { exchange, rows: around, ticks: self.origin.since..dumped.tick() }
+    }
+}
+
+impl Case {
+    fn add(&mut self, answered: Answered) {
+        let is_sequel = self.goes_on_with(&answered);
+        let Answered { mut exchange, rows: Around { before, after, .. }, ticks } = answered;
+        let client = exchange.context.client.get_or_insert_default();
+        (client.written, client.resized) = rows::written(&before, &after);
+        client.rows.clone_from(&before);
+        exchange.context.fixture = (!is_sequel).then_some(before);
+        self.exchanges.push(exchange);
+        (self.left, self.answered_at) = (after, ticks.end);
     }
 
     /// Whether a request finds what the previous one has left, or has overlapped with it.
-    fn goes_on_with(&self, sent: &Unanswered, time_us: Option<u64>) -> bool {
+    fn goes_on_with(&self, Answered { exchange, rows, ticks }: &Answered) -> bool {
         let Some(last) = self.exchanges.last() else { return false };
-        let passed_us = sent.sent_us.saturating_sub(last.sent_us);
-        let drift_us = match (last.context.time_us, time_us) {
+        let passed_us = exchange.sent_us.saturating_sub(last.sent_us);
+        let drift_us = match (last.context.time_us, exchange.context.time_us) {
             (Some(then), Some(now)) => now.abs_diff(then.saturating_add(passed_us)),
             _ => 0,
         };
-        sent.earlier < self.exchanges.len() || sent.before == self.left && drift_us <= CLOCK_DRIFT_MAX_US
+        ticks.start < self.answered_at || rows.before == self.left && drift_us <= CLOCK_DRIFT_MAX_US
     }
 }
 

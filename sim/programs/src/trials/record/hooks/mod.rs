@@ -13,7 +13,10 @@ use std::path::Path;
 
 use dacapo_preload::output::ASSERTIONS;
 
-pub(super) use self::cases::Cases;
+pub(super) use self::{
+    cases::{Answered, BYTES_MAX, Cases, REQUESTS_MAX},
+    rows::Versions,
+};
 use crate::{program::ProgramSpec, system::CodeSpec};
 
 const FOLDER: &str = "/etc/dacapo/hooks";
@@ -54,7 +57,7 @@ pub(super) fn furnish(program: &mut ProgramSpec) {
 }
 
 /// Puts an item first in a variable that is a list, also where the command itself sets that variable.
-fn prepend(program: &mut ProgramSpec, name: &str, item: &str, separator: char) {
+pub(super) fn prepend(program: &mut ProgramSpec, name: &str, item: &str, separator: char) {
     match program.variables.iter_mut().rfind(|(own, _)| own == name) {
         Some((_, own)) if own.is_empty() => item.clone_into(own),
         Some((_, own)) => *own = format!("{item}{separator}{own}"),

@@ -15,7 +15,7 @@ const VALUE_BYTES: usize = 48;
 
 /// All versions of all tables, by their digests.
 #[derive(Debug, Default)]
-pub(super) struct Versions {
+pub(crate) struct Versions {
     all: BTreeMap<u64, Arc<TableRows>>,
     pub(super) bytes: usize,
 }
@@ -25,7 +25,7 @@ pub(super) struct Versions {
 pub(super) struct Tables(BTreeMap<[String; 5], Arc<TableRows>>);
 
 impl Versions {
-    pub(super) fn share(&mut self, table: TableRows) -> Arc<TableRows> {
+    pub(crate) fn share(&mut self, table: TableRows) -> Arc<TableRows> {
         let text = serde_json::to_string(&table).unwrap_or_default();
         let digest = digest_of(0, &text);
         if let Some(known) = self.all.get(&digest).filter(|known| ***known == table) {
@@ -51,20 +51,19 @@ impl Tables {
         self.0.values().cloned().collect()
     }
 
-    /// Its tables of these databases, and those that Dacapo has dumped. A dumped table with the name of one of its own is
-    /// left out, since it is the service's copy or lacks what is not committed.
-    pub(super) fn seen_with(&self, databases: &[String], dumped: &Self) -> Rows {
-        let own = self.0.values().filter(|it| databases.contains(&it.database));
-        let names: BTreeSet<&str> = own.clone().map(|it| it.table.as_str()).collect();
-        let others = dumped.0.values().filter(|it| !names.contains(it.table.as_str()));
-        own.chain(others).cloned().collect()
+    /// Its tables of these databases.
+    pub(super) fn of(&self, databases: &[String]) -> Rows {
+        self.0.values().filter(|it| databases.contains(&it.database)).cloned().collect()
     }
+}
 
-    /// These rows, with its tables of one database in place of those with the same names.
-    pub(super) fn added_to(&self, rows: &Rows, database: &str) -> Rows {
-        let earlier = Self(rows.iter().map(|table| (key(table), Arc::clone(table))).collect());
-        self.seen_with(&[database.to_owned()], &earlier)
-    }
+/// Adds the other tables, but for those with a name that is there already. Such a one is the service's copy, or lacks what is
+/// not committed.
+pub(super) fn joined(mut own: Rows, mut others: Rows) -> Rows {
+    let names: BTreeSet<&str> = own.iter().map(|it| it.table.as_str()).collect();
+    others.retain(|it| !names.contains(it.table.as_str()));
+    own.append(&mut others);
+    own
 }
 
 /// The names of the tables whose rows differ, and those with more or fewer rows.

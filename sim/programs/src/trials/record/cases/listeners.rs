@@ -1,0 +1,102 @@
+//! Lets the real service decide on the servers of a test that are [unproven](Unproven).
+//!
+//! One request of each route is sent to the service, and then a *control*: the same to a path that nothing has. The service
+//! *tells a route apart* if the two get different statuses. A server is the application if the service tells one of its routes
+//! apart, or repeats a success. One that the application seems to call needs both, since some services take any path.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{Checker, check::Miss, requests};
+use crate::trials::record::{Cause, Exchange, Omitted, Unproven, omitted::without_values};
+
+/// So many routes are asked for. Those with most requests come first.
+const ROUTES_MAX: usize = 200;
+
+const CONTROL_PATH: &str = "/dacapo-no-such-route";
+
+/// What the service has made of a route.
+#[derive(Clone, Copy)]
+struct Reaction {
+    tells_apart: bool,
+    repeats: bool,
+}
+
+impl Checker<'_> {
+    /// Leaves out the requests of the servers that the service does not know. All requests have their service.
+    pub(super) fn leave_out_strangers(&self, all: &mut Vec<Exchange>, omitted: &mut Omitted) {
+        let reactions = self.reactions(&samples(all)).unwrap_or_else(|why| {
+            (self.tell)("note", &format!("the service was not compared with the servers of the test, since {why}"));
+            BTreeMap::new()
+        });
+        let mut known = BTreeSet::new();
+        for exchange in all.iter() {
+            if let Some(server) = exchange.context.unproven
+                && reactions.get(&route(exchange)).is_some_and(|reaction| reaction.proves(server))
+            {
+                known.insert(server.listener);
+            }
+        }
+        let mut strangers = Vec::new();
+        for exchange in all.extract_if(.., |it| it.context.unproven.is_some_and(|it| !known.contains(&it.listener))) {
+            let is_mock = exchange.context.unproven.is_some_and(|server| server.is_called);
+            let cause = if is_mock { Cause::Mock } else { Cause::OwnServer };
+            omitted.add(&exchange.request.method, &exchange.request.target, cause);
+            strangers.extend((!is_mock).then(|| route(&exchange)));
+        }
+        if let Some(example) = strangers.first() {
+            let requests = requests(strangers.len());
+            let note =
+                format!("left out: {requests} to servers of the test that are not the service, such as {example}");
+            (self.tell)("note", &note);
+        }
+    }
+
+    fn reactions(&self, samples: &[Exchange]) -> Result<BTreeMap<String, Reaction>, String> {
+        if samples.is_empty() {
+            return Ok(BTreeMap::new());
+        }
+        let sent: Vec<Exchange> = samples.iter().flat_map(|sample| [sample.clone(), control_of(sample)]).collect();
+        let (misses, mut reactions) = (self.check(&sent)?, BTreeMap::new());
+        for (sample, [own, control]) in samples.iter().zip(misses.as_chunks().0) {
+            let status = |miss: Option<&Miss>| miss.map_or(sample.answer.status, |miss| miss.status);
+            let [own_status, control_status] = [own, control].map(|miss| status(miss.as_ref()));
+            let tells_apart = own_status != control_status && !matches!(own_status, 404 | 405);
+            reactions.insert(route(sample), Reaction { tells_apart, repeats: own.is_none() && own_status < 400 });
+        }
+        Ok(reactions)
+    }
+}
+
+impl Reaction {
+    const fn proves(self, server: Unproven) -> bool {
+        if server.is_called { self.tells_apart && self.repeats } else { self.tells_apart || self.repeats }
+    }
+}
+
+fn route(exchange: &Exchange) -> String {
+    format!("{} {}", exchange.request.method, without_values(&exchange.request.target))
+}
+
+/// One request of each route, with its rows and in the order of the test. It is a success if the route has one.
+fn samples(all: &[Exchange]) -> Vec<Exchange> {
+    let mut by_route: BTreeMap<String, Vec<usize>> = BTreeMap::new();
+    for (at, exchange) in all.iter().enumerate().filter(|(_, it)| it.context.unproven.is_some()) {
+        by_route.entry(route(exchange)).or_default().push(at);
+    }
+    let mut routes: Vec<Vec<usize>> = by_route.into_values().collect();
+    routes.sort_by_key(|requests| std::cmp::Reverse(requests.len()));
+    let best = |requests: Vec<usize>| requests.into_iter().min_by_key(|at| all[*at].answer.status >= 400);
+    let chosen: BTreeSet<usize> = routes.into_iter().take(ROUTES_MAX).filter_map(best).collect();
+    let mut samples: Vec<Exchange> = chosen.into_iter().map(|at| all[at].clone()).collect();
+    for Exchange { context, .. } in &mut samples {
+        context.fixture = context.client.as_ref().map(|client| client.rows.clone()).filter(|rows| !rows.is_empty());
+    }
+    samples
+}
+
+fn control_of(sample: &Exchange) -> Exchange {
+    let mut control = sample.clone();
+    CONTROL_PATH.clone_into(&mut control.request.target);
+    control.context.fixture = None;
+    control
+}

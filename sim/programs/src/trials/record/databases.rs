@@ -1,0 +1,245 @@
+//! Gives a request in the test's process the rows of its own databases, among all that Dacapo has dumped.
+//!
+//! Many suites make a database for each case or worker. Two databases are *copies* if one has all tables of the other. A schema
+//! that only one has does not count, since runners keep their books there. A request gets one of all copies, which is chosen
+//! at its response by the fields of [`Evidence`]. If two have the same evidence, the request is in doubt.
+//!
+//! A file of SQLite that only other processes use, and no request, belongs to a tool such as cargo. It is in no fixture.
+
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use dacapo_harness::plan::TableRows;
+
+use super::{Rows, hooks::Versions};
+use crate::{
+    observe::protocols::http::Message,
+    tables::copying::{DatabaseName, SQLITE, TableName, activity::Actor},
+    trials::learn::scenes::has_value,
+};
+
+/// A request gets its rows from so many databases that were used last.
+const CANDIDATES_MAX: usize = 64;
+
+/// So many words of an exchange are looked for in rows. A shorter word may be there by chance.
+const WORDS_MAX: usize = 64;
+const WORD_BYTES_MIN: usize = 8;
+
+/// A point in the order of dumps and requests. No two requests begin at the same one.
+pub(super) type Tick = u64;
+
+#[derive(Debug, Default)]
+pub(super) struct Databases {
+    all: Vec<Database>,
+    places: BTreeMap<DatabaseName, usize>,
+    /// The places of the candidates. The one that was used last is the first.
+    recent: Vec<usize>,
+    now: Tick,
+}
+
+#[derive(Debug, Default)]
+struct Database {
+    kind: String,
+    /// That of the first database with these tables, so that equal tables of all cases are kept once.
+    shown_name: String,
+    tables: BTreeMap<TableName, Arc<TableRows>>,
+    /// Its rows from each tick on.
+    history: Vec<(Tick, Rows)>,
+    used_at: Tick,
+    users: BTreeSet<Actor>,
+    /// The last request that has used it, and the tick of its response.
+    served: Option<(Origin, Tick)>,
+}
+
+/// When a request has begun, and who serves it.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Origin {
+    pub(super) since: Tick,
+    pub(super) actor: Actor,
+    pub(super) worker: String,
+    pub(super) case: Option<usize>,
+}
+
+/// The rows around a request.
+#[derive(Debug, Default)]
+pub(super) struct Around {
+    pub(super) before: Rows,
+    pub(super) after: Rows,
+    /// Whether a database was used meanwhile.
+    pub(super) is_used: bool,
+    /// Whether the rows, or their changes, may be those of another worker.
+    pub(super) is_in_doubt: bool,
+}
+
+/// What speaks for a database. An earlier field outweighs all later ones.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Evidence {
+    is_used_meanwhile: bool,
+    is_of_process: bool,
+    /// How many words of the exchange, such as tokens and ids, are in its rows.
+    words: usize,
+    last_user: LastUser,
+    /// This is weak, since some runtimes move a case from thread to thread.
+    is_of_thread: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum LastUser {
+    OtherWorker,
+    Unknown,
+    SameCase,
+}
+
+impl Databases {
+    pub(super) const fn tick(&mut self) -> Tick {
+        self.now += 1;
+        self.now
+    }
+
+    /// Takes the tables that have changed since the last dump.
+    pub(super) fn take_dump(&mut self, tables: Vec<TableRows>, versions: &mut Versions) {
+        let mut by_database: BTreeMap<DatabaseName, BTreeMap<TableName, TableRows>> = BTreeMap::new();
+        for table in tables {
+            let name = DatabaseName { kind: table.kind.clone(), service: String::new(), name: table.database.clone() };
+            by_database.entry(name).or_default().insert((table.schema.clone(), table.table.clone()), table);
+        }
+        for (name, tables) in by_database {
+            let (place, now) = (self.place_of(name, &tables), self.tick());
+            let database = &mut self.all[place];
+            for (name, mut table) in tables {
+                table.database.clone_from(&database.shown_name);
+                database.tables.insert(name, versions.share(table));
+            }
+            database.history.push((now, database.tables.values().cloned().collect()));
+        }
+    }
+
+    /// A database without tables is not known, and is passed over.
+    pub(super) fn take_use(&mut self, name: &DatabaseName, users: BTreeSet<Actor>) {
+        let Some(&place) = self.places.get(name) else { return };
+        self.all[place].used_at = self.tick();
+        self.all[place].users.extend(users);
+        self.recent.retain(|other| *other != place);
+        self.recent.insert(0, place);
+        self.recent.truncate(CANDIDATES_MAX);
+    }
+
+    /// The first rows of this database were there before all requests.
+    pub(super) fn backdate(&mut self, name: &DatabaseName) {
+        if let Some(&place) = self.places.get(name) {
+            self.all[place].history[0].0 = 0;
+        }
+    }
+
+    /// Chooses the databases of a request that gets its response now.
+    pub(super) fn around(&mut self, origin: &Origin, exchange: [&Message; 2]) -> Around {
+        let mut around = Around::default();
+        let mut chosen: Vec<(usize, Evidence)> = Vec::new();
+        for (place, evidence) in self.ranked(origin, exchange) {
+            match chosen.iter().find(|(other, _)| self.all[*other].is_copy_of(&self.all[place])) {
+                Some((_, best)) => around.is_in_doubt |= evidence.is_used_meanwhile && evidence == *best,
+                None => chosen.push((place, evidence)),
+            }
+        }
+        chosen.sort_by_key(|(place, _)| (&self.all[*place].kind, &self.all[*place].shown_name));
+        let now = self.tick();
+        for (place, evidence) in chosen {
+            let database = &mut self.all[place];
+            around.before.extend_from_slice(database.rows_at(origin.since));
+            around.after.extend_from_slice(database.rows_at(now));
+            around.is_used |= evidence.is_used_meanwhile;
+            around.is_in_doubt |= database.is_shared_during(origin);
+            if evidence.is_used_meanwhile && !around.is_in_doubt {
+                database.served = Some((origin.clone(), now));
+            }
+        }
+        around
+    }
+
+    /// The places of the candidates, the likeliest first.
+    fn ranked(&self, origin: &Origin, exchange: [&Message; 2]) -> Vec<(usize, Evidence)> {
+        let used = self.recent.iter().filter(|place| self.all[**place].used_at > origin.since);
+        let words = if used.count() > 1 { words_of(exchange) } else { BTreeSet::new() };
+        let mut ranked = Vec::new();
+        for &place in &self.recent {
+            let database = &self.all[place];
+            let evidence = database.evidence(origin, &words);
+            let is_of_application = evidence.is_used_meanwhile || evidence.is_of_process || database.served.is_some();
+            if is_of_application || database.kind != SQLITE {
+                ranked.push((place, evidence));
+            }
+        }
+        // In doubt, no change may be missed. And the application of an earlier case may still poll its older database.
+        ranked.sort_by_key(|&(place, evidence)| {
+            let has_changed = self.all[place].has_changed_since(origin.since);
+            Reverse((evidence, has_changed, evidence.is_used_meanwhile.then_some(place)))
+        });
+        ranked
+    }
+
+    fn place_of(&mut self, name: DatabaseName, tables: &BTreeMap<TableName, TableRows>) -> usize {
+        *self.places.entry(name).or_insert_with_key(|name| {
+            let first = self.all.iter().find(|it| it.kind == name.kind && it.tables.keys().eq(tables.keys()));
+            let shown_name = first.map_or(&name.name, |it| &it.shown_name).clone();
+            self.all.push(Database { kind: name.kind.clone(), shown_name, ..Database::default() });
+            self.all.len() - 1
+        })
+    }
+}
+
+impl Database {
+    fn rows_at(&self, tick: Tick) -> &[Arc<TableRows>] {
+        self.history.iter().rfind(|(since, _)| *since <= tick).map_or(&[], |(_, rows)| rows)
+    }
+
+    fn has_changed_since(&self, tick: Tick) -> bool {
+        self.history.last().is_some_and(|(since, _)| *since > tick)
+    }
+
+    fn is_shared_during(&self, origin: &Origin) -> bool {
+        let has_overlapped = |(other, until): &(Origin, Tick)| other.worker != origin.worker && *until > origin.since;
+        self.served.as_ref().is_some_and(has_overlapped) && self.has_changed_since(origin.since)
+    }
+
+    fn evidence(&self, origin: &Origin, words: &BTreeSet<&str>) -> Evidence {
+        let is_used_meanwhile = self.used_at > origin.since;
+        let rows = self.history.last().filter(|_| is_used_meanwhile).map(|(_, rows)| rows);
+        let last_user = match &self.served {
+            Some((last, _)) if last.worker == origin.worker && last.case == origin.case => LastUser::SameCase,
+            Some((last, _)) if last.worker != origin.worker && is_used_meanwhile => LastUser::OtherWorker,
+            _ => LastUser::Unknown,
+        };
+        Evidence {
+            is_used_meanwhile,
+            is_of_process: self.users.iter().any(|user| user.process == origin.actor.process),
+            words: rows.map_or(0, |rows| words.iter().filter(|word| has_value(rows, word)).count()),
+            last_user,
+            is_of_thread: is_used_meanwhile && self.users.contains(&origin.actor),
+        }
+    }
+
+    fn is_copy_of(&self, other: &Self) -> bool {
+        self.kind == other.kind
+            && (self.shown_name == other.shown_name || self.has_tables_of(other) || other.has_tables_of(self))
+    }
+
+    fn has_tables_of(&self, other: &Self) -> bool {
+        let has_schema = |schema: &String| schema.is_empty() || self.tables.keys().any(|(own, _)| own == schema);
+        let mut names = other.tables.keys().filter(|(schema, _)| has_schema(schema)).peekable();
+        names.peek().is_some() && names.all(|name| self.tables.contains_key(name))
+    }
+}
+
+fn words_of(exchange: [&Message; 2]) -> BTreeSet<&str> {
+    let mut texts = Vec::new();
+    for message in exchange {
+        texts.push(message.target.as_str());
+        texts.extend(message.headers.iter().map(|(_, value)| value.as_str()));
+        texts.extend(str::from_utf8(&message.body));
+    }
+    let words = texts.into_iter().flat_map(|text| text.split(|it: char| !it.is_alphanumeric() && !"-_.@".contains(it)));
+    words.filter(|word| word.len() >= WORD_BYTES_MIN).take(WORDS_MAX).collect()
+}

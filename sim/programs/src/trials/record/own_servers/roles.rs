@@ -1,0 +1,76 @@
+//! Tells the application from the other servers of a test, by what each listener was seen to do.
+//!
+//! * A listener is a **mock** if all its requests were nested and awaited, and used no database.
+//! * It is the **application** if the test itself has asked it, and it has used a database for that. So is a listener that the
+//!   test has asked only for routes of such a one, as in a case in which all requests are refused.
+//! * A route that both kinds have proves nothing for either.
+//! * All others are **unproven**: the mock of a background job, an application without SQL, a case that overlaps with
+//!   others. The real service decides on those.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{Asked, Listener};
+use crate::trials::record::{Unproven, databases::Tick};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Role {
+    Application,
+    Mock,
+    Browser,
+    Unproven(Unproven),
+}
+
+/// What the requests of one listener show.
+#[derive(Default)]
+struct Signs {
+    routes: BTreeSet<String>,
+    requests: usize,
+    nested: usize,
+    /// Those that are nested, were awaited, and used no database.
+    as_mock: usize,
+    /// Those that are not nested, and used a database.
+    as_application: usize,
+    changes_rows: bool,
+}
+
+/// Returns the role of each listener.
+pub(super) fn of(listeners: &[Listener], requests: &BTreeMap<Tick, Asked>) -> Vec<Role> {
+    let mut all: Vec<Signs> = listeners.iter().map(|_| Signs::default()).collect();
+    for asked in requests.values() {
+        all[asked.listener].add(asked);
+    }
+    let of_mocks = routes_of(all.iter().filter(|signs| signs.as_mock > 0));
+    let of_application = routes_of(all.iter().filter(|signs| signs.as_application > 0));
+    let role = |(listener, signs): (usize, &Signs)| {
+        let is_like_mock = signs.routes.is_subset(&of_mocks);
+        let is_like_application = signs.routes.is_subset(&of_application);
+        if listeners[listener].steers_browser {
+            Role::Browser
+        } else if signs.as_mock == signs.requests && !is_like_application {
+            Role::Mock
+        } else if is_like_application && !is_like_mock && signs.nested < signs.requests {
+            Role::Application
+        } else {
+            let is_called = is_like_mock || signs.nested > 0;
+            Role::Unproven(Unproven { listener, is_called: is_called && !signs.changes_rows })
+        }
+    };
+    all.iter().enumerate().map(role).collect()
+}
+
+impl Signs {
+    fn add(&mut self, asked: &Asked) {
+        let (is_nested, response) = (!asked.callers.is_empty(), asked.outcome.as_ref().ok());
+        let uses_database = response.is_some_and(|it| it.rows.is_used);
+        self.routes.insert(asked.route());
+        self.requests += 1;
+        self.nested += usize::from(is_nested);
+        self.as_mock += usize::from(is_nested && !uses_database && response.is_none_or(|it| it.is_awaited));
+        self.as_application += usize::from(!is_nested && uses_database);
+        self.changes_rows = self.changes_rows || response.is_some_and(|it| it.rows.before != it.rows.after);
+    }
+}
+
+fn routes_of<'a>(listeners: impl Iterator<Item = &'a Signs>) -> BTreeSet<String> {
+    listeners.flat_map(|signs| signs.routes.iter().cloned()).collect()
+}
