@@ -34,10 +34,11 @@ fn a_request_that_needs_an_earlier_one_meets_its_repetition() {
 }
 
 #[test]
-fn a_request_to_a_server_of_the_test_is_named_in_the_last_line() {
+fn a_request_to_a_server_of_the_test_that_is_not_the_service_is_named_in_the_last_line() {
     let Some((trial, python)) = jar("ledger-own-server").zip(python()) else { return };
-    let test =
-        format!("{python} -S jar.py & sleep 5; curl -fd '' localhost:8000/own app:8000/fill && curl app:8000/jar");
+    let test = format!(
+        "{python} -S -m http.server & sleep 5; curl -d '' localhost:8000/own app:8000/fill && curl app:8000/jar"
+    );
     assert_prints(&sim(&trial, &test, &["-n", "1"]), 0, &["has started itself", "1 seed; not tested: POST /own"]);
 }
 

@@ -28,6 +28,7 @@ mod lua_table;
 mod machine;
 mod operate;
 mod own_cluster;
+mod own_servers;
 mod packages;
 mod page;
 mod past;

@@ -60,7 +60,7 @@ impl Suite {
         let omitted = self.servers.finish(&mut self.cases);
         let (exchanges, mut lines) = self.cases.finish();
         for claim in omitted.claims() {
-            let State::LeftOut(reason) = claim.state else { unreachable!("it is omitted") };
+            let State::LeftOut(reason) = claim.otherwise else { unreachable!("it is omitted") };
             lines.push(format!("{:?}: {}", reason.weight, claim.name));
         }
         (exchanges, lines)
