@@ -68,6 +68,7 @@ mod repeated_requests;
 mod saved;
 mod scheduled_jobs;
 mod serve;
+mod stacks;
 mod streams;
 mod support;
 mod timers;

@@ -117,9 +117,11 @@ pub(crate) fn is_command() -> bool {
     life().is_of_command(own())
 }
 
+/// `PR_SET_PTRACER`
+pub(crate) const SET_PTRACER: usize = 0x5961_6d61;
+
 /// Lets the console's debugger attach where Yama allows that only to ancestors. A child does not inherit this.
 pub(crate) fn allow_debugger() {
-    const SET_PTRACER: usize = 0x5961_6d61;
     if is_on() {
         // SAFETY: this `prctl` takes numbers. It fails where there is no Yama.
         unsafe { raw::call(nr::PRCTL, [SET_PTRACER, life().attended.console.get() as usize, 0, 0, 0, 0]) };

@@ -128,12 +128,12 @@ unsafe fn dispatch(me: usize, number: usize, arguments: Arguments) -> isize {
             _ if number == nr::SETRLIMIT => return limits::exchange(arguments[0], arguments[1], 0),
             Some((_, Treatment::Simulated)) => {
                 let step = if steps::is_on() { steps::before(number, arguments) } else { None };
-                let is_observed = observed::is_on();
-                if is_observed {
+                if observed::is_on() {
                     observed::before(number, arguments);
                 }
                 let result = simulate(me, number, arguments);
-                if is_observed {
+                // It may have been turned on while the thread has waited.
+                if observed::is_on() {
                     observed::after(number, arguments, result);
                 }
                 if steps::is_in_race() {

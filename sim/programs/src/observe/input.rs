@@ -12,8 +12,8 @@ pub(crate) enum Seen {
     Call(usize, #[serde(serialize_with = "write_bytes", deserialize_with = "read_bytes")] Vec<u8>),
     /// Such a call while a fixture is loaded. It changes files, but is not the application's work.
     Loading(usize, #[serde(serialize_with = "write_bytes", deserialize_with = "read_bytes")] Vec<u8>),
-    /// The stack at the call that is told next.
-    Stack(Stack),
+    /// Later calls of a host name this stack by this number.
+    Stack(usize, u32, Stack),
     /// Two sockets, each with its host and number, are connected.
     Connected { sockets: [(usize, u32); 2], hosts: [usize; 2], ports: [u32; 2] },
     /// The call of a socket is refused.

@@ -516,6 +516,7 @@ impl<'a> Run<'a> {
         self.check_health(n)?;
         self.aim(n);
         self.ask_for_steps(n);
+        self.ask_for_stacks(n);
         let horizon_ns = self.horizon_ns(n);
         let Some(turn) = self.turn(n, horizon_ns, has_mail)? else { return Ok(()) };
         self.take_asides(n)?;

@@ -1,12 +1,36 @@
-//! Tells the engine what the detail of a report is made from, if it has asked for that.
+//! Tells the engine what the detail of a report is made from, if it has asked for that, and passes on the stacks of calls.
 
 use std::io;
+
+use dacapo_preload::observed::Call;
 
 use super::{Run, US_NS};
 use crate::run_request::{Audit, Ending, Line, Seen};
 
 impl Run<'_> {
+    /// Tells a host before its turn whether its stacks are read. Those of its first start are not, since migrations make many.
+    pub(super) fn ask_for_stacks(&self, n: usize) {
+        let Some((spec, process)) = self.specs.get(n).zip(self.hosts[n].process.as_ref()) else { return };
+        let is_asked = self.request.audit == Audit::Detail
+            || self.probe.as_ref().is_some_and(|probe| probe.journal.wants_stacks_of(n));
+        let is_application = !spec.is_bus && spec.network.public_names.is_empty();
+        process.page.life().read_stacks(is_asked && is_application && self.origin_ns.is_some());
+    }
+
+    fn pass_on_stack(&mut self, n: usize, call: &[u8]) -> io::Result<()> {
+        let Some((call, process)) = Call::decode(call).zip(self.hosts[n].process.as_mut()) else { return Ok(()) };
+        let reader = process.stacks.get_mut();
+        let (stack, new) = (reader.stack(call.stack), reader.take_new());
+        if let Some((stack, probe)) = stack.zip(self.probe()) {
+            probe.journal.add_stack(n, stack);
+        }
+        new.into_iter().try_for_each(|(number, stack)| self.tell_seen(Seen::Stack(n, number, stack)))
+    }
+
     pub(super) fn tell_seen(&mut self, seen: Seen) -> io::Result<()> {
+        if let Seen::Call(n, call) = &seen {
+            self.pass_on_stack(*n, call)?;
+        }
         if self.request.audit == Audit::Detail { self.tell(&Line::Seen(self.plan_us(), seen)) } else { Ok(()) }
     }
 

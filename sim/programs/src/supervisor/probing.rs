@@ -51,6 +51,7 @@ impl Run<'_> {
         probe.race = (counts_meetings && script.0.iter().any(is_race)).then(Race::default);
         let leaps = script.0.iter().any(|step| matches!(step, Move::Pass(_)));
         probe.journal.keeps_habits = script.0.iter().any(|step| matches!(step, Move::KeepHabits));
+        probe.journal.keeps_stacks = script.0.iter().any(|step| matches!(step, Move::ReadStacks));
         probe.reads_all = leaps || self.tried.is_traced || self.aimed.is_some();
         for process in self.hosts.iter().filter_map(|host| host.process.as_ref()) {
             process.page.life().tell_steps(Telling::Nothing);
@@ -176,13 +177,14 @@ impl Run<'_> {
         let moments_max = if probe.journal.keeps_habits { usize::MAX } else { MOMENTS_MAX };
         let waited = std::mem::take(&mut self.leaps.waited);
         let (accesses, moments) = if self.tried.is_traced { sieve.finish(moments_max) } else { Default::default() };
+        let frames = sieve.frames();
         let is_hit = self.aimed.as_ref().map(|_| hit.as_ref().is_some_and(|hit| !hit.is_given_up));
         let encounter = probe.race.as_ref().map(|race| race.finish(is_hit));
         let calls = probe.calls.finish(&self.network.arrived_bytes);
         self.tell(&Line::Probed(Probed {
             waited,
             accesses,
-            frames: Vec::new(),
+            frames,
             moments,
             calls,
             hit,

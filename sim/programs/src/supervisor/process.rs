@@ -2,6 +2,7 @@
 //! supervisor's children.
 
 use std::{
+    cell::RefCell,
     ffi::{CString, OsStr},
     io,
     os::{
@@ -36,7 +37,7 @@ use super::{
     effort::{Effort, Look, Pace, SUSPECT_AFTER, WAIT_MAX, WORK_MAX},
     inbox::{Heard, Inbox},
 };
-use crate::{disk::SharedDisk, hold::wire};
+use crate::{disk::SharedDisk, hold::wire, observe::stacks::reader::Reader};
 
 /// What a life runs.
 pub(crate) enum Code {
@@ -143,6 +144,7 @@ pub(crate) struct Process {
     /// What each process that the supervisor starts inherits: the file of the life, and its end of the control socket.
     inherited: [OwnedFd; 2],
     pub(super) inbox: Inbox,
+    pub(super) stacks: RefCell<Reader>,
     /// It ended before its first turn, or while it was ahead of the run.
     untold_end: Option<End>,
     /// The run has held, so a debugger may be attached.
@@ -168,6 +170,7 @@ impl Process {
             control_socket,
             inherited: [memory, theirs],
             inbox: Inbox::new()?,
+            stacks: RefCell::default(),
             untold_end: None,
             may_be_traced: false,
             console: None,
@@ -246,7 +249,11 @@ impl Process {
             if let Some(end) = self.wait_for_word(effort) {
                 return Some(end);
             }
-            if !self.page.life().serve_pending(fill)? {
+            let life = self.page.life();
+            if life.serve_stack(|stop| self.stacks.borrow_mut().answer(life.progress().0, stop)) {
+                continue;
+            }
+            if !life.serve_pending(fill)? {
                 // The disk's error ends the run before this end is told.
                 self.kill();
                 return Some(End::Strayed);

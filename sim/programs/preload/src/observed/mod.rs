@@ -1,16 +1,18 @@
-//! Tells the supervisor which thread sends, receives, prints and uses files, for the detail of a report. It is off in other
-//! runs, and changes nothing that a program can see.
+//! Tells the supervisor which thread sends, receives, prints and uses files, for the detail of a report, and where
+//! stacks are read. It is off in other runs, and changes nothing that a program can see.
 
 mod files;
 #[doc(hidden)]
 pub mod requests;
+#[doc(hidden)]
+pub mod stacks;
 pub mod steps;
 mod waits;
 
 use core::{ffi::CStr, slice};
 
 pub(crate) use self::files::creates;
-use self::waits::Waits;
+use self::{stacks::Occasion, waits::Waits};
 use crate::{
     abi::{self, IoVec, MsgHdr, errno, nr},
     held::Held,
@@ -81,13 +83,15 @@ pub struct Call<'a> {
     pub path: &'a [u8],
     /// What was sent, or the first bytes that were read or written.
     pub data: &'a [u8],
+    /// The supervisor's number for the thread's stack; 0 if it is not known.
+    pub stack: u32,
 }
 
 impl<'a> Call<'a> {
     /// Reads the bytes of a message.
     pub fn decode(mut bytes: &'a [u8]) -> Option<Self> {
-        let numbers = <[[u8; 8]; 7]>::try_from(bytes.split_off(..56)?.as_chunks().0).ok()?;
-        let [verb, process, thread, object, result, offset, length] = numbers.map(i64::from_ne_bytes);
+        let numbers = <[[u8; 8]; 8]>::try_from(bytes.split_off(..64)?.as_chunks().0).ok()?;
+        let [verb, process, thread, object, result, offset, stack, length] = numbers.map(i64::from_ne_bytes);
         let (path, data) = bytes.split_at_checked(length as usize)?;
         let [process, thread, object] = [process, thread, object].map(|number| number as u32);
         Some(Self {
@@ -99,6 +103,7 @@ impl<'a> Call<'a> {
             offset: offset.try_into().ok(),
             path,
             data,
+            stack: stack as u32,
         })
     }
 }
@@ -110,6 +115,7 @@ pub(crate) struct Observed {
     sent_bytes: Held<usize>,
     waits: Waits,
     steps: steps::Steps,
+    stacks: stacks::Stacks,
 }
 
 impl Life {
@@ -120,7 +126,7 @@ impl Life {
 }
 
 pub(crate) fn is_on() -> bool {
-    life().observed.is_on.get()
+    life().observed.is_on.get() || stacks::is_on()
 }
 
 /// A call begins.
@@ -128,7 +134,9 @@ pub(crate) fn is_on() -> bool {
 pub(crate) fn before(number: usize, [first, second, ..]: Arguments) {
     let socket = stream(first as i32).map(Socket::number);
     match (number, socket) {
-        (nr::CONNECT, Some(socket)) => tell(Verb::Connect, socket, 0, &[], &[]),
+        (nr::CONNECT, Some(socket)) => {
+            tell_with(stacks::read(Occasion::Connect(first as i32)), -1, Verb::Connect, socket, 0, &[], &[])
+        }
         (nr::SHUTDOWN, Some(socket)) if second as i32 != 0 => tell(Verb::Hangup, socket, 0, &[], &[]),
         (nr::WRITE | nr::WRITEV, None) if matches!(first as i32, 1 | 2) => tell(Verb::Print, 0, 0, &[], &[]),
         (nr::CLOSE, None) => files::closes(first as i32),
@@ -155,8 +163,12 @@ pub(crate) unsafe fn after(number: usize, arguments: Arguments, result: isize) {
         return;
     }
     match (number, result) {
-        (nr::EPOLL_WAIT | nr::EPOLL_PWAIT | nr::EPOLL_PWAIT2, _)
-        | (nr::POLL | nr::PPOLL | nr::SELECT | nr::PSELECT6, 0) => {
+        (nr::EPOLL_WAIT | nr::EPOLL_PWAIT | nr::EPOLL_PWAIT2, _) => {
+            stacks::read(Occasion::Loop);
+            return tell(Verb::Wake, 0, 0, &[], &[]);
+        }
+        (nr::ACCEPT | nr::ACCEPT4, 0..) => _ = stacks::read(Occasion::Accept),
+        (nr::POLL | nr::PPOLL | nr::SELECT | nr::PSELECT6, 0) => {
             return tell(Verb::Wake, 0, 0, &[], &[]);
         }
         _ => {}
@@ -174,14 +186,15 @@ pub(crate) unsafe fn after(number: usize, arguments: Arguments, result: isize) {
         nr::SENDFILE | nr::SPLICE => Verb::SendFile,
         _ => return,
     };
+    let stack = if verb == Verb::Receive { 0 } else { stacks::read(Occasion::Send(fd as i32)) };
     if verb != Verb::Send || result < 0 {
-        return tell(verb, socket.number(), result, &[], &[]);
+        return tell_with(stack, -1, verb, socket.number(), result, &[], &[]);
     }
     // SAFETY: the call has just sent these bytes.
     for part in unsafe { parts(number, arguments, result) } {
         let fits = |sum: &Held<usize>, most: usize| sum.change(|sum| sum + part.len()) + part.len() <= most;
         let is_told = fits(&socket.sent_bytes, SOCKET_BYTES_MAX) && fits(&life().observed.sent_bytes, LIFE_BYTES_MAX);
-        tell(verb, socket.number(), part.len() as isize, &[], if is_told { part } else { &[] });
+        tell_with(stack, -1, verb, socket.number(), part.len() as isize, &[], if is_told { part } else { &[] });
     }
 }
 
@@ -227,11 +240,17 @@ fn tell(verb: Verb, object: u32, result: isize, path: &[u8], data: &[u8]) {
     tell_at(-1, verb, object, result, path, data);
 }
 
-#[inline(never)]
+/// A call that has a path gets its stack.
 fn tell_at(offset: i64, verb: Verb, object: u32, result: isize, path: &[u8], data: &[u8]) {
+    let stack = if path.is_empty() { 0 } else { stacks::read(Occasion::File) };
+    tell_with(stack, offset, verb, object, result, path, data);
+}
+
+#[inline(never)]
+fn tell_with(stack: u32, offset: i64, verb: Verb, object: u32, result: isize, path: &[u8], data: &[u8]) {
     let (process, thread) = (own().number.get().into(), threads::running().number.get().into());
     let path = &path[..path.len().min(files::PATH_BYTES_MAX)];
-    let numbers =
-        [verb as i64, process, thread, object.into(), result as i64, offset, path.len() as i64].map(i64::to_ne_bytes);
+    let numbers = [verb as i64, process, thread, object.into(), result as i64, offset, stack.into(), path.len() as i64]
+        .map(i64::to_ne_bytes);
     Message::Observed(data).send_behind(&Text::of(&[numbers.as_flattened(), path]));
 }

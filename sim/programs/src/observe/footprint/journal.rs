@@ -13,6 +13,7 @@ use crate::{
     observe::{
         Packet, Point,
         event::{Event, EventId, Operation, Outcome},
+        stacks::Stack,
     },
     script::{AccessKind, Moment, Part, Resource, databases::Clarity},
 };
@@ -115,6 +116,9 @@ pub(crate) struct Journal {
     pub(crate) ended_ns: Option<u64>,
     /// The run looks for scheduled jobs, so polls and late work are accesses too.
     pub(crate) keeps_habits: bool,
+    pub(crate) keeps_stacks: bool,
+    /// The stacks that each host has had at each time.
+    pub(super) stacks: BTreeMap<(usize, u64), Vec<Stack>>,
     /// The hosts that customers have asked. They are applications, whatever else they serve.
     pub(crate) fronts: BTreeSet<usize>,
     /// The hosts that serve SQL, or pass it on.
@@ -226,6 +230,16 @@ impl Journal {
     pub(crate) fn add_moment(&mut self, host: usize, moment: Moment, cause: Option<EventId>) {
         if let Some(stamp) = self.stamp(host, self.moments.len()) {
             self.moments.push(CausedMoment { moment, host, cause, stamp });
+        }
+    }
+
+    pub(crate) fn wants_stacks_of(&self, host: usize) -> bool {
+        self.keeps_stacks && (!self.programs[host].is_server || self.fronts.contains(&host))
+    }
+
+    pub(crate) fn add_stack(&mut self, host: usize, stack: Stack) {
+        if self.keeps_stacks {
+            self.stacks.entry((host, self.now_ns)).or_default().push(stack);
         }
     }
 

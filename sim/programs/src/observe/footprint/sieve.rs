@@ -9,13 +9,14 @@
 //! 4. A message to a service that uses stores itself is only passed on. Any other service is a store.
 //! 5. Background work ends with its last read or write, and after the long rest at the latest.
 //! 6. A moment counts if the request has reached its host, and no habit has led to it.
+//! 7. The frames of a request are those that a host has had at the instant of any of its accesses.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::journal::{CausedMoment, Entry, Journal, Target};
 use crate::observe::event::{EventId, Operation};
 use crate::script::{
-    Access, AccessKind, Hit, LONG_REST_US, Moment, Resource,
+    Access, AccessKind, Hit, LONG_REST_US, Moment, RequestFrames, Resource,
     databases::{Clarity, Unseen},
 };
 
@@ -136,6 +137,26 @@ impl<'a> Sieve<'a> {
             accesses.push(self.access(id, own.copied().unwrap_or(earlier)));
         }
         (accesses, moments)
+    }
+
+    pub(crate) fn frames(&self) -> Vec<RequestFrames> {
+        let Journal { stacks, requests, programs, .. } = self.journal;
+        let (mut all, mut taken) = (BTreeMap::<_, BTreeSet<_>>::new(), BTreeSet::new());
+        for (_, Entry { host, stamp, .. }) in self.accesses() {
+            if let Some(stacks) = stacks.get(&(*host, stamp.at_ns))
+                && taken.insert((stamp.request, *host, stamp.at_ns))
+            {
+                let frames = all.entry((requests[stamp.request].name, programs[*host].service.clone())).or_default();
+                frames.extend(stacks.iter().flat_map(|stack| stack.iter()));
+            }
+        }
+        all.into_iter()
+            .map(|((request, service), frames)| RequestFrames {
+                request,
+                service,
+                frames: frames.into_iter().cloned().collect(),
+            })
+            .collect()
     }
 
     /// Names what was held, and what came before it.

@@ -1,8 +1,38 @@
-//! The stacks of applications.
+//! Reads the stack of a thread that sends or uses a file, from the memory of its stopped process.
+//!
+//! No frame is better than a wrong one:
+//!
+//! * A runtime is read only in the versions whose layout is known.
+//! * A stack that does not lead to its proper end is dropped whole. A bad pointer is only a read that fails.
+//! * Frames that have merely started a server or an event loop are dropped.
+//! * Where a runtime sends later or from elsewhere, the stack is that of the one caller that is known to have asked for it.
+//!
+//! | module | content |
+//! |---|---|
+//! | `reader` | what is done at each stop of a thread |
+//! | `memory`, `elf` | the memory of a process, and the files that it has loaded |
+//! | `python`, `go` | the runtimes |
+//! | `starters` | the frames that have merely started a server or an event loop |
+
+#[cfg(all(target_os = "linux", not(elsewhere)))]
+mod elf;
+#[cfg(all(target_os = "linux", not(elsewhere)))]
+mod go;
+#[cfg(all(target_os = "linux", not(elsewhere)))]
+mod memory;
+#[cfg(all(target_os = "linux", not(elsewhere)))]
+mod python;
+#[cfg(all(target_os = "linux", not(elsewhere)))]
+pub(crate) mod reader;
+mod starters;
 
 use std::sync::Arc;
 
+use dacapo_picture::detail::meaning;
 use serde::{Deserialize, Serialize};
+
+/// A deeper stack is taken for a cycle of pointers. Python allows 1,000 frames by default.
+const FRAMES_MAX: usize = 2_000;
 
 /// A call that is under way.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -13,9 +43,13 @@ pub(crate) struct Frame {
     pub(crate) line: u32,
     /// Such as `wallet` in Python, and `main.(*Shop).pay` in Go.
     pub(crate) function: String,
-    /// The line at which the function begins, if the runtime knows it. In Python, that is the line of its first decorator.
-    pub(crate) first_line: Option<u32>,
 }
 
-/// The frames that have led to a call, those of libraries too. The innermost is first. It is empty if they are not known.
+/// The frames that have led to a call, those of libraries too. The innermost is first.
 pub(crate) type Stack = Arc<[Frame]>;
+
+impl From<&Frame> for meaning::Frame {
+    fn from(frame: &Frame) -> Self {
+        Self::new(&frame.path, frame.line, &frame.function)
+    }
+}

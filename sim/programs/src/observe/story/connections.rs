@@ -10,7 +10,7 @@ use dacapo_picture::detail::{
 use dacapo_preload::observed::{Call, Verb};
 
 use super::{
-    Observer, PATH_TOKENS_MAX,
+    Observer, PATH_TOKENS_MAX, Stack,
     actions::{self, error_of},
     pcapng::{self, Flow},
     ties::{Source, Thread, Tie},
@@ -39,7 +39,7 @@ pub(super) struct Connections {
     count: u64,
     /// The connection of each socket, and which end it is.
     ends: BTreeMap<Socket, (u64, usize)>,
-    calling: BTreeMap<Socket, (Thread, Tie)>,
+    calling: BTreeMap<Socket, (Thread, Tie, Stack)>,
 }
 
 #[derive(Default)]
@@ -71,6 +71,8 @@ struct OpenCall {
 #[derive(Default)]
 struct Way {
     sender: Thread,
+    /// That of the last send, which has completed a message.
+    stack: Stack,
     reader: Thread,
     sent: u64,
     /// Where the last bytes that were sent begin.
@@ -104,7 +106,7 @@ impl Connections {
 
 impl Observer {
     pub(super) fn connected(&mut self, sockets: [Socket; 2], hosts: [usize; 2], ports: [u32; 2]) {
-        let (thread, tie) = self.caller(sockets[0], hosts[0]);
+        let (thread, tie, stack) = self.caller(sockets[0], hosts[0]);
         // The frames of the bus are records.
         if self.bus == Some(hosts[1]) {
             return;
@@ -113,15 +115,17 @@ impl Observer {
         let (id, flow) = (self.connections.count, self.capture.connect(self.now, hosts, ports));
         let connection = Connection { id, hosts: [thread.host, hosts[1]], flow, tie, ..Connection::default() };
         let text = format!("connects to {}:{}", self.name(hosts[1]), ports[1]);
-        self.add(thread, tie, self.on(&connection, 0, Action::new(Kind::Connect, text)));
+        let mut action = self.on(&connection, 0, Action::new(Kind::Connect, text));
+        action.meaning.stack = stack;
+        self.add(thread, tie, action);
         self.connections.ends.extend([(sockets[0], (id, 0)), (sockets[1], (id, 1))]);
         self.connections.all.insert(id, connection);
     }
 
     pub(super) fn refused(&mut self, socket: Socket, hosts: [usize; 2], port: u32) {
-        let ((thread, tie), peer) = (self.caller(socket, hosts[0]), self.name(hosts[1]));
+        let ((thread, tie, stack), peer) = (self.caller(socket, hosts[0]), self.name(hosts[1]));
         let mut action = actions::about(Kind::Connect, format!("cannot connect to {peer}:{port}: refused"), &peer);
-        (action.peer, action.is_error) = (peer, true);
+        (action.peer, action.is_error, action.meaning.stack) = (peer, true, stack);
         self.add(thread, tie, action);
     }
 
@@ -142,9 +146,11 @@ impl Observer {
     }
 
     /// Who has called, and for what. One process calls as all customers.
-    fn caller(&mut self, socket: Socket, host: usize) -> (Thread, Tie) {
+    fn caller(&mut self, socket: Socket, host: usize) -> (Thread, Tie, Stack) {
         let known = self.connections.calling.remove(&socket).filter(|_| socket.0 == host || self.racer.is_some());
-        known.unwrap_or_else(|| (Thread::any(host), self.ties.of(Thread::any(host), &Action::default())))
+        known.unwrap_or_else(|| {
+            (Thread::any(host), self.ties.of(Thread::any(host), &Action::default()), Stack::default())
+        })
     }
 
     pub(super) fn on_socket(&mut self, thread: Thread, call: &Call<'_>) {
@@ -152,7 +158,8 @@ impl Observer {
         let Some(&(id, way)) = self.connections.ends.get(&socket) else {
             if call.verb == Verb::Connect {
                 let thread = self.racer.filter(|_| thread.host >= self.names.len()).map_or(thread, Thread::any);
-                self.connections.calling.insert(socket, (thread, self.ties.of(thread, &Action::default())));
+                let tie = self.ties.of(thread, &Action::default());
+                self.connections.calling.insert(socket, (thread, tie, Stack::clone(&self.stack)));
             }
             return;
         };
@@ -222,6 +229,7 @@ impl Observer {
     fn send(&mut self, connection: &mut Connection, way: usize, thread: Thread, call: &Call<'_>) {
         let (own, bytes) = (&mut connection.ways[way], call.result as u64);
         (own.sender, own.last_start, own.sent) = (thread, own.sent, own.sent + bytes);
+        own.stack.clone_from(&self.stack);
         self.capture.send(self.now, &mut connection.flow, way, call.data, bytes);
         let conversation = &mut connection.session.conversation;
         let all = match call.verb {
@@ -267,6 +275,7 @@ impl Observer {
         // Without a known protocol, a call is all up to the next reply.
         let takes_turns = matches!(protocol, Protocol::Lines | Protocol::Opaque);
         let (id, reader_tie) = if way == 0 {
+            action.meaning.stack.clone_from(&connection.ways[way].stack);
             if !message.is_alone && (!takes_turns || connection.session.calls.is_empty()) {
                 action.kind = Kind::Call;
             }

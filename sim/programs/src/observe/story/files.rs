@@ -80,6 +80,7 @@ impl Observer {
         }
         action.machine.clone_from(&self.machines[thread.host]);
         if fold.id == 0 {
+            action.meaning.stack.clone_from(&self.stack);
             let tie = self.ties.of(thread, &action);
             fold.id = self.add(thread, tie, action);
         } else {

@@ -6,6 +6,7 @@
 //! | `connections` | who sends and reads each message |
 //! | `files` | calls on files, folded |
 //! | `sqlite`, `rows` | those of SQLite, as tables and rows |
+//! | `readers` | the statement that stands for all that a request has read from SQLite |
 //! | `ties` | for which request a thread works |
 //! | `pcapng` | the packets, for Wireshark |
 
@@ -13,13 +14,17 @@ mod actions;
 mod connections;
 mod files;
 mod pcapng;
+mod readers;
 mod rows;
 mod sqlite;
 #[cfg(test)]
 mod tests;
 mod ties;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use dacapo_core::{
     NodeName, Timestamp,
@@ -27,7 +32,7 @@ use dacapo_core::{
 };
 use dacapo_harness::cast;
 use dacapo_picture::{
-    detail::{Action, Detail, Effect, Kind, tells_of_error},
+    detail::{Action, Detail, Effect, Kind, meaning::Frame, tells_of_error},
     words::{grouped, shortened},
 };
 use dacapo_preload::observed::{Call, Verb};
@@ -39,7 +44,7 @@ use self::{
     sqlite::Databases,
     ties::{Source, Thread, Tie, Ties},
 };
-use super::{Seen, files::FileCall, protocols::secrets, session::Peer, stacks::Stack};
+use super::{Seen, files::FileCall, protocols::secrets, session::Peer};
 use crate::{script::ParsedPlan, system::HostSpec};
 
 /// Of the tokens in the paths of one run.
@@ -52,6 +57,9 @@ const TEXT_CHARS_MAX: usize = 1_000;
 
 /// Secrets that are remembered, to be masked where they come again under no name. Short ones, plain words and paths are not.
 const SECRETS_MAX: usize = 256;
+
+/// It is empty if it is not known.
+type Stack = Arc<[Frame]>;
 
 /// Follows one run.
 #[derive(Default)]
@@ -84,7 +92,9 @@ pub(crate) struct Observer {
     racer: Option<usize>,
     /// Hosts that have stopped since the last request was sent.
     restarted: BTreeSet<usize>,
-    /// That of the call that is being taken. It is empty between calls.
+    /// By host and number.
+    stacks: BTreeMap<(usize, u32), Stack>,
+    /// That of the last call.
     stack: Stack,
     ties: Ties,
     connections: Connections,
@@ -176,10 +186,13 @@ impl Observer {
                 }
             }
             Seen::Waits(host, waits) => self.waits(host, waits),
-            Seen::Stack(stack) => self.stack = stack,
+            Seen::Stack(host, number, stack) => {
+                self.stacks.insert((host, number), stack.iter().map(Frame::from).collect());
+            }
             Seen::Call(host, bytes) => {
                 let Some(call) = Call::decode(&bytes) else { return };
                 let thread = Thread { host, process: call.process, number: call.thread };
+                self.stack = self.stacks.get(&(host, call.stack)).cloned().unwrap_or_default();
                 match call.verb {
                     Verb::Wake => self.ties.stray(thread),
                     Verb::Print => drop(self.printers.insert(host, thread)),
@@ -189,13 +202,13 @@ impl Observer {
                     _ if host < self.machines.len() => self.on_file(thread, call.object, FileCall::of(&call)),
                     _ => {}
                 }
-                self.stack = Stack::default();
             }
         }
     }
 
     pub(crate) fn finish(mut self) -> Detail {
         self.end_conversations();
+        self.sqlite.readers.give_stacks(&mut self.actions);
         let databases: BTreeSet<&str> = self.databases.iter().map(|host| self.names[*host].as_str()).collect();
         let mut actions: Vec<Action> = self.actions.into_values().collect();
         for action in &mut actions {

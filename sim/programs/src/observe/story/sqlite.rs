@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, mem};
 use dacapo_picture::detail::Action;
 use dacapo_preload::observed::Verb;
 
-use super::{Observer, actions, rows::SeenPages, ties::Thread};
+use super::{Observer, actions, readers::Readers, rows::SeenPages, ties::Thread};
 use crate::observe::{
     files::FileCall,
     sqlite::{
@@ -20,6 +20,7 @@ pub(super) struct Databases {
     all: BTreeMap<(String, String), Database>,
     /// The thread that made the last call on a file, if that was SQLite's.
     last: Option<Thread>,
+    pub(super) readers: Readers,
 }
 
 #[derive(Default)]
@@ -54,7 +55,16 @@ impl Observer {
             self.sqlite.last.take_if(|_| call.verb != Verb::Close && !folders.any(|(folder, _)| folder == call.path));
             return self.sqlite.last == thread;
         };
-        match database.fold.take(call) {
+        let progress = database.fold.take(call);
+        if let Some(reading) = thread.and_then(|thread| database.readings.get(&thread)) {
+            let statements = self.sqlite.readers.of(reading.action);
+            match (&progress, call.verb) {
+                (Some(Progress::Ends(_)), _) => statements.commits(),
+                (_, Verb::Lock) => statements.locks(&self.stack),
+                _ => {}
+            }
+        }
+        match progress {
             Some(Progress::Ends(end)) => {
                 let changes = database.pages.commit(mem::take(&mut database.fold.written));
                 database.readings.clear();
@@ -62,6 +72,8 @@ impl Observer {
                     let mut action = actions::of_transaction(&key.1, end, &changes);
                     (action.machine, action.object) = key.clone();
                     let tie = self.ties.of(thread, &action);
+                    action.meaning.stack.clone_from(&self.stack);
+                    self.sqlite.readers.changes(tie.request, &action);
                     self.add(thread, tie, action);
                 }
             }
@@ -93,6 +105,7 @@ impl Observer {
             (action.machine, action.object) = key.clone();
             Reading { request: tie.request, action: self.add(thread, tie, action), tables: Vec::new() }
         });
+        self.sqlite.readers.of(reading.action).reads(&self.stack, table.as_ref().map(|(name, _)| name.to_lowercase()));
         if let Some((name, rows)) = table
             && !reading.tables.iter().any(|told| told.0 == name && (rows.is_none() || told.1 == rows))
         {

@@ -37,6 +37,10 @@ fn start(roles: &[(&str, &str)]) -> Option<Arc<Runs>> {
 }
 
 fn play(runs: &Runs, first: Move, tried: Move) -> Played {
+    play_after(runs, &[first], tried)
+}
+
+fn play_after(runs: &Runs, first: &[Move], tried: Move) -> Played {
     let mut trial = Trial::default();
     trial.revision = Trial::REVISION;
     for (id, path) in (0..).zip(PATHS) {
@@ -44,8 +48,8 @@ fn play(runs: &Runs, first: Move, tried: Move) -> Played {
         request.path.push(Piece::Text(path.to_owned()));
         trial.requests.push(request);
     }
-    let moves = vec![first, Move::Reach(Stage::Sent), tried, Move::Rest(40_000_000), Move::Send(Part::Look, 0)];
-    runs.play(&calm(&blank(""), &trial), Script(moves)).unwrap()
+    let moves = [Move::Reach(Stage::Sent), tried, Move::Rest(40_000_000), Move::Send(Part::Look, 0)];
+    runs.play(&calm(&blank(""), &trial), Script([first, &moves].concat())).unwrap()
 }
 
 fn only_write(runs: &Runs, id: u32) -> Access {
@@ -92,5 +96,21 @@ fn calls_by_https_and_smtp_are_refused_silenced_and_held() {
         // Only the mail has a timeout.
         let body = if provider == "pay" { "no answer in time" } else { "0" };
         assert_eq!(aimed(Aim::Silence(step)), (body.to_owned(), true, true, provider == "pay"));
+    }
+}
+
+#[test]
+fn a_request_has_the_functions_of_its_accesses_and_reading_them_changes_no_time() {
+    let Some(runs) = start(&[("app", "wal"), ("pay", "pay")]) else { return };
+    for (id, expected) in [(2, &["count"][..]), (3, &["pay", "serve"])] {
+        let tried = Move::Send(Part::Tried(0), id);
+        let plain = play(&runs, Move::Trace, tried.clone());
+        let read = play_after(&runs, &[Move::Trace, Move::ReadStacks], tried);
+        let frames = read.frames.iter().filter(|it| it.request == (Part::Tried(0), id)).flat_map(|it| &it.frames);
+        let mut functions: Vec<&str> = frames.filter(|it| it.path == "/counter.py").map(|it| &*it.function).collect();
+        functions.dedup();
+        functions.retain(|name| *name != "sql");
+        assert_eq!(functions, expected);
+        assert_eq!((plain.frames.len(), plain.answered_us, plain.steps), (0, read.answered_us, read.steps));
     }
 }
