@@ -1,6 +1,7 @@
 //! Carries plans out: sends them to a supervisor, and judges the records that come back.
 
 mod branches;
+mod bytecode;
 mod databases;
 mod fixtures;
 pub(crate) mod masking;
@@ -53,6 +54,7 @@ pub(crate) struct Engine<S> {
     /// The result of the steps of preparation, or why there is none. They run before the first run of each variant.
     prepared: Mutex<BTreeMap<Variant, Result<preparing::Basis, String>>>,
     fixtures: Arc<fixtures::KeptFixtures>,
+    bytecode: Arc<bytecode::KeptBytecode>,
     pub(crate) branches: Arc<Branches>,
 }
 
@@ -68,13 +70,18 @@ impl<S: Scenario> Engine<S> {
     /// Starts the process in which runs are made.
     pub(crate) fn start(scenario: S, system: SystemSpec) -> Result<Self, ForkServerError> {
         let servers = Mutex::new(vec![ForkServer::start(supervise)?]);
-        let (prepared, fixtures, branches) = Default::default();
-        Ok(Self { scenario, system, servers, prepared, fixtures, branches })
+        let (prepared, fixtures, bytecode, branches) = Default::default();
+        Ok(Self { scenario, system, servers, prepared, fixtures, bytecode, branches })
     }
 
-    /// Lets it use the snapshots and fixtures of another engine of its system.
+    /// Lets it use the snapshots, fixtures and bytecode of another engine of its system.
     pub(crate) fn sharing<T>(self, other: &Engine<T>) -> Self {
-        Self { branches: Arc::clone(&other.branches), fixtures: Arc::clone(&other.fixtures), ..self }
+        Self {
+            branches: Arc::clone(&other.branches),
+            fixtures: Arc::clone(&other.fixtures),
+            bytecode: Arc::clone(&other.bytecode),
+            ..self
+        }
     }
 
     fn servers(&self) -> std::sync::MutexGuard<'_, Vec<ForkServer>> {
@@ -92,6 +99,7 @@ impl<S: Scenario> Engine<S> {
             inspections: phases::inspections(&self.scenario, &plan),
             branch: options.branch.map(|branch| (branch.after_step, branch.seed)),
             attendance: hold::of_comparison(),
+            bytecode: self.bytecode(&plan),
             can_lose_power: can_lose_power(&plan),
             ..RunRequest::plain(plan, system, preparation, script.map_or(Task::Workload, Task::Play))
         }
@@ -201,12 +209,15 @@ impl<S: Scenario> Engine<S> {
                         recorder.accuse(violation);
                     }
                 }
-                Line::Uncompiled(program, path) => crate::prepared::warn_of_uncompiled(&program, &path),
+                Line::Uncompiled(program, path) if !matches!(request.task, Task::Record) => {
+                    crate::prepared::warn_of_uncompiled(&program, &path)
+                }
                 Line::Advice(sentence) => crate::prepared::tell_once(&sentence),
                 Line::Refused(sentence) => run.refusals.suspect(sentence),
                 line @ (Line::Packet(..)
                 | Line::Activity(_)
                 | Line::Hook(..)
+                | Line::Uncompiled(..)
                 | Line::Rows(_)
                 | Line::NoteOnRows(_)
                 | Line::ServiceDisk(_)) => {

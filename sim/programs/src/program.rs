@@ -130,6 +130,11 @@ impl ProgramSpec {
         self.published.iter().find(|(outer, _)| *outer == port).map(|(_, own)| *own)
     }
 
+    /// Whether it gets bytecode in a plan that names these services. An image has its own from its prepared first start.
+    pub(crate) fn is_precompiled(&self, services: &std::collections::BTreeSet<ServiceName>) -> bool {
+        self.root.is_none() && !self.is_test && services.contains(&self.service)
+    }
+
     /// A server that starts at once, and again whenever it ends.
     pub(crate) fn new(service: ServiceName, instances: usize, code: CodeSpec) -> Self {
         Self {

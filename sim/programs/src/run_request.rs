@@ -37,6 +37,7 @@ pub(crate) struct RunRequest {
     /// Draw with another seed from a step on: the last step before that, and the seed.
     pub(crate) branch: Option<(u64, u64)>,
     pub(crate) preparation: Preparation,
+    pub(crate) bytecode: Bytecode,
     pub(crate) audit: Audit,
     pub(crate) attendance: Option<Attendance>,
     /// Each [`Packet`] is told.
@@ -48,6 +49,16 @@ pub(crate) struct RunRequest {
     pub(crate) allows_exits: bool,
     /// The run is frozen at a branch point, and further requests follow.
     pub(crate) freeze: Option<Freeze>,
+}
+
+/// What a run does about the services that its plan names as precompiled. A folder has one for each of them.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) enum Bytecode {
+    None,
+    /// What they compile is saved in this folder.
+    Collect(PathBuf),
+    /// They begin with what is in this one.
+    Given(PathBuf),
 }
 
 /// How a run is frozen.
@@ -130,6 +141,7 @@ impl RunRequest {
             inspections: Vec::new(),
             branch: None,
             preparation,
+            bytecode: Bytecode::None,
             audit: Audit::None,
             attendance: None,
             captures: false,

@@ -1,9 +1,12 @@
 //! The [details](dacapo_core::details) of a plan, and its form in a file.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use dacapo_core::{
-    NodeName,
+    NodeName, ServiceName,
     details::{self, Details},
     planted::Bug,
 };
@@ -69,6 +72,10 @@ pub struct PlanDetails {
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub images: BTreeMap<String, super::ImagePin>,
+    /// The installed services that begin with the bytecode of the Python modules which their start imports.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub precompiled: BTreeSet<ServiceName>,
     /// The promise `one_key_per_intent` is demanded.
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

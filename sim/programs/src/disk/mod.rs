@@ -3,6 +3,7 @@
 //! Beside the folder are two files: the page that the processes share about it, and, if the machine's power can be cut,
 //! the journal of all that they do to it.
 
+mod bytecode;
 mod copies;
 mod entry;
 mod export;

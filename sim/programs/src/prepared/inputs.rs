@@ -66,9 +66,10 @@ pub(super) fn edition(hosts: &[HostSpec]) -> u64 {
     edition
 }
 
-/// A digest of all else that decides the preparation of these hosts and is known before it runs.
-pub(super) fn key(hosts: &[HostSpec]) -> io::Result<u64> {
-    let mut involved = prepared_hosts(hosts).to_vec();
+/// A digest of all else that decides the preparation of these hosts and is known before it runs. Only those that are
+/// `involved` run in it.
+pub(super) fn key(hosts: &[HostSpec], involved: &[HostSpec]) -> io::Result<u64> {
+    let mut involved = involved.to_vec();
     for HostSpec { program, .. } in &mut involved {
         program.root = None;
         if let Stage::After(disk) = &mut program.first_start.stage {

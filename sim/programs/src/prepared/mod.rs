@@ -16,7 +16,7 @@ use std::{
 pub(crate) use self::inputs::Inputs;
 use crate::{
     cache::{self, folders, is_named, new_folder, remove_unless_used, renamed},
-    run_request::{Preparation, RunRequest},
+    run_request::{Preparation, RunRequest, prepared_hosts},
     system::{HostSpec, Stage},
 };
 
@@ -98,11 +98,21 @@ impl Prepared {
         };
         Self::in_cache(
             &cache::of_kind("prepared", "the preparation")?,
-            dacapo_core::digest::digest_of(inputs::key(hosts)?, &variant),
+            dacapo_core::digest::digest_of(inputs::key(hosts, prepared_hosts(hosts))?, &variant),
             inputs::edition(hosts),
             make,
         )
         .inspect(Self::warn)
+    }
+
+    /// The bytecode of some of these hosts. `purpose` is a digest of all else that decides it.
+    pub(crate) fn of_bytecode(
+        hosts: &[HostSpec],
+        purpose: u64,
+        make: impl FnOnce(&Path) -> io::Result<()>,
+    ) -> io::Result<Self> {
+        let key = dacapo_core::digest::digest_of(inputs::key(hosts, hosts)?, &purpose);
+        Self::in_cache(&cache::of_kind("prepared", "the bytecode")?, key, inputs::edition(hosts), make)
     }
 
     /// Tells its warnings, each once in a process.

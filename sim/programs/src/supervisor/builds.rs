@@ -154,7 +154,7 @@ fn named_in_command(spec: &HostSpec) -> Vec<PathBuf> {
 }
 
 /// The file of the real machine that a host knows by this name.
-fn real_path(spec: &HostSpec, name: &Path) -> Option<PathBuf> {
+pub(super) fn real_path(spec: &HostSpec, name: &Path) -> Option<PathBuf> {
     let bound = binds(spec).find_map(|(target, source)| Some(source.join(name.strip_prefix(target).ok()?)));
     bound.map(|path| path.components().collect()).or_else(|| spec.root.is_none().then(|| name.to_owned()))
 }

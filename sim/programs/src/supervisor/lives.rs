@@ -172,7 +172,7 @@ impl Run<'_> {
         );
         spec.variables.retain(|(name, _)| told.iter().all(|(ours, _)| ours != name));
         spec.variables.extend(told);
-        if self.request.prepares() && spec.first_start.is_prepared {
+        if self.request.prepares() && spec.first_start.is_prepared || self.compiles(n) {
             // What is compiled now need not be compiled in each run.
             spec.variables.retain(|(name, _)| name != "PYTHONDONTWRITEBYTECODE");
         }
@@ -238,7 +238,7 @@ impl Run<'_> {
         }
         // The customers' process is part of the simulator.
         if let Some(process) = self.hosts[n].process.as_ref().filter(|_| spec.is_some()) {
-            if self.request.prepares() || matches!(self.request.task, Task::Record) {
+            if self.request.prepares() || self.compiles(n) || matches!(self.request.task, Task::Record) {
                 process.note_inputs();
             }
             if self.second_start.is_some() {

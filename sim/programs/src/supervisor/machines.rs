@@ -15,7 +15,7 @@ use dacapo_preload::life::Life;
 use crate::{
     disk::{Disk, MachineFiles, RunFolder, Setup, SharedDisk, Trouble, View, Viewer},
     prepared,
-    run_request::{Preparation, RunRequest, prepared_hosts},
+    run_request::{Bytecode, Preparation, RunRequest, prepared_hosts},
     system::{HostSpec, Presence},
 };
 
@@ -72,6 +72,11 @@ impl Machines {
             }
             let setup = Setup::new(&mut disk, host, &request.system.hosts[..usual], saved.is_some());
             let view = setup.finish(behaviour.own_tmp && !request.prepares())?;
+            if let Bytecode::Given(folder) = &request.bytecode
+                && host.is_precompiled(&request.plan.details().precompiled)
+            {
+                disk.load_bytecode(&folder.join(host.service.as_str()))?;
+            }
             drop(disk);
             self.views.insert(host.name.clone(), view);
         }

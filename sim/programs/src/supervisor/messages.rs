@@ -41,7 +41,7 @@ impl Run<'_> {
             }
             let name = &self.names[n];
             match heard {
-                Heard::Message(Message::Input(path)) if !self.request.prepares() => {
+                Heard::Message(Message::Input(path)) if !self.request.prepares() && !self.compiles(n) => {
                     self.looked_at.entry(n).or_default().insert(text(&path).into());
                 }
                 Heard::Message(Message::Input(path)) => self.preparing.inputs.note(&String::from_utf8_lossy(&path)),
@@ -54,7 +54,7 @@ impl Run<'_> {
                 }
                 Heard::Message(Message::Step(call)) => self.probe_call(n, &call)?,
                 Heard::Message(Message::Uncompiled(path)) => {
-                    if let Some(spec) = self.specs.get(n).filter(|_| !self.request.prepares()) {
+                    if let Some(spec) = self.specs.get(n).filter(|_| !self.request.prepares() && !self.compiles(n)) {
                         self.tell(&Line::Uncompiled(spec.service.to_string(), text(&path)))?;
                     }
                 }

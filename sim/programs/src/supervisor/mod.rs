@@ -23,6 +23,7 @@
 //! | `branching`, `snapshot` | runs that begin alike; a frozen run that goes on many times |
 //! | `preparation` | the steps that run once, before all runs |
 //! | `first_starts`, `second_start` | the starts among those; what it changes if a service starts again |
+//! | `bytecode` | the run that compiles Python for all others |
 //! | `inbox`, `output`, `messages` | what hosts write and send |
 //! | `observed` | what the detail of a report is made from |
 //! | `hold`, `exec` | a run that waits for a person; their command inside a host |
@@ -37,6 +38,7 @@ mod aims;
 mod branching;
 mod builds;
 mod bus;
+mod bytecode;
 mod capture;
 mod clients;
 mod container;
@@ -157,6 +159,7 @@ fn carry_out(socket: UnixStream) -> io::Result<()> {
         (Err(error), _) if machines::is_lack_of_room(&error) => Err(error),
         (Err(error), _) => Ok(Ending::Unusable(error.to_string())),
     };
+    let ending = ending.and_then(|ending| run.collect_bytecode(ending));
     for process in run.hosts.iter().filter_map(|host| host.process.as_ref()) {
         process.kill();
     }

@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use dacapo_core::digest::digest_of;
+use dacapo_core::{ServiceName, digest::digest_of};
 use dacapo_harness::{
     Plan,
     finding::Place,
@@ -30,7 +30,9 @@ use super::{
 use crate::{
     engine::{Branches, Engine, masking::given_secrets},
     error::ForkServerError,
+    prepared::warn_of_uncompiled,
     program::Program,
+    run_request::Line,
     scenario::ProgramScenario,
     script::{Move, ParsedPlan, Part, Played, REST_US, Script, Way, request::secrets_in, staged},
     system::{HostSpec, SystemSpec},
@@ -54,6 +56,8 @@ pub struct Runs {
     pub(super) progress: Progress,
     /// It completes the footprints of all runs, once it is learned.
     stores: Mutex<Option<Arc<Stores>>>,
+    /// The installed services that have compiled many modules of Python in the recording.
+    uncompiled: Mutex<BTreeSet<ServiceName>>,
     /// By the digest of plan and script, and the bytes of all.
     kept: Mutex<(BTreeMap<u64, Kept>, usize)>,
 }
@@ -68,8 +72,8 @@ impl Runs {
         let hosts = system.hosts.clone();
         let mut engine = Engine::start(ProgramScenario::of("calm runs", &[], &[], None), system)?;
         engine.branches = branches;
-        let (examined, progress, kept) = Default::default();
-        Ok(Arc::new(Self { engine, hosts, test, examined, progress, stores: Mutex::default(), kept }))
+        let (examined, progress, uncompiled, kept) = Default::default();
+        Ok(Arc::new(Self { engine, hosts, test, examined, progress, stores: Mutex::default(), uncompiled, kept }))
     }
 
     /// Has every branch compared with its cold run. A wrong calm run could hide a finding, as a wrong trial could.
@@ -108,9 +112,30 @@ impl Runs {
     /// Runs the test once. Also returns how it has failed, if it has.
     fn record_on(&self, host: HostSpec, plan: &ParsedPlan) -> Result<(Recording, Option<String>), String> {
         let (mut recording, hosts) = (Recording::default(), [&self.hosts, std::slice::from_ref(&host)].concat());
-        let failure =
-            self.engine.record(plan.clone(), host, &mut |line| recording.take(line, &hosts, &self.progress))?;
+        let failure = self.engine.record(plan.clone(), host, &mut |line| match line {
+            Line::Uncompiled(program, path) => {
+                self.note_uncompiled(&program, &path);
+                Ok(())
+            }
+            line => recording.take(line, &hosts, &self.progress),
+        })?;
         Ok((recording, failure))
+    }
+
+    /// The test itself is none of the hosts, and runs only once.
+    fn note_uncompiled(&self, program: &str, path: &str) {
+        let Some(host) = self.hosts.iter().find(|host| host.service.as_str() == program) else { return };
+        if host.root.is_some() {
+            return warn_of_uncompiled(program, path);
+        }
+        self.uncompiled.lock().unwrap_or_else(PoisonError::into_inner).insert(host.service.clone());
+    }
+
+    /// Spares the runs of this plan what the services have compiled in the recording.
+    pub(super) fn precompile(&self, blank: &mut Plan) {
+        let mut details = blank.details();
+        details.precompiled.clone_from(&self.uncompiled.lock().unwrap_or_else(PoisonError::into_inner));
+        blank.set_details(&details);
     }
 
     pub(super) fn play(&self, plan: &Plan, script: Script) -> Result<Played, String> {

@@ -1,15 +1,17 @@
 //! Which runs branch from a snapshot, and how branches are checked. A wrong branch is worse than a slow campaign.
 //!
-//! * `pool` chooses the snapshot. Runs that a person attends are cold, and so are those in detail, for a report.
+//! * `pool` chooses the snapshot. Runs that a person attends are cold. Runs in detail have snapshots of their own.
 //! * Nothing of a branch is used before it has ended. If it fails, the run starts cold, and the summary says why.
 //! * A branch is compared with its cold run, line by line: if it is in the sample or is to be verified, with all system calls;
 //!   if it does not end as planned; and if a new finding rests on it.
+//! * A finding is confirmed once. Workers with an equal one wait for that, and the cold run also gives its story and its page.
 //! * After one difference, all runs start cold. If an unchecked branch was used until then, the campaign cannot pass.
 
 mod frozen;
 mod pool;
 #[cfg(test)]
 mod tests;
+mod turns;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -22,6 +24,7 @@ use dacapo_harness::Plan;
 use self::{
     frozen::{Frozen, Transcript},
     pool::{Offer, Pool},
+    turns::Turns,
 };
 use crate::{
     run_request::{Audit, Freeze, RunRequest, SNAPSHOTS_ARE_FULL},
@@ -40,7 +43,13 @@ const DOES_NOT_REPEAT: &str = "two cold runs of one plan differ, so no branch ca
 
 /// The snapshots of one system, for all engines that run it.
 #[derive(Default)]
-pub(crate) struct Branches(Mutex<State>);
+pub(crate) struct Branches {
+    state: Mutex<State>,
+    /// The marks of the findings that are being confirmed, and the digests of the requests that are being run for that.
+    confirming: Turns,
+    /// The digests of the requests that are being run in detail.
+    detailing: Turns,
+}
 
 #[derive(Default)]
 struct State {
@@ -75,17 +84,42 @@ impl Branches {
     /// Returns all that the supervisor of this run tells, with a receipt if that is unchecked. None if the run is to start cold.
     pub(super) fn run(&self, request: &RunRequest) -> Option<(String, Option<Receipt>)> {
         let start = trunk::start(request).filter(|_| request.attendance.is_none())?;
-        let is_verified = match request.audit {
-            Audit::None => false,
-            Audit::Hash if !self.state().equal.contains(&key_of(request)) => true,
-            Audit::Hash => return self.state().second_runs.remove(&key_of(request)).map(|cold| (cold.0, None)),
-            Audit::Detail if self.state().branched > 0 => return self.in_detail(request).map(|cold| (cold.0, None)),
-            _ => return None,
-        };
-        let keys = keys_of_points(&start, request);
+        let checked = |cold: Transcript| (cold.0, None);
+        match request.audit {
+            Audit::None => self.known(request).map(checked).or_else(|| self.branch(&start, request)),
+            Audit::Hash if !self.state().equal.contains(&key_of(request)) => self.branch(&start, request),
+            Audit::Hash => self.state().second_runs.remove(&key_of(request)).map(checked),
+            Audit::Detail if self.state().branched > 0 => {
+                let is_cold = self.known(request).is_some() || self.state().verifies_all;
+                let branch = if is_cold { None } else { self.branch(&start, request) };
+                branch.or_else(|| self.in_detail(request).map(checked))
+            }
+            _ => None,
+        }
+    }
+
+    /// From now on a first start is kept as a snapshot, since more runs will need it.
+    pub(crate) fn expect_many_runs(&self) {
+        self.state().pool.expects_many = true;
+    }
+
+    /// The cold run of a trial that was made for its finding.
+    fn known(&self, request: &RunRequest) -> Option<Transcript> {
+        if request.allows_exits || self.state().in_detail.is_empty() {
+            return None;
+        }
+        let key = key_of(request);
+        self.state().in_detail.get(&key).cloned()
+    }
+
+    fn branch(&self, start: &RunRequest, request: &RunRequest) -> Option<(String, Option<Receipt>)> {
+        let (keys, is_verified) = (keys_of_points(start, request), request.audit == Audit::Hash);
         let mut frozen = self.snapshot(request, &keys, is_verified)?;
         let is_sampled = self.state().count_branch();
-        let request = RunRequest { audit: if is_sampled { Audit::Hash } else { request.audit }, ..request.clone() };
+        let request = RunRequest {
+            audit: if is_sampled { with_hashes(request.audit) } else { request.audit },
+            ..request.clone()
+        };
         let branch = match frozen.branch(&request) {
             Ok(branch) => branch,
             Err(why) => {
@@ -106,7 +140,7 @@ impl Branches {
             self.state().has_used_unchecked = true;
             return Some((branch.0, Some(Box::new(receipt))));
         }
-        let with_calls = (receipt.request.audit == Audit::Hash).then(|| branch.digest(Audit::Hash));
+        let with_calls = (receipt.request.audit != Audit::None).then(|| branch.digest(Audit::Hash));
         let cold = self.compare(&receipt, with_calls)?;
         if is_verified && with_calls == Some(cold.digest(Audit::Hash)) {
             remember(&mut self.state().second_runs, key_of(&receipt.request), cold);
@@ -118,12 +152,14 @@ impl Branches {
     /// Compares the branches on which a finding rests with their cold runs, unless that was done for an equal finding.
     /// Two are equal if they have any of their `marks` in common.
     pub(crate) fn confirm<'a>(&self, marks: &[u64], receipts: impl IntoIterator<Item = &'a Receipt>) {
+        let _finding = self.confirming.take(marks);
         if marks.iter().any(|mark| self.state().confirmed.contains(mark)) {
             return;
         }
         for receipt in receipts {
             let receipt: &Branched = receipt.downcast_ref().expect("only `run` makes receipts");
             let key = key_of(&receipt.request);
+            let _run = self.confirming.take(&[key]);
             if !self.are_trusted() || self.state().equal.contains(&key) {
                 continue;
             }
@@ -175,11 +211,12 @@ impl Branches {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn in_detail(&self, request: &RunRequest) -> Option<Transcript> {
         let key = key_of(request);
+        let _run = self.detailing.take(&[key]);
         if let Some(known) = self.state().in_detail.get(&key) {
             return Some(known.clone());
         }
@@ -208,8 +245,10 @@ impl Branches {
         };
         drop(state);
         // Any of its branches may be asked for the hash of its calls.
-        let frozen =
-            Frozen::start(keys[point], &RunRequest { freeze: Some(freeze), audit: Audit::Hash, ..request.clone() });
+        let frozen = Frozen::start(
+            keys[point],
+            &RunRequest { freeze: Some(freeze), audit: with_hashes(request.audit), ..request.clone() },
+        );
         let mut state = self.state();
         match frozen {
             Ok(frozen) if state.pool.admit(frozen.bytes) => Some(frozen),
@@ -269,15 +308,26 @@ fn remember(kept: &mut BTreeMap<u64, Transcript>, key: u64, cold: Transcript) {
 
 /// Returns for each branch point of a run the digest of all that comes before it.
 fn keys_of_points(start: &RunRequest, whole: &RunRequest) -> Vec<u64> {
-    let mut keys = vec![key_of(start)];
+    let mut keys = vec![digest_of(key_of(start), &(whole.audit == Audit::Detail))];
     for (point, leg) in trunk::legs(whole).iter().enumerate() {
         keys.push(digest_of(keys[point], &serde_json::to_string(leg).unwrap_or_default()));
     }
     keys
 }
 
-/// The digest of a request, whatever it asks to be told of calls.
+/// The least audit that tells as much as this one, and the hashes of calls.
+fn with_hashes(audit: Audit) -> Audit {
+    if audit == Audit::None { Audit::Hash } else { audit }
+}
+
+/// The digest of a request, whatever it asks to be told of calls, and however strictly it is judged.
 fn key_of(request: &RunRequest) -> u64 {
-    let request = RunRequest { audit: Audit::None, ..request.clone() };
+    let mut request = RunRequest { audit: Audit::None, ..request.clone() };
+    if request.plan.trial().is_some_and(|trial| trial.is_strict) {
+        let (mut plan, mut details) = (Plan::clone(&request.plan), request.plan.details().clone());
+        details.trial.iter_mut().for_each(|trial| trial.is_strict = false);
+        plan.set_details(&details);
+        request.plan = ParsedPlan::new(plan);
+    }
     digest_of(0, &serde_json::to_string(&request).unwrap_or_default())
 }

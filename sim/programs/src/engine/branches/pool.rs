@@ -3,6 +3,7 @@
 //! * A run branches from the last snapshot on its way that is not in use, and sends the requests from there on.
 //! * A snapshot takes a cold start. It is made once it would have saved earlier runs as much, so a single run is always cold.
 //!   That goes by real time, which changes no result: a log-in may cost as much as twenty other requests.
+//! * In a campaign, a run that has to start the programs anyway leaves a snapshot of that start, if there is room to spare.
 //! * Routes take turns in a campaign, so the snapshot that was used longest ago is needed next. One is therefore dropped only for
 //!   a point that was passed twice since it was last used.
 
@@ -25,7 +26,12 @@ const FAILURES_MAX: i64 = 3;
 /// When the demand for more points is remembered, all of it is forgotten.
 const DEMANDS_MAX: usize = 100_000;
 
+/// At this point the programs have started, and no request of the test was sent yet.
+const AFTER_START: usize = 1;
+
 pub(super) struct Pool<T> {
+    /// The runs are those of a campaign.
+    pub(super) expects_many: bool,
     bytes_max: u64,
     /// The variable is no number, so there are no snapshots.
     is_misconfigured: bool,
@@ -79,6 +85,7 @@ impl<T> Pool<T> {
         let (idle, demands, refused) = Default::default();
         Self {
             bytes_max,
+            expects_many: false,
             is_misconfigured: false,
             idle,
             count: 0,
@@ -122,8 +129,20 @@ impl<T> Pool<T> {
                 Err(why) => offer = Offer::Refusal(why),
             }
         }
+        if base.is_none()
+            && matches!(offer, Offer::Nothing)
+            && let Some(point) = self.free_point(keys)
+        {
+            return Offer::Room { point, bytes_max: self.bytes_max };
+        }
         let place = base.and_then(|base| self.idle.iter().rposition(|idle| idle.key == keys[base]));
         place.map_or(offer, |place| Offer::Idle(self.idle.remove(place).snapshot))
+    }
+
+    /// Returns where a run is frozen that would start cold. A failed attempt costs a start, so none follows a failure.
+    fn free_point(&self, keys: &[u64]) -> Option<usize> {
+        let is_free = self.expects_many && self.refused.is_empty() && self.has_room(2 * self.largest_bytes);
+        is_free.then(|| AFTER_START.min(keys.len() - 1))
     }
 
     /// Returns the point at which a snapshot pays best, if one does, and when that was last passed.
@@ -251,6 +270,12 @@ mod tests {
             letter
         };
         trunks.iter().map(serve).collect()
+    }
+
+    #[test]
+    fn a_campaign_keeps_each_first_start_while_it_has_room_to_spare() {
+        let pool = &mut Pool { expects_many: true, ..Pool::within(35) };
+        assert_eq!(served(pool, &[1, 2, 3, 1, 2, 3]), "ffcbbf");
     }
 
     #[test]

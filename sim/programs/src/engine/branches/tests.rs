@@ -43,7 +43,8 @@ fn trial(argument: &str, writes: Option<u64>) -> Option<RunRequest> {
 }
 
 fn branches(bytes_max: u64, forgets_contents: bool) -> Branches {
-    Branches(Mutex::new(State { pool: Pool::within(bytes_max), forgets_contents, ..State::default() }))
+    let state = Mutex::new(State { pool: Pool::within(bytes_max), forgets_contents, ..State::default() });
+    Branches { state, ..Branches::default() }
 }
 
 fn verified(request: &RunRequest) -> RunRequest {
@@ -110,6 +111,40 @@ fn a_finding_that_rests_on_a_wrong_branch_is_not_confirmed() {
     assert!(branches.are_trusted(), "an equal finding is not repeated");
     branches.confirm(&[3], &receipt);
     assert!(!branches.are_trusted());
+}
+
+#[test]
+fn workers_with_equal_findings_confirm_one_and_its_strict_story_takes_no_further_run() {
+    let (Some(trials), branches) = (trial("", Some(1)).zip(trial("", Some(2))), branches(1 << 30, false)) else {
+        return;
+    };
+    branches.expect_many_runs();
+    branches.state().branched = SAMPLE_EVERY;
+    let trials = <[RunRequest; 2]>::from(trials);
+    let receipts = trials.each_ref().map(|request| branches.run(request).unwrap().1.unwrap());
+    std::thread::scope(|workers| {
+        for receipt in &receipts {
+            workers.spawn(|| branches.confirm(&[1], Some(&*receipt)));
+        }
+    });
+    assert_eq!(branches.state().equal.len(), 1);
+    let strict = trials.map(|it| RunRequest { plan: ParsedPlan::new(Plan::clone(&it.plan).with_strict_trial()), ..it });
+    assert_eq!(strict.iter().filter_map(|request| branches.known(request)).count(), 1);
+}
+
+#[test]
+fn a_branch_in_detail_tells_all_that_its_cold_run_does() {
+    let (Some(plain), branches) = (trial("", Some(2)), branches(1 << 30, false)) else { return };
+    branches.expect_many_runs();
+    branches.state().branched = SAMPLE_EVERY;
+    branches.run(&plain).unwrap();
+    let request = RunRequest { audit: Audit::Detail, ..plain };
+    let cold = Transcript::of_cold_run(&request).unwrap();
+    for _ in 0..2 {
+        let (lines, receipt) = branches.run(&request).unwrap();
+        assert!(receipt.is_some());
+        assert_eq!(lines.lines().zip(cold.0.lines()).find(|(one, other)| one != other), None);
+    }
 }
 
 #[test]

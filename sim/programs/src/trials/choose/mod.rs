@@ -190,12 +190,13 @@ impl Suite {
         change(&mut blank);
         runs.set_stores(None);
         runs.progress.set_stage("preparing the programs and recording the test");
-        let checker = Checker { runs: &runs, blank: &blank, tell };
+        runs.branches().expect_many_runs();
         let (mut exchanges, Remarks { notes, omitted }) = if let Some(file) = runs.test.har() {
             har::read(&file, &runs.hosts)?
         } else {
             let (mut exchanges, mut remarks) = runs.record(&blank)?;
-            checker.complete(&mut exchanges, &mut remarks.omitted)?;
+            runs.precompile(&mut blank);
+            Checker { runs: &runs, blank: &blank, tell }.complete(&mut exchanges, &mut remarks.omitted)?;
             save(&har::write(&exchanges));
             (exchanges, remarks)
         };
@@ -205,6 +206,7 @@ impl Suite {
         if is_named && kinds.len() < profile.families.len() {
             tell("note", "of the faults that are named, trials have only crash-instance, reset and power-cut");
         }
+        let checker = Checker { runs: &runs, blank: &blank, tell };
         let mut sent = Sent::of(&mut exchanges, omitted);
         let Kept { exchanges, lost_routes, read_elsewhere, unkept } = checker.keep(exchanges)?;
         sent.unkept = unkept;
