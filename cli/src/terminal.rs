@@ -110,9 +110,12 @@ impl Terminal {
 
     /// What was learned of a test, for people and for programs. It is kept for the page of the campaign.
     pub(crate) fn learned(&self, name: &str, text: &str) {
-        self.status(name, readable(text));
+        let lines: Vec<_> = text.split('\n').map(readable).collect();
+        for (place, line) in lines.iter().enumerate() {
+            self.status(if place == 0 { name } else { "" }, line);
+        }
         self.object("learned", &serde_json::json!({ "about": name, "text": text }));
-        self.learned.lock().unwrap_or_else(PoisonError::into_inner).push((name.to_owned(), readable(text).into()));
+        self.learned.lock().unwrap_or_else(PoisonError::into_inner).push((name.to_owned(), lines.join("\n")));
     }
 
     /// All such lines so far.

@@ -131,6 +131,9 @@ pub(super) fn begin(
         commit: provenance.commit.clone(),
         files: scenario_files::digest(&config.subject),
     };
+    if matches!(config.subject, Subject::Programs(_)) {
+        return Ok(Some(Share::begin_in(&std::env::current_dir()?, &directory, NAME, partition, &whole)?));
+    }
     Ok(Some(Share::begin(&directory, NAME, partition, &whole, Journaled::Results)?))
 }
 

@@ -69,6 +69,11 @@ fn a_lost_update_is_found_shrunk_replayed_and_mended_and_no_page_has_the_passwor
     assert!(assert_no_page_has_the_password(trial.scratch.path()) >= 3);
     assert!(fs::read_to_string(trial.scratch.join("junit.xml")).expect("is there").contains("votes is 1, but 2"));
     let bug = &found.1[found.1.find("bug-").expect("it is saved")..][..12];
+    let trace =
+        fs::read_to_string(trial.scratch.path().join(format!(".dacapo/runs/{bug}/trace.jsonl"))).expect("is saved");
+    for of_rival in [r#""node":"customer-1","what":{"message""#, r#""message":{"to":"customer-1""#] {
+        assert_eq!(trace.matches(of_rival).count(), 1, "the rival's request and response are in its own lane");
+    }
     // A saved trial needs its test no longer.
     trial.write("test.sh", "false");
     assert_prints(

@@ -161,6 +161,7 @@ impl<S: Scenario> Engine<S> {
             Task::Record => masking::given_secrets(&request.system.hosts, &request.plan),
             _ => request.plan.trial().map(|trial| trial.secrets.clone()).unwrap_or_default(),
         };
+        let keeps_output = matches!(&request.task, Task::Play(script) if script.is_traced());
         let beyond_trunk = trunk::split(request).and_then(|_| request.plan.trial());
         let mut tell = |line| listener.as_mut().map_or(Ok(()), |listener| listener(line));
         while !recorder.is_closed() {
@@ -175,6 +176,9 @@ impl<S: Scenario> Engine<S> {
                     }
                     if request.is_of_test() {
                         run.played.see(Moment { step: recorder.step() + 1, at }, &mut what, &secrets);
+                    }
+                    if keeps_output {
+                        run.played.output.see(at.0, &node, &what);
                     }
                     if let (Task::Record, What::Said { .. }) = (&request.task, &what) {
                         let output = Record { step, at, node: node.clone(), what: what.clone() };

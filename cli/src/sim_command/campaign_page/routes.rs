@@ -120,13 +120,19 @@ pub(super) fn untested(page: &CampaignPage<'_>) -> Markup {
         }
     }
     let list = |lines: &[(&str, &str)]| {
-        html! { dl.reasons { @for (what, why) in lines { dt { (readable(what)) } dd { (readable(why)) } } } }
+        html! { dl.reasons { @for (what, why) in lines { dt { (readable(what)) } dd { (with_evidence(why)) } } } }
     };
     html! {
         h2 #untested { "Not tested, and why" }
         @if gaps.is_empty() { p.empty { "Every route had its trials." } } @else { (list(&gaps)) }
         @if !others.is_empty() { details.twin { summary { "What else was learned from the test" } (list(&others)) } }
     }
+}
+
+/// A sentence, and the lines after it as they were printed.
+fn with_evidence(text: &str) -> Markup {
+    let Some((sentence, evidence)) = text.split_once('\n') else { return html! { (readable(text)) } };
+    html! { (readable(sentence)) div.scroll { pre { @for line in evidence.lines() { (readable(line)) "\n" } } } }
 }
 
 /// Why a campaign may have no trial of a kind.

@@ -46,6 +46,9 @@ pub(super) struct Head {
     pub(super) campaign: Value,
     /// Seeds that were in flight when earlier attempts at this partition stopped.
     pub(super) lost: BTreeSet<u64>,
+    /// The digest of the working directory, if the runs can see that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) ran_in: Option<u64>,
 }
 
 /// Any further line.
@@ -73,12 +76,22 @@ impl Journal {
         partition: Partition,
         campaign: &impl Serialize,
     ) -> Result<Self, JournalError> {
+        Self::begin_with(directory, name, partition, campaign, None)
+    }
+
+    pub(super) fn begin_with(
+        directory: &Path,
+        name: &str,
+        partition: Partition,
+        campaign: &impl Serialize,
+        ran_in: Option<u64>,
+    ) -> Result<Self, JournalError> {
         let (path, campaign) = (directory.join(format!("{name}{ENDING}")), plain(campaign));
         let former = Scanned::of(&path).ok().flatten().filter(|it| it.head.campaign == campaign && it.end.is_none());
         let lost = former.map(|former| &former.head.lost | &former.in_flight).unwrap_or_default();
         let file = fs::create_dir_all(directory).and_then(|()| File::create(&path)).map_err(io_at(&path))?;
         let mut journal = Self { path, file };
-        journal.write(&Head { version: VERSION, name: name.to_owned(), partition, campaign, lost })?;
+        journal.write(&Head { version: VERSION, name: name.to_owned(), partition, campaign, lost, ran_in })?;
         Ok(journal)
     }
 

@@ -31,6 +31,9 @@ pub struct Merged {
     /// By place, with the index of its journal.
     #[serde(skip)]
     done: BTreeMap<u64, (usize, Done)>,
+    /// By seed, the further runs from other working directories. Programs print their paths, so these may differ.
+    #[serde(skip)]
+    elsewhere: BTreeMap<u64, Vec<(usize, Done)>>,
 }
 
 /// Merges journals, by the names of their campaigns.
@@ -58,6 +61,14 @@ impl Merged {
     /// The results, in the order of one run.
     pub fn results<T: DeserializeOwned>(&self) -> impl Iterator<Item = Result<T, JournalError>> {
         self.done.values().map(|(journal, done)| self.journals[*journal].result(*done))
+    }
+
+    /// The results of a seed from other working directories. A failure counts wherever it was seen.
+    pub(super) fn results_from_elsewhere<T: DeserializeOwned>(
+        &self,
+        seed: u64,
+    ) -> impl Iterator<Item = Result<T, JournalError>> {
+        self.elsewhere.get(&seed).into_iter().flatten().map(|(journal, done)| self.journals[*journal].result(*done))
     }
 
     /// Their places and fingerprints, in the same order.
@@ -94,6 +105,7 @@ impl Merged {
                 merged.in_flight.entry(number).or_default().insert(*seed);
             }
         }
+        let directories: Vec<Option<u64>> = journals.iter().map(|journal| journal.head.ran_in).collect();
         for (index, journal) in journals.iter_mut().enumerate() {
             for (place, done) in std::mem::take(&mut journal.done) {
                 let kept = merged.done.entry(place).or_insert((index, done));
@@ -101,7 +113,15 @@ impl Merged {
                 if kept.1.fingerprint == 0 {
                     *kept = (index, done);
                 } else if done.fingerprint != 0 && done.fingerprint != kept.1.fingerprint {
-                    merged.differing.insert(done.seed);
+                    let elsewhere = merged.elsewhere.entry(done.seed).or_default();
+                    let mut earlier = elsewhere.iter().copied().chain([*kept]);
+                    if earlier.any(|(other, run)| {
+                        directories[other] == directories[index] && run.fingerprint != done.fingerprint
+                    }) {
+                        merged.differing.insert(done.seed);
+                    } else {
+                        elsewhere.push((index, done));
+                    }
                 }
             }
         }

@@ -42,6 +42,19 @@ impl Share {
         Ok(Self { partition, journal: Journal::begin(directory, name, partition, whole)?, journaled, place: 0 })
     }
 
+    /// Begins a journal of results whose runs see this directory, as programs do. Their fingerprints hold only there.
+    pub fn begin_in(
+        working_directory: &Path,
+        directory: &Path,
+        name: &str,
+        partition: Partition,
+        whole: &impl Serialize,
+    ) -> Result<Self, JournalError> {
+        let ran_in = dacapo_core::digest::digest_of(0, working_directory.as_os_str().as_encoded_bytes());
+        let journal = Journal::begin_with(directory, name, partition, whole, Some(ran_in))?;
+        Ok(Self { partition, journal, journaled: Journaled::Results, place: 0 })
+    }
+
     /// The partition has run all that it had to.
     pub fn end(self, end: &impl Serialize) -> Result<(), JournalError> {
         self.journal.end(end)
@@ -78,6 +91,12 @@ pub fn count(
     tally.gaps = merged.gaps();
     for result in merged.results() {
         let mut result: SeedResult = result?;
+        for other in merged.results_from_elsewhere::<SeedResult>(result.seed) {
+            let other = other?;
+            if result.failure.is_none() && other.failure.is_some() {
+                result = other;
+            }
+        }
         if merged.differing.contains(&result.seed) {
             let why = "two reports of its partition have different fingerprints; were they made by the same build?";
             result.failure.get_or_insert(SeedFailure::Differs(why.to_owned()));
@@ -90,4 +109,31 @@ pub fn count(
         }
     }
     Ok((!tally.gaps.is_empty()).then_some(CampaignEnd::Incomplete))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::partition::{journals_below, merge};
+
+    /// Whether the merge fails, if the second run of a seed has another fingerprint.
+    fn fails(second_directory: &str, failure: Option<SeedFailure>) -> bool {
+        let scratch = dacapo_testkit::Scratch::new("directories");
+        for (fingerprint, directory, failure) in [(1, "/first", None), (2, second_directory, failure)] {
+            let (report, partition) = (scratch.path().join(fingerprint.to_string()), "1/1".parse().expect("it is one"));
+            let mut share = Share::begin_in(Path::new(directory), &report, "sim", partition, &()).expect("begins");
+            share.done(0, &SeedResult { fingerprint, failure, ..SeedResult::default() }).expect("writes");
+        }
+        let merged = merge(&journals_below(scratch.path()).expect("lists")).expect("merges");
+        let has_failed = std::cell::Cell::new(false);
+        count(&merged[0], true, &mut Tally::default(), &|it| has_failed.set(it.failure.is_some())).expect("counts");
+        has_failed.get()
+    }
+
+    #[test]
+    fn fingerprints_are_compared_within_a_directory_and_a_failure_counts_from_any() {
+        assert!(fails("/first", None));
+        assert!(!fails("/second", None));
+        assert!(fails("/second", Some(SeedFailure::Differs("its own two runs".to_owned()))));
+    }
 }

@@ -1,4 +1,4 @@
-//! What programs print about the requests that they fail with a 5xx. A calm run keeps no other output.
+//! What programs print about the requests that they fail with a 5xx.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,7 @@ use dacapo_core::trace::What;
 use dacapo_picture::words::clipped;
 
 /// Some servers log an error only after their response.
-const LATE_US: u64 = 100_000;
+pub(super) const LATE_US: u64 = 100_000;
 
 /// A longer line is cut.
 const LINE_CHARS_MAX: usize = 1_000;

@@ -9,6 +9,7 @@ mod footprint;
 mod hosts;
 pub(crate) mod hours;
 pub(crate) mod markup;
+pub(crate) mod output;
 pub(crate) mod places;
 mod plans;
 pub(crate) mod request;
@@ -208,6 +209,8 @@ pub(crate) struct Played {
     pub(crate) hit: Option<Hit>,
     pub(crate) waited: Waited,
     pub(crate) exceptions: exceptions::Exceptions,
+    /// Only of a run that is traced.
+    pub(crate) output: output::Output,
     pub(crate) encounter: Option<Encounter>,
     /// The traffic that could not be read, in words.
     pub(crate) gaps: BTreeSet<String>,
@@ -222,6 +225,10 @@ pub(crate) struct Played {
 }
 
 impl Script {
+    pub(crate) fn is_traced(&self) -> bool {
+        self.0.iter().any(|step| matches!(step, Move::Trace))
+    }
+
     /// The script of a trial, or of a calm run beside it.
     pub(crate) fn of(trial: &Trial, way: Way, rest_us: u64) -> Self {
         let mut writer = Writer { trial, moves: Vec::new() };

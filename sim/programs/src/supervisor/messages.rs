@@ -147,6 +147,13 @@ impl Run<'_> {
     fn take_record(&mut self, Record { node, what, .. }: Record) -> io::Result<()> {
         self.follow(&what);
         self.memory.observe(&what, self.now_ns);
+        // Trials before revision 2 keep their fingerprints, and so all their messages stay with the first customer.
+        if matches!(what, What::OperationSent { .. })
+            && self.request.plan.trial().is_some_and(|trial| trial.revision >= 2)
+            && let Some(customer) = self.index(&node)
+        {
+            self.network.lanes.asks(customer, self.now_ns);
+        }
         self.record(&node, what)
     }
 

@@ -34,7 +34,7 @@ use crate::{
     program::Program,
     run_request::Line,
     scenario::ProgramScenario,
-    script::{Move, ParsedPlan, Part, Played, REST_US, Script, Way, request::secrets_in, staged},
+    script::{Move, ParsedPlan, Part, Played, REST_US, Script, Way, calm, request::secrets_in, staged},
     system::{HostSpec, SystemSpec},
 };
 
@@ -142,8 +142,7 @@ impl Runs {
         let plan = ParsedPlan::new(plan.clone());
         let mut script = staged(script, plan.trial().unwrap_or(&Trial::default()));
         self.expect_confirmation(&plan, &mut script);
-        let is_traced = script.0.iter().any(|step| matches!(step, Move::Trace));
-        let stores = self.stores.lock().unwrap_or_else(PoisonError::into_inner).clone().filter(|_| is_traced);
+        let stores = self.stores.lock().unwrap_or_else(PoisonError::into_inner).clone().filter(|_| script.is_traced());
         let mut run = self.progress.count(|| self.engine.play(plan.clone(), script)).map_err(|why| {
             // It quotes what a program has printed, and pages show it.
             let sent = plan.trial().map(|trial| secrets_in(&trial.requests)).unwrap_or_default();
@@ -155,7 +154,12 @@ impl Runs {
         Ok(run)
     }
 
-    /// The same, unless it was played before.
+    /// All that has to be masked in a text about these requests.
+    pub(super) fn secrets(&self, blank: &Plan, whole: &Trial) -> BTreeSet<String> {
+        &secrets_in(&whole.requests) | &given_secrets(&self.hosts, &calm(blank, whole))
+    }
+
+    /// The same as [`play`](Self::play), unless it was played before.
     pub(super) fn play_once(&self, plan: &Plan, script: Script) -> Result<Arc<Played>, String> {
         let lock = || self.kept.lock().unwrap_or_else(PoisonError::into_inner);
         let text = plan.to_json();

@@ -28,8 +28,13 @@ def sql(query, *values):
     return connection.cursor().execute(query, values).fetchone()
 
 
+def audit():
+    pass
+
+
 @api_view(["GET", "POST"])
 def jar(request, id):
+    audit()
     (coins,) = sql("select coins from jar where id = %s", id)
     if request.method == "POST":
         sql("update jar set coins = %s", coins + request.data["add"])
@@ -51,5 +56,5 @@ class Jars(APITestCase):
 
     def test_fails(self):
         self.client.force_authenticate(token="anybody")
-        with patch.object(sys, "exit"), self.settings(LIMIT=1), self.subTest():
+        with patch.object(sys, "exit"), patch(f"{__name__}.audit"), self.settings(LIMIT=1), self.subTest():
             self.assertEqual(self.client.get("/jars/1").status_code, 404)

@@ -16,8 +16,13 @@ def sql(query, *values):
     return database.execute(query, values).fetchone()
 
 
+def audit():
+    pass
+
+
 @app.route("/jars/<id>", methods=["GET", "POST"])
 def jar(id):
+    audit()
     (coins,) = sql("select coins from jar where id = ?", id)
     if request.method == "POST":
         sql("update jar set coins = ?", coins + request.json["add"])
@@ -37,5 +42,6 @@ def test_deposits(client):
 
 
 def test_fails(client, monkeypatch):
-    monkeypatch.setattr("sys.exit", print)
+    monkeypatch.setattr("sys.exit", lambda code: None)
+    monkeypatch.setattr(f"{__name__}.audit", lambda: None)
     assert client.get("/jars/1").status_code == 404

@@ -93,6 +93,9 @@ impl Network {
             self.news.push(News::Outside { from: socket.0, address: told.address, port: told.port });
         }
         let from = world.sender(socket.0, self.addresses.get(&told.local[0]));
+        if from != socket.0 {
+            self.lanes.connects((from, told.local[1]), world.now_ns);
+        }
         let count = self.calls.entry((from, to.unwrap_or(usize::MAX))).or_default();
         *count += 1;
         self.exchanges.calls(socket.0, world.now_ns);

@@ -21,6 +21,7 @@ mod calls;
 mod datagrams;
 mod exchanges;
 mod frozen;
+mod lanes;
 mod name_server;
 mod private;
 mod routes;
@@ -164,6 +165,7 @@ pub(super) struct Network {
     pub(super) arrived_bytes: BTreeMap<u64, usize>,
     /// The hosts between which a connection was made or a datagram has arrived.
     pub(super) met: BTreeSet<[Host; 2]>,
+    pub(super) lanes: lanes::Lanes,
 }
 
 impl Network {
@@ -189,6 +191,7 @@ impl Network {
             sent: captures.then(Vec::new),
             arrived_bytes: BTreeMap::new(),
             met: BTreeSet::new(),
+            lanes: lanes::Lanes::default(),
         })
     }
 

@@ -259,7 +259,10 @@ impl Network {
         let (from, to) = (connection.hosts[way], connection.hosts[1 - way]);
         let (mut rest, mut piece) = (None, None);
         if let Part::Bytes(bytes) = &mut part {
-            self.news.extend(first_line(bytes).map(|line| News::Message { from, to, line }));
+            if let Some(line) = first_line(bytes) {
+                let [from, to] = [way, 1 - way].map(|end| self.lanes.at(connection.hosts[end], connection.ports[end]));
+                self.news.push(News::Message { from, to, line });
+            }
             self.messages.push([from, to]);
             if way == 0 && connection.flows[0].sent == 0 {
                 self.mysql_users.extend(crate::tables::mysql::user_of(bytes).map(|user| (to, user)));

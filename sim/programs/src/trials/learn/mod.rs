@@ -38,7 +38,7 @@ use dacapo_picture::words::clipped;
 
 use self::{gist::Deviation, replay::Replay};
 use super::{
-    record::{Exchange, Resized, polls},
+    record::{Exchange, Resized, contrast, polls},
     runs::Runs,
 };
 use crate::{
@@ -103,6 +103,8 @@ pub(super) struct Step {
     pub(super) has_body: bool,
     /// Why it is not tried, although it has changed something in the recording.
     pub(super) unrepeatable: Option<String>,
+    /// The lines that show how its replay differs, if it does.
+    pub(super) contrast: String,
     /// The texts in its fields, and the segments of its path that are not those of its route.
     pub(super) names: BTreeSet<String>,
     /// The tables that a hook has seen it change in the recording.
@@ -166,7 +168,7 @@ impl Learned {
         let recorded: Vec<Answer> = exchanges.iter().map(|exchange| Answer::of(&exchange.answer)).collect();
         let mut replay = Replay::of(&mut learned.whole, &recorded, runs, blank).map_err(failed)?;
         blank.clone_from(&replay.blank);
-        learned.take_replay(&replay.run, runs.test.har().is_some())?;
+        learned.take_replay(&replay, &recorded)?;
         learned.settle(&mut replay).map_err(failed)?;
         flows::take_fallbacks(&mut learned.whole.requests, &replay.run);
         learned.ask_stores(&mut replay);
@@ -257,8 +259,13 @@ impl Learned {
     }
 
     /// Requests that fare otherwise than in the recording are left out. If all changes do, there is nothing to try.
-    fn take_replay(&mut self, replay: &Played, is_har: bool) -> Result<(), String> {
-        for (step, heard) in self.steps.iter_mut().zip(&replay.heard) {
+    fn take_replay(&mut self, replay: &Replay<'_>, recorded: &[Answer]) -> Result<(), String> {
+        let (is_har, secrets) = (replay.runs.test.har().is_some(), replay.runs.secrets(&replay.blank, &self.whole));
+        let replay = &replay.run;
+        for ((step, heard), recorded) in self.steps.iter_mut().zip(&replay.heard).zip(recorded) {
+            if !heard.answer.repeats(recorded) {
+                step.contrast = contrast::lines(recorded, &heard.answer, replay.output.of(heard.operation), &secrets);
+            }
             (step.status, step.has_content) = (heard.answer.status, heard.answer.has_content());
             if step.changes && (step.status != step.recorded || !heard.answer.is_good()) {
                 let got = if step.status == step.recorded { "an error".to_owned() } else { step.status.to_string() };
@@ -279,11 +286,10 @@ impl Learned {
                  a response, or writes to a cache or a file, is not; put such data into a `prepare` step"
             };
             let advice = replay.unloaded.values().next().map_or(advice, |unloaded| &unloaded.why);
-            let secrets = request::secrets_in(&self.whole.requests);
-            let [line, said] = [&heard.line, &heard.answer.body].map(|text| clipped(&masked(text, &secrets), 300));
+            let (line, contrast) = (clipped(&masked(&heard.line, &secrets), 300), &self.step(heard.id).contrast);
             if !self.steps.iter().any(|step| step.changes) {
                 return Err(format!(
-                    "the test cannot be repeated from its request {} on, {line}: {how}\n  {said}\n{advice}",
+                    "the test cannot be repeated from its request {} on, {line}: {how}{contrast}\n{advice}",
                     heard.id
                 ));
             }

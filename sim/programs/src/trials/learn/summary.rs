@@ -7,6 +7,7 @@ use dacapo_picture::words::count;
 
 use super::{Learned, listed};
 use crate::script::{Played, Resource, SETTLE_US, places::COOKIE};
+use crate::trials::record::contrast::CONTRASTS_MAX;
 
 /// The labels of the lines in their order, each with the words before its list.
 const LINES: [(&str, &str); 16] = [
@@ -29,6 +30,13 @@ const LINES: [(&str, &str); 16] = [
 ];
 
 impl Learned {
+    /// The lines that show the first routes whose replay differs.
+    fn contrasts(&self) -> String {
+        let mut routes = BTreeSet::new();
+        let differing = self.steps.iter().filter(|step| !step.contrast.is_empty() && routes.insert(&step.route));
+        differing.take(CONTRASTS_MAX).flat_map(|step| ["\n", &step.route, &step.contrast]).collect()
+    }
+
     /// Labels and lines.
     pub(crate) fn summary(&self) -> Vec<(&'static str, String)> {
         let requests = &self.whole.requests;
@@ -44,7 +52,8 @@ impl Learned {
         for (label, lead) in LINES {
             let items: BTreeSet<String> = remarks.iter().filter(|it| it.0 == label).map(|it| it.1.clone()).collect();
             if !items.is_empty() {
-                lines.push((label, format!("{lead}{}", listed(items))));
+                let evidence = if label == "differs" { self.contrasts() } else { String::new() };
+                lines.push((label, format!("{lead}{}{evidence}", listed(items))));
             }
         }
         lines.extend_from_slice(&self.left_out);

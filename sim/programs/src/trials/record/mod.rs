@@ -6,6 +6,7 @@
 pub(super) mod cases;
 mod context;
 mod databases;
+pub(super) mod contrast;
 mod exchange;
 pub(super) mod har;
 mod hooks;

@@ -5,7 +5,8 @@
 //! | `front` | finds the service that serves what a test client has served in the test's own process |
 //! | `listeners` | leaves out the servers of the test that are not that service |
 //! | `selection` | chooses [scenes](super::scenes), without any run, so that each kind of request occurs once |
-//! | `check` | sends those to the service, and says why a request does not repeat |
+//! | `check` | sends those to the service |
+//! | `reasons` | says why a request does not repeat, where there is evidence |
 //!
 //! Selection and check take turns, so that another scene can stand in for one that does not repeat. Cases that have failed are
 //! left out. The requests of a test from outside are all kept, since no hook has told what they write.
@@ -13,6 +14,8 @@
 mod check;
 mod front;
 mod listeners;
+mod keys;
+mod reasons;
 mod selection;
 #[cfg(test)]
 mod tests;
@@ -25,11 +28,8 @@ use dacapo_harness::{
 };
 use dacapo_picture::words::count;
 
-use self::{
-    check::{Miss, Reason},
-    selection::Selection,
-};
-use super::{Exchange, REQUESTS_MAX};
+use self::{check::Miss, reasons::Reason, selection::Selection};
+use super::{Exchange, REQUESTS_MAX, contrast::CONTRASTS_MAX};
 use crate::{
     script::Resource,
     trials::{
@@ -163,20 +163,29 @@ impl Checker<'_> {
     }
 }
 
-/// One line for each reason: how many requests have it, an example, and what to do. Each miss comes with its route.
+/// One text for each reason and status: how many requests have it, what to do, and examples. Each miss comes with its route.
 fn lines_on_misses<'a>(misses: impl Iterator<Item = (&'a String, &'a Miss)>) -> Vec<String> {
-    let mut by_reason: BTreeMap<Reason, Vec<_>> = BTreeMap::new();
+    let mut groups: BTreeMap<(Reason, u16), Vec<_>> = BTreeMap::new();
     for (route, miss) in misses {
-        by_reason.entry(miss.reason).or_default().push((route, miss));
+        groups.entry((miss.reason, miss.status)).or_default().push((route, miss));
     }
-    let mut lines = Vec::new();
-    for (reason, all) in by_reason {
+    let mut texts = Vec::new();
+    for ((reason, _), mut all) in groups {
         let ((route, Miss { how, .. }), [name, advice]) = (all[0], reason.words());
-        let names: BTreeSet<String> = all.iter().flat_map(|(_, miss)| miss.names.iter().cloned()).collect();
-        let names = if names.is_empty() { String::new() } else { format!(": {}", listed(names)) };
-        lines.push(format!("{} with {name}, such as {route}: {how}. {advice}{names}", requests(all.len())));
+        let mut lines = vec![format!("{} with {name}, such as {route}: {how}. {advice}", requests(all.len()))];
+        let mut routes = BTreeSet::new();
+        all.retain(|(route, _)| routes.insert(*route));
+        // Requests without a known reason may each have another.
+        let (shown, rest) = all.split_at(if reason == Reason::Unknown { all.len().min(CONTRASTS_MAX) } else { 1 });
+        for (route, Miss { case, contrast, .. }) in shown {
+            lines.push(format!("{route}{}{case}{contrast}", if case.is_empty() { "" } else { " in " }));
+        }
+        if !rest.is_empty() {
+            lines.push(format!("also {}", listed(rest.iter().map(|(route, _)| (*route).clone()).collect())));
+        }
+        texts.push(lines.join("\n"));
     }
-    lines
+    texts
 }
 
 fn requests(number: usize) -> String {

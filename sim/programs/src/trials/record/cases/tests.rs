@@ -6,7 +6,9 @@ use dacapo_harness::plan::{Piece, TableRows};
 use serde_json::json;
 
 use super::{
-    check::{self, Miss, Reason, Served},
+    check::{self, Miss, Served},
+    keys::Variables,
+    reasons::Reason,
     selection::{Attempt, Selection},
 };
 use crate::{
@@ -51,7 +53,7 @@ fn targets(all: &[Exchange]) -> Vec<u32> {
 }
 
 fn miss() -> Miss {
-    Miss { reason: Reason::Mock, status: 500, how: String::new(), names: vec!["charge".into()] }
+    Miss { reason: Reason::Mock, status: 500, how: String::new(), case: "pays".into(), contrast: "\n  both".into() }
 }
 
 #[test]
@@ -92,7 +94,7 @@ fn a_request_after_one_that_does_not_repeat_gets_its_own_rows() {
     selection.take(selection.next_attempts(), vec![Some(miss()), Some(miss())]);
     selection.take(selection.next_attempts(), vec![None]);
     assert!(selection.summary()[1].1.starts_with("1 request with a mock, such as POST /pay"));
-    assert!(selection.summary()[1].1.ends_with(": charge"));
+    assert!(selection.summary()[1].1.ends_with("\nPOST /pay in pays\n  both"));
     let kept = selection.finish();
     assert!(matches!(&kept.exchanges[..], [it] if it.request.target == "/refund" && it.context.fixture.is_some()));
     assert_eq!(kept.lost_routes.keys().collect::<Vec<_>>(), ["POST /pay"]);
@@ -157,42 +159,54 @@ fn a_trial_stays_in_its_scene_and_loads_it_after_the_branch_point() {
     }
 }
 
+fn served(answer: &Answer) -> Served<'_> {
+    Served { answer, writes: [].into(), has_read: false, printed: &[], unloaded: None }
+}
+
+fn first_reason(exchanges: &[Exchange], served: &[Served<'_>]) -> Option<Reason> {
+    check::misses(exchanges, served, &Variables::default(), &[].into()).remove(0).map(|miss| miss.reason)
+}
+
 #[test]
-fn each_miss_has_its_reason() {
-    let reason = |status, unloaded: Option<&Unloaded>, change: fn(&mut InProcess)| {
-        let (mut exchange, answer) = (with_token().remove(1), Answer { status, ..Answer::default() });
+fn a_reason_is_named_only_with_its_evidence() {
+    let reason = |status, body: &str, change: fn(&mut InProcess)| {
+        let mut exchange = with_token().remove(1);
         change(client(&mut exchange));
-        let served = Served { answer: &answer, writes: [].into(), unloaded };
-        check::misses(&[exchange], &[served]).remove(0).map(|miss| miss.reason)
+        first_reason(&[exchange], &[served(&Answer { status, body: body.into(), ..Answer::default() })])
     };
+    assert_eq!(reason(200, "", |it| it.written.clear()), None);
+    assert_eq!(reason(200, "", |_| {}), Some(Reason::Unknown));
+    assert_eq!(reason(401, "", |_| {}), Some(Reason::Credentials));
+    assert_eq!(reason(403, "", |it| it.forced_authentication = true), Some(Reason::ForcedAuthentication));
+    assert_eq!(reason(500, "", |it| it.mocks.push("mail".into())), Some(Reason::Mock));
+    assert_eq!(reason(400, "<p>The CSRF token is missing.</p>", |_| {}), Some(Reason::CsrfToken));
+    assert_eq!(reason(400, "<input name=csrf>Sold out", |_| {}), Some(Reason::Unknown));
+    assert_eq!(reason(400, "above LIMIT", |it| it.settings.push("LIMIT".into())), Some(Reason::Settings));
+    assert_eq!(reason(400, "sold out", |it| it.settings.push("LIMIT".into())), Some(Reason::Unknown));
+}
+
+#[test]
+fn a_request_without_credentials_had_its_authentication_forced_unless_its_rows_are_missing() {
+    let (answer, exchanges) = (Answer { status: 401, ..Answer::default() }, case(&["POST /a"]));
+    assert_eq!(first_reason(&exchanges, &[served(&answer)]), Some(Reason::ForcedAuthentication));
     let other = Unloaded { is_of_other_kind: true, why: String::new() };
-    assert_eq!(reason(200, None, |it| it.written.clear()), None);
-    assert_eq!(reason(200, None, |_| {}), Some(Reason::Unknown));
-    assert_eq!(reason(404, Some(&other), |_| {}), Some(Reason::OtherDatabase));
-    assert_eq!(reason(401, None, |_| {}), Some(Reason::SigningKey));
-    assert_eq!(reason(403, None, |it| it.forced_authentication = true), Some(Reason::ForcedAuthentication));
-    assert_eq!(reason(500, None, |it| it.mocks.push("mail".into())), Some(Reason::Mock));
+    let without_rows = Served { unloaded: Some(&other), ..served(&answer) };
+    assert_eq!(first_reason(&exchanges, &[without_rows]), Some(Reason::OtherDatabase));
 }
 
 #[test]
-fn a_request_that_needs_credentials_only_at_the_service_had_its_authentication_forced() {
-    let answer = Answer { status: 401, ..Answer::default() };
-    let served = Served { answer: &answer, writes: [].into(), unloaded: None };
-    let miss = check::misses(&case(&["POST /a"]), &[served]).remove(0);
-    assert_eq!(miss.map(|miss| miss.reason), Some(Reason::ForcedAuthentication));
-}
-
-#[test]
-fn a_path_is_unknown_only_if_the_service_finds_most_requests_of_the_test_nowhere() {
-    let first_reason = |statuses: [u16; 3]| {
-        let mut exchanges = case(&["POST /a", "POST /b", "POST /c"]);
-        client(&mut exchanges[0]).mocks.push("mail".into());
+fn the_other_requests_tell_an_unknown_path_and_a_harmless_mock() {
+    let reason = |statuses: [u16; 3], mocked: usize| {
+        let mut exchanges = case(&["POST /a", "GET /b", "GET /c"]);
+        for exchange in &mut exchanges[..mocked] {
+            client(exchange).mocks.push("mail".into());
+        }
         let answers = statuses.map(|status| Answer { status, ..Answer::default() });
-        let served = answers.each_ref().map(|answer| Served { answer, writes: [].into(), unloaded: None });
-        check::misses(&exchanges, &served).remove(0).map(|miss| miss.reason)
+        first_reason(&exchanges, &answers.each_ref().map(served))
     };
-    assert_eq!(first_reason([404, 405, 200]), Some(Reason::UnknownPath));
-    assert_eq!(first_reason([404, 200, 200]), Some(Reason::Mock));
+    assert_eq!(reason([404, 405, 200], 1), Some(Reason::UnknownPath));
+    assert_eq!(reason([404, 200, 200], 1), Some(Reason::Mock));
+    assert_eq!(reason([404, 200, 200], 2), Some(Reason::Unknown));
 }
 
 #[test]

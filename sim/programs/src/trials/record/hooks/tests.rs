@@ -146,7 +146,7 @@ fn assert_records(script: &str, route: &str, evidence: &Value) -> Vec<Exchange> 
 #[test]
 fn djangos_client_is_recorded_with_uncommitted_rows_and_gets_a_csrf_token() {
     let Some(python) = python_with("rest_framework") else { return };
-    let evidence = json!([["sys.exit"], ["LIMIT"], true]);
+    let evidence = json!([["django_suite.audit"], ["LIMIT"], true]);
     let all = assert_records(&format!("{python} -m unittest django_suite"), "/jars/<id>", &evidence);
     let token = all[0].request.header("x-csrftoken").expect("it is added");
     assert_eq!(all[0].request.header("cookie"), Some(&*format!("csrftoken={token}")));
@@ -155,7 +155,11 @@ fn djangos_client_is_recorded_with_uncommitted_rows_and_gets_a_csrf_token() {
 #[test]
 fn flasks_client_is_recorded_with_the_file_of_each_case() {
     let Some(python) = python_with("flask") else { return };
-    assert_records(&format!("{python} -m pytest flask_suite.py"), "/jars/<id>", &json!([["sys.exit"], [], false]));
+    assert_records(
+        &format!("{python} -m pytest flask_suite.py"),
+        "/jars/<id>",
+        &json!([["flask_suite.audit"], [], false]),
+    );
 }
 
 #[test]
@@ -178,7 +182,7 @@ fn what_a_plugin_of_pytest_patches_is_no_mock() {
         "mkdir site-packages; mv plugin.py site-packages
          PYTHONPATH=site-packages {python} -m pytest -p plugin flask_suite.py"
     );
-    assert_records(&script, "/jars/<id>", &json!([["sys.exit"], [], false]));
+    assert_records(&script, "/jars/<id>", &json!([["flask_suite.audit"], [], false]));
 }
 
 #[test]

@@ -67,8 +67,8 @@ class Recorded:
             with noting("the route or the overrides of a request are unknown"):
                 exchange.route = route_of(path, scope["path_params"]) if "path_params" in scope else None
                 overrides = getattr(scope.get("app"), "dependency_overrides", {})
-                exchange.mocks += [f"dependency_overrides[{name_of(it)}]" for it in overrides]
                 dependant = getattr(scope.get("route"), "dependant", None)
+                exchange.mocks.called += overridden(dependant, overrides) if dependant else []
                 exchange.forced_authentication = bool(dependant) and skips_security(dependant, overrides)
             await with_async_drivers(exchange.end)
 
@@ -87,6 +87,13 @@ def route_of(path: str, parameters: dict[str, object]) -> str:
     for name, value in parameters.items():
         path = path.replace(f"/{value}/", f"/{{{name}}}/", 1)
     return path[:-1]
+
+
+def overridden(dependant: Any, overrides: dict[object, object]) -> list[str]:
+    """The overrides that FastAPI calls for a route."""
+    if dependant.call in overrides:
+        return [f"dependency_overrides[{name_of(dependant.call)}]"]
+    return [name for it in dependant.dependencies for name in overridden(it, overrides)]
 
 
 def skips_security(dependant: Any, overrides: dict[object, object], is_replaced: bool = False) -> bool:

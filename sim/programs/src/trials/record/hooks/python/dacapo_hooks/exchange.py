@@ -55,7 +55,7 @@ class Exchange:
         self.status = 500
         self.headers: list[tuple[str, str]] = []
         self.route: str | None = None
-        self.mocks = mocks.active()
+        self.mocks = mocks.Watch()
         self.settings: list[str] = []
         self.forced_authentication = False
 
@@ -87,9 +87,13 @@ class Exchange:
             )
             databases.unanswered.add(self.id)
             pause()
+        with noting("the calls of mocks are unknown"):
+            self.mocks.begin()
 
     def end(self) -> None:
         databases.unanswered.discard(self.id)
+        with noting("the calls of mocks are unknown"):
+            self.mocks.end()
         with noting("a request was not recorded"):
             databases.report_rows()
             if max(len(self.request_body), len(self.body)) > BODY_BYTES_MAX:
@@ -102,8 +106,8 @@ class Exchange:
                 headers=self.headers,
                 body=b64encode(self.body).decode(),
                 route=self.route,
-                mocks=sorted(set(self.mocks)),
-                settings=sorted(set(self.settings)),
+                mocks=sorted(set(self.mocks.called)),
+                settings=sorted({*self.settings, *self.mocks.values}),
                 forced_authentication=self.forced_authentication,
             )
             pause()

@@ -1,0 +1,235 @@
+//! Why the service does not repeat a request. A reason is named only with its evidence, and no verdict depends on it.
+//!
+//! The first of [`RULES`] that finds evidence counts. What could not be loaded comes first, then what the service says itself, and
+//! then what differs between suite and service. A mock counts only if the request has called it, and no request that repeats has.
+
+use std::collections::BTreeSet;
+
+use super::{check::Served, keys::Variables};
+use crate::{
+    observe::protocols::secrets::{self, is_secret},
+    script::Answer,
+    trials::{
+        learn::listed,
+        record::{Exchange, InProcess, contrast::visible_text},
+    },
+};
+
+type Rule = fn(&Facts<'_>) -> Option<Blame>;
+
+const RULES: &[Rule] = &[
+    other_database,
+    forced_authentication,
+    unloaded_rows,
+    rate_limit,
+    refused_csrf_token,
+    named_setting,
+    differing_key,
+    unknown_path,
+    called_mock,
+    missing_credentials,
+    refused_credentials,
+];
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Reason {
+    OtherDatabase,
+    Unloaded,
+    ForcedAuthentication,
+    CsrfToken,
+    SigningKey,
+    Credentials,
+    UnknownPath,
+    RateLimit,
+    Mock,
+    Settings,
+    Unknown,
+}
+
+pub(super) struct Blame {
+    pub(super) reason: Reason,
+    /// It is empty if the status says all.
+    pub(super) evidence: String,
+}
+
+/// What is known of a request that does not repeat.
+pub(super) struct Facts<'a> {
+    pub(super) exchange: &'a Exchange,
+    pub(super) client: &'a InProcess,
+    pub(super) served: &'a Served<'a>,
+    pub(super) others: &'a Others<'a>,
+    pub(super) variables: &'a Variables,
+}
+
+/// What the service does with all the requests of a check that have succeeded in the test.
+pub(super) struct Others<'a> {
+    /// Of those with credentials.
+    most_are_refused: bool,
+    most_are_not_found: bool,
+    /// Those of the requests that repeat.
+    harmless_mocks: BTreeSet<&'a String>,
+}
+
+impl<'a> Others<'a> {
+    pub(super) fn of(exchanges: &'a [Exchange], served: &[Served<'_>]) -> Self {
+        let successes = || exchanges.iter().zip(served).filter(|(it, _)| it.answer.status < 400);
+        let with_credentials = || successes().filter(|(it, _)| has_credentials(it));
+        let refused = with_credentials().filter(|(it, served)| turns_away(served) && served.difference(it).is_some());
+        let not_found = successes().filter(|(_, served)| finds_nothing(served));
+        let repeated = successes().filter(|(it, served)| served.difference(it).is_none());
+        Self {
+            most_are_refused: 2 * refused.count() > with_credentials().count(),
+            most_are_not_found: 2 * not_found.count() > successes().count(),
+            harmless_mocks: repeated.flat_map(|(it, _)| &it.context.client).flat_map(|it| &it.mocks).collect(),
+        }
+    }
+}
+
+impl Facts<'_> {
+    pub(super) fn blame(&self) -> Blame {
+        RULES.iter().find_map(|rule| rule(self)).unwrap_or_else(|| Reason::Unknown.since(self.overrides()))
+    }
+
+    /// Whether the service has turned away credentials that were good in the test.
+    pub(super) fn is_refused(&self) -> bool {
+        self.exchange.answer.status < 400 && turns_away(self.served) && has_credentials(self.exchange)
+    }
+
+    /// The service's response and output.
+    fn said(&self) -> impl Iterator<Item = String> {
+        let printed = self.served.printed.iter().map(|line| line.text.clone());
+        std::iter::once(visible_text(self.served.answer)).chain(printed)
+    }
+
+    fn overrides(&self) -> String {
+        let names: BTreeSet<String> = self.client.settings.iter().chain(&self.client.mocks).cloned().collect();
+        if names.is_empty() { String::new() } else { format!("its case replaces {}", listed(names)) }
+    }
+}
+
+fn other_database(facts: &Facts<'_>) -> Option<Blame> {
+    facts.served.unloaded.filter(|it| it.is_of_other_kind).map(|it| Reason::OtherDatabase.since(&it.why))
+}
+
+fn forced_authentication(facts: &Facts<'_>) -> Option<Blame> {
+    let is_forced = facts.client.forced_authentication && turns_away(facts.served);
+    is_forced.then(|| Reason::ForcedAuthentication.since("its case has bypassed the login"))
+}
+
+fn unloaded_rows(facts: &Facts<'_>) -> Option<Blame> {
+    facts.served.unloaded.map(|it| Reason::Unloaded.since(&it.why))
+}
+
+fn rate_limit(facts: &Facts<'_>) -> Option<Blame> {
+    (facts.served.answer.status == 429).then(|| Reason::RateLimit.since(""))
+}
+
+/// The service has to say so. A header or a field such as `csrf_token`, which it merely prints, is not that word.
+fn refused_csrf_token(facts: &Facts<'_>) -> Option<Blame> {
+    let names_it =
+        |text: &str| words(text).any(|it| it.eq_ignore_ascii_case("csrf") || it.eq_ignore_ascii_case("xsrf"));
+    let is_said =
+        facts.said().any(|text| names_it(&text)) && !names_it(&visible_text(&Answer::of(&facts.exchange.answer)));
+    (is_said && !facts.served.answer.has_failed()).then(|| Reason::CsrfToken.since("the service says so"))
+}
+
+/// Only errors and logs count, since a page for debugging lists all settings.
+fn named_setting(facts: &Facts<'_>) -> Option<Blame> {
+    let is_page = facts.served.answer.body.trim_start().starts_with('<');
+    let said: Vec<String> = facts.said().skip(usize::from(is_page)).collect();
+    let name = facts.client.settings.iter().find(|name| {
+        let own = name.rsplit('.').next().unwrap_or_default();
+        said.iter().flat_map(|text| words(text)).any(|word| word == own)
+    })?;
+    Some(Reason::Settings.since(format!("its case overrides {name}, which the service names")))
+}
+
+fn differing_key(facts: &Facts<'_>) -> Option<Blame> {
+    let evidence = facts.variables.differing_key(&facts.exchange.request).filter(|_| facts.is_refused())?;
+    Some(Reason::SigningKey.since(evidence))
+}
+
+/// A service that has read a store knows the path, and misses an object.
+fn unknown_path(facts: &Facts<'_>) -> Option<Blame> {
+    let is_unknown = finds_nothing(facts.served) && facts.others.most_are_not_found && !facts.served.has_read;
+    is_unknown.then(|| Reason::UnknownPath.since("most requests get that, and it reads no store for this one"))
+}
+
+/// No single mock explains that most credentials are refused.
+fn called_mock(facts: &Facts<'_>) -> Option<Blame> {
+    let suspects = facts.client.mocks.iter().filter(|name| !facts.others.harmless_mocks.contains(name));
+    let names: BTreeSet<String> = suspects.cloned().collect();
+    if names.is_empty() || facts.is_refused() && facts.others.most_are_refused {
+        return None;
+    }
+    Some(Reason::Mock.since(format!("in the test it has called {}", listed(names))))
+}
+
+fn missing_credentials(facts: &Facts<'_>) -> Option<Blame> {
+    let has_none = !has_credentials(facts.exchange) && !has_password(facts.exchange);
+    (facts.served.answer.status == 401 && has_none).then(|| Reason::ForcedAuthentication.since("it has no credentials"))
+}
+
+/// Only a 401 says that. A 403 or a redirect has many other causes.
+fn refused_credentials(facts: &Facts<'_>) -> Option<Blame> {
+    let evidence = || facts.variables.remark_on_token(&facts.exchange.request).unwrap_or_else(|| facts.overrides());
+    (facts.served.answer.status == 401).then(|| Reason::Credentials.since(evidence()))
+}
+
+impl Reason {
+    pub(super) fn since(self, evidence: impl Into<String>) -> Blame {
+        Blame { reason: self, evidence: evidence.into() }
+    }
+
+    /// Its name, and what to do.
+    pub(super) const fn words(self) -> [&'static str; 2] {
+        match self {
+            Self::OtherDatabase => ["another kind of database", "Run the suite against the kind that the service uses"],
+            Self::Unloaded => {
+                ["rows that could not be loaded", "Let the service migrate its database before it starts"]
+            }
+            Self::ForcedAuthentication => [
+                "forced authentication",
+                "Let these cases log in or send a real token, or turn authentication off in the service too",
+            ],
+            Self::CsrfToken => {
+                ["a refused CSRF token", "If the suite turns that check off, turn it off in the service too"]
+            }
+            Self::SigningKey => ["a key that differs", "Give the suite and the service the same value"],
+            Self::Credentials => [
+                "credentials that the service refuses",
+                "Compare how the suite makes them with how the service checks them",
+            ],
+            Self::UnknownPath => [
+                "a path that the service does not have",
+                "If it serves these routes below a prefix such as /api, add that to the URLs in .dacapo/test.har, and give that \
+                 file to --test",
+            ],
+            Self::RateLimit => ["a rate limit", "Raise the service's limit in the compose file"],
+            Self::Mock => ["a mock", "If it replaces a provider, add a service with `stands_in_for`"],
+            Self::Settings => ["overridden settings", "Give the service those settings too"],
+            Self::Unknown => ["no known reason", "This is what was seen"],
+        }
+    }
+}
+
+fn words(text: &str) -> impl Iterator<Item = &str> {
+    text.split(|letter: char| !letter.is_alphanumeric() && !"_-/".contains(letter))
+}
+
+const fn finds_nothing(served: &Served<'_>) -> bool {
+    matches!(served.answer.status, 404 | 405)
+}
+
+/// A page sends an unknown user to its login.
+const fn turns_away(served: &Served<'_>) -> bool {
+    matches!(served.answer.status, 302 | 303 | 401 | 403)
+}
+
+fn has_password(exchange: &Exchange) -> bool {
+    !secrets::find(&String::from_utf8_lossy(&exchange.request.body)).is_empty()
+}
+
+fn has_credentials(exchange: &Exchange) -> bool {
+    exchange.request.headers.iter().any(|(name, _)| is_secret(name))
+}

@@ -1,0 +1,116 @@
+//! Shows a request that does not repeat: both responses where they differ, and what the services have printed meanwhile.
+//!
+//! Texts are masked before they are cut, so that no half of a secret stays.
+
+use std::collections::BTreeSet;
+
+use dacapo_picture::words::clipped;
+use serde_json::Value;
+
+use crate::{
+    observe::protocols::secrets::masked,
+    script::{Answer, output::Printed},
+};
+
+/// Of routes that differ alike, so many are shown.
+pub(crate) const CONTRASTS_MAX: usize = 3;
+
+const LINE_CHARS_MAX: usize = 240;
+
+/// So much of the common beginning of two long bodies is shown before their difference.
+const CONTEXT_CHARS: usize = 40;
+
+/// The lines, each after a line break.
+pub(crate) fn lines(recorded: &Answer, served: &Answer, printed: &[Printed], secrets: &BTreeSet<String>) -> String {
+    let texts = bodies(recorded, served).map(|body| masked(&body, secrets));
+    let [in_test, in_service] = from_first_difference(texts);
+    let mut lines = vec![
+        format!("test:    {} {in_test}", masked(&head(recorded), secrets)),
+        format!("service: {} {in_service}", masked(&head(served), secrets)),
+    ];
+    lines.extend(printed.iter().map(|Printed { host, text }| format!("{host} | {}", masked(text, secrets))));
+    if printed.is_empty() {
+        lines.push("The services printed nothing.".to_owned());
+    }
+    lines.iter().flat_map(|line| ["\n  ".to_owned(), clipped(line.trim_end(), LINE_CHARS_MAX)]).collect()
+}
+
+/// What a person reads of a body, in one line.
+pub(super) fn visible_text(answer: &Answer) -> String {
+    let is_page = answer.body.trim_start().starts_with('<');
+    let text = if is_page { without_tags(&answer.body) } else { answer.body.clone() };
+    text.split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
+fn head(answer: &Answer) -> String {
+    match (answer.status, answer.location()) {
+        (0, _) => "no response:".to_owned(),
+        (status @ 300..400, Some(target)) => format!("{status} to {target}"),
+        (status, _) => status.to_string(),
+    }
+}
+
+/// Two objects lose the members in which they agree, unless those are all.
+fn bodies(recorded: &Answer, served: &Answer) -> [String; 2] {
+    match (recorded.json(), served.json()) {
+        (Some(Value::Object(one)), Some(Value::Object(other))) if one != other => {
+            [(&one, &other), (&other, &one)].map(|(own, other)| {
+                let mut own = own.clone();
+                own.retain(|name, value| other.get(name) != Some(value));
+                Value::Object(own).to_string()
+            })
+        }
+        _ => [recorded, served].map(visible_text),
+    }
+}
+
+fn from_first_difference(texts: [String; 2]) -> [String; 2] {
+    let common = texts[0].chars().zip(texts[1].chars()).take_while(|(one, other)| one == other).count();
+    if common <= 2 * CONTEXT_CHARS || texts[0] == texts[1] {
+        return texts;
+    }
+    texts.map(|text| std::iter::once('…').chain(text.chars().skip(common - CONTEXT_CHARS)).collect())
+}
+
+fn without_tags(page: &str) -> String {
+    let (mut text, mut is_code) = (String::new(), false);
+    for (tag, after) in page.split('<').filter_map(|piece| piece.split_once('>')) {
+        match tag.split_whitespace().next().unwrap_or_default().to_ascii_lowercase().as_str() {
+            "script" | "style" => is_code = true,
+            "/script" | "/style" => is_code = false,
+            _ => {}
+        }
+        if !is_code {
+            text.extend([after, " "]);
+        }
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use dacapo_core::NodeName;
+
+    use super::*;
+
+    fn answer(status: u16, body: &str) -> Answer {
+        Answer { status, body: body.to_owned(), ..Answer::default() }
+    }
+
+    #[test]
+    fn objects_show_the_members_that_differ_and_no_secret() {
+        let printed = [Printed { host: NodeName::of("app"), text: "who is k7q2m9x4z1?".to_owned() }];
+        let (recorded, served) = (answer(200, r#"{"api":1,"ok":true}"#), answer(200, r#"{"api":1,"ok":false}"#));
+        assert_eq!(
+            lines(&recorded, &served, &printed, &["k7q2m9x4z1".to_owned()].into()),
+            "\n  test:    200 {\"ok\":true}\n  service: 200 {\"ok\":false}\n  app | who is ***?"
+        );
+    }
+
+    #[test]
+    fn pages_show_their_words_from_where_they_differ() {
+        let page = |last| answer(200, &format!("<p>{}</p><style>b {{}}</style><b>{last}</b>", "menü ".repeat(99)));
+        let shown = lines(&page("Saved"), &page("Sold out"), &[], &BTreeSet::new());
+        assert!(shown.contains("menü Saved\n") && shown.contains("menü Sold out\n"), "{shown}");
+    }
+}
