@@ -105,7 +105,7 @@ impl Runs {
         let may_fail = self.test.service().is_ok_and(|named| named.is_some_and(|it| it.may_fail));
         match failure.filter(|_| !may_fail) {
             Some(how) => Err(format!("the test fails without any fault: {how}{}", recording.advice(&self.hosts))),
-            None => recording.finish(),
+            None => recording.finish(&self.test),
         }
     }
 

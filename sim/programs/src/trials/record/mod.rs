@@ -3,10 +3,11 @@
 //! `own_servers` records the servers that a test runs itself. `serial` and `databases` give each request its own rows.
 //! `omitted` counts all that is not recorded.
 
+mod advice;
 pub(super) mod cases;
 mod context;
-mod databases;
 pub(super) mod contrast;
+mod databases;
 mod exchange;
 pub(super) mod har;
 mod hooks;

@@ -9,7 +9,7 @@ use dacapo_core::{
 use dacapo_picture::words::count;
 
 use super::{
-    BODY_BYTES_MAX, Cause, Context, Exchange, Remarks, check_size,
+    BODY_BYTES_MAX, Cause, Context, Exchange, Remarks, advice, check_size,
     hooks::{self, Cases},
     logs::Logs,
     own_servers::OwnServers,
@@ -222,7 +222,7 @@ impl Recording {
     }
 
     /// The exchanges of a test that has passed, and notes about what else it did.
-    pub(crate) fn finish(mut self) -> Result<(Vec<Exchange>, Remarks), String> {
+    pub(crate) fn finish(mut self, test: &Test) -> Result<(Vec<Exchange>, Remarks), String> {
         for (exchange, case) in self.exchanges.iter_mut().zip(&self.case_places) {
             if let Some(case) = case {
                 self.cases.assign(*case, &mut exchange.context);
@@ -274,15 +274,15 @@ impl Recording {
         kept.extend(of_hooks);
         let why = match self.others.first() {
             _ if !kept.is_empty() => return Ok((kept, Remarks { notes, omitted })),
-            _ if !self.static_files.is_empty() => "it asks only for static files, which are left out".to_owned(),
+            _ if !self.static_files.is_empty() => "the test asks only for static files, which are left out".to_owned(),
             Some((speech, whom)) if *speech != Speech::Unknown => speech.note(whom),
-            _ => "if it calls the application in its own process, only the clients of Django, Starlette, FastAPI, httpx, Flask \
-                  and supertest are recorded, and only if no script replaces PYTHONPATH or NODE_OPTIONS. That takes \
-                  at least Python 3.8 or Node 16. Point another client at the running service, such as \
-                  http://localhost:8000; or click through the application in a browser, and pass the saved HAR file"
-                .to_owned(),
+            _ => advice::on_nothing_recorded(&test.command, &test.directory),
         };
-        let lines = [format!("the test has passed, but has sent no request of HTTP/1 that got a response: {why}")];
+        let output: String = self.lines.into_iter().collect();
+        let output =
+            if output.is_empty() { "It has printed nothing.".to_owned() } else { format!("Its last lines:{output}") };
+        let lines =
+            [format!("the test has passed, but has sent no request of HTTP/1 that got a response. {output}"), why];
         Err([&lines[..], &notes[..of_cases], omitted.first_gap().as_slice()].concat().join("\n"))
     }
 }
