@@ -3,8 +3,11 @@
 //! * `seeds.jsonl`: a line for each seed, written before its run starts, so that a run that takes the machine down with it
 //!   can be repeated. Older lines go when the file grows beyond [`SEEDS_BYTES_MAX`].
 //! * `failed-seeds.json`: the flags of seeds that have failed; see [`crate::sim_command::failed_seeds`].
+//! * `routes.json`: what the last campaign of a test knew of each route.
 //! * `bugs/`: the saved failures, unless `--bugs` names another directory.
 //! * `.gitignore`: it keeps all that may hold secrets out of git.
+//!
+//! Where it cannot be written, a campaign does without it if its failures are saved elsewhere.
 
 use std::{
     fs::{self, File, OpenOptions},
@@ -13,38 +16,62 @@ use std::{
 };
 
 use anyhow::Context as _;
+use rustix::fs::{Access, access};
 use serde::Serialize;
+
+use crate::view::record;
+
+const DIRECTORY: &str = ".dacapo";
 
 /// About ten thousand seeds; only the latest ones are of use.
 const SEEDS_BYTES_MAX: u64 = 1 << 20;
 
 /// The directory, open for writing.
 pub(crate) struct WorkDirectory {
-    seeds: File,
+    /// None if it is read-only.
+    seeds: Option<File>,
+}
+
+/// Where the runs of failures are recorded: in the report, if the work directory is read-only.
+pub(crate) fn runs(report: Option<&Path>) -> &Path {
+    report.filter(|_| is_read_only()).unwrap_or(Path::new(record::DIRECTORY))
+}
+
+fn is_read_only() -> bool {
+    access(if Path::new(DIRECTORY).exists() { DIRECTORY } else { "." }, Access::WRITE_OK).is_err()
 }
 
 impl WorkDirectory {
-    /// Opens it, and creates it if necessary.
-    pub(crate) fn open() -> anyhow::Result<Self> {
-        Self::open_at(Path::new(".dacapo"))
+    /// Opens it, and creates it if necessary. Failures are saved in `bugs`.
+    pub(crate) fn open(bugs: &Path) -> anyhow::Result<Self> {
+        if !bugs.starts_with(DIRECTORY) && is_read_only() {
+            return Ok(Self { seeds: None });
+        }
+        Self::open_at(Path::new(DIRECTORY))
     }
 
     fn open_at(path: &Path) -> anyhow::Result<Self> {
-        let help = || format!("cannot write to {}; use a working directory that you may write to", path.display());
+        let help = || {
+            format!(
+                "cannot write to {}; use a working directory that you may write to, or point --bugs and --report elsewhere",
+                path.display()
+            )
+        };
         dacapo_harness::secrets::create_directory(path).with_context(help)?;
         let seeds_path = path.join("seeds.jsonl");
         if fs::metadata(&seeds_path).is_ok_and(|metadata| metadata.len() > SEEDS_BYTES_MAX) {
             fs::rename(&seeds_path, path.join("seeds.old.jsonl")).with_context(help)?;
         }
         let seeds = OpenOptions::new().create(true).append(true).open(&seeds_path).with_context(help)?;
-        Ok(Self { seeds })
+        Ok(Self { seeds: Some(seeds) })
     }
 
     /// Records that a run is about to start. The line is with the operating system when this returns.
     pub(crate) fn record_start<T: Serialize>(&mut self, run: &T) -> anyhow::Result<()> {
+        let Some(seeds) = &mut self.seeds else { return Ok(()) };
         let mut line = serde_json::to_vec(run)?;
         line.push(b'\n');
-        self.seeds.write_all(&line).context("cannot write the seed to .dacapo/seeds.jsonl; is the disk full?")
+        seeds.write_all(&line).context("cannot write the seed to .dacapo/seeds.jsonl; is the disk full?")
     }
 }
 

@@ -23,7 +23,11 @@ use dacapo_sim::BugBase;
 use crate::{
     exit::{Exit, Usage},
     interrupt::SearchTime,
-    sim_command::{arguments::Jobs, partition},
+    sim_command::{
+        arguments::Jobs,
+        partition,
+        report_files::{Beginning, PARTITIONS},
+    },
     terminal::{Terminal, bad, count, good},
 };
 
@@ -56,7 +60,10 @@ pub(crate) struct MergeArguments {
 
 /// Merges into the bug base at `bugs`.
 pub(super) fn run(terminal: &Terminal, bugs: &Path, arguments: &MergeArguments) -> anyhow::Result<Exit> {
+    let beginning = Beginning::now(arguments.report.clone());
+    beginning.remove_earlier_report()?;
     merge_all(terminal, bugs, arguments)
+        .inspect_err(|error| beginning.write_error(error))
         .map_err(|error| if error.is::<JournalError>() { Usage::error(error.to_string()) } else { error })
 }
 
@@ -90,7 +97,7 @@ fn merge_all(terminal: &Terminal, bugs: &Path, arguments: &MergeArguments) -> an
     if let Some(report) = &arguments.report {
         let text = serde_json::to_string_pretty(&campaigns)? + "\n";
         dacapo_harness::secrets::create_directory(report)
-            .and_then(|()| fs::write(report.join("partitions.json"), text))
+            .and_then(|()| fs::write(report.join(PARTITIONS), text))
             .with_context(|| format!("cannot write the report to {}", report.display()))?;
     }
     let shrinking = Shrinking::of(arguments.no_shrink, arguments.shrink_all);

@@ -86,7 +86,7 @@ impl FreshTrials {
     pub(crate) fn of(config: &CampaignConfig, suite: &Suite) -> anyhow::Result<Self> {
         let (scenario, mut entries) = (config.subject.scenario()?, Vec::new());
         let mut sent: BTreeSet<String> = suite.routes().into_keys().map(str::to_owned).collect();
-        for seed in (1..u64::MAX).take_while(|seed| suite.has(*seed)) {
+        for seed in suite.seeds_from(1) {
             // A route whose calm run fails has no trials.
             let Ok(plan) = config.plan(&*scenario, Seed(seed)) else { continue };
             let trial = plan.trial_outline().unwrap_or_default();

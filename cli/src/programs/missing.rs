@@ -127,6 +127,30 @@ impl Suite {
         match *self {}
     }
 
+    pub(crate) fn is_empty(&self) -> bool {
+        match *self {}
+    }
+
+    pub(crate) fn seeds_from(&self, _: u64) -> std::iter::Empty<u64> {
+        match *self {}
+    }
+
+    pub(crate) fn ordered_seeds(&self) -> std::iter::Empty<u64> {
+        match *self {}
+    }
+
+    pub(crate) fn seeds_by_route(&self) -> std::collections::BTreeMap<String, BTreeSet<u64>> {
+        match *self {}
+    }
+
+    pub(crate) fn recall(&self, _: Option<&[u8]>) -> Vec<(&'static str, String)> {
+        match *self {}
+    }
+
+    pub(crate) fn remember(&self, _: &BTreeSet<u64>, _: &BTreeSet<u64>) -> Option<String> {
+        match *self {}
+    }
+
     pub(crate) fn estimate(&self) -> Option<(u64, std::time::Duration)> {
         match *self {}
     }

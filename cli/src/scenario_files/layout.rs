@@ -86,6 +86,12 @@ impl Layout {
         results.into_iter().try_for_each(|(path, result)| result.map_err(|error| format!("{path}: {error}")))
     }
 
+    /// All files, links and folders of a copy.
+    pub(crate) fn paths(&self) -> impl Iterator<Item = PathBuf> {
+        let files = self.times.keys().chain(self.modes.keys());
+        files.chain(self.links.keys()).chain(self.folders.keys()).map(PathBuf::from)
+    }
+
     /// The hidden files that a copy lacks.
     pub(crate) fn lost_hidden_files(&self, directory: &Path) -> Vec<String> {
         let is_hidden = |path: &str| path.split('/').any(|name| name.starts_with('.') && name != ".");

@@ -86,6 +86,15 @@ pub(crate) fn named(subject: &Subject) -> Vec<PathBuf> {
     Files::of(subject).paths.into_iter().map(|(file, _)| file).collect()
 }
 
+/// The files in the copy of a subject that has no programs, by their paths in it.
+pub(crate) fn copied_scripts(directory: &Path) -> Vec<PathBuf> {
+    let mut files = Files::of(&Subject::example());
+    for folder in ["scripts", "services"] {
+        files.scripts(&directory.join(folder), Path::new(folder));
+    }
+    files.paths.into_iter().filter_map(|(_, copy)| copy).chain(["excerpt.json".into()]).collect()
+}
+
 /// A copy of a subject's files.
 pub(crate) struct Copied {
     /// What is simulated there.

@@ -1,8 +1,8 @@
 //! `dacapo sim`: a campaign of many seeds, with processes as its workers.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{cell::LazyCell, collections::BTreeSet, sync::Arc, time::Duration};
 
-use dacapo_core::{calendar, hooks::Clock as _, planted::Bug, readable::readable, system::SystemClock};
+use dacapo_core::{planted::Bug, readable::readable};
 use dacapo_harness::{
     bugbase::saver::{FailureSaver, Shrinking},
     campaign::{
@@ -34,8 +34,9 @@ use super::{
     pool::Pool,
     profile,
     report::{Files, report},
+    report_files::Beginning,
     review::Review,
-    some_of,
+    route_memory, some_of,
     summary::CampaignInfo,
     trials,
 };
@@ -48,7 +49,7 @@ use crate::{
     stopwatch::Stopwatch,
     subject::Subject,
     terminal::{Progress, ProgressState, Terminal, bad, count, strong},
-    work_directory::WorkDirectory,
+    work_directory::{self, WorkDirectory},
 };
 
 /// Enough to reach all but the rare coverage marks of the profile `swarm`, in less than a minute.
@@ -131,6 +132,8 @@ struct Processes<'a> {
     findings: BTreeSet<String>,
     /// How many trials are to be run, once that is known.
     trials: &'a dyn Fn() -> Option<u64>,
+    /// The results so far, if the seeds are not in ascending order.
+    unsorted: Option<Vec<SeedResult>>,
 }
 
 /// A campaign whose seeds have run.
@@ -142,21 +145,49 @@ struct Finished<'a> {
     earlier: Vec<Earlier>,
     share: Option<Share>,
     expected: Vec<Mark>,
-    provenance: Provenance,
+    beginning: &'a Beginning,
     watch: Stopwatch,
-    /// The date of its beginning.
-    began: String,
 }
 
 /// Runs a campaign.
 pub(crate) fn run(terminal: &Terminal, arguments: &SimArguments) -> anyhow::Result<Exit> {
+    let beginning = Beginning::now(partition::report_directory(arguments));
     let junit = arguments.junit.as_deref().map(Junit::begin).transpose()?;
-    let exit = campaign(terminal, arguments, junit.as_ref());
-    if let (Some(junit), Err(error)) = (&junit, &exit) {
+    campaign(terminal, arguments, &beginning, junit.as_ref()).inspect_err(|error| {
+        beginning.write_error(error);
         // If this fails too, the first error is the one to tell.
-        let _ = junit.write_error(&format!("{error:#}"));
+        let _ = junit.as_ref().map(|junit| junit.write_error(&format!("{error:#}")));
+    })
+}
+
+/// Reads what is to be run, and replaces the report of an earlier campaign.
+fn begin(terminal: &Terminal, arguments: &SimArguments, beginning: &Beginning) -> anyhow::Result<CampaignConfig> {
+    if arguments.share.partition.is_some() {
+        beginning.remove_earlier_journal()?;
     }
-    exit
+    beginning.remove_earlier_report()?;
+    // This builds images, and a page with today's date may lie in their context.
+    let config = config_of(terminal, arguments)?;
+    // Workers read them too, and could not say what is wrong.
+    accepted::of(&config.subject)?;
+    if beginning.directory.is_some() || config.subject.has_test() {
+        beginning.write_unfinished()?;
+    }
+    Ok(config)
+}
+
+/// The seeds of all partitions together, in the order in which they run.
+fn seeds_in_order<'a>(
+    arguments: &SimArguments,
+    suite: Option<&'a Suite>,
+    first: Seed,
+) -> Box<dyn Iterator<Item = u64> + 'a> {
+    let most = seed_count(arguments, suite.is_some()).map_or(usize::MAX, |seeds| seeds as usize);
+    match suite {
+        Some(suite) if route_memory::is_used(arguments) => Box::new(suite.ordered_seeds().take(most)),
+        Some(suite) => Box::new(suite.seeds_from(first.0).take(most)),
+        None => Box::new((0..u64::MAX).map(move |place| first.plus(place).0).take(most)),
+    }
 }
 
 fn config_of(terminal: &Terminal, arguments: &SimArguments) -> anyhow::Result<CampaignConfig> {
@@ -191,19 +222,14 @@ fn seed_count(arguments: &SimArguments, has_test: bool) -> Option<u64> {
     }
 }
 
-fn campaign(terminal: &Terminal, arguments: &SimArguments, junit: Option<&Junit>) -> anyhow::Result<Exit> {
-    let config = config_of(terminal, arguments)?;
-    // Workers read them too, and could not say what is wrong.
-    accepted::of(&config.subject)?;
-    let provenance = Provenance::here();
-    let reports = partition::report_directory(arguments);
-    // Otherwise a long campaign might end without its report.
-    if let Some(report) = &reports {
-        dacapo_harness::secrets::create_directory(report)
-            .map_err(|error| Usage::error(format!("cannot write the report to {}: {error}", report.display())))?;
-    }
-    let directory = WorkDirectory::open()?;
-    let (watch, began) = (Stopwatch::start(), calendar::rfc3339_millis(SystemClock::default().now().wall));
+fn campaign(
+    terminal: &Terminal,
+    arguments: &SimArguments,
+    beginning: &Beginning,
+    junit: Option<&Junit>,
+) -> anyhow::Result<Exit> {
+    let (config, provenance) = (begin(terminal, arguments, beginning)?, &beginning.provenance);
+    let (directory, watch) = (WorkDirectory::open(&arguments.bugs)?, Stopwatch::start());
     let suite = trials::learn(terminal, arguments, &config)?;
     let interrupt = Interrupt::listen()?;
     let seeds = seed_count(arguments, suite.is_some());
@@ -213,13 +239,13 @@ fn campaign(terminal: &Terminal, arguments: &SimArguments, junit: Option<&Junit>
         expected.retain(|mark| one_in(mark.name, &config.profile).is_none_or(|runs| runs < SEEDS_UNTIL_COVERED));
     }
     let first = arguments.first_seed(suite.is_some()).unwrap_or(FIRST_SEED);
-    let exists = move |seed: &u64| suite.is_none_or(|suite| suite.has(*seed));
-    let all_seeds = || (0..seeds.unwrap_or(u64::MAX)).map(move |place| first.plus(place).0).take_while(exists);
+    let all_seeds = || seeds_in_order(arguments, suite, first);
     let engine_of = |seed| config.engines.of(seed);
-    let mut share = partition::begin(arguments, &config, first, seeds, &provenance)?;
-    let count_here =
-        || arguments.share.partition.unwrap_or(Partition::WHOLE).deal(all_seeds(), engine_of).count() as u64;
-    let seeds_here = if arguments.share.partition.is_some() { seeds.map(|_| count_here()) } else { seeds };
+    let mut share = partition::begin(arguments, &config, first, seeds, provenance)?;
+    let count_here = LazyCell::new(|| {
+        arguments.share.partition.unwrap_or(Partition::WHOLE).deal(all_seeds(), engine_of).count() as u64
+    });
+    let seeds_here = if arguments.share.partition.is_some() { seeds.map(|_| *count_here) } else { seeds };
     if suite.is_none() {
         announce(terminal, arguments, &config, first, seeds);
     }
@@ -234,7 +260,7 @@ fn campaign(terminal: &Terminal, arguments: &SimArguments, junit: Option<&Junit>
     let mut processes = Processes {
         terminal,
         config: &config,
-        provenance: &provenance,
+        provenance,
         expected: &expected,
         pool: Pool::start(&config, jobs)?,
         jobs,
@@ -244,12 +270,13 @@ fn campaign(terminal: &Terminal, arguments: &SimArguments, junit: Option<&Junit>
         time: arguments.time,
         progress: Progress::new(seeds_here),
         standing: ProgressState { of: seeds_here, ..ProgressState::default() },
-        alarm: Alarm { terminal, subject: &config.subject, scenario: &*scenario, provenance: &provenance, junit },
+        alarm: Alarm { terminal, subject: &config.subject, scenario: &*scenario, provenance, junit },
         saver: &mut saver,
         seen: None,
         told: Vec::new(),
         findings: BTreeSet::new(),
-        trials: &|| suite?.count().map(|_| count_here()),
+        trials: &|| suite?.count().map(|_| *count_here),
+        unsorted: (suite.is_some() && route_memory::is_used(arguments)).then(Vec::new),
     };
     let schedule = Schedule {
         seeds: &mut all_seeds(),
@@ -260,10 +287,10 @@ fn campaign(terminal: &Terminal, arguments: &SimArguments, junit: Option<&Junit>
     };
     let mut tally = Tally::of(&config.profile);
     let ended = schedule.run(&mut processes, &mut tally)?;
+    let tally = processes.in_order_of_seeds().unwrap_or(tally);
     processes.finish(ended, &tally);
-    let finished =
-        Finished { config: &config, suite, tally, ended, earlier, share, expected, provenance, watch, began };
-    conclude(terminal, arguments, finished, &mut saver, Files { directory: reports.as_deref(), junit })
+    let finished = Finished { config: &config, suite, tally, ended, earlier, share, expected, beginning, watch };
+    conclude(terminal, arguments, finished, &mut saver, Files { directory: beginning.directory.as_deref(), junit })
 }
 
 /// Runs the project's saved and promoted bugs. Of partitions the first does; one named seed and a planted bug run alone.
@@ -293,7 +320,8 @@ fn conclude(
     saver: &mut FailureSaver,
     files: Files<'_>,
 ) -> anyhow::Result<Exit> {
-    let Finished { config, suite, mut tally, ended, mut earlier, share, expected, provenance, watch, began } = finished;
+    let Finished { config, suite, mut tally, ended, mut earlier, share, expected, beginning, watch } = finished;
+    suite.inspect(|suite| route_memory::save(terminal, suite, &tally));
     trials::complete(&mut tally, &trials::routes(suite));
     let extent = Extent::of(arguments, config, suite, (&tally, ended))?;
     extent.add_doubt(&mut tally);
@@ -309,17 +337,17 @@ fn conclude(
         share.end(&partition::End {
             inputs: (!tally.failed.is_empty()).then(|| crate::inputs::of(&config.subject)),
             wall_s: watch.elapsed().as_secs_f64(),
-            clean: provenance.clean,
+            clean: beginning.provenance.clean,
             strict: arguments.strict,
             routes: trials::routes(suite),
-            began: Some(began),
+            began: Some(beginning.date.clone()),
             extent: extent.clone(),
             earlier,
         })?;
     }
     trials::tell_of_snapshots(terminal, suite);
     trials::tell_of_the_rest(terminal, suite, &tally, ended);
-    tally.gaps.extend(suite.filter(|suite| !suite.has(1)).map(|_| Suite::EMPTY.to_owned()));
+    tally.gaps.extend(suite.filter(|suite| suite.is_empty()).map(|_| Suite::EMPTY.to_owned()));
     let never = profile::never_began(&config.profile, config.engines, &tally);
     let info = CampaignInfo {
         subject: &config.subject,
@@ -334,7 +362,9 @@ fn conclude(
         verbose: arguments.verbose,
         is_replay: false,
         wall_s: watch.elapsed().as_secs_f64(),
-        provenance: &provenance,
+        provenance: &beginning.provenance,
+        began: Some(&beginning.date),
+        runs: work_directory::runs(files.directory),
         verdict: extent.judge(Verdict::of_campaign(&tally, ended, &expected, never, arguments.strict), &tally, ended),
     };
     let carrier =
@@ -401,6 +431,9 @@ impl Workers<anyhow::Error> for Processes<'_> {
     }
 
     fn counted(&mut self, result: &SeedResult) {
+        if let Some(results) = &mut self.unsorted {
+            results.push(result.clone());
+        }
         if self.terminal.is_json() {
             self.progress.aside(|| SeedLine::write(self.terminal, result));
         }
@@ -417,6 +450,16 @@ impl Workers<anyhow::Error> for Processes<'_> {
 }
 
 impl Processes<'_> {
+    /// Counts the results anew, so that neither the fingerprint nor the seed of a finding depends on which routes came first.
+    fn in_order_of_seeds(&mut self) -> Option<Tally> {
+        let (mut results, mut tally) = (self.unsorted.take()?, Tally::of(&self.config.profile));
+        results.sort_by_key(|result| result.seed);
+        for result in results {
+            tally.add(result);
+        }
+        Some(tally)
+    }
+
     /// Ends the workers, and removes the progress bar.
     fn finish(mut self, ended: CampaignEnd, tally: &Tally) {
         self.progress.finish();

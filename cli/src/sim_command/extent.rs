@@ -1,14 +1,15 @@
 //! How much a campaign had to try, and what it has left untried.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
+use dacapo_core::readable::readable;
 use dacapo_harness::{
     campaign::{end::CampaignEnd, tally::Tally, verdict::Verdict},
     tested::ledger::Claims,
 };
 use serde::{Deserialize, Serialize};
 
-use super::{CampaignConfig, arguments::SimArguments, word};
+use super::{CampaignConfig, arguments::SimArguments, some_of, word};
 use crate::{
     programs::{Suite, compose_files},
     seed::Seed,
@@ -34,6 +35,9 @@ pub(super) struct Extent {
     /// The requests and rivals of its test. A partition knows the trials up to its last one.
     #[serde(skip_serializing_if = "Option::is_none")]
     claims: Option<Claims>,
+    /// The routes whose trials are all known, with their seeds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    seeds_by_route: Option<BTreeMap<String, BTreeSet<u64>>>,
 }
 
 impl Extent {
@@ -57,7 +61,7 @@ impl Extent {
         let mut at_risk = [false; 2];
         if is_limited && (tally.is_part || may_decide && tally.seeds > 0) {
             let [_, struck] = tally.tested.routes.totals();
-            at_risk = [suite.has(1), struck > 0 || has_strike(config, suite)?];
+            at_risk = [!suite.is_empty(), struck > 0 || has_strike(config, suite)?];
         }
         let is_in_doubt = suite.is_in_doubt();
         Ok(Self {
@@ -68,6 +72,7 @@ impl Extent {
             substitutes,
             is_in_doubt,
             claims: Some(suite.claims()),
+            seeds_by_route: Some(suite.seeds_by_route()),
         })
     }
 
@@ -121,9 +126,22 @@ impl Extent {
             _ => count(tally.seeds, "trial", "trials"),
         };
         let routes = || tally.tested.routes.rows();
-        Some(match routes().filter(|route| route.untested().is_some()).count() {
-            0 => format!("cut short after {trials}"),
-            untested => format!("cut short after {trials}, with {untested} of {} routes untested", routes().count()),
+        let untested = match routes().filter(|route| route.untested().is_some()).count() {
+            0 => String::new(),
+            untested => format!(", with {untested} of {} routes untested", routes().count()),
+        };
+        Some(format!("cut short after {trials}{untested}{}", self.complete_routes(tally).unwrap_or_default()))
+    }
+
+    /// Says which routes have had all their trials. A partition cannot know, and the journals of 0.3.0 do not tell.
+    fn complete_routes(&self, tally: &Tally) -> Option<String> {
+        let known = self.seeds_by_route.as_ref().filter(|_| !tally.is_part)?;
+        let complete = known.iter().filter(|(_, seeds)| seeds.iter().all(|seed| tally.trials.contains_key(seed)));
+        let routes: Vec<String> = complete.map(|(route, _)| readable(route).to_string()).collect();
+        Some(match routes.len() {
+            0 => "; no route had all its trials".to_owned(),
+            1 => format!("; {} had all its trials", routes[0]),
+            _ => format!("; {} had all their trials", some_of(routes.into_iter())),
         })
     }
 
@@ -161,8 +179,7 @@ fn has_strike(config: &CampaignConfig, suite: &Suite) -> anyhow::Result<bool> {
         return Ok(false);
     }
     let scenario = config.subject.scenario()?;
-    let seeds = (1..u64::MAX).take_while(|seed| suite.has(*seed));
-    let mut plans = seeds.filter_map(|seed| config.plan(&*scenario, Seed(seed)).ok());
+    let mut plans = suite.seeds_from(1).filter_map(|seed| config.plan(&*scenario, Seed(seed)).ok());
     Ok(plans.any(|plan| {
         plan.trial_outline().is_some_and(|trial| !trial.kind().is_race() && trial.circumstance().is_none())
     }))

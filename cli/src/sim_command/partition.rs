@@ -104,6 +104,11 @@ pub(super) fn report_directory(arguments: &SimArguments) -> Option<PathBuf> {
     Some(arguments.report.as_deref().unwrap_or(Path::new(DIRECTORY)).join(partition.directory()))
 }
 
+/// The journal in the directory of a partition.
+pub(super) fn journal_in(directory: &Path) -> PathBuf {
+    directory.join(format!("{NAME}.journal.jsonl"))
+}
+
 /// Begins the journal, if this is a partition.
 pub(super) fn begin(
     arguments: &SimArguments,
@@ -202,6 +207,8 @@ pub(crate) fn conclude(
         expected: &expected,
         review: &review,
         cut: extent.cut(&tally, ended),
+        began: review.began.as_deref(),
+        runs: crate::work_directory::runs(directory),
         as_drawn: true,
         verbose: arguments.verbose,
         is_replay: false,

@@ -6,7 +6,7 @@
 use std::path::{Path, PathBuf};
 
 use dacapo_harness::{campaign::result::SeedResult, report::Violated};
-use dacapo_reporting::run::Blamed;
+use dacapo_reporting::run::{Blamed, Run};
 use dacapo_sim::{
     Engine, Minimality, Plan,
     bugbase::{KnownBug, Small},
@@ -14,11 +14,12 @@ use dacapo_sim::{
 
 use super::{
     failure::{program, replay_of_seed, word},
+    repeat,
     summary::CampaignInfo,
 };
 use crate::{
     terminal::Terminal,
-    view::record::{self, DIRECTORY, Recording},
+    view::record::{self, Recording},
 };
 
 /// For a saved bug: the page, and the directory of the run that it shows.
@@ -30,19 +31,10 @@ pub(super) fn of_bug(
     bugs: &str,
     info: &CampaignInfo<'_>,
 ) -> anyhow::Result<(PathBuf, PathBuf)> {
-    let runs = Path::new(DIRECTORY);
+    let runs = info.runs;
     let small_id = format!("{}-small", bug.id);
     let command = |verb: &str| format!("{} {verb} {}{bugs}", program(), bug.id);
-    let commands = |flag: &str| {
-        let hold = info
-            .subject
-            .is_programs()
-            .then(|| ("step into it".to_owned(), format!("{}{flag} --hold", command("replay"))));
-        // A trial names its own moment.
-        let blame =
-            (!info.subject.has_test()).then(|| ("find the step that decided it".to_owned(), command("blame") + flag));
-        hold.into_iter().chain(blame).collect()
-    };
+    let commands = |flag: &str| further_commands(info, &|verb| command(verb) + flag);
     // The bug may have been found again by another plan that shrinks to the same.
     let is_original = Plan::from_json(&violated.plan)? == bug.plan;
     let found = Recording {
@@ -84,6 +76,28 @@ pub(super) fn of_bug(
     let shown = |path: &Path| path.display().to_string();
     terminal.object("picture", &serde_json::json!({ "page": shown(&page), "run": shown(&path) }));
     Ok((page, path))
+}
+
+/// For `--report`: the page of a bug's recorded run, with commands that work wherever the report is.
+pub(super) fn of_bug_in_report(
+    directory: &Path,
+    bug: &KnownBug,
+    run: &Path,
+    info: &CampaignInfo<'_>,
+) -> anyhow::Result<()> {
+    let (mut run, command) = (Run::open(run)?, |verb: &str| repeat::command(verb, bug, info.subject));
+    run.manifest.replay = command("replay");
+    run.manifest.commands = vec![("repeat this run".to_owned(), command("replay"))];
+    run.manifest.commands.extend(further_commands(info, &command));
+    record::page(&run, directory.join(format!("{}.html", bug.id))).map(drop)
+}
+
+/// What else can be done with a run, each with its command. `command` makes that of a verb.
+fn further_commands(info: &CampaignInfo<'_>, command: &dyn Fn(&str) -> String) -> Vec<(String, String)> {
+    let hold = info.subject.is_programs().then(|| ("step into it".to_owned(), command("replay") + " --hold"));
+    // A trial names its own moment.
+    let blame = (!info.subject.has_test()).then(|| ("find the step that decided it".to_owned(), command("blame")));
+    hold.into_iter().chain(blame).collect()
 }
 
 /// For `--report`: the recording and the page of a failure, in that directory.

@@ -4,12 +4,17 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     fmt::Write as _,
     fs,
-    path::Path,
+    path::{Path, PathBuf},
 };
 
 use anyhow::Context as _;
 use dacapo_core::readable::readable;
-use dacapo_harness::{Engines, Plan, bugbase::inputs::Inputs, report::Violated, shrink::Kinds};
+use dacapo_harness::{
+    Engines, Plan,
+    bugbase::{self, KnownBug, inputs::Inputs},
+    report::Violated,
+    shrink::Kinds,
+};
 use dacapo_properties::Scenario;
 use serde::{Deserialize, Serialize};
 
@@ -22,6 +27,12 @@ use crate::{
     subject::Subject,
     terminal::Terminal,
 };
+
+/// Its name in the report's directory.
+pub(super) const FOLDER: &str = "repeat";
+
+/// What stands before the file of a plan in the list of commands.
+const REPLAY: &str = "    dacapo replay ./";
 
 /// The file of a [`Manifest`]. Only plans end with `.json` there.
 const MANIFEST: &str = "how-to-repeat.inputs";
@@ -84,6 +95,35 @@ fn manifest_of(plan: &Path) -> Option<Manifest> {
     manifest.violations.contains_key(plan.file_name()?.to_str()?).then_some(manifest)
 }
 
+/// What a campaign has written into such a folder, besides images.
+pub(super) struct Contents {
+    /// The ids of its bugs.
+    pub(super) bugs: BTreeSet<String>,
+    /// Relative to the folder.
+    pub(super) paths: Vec<PathBuf>,
+}
+
+/// None if this is no such folder.
+pub(super) fn contents(folder: &Path) -> Option<Contents> {
+    let how = fs::read_to_string(folder.join(scenario_files::HOW)).ok()?;
+    let plans: Vec<&str> = how.lines().filter_map(|line| line.strip_prefix(REPLAY)?.split(' ').next()).collect();
+    let bugs = plans.iter().filter_map(|plan| plan.strip_suffix("-as-found.json"));
+    let bugs = bugs.filter(|id| bugbase::is_id(id) && !id.contains('/')).map(str::to_owned).collect();
+    let mut paths = match fs::read(folder.join(MANIFEST)) {
+        Ok(json) => serde_json::from_slice::<Manifest>(&json).unwrap_or_default().layout.paths().collect(),
+        Err(_) => scenario_files::copied_scripts(folder),
+    };
+    paths.extend(plans.into_iter().chain([MANIFEST, scenario_files::HOW]).map(PathBuf::from));
+    Some(Contents { bugs, paths })
+}
+
+/// A command for the smallest plan of a bug, which works in the report's directory on any machine.
+pub(super) fn command(verb: &str, bug: &KnownBug, subject: &Subject) -> String {
+    let name = if bug.small.is_some() { "small" } else { "as-found" };
+    let engine = engine_flag(subject, bug.engine, Engines::Both.of(bug.seed));
+    format!("cd {FOLDER} && dacapo {verb} ./{}-{name}.json{engine}", bug.id)
+}
+
 /// Writes the folder: the plans of each bug, their files, and the commands.
 pub(super) fn write(directory: &Path, found: &[Found<'_>], info: &CampaignInfo<'_>) -> anyhow::Result<()> {
     fs::create_dir_all(directory)?;
@@ -101,7 +141,7 @@ pub(super) fn write(directory: &Path, found: &[Found<'_>], info: &CampaignInfo<'
         for (name, plan) in bug.small.iter().map(|small| ("small", &small.plan)).chain([("as-found", &bug.plan)]) {
             let file = format!("{}-{name}.json", bug.id);
             fs::write(directory.join(&file), Plan { scenario: copy.subject.to_string(), ..plan.clone() }.to_json())?;
-            writeln!(how, "    dacapo replay ./{file}{engine}")?;
+            writeln!(how, "{REPLAY}{file}{engine}")?;
             manifest.violations.insert(file, (bug.property.clone(), bug.message.clone()));
         }
     }

@@ -70,7 +70,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ReplayArguments) -> anyhow::R
     let attended = Attended::new(&*runner, arguments.hold.as_deref(), &arguments.action).map_err(Usage::error)?;
     let provenance = Provenance::here();
     let bug = plan.bug.map(Bug::name);
-    announce(terminal, &subject, &plan, engine, &provenance)?;
+    announce(terminal, &subject, &plan, engine, &provenance, &arguments.plan.bugs)?;
     let whole = arguments.without_fault.is_empty() && arguments.without_operation.is_empty();
     let known = known.map(|bug| (changes(arguments, &subject, &bug), bug));
     let is_as_reported = whole && arguments.until.is_none() && !arguments.plan.run.change_scenario();
@@ -148,6 +148,8 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ReplayArguments) -> anyhow::R
         expected: &[],
         review: &Review::default(),
         cut: None,
+        began: None,
+        runs: Path::new(record::DIRECTORY),
         as_drawn,
         verbose: arguments.verbose,
         is_replay: true,
@@ -180,6 +182,7 @@ fn announce(
     plan: &Plan,
     engine: Engine,
     provenance: &Provenance,
+    bugs: &Path,
 ) -> anyhow::Result<()> {
     let bug = plan.bug.map(Bug::name);
     if let Some(trial) = plan.trial_outline() {
@@ -198,7 +201,7 @@ fn announce(
             bug.map(|bug| format!(", with the planted bug {bug}")).unwrap_or_default(),
         ));
     }
-    let mut directory = WorkDirectory::open()?;
+    let mut directory = WorkDirectory::open(bugs)?;
     directory.record_start(&Begun {
         seed: Seed(plan.seed),
         scenario: subject,

@@ -1,8 +1,87 @@
-//! The directory of `sim --report`.
+//! The directory of `sim --report`. From the moment that a campaign begins, it tells of no earlier one.
 
-use std::{collections::BTreeMap, fmt::Write as _, fs, path::Path};
+use std::{
+    collections::BTreeMap,
+    fmt::Write as _,
+    fs, io,
+    path::{Path, PathBuf},
+};
 
-use super::{campaign_page::CampaignPage, host_logs, picture, repeat};
+use dacapo_core::{calendar, hooks::Clock as _, system::SystemClock};
+use dacapo_harness::secrets;
+
+use super::{
+    campaign_page::{self, CampaignPage, no_result},
+    partition, picture, repeat, stale_report,
+};
+use crate::{exit::Usage, provenance::Provenance, view::record};
+
+/// The results of the failed seeds. It also marks its directory as a report.
+pub(super) const FAILURES: &str = "failures.jsonl";
+pub(super) const COVERED: &str = "covered.json";
+/// Only a merge writes it.
+pub(crate) const PARTITIONS: &str = "partitions.json";
+
+/// What a report can tell before its campaign has a result.
+pub(crate) struct Beginning {
+    /// None without `--report`. The page of a test then lies beside the recorded runs.
+    pub(super) directory: Option<PathBuf>,
+    pub(super) date: String,
+    pub(super) provenance: Provenance,
+}
+
+impl Beginning {
+    pub(crate) fn now(directory: Option<PathBuf>) -> Self {
+        let date = calendar::rfc3339_millis(SystemClock::default().now().wall);
+        Self { directory, date, provenance: Provenance::here() }
+    }
+
+    /// A merge would take the journal of an earlier campaign for that of this partition.
+    pub(super) fn remove_earlier_journal(&self) -> anyhow::Result<()> {
+        self.in_directory(|directory| stale_report::remove_file(&partition::journal_in(directory)))
+    }
+
+    pub(crate) fn remove_earlier_report(&self) -> anyhow::Result<()> {
+        self.in_directory(stale_report::remove)
+    }
+
+    /// Writes that the campaign has not ended. If that fails, a long campaign would end without its report.
+    pub(super) fn write_unfinished(&self) -> anyhow::Result<()> {
+        self.write_page(None)
+    }
+
+    /// Writes why there is no result.
+    pub(crate) fn write_error(&self, error: &anyhow::Error) {
+        // A whole report may be followed by an error, as when its images cannot be written.
+        if !self.directory.as_ref().is_some_and(|directory| directory.join(COVERED).exists()) {
+            // If this fails too, the first error is the one to tell.
+            let _ = self.write_page(Some(error));
+        }
+    }
+
+    fn write_page(&self, error: Option<&anyhow::Error>) -> anyhow::Result<()> {
+        self.in_directory(|directory| {
+            secrets::create_directory(directory)?;
+            fs::File::options().create(true).append(true).open(directory.join(FAILURES)).map(drop)
+        })?;
+        let write = |directory| no_result::write(directory, &self.date, &self.provenance, error);
+        if let Some(directory) = &self.directory {
+            return write(directory.as_path());
+        }
+        let runs = Path::new(record::DIRECTORY);
+        if runs.join(campaign_page::FILE).exists() {
+            // Nobody has asked for this page.
+            let _ = write(runs);
+        }
+        Ok(())
+    }
+
+    fn in_directory(&self, change: impl FnOnce(&Path) -> io::Result<()>) -> anyhow::Result<()> {
+        let Some(directory) = &self.directory else { return Ok(()) };
+        let refusal = |error| Usage::error(format!("cannot write the report to {}: {error}", directory.display()));
+        change(directory).map_err(refusal)
+    }
+}
 
 /// The index; all counters; of each failed seed its plan, its recording and its picture; and of each bug what repeats it elsewhere.
 pub(super) fn write(directory: &Path, index: &CampaignPage<'_>) -> anyhow::Result<()> {
@@ -11,23 +90,22 @@ pub(super) fn write(directory: &Path, index: &CampaignPage<'_>) -> anyhow::Resul
     let mut failures = String::new();
     for result in &tally.failed {
         writeln!(failures, "{}", serde_json::to_string(result)?)?;
+    }
+    // This comes first, since the next campaign removes only the files of the seeds that it lists.
+    fs::write(directory.join(FAILURES), failures)?;
+    for result in &tally.failed {
         // The seed of a saved bug may stand for another plan today.
         if let Some(violated) = result.violated().filter(|_| !result.is_saved) {
             fs::write(directory.join(format!("plan-{}.json", result.seed)), &violated.plan)?;
             picture::of_report(directory, result, violated, info)?;
         }
     }
-    fs::write(directory.join("failures.jsonl"), failures)?;
     if found.iter().any(|(_, saved)| saved.is_some()) {
-        repeat::write(&directory.join("repeat"), found, info)?;
+        repeat::write(&directory.join(repeat::FOLDER), found, info)?;
     }
     for saved in found.iter().filter_map(|(_, saved)| saved.as_ref()) {
-        if let Some((page, _)) = &saved.picture {
-            // Read first, since the report may be in the folder of the runs.
-            fs::write(directory.join(format!("{}.html", saved.added.bug.id)), fs::read(page)?)?;
-            for log in host_logs::beside(page) {
-                fs::write(directory.join(log.file_name().unwrap_or_default()), fs::read(&log)?)?;
-            }
+        if let Some((_, run)) = &saved.picture {
+            picture::of_bug_in_report(directory, &saved.added.bug, run, info)?;
         }
     }
     index.write(directory)?;
@@ -36,5 +114,5 @@ pub(super) fn write(directory: &Path, index: &CampaignPage<'_>) -> anyhow::Resul
         "operations": tally.operations, "faults": tally.faults, "checks": tally.checks, "marks": tally.marks,
         "runs": tally.chances.runs().collect::<BTreeMap<_, _>>(),
     });
-    Ok(fs::write(directory.join("covered.json"), format!("{sums:#}\n"))?)
+    Ok(fs::write(directory.join(COVERED), format!("{sums:#}\n"))?)
 }

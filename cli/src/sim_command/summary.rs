@@ -43,6 +43,10 @@ pub(crate) struct CampaignInfo<'a> {
     pub(crate) wall_s: f64,
     /// The code that was run.
     pub(crate) provenance: &'a Provenance,
+    /// The date of its beginning, if it is a campaign and that is known.
+    pub(crate) began: Option<&'a str>,
+    /// Where the runs of its failures are recorded.
+    pub(crate) runs: &'a std::path::Path,
     /// What it comes to.
     pub(crate) verdict: Verdict,
     /// What has become of the project's earlier findings.

@@ -13,7 +13,7 @@ use dacapo_harness::{
     finding::Identity,
 };
 
-use super::{CampaignConfig, arguments::SimArguments, profile};
+use super::{CampaignConfig, arguments::SimArguments, profile, route_memory};
 use crate::{
     exit::Usage,
     programs::{self, Suite},
@@ -39,16 +39,23 @@ pub(super) fn learn<'a>(
         let tell = |label: &str, line: &str| activity.aside(|| terminal.learned(label, line));
         programs::suite(programs, &profile::named(&config.profile)?, &tell)
     })?;
-    if arguments.first_seed(true).is_none()
+    let is_ordered = route_memory::is_used(arguments) && route_memory::recall(terminal, suite);
+    // An estimate takes calm runs of a route that may not have changed.
+    let is_hurried = is_ordered && arguments.time.is_some();
+    if !is_hurried
+        && arguments.first_seed(true).is_none()
         && arguments.seeds.is_none()
         && let Some((trials, time)) = Activity::show(terminal, &how_far, |_| suite.estimate())
     {
         terminal.learned("estimate", &estimate(trials, time, arguments.jobs.count(), arguments.verify));
     }
     if let Some(Seed(first)) = arguments.first_seed(true).filter(|first| !suite.has(first.0)) {
-        return Err(Usage::error(format!(
-            "the test has no trial {first}; its seeds number its trials from 1, so leave out --seed"
-        )));
+        let Some(next) = suite.seeds_from(first).next() else {
+            return Err(Usage::error(format!(
+                "the test has no trial {first}; its seeds number its trials from 1, so leave out --seed"
+            )));
+        };
+        terminal.aside(format_args!("note: no trial has the number {first}; the next one is {next}"));
     }
     // A partition has to know all trials, and surveys the requests of the others now.
     arguments.share.partition.inspect(|_| _ = Activity::show(terminal, &how_far, |_| suite.has(u64::MAX)));

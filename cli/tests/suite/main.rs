@@ -5,6 +5,7 @@ mod bench;
 mod bugs;
 mod calm_runs;
 mod campaign_report;
+mod changed_routes;
 mod cli;
 mod clients;
 mod compose;

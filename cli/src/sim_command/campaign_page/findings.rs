@@ -16,6 +16,7 @@ use crate::{
     diagnose::plan_text,
     sim_command::{
         failure::{self, SavedFailure, program},
+        repeat,
         report::Found,
     },
 };
@@ -109,7 +110,10 @@ fn failing(found: &Found<'_>, first_of: Option<&str>, page: &CampaignPage<'_>) -
         _ => violated.map_or(&report, |violated| &violated.message),
     };
     let gist = message.lines().next().unwrap_or_default();
-    let command = failure::replay_of(result, saved, page.info).map(|rest| format!("{} {rest}", program()));
+    let command = match saved.filter(|_| page.has_pages_of_seeds) {
+        Some(saved) => Some(repeat::command("replay", &saved.added.bug, page.info.subject)),
+        None => failure::replay_of(result, saved, page.info).map(|rest| format!("{} {rest}", program())),
+    };
     Ok(html! {
         details.card.bad.failure id=[saved.map(|saved| &saved.added.bug.id)] open[page.found.len() == 1] data-searched data-state=(state.word()) {
             summary id=[first_of.map(|property| format!("of-{property}"))] {
@@ -134,7 +138,7 @@ fn failing(found: &Found<'_>, first_of: Option<&str>, page: &CampaignPage<'_>) -
             }
             @if let Some((run, detail, _)) = &run { (story::statements(run, detail)) }
             @if let Some(saved) = saved { (plan(result, saved, page)) }
-            details.twin open[violated.is_none()] { summary { "The report, with its commands" @if route.is_some() { " and the line that accepts it" } } pre.payload data-line { (report) } }
+            details.twin open[violated.is_none()] { summary { "The report, with its commands for the machine that ran it" @if route.is_some() { " and the line that accepts it" } } pre.payload data-line { (report) } }
         }
     })
 }

@@ -4,6 +4,7 @@
 
 mod counters;
 mod findings;
+pub(super) mod no_result;
 mod routes;
 
 use std::{
@@ -21,6 +22,7 @@ use maud::{Markup, html};
 
 use super::{report::Found, summary::CampaignInfo, summary_text};
 use crate::{
+    provenance::Provenance,
     terminal::{count, grouped, span},
     view::record,
 };
@@ -42,10 +44,7 @@ pub(super) struct CampaignPage<'a> {
 impl CampaignPage<'_> {
     /// Writes it into a directory that has the pages of its bugs.
     pub(super) fn write(&self, directory: &Path) -> anyhow::Result<PathBuf> {
-        let (file, page) = (directory.join(FILE), self.page()?);
-        let written = secrets::create_directory(directory).and_then(|()| fs::write(&file, page));
-        written.with_context(|| format!("cannot write the page {}", file.display()))?;
-        Ok(file)
+        write_page(directory, &self.page()?)
     }
 
     /// Writes it where runs are recorded.
@@ -75,6 +74,7 @@ impl CampaignPage<'_> {
                 @if let Some(bug) = info.bug { ", planted bug " (bug) }
             }
             h1 { (word) ": " span.faint { (why) @if let Some(cut) = &info.cut { "; " (cut) } } }
+            (origin(info.began, info.provenance))
             (self.figures(has_test))
             @if has_test || findings.is_some() { (findings::search(self)) }
             @if let Some(findings) = &findings { (findings) }
@@ -150,4 +150,20 @@ impl CampaignPage<'_> {
             }
         }
     }
+}
+
+/// When a campaign began, and on which code. The date is in RFC 3339.
+fn origin(began: Option<&str>, provenance: &Provenance) -> Markup {
+    let in_words = |date: &str| date.split('.').next().unwrap_or(date).replace('T', " ");
+    html! { p.faint {
+        @if let Some(began) = began { time datetime=(began) { (in_words(began)) " UTC" } ", " }
+        (provenance.short())
+    } }
+}
+
+fn write_page(directory: &Path, page: &str) -> anyhow::Result<PathBuf> {
+    let file = directory.join(FILE);
+    let written = secrets::create_directory(directory).and_then(|()| fs::write(&file, page));
+    written.with_context(|| format!("cannot write the page {}", file.display()))?;
+    Ok(file)
 }

@@ -1,4 +1,6 @@
-//! The check of a simulation with a [`Test`]: its seeds are the numbers of trials.
+//! The check of a simulation with a [`Test`]: its seed `n` stands for the `n`th trial.
+//!
+//! The seeds of a suite have gaps, which would make `seeds(100)` run fewer than 100 trials.
 
 use std::sync::Arc;
 
@@ -20,6 +22,8 @@ struct Trials {
     runner: TrialRunner<Composed>,
     /// A saved plan needs none.
     suite: Option<Suite>,
+    /// The suite's own seeds, as far as the check names them.
+    seeds: Vec<u64>,
     is_strict: bool,
 }
 
@@ -34,18 +38,21 @@ impl Simulation {
         let wrong = |why: String| SetupError::Plan { whose: "the test".to_owned(), error: PlanError::Malformed(why) };
         let runs = Runs::start(system, test.clone(), Arc::default()).map_err(|error| wrong(error.to_string()))?;
         let is_strict = self.details.strict_folders;
-        let mut trials = Trials { runner: runner.sharing(Arc::clone(&runs)), suite: None, is_strict };
+        let mut trials =
+            Trials { runner: runner.sharing(Arc::clone(&runs)), suite: None, seeds: Vec::new(), is_strict };
         #[expect(clippy::print_stderr, reason = "it is the output of a test")]
         let tell = |label: &str, line: &str| eprintln!("{label}: {line}");
         if let Which::Seeds(seeds) = &mut which {
             let (name, profile) = (self.definition.name, &self.definition.profile);
             let suite = Suite::learn(Arc::clone(&runs), name, profile, &|plan| self.set_details(plan), &tell, &|_| {})
                 .map_err(wrong)?;
-            seeds.retain(|seed| suite.has(*seed));
-            if !suite.has(1) {
+            let last = seeds.iter().max().copied().unwrap_or_default();
+            trials.seeds = suite.seeds_from(1).take(last as usize).collect();
+            seeds.retain(|seed| (1..=trials.seeds.len() as u64).contains(seed));
+            if suite.is_empty() {
                 return Err(CheckError::Inconclusive { missed: vec![Suite::EMPTY.to_owned()], seeds: 0 });
             }
-            seeds.iter().try_for_each(|seed| suite.plan(*seed).map(drop)).map_err(wrong)?;
+            seeds.iter().try_for_each(|seed| suite.plan(trials.seeds[*seed as usize - 1]).map(drop)).map_err(wrong)?;
             suite.left_out().iter().for_each(|line| tell("left out", line));
             trials.suite = Some(suite);
         }
@@ -72,13 +79,26 @@ impl Runner for Trials {
     /// `DACAPO_SEEDS` is meant for all tests of a package, and may go beyond the last trial. Those seeds begin anew.
     fn draw_plan(&self, seed: u64, _: &Profile) -> Plan {
         let suite = self.suite.as_ref().expect("only a check of seeds draws plans");
-        let number = if suite.has(seed) { seed } else { seed % suite.count().unwrap_or(1) + 1 };
+        let nth =
+            |place: u64| self.seeds.get(place as usize).copied().or_else(|| suite.seeds_from(1).nth(place as usize));
+        let number = seed.checked_sub(1).and_then(nth).or_else(|| nth(seed % suite.count().unwrap_or(1)));
+        let number = number.expect("the suite has a trial");
         let plan = Plan { seed, ..suite.plan(number).unwrap_or_else(|why| panic!("{why}")) };
         if self.is_strict { plan.with_strict_trial() } else { plan }
     }
 
     fn claims(&self) -> Option<Claims> {
-        self.suite.as_ref().map(Suite::claims)
+        let suite = self.suite.as_ref()?;
+        let mut claims = suite.claims();
+        let all = claims.requests.iter_mut().chain(&mut claims.rivals);
+        let mut claimed: Vec<&mut u64> = all.flat_map(|it| it.seeds.iter_mut().chain(&mut it.holds)).collect();
+        claimed.sort();
+        let mut numbered = suite.seeds_from(1).zip(1..).peekable();
+        for seed in claimed {
+            while numbered.next_if(|(own, _)| *own < *seed).is_some() {}
+            *seed = numbered.peek()?.1;
+        }
+        Some(claims)
     }
 
     fn run(&self, plan: &Plan, options: &RunOptions) -> Result<Outcome, PlanError> {

@@ -2,7 +2,9 @@
 //! a crash must equal what they show in some calm, serial run.
 //!
 //! The steps are `record`, `learn`, `choose`, `compare` and `judge`. `runner` carries out a trial, and `runs` all calm runs.
+//! `changes` tells which routes differ from those of the last campaign.
 
+mod changes;
 mod choose;
 mod circumstances;
 mod compare;

@@ -1,30 +1,31 @@
 //! Tells the [claims](super::claims) what the choice of trials has decided so far. That takes no run.
 
+use std::collections::BTreeMap;
+
 use dacapo_harness::{
     plan::Aim,
     tested::ledger::{Claims, Reason, Weight},
 };
 
 use super::{
-    Backlog, Entry, Rivalry, Suite,
+    Rivalry, Suite,
     claims::{Claimant, Rival},
     lock,
-    order::{Draft, Drafts, Form, Queue},
+    order::{Draft, Drafts, Form},
+    tracks::{Backlog, Batch, Entry},
 };
 
 impl Suite {
     /// Each request and rival of the test, with the trials that try it.
     pub fn claims(&self) -> Claims {
         let mut claimant = Claimant::new(&self.surveyor.learned, &self.sent);
-        let backlog = self.backlog.get().map(lock);
         for (ids, reason) in &self.pairs.unchosen {
             claimant.add_rival(Rival::Pair(*ids), reason.clone());
         }
         // Only tested routes have turns, in which their pairs get another reason.
         let without_turn = Reason::new(Weight::Harmless, "the request that would be held is untested");
         for ids in self.pairs.chosen.iter().map(|pair| pair.ids).chain(self.pairs.repeated.iter().copied()) {
-            let reason = if backlog.is_some() { without_turn.clone() } else { Reason::pending() };
-            claimant.add_rival(Rival::Pair(ids), reason);
+            claimant.add_rival(Rival::Pair(ids), without_turn.clone());
         }
         for ((seed, target), survey) in (1..).zip(&self.targets).zip(&self.surveys) {
             match survey.get() {
@@ -36,11 +37,19 @@ impl Suite {
                 None => claimant.add_target(target, target.requests[0], None),
             }
         }
-        if let Some(backlog) = &backlog {
-            backlog.tell(&mut claimant);
+        for (rival, reason) in self.surveyed_rivals() {
+            claimant.add_rival(rival, reason);
         }
-        let freed = self.failed_targets().map(|(position, _)| position as u64 + 1);
-        for (seed, Draft { trial, form }) in freed.chain(self.targets.len() as u64 + 1..).zip(&*lock(&self.numbered)) {
+        for track in self.tracks.all() {
+            let backlog = lock(&track.backlog);
+            backlog.tell(&mut claimant);
+            if backlog.awaits_targets() {
+                for rival in self.rivalries_of(&track.route).iter().filter_map(Rivalry::rival) {
+                    claimant.add_rival(rival, Reason::pending());
+                }
+            }
+        }
+        for (&seed, Draft { trial, form }) in &self.numbered() {
             // A circumstance is about the application, and not about the request at which it begins.
             if !matches!(form, Form::Circumstance { .. }) {
                 claimant.add_trial(trial, Some(seed));
@@ -50,6 +59,13 @@ impl Suite {
             }
         }
         claimant.finish()
+    }
+
+    /// A pair is surveyed in the tracks of both its routes. The weightier reason counts.
+    fn surveyed_rivals(&self) -> BTreeMap<Rival, Reason> {
+        let mut all: Vec<_> = self.tracks.all().flat_map(|track| lock(&track.backlog).surveyed.clone()).collect();
+        all.sort();
+        all.into_iter().collect()
     }
 
     /// Why a circumstance does not make its route a tested one: the route is untested otherwise, or all changes are.
@@ -73,19 +89,18 @@ impl Backlog {
             Ok(_) => Reason::new(Weight::Harmless, "it cannot come between two steps that conflict with it"),
             Err(_) => Reason::new(Weight::Gap, "a calm run of the two has failed"),
         };
-        let known = self.surveyed.entry(rival).or_insert_with(|| reason.clone());
-        *known = reason.max(known.clone());
+        self.surveyed.push((rival, reason));
     }
 
     fn tell(&self, claimant: &mut Claimant<'_>) {
-        for (rival, reason) in &self.surveyed {
-            claimant.add_rival(*rival, reason.clone());
+        for batch in &self.batches {
+            if let Batch::Reads(candidates) = batch {
+                claimant.add_rival(Rival::OtherRead(candidates[0].id), Reason::pending());
+            }
         }
-        for candidates in &self.reads {
-            claimant.add_rival(Rival::OtherRead(candidates[0].id), Reason::pending());
-        }
-        for entry in self.tested.iter().flat_map(Queue::items) {
+        for entry in self.queue.items() {
             match entry {
+                Entry::Ready(Draft { form: Form::Circumstance { .. }, .. }) => {}
                 Entry::Ready(draft) => claimant.add_trial(&draft.trial, None),
                 Entry::Unsurveyed(rivalry) => {
                     if let Some(rival) = rivalry.rival() {

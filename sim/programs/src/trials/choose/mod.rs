@@ -1,4 +1,4 @@
-//! Which trials a test has, and their order. Seeds number them from 1.
+//! Which trials a test has, and their order.
 //!
 //! A *footprint* is what a request and its background work read and write in a calm run. Of the changing requests with one route
 //! and footprint, one is the *target* (`targets`). Each target gets these trials:
@@ -19,16 +19,13 @@
 //! | job | a scheduled job for which it leaves work is held for its peer or a request, and killed | `scheduled` |
 //! | webhook | it comes twice, and swapped with the next | `webhooks` |
 //!
-//! Besides, two reads of one route race with each other (`reads`), after the trials of all targets.
+//! Besides, two reads of one route race with each other (`reads`).
 //!
 //! A trial belongs to the route whose work is held or hit. Earlier jobs end before it begins (`survey`). A target whose effect no
 //! read, row or call shows is *untested*, and only races with its copy. The faults that a campaign leaves out are left out of
 //! strikes and providers; the other trials need none.
 //!
-//! First each target has the likeliest race with its copy, which finds most. Then the routes take turns, each with its likeliest
-//! trial that is left (`order`). Untested routes follow, and `circumstances` come last. A calm run is made only when the next trial
-//! needs it, so a long test has its first findings early. The numbers depend on nothing but the test, the programs and the faults.
-//! A target whose own calm run fails is left out, and its number goes to the next trial that has none.
+//! `tracks` gives the trials their seeds, and `priority` orders the seeds so that changed routes come first.
 //!
 //! Every kind of trial has a limit for each target or route, so their number is linear in the test. [`Suite::left_out`] tells
 //! which trials lay beyond, and [`Suite::claims`] what has become of each request and rival.
@@ -42,6 +39,7 @@ mod holds;
 mod likeness;
 mod order;
 mod pairs;
+mod priority;
 mod providers;
 mod races;
 mod reads;
@@ -53,12 +51,13 @@ pub(super) mod slice;
 pub(super) mod strikes;
 pub(super) mod survey;
 pub(super) mod targets;
+mod tracks;
 mod users;
 mod web_tokens;
 mod webhooks;
 
 use std::{
-    collections::{BTreeMap, VecDeque},
+    collections::BTreeMap,
     fmt,
     sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
     time::Duration,
@@ -67,24 +66,24 @@ use std::{
 use dacapo_harness::{
     Family, Plan, Profile, cast,
     plan::{Aim, Trial},
-    tested::ledger::Reason,
 };
 use dacapo_picture::words::count;
 
 use self::{
-    claims::{Rival, Sent},
+    claims::Sent,
     estimate::{Size, TIMED_WAYS},
-    order::{Draft, Drafts, Form, Queue, Tier},
+    order::{Draft, Drafts, Form, Tier},
     pairs::{DISTANCE_MAX, Pair, Pairs},
     races::TIMINGS_OF_THREADS,
     strikes::Allowed,
     survey::{Survey, Surveyor},
     targets::Target,
+    tracks::Tracks,
     webhooks::{Delivery, EVENTS_OF_ROUTE_MAX, Webhooks},
 };
 use super::{
     Test,
-    circumstances::{self, Ground},
+    changes::Memory,
     learn::{Learned, listed},
     record::{
         Remarks,
@@ -122,34 +121,9 @@ pub struct Suite {
     surveys: Vec<OnceLock<Result<Survey, String>>>,
     pairs: Pairs,
     webhooks: Webhooks,
-    /// The trials that have their numbers, after the first race of each target.
-    numbered: Mutex<Vec<Draft>>,
-    /// It stays locked during calm runs, and `numbered` does not.
-    backlog: OnceLock<Mutex<Backlog>>,
-}
-
-/// The trials that have no number yet.
-#[derive(Default)]
-struct Backlog {
-    /// One for each route. The first has its turn.
-    tested: VecDeque<Queue<Entry>>,
-    untested: VecDeque<Draft>,
-    /// The races of each list join the untested trials when those have their numbers.
-    reads: VecDeque<Vec<reads::ReadPair>>,
-    /// Those of scheduled jobs, which are looked for when the routes have had their turns.
-    scheduled: Option<VecDeque<Draft>>,
-    /// They are chosen when all other trials have their numbers.
-    circumstances: Option<VecDeque<Draft>>,
-    beyond_limits: usize,
-    /// Why each rival that was surveyed would have no trial.
-    surveyed: BTreeMap<Rival, Reason>,
-    /// Why calm runs with rivals have failed.
-    failures: Vec<String>,
-}
-
-enum Entry {
-    Ready(Draft),
-    Unsurveyed(Rivalry),
+    tracks: Tracks,
+    /// How its routes have changed since the last campaign, if that was recalled.
+    memory: OnceLock<Memory>,
 }
 
 /// Trials that are known only after further calm runs. Numbers are ids of requests.
@@ -224,19 +198,14 @@ impl Suite {
             is_narrowed: is_named || profile.families.is_empty(),
             surveys: targets.iter().map(|_| OnceLock::new()).collect(),
             pairs: learned.pairs(&targets),
+            tracks: Tracks::of(&learned, &targets),
             surveyor: Surveyor { runs, blank, learned },
             targets,
             sent,
             lost_routes,
             webhooks,
-            numbered: Mutex::default(),
-            backlog: OnceLock::new(),
+            memory: OnceLock::new(),
         })
-    }
-
-    /// Whether there is a trial of this number. To know that may take runs.
-    pub fn has(&self, seed: u64) -> bool {
-        (1..=self.targets.len() as u64).contains(&seed) || self.later_draft(seed).is_some()
     }
 
     /// Returns labels and lines that say which runs have used snapshots.
@@ -270,16 +239,6 @@ impl Suite {
         Some((size.trials as u64, size.time(&progress.take_times())?))
     }
 
-    /// How many trials there are, once that is known.
-    pub fn count(&self) -> Option<u64> {
-        let backlog = lock(self.backlog.get()?);
-        let waiting = || backlog.tested.iter().flat_map(Queue::items);
-        let first_races = self.targets.len() - self.failed_targets().count();
-        let all = first_races + lock(&self.numbered).len() + waiting().count() + backlog.untested.len();
-        let all = all + backlog.scheduled.as_ref()?.len() + backlog.circumstances.as_ref()?.len();
-        waiting().all(|entry| matches!(entry, Entry::Ready(_))).then_some(all as u64)
-    }
-
     /// Lines for people about the trials that lie beyond a limit, as far as those are known, and about further noise.
     pub fn left_out(&self) -> Vec<String> {
         let mut lines = Vec::new();
@@ -287,12 +246,12 @@ impl Suite {
             lines.extend((number > 0).then(|| format!("{}; {why}", count(number as u64, one, many))));
         };
         add(self.webhooks.left_out, ["webhook", "webhooks"], &format!("a route is tried with {EVENTS_OF_ROUTE_MAX}"));
-        if let Some(backlog) = self.backlog.get().map(lock) {
-            let why = "a request with very many steps gets only its likeliest";
-            add(backlog.beyond_limits, ["hold or strike", "holds and strikes"], why);
-            let why = format!("a calm run has failed: {}", backlog.failures.first().map_or("", String::as_str));
-            add(backlog.failures.len(), ["rival", "rivals"], &why);
-        }
+        let beyond_limits = self.tracks.all().map(|track| lock(&track.backlog).beyond_limits).sum();
+        let why = "a request with very many steps gets only its likeliest";
+        add(beyond_limits, ["hold or strike", "holds and strikes"], why);
+        let failures: Vec<String> = self.tracks.all().flat_map(|track| lock(&track.backlog).failures.clone()).collect();
+        let why = format!("a calm run has failed: {}", failures.first().map_or("", String::as_str));
+        add(failures.len(), ["rival", "rivals"], &why);
         lines.extend(self.failed_targets().map(|(_, why)| why));
         if self.pairs.has_distant {
             lines.push(format!("races of requests that are more than {DISTANCE_MAX} changes apart"));
@@ -361,130 +320,6 @@ impl Suite {
         details.trial = Some(trial);
         plan.set_details(&details);
         Ok(plan)
-    }
-
-    fn draft(&self, seed: u64) -> Result<Draft, String> {
-        if (1..=self.targets.len() as u64).contains(&seed) {
-            return match self.survey(seed as usize - 1) {
-                Ok(survey) => Ok(self.races_with_copy(survey).take_first().expect("each request races with its copy")),
-                Err(why) => self.later_draft(seed).ok_or(why),
-            };
-        }
-        self.later_draft(seed).ok_or_else(|| {
-            self.later_draft(u64::MAX);
-            let all = self.count().unwrap_or_default();
-            format!("the test has {all} trials, numbered from 1, so there is no seed {seed}")
-        })
-    }
-
-    /// A trial after the first race of each target. All before it get their numbers too.
-    fn later_draft(&self, seed: u64) -> Option<Draft> {
-        let place = usize::try_from(seed).ok()?.checked_sub(1)?;
-        let backlog = self.backlog.get_or_init(|| self.whole_backlog().into());
-        let freed = self.failed_targets().filter(|(position, _)| *position < place).count();
-        let position = freed + place.saturating_sub(self.targets.len());
-        let known = || lock(&self.numbered).get(position).cloned();
-        if known().is_none() {
-            let mut backlog = lock(backlog);
-            while known().is_none() {
-                let next = self.take_next(&mut backlog)?;
-                lock(&self.numbered).push(next);
-            }
-        }
-        known()
-    }
-
-    fn take_next(&self, backlog: &mut Backlog) -> Option<Draft> {
-        while let Some(mut queue) = backlog.tested.pop_front() {
-            while let Some(entry) = queue.pop() {
-                match entry {
-                    Entry::Ready(draft) => {
-                        backlog.tested.push_back(queue);
-                        return Some(draft);
-                    }
-                    Entry::Unsurveyed(rivalry) => {
-                        let (rival, drafts) = (rivalry.rival(), self.drafts_of_rivalry(rivalry));
-                        backlog.note_survey(rival, &drafts);
-                        match drafts {
-                            Ok(drafts) => backlog.enqueue(&mut queue, drafts),
-                            Err(why) => backlog.failures.push(why),
-                        }
-                    }
-                }
-            }
-        }
-        while backlog.untested.is_empty()
-            && let Some(candidates) = backlog.reads.pop_front()
-        {
-            let drafts = self.surveyor.races_of_reads(&candidates);
-            if !drafts.as_ref().is_ok_and(|it| it.why_none.is_none()) {
-                backlog.note_survey(Some(Rival::OtherRead(candidates[0].id)), &drafts);
-            }
-            match drafts {
-                Ok(drafts) => backlog.untested.extend(drafts.lists.into_iter().flat_map(|(_, list)| list)),
-                Err(why) => backlog.failures.push(why),
-            }
-        }
-        backlog
-            .untested
-            .pop_front()
-            .or_else(|| self.next_of_jobs(backlog))
-            .or_else(|| backlog.circumstances.get_or_insert_with(|| self.circumstances()).pop_front())
-    }
-
-    fn next_of_jobs(&self, backlog: &mut Backlog) -> Option<Draft> {
-        if backlog.scheduled.is_none() {
-            let surveys: Vec<_> = (0..self.targets.len()).filter_map(|target| self.survey(target).ok()).collect();
-            let (drafts, failures) = self.surveyor.trials_of_jobs(&surveys, &self.allowed);
-            backlog.beyond_limits += drafts.left_out;
-            backlog.failures.extend(failures);
-            backlog.scheduled = Some(drafts.lists.into_iter().flat_map(|(_, list)| list).collect());
-        }
-        backlog.scheduled.as_mut()?.pop_front()
-    }
-
-    fn circumstances(&self) -> VecDeque<Draft> {
-        let surveys = (0..self.targets.len()).filter_map(|target| self.survey(target).ok()).collect();
-        let ground = Ground { learned: &self.surveyor.learned, allowed: &self.allowed, surveys };
-        circumstances::choose(&ground, self.is_narrowed).into_iter().map(Draft::from).collect()
-    }
-
-    /// Surveys all targets, and lines up the trials of each route.
-    fn whole_backlog(&self) -> Backlog {
-        let (learned, mut backlog) = (&self.surveyor.learned, Backlog::default());
-        let users = users::Users::of(learned);
-        backlog.reads = learned.pairs_of_reads().into();
-        let mut routes: Vec<(&str, Queue<Entry>)> = Vec::new();
-        for (position, target) in self.targets.iter().enumerate() {
-            let Ok(survey) = self.survey(position) else { continue };
-            let (id, route) = (survey.trial.tried[0], survey.trial.route.as_str());
-            let mut copies = self.races_with_copy(survey);
-            copies.take_first();
-            if survey.trial.untested.is_some() {
-                // A race can still create something twice, or end a program.
-                backlog.untested.extend(copies.lists.into_iter().flat_map(|(_, list)| list));
-                continue;
-            }
-            let turn = routes.iter().position(|(other, _)| *other == route).unwrap_or_else(|| {
-                routes.push((route, Queue::new()));
-                routes.len() - 1
-            });
-            let queue = &mut routes[turn].1;
-            backlog.enqueue(queue, self.drafts_without_rival(survey));
-            backlog.enqueue(queue, copies);
-            let variants = learned.variants(target, id).into_iter().map(Rivalry::CopyOfVariant);
-            queue.add(Tier::Likely, [Rivalry::SecondObject(id)].into_iter().chain(variants).map(Entry::Unsurveyed));
-            if !users.others(id).is_empty() {
-                queue.add(Tier::Likely, [Entry::Unsurveyed(Rivalry::OtherUser(id))]);
-            }
-        }
-        for (route, mut queue) in routes {
-            let deliveries = self.webhooks.deliveries.iter().filter(|it| learned.step(it.ids[0]).route == route);
-            queue.add(Tier::Likely, deliveries.cloned().map(Rivalry::Webhook).map(Entry::Unsurveyed));
-            queue.add(Tier::Likely, self.rivalries_of(route).into_iter().map(Entry::Unsurveyed));
-            backlog.tested.push_back(queue);
-        }
-        backlog
     }
 
     /// The pairs that race in the turns of a route. A read or a refused request is held in the turn of its rival.
@@ -559,8 +394,8 @@ impl Suite {
 
     /// The trial of any request alone.
     fn single(&self, id: u32) -> Result<Trial, String> {
-        let mut surveys = (0..self.targets.len()).filter_map(|target| self.survey(target).ok());
-        match surveys.find(|survey| survey.trial.tried == [id]) {
+        let target = self.targets.iter().position(|target| target.candidates().contains(&id));
+        match target.and_then(|position| self.survey(position).ok()).filter(|survey| survey.trial.tried == [id]) {
             Some(survey) => Ok(survey.trial.clone()),
             None => self.surveyor.shortest_trial(id),
         }
@@ -577,15 +412,6 @@ impl Suite {
         let survey = self.surveys[position].get_or_init(|| self.surveyor.of_target(target));
         let route = &self.surveyor.learned.step(target.requests[0]).route;
         survey.as_ref().map_err(|why| format!("a calm run of {route} has failed: {why}"))
-    }
-}
-
-impl Backlog {
-    fn enqueue(&mut self, queue: &mut Queue<Entry>, drafts: Drafts) {
-        self.beyond_limits += drafts.left_out;
-        for (tier, list) in drafts.lists {
-            queue.add(tier, list.into_iter().map(Entry::Ready));
-        }
     }
 }
 

@@ -1,7 +1,7 @@
 //! The order of the trials of one route.
 //!
-//! Trials come in lists, such as the holds for one rival, each with its likeliest first. The lists take turns. All lists that are
-//! [`Tier::Likely`] end before the others begin.
+//! Trials come in lists, such as the holds for one rival, each with its likeliest first. The lists take turns. All lists of
+//! one [`Tier`] end before those of the next begin.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -38,6 +38,7 @@ pub(super) enum Form {
 pub(super) enum Tier {
     Likely,
     Later,
+    Last,
 }
 
 /// Lists of trials.
@@ -85,17 +86,24 @@ impl Drafts {
         items
     }
 
+    /// Its trials, list after list.
+    pub(super) fn into_all(self) -> impl Iterator<Item = Draft> {
+        self.lists.into_iter().flat_map(|(_, list)| list)
+    }
+
     /// Takes the first trial of the first list that has one.
     pub(super) fn take_first(&mut self) -> Option<Draft> {
         self.lists.iter_mut().find(|(_, list)| !list.is_empty()).map(|(_, list)| list.remove(0))
     }
 }
 
-impl<T> Queue<T> {
-    pub(super) const fn new() -> Self {
+impl<T> Default for Queue<T> {
+    fn default() -> Self {
         Self { items: BTreeMap::new(), lists: 0, turn: 0 }
     }
+}
 
+impl<T> Queue<T> {
     pub(super) fn add(&mut self, tier: Tier, list: impl IntoIterator<Item = T>) {
         self.lists += 1;
         for (turn, item) in (self.turn..).zip(list) {

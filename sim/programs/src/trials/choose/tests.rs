@@ -370,7 +370,7 @@ fn a_provider_is_never_killed_and_fails_only_where_connections_may() {
 
 #[test]
 fn lists_take_turns_and_the_likely_ones_end_first() {
-    let mut queue = Queue::new();
+    let mut queue = Queue::default();
     queue.add(Tier::Later, "yz".chars());
     queue.add(Tier::Likely, "acd".chars());
     queue.add(Tier::Likely, "b".chars());

@@ -36,6 +36,10 @@ const DAMAGE: &str = "lasting damage by load. As many requests in turn do no har
 pub(super) struct Burst;
 
 impl Rule for Burst {
+    fn is_of_route(&self) -> bool {
+        true
+    }
+
     fn choose(&self, Ground { learned, surveys, .. }: &Ground<'_>) -> Vec<Proposal> {
         let tested: Vec<&Trial> = surveys.iter().map(|it| &it.trial).filter(|it| it.untested.is_none()).collect();
         let (mut seen, mut proposals) = (BTreeSet::new(), Vec::new());

@@ -4,7 +4,8 @@
 //! the words for its findings. `script::circumstance` has its moves. All else is shared:
 //!
 //! * Such a trial tries one request, so it has the snapshots and calm runs of that request's strikes.
-//! * The number of trials grows with routes or with hosts, and never with their product. Their seeds follow all others.
+//! * The number of trials grows with routes or with hosts, and never with their product. They follow the other trials of their route,
+//!   or of all routes if they are about the whole application.
 //! * A calm campaign has none, and one that names its faults has only the circumstances of those.
 //! * Before a difference counts, its calm run is made again with another seed and clock, and what then differs is noise.
 //! * A finding fails only a strict campaign. So does a program that ends only under a circumstance.
@@ -46,6 +47,11 @@ const ALL: &[&dyn Rule] = &[
 pub(super) trait Rule {
     /// Whether its trials have a fault, which it checks against those that are allowed.
     fn has_fault(&self) -> bool {
+        false
+    }
+
+    /// Whether the surveys of one route are enough to choose its trials of that route.
+    fn is_of_route(&self) -> bool {
         false
     }
 
@@ -93,6 +99,12 @@ pub(super) struct Account {
 /// The trials of all circumstances, or only of those with a fault.
 pub(super) fn choose(ground: &Ground<'_>, only_faults: bool) -> Vec<Proposal> {
     ALL.iter().filter(|rule| rule.has_fault() || !only_faults).flat_map(|rule| rule.choose(ground)).collect()
+}
+
+/// Those that need only the surveys of their own route.
+pub(super) fn of_route(ground: &Ground<'_>, route: &str, only_faults: bool) -> Vec<Proposal> {
+    let rules = ALL.iter().filter(|rule| rule.is_of_route() && (rule.has_fault() || !only_faults));
+    rules.flat_map(|rule| rule.choose(ground)).filter(|proposal| proposal.trial.route == route).collect()
 }
 
 /// None unless the trial has a circumstance.

@@ -29,6 +29,10 @@ const PATTERN: &str = "stale cache. The earlier read has filled a cache, and thi
 pub(super) struct ReadsFirst;
 
 impl Rule for ReadsFirst {
+    fn is_of_route(&self) -> bool {
+        true
+    }
+
     fn choose(&self, ground: &Ground<'_>) -> Vec<Proposal> {
         let trials = ground.surveys.iter().map(|survey| &survey.trial);
         let trials = trials.filter(|trial| trial.untested.is_none() && !early_reads(trial).is_empty());

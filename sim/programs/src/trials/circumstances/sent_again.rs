@@ -58,6 +58,10 @@ const PAID_AGAIN: &str = "double submit. Nothing checks that the object is paid 
 pub(super) struct SentAgain;
 
 impl Rule for SentAgain {
+    fn is_of_route(&self) -> bool {
+        true
+    }
+
     fn choose(&self, ground: &Ground<'_>) -> Vec<Proposal> {
         let (mut routes, mut proposals) = (BTreeSet::new(), Vec::new());
         for survey in ground.surveys.iter().filter(|survey| survey.trial.untested.is_none()) {

@@ -43,7 +43,9 @@ use super::{
 };
 use crate::{
     observe::protocols::secrets::masked,
-    script::{Answer, Footprint, HostReport, Part, Played, Resource, SETTLE_US, places::decoded, request},
+    script::{
+        Answer, Footprint, HostReport, Part, Played, RequestFrames, Resource, SETTLE_US, places::decoded, request,
+    },
 };
 
 /// The seed of all trials and their calm runs, unless requests are signed.
@@ -63,6 +65,8 @@ pub(super) struct Learned {
     pub(super) targets: Vec<u32>,
     /// What the hosts are in a replay of the whole test.
     pub(super) hosts: Vec<HostReport>,
+    /// What was on the stacks of each request in that replay.
+    pub(super) frames: Vec<RequestFrames>,
     /// The services that stand in for the outside.
     pub(super) providers: BTreeSet<ServiceName>,
     /// What requests write whatever they ask for, such as an access log.
@@ -170,6 +174,7 @@ impl Learned {
         blank.clone_from(&replay.blank);
         learned.take_replay(&replay, &recorded)?;
         learned.settle(&mut replay).map_err(failed)?;
+        learned.frames = std::mem::take(&mut replay.run.frames);
         flows::take_fallbacks(&mut learned.whole.requests, &replay.run);
         learned.ask_stores(&mut replay);
         learned.find_effects(&replay).map_err(failed)?;

@@ -103,7 +103,7 @@ pub(crate) fn in_order(ids: impl Iterator<Item = u32>) -> Script {
 
 /// The whole test, traced until its slowest job has ended. Then the catalogue is read.
 pub(super) fn watched(whole: &Trial) -> Script {
-    let mut script = in_order(whole.requests.iter().map(|request| request.id)).traced();
+    let mut script = in_order(whole.requests.iter().map(|request| request.id)).traced().with_stacks();
     script.0.extend([Move::Rest(LONG_REST_US), Move::Ask(Question::Catalogue)]);
     script
 }

@@ -173,7 +173,7 @@ impl<'a> Claimant<'a> {
 }
 
 impl Learned {
-    fn has_step(&self, id: u32) -> bool {
+    pub(super) fn has_step(&self, id: u32) -> bool {
         id as usize <= self.steps.len()
     }
 
@@ -196,7 +196,7 @@ impl Learned {
         }
     }
 
-    fn rival_in(&self, trial: &Trial) -> Option<Rival> {
+    pub(super) fn rival_in(&self, trial: &Trial) -> Option<Rival> {
         let [one, other] = trial.tried[..] else { return None };
         let [first, second] = [one.min(other), one.max(other)];
         Some(match self.original_of(second) {

@@ -1,0 +1,209 @@
+//! The order in which a campaign runs its seeds, if it knows the [changes](crate::trials::changes) since the last one.
+//!
+//! 1. For each degree of change, the highest first: all trials of those routes in turn, and then their pairs in other tracks.
+//! 2. The first race of every other route, then its first strike, then its first pair.
+//! 3. The rest, in ascending order.
+//!
+//! Each seed comes exactly once. If all routes are new, the order is the ascending one.
+
+use std::{
+    collections::{BTreeMap, BTreeSet, VecDeque},
+    iter,
+};
+
+use super::{
+    Rivalry, Suite,
+    claims::Rival,
+    lock,
+    order::{Draft, Form},
+    tracks::{Entry, Track},
+};
+use crate::trials::changes::{Memory, signatures};
+
+/// Which trials of a track are sought.
+#[derive(Clone)]
+enum Sought<'a> {
+    Strike,
+    Pair,
+    PairWith(BTreeSet<&'a str>),
+}
+
+impl Suite {
+    /// Compares the routes with what an earlier campaign has [remembered](Self::remember). Returns labels and lines for people.
+    pub fn recall(&self, remembered: Option<&[u8]>) -> Vec<(&'static str, String)> {
+        let signatures = signatures(&self.surveyor.learned, &self.allowed.hosts);
+        let mut faults: Vec<String> = self.allowed.kinds.iter().map(ToString::to_string).collect();
+        faults.extend((!self.is_narrowed).then(|| "circumstances".to_owned()));
+        let earlier = remembered.and_then(Memory::read);
+        let is_known = earlier.is_some();
+        let memory = self.memory.get_or_init(|| Memory::after(earlier, signatures, &faults));
+        match remembered {
+            None => Vec::new(),
+            Some(_) if is_known => memory.summary(&self.routes_with_trials()),
+            Some(_) => vec![(
+                "note",
+                "the file of routes is damaged or of another version, so all routes count as new".to_owned(),
+            )],
+        }
+    }
+
+    /// The text for the next campaign to recall, after one in which these seeds have passed and failed. None if nothing was recalled.
+    pub fn remember(&self, passed: &BTreeSet<u64>, failed: &BTreeSet<u64>) -> Option<String> {
+        let memory = self.memory.get()?;
+        let mut complete = self.seeds_of(memory.routes());
+        complete.retain(|_, seeds| seeds.is_subset(passed) && !self.is_in_doubt());
+        let failed = failed.iter().filter_map(|seed| Some(self.draft(*seed).ok()?.trial.route.clone())).collect();
+        Some(memory.to_json(&complete.into_keys().collect(), &failed))
+    }
+
+    /// All seeds, those of changed routes first. To know the next one may take runs.
+    pub fn ordered_seeds(&self) -> impl Iterator<Item = u64> {
+        let groups = self.memory.get().map(Memory::groups).unwrap_or_default();
+        let changed = groups.into_iter().flat_map(|routes| self.all_seeds_of(routes));
+        let tracks = 0..self.tracks.of_routes.len();
+        let races = tracks.clone().filter_map(|track| self.first_race_in(track));
+        let strikes = tracks.clone().filter_map(|track| self.search(track, Sought::Strike).next());
+        let pairs = tracks.filter_map(|track| self.search(track, Sought::Pair).next());
+        let mut given = BTreeSet::new();
+        changed
+            .chain(races)
+            .chain(strikes)
+            .chain(pairs)
+            .chain(self.seeds_from(1))
+            .filter(move |seed| given.insert(*seed))
+    }
+
+    /// The routes whose trials are all known, each with its seeds and those of its pairs. That takes no run.
+    pub fn seeds_by_route(&self) -> BTreeMap<String, BTreeSet<u64>> {
+        let known = self.seeds_of(self.tracks.of_routes.iter().map(|track| track.route.as_str()));
+        known
+            .into_iter()
+            .filter(|(_, seeds)| !seeds.is_empty())
+            .map(|(route, seeds)| (route.to_owned(), seeds))
+            .collect()
+    }
+
+    /// It leaves out a route that may have further trials, or has lost some to a failed calm run.
+    fn seeds_of<'a>(&self, routes: impl Iterator<Item = &'a str>) -> BTreeMap<&'a str, BTreeSet<u64>> {
+        let (mut seeds, mut open) = (BTreeMap::<&str, BTreeSet<u64>>::new(), BTreeSet::new());
+        let failed: Vec<usize> = self.failed_targets().map(|(position, _)| position).collect();
+        for (position, track) in self.tracks.of_routes.iter().enumerate() {
+            let own = track.route.as_str();
+            seeds.entry(own).or_default().extend(track.targets.iter().map(|target| *target as u64 + 1));
+            for (round, draft) in lock(&track.numbered).iter().enumerate() {
+                for route in self.pair_in(draft).into_iter().flatten().chain([own]) {
+                    seeds.entry(route).or_default().insert(self.seed_in(position, round));
+                }
+            }
+            open.extend(self.waiting_pairs(track).into_iter().flatten());
+            if !lock(&track.backlog).is_empty() || track.targets.iter().any(|target| failed.contains(target)) {
+                open.insert(own);
+            }
+        }
+        let known = routes.filter(|route| !open.contains(*route));
+        known.map(|route| (route, seeds.remove(route).unwrap_or_default())).collect()
+    }
+
+    fn routes_with_trials(&self) -> BTreeSet<&str> {
+        let paired = self.pairs.chosen.iter().filter_map(|pair| self.routes_in(Rival::Pair(pair.ids))).flatten();
+        self.tracks.of_routes.iter().map(|track| track.route.as_str()).chain(paired).collect()
+    }
+
+    fn all_seeds_of<'a>(&'a self, routes: BTreeSet<&'a str>) -> impl Iterator<Item = u64> {
+        let tracks = &self.tracks.of_routes;
+        let (own, others): (Vec<usize>, Vec<usize>) =
+            (0..tracks.len()).partition(|track| routes.contains(tracks[*track].route.as_str()));
+        let targets = own.iter().flat_map(|track| &tracks[*track].targets);
+        let first_races: BTreeSet<u64> = targets.map(|target| *target as u64 + 1).collect();
+        let whole_tracks = in_turn(own.into_iter().map(|track| self.seeds_in(track)).collect());
+        let pairs = others.into_iter().map(|track| self.search(track, Sought::PairWith(routes.clone())));
+        first_races.into_iter().chain(whole_tracks).chain(in_turn(pairs.collect()))
+    }
+
+    fn seeds_in(&self, track: usize) -> impl Iterator<Item = u64> {
+        (0..).map_while(move |round| self.draft_in(track, round).map(|_| self.seed_in(track, round)))
+    }
+
+    fn first_race_in(&self, track: usize) -> Option<u64> {
+        match self.tracks.of_routes[track].targets.first() {
+            Some(target) => Some(*target as u64 + 1),
+            None => self.seeds_in(track).next(),
+        }
+    }
+
+    /// The seeds of such trials in a track. It makes no calm run once none of them can follow.
+    fn search<'a>(&'a self, position: usize, sought: Sought<'a>) -> impl Iterator<Item = u64> {
+        let track = &self.tracks.of_routes[position];
+        let candidates = (0..).map_while(move |round| {
+            let is_numbered = round < lock(&track.numbered).len();
+            if !is_numbered && !self.may_follow(track, &sought) {
+                return None;
+            }
+            let is_sought = self.is_sought(&self.draft_in(position, round)?, &sought);
+            Some(is_sought.then(|| self.seed_in(position, round)))
+        });
+        candidates.flatten()
+    }
+
+    fn is_sought(&self, draft: &Draft, sought: &Sought<'_>) -> bool {
+        match sought {
+            Sought::Strike => matches!(draft.form, Form::Strike(_)),
+            Sought::Pair | Sought::PairWith(_) => self.pair_in(draft).is_some_and(|pair| sought.has_pair(pair)),
+        }
+    }
+
+    fn may_follow(&self, track: &Track, sought: &Sought<'_>) -> bool {
+        if !matches!(sought, Sought::Strike) {
+            return self.waiting_pairs(track).into_iter().any(|pair| sought.has_pair(pair));
+        }
+        let backlog = lock(&track.backlog);
+        (backlog.awaits_targets() && !self.allowed.kinds.is_empty())
+            || backlog.queue.items().any(|entry| matches!(entry, Entry::Ready(draft) if self.is_sought(draft, sought)))
+    }
+
+    /// The routes of the pairs in a track that have no seeds yet.
+    fn waiting_pairs(&self, track: &Track) -> Vec<[&str; 2]> {
+        let of_rivalry = |rivalry: &Rivalry| self.routes_in(rivalry.rival()?);
+        let backlog = lock(&track.backlog);
+        if backlog.awaits_targets() {
+            return self.rivalries_of(&track.route).iter().filter_map(of_rivalry).collect();
+        }
+        let of_entry = |entry: &Entry| match entry {
+            Entry::Ready(draft) => self.pair_in(draft),
+            Entry::Unsurveyed(rivalry) => of_rivalry(rivalry),
+        };
+        backlog.queue.items().filter_map(of_entry).collect()
+    }
+
+    fn pair_in(&self, draft: &Draft) -> Option<[&str; 2]> {
+        self.routes_in(self.surveyor.learned.rival_in(&draft.trial)?)
+    }
+
+    fn routes_in(&self, rival: Rival) -> Option<[&str; 2]> {
+        let Rival::Pair(ids) = rival else { return None };
+        Some(ids.map(|id| self.surveyor.learned.step(id).route.as_str()))
+    }
+}
+
+impl Sought<'_> {
+    fn has_pair(&self, pair: [&str; 2]) -> bool {
+        match self {
+            Self::Strike => false,
+            Self::Pair => true,
+            Self::PairWith(routes) => pair.iter().any(|route| routes.contains(*route)),
+        }
+    }
+}
+
+/// Takes one seed of each list, and then begins anew.
+fn in_turn(mut lists: VecDeque<impl Iterator<Item = u64>>) -> impl Iterator<Item = u64> {
+    iter::from_fn(move || {
+        loop {
+            let mut list = lists.pop_front()?;
+            if let Some(seed) = list.next() {
+                lists.push_back(list);
+                return Some(seed);
+            }
+        }
+    })
+}
