@@ -39,12 +39,14 @@ pub struct Frame {
     pub line: u32,
     /// It may be empty.
     pub function: String,
+    /// The words that the line must have, if it is known only from a source map that may be outdated.
+    pub words: Vec<String>,
 }
 
 impl Frame {
     /// A call at this line.
     pub fn new(file: &str, line: u32, function: &str) -> Self {
-        Self { file: file.to_owned(), line, function: function.to_owned() }
+        Self { file: file.to_owned(), line, function: function.to_owned(), words: Vec::new() }
     }
 }
 

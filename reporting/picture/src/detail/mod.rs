@@ -7,7 +7,7 @@ pub mod meaning;
 mod request;
 mod stored;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use dacapo_core::{NodeName, Timestamp, finding::Source, readable::readable};
 use serde::{Deserialize, Serialize};
@@ -29,6 +29,9 @@ pub struct Detail {
     pub actions: Vec<Action>,
     /// What went over connections, as a pcapng file.
     pub packets: Vec<u8>,
+    /// The secrets that its run has shown, until its source lines are masked. They are never stored.
+    #[doc(hidden)]
+    pub secrets: BTreeSet<String>,
     /// What differs from calm runs, if it is of a trial.
     #[doc(hidden)]
     pub differing: Vec<meaning::Differing>,
@@ -172,8 +175,13 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 
 impl Detail {
     /// That of a run which was not observed.
-    pub const NONE: &'static Self =
-        &Self { actions: Vec::new(), packets: Vec::new(), differing: Vec::new(), story: Vec::new() };
+    pub const NONE: &'static Self = &Self {
+        actions: Vec::new(),
+        packets: Vec::new(),
+        secrets: BTreeSet::new(),
+        differing: Vec::new(),
+        story: Vec::new(),
+    };
 
     /// The action with this id, unless it was left out.
     pub fn action(&self, id: u64) -> Option<&Action> {

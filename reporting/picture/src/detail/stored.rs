@@ -60,6 +60,13 @@ impl Detail {
     }
 }
 
+/// Only the steps of the story keep the lines around their sources, since a run may have many thousands of actions.
 fn encode(action: &Action) -> String {
-    json::one_line(serde_json::to_string(action).unwrap_or_else(|error| panic!("actions are plain data: {error}")))
+    let mut action = action.clone();
+    let mut untold = if action.is_told || action.is_deciding { None } else { action.source.as_deref_mut() };
+    while let Some(source) = untold {
+        (source.before, source.after) = (Vec::new(), Vec::new());
+        untold = source.caller.as_deref_mut();
+    }
+    json::one_line(serde_json::to_string(&action).unwrap_or_else(|error| panic!("actions are plain data: {error}")))
 }

@@ -61,6 +61,12 @@ impl Calls {
         self.detail = Some(detail);
     }
 
+    /// That detail, once the run has ended.
+    #[doc(hidden)]
+    pub const fn detail_mut(&mut self) -> Option<&mut Detail> {
+        self.detail.as_mut()
+    }
+
     /// Adds to that detail what differs from calm runs.
     #[doc(hidden)]
     pub fn set_differing(&mut self, differing: Vec<dacapo_picture::detail::meaning::Differing>) {
