@@ -56,6 +56,8 @@ mod scenario;
 mod script;
 mod signal;
 mod simulation;
+#[cfg_attr(any(not(target_os = "linux"), elsewhere), allow(dead_code, reason = "no run has stacks"))]
+mod sources;
 mod swarm;
 mod system;
 mod tables;

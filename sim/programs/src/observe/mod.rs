@@ -33,4 +33,5 @@ pub(crate) mod values;
 pub(crate) use self::{
     input::{Packet, Seen},
     point::Point,
+    sql::tokens::pieces as sql_pieces,
 };

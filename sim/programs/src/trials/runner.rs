@@ -18,14 +18,16 @@ use dacapo_harness::{
     secrets::{masked, without},
     verify::Calls,
 };
+use dacapo_picture::detail::{Action, Detail};
 use dacapo_properties::{Judged, Scenario, Violation};
 
-use super::{Runs, Test, judge};
+use super::{Runs, Test, judge, record::hooks};
 use crate::{
     engine::{Engine, Run, masking},
     error::ForkServerError,
-    run_request::{Audit, Ending, Task},
+    run_request::{Audit, Ending, RunRequest, Task},
     script::{Encounter, ParsedPlan},
+    sources::{self, Checkout, node, second_run},
     swarm,
     system::SystemSpec,
 };
@@ -111,7 +113,37 @@ impl<S: Scenario> TrialRunner<S> {
         {
             violation.message = message(&finding);
         }
+        if let Some(detail) = calls.detail_mut() {
+            // A trial without its faults shows what a crash has left undone.
+            let is_told = outcome.violation.is_some() || (plan.trial().is_some() && plan.faults.is_empty());
+            self.add_sources(&request, detail, is_told);
+        }
         outcome.unless_mistaken()
+    }
+
+    /// Only a run that a story may tell is worth a second one.
+    fn add_sources(&self, request: &RunRequest, detail: &mut Detail, is_told: bool) {
+        if is_told && let Some(second) = self.run_with_hooks(request, &detail.actions) {
+            second_run::copy_stacks(&second, &mut detail.actions);
+        }
+        let secrets = std::mem::take(&mut detail.secrets);
+        sources::add_to(&mut detail.actions, &mut Checkout::new(&request.system.hosts), &secrets);
+    }
+
+    /// Repeats a run with the hook of Node, if any host needs that. However it ends, only its actions count.
+    fn run_with_hooks(&self, request: &RunRequest, actions: &[Action]) -> Option<Vec<Action>> {
+        let needing = request.system.hosts.iter().filter(|host| node::needs_hook(host, actions));
+        let services: Vec<_> = needing.map(|host| &host.service).collect();
+        if services.is_empty() {
+            return None;
+        }
+        let (mut hooked, mut calls) = (RunRequest { attendance: None, ..request.clone() }, Calls::default());
+        for host in hooked.system.hosts.iter_mut().filter(|host| services.contains(&&host.service)) {
+            let option = node::add_hook(&mut host.program);
+            hooks::prepend(&mut host.program, "NODE_OPTIONS", &option, ' ');
+        }
+        drop(self.engine.run(&hooked, &RunOptions::default(), &mut calls));
+        calls.detail_mut().map(|detail| std::mem::take(&mut detail.actions))
     }
 
     /// What the simulator refuses in a calm run too cannot be why a trial differs from that.

@@ -16,7 +16,7 @@ const LAYERS: &[&[&str]] = &[
     // What the engine and the supervisor share, and what they tell each other.
     &["assertions", "bus", "disk", "fork_server", "hold", "hosted", "prepared", "script::trunk"],
     &["run_request"],
-    &["tables"],
+    &["sources", "tables"],
     &["observe"],
     &["script"],
     &["observe::protocols"],

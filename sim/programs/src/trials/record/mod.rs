@@ -10,7 +10,7 @@ pub(super) mod contrast;
 mod databases;
 mod exchange;
 pub(super) mod har;
-mod hooks;
+pub(super) mod hooks;
 mod logs;
 mod omitted;
 mod own_servers;

@@ -1,0 +1,169 @@
+//! Which frame of a stack is named. It is the innermost of the application, with two exceptions.
+//!
+//! **A line that only passes control on is not named**, as one that starts the server or a middleware's call of the next
+//! handler. What a library does below it has no line. Such a line, reached by the same own callers,
+//!
+//! * is also on the stack when a response is sent;
+//! * or reads for several routes, and does other things for each;
+//! * or belongs to the program's start, and has a library call the application back.
+//!
+//! **A helper is named with its caller.** A line is a helper's
+//!
+//! * if it does different things for different callers, or enters or leaves a `with` block;
+//! * or if it does not quote the table, key or path, while a caller does, or while it calls a helper in the same file.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use dacapo_picture::detail::{
+    Action, Effect, Kind,
+    meaning::{Frame, Operation, Store},
+};
+
+use super::{Checkout, OwnLine, checkout::Origin, code, go, is_work, plain_words, request_lines};
+
+/// A shorter word of a key or a path is quoted in many lines by chance.
+const WORD_BYTES_MIN: usize = 3;
+
+pub(super) struct Choice {
+    pub(super) line: OwnLine,
+    pub(super) caller: Option<OwnLine>,
+}
+
+/// The application's part of a stack.
+#[derive(Default)]
+struct OwnStack {
+    /// The innermost comes first.
+    lines: Vec<OwnLine>,
+    /// The quoted texts of each line's call.
+    texts: Vec<String>,
+    /// The indexes of the lines that have called a library, which has called the application.
+    called_back: Vec<usize>,
+    /// So many lines enter or leave a `with` block for the next.
+    managing: usize,
+}
+
+/// What an action does, without any values: its operation and its table.
+type Deed<'a> = (Operation, &'a str);
+
+/// Requests with different methods or numbers of segments are certain to have different routes.
+type Route<'a> = (&'a str, usize);
+
+/// What all stacks of a run show about their lines. A slice is a line with its callers.
+#[derive(Default)]
+struct Evidence<'a> {
+    passing_on: BTreeSet<&'a [OwnLine]>,
+    by_route: BTreeMap<&'a [OwnLine], BTreeMap<Route<'a>, BTreeSet<Deed<'a>>>>,
+    by_callers: BTreeMap<&'a OwnLine, BTreeMap<&'a [OwnLine], BTreeSet<Deed<'a>>>>,
+}
+
+/// The choices by the ids of their actions.
+pub(super) fn from_stacks(actions: &[Action], checkout: &mut Checkout<'_>) -> BTreeMap<u64, Choice> {
+    let relevant =
+        || actions.iter().filter(|it| !it.meaning.stack.is_empty() && (is_work(it) || it.kind == Kind::Reply));
+    let mut stacks = BTreeMap::new();
+    for Action { host, meaning, .. } in relevant() {
+        stacks.entry((host, &meaning.stack)).or_insert_with(|| OwnStack::of(host, &meaning.stack, checkout));
+    }
+    let with_stacks: Vec<_> =
+        relevant().map(|action| (action, &stacks[&(&action.host, &action.meaning.stack)])).collect();
+    let (requests, mut evidence) = (request_lines(actions), Evidence::default());
+    for &(action, stack) in &with_stacks {
+        let request = action.request.filter(|_| !action.is_guess).and_then(|step| requests.get(&step));
+        evidence.add(action, stack, request.map(|(method, path)| (*method, path.matches('/').count())));
+    }
+    let work = with_stacks.iter().filter(|(action, _)| is_work(action));
+    work.filter_map(|(action, stack)| Some((action.id, evidence.choose(action, stack)?))).collect()
+}
+
+impl OwnStack {
+    /// It ends before the first outdated frame.
+    fn of(host: &str, frames: &[Frame], checkout: &mut Checkout<'_>) -> Self {
+        let (mut stack, mut library) = (Self::default(), None::<&Frame>);
+        for frame in frames {
+            match checkout.line_of(host, frame) {
+                Origin::Outdated => break,
+                Origin::Library => library = Some(frame),
+                Origin::Own(line) => {
+                    let text = checkout.files.text(&line.file);
+                    match library.take() {
+                        Some(_) if !stack.lines.is_empty() => stack.called_back.push(stack.lines.len()),
+                        Some(callee) if go::is_go(frame) && !go::calls(code::line(&text, line.number), callee) => break,
+                        _ => {}
+                    }
+                    stack.texts.push(code::texts_of_call(&text, line.number));
+                    stack.lines.push(line);
+                }
+            }
+            if ["__enter__", "__exit__", "__aenter__", "__aexit__"].iter().any(|name| frame.function.ends_with(name)) {
+                stack.managing = stack.lines.len();
+            }
+        }
+        stack
+    }
+}
+
+impl<'a> Evidence<'a> {
+    fn add(&mut self, action: &'a Action, stack: &'a OwnStack, route: Option<Route<'a>>) {
+        let is_of_start = stack.lines.last().is_some_and(|line| line.function == "<module>");
+        let outermost_callback = stack.called_back.last().filter(|index| is_of_start && **index > stack.managing);
+        for (index, line) in stack.lines.iter().enumerate() {
+            let with_callers = &stack.lines[index..];
+            if action.kind == Kind::Reply || outermost_callback == Some(&index) {
+                self.passing_on.insert(with_callers);
+            }
+            if action.kind == Kind::Reply {
+                continue;
+            }
+            self.by_callers.entry(line).or_default().entry(&with_callers[1..]).or_default().insert(deed(action));
+            if let Some(route) = route {
+                self.by_route.entry(with_callers).or_default().entry(route).or_default().insert(deed(action));
+            }
+        }
+    }
+
+    fn choose(&self, action: &Action, stack: &OwnStack) -> Option<Choice> {
+        let object = action.object.to_lowercase();
+        let name = if action.is_on_file() { object.rsplit('/').next()? } else { &object };
+        let names: Vec<&str> = plain_words(name).filter(|word| word.len() >= WORD_BYTES_MIN).collect();
+        let quotes_object = |index: usize| plain_words(&stack.texts[index]).any(|word| names.contains(&word));
+        let all = 0..stack.lines.len();
+        let lines = &stack.lines[..all.take_while(|index| !self.passes_on(&stack.lines[*index..])).count()];
+        let is_helper = |&index: &usize| {
+            let is_beside_helper = index > 0 && lines[index].file == lines[0].file;
+            let is_better =
+                |outer: usize| quotes_object(outer) || (is_beside_helper && lines[outer].file != lines[0].file);
+            let is_plain = index < stack.managing || self.varies_by_caller(&lines[index]);
+            !quotes_object(index) && (is_plain || (index + 1..lines.len()).any(is_better))
+        };
+        Some(match (0..lines.len().checked_sub(1)?).take_while(is_helper).last() {
+            Some(helper) => Choice { line: lines[helper].clone(), caller: Some(lines[helper + 1].clone()) },
+            None => Choice { line: lines[0].clone(), caller: None },
+        })
+    }
+
+    fn passes_on(&self, with_callers: &[OwnLine]) -> bool {
+        let routes = self.by_route.get(with_callers).into_iter().flat_map(BTreeMap::values);
+        let reading = routes.filter(|deeds| deeds.iter().any(|(operation, _)| *operation == Operation::Read));
+        self.passing_on.contains(with_callers) || reading.collect::<BTreeSet<_>>().len() > 1
+    }
+
+    /// One caller may just get further than another, as with a row that is inserted unless it is found.
+    fn varies_by_caller(&self, line: &OwnLine) -> bool {
+        let all = || self.by_callers.get(line).into_iter().flat_map(BTreeMap::values);
+        all().max_by_key(|deeds| deeds.len()).is_some_and(|most| all().any(|deeds| !deeds.is_subset(most)))
+    }
+}
+
+fn deed(action: &Action) -> Deed<'_> {
+    let is_on_table = action.is_message() && action.meaning.accesses.iter().any(|access| access.store == Store::Table);
+    let operation = match action.meaning.operation {
+        _ if action.effect == Effect::Read => Operation::Read,
+        // One line creates a file at first, and truncates it later.
+        Operation::Insert | Operation::Truncate if action.is_on_file() => Operation::Change,
+        Operation::CallWithoutKey(_) => Operation::Change,
+        Operation::Savepoint(_) => Operation::Begin,
+        Operation::Rollback | Operation::RollbackTo(_) => Operation::Commit,
+        other => other,
+    };
+    (operation, if is_on_table { &action.object } else { "" })
+}
