@@ -27,6 +27,7 @@ mod lua;
 mod lua_bank;
 mod lua_table;
 mod machine;
+mod node_sources;
 mod operate;
 mod own_cluster;
 mod own_servers;

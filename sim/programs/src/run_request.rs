@@ -207,6 +207,9 @@ pub(crate) type Listener<'a> = &'a mut dyn FnMut(Line) -> Result<(), String>;
 /// How the text of a [`Line::Hook`] begins.
 pub(crate) const HOOK_LINE: &str = r#"{"dacapo_test":"#;
 
+/// How the text of a [`Seen::Announced`] begins.
+pub(crate) const STACK_LINE: &str = r#"{"dacapo_stack":"#;
+
 /// What the supervisor tells.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Line {

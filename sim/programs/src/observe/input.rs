@@ -14,6 +14,8 @@ pub(crate) enum Seen {
     Loading(usize, #[serde(serialize_with = "write_bytes", deserialize_with = "read_bytes")] Vec<u8>),
     /// Later calls of a host name this stack by this number.
     Stack(usize, u32, Stack),
+    /// A line of the hook that tells the stacks of Node on a host.
+    Announced(usize, String),
     /// Two sockets, each with its host and number, are connected.
     Connected { sockets: [(usize, u32); 2], hosts: [usize; 2], ports: [u32; 2] },
     /// The call of a socket is refused.

@@ -33,6 +33,11 @@ pub(crate) fn needs_hook(host: &HostSpec, actions: &[Action]) -> bool {
     scripts.chain([host.code.to_string()]).any(|text| code::words(&text).any(|word| COMMANDS.contains(&word)))
 }
 
+pub(crate) fn has_hook(host: &HostSpec) -> bool {
+    host.mounts.iter().any(|mount| mount.target == Path::new(IN_IMAGE))
+        || host.files.iter().any(|(path, _)| path == Path::new(IN_MEMORY))
+}
+
 /// Returns the option with which Node loads it.
 pub(crate) fn add_hook(program: &mut ProgramSpec) -> String {
     let path = if program.root.is_some() {

@@ -9,7 +9,7 @@ use super::{Run, folds, inbox::Heard};
 use crate::{
     hosted::{Hosted, Note},
     refusals,
-    run_request::{Audit, Ending, HOOK_LINE, Line, Seen},
+    run_request::{Audit, Ending, HOOK_LINE, Line, STACK_LINE, Seen},
     warning::Warning,
 };
 
@@ -92,6 +92,7 @@ impl Run<'_> {
                 self.dump_for_hook(&line)?;
                 self.tell(&Line::Hook(self.plan_us(), line))
             }
+            Heard::Report(line) if line.starts_with(STACK_LINE) => self.tell_seen(Seen::Announced(n, line)),
             Heard::Report(line) => self.take_report(n, &line),
             Heard::Line(line) => self.take_line(n, &line),
             Heard::Message(message) => self.take_message(n, message),

@@ -29,6 +29,7 @@ use self::{
 use crate::{
     run_request::{Audit, Freeze, RunRequest, SNAPSHOTS_ARE_FULL},
     script::{ParsedPlan, Receipt, trunk},
+    sources::node,
 };
 
 /// The numbers of the first branches that are compared with their cold runs, and the distance between later ones.
@@ -89,6 +90,8 @@ impl Branches {
             Audit::None => self.known(request).map(checked).or_else(|| self.branch(&start, request)),
             Audit::Hash if !self.state().equal.contains(&key_of(request)) => self.branch(&start, request),
             Audit::Hash => self.state().second_runs.remove(&key_of(request)).map(checked),
+            // A run that only tells stacks must not cast doubt on branches, or take the room of their snapshots.
+            Audit::Detail if request.system.hosts.iter().any(node::has_hook) => self.in_detail(request).map(checked),
             Audit::Detail if self.state().branched > 0 => {
                 let is_cold = self.known(request).is_some() || self.state().verifies_all;
                 let branch = if is_cold { None } else { self.branch(&start, request) };

@@ -271,11 +271,11 @@ impl Observer {
         let (thread, peer) = (connection.ways[way].sender, self.services.get(connection.hosts[1]).filter(|_| way == 0));
         let events = peer.map_or_else(|| vec![Event::default(); 1 - way], |peer| peer.events(&mut message, true));
         let mut action = self.on(connection, way, actions::of_message(&message, &events));
+        action.meaning.stack.clone_from(&connection.ways[way].stack);
         self.learn_secrets(connection, &message, &action.meaning.content);
         // Without a known protocol, a call is all up to the next reply.
         let takes_turns = matches!(protocol, Protocol::Lines | Protocol::Opaque);
         let (id, reader_tie) = if way == 0 {
-            action.meaning.stack.clone_from(&connection.ways[way].stack);
             if !message.is_alone && (!takes_turns || connection.session.calls.is_empty()) {
                 action.kind = Kind::Call;
             }

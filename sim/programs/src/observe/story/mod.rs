@@ -3,6 +3,7 @@
 //! | module | content |
 //! |---|---|
 //! | `actions` | the meaning and the words of each event |
+//! | `announced` | the stacks that the hook of Node tells |
 //! | `connections` | who sends and reads each message |
 //! | `files` | calls on files, folded |
 //! | `sqlite`, `rows` | those of SQLite, as tables and rows |
@@ -11,6 +12,7 @@
 //! | `pcapng` | the packets, for Wireshark |
 
 mod actions;
+mod announced;
 mod connections;
 mod files;
 mod pcapng;
@@ -38,6 +40,7 @@ use dacapo_picture::{
 use dacapo_preload::observed::{Call, Verb};
 
 use self::{
+    announced::Announced,
     connections::Connections,
     files::Files,
     pcapng::Capture,
@@ -96,6 +99,7 @@ pub(crate) struct Observer {
     stacks: BTreeMap<(usize, u32), Stack>,
     /// That of the last call.
     stack: Stack,
+    announced: Announced,
     ties: Ties,
     connections: Connections,
     files: Files,
@@ -164,6 +168,7 @@ impl Observer {
                 self.restarted.insert(host);
                 self.connections.stop(host);
                 self.files.stop(host);
+                self.announced.stop(host);
                 self.machines.get(host).into_iter().for_each(|machine| self.sqlite.stop(machine));
             }
             _ => {}
@@ -185,6 +190,7 @@ impl Observer {
                     self.on_sqlite(host, None, &FileCall::of(&call));
                 }
             }
+            Seen::Announced(host, line) => self.announced.take(host, at_us, &line),
             Seen::Waits(host, waits) => self.waits(host, waits),
             Seen::Stack(host, number, stack) => {
                 self.stacks.insert((host, number), stack.iter().map(Frame::from).collect());
@@ -192,7 +198,8 @@ impl Observer {
             Seen::Call(host, bytes) => {
                 let Some(call) = Call::decode(&bytes) else { return };
                 let thread = Thread { host, process: call.process, number: call.thread };
-                self.stack = self.stacks.get(&(host, call.stack)).cloned().unwrap_or_default();
+                self.stack =
+                    self.stacks.get(&(host, call.stack)).cloned().unwrap_or_else(|| self.announced.blocking(thread));
                 match call.verb {
                     Verb::Wake => self.ties.stray(thread),
                     Verb::Print => drop(self.printers.insert(host, thread)),
@@ -232,6 +239,7 @@ impl Observer {
         files::drop_idle_misses(&mut actions);
         let mut detail = Detail::default();
         (detail.actions, detail.packets) = (actions, self.capture.finish(&self.names, &self.secrets));
+        detail.secrets = self.secrets;
         detail
     }
 
@@ -258,6 +266,9 @@ impl Observer {
         (action.id, action.step, action.at) = (self.last_id, self.step, self.now);
         (action.host, action.process, action.thread) = (self.name(thread.host), thread.process, thread.number);
         (action.request, action.cause, action.is_guess) = (tie.request, tie.cause, tie.is_guess);
+        if let Some(stack) = self.announced.stack_of(thread, self.now.0, &action) {
+            action.meaning.stack = stack;
+        }
         self.mask(thread.host, &mut action);
         self.files.end_fold(thread);
         self.actions.insert(action.id, action);

@@ -57,7 +57,7 @@ pub(super) fn furnish(program: &mut ProgramSpec) {
 }
 
 /// Puts an item first in a variable that is a list, also where the command itself sets that variable.
-pub(super) fn prepend(program: &mut ProgramSpec, name: &str, item: &str, separator: char) {
+pub(crate) fn prepend(program: &mut ProgramSpec, name: &str, item: &str, separator: char) {
     match program.variables.iter_mut().rfind(|(own, _)| own == name) {
         Some((_, own)) if own.is_empty() => item.clone_into(own),
         Some((_, own)) => *own = format!("{item}{separator}{own}"),
