@@ -59,6 +59,7 @@ mod publish;
 mod readme;
 mod recorded_builds;
 mod recorded_databases;
+mod recorded_fixtures;
 mod recorded_lenient;
 mod recorded_meetings;
 mod recorded_rivals;

@@ -224,6 +224,7 @@ impl<S: Scenario> Engine<S> {
                 | Line::Uncompiled(..)
                 | Line::Rows(_)
                 | Line::NoteOnRows(_)
+                | Line::Store(..)
                 | Line::ServiceDisk(_)) => {
                     if let Err(why) = tell(line) {
                         run.ending = Some(Ending::Unusable(why));

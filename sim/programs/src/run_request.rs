@@ -23,6 +23,7 @@ use crate::{
     tables::{
         copying::{ServiceDisk, activity::Activity},
         fixtures::{Dump, RawReading, Wanted},
+        redis,
     },
 };
 
@@ -245,6 +246,8 @@ pub(crate) enum Line {
     Rows(Vec<TableRows>),
     NoteOnRows(String),
     ServiceDisk(ServiceDisk),
+    /// What a recorded test keeps outside of SQL, with the time in microseconds.
+    Store(u64, StoreNews),
     /// The fixture of this request was not loaded whole.
     Unloaded(u32, Unloaded),
     /// Something was sent at this time, in microseconds.
@@ -259,6 +262,17 @@ pub(crate) enum Line {
     Moment(Moment),
     /// Something for the detail of a report, with its time in microseconds.
     Seen(u64, Seen),
+}
+
+/// See [`Line::Store`]. Files are those of the test's host.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) enum StoreNews {
+    /// A dump of Redis, or why it has failed.
+    Keys(redis::Address, Result<redis::Changes, String>),
+    FileMade(String),
+    FileRead(String),
+    /// SQLite has locked it, so fixtures have its rows.
+    FileIsDatabase(String),
 }
 
 /// What the prepared services have done when they started again. Hosts are their places.

@@ -2,7 +2,10 @@
 
 use dacapo_picture::detail::Effect;
 
-use super::event::{Event, IfEmpty, Operation, Values};
+use super::{
+    event::{Event, IfEmpty, Operation, Values},
+    protocols::redis::effect_of,
+};
 use crate::script::{Resource, databases::Clarity};
 
 /// Reads besides those that reports know.
@@ -19,6 +22,26 @@ const CHANGING: &str = "APPEND SETRANGE SETBIT BITFIELD GETSET INCR INCRBY INCRB
     LINSERT LREM LTRIM SREM SPOP SMOVE SDIFFSTORE SINTERSTORE SUNIONSTORE ZADD ZINCRBY ZREM ZREMRANGEBYSCORE ZREMRANGEBYRANK \
     ZREMRANGEBYLEX ZPOPMIN ZPOPMAX BZPOPMIN BZPOPMAX ZMPOP BZMPOP XADD XDEL XTRIM XGROUP XCLAIM XAUTOCLAIM PFADD PFMERGE GEOADD \
     PUBLISH JSON.SET";
+
+/// The stored keys that a command uses.
+pub(crate) struct Reach {
+    pub(crate) names: Vec<String>,
+    pub(crate) may_write: bool,
+    /// It is known to use no others.
+    pub(crate) is_complete: bool,
+}
+
+/// The first word is in capitals. Returns nothing for a command that uses no stored key, such as one on a channel.
+pub(crate) fn reach(words: &[String]) -> Option<Reach> {
+    let (name, arguments) = words.split_first()?;
+    let event = read(words, effect_of(name), Resource::Key(String::new()), false)?;
+    let is_complete = event.clarity == Clarity::Parsed;
+    let is_of_channel = name.ends_with("PUBLISH") || name.ends_with("SUBSCRIBE");
+    if is_of_channel || is_complete && event.reads.is_empty() && event.writes.is_empty() {
+        return None;
+    }
+    Some(Reach { names: keys(name, arguments).unwrap_or_default(), may_write: !event.writes.is_empty(), is_complete })
+}
 
 /// The event of these words. The first is the command's name, in capitals. `anything` stands for all keys of its server.
 pub(super) fn read(words: &[String], effect: Effect, anything: Resource, with_values: bool) -> Option<Event> {
@@ -71,7 +94,7 @@ fn keys(name: &str, arguments: &[String]) -> Option<Vec<String>> {
     let counted_at = |at: usize| arguments.get(at + 1..)?.get(..arguments[at].parse::<usize>().ok()?);
     let keys = match name {
         "SCAN" | "KEYS" | "SCRIPT" | "FUNCTION" | "CONFIG" | "CLUSTER" | "ECHO" | "WAIT" | "MEMORY" | "OBJECT"
-        | "PUBSUB" | "XINFO" | "UNSUBSCRIBE" | "PUNSUBSCRIBE" => return None,
+        | "PUBSUB" | "XINFO" | "UNSUBSCRIBE" | "PUNSUBSCRIBE" | "FLUSHDB" | "FLUSHALL" => return None,
         "MSET" | "MSETNX" => return Some(arguments.iter().step_by(2).cloned().collect()),
         "DEL" | "UNLINK" | "EXISTS" | "MGET" | "WATCH" | "SDIFF" | "SINTER" | "SUNION" | "SDIFFSTORE"
         | "SINTERSTORE" | "SUNIONSTORE" | "PFCOUNT" | "PFMERGE" => arguments,

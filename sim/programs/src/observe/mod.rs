@@ -19,7 +19,7 @@ mod files;
 #[cfg(all(target_os = "linux", not(elsewhere)))]
 pub(crate) mod footprint;
 mod input;
-mod keys;
+pub(crate) mod keys;
 mod point;
 pub(crate) mod protocols;
 mod session;

@@ -16,6 +16,7 @@
 //! | `asking` | the names that hide tables, and the counters of their use |
 //! | `fixtures` | what a run has read of a server, less the fixtures |
 //! | `copying` | the rows that a recorded request carries: how they are dumped and loaded |
+//! | `redis` | the keys that a recorded request carries |
 
 mod asking;
 pub(crate) mod copying;
@@ -23,6 +24,7 @@ pub(crate) mod fixtures;
 pub(crate) mod logins;
 pub(crate) mod mysql;
 mod postgres;
+pub(crate) mod redis;
 pub(crate) mod server;
 pub(crate) mod sqlite;
 pub(crate) mod stream;

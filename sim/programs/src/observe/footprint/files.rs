@@ -67,7 +67,7 @@ fn point_of(call: &StepCall<'_>) -> Option<Point> {
 }
 
 /// Whether a path is one of the system, of Python's compiled modules, or of a file that has lost its name.
-fn is_nobodys_data(path: &str) -> bool {
+pub(crate) fn is_nobodys_data(path: &str) -> bool {
     let is_of_system = ["/proc/", "/sys/", "/dev/"].iter().any(|folder| path.starts_with(folder));
     (is_of_system && !path.starts_with("/dev/shm/")) || path.contains("/__pycache__") || path.ends_with(" (deleted)")
 }

@@ -30,7 +30,7 @@ use dacapo_preload::observed::steps::StepCall;
 
 pub(crate) use self::{
     calls::CallReader,
-    files::call_of,
+    files::{call_of, is_nobodys_data},
     journal::{Journal, Program},
     overlap::{Race, Stopped},
     sieve::{Held, QUIET_NS, Sieve},

@@ -11,7 +11,7 @@ pub(crate) mod message;
 pub(crate) mod multipart;
 mod mysql;
 mod postgres;
-mod redis;
+pub(super) mod redis;
 pub(crate) mod web;
 
 pub(crate) use dacapo_harness::secrets;

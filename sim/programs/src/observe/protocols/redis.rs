@@ -84,9 +84,7 @@ impl Redis {
         whole.values.first_mut()?.make_ascii_uppercase();
         let name = whole.values[0].clone();
         self.has_subscribed |= name.ends_with("SUBSCRIBE");
-        let lists = [(SESSION, Effect::Session), (TRANSACTION, Effect::Control), (READING, Effect::Read)];
-        let effect =
-            lists.iter().find(|(list, _)| list.split(' ').any(|it| it == name)).map_or(Effect::Write, |it| it.1);
+        let effect = effect_of(&name);
         let words = whole.values.clone();
         whole.values.truncate(VALUES_MAX);
         let is_script = name.starts_with("EVAL");
@@ -112,6 +110,12 @@ impl Redis {
         let body = if whole.kind == b'+' { Body::Text(whole.shown().concat()) } else { Body::List(whole.shown()) };
         Message { is_alone, secrets, outcomes, ..Message::reply(body, whole.is_error) }
     }
+}
+
+/// The name of the command is in capitals.
+pub(in crate::observe) fn effect_of(name: &str) -> Effect {
+    let lists = [(SESSION, Effect::Session), (TRANSACTION, Effect::Control), (READING, Effect::Read)];
+    lists.iter().find(|(list, _)| list.split(' ').any(|it| it == name)).map_or(Effect::Write, |it| it.1)
 }
 
 impl Partial {

@@ -34,7 +34,11 @@ pub(super) struct HostLink<'a, 'run> {
 
 impl<'a, 'run> HostLink<'a, 'run> {
     pub(super) fn to(server: &Server, run: &'a mut Run<'run>) -> Self {
-        Self { run, host: server.host, usual_port: server.product.usual_port().into(), socket: None, error: None }
+        Self::to_port(server.host, server.product.usual_port(), run)
+    }
+
+    pub(super) fn to_port(host: usize, usual_port: u16, run: &'a mut Run<'run>) -> Self {
+        Self { run, host, usual_port: usual_port.into(), socket: None, error: None }
     }
 
     pub(super) fn finish(self) -> io::Result<()> {

@@ -20,6 +20,7 @@ use crate::{
             self, DatabaseName, SQLITE, Source,
             placing::{self, Target},
         },
+        redis::REDIS,
         sqlite,
     },
 };
@@ -95,6 +96,7 @@ impl Run<'_> {
         let tables: Vec<TableRows> = trial.tables_of(&fixture).into_iter().cloned().collect();
         let (unnamed, named): (Vec<_>, _) =
             Source::all(&Vec::from_iter(&tables)).into_iter().partition(|source| source.name.service.is_empty());
+        let (keys, named): (Vec<_>, Vec<_>) = named.into_iter().partition(|source| source.name.kind == REDIS);
         // Workers must not meet the rows at another time than theirs.
         self.set_time(fixture.time_us);
         let mut result = Ok(());
@@ -104,6 +106,7 @@ impl Run<'_> {
         if !unnamed.is_empty() {
             result = result.and(self.load_by_tables(&unnamed)?);
         }
+        result = result.and(self.load_keys(&keys)?.map_err(|why| Unloaded { is_of_other_kind: false, why }));
         result.or_else(|unloaded| self.tell(&Line::Unloaded(id, unloaded)))
     }
 

@@ -1,13 +1,15 @@
 //! Reads the [tables](crate::tables) of all machines when a script asks for that. Its player waits meanwhile.
 //!
-//! `dumping` reads the fixtures of a test that is recorded, and `loading` gives one to the services.
+//! `dumping` reads the fixtures of a test that is recorded, and `loading` gives one to the services. `keys` does both for Redis.
 
 mod actors;
 mod asking;
 mod dumping;
+mod keys;
 mod link;
 mod loading;
 mod sharing;
+mod test_files;
 
 use std::{
     fs, io,
@@ -51,6 +53,8 @@ pub(super) struct TableReader {
     is_copying: bool,
     pub(super) dumper: dumping::Dumper,
     pub(super) loader: loading::Loader,
+    keys: keys::Keys,
+    test_files: test_files::TestFiles,
 }
 
 /// A file of SQLite that belongs to the application.

@@ -63,7 +63,7 @@ pub(crate) struct DatabaseName {
 /// One database of a fixture.
 pub(crate) struct Source<'a> {
     pub(crate) name: DatabaseName,
-    tables: Vec<&'a TableRows>,
+    pub(super) tables: Vec<&'a TableRows>,
 }
 
 /// What was read of one database. Its tables do not name it yet.
@@ -173,6 +173,14 @@ impl<'a> Cell<'a> {
 /// Bytes as a value of a fixture.
 pub(super) fn bytes_value(bytes: &[u8]) -> Value {
     json!({ "hex": values::hex(bytes) })
+}
+
+/// Bytes as a value of a fixture, which is a text where they allow that.
+pub(super) fn text_or_bytes(bytes: &[u8]) -> Value {
+    match str::from_utf8(bytes) {
+        Ok(text) if !text.contains('\0') => text.into(),
+        _ => bytes_value(bytes),
+    }
 }
 
 fn name_of(table: &TableRows) -> TableName {

@@ -44,7 +44,10 @@ statements (stage, place, statement) as (
             name,
             coalesce((select format('partition of %s %s', inhparent::regclass, pg_get_expr(relpartbound, inhrelid))
                 from pg_inherits where inhrelid = r.oid and relispartition), '(' || list || ')'),
-            'partition by ' || pg_get_partkeydef(oid), relowner::regrole)
+            coalesce('partition by ' || pg_get_partkeydef(oid),
+                (select 'inherits (' || string_agg(inhparent::regclass::text, ', ' order by inhseqno) || ')'
+                    from pg_inherits where inhrelid = r.oid and not relispartition)),
+            relowner::regrole)
         from relations r join columns on attrelid = oid where relkind in ('r', 'p')
     union all select 5, d.oid, format('alter table %s alter %I set default %s', name, attname, pg_get_expr(adbin, adrelid))
         from relations r join pg_attrdef d on adrelid = r.oid join pg_attribute on attrelid = adrelid and attnum = adnum
@@ -56,9 +59,18 @@ statements (stage, place, statement) as (
     union all select 5, oid, replace(pg_get_indexdef(oid), ' ON ONLY ', ' ON ') from relations r
         where relkind in ('i', 'I') and not relispartition
             and not exists (select from pg_constraint where conindid = r.oid and contype <> 'f')
-    union all select 5, oid, format('create %1$s view %2$s as %3$s alter table %2$s owner to %4$s; grant all on %2$s to public',
-            case relkind when 'm' then 'materialized' end, name, pg_get_viewdef(oid), relowner::regrole)
+    union all select 5, oid, format('create %1$s view %2$s %5$s as %3$s alter table %2$s owner to %4$s; grant all on %2$s to public',
+            case relkind when 'm' then 'materialized' end, name, pg_get_viewdef(oid), relowner::regrole,
+            'with (' || array_to_string(reloptions, ', ') || ')')
         from relations where relkind in ('v', 'm')
+    union all select 6, oid, format('alter table %s enable row level security, %s force row level security',
+            name, case when not relforcerowsecurity then 'no' end)
+        from relations where relrowsecurity
+    union all select 6, 0, concat_ws(' ',
+            format('create policy %I on %I.%I as %s for %s to', policyname, schemaname, tablename, permissive, cmd),
+            (select string_agg(quote_ident(it), ', ') from unnest(roles) it),
+            'using (' || qual || ')', 'with check (' || with_check || ')')
+        from pg_policies
     union all select 6, oid, pg_get_triggerdef(oid) from pg_trigger
         where tgrelid in (select oid from relations) and not tgisinternal)
 select statement from statements order by stage, place

@@ -6,8 +6,8 @@ use dacapo_harness::plan::TableRows;
 use serde_json::Value;
 
 use super::{
-    Cell, DatabaseName, Dumped, MYSQL, POSTGRES, ROWS_MAX, Source, TableName, bytes_value, name_of, next_id,
-    placing::Target,
+    Cell, DatabaseName, Dumped, MYSQL, POSTGRES, ROWS_MAX, Source, TableName, name_of, next_id, placing::Target,
+    text_or_bytes,
 };
 use crate::tables::{
     Files,
@@ -232,7 +232,7 @@ fn dump(
         for row in session.execute(&query)? {
             let [place] = texts(&row);
             let own = place.parse().ok().and_then(|place: usize| rows.get_mut(place)).ok_or_else(Failure::malformed)?;
-            own.push(row[1..].iter().map(|bytes| bytes.as_deref().map_or(Value::Null, value)).collect());
+            own.push(row[1..].iter().map(|bytes| bytes.as_deref().map_or(Value::Null, text_or_bytes)).collect());
         }
     }
     let next_ids = session.next_ids(copying, &sequences)?;
@@ -244,13 +244,6 @@ fn dump(
         table.next_ids = fields.iter().filter_map(|it| Some((it.name.clone(), *next_ids.get(&it.sequence)?))).collect();
     }
     Ok(dumped)
-}
-
-fn value(bytes: &[u8]) -> Value {
-    match str::from_utf8(bytes) {
-        Ok(text) if !text.contains('\0') => text.into(),
-        _ => bytes_value(bytes),
-    }
 }
 
 fn load(product: Product, session: &mut Session<'_>, source: &Source<'_>) -> Result<(), Failure> {

@@ -2,7 +2,7 @@
 //!
 //! * A trial stays within its scene: its rival, its look and its later requests come from there.
 //! * The rows have the values of the recording, so no value flows into a later scene. A scene that *borrows* is the exception: it
-//!   takes those that its rows do not have, such as a session in Redis.
+//!   takes those that its rows do not have, such as a session in memory.
 //! * A run with fixtures branches from the started system, and loads the fixture of each scene that it enters.
 
 #[cfg(test)]
@@ -16,6 +16,7 @@ use dacapo_harness::plan::{Fixture, Piece, TableRows, Trial};
 use super::Learned;
 use crate::{
     script::{SETTLE_US, request::plain},
+    tables::redis::allows_borrowing,
     trials::record::{Exchange, Rows},
 };
 
@@ -28,7 +29,7 @@ pub(crate) struct TablePool<'a> {
 }
 
 impl<'a> TablePool<'a> {
-    pub(crate) fn keys_of(&mut self, rows: &'a Rows) -> Vec<u32> {
+    pub(crate) fn keys_of(&mut self, rows: impl IntoIterator<Item = &'a Arc<TableRows>>) -> Vec<u32> {
         let mut keys = Vec::new();
         for table in rows {
             keys.push(*self.keys.entry(Arc::as_ptr(table)).or_insert_with(|| {
@@ -56,8 +57,9 @@ pub(super) fn attach(whole: &mut Trial, exchanges: &[Exchange]) {
     let (mut pool, mut scene) = (TablePool::default(), None);
     for (request, Exchange { context, .. }) in whole.requests.iter_mut().zip(exchanges) {
         if let Some(rows) = &context.fixture {
+            let tables = pool.keys_of(rows.iter().filter(|table| !context.borrows || allows_borrowing(table)));
             // A clock that is set back would make a borrowed token one of the future.
-            request.fixture = Some(Fixture::new(context.time_us.filter(|_| !context.borrows), pool.keys_of(rows)));
+            request.fixture = Some(Fixture::new(context.time_us.filter(|_| !context.borrows), tables));
             request.pause_us = SETTLE_US;
             scene = Some((request.id, rows, context.borrows));
         }

@@ -61,17 +61,20 @@ struct Recorded {
 impl Recorded {
     /// `client` runs the statements of its input.
     fn of(name: &str, compose: &str, client: &str, [serial, trigger, kinds]: [&str; 3]) -> Self {
+        let tables = TABLES.replace("$serial", serial).replace("$trigger", trigger) + kinds;
+        Self::of_scripts(name, compose, client, [&tables, SHOW, "select * from users"])
+    }
+
+    /// The test runs the first script and the last, which only reads. The service runs the second.
+    fn of_scripts(name: &str, compose: &str, client: &str, [tables, show, read]: [&str; 3]) -> Self {
         // Simulated programs have temporary folders of their own.
         let scratch = Scratch::below(std::env::current_exe().unwrap().parent().unwrap(), name);
-        let tables = TABLES.replace("$serial", serial).replace("$trigger", trigger) + kinds;
-        for (file, text) in [("compose.yaml", compose), ("app.py", APP), ("tables.sql", &tables), ("show.sql", SHOW)] {
+        for (file, text) in [("compose.yaml", compose), ("app.py", APP), ("tables.sql", tables), ("show.sql", show)] {
             fs::write(scratch.join(file), text).unwrap();
         }
         let compose = Compose::read([scratch.join("compose.yaml")]).unwrap();
         let system = SystemSpec::of(compose.programs(), Duration::ZERO, Duration::ZERO);
-        let command = format!(
-            "sleep 1; {client} < tables.sql && curl app && echo 'select * from users' | {client} && curl app/2"
-        );
+        let command = format!("sleep 1; {client} < tables.sql && curl app && echo '{read}' | {client} && curl app/2");
         let runs = Runs::start(system.clone(), Test::new(&command).within(&scratch.join("")), <_>::default()).unwrap();
         let (exchanges, _) = runs.record(&blank("")).unwrap();
         assert_eq!(exchanges[1].context.fixture, None, "the test has only read");
@@ -145,6 +148,35 @@ fn a_fixture_reaches_an_open_connection_to_sqlite() {
         .assert_loads("app-0");
 }
 
+#[test]
+fn keys_of_each_type_reach_redis_and_replace_those_of_an_earlier_scene() {
+    const COMPOSE: &str = "
+services:
+  cache: { image: redis, command: redis-server --port 7000 --requirepass sesame }
+  app: { command: /usr/bin/python3 -IS app.py redis-cli -h cache -p 7000 -a sesame }";
+    const KEYS: &str = r#"set "\xff\r\n" "\x00\xfe"; set code 1 ex 900; hset hash a 1; rpush list a b; sadd set 1 2;
+        zadd ranks 0.1 a; xadd log 5-1 a b; xgroup create log readers 0; pfadd seen a; select 9; set code nine"#;
+    const SHOW: &str = r#"get "\xff\r\n"; persist code; hincrby hash a 1; lpop list; smembers set; zscore ranks a;
+        xreadgroup group readers me streams log >; pfcount seen; incr made; select 9; get code; ttl code"#;
+    if !Path::new("/usr/bin/redis-cli").exists() || !has_programs() {
+        return skip("Redis, Python or curl is not installed");
+    }
+    let [keys, show] = [KEYS, SHOW].map(|script| script.replace(';', "\n"));
+    let client = "redis-cli -h cache -p 7000 -a sesame";
+    let recorded = Recorded::of_scripts("copying-redis", COMPOSE, client, [&keys, &show, "get code"]);
+    assert!(
+        recorded.expected.contains(r"\x00\xfe\n1\n2\na\n") && recorded.expected.contains("nine"),
+        "{}",
+        recorded.expected
+    );
+    let mut refused = recorded.tables.clone();
+    let hash = refused.iter_mut().flat_map(|table| &mut table.rows).find(|row| row[0] == "hash").unwrap();
+    hash[2] = "no dump".into();
+    let played = recorded.play(vec![recorded.tables.clone(), refused, recorded.tables.clone()], "app-0");
+    assert_eq!(played.unloaded.keys().collect::<Vec<_>>(), [&2], "{:?}", played.unloaded);
+    assert_eq!([&played.heard[0].answer.body, &played.heard[2].answer.body], [&recorded.expected; 2]);
+}
+
 /// MariaDB is left to `tools/nightly`, which has it from `examples/stacks/install`.
 #[test]
 fn a_fixture_reaches_a_server() {
@@ -169,8 +201,12 @@ services:
         create type mood as enum ('good'); create domain small as int check (value < 9); create schema other;
         create table other."All ""kinds" (n serial, a mood, b small, c bytea, d jsonb, e text[], f timestamptz, g bool,
             h numeric, i float8, j interval, k int4range, l uuid default gen_random_uuid()) partition by list (a);
-        create table part partition of other."All ""kinds" default; create view kinds as table other."All ""kinds";
-        insert into kinds values (default, 'good', 1, '\x00ff', '{"a": "\""}', '{a,NULL}', now(), true, 1.50, 0.1, '1 mon', '[1,3)');"#;
+        create table part partition of other."All ""kinds" default;
+        create table parent (m int); create table child () inherits (parent); insert into child values (7);
+        alter table parent enable row level security; create policy seven on parent using (m = 7);
+        create view kinds as select k.*, m, qual from other."All ""kinds" k, parent, pg_policies;
+        insert into other."All ""kinds"
+        values (default, 'good', 1, '\x00ff', '{"a": "\""}', '{a,NULL}', now(), true, 1.50, 0.1, '1 mon', '[1,3)');"#;
     if !Path::new("/usr/lib/postgresql").exists() || !has_programs() {
         return skip("PostgreSQL, Python or curl is not installed");
     }

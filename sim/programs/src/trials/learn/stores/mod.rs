@@ -62,7 +62,7 @@ enum Reach {
 
 impl Stores {
     /// What a traced replay shows that has asked for the catalogue.
-    fn of(replay: &Played) -> Self {
+    pub(crate) fn of(replay: &Played) -> Self {
         let mut stores = Self::default();
         if let Some(Report::Catalogue(catalogue)) = replay.reports.last() {
             stores.catalogue = catalogue.clone();
@@ -106,6 +106,11 @@ impl Stores {
             Arc::make_mut(&mut access.unseen.writes).extend(access.unseen.store.clone().map(Resource::Opaque));
         }
         run.accesses = all;
+    }
+
+    /// Whether a statement may write tables that it does not name, as through a view, a function, a parent or a trigger.
+    pub(crate) fn may_write_unnamed(&self, access: &Access) -> bool {
+        access.unseen.is_sql && matches!(self.reach(access), Reach::Triggers | Reach::Anything)
     }
 
     fn tally(&self, request: &TrialRequest, status: u16) -> Option<&Tally> {

@@ -66,6 +66,13 @@ class Reader:
             self.tables = [Table(schema, name, tuple(names)) for (schema, name), names in columns.items()]
             self.catalogue_version = version
 
+    def source(self, table: Table) -> str:
+        """What follows `from` to select the table's own rows."""
+        return self.quoted(table.schema, table.name)
+
+    def reveal_rows(self) -> None:
+        """Makes all rows visible until the reading ends."""
+
     def maybe_changed(self, tables: list[Table]) -> Iterator[Table]:
         return iter(tables)
 
@@ -74,11 +81,12 @@ class Reader:
 
     def report_changes(self) -> None:
         self.read_catalogue()
+        self.reveal_rows()
         for table in sorted(self.reported.keys() - set(self.tables), key=str):
             self.report(table, None)
         for table in self.maybe_changed([it for it in self.tables if it not in self.too_large]):
             values = ", ".join(self.VALUE.format(self.quoted(column)) for column in table.columns)
-            rows = self.select(f"select {values} from {self.quoted(table.schema, table.name)} limit {ROWS_MAX + 1}")
+            rows = self.select(f"select {values} from {self.source(table)} limit {ROWS_MAX + 1}")
             if len(rows) > ROWS_MAX:
                 note(f"the table {table.name} has more than {ROWS_MAX} rows, and is left out of fixtures")
                 self.too_large.add(table)
@@ -129,25 +137,71 @@ class Mysql(Reader):
 
 
 class Postgres(Reader):
+    """As for Dacapo's own reader, a table has the rows of its partitions, but not those of the tables that inherit from it."""
+
     # Lower numbers belong to the system.
     CATALOGUE_VERSION = "select sum(hashtext(xmin::text || ctid::text)) from pg_class where oid >= 16384"
     CATALOGUE = """
         select nspname::text, relname::text, attname::text
         from pg_class c join pg_namespace n on n.oid = relnamespace join pg_attribute on attrelid = c.oid
-        where c.oid >= 16384 and relkind = 'r' and relpersistence <> 't' and has_table_privilege(c.oid, 'select')
-            and attnum > 0 and not attisdropped and attgenerated = ''
+        where c.oid >= 16384 and relkind in ('r', 'p') and not relispartition and relpersistence <> 't'
+            and has_table_privilege(c.oid, 'select') and attnum > 0 and not attisdropped and attgenerated = ''
             and not exists (select from pg_depend where classid = c.tableoid and objid = c.oid and deptype = 'e')
         order by 1, 2, attnum"""
     VALUE = "{}::text"
+    # Selects the tables that others inherit from, and those with row-level security.
+    SPECIAL = """
+        select nspname::text, relname::text, relkind = 'r' and relhassubclass, relrowsecurity
+        from pg_class c join pg_namespace n on n.oid = relnamespace where c.oid >= 16384 and (relhassubclass or relrowsecurity)"""
+    # Selects each table whose policies bind the current role, whether that role owns it, and what lifts its restrictive ones.
+    GUARDED = """
+        select oid::regclass::text, pg_has_role(relowner, 'usage'), (
+            select string_agg('drop policy ' || quote_ident(polname) || ' on ' || polrelid::regclass, E'\\n')
+            from pg_policy where polrelid = c.oid and not polpermissive)
+        from pg_class c where oid >= 16384 and relrowsecurity and row_security_active(oid)"""
 
     def __init__(self, kind: str, name: str) -> None:
         super().__init__(kind, name)
         self.versions: dict[Table, object] = {}
+        self.parents: set[tuple[str, str]] = set()
+        self.has_policies = False
+
+    def read_catalogue(self) -> None:
+        earlier = self.catalogue_version
+        super().read_catalogue()
+        if self.catalogue_version != earlier:
+            special = self.select(self.SPECIAL)
+            self.parents = {(schema, name) for schema, name, is_parent, _ in special if is_parent}
+            self.has_policies = any(is_guarded for *_, is_guarded in special)
+
+    def source(self, table: Table) -> str:
+        return ("only " if (table.schema, table.name) in self.parents else "") + super().source(table)
+
+    def reveal_rows(self) -> None:
+        """An owner may change policies, also while deferred constraints forbid `alter table`. All is rolled back."""
+        if not self.has_policies or not self.select(self.GUARDED):
+            return
+        # A test may have taken on a role that sees less than its login.
+        self.select("select set_config('role', 'none', true) where pg_has_role(session_user, current_user, 'usage')")
+        for name, is_owner, drops in self.select(self.GUARDED):
+            statements = [*(drops or "").splitlines(), f"create policy dacapo on {name} for select using (true)"]
+            if not (is_owner and self.attempt(["set local lock_timeout = 100", *statements])):
+                note(f"fixtures may lack rows that row-level security hides in {name}; let the suite log in as its owner")
+
+    def attempt(self, statements: list[str]) -> bool:
+        self.cursor.execute("savepoint dacapo_attempt")
+        try:
+            for statement in statements:
+                self.cursor.execute(statement)
+        except Exception:
+            self.cursor.execute("rollback to savepoint dacapo_attempt")
+            return False
+        return True
 
     def maybe_changed(self, tables: list[Table]) -> Iterator[Table]:
         """Each write gives a row a new place or a new transaction, so one query tells which tables to read."""
-        version = "(select sum(hashtext(concat(xmin, ctid, cmin))) from {})"
-        versions = ", ".join(version.format(self.quoted(it.schema, it.name)) for it in tables)
+        version = "(select sum(hashtext(concat(tableoid, xmin, ctid, cmin))) from {})"
+        versions = ", ".join(version.format(self.source(it)) for it in tables)
         for table, (current,) in zip(tables, self.select(f"select unnest(array[{versions}]::bigint[])")):
             if current != self.versions.get(table) or self.reported.get(table) is None:
                 yield table
@@ -172,22 +226,30 @@ def reader_of(database: Database, cursor: Any) -> Reader:
     return readers[key]
 
 
+def frame(database: Database) -> tuple[list[str], list[str]]:
+    """The statements before and after a reading. A rollback frees its locks, and keeps an error from ending a transaction."""
+    if database.kind != "postgres":
+        return [], []
+    # With autocommit, only the driver knows of a transaction that a statement has begun.
+    if database.is_in_transaction or getattr(getattr(database.connection, "info", None), "transaction_status", 0):
+        return ["savepoint dacapo"], ["rollback to savepoint dacapo", "release savepoint dacapo"]
+    return ["begin"], ["rollback"]
+
+
 @contextmanager
 def reading(database: Database) -> Iterator[Reader]:
-    # Going back to a savepoint frees the locks of the reading, and keeps an error from ending the test's transaction.
-    needs_savepoint = database.kind == "postgres" and database.is_in_transaction
+    opening, closing_statements = frame(database)
     connection = database.connection
     # A cursor of SQLite that is made in this way returns plain tuples, and does not count as a use of its database.
     cursor = sys.modules["sqlite3"].Cursor(connection) if database.kind == "sqlite" else connection.cursor()
     with closing(cursor):
         reader = reader_of(database, cursor)
-        if needs_savepoint:
-            cursor.execute("savepoint dacapo")
+        for statement in opening:
+            cursor.execute(statement)
         try:
             reader.cursor = cursor
             yield reader
         finally:
             reader.cursor = None
-            if needs_savepoint:
-                cursor.execute("rollback to savepoint dacapo")
-                cursor.execute("release savepoint dacapo")
+            for statement in closing_statements:
+                cursor.execute(statement)
