@@ -17,6 +17,7 @@ impl Run<'_> {
             if let Some(watch) = &mut self.second_start {
                 watch.take_packet(&packet);
             }
+            self.follow_keys(&packet)?;
             self.dump_for_packet(&packet)?;
             let cause = self.probe_packet(&packet)?;
             self.count_message(&packet, cause);

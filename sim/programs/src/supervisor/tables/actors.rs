@@ -17,6 +17,7 @@ impl Run<'_> {
     /// Takes a call of the test at this place, before the packets of its turn.
     pub(in crate::supervisor) fn take_call_of_test(&mut self, n: usize, bytes: Vec<u8>) -> io::Result<()> {
         let Some(call) = StepCall::decode(&bytes) else { return Ok(()) };
+        self.follow_file_of_test(&call)?;
         let actor = actor_of(&call);
         match call.kind {
             StepKind::Listens => self.tell(&Line::Activity(Activity::Listens(actor, call.result as u16)))?,

@@ -193,6 +193,7 @@ impl Run<'_> {
 
     /// Tells the changes and the users of all that was used, but for what a hook tells itself.
     fn dump_used(&mut self, change: Change, of_hook: &[String]) -> io::Result<()> {
+        self.dump_used_keys()?;
         self.use_copied_databases();
         let mut used = std::mem::take(&mut self.tables.dumper.used);
         // The database that was used last is the likeliest, so guesses come first.
@@ -280,9 +281,11 @@ impl Run<'_> {
             has_changed |= digest_of_all(&own) != *digest;
             dumps.extend(own);
         }
+        has_changed |= std::mem::take(&mut self.tables.keys.are_written);
         if !has_changed {
             return Ok(());
         }
+        self.dump_all_keys()?;
         for nth in (0..self.servers().len()).filter(|nth| !before.contains_key(nth)) {
             dumps.extend(self.dump_server(nth)?);
         }

@@ -1,4 +1,4 @@
-//! Tells the files that a recorded test writes, and when it opens them again. No fixture has them.
+//! Tells the files that a recorded test makes, and when it reads them. No fixture has them.
 
 use std::{collections::BTreeSet, io};
 
@@ -19,11 +19,11 @@ pub(super) struct TestFiles(BTreeSet<String>);
 
 impl Run<'_> {
     /// Takes a call on a file that the test has made.
-    pub(in crate::supervisor) fn follow_file_of_test(&mut self, bytes: &[u8]) -> io::Result<()> {
-        let Some(call) = StepCall::decode(bytes).filter(|call| call.result >= 0) else { return Ok(()) };
+    pub(super) fn follow_file_of_test(&mut self, call: &StepCall<'_>) -> io::Result<()> {
         let path = String::from_utf8_lossy(if call.kind == StepKind::Rename { call.data } else { call.path });
         let made = &mut self.tables.test_files.0;
         let news = match call.kind {
+            _ if call.result < 0 => return Ok(()),
             StepKind::Create | StepKind::Rename if made.len() < FILES_MAX && !is_nobodys_data(&path) => {
                 made.insert(path.to_string());
                 StoreNews::FileMade(path.into_owned())

@@ -8,6 +8,8 @@ use std::{
 use dacapo_harness::plan::TableRows;
 use serde::{Deserialize, Serialize};
 
+use super::stores::StoreUse;
+
 /// The tables that a test has at one time. Equal tables share their memory.
 pub(crate) type Rows = Vec<Arc<TableRows>>;
 
@@ -45,6 +47,9 @@ pub(crate) struct Context {
     pub(crate) client: Option<InProcess>,
     #[serde(skip)]
     pub(crate) unproven: Option<Unproven>,
+    /// The stores outside of fixtures in which it may have found data of the test.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) stores: Vec<StoreUse>,
 }
 
 /// A server of the test that may be the application, or something else.

@@ -1,7 +1,7 @@
 //! The requests of a test with their responses: from the simulated network (`recording`), from test clients (`hooks`) or from a
 //! file (`har`). `static_files` and `polls` are left out, and `cases` chooses what is kept of a large suite.
 //! `own_servers` records the servers that a test runs itself. `serial` and `databases` give each request its own rows.
-//! `omitted` counts all that is not recorded.
+//! `omitted` counts all that is not recorded, and `stores` follows what the test keeps outside of SQL.
 
 mod advice;
 pub(super) mod cases;
@@ -20,6 +20,7 @@ pub(super) mod serial;
 pub(crate) mod service;
 mod speech;
 pub(super) mod static_files;
+mod stores;
 
 pub(super) use self::{
     context::{Context, InProcess, Resize, Resized, Rows, Unproven},

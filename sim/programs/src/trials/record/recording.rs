@@ -16,6 +16,7 @@ use super::{
     serial,
     speech::Speech,
     static_files,
+    stores::OtherStores,
 };
 use crate::{
     authority,
@@ -46,6 +47,7 @@ pub(crate) struct Recording {
     static_files: BTreeSet<usize>,
     cases: Cases,
     own_servers: OwnServers,
+    stores: OtherStores,
     /// For each exchange, the place of its case.
     case_places: Vec<Option<usize>>,
     /// Whether the test has changed a database since its last request.
@@ -90,6 +92,7 @@ pub(crate) fn host(test: &Test, others: &[HostSpec]) -> HostSpec {
 impl Recording {
     /// Takes what the supervisor tells. It is an error if the test passes a limit.
     pub(crate) fn take(&mut self, line: Line, hosts: &[HostSpec], progress: &Progress) -> Result<(), String> {
+        self.stores.take(&line, hosts, self.cases.is_serving() || self.own_servers.is_serving());
         match line {
             Line::Packet(at_us, packet) => {
                 let answered = self.own_servers.answered();
@@ -237,8 +240,9 @@ impl Recording {
             of_hooks.iter().any(|it| it.context.unproven.is_none() || !it.context.written().is_empty());
         for (speech, whom) in &self.others {
             // An application in the test's process talks to its stores, and fixtures repeat what a test writes to a database.
-            let is_expected =
-                has_application || dumped.iter().any(|it| whom.split(':').next() == Some(it.service.as_str()));
+            let is_expected = has_application
+                || self.stores.follows(whom)
+                || dumped.iter().any(|it| whom.split(':').next() == Some(it.service.as_str()));
             if !is_expected {
                 notes.push(speech.note(whom));
             }
@@ -272,6 +276,7 @@ impl Recording {
             }
         }
         kept.extend(of_hooks);
+        notes.extend(self.stores.attach(&mut kept));
         let why = match self.others.first() {
             _ if !kept.is_empty() => return Ok((kept, Remarks { notes, omitted })),
             _ if !self.static_files.is_empty() => "the test asks only for static files, which are left out".to_owned(),

@@ -44,8 +44,8 @@ impl Speech {
                 format!("what the test and {whom} send after an upgrade, as over a WebSocket, is not recorded")
             }
             Self::Unknown => format!(
-                "the test also talks to {whom} directly, not by HTTP. Trials repeat only the rows that it writes to \
-                 PostgreSQL, MySQL, MariaDB or SQLite. Put other data into a `prepare` step"
+                "the test also talks to {whom} directly, not by HTTP. Trials repeat only what it stores in \
+                 PostgreSQL, MySQL, MariaDB, SQLite or Redis, and no jobs. Put other data into a `prepare` step"
             ),
         }
     }

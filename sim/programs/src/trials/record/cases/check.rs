@@ -1,7 +1,8 @@
 //! Whether the real service repeats a recorded request.
 //!
 //! A request repeats if it gets its status and writes the tables that it has written in the test. A footprint lacks what cascades
-//! and triggers write, so one of those tables is enough if the response has the recorded outline.
+//! and triggers write, so one of those tables is enough if the response has the recorded outline. So is a statement that, by
+//! the catalogue, may write other tables than it names, as through a view or a function. Learning then measures what it writes.
 
 use std::collections::BTreeSet;
 
@@ -14,9 +15,11 @@ use super::{
     requests,
 };
 use crate::{
-    script::{Answer, Footprint, Move, Part, Played, REST_US, Resource, Unloaded, calm, output::Printed},
+    script::{
+        Answer, Footprint, Move, Part, Played, REST_US, Resource, Unloaded, calm, databases::Question, output::Printed,
+    },
     trials::{
-        learn::{Learned, replay::in_order},
+        learn::{Learned, replay::in_order, stores::Stores},
         record::{Exchange, InProcess, contrast, recording},
     },
 };
@@ -41,8 +44,9 @@ pub(super) struct Miss {
 pub(super) struct Served<'a> {
     pub(super) answer: &'a Answer,
     pub(super) writes: BTreeSet<&'a Resource>,
-    /// Whether it has read any store.
-    pub(super) has_read: bool,
+    /// Whether it may have written tables that its statements do not name.
+    pub(super) writes_unnamed: bool,
+    pub(super) reads: BTreeSet<&'a Resource>,
     pub(super) printed: &'a [Printed],
     /// Of the fixture of its scene.
     pub(super) unloaded: Option<&'a Unloaded>,
@@ -52,14 +56,15 @@ impl Checker<'_> {
     /// Sends these requests in one calm run. Returns an entry for each.
     pub(super) fn check(&self, exchanges: &[Exchange]) -> Result<Vec<Option<Miss>>, String> {
         let (learned, run) = self.send(exchanges)?;
-        let mut all = Vec::new();
+        let (mut all, stores) = (Vec::new(), Stores::of(&run));
         let footprints: Vec<_> = learned.ids().map(|id| Footprint::of(&run, Part::Before, id)).collect();
         for (id, footprint) in learned.ids().zip(&footprints) {
             let heard = run.of(Part::Before).find(|heard| heard.id == id);
             let heard = heard.ok_or_else(|| failed(&format!("it has ended before request {id}")))?;
             all.push(Served {
                 answer: &heard.answer,
-                has_read: !footprint.reads().is_empty(),
+                reads: footprint.reads(),
+                writes_unnamed: footprint.accesses.iter().any(|access| stores.may_write_unnamed(access)),
                 printed: run.output.of(heard.operation),
                 writes: footprint.writes(),
                 unloaded: run.unloaded.get(learned.scene(id).start()),
@@ -92,7 +97,7 @@ impl Checker<'_> {
         self.runs.progress.set_stage(format!("checking {} against the service", requests(exchanges.len())));
         let learned = Learned::as_recorded(exchanges, &[])?;
         let mut script = in_order(learned.ids()).traced();
-        script.0.push(Move::Rest(REST_US));
+        script.0.extend([Move::Rest(REST_US), Move::Ask(Question::Catalogue)]);
         let run = self.runs.play(&calm(self.blank, &learned.whole), script).map_err(|why| failed(&why))?;
         Ok((learned, run))
     }
@@ -138,8 +143,9 @@ impl Served<'_> {
         let written = &exchange.context.client.as_ref()?.written;
         let is_written = |table: &String| self.writes.contains(&Resource::Table(table.clone()));
         let missing = written.iter().find(|table| !is_written(table))?;
-        let may_write =
-            written.iter().any(is_written) || self.writes.iter().any(|it| matches!(it, Resource::Opaque(_)));
+        let may_write = self.writes_unnamed
+            || written.iter().any(is_written)
+            || self.writes.iter().any(|it| matches!(it, Resource::Opaque(_)));
         let repeats = may_write && self.answer.outline() == recorded.outline();
         (!repeats).then(|| format!("it wrote `{missing}` only in the test"))
     }

@@ -13,10 +13,11 @@
 
 mod check;
 mod front;
-mod listeners;
 mod keys;
+mod listeners;
 mod reasons;
 mod selection;
+mod stores;
 #[cfg(test)]
 mod tests;
 

@@ -5,13 +5,13 @@
 
 use std::collections::BTreeSet;
 
-use super::{check::Served, keys::Variables};
+use super::{check::Served, keys::Variables, stores};
 use crate::{
     observe::protocols::secrets::{self, is_secret},
-    script::Answer,
+    script::{Answer, split_url},
     trials::{
         learn::listed,
-        record::{Exchange, InProcess, contrast::visible_text},
+        record::{Exchange, InProcess, contrast::visible_text, stores::Store},
     },
 };
 
@@ -22,12 +22,17 @@ const RULES: &[Rule] = &[
     forced_authentication,
     unloaded_rows,
     rate_limit,
+    redirect_to_https,
+    stores::session_in_store,
+    stores::session_not_in_redis,
     refused_csrf_token,
     named_setting,
     differing_key,
     unknown_path,
+    stores::unseen_database,
     called_mock,
     missing_credentials,
+    stores::data_in_store,
     refused_credentials,
 ];
 
@@ -35,6 +40,12 @@ const RULES: &[Rule] = &[
 pub(super) enum Reason {
     OtherDatabase,
     Unloaded,
+    UnseenDatabase,
+    StoreInMemory,
+    StoreInFile,
+    StoreOnServer,
+    MissingKey,
+    Https,
     ForcedAuthentication,
     CsrfToken,
     SigningKey,
@@ -68,6 +79,7 @@ pub(super) struct Others<'a> {
     most_are_not_found: bool,
     /// Those of the requests that repeat.
     harmless_mocks: BTreeSet<&'a String>,
+    pub(super) harmless_stores: BTreeSet<&'a Store>,
 }
 
 impl<'a> Others<'a> {
@@ -76,11 +88,12 @@ impl<'a> Others<'a> {
         let with_credentials = || successes().filter(|(it, _)| has_credentials(it));
         let refused = with_credentials().filter(|(it, served)| turns_away(served) && served.difference(it).is_some());
         let not_found = successes().filter(|(_, served)| finds_nothing(served));
-        let repeated = successes().filter(|(it, served)| served.difference(it).is_none());
+        let repeated = || successes().filter(|(it, served)| served.difference(it).is_none());
         Self {
             most_are_refused: 2 * refused.count() > with_credentials().count(),
             most_are_not_found: 2 * not_found.count() > successes().count(),
-            harmless_mocks: repeated.flat_map(|(it, _)| &it.context.client).flat_map(|it| &it.mocks).collect(),
+            harmless_stores: repeated().flat_map(|(it, _)| &it.context.stores).map(|it| &it.store).collect(),
+            harmless_mocks: repeated().flat_map(|(it, _)| &it.context.client).flat_map(|it| &it.mocks).collect(),
         }
     }
 }
@@ -124,6 +137,15 @@ fn rate_limit(facts: &Facts<'_>) -> Option<Blame> {
     (facts.served.answer.status == 429).then(|| Reason::RateLimit.since(""))
 }
 
+fn redirect_to_https(facts: &Facts<'_>) -> Option<Blame> {
+    let (_, url) = facts.served.answer.headers.iter().find(|(name, _)| name == "location")?;
+    let request = &facts.exchange.request;
+    let is_secure = request.header("x-forwarded-proto") == Some("https");
+    let evidence = if is_secure { "it has X-Forwarded-Proto: https" } else { "the test has not marked it as secure" };
+    let is_same = split_url(url).is_some_and(|(_, target)| target == request.target);
+    (url.starts_with("https://") && is_same).then(|| Reason::Https.since(evidence))
+}
+
 /// The service has to say so. A header or a field such as `csrf_token`, which it merely prints, is not that word.
 fn refused_csrf_token(facts: &Facts<'_>) -> Option<Blame> {
     let names_it =
@@ -151,7 +173,7 @@ fn differing_key(facts: &Facts<'_>) -> Option<Blame> {
 
 /// A service that has read a store knows the path, and misses an object.
 fn unknown_path(facts: &Facts<'_>) -> Option<Blame> {
-    let is_unknown = finds_nothing(facts.served) && facts.others.most_are_not_found && !facts.served.has_read;
+    let is_unknown = finds_nothing(facts.served) && facts.others.most_are_not_found && facts.served.reads.is_empty();
     is_unknown.then(|| Reason::UnknownPath.since("most requests get that, and it reads no store for this one"))
 }
 
@@ -188,6 +210,30 @@ impl Reason {
             Self::Unloaded => {
                 ["rows that could not be loaded", "Let the service migrate its database before it starts"]
             }
+            Self::UnseenDatabase => [
+                "a database that Dacapo cannot read",
+                "If the suite keeps it in memory, let it use a file of SQLite or a server of the compose file",
+            ],
+            Self::StoreInMemory => [
+                "a store in the suite's memory",
+                "Let suite and service keep that in a Redis or a database of the compose file",
+            ],
+            Self::StoreInFile => [
+                "a file that is in no fixture",
+                "Make it by a request or in a `prepare` step; keep sessions and caches in Redis or a table",
+            ],
+            Self::StoreOnServer => [
+                "a store that Dacapo cannot load",
+                "Fill it by requests or in a `prepare` step; keep sessions and caches in Redis or a table",
+            ],
+            Self::MissingKey => [
+                "a key that Redis lacks",
+                "Let the suite use the Redis of the compose file, with the service's prefix for keys",
+            ],
+            Self::Https => [
+                "a redirect to HTTPS",
+                "Turn the redirect off in the service, or send secure requests and let it trust X-Forwarded-Proto",
+            ],
             Self::ForcedAuthentication => [
                 "forced authentication",
                 "Let these cases log in or send a real token, or turn authentication off in the service too",

@@ -160,7 +160,7 @@ fn a_trial_stays_in_its_scene_and_loads_it_after_the_branch_point() {
 }
 
 fn served(answer: &Answer) -> Served<'_> {
-    Served { answer, writes: [].into(), has_read: false, printed: &[], unloaded: None }
+    Served { answer, writes: [].into(), writes_unnamed: false, reads: [].into(), printed: &[], unloaded: None }
 }
 
 fn first_reason(exchanges: &[Exchange], served: &[Served<'_>]) -> Option<Reason> {

@@ -42,6 +42,7 @@ const FILES: &[(&str, &str)] = with_contents![
     "python/dacapo_hooks/events.py",
     "python/dacapo_hooks/exchange.py",
     "python/dacapo_hooks/flask_client.py",
+    "python/dacapo_hooks/memory.py",
     "python/dacapo_hooks/mocks.py",
     "python/dacapo_hooks/rows.py",
     "python/sitecustomize.py",

@@ -176,6 +176,20 @@ fn a_file_that_a_request_is_the_first_to_open_is_in_its_fixture() {
 }
 
 #[test]
+fn a_request_to_an_https_url_is_marked_as_a_proxy_would_mark_it() {
+    let Some(python) = python_with("starlette") else { return };
+    let script = "
+from starlette import responses, testclient
+from werkzeug import Client, Response
+for url in ['https://shop/', 'http://shop/']:
+    Client(Response()).get(url)
+    testclient.TestClient(responses.Response()).get(url)";
+    let (output, all) = run(&format!("{python} -c \"{script}\""));
+    let marks: Vec<_> = all.iter().map(|it| it.request.header("x-forwarded-proto")).collect();
+    assert_eq!(marks, [Some("https"), Some("https"), None, None], "{output}");
+}
+
+#[test]
 fn what_a_plugin_of_pytest_patches_is_no_mock() {
     let Some(python) = python_with("flask") else { return };
     let script = format!(

@@ -112,6 +112,10 @@ impl OwnServers {
         self.connections.insert(packet.connection, connection);
     }
 
+    pub(super) fn is_serving(&self) -> bool {
+        !self.waiting.is_empty()
+    }
+
     /// Forgets the request under way that is recorded elsewhere with this method and target. A router may have
     /// taken a prefix from the path.
     pub(super) fn cede(&mut self, method: &str, target: &str) {

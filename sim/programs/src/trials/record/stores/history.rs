@@ -1,6 +1,9 @@
 //! Each version of each key of Redis while a test runs, and each command that uses keys.
 
-use std::{collections::BTreeMap, ops::Range};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::Range,
+};
 
 use crate::tables::redis::{Address, Changes, Command, Content, Key, Usage};
 
@@ -126,6 +129,18 @@ impl History {
     /// When the server of a key was first dumped. The test had sent it nothing by then.
     pub(super) fn first_dump_us(&self, id: KeyId) -> u64 {
         self.first_dumps_us.get(&self.keys[id].server).copied().unwrap_or_default()
+    }
+
+    /// Whether the test has added to a sequence from which a service takes items.
+    pub(super) fn has_job_of_test(&self) -> bool {
+        let keys = |is_of_test: bool, usage: Usage| -> BTreeSet<&KeyId> {
+            self.uses
+                .iter()
+                .filter(|it| it.is_of_test == is_of_test && it.usage == usage)
+                .flat_map(|it| &it.keys)
+                .collect()
+        };
+        !keys(true, Usage::Append).is_disjoint(&keys(false, Usage::Take))
     }
 
     /// Whether a dump of a server has succeeded.

@@ -66,7 +66,8 @@ pub(super) fn attach(history: &History, exchanges: &mut [Exchange]) -> Vec<Strin
     let roles = Roles::of(history, exchanges);
     let mut builder = Builder { history, roles, common: Rows::new(), tables: BTreeMap::new(), has_cut_scene: false };
     let (mut inside, mut outside): (Vec<_>, Vec<_>) = exchanges.iter_mut().partition(|it| it.context.client.is_some());
-    if inside.is_empty() {
+    // A test from outside may run a mock.
+    if !outside.is_empty() && inside.iter().all(|it| it.context.unproven.is_some()) {
         builder.attach_outside(&mut outside);
     } else {
         builder.attach_inside(&mut inside);

@@ -58,7 +58,7 @@ impl OtherStores {
 
     /// Whether fixtures repeat what the test writes to a service and port, such as `cache:6379`.
     pub(super) fn follows(&self, whom: &str) -> bool {
-        self.redis.contains(whom) && self.history.gaps().is_empty()
+        self.redis.contains(whom) && self.history.gaps().is_empty() && !self.history.has_job_of_test()
     }
 
     /// Completes the fixtures and contexts of a recording. Returns notes on what they lack.

@@ -17,7 +17,10 @@ if TYPE_CHECKING:
 PATCHES = {
     "_pytest.monkeypatch": ("mocks", "patch_monkeypatch"),
     "_pytest.runner": ("cases", "patch_pytest"),
+    "cachelib.simple": ("memory", "patch_cachelib"),
+    "django.core.cache.backends.locmem": ("memory", "patch_django"),
     "django.test.client": ("django_client", "patch"),
+    "fakeredis": ("memory", "patch_fakeredis"),
     "httpx": ("asgi_clients", "patch_httpx"),
     "httpx2": ("asgi_clients", "patch_httpx"),
     "mock.mock": ("mocks", "patch_mock"),

@@ -58,6 +58,9 @@ def take_request(exchange: Exchange, handler: Any, request: dict[str, Any], body
         while type(below := vars(layer).get("default_settings")).__module__ == "django.conf":
             exchange.settings += [name for name in vars(layer) if name.isupper()]
             layer = below
+        if exchange.is_secure and client.settings.SECURE_PROXY_SSL_HEADER:
+            name, value = client.settings.SECURE_PROXY_SSL_HEADER
+            exchange.add_missing_header(name[len("HTTP_") :].replace("_", "-").lower(), value)
         if not handler.enforce_csrf_checks and exchange.method not in ("GET", "HEAD", "OPTIONS", "TRACE"):
             add_csrf_token(exchange, client.settings)
 
@@ -68,6 +71,9 @@ def add_csrf_token(exchange: Exchange, settings: Any) -> None:
         exchange.settings.append("CSRF_USE_SESSIONS")
         return
     headers = dict(exchange.request_headers)
+    # Over HTTPS, the check also asks where a request comes from.
+    if "origin" not in headers and headers.get("x-forwarded-proto") == "https":
+        headers.setdefault("referer", f"https://{headers.get('host')}/")
     cookies = dict(pair.strip().split("=", 1) for pair in headers.get("cookie", "").split(";") if "=" in pair)
     token = cookies.setdefault(settings.CSRF_COOKIE_NAME, CSRF_TOKEN)
     headers["cookie"] = "; ".join(f"{name}={value}" for name, value in cookies.items())

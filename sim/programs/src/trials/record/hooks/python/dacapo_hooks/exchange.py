@@ -11,7 +11,7 @@ from itertools import count
 from typing import Any
 from urllib.parse import quote
 
-from . import databases, mocks
+from . import databases, memory, mocks
 from .events import emit, noting, pause
 
 # A recording takes no longer body.
@@ -47,9 +47,13 @@ def target_of(path: bytes, query: bytes | str) -> str:
 
 
 class Exchange:
-    def __init__(self, method: str, target: str, headers: Iterable[tuple[object, object]]) -> None:
+    def __init__(self, method: str, target: str, headers: Iterable[tuple[object, object]], scheme: str | None) -> None:
         self.id = next(numbers)
         self.method, self.target, self.request_headers = method, target, header_list(headers)
+        # The service is reached without TLS, so it is told as a proxy would tell it.
+        self.is_secure = scheme == "https"
+        if self.is_secure:
+            self.add_missing_header("x-forwarded-proto", "https")
         self.request_body, self.body = bytearray(), bytearray()
         # A server responds in this way to an exception.
         self.status = 500
@@ -66,12 +70,17 @@ class Exchange:
         fields["CONTENT_TYPE"] = environ.get("CONTENT_TYPE")
         headers = [(name.replace("_", "-"), value) for name, value in fields.items() if value]
         path, query = (text(environ.get(name, "")).encode("latin-1", "replace") for name in ("PATH_INFO", "QUERY_STRING"))
-        return cls(environ["REQUEST_METHOD"], target_of(path, query), headers)
+        return cls(environ["REQUEST_METHOD"], target_of(path, query), headers, environ.get("wsgi.url_scheme"))
 
     @classmethod
     def of_asgi(cls, scope: dict[str, Any]) -> Exchange:
         query = scope.get("query_string", b"")
-        return cls(scope["method"], target_of(scope["path"].encode(), query), scope["headers"])
+        return cls(scope["method"], target_of(scope["path"].encode(), query), scope["headers"], scope.get("scheme"))
+
+    def add_missing_header(self, name: str, value: str) -> None:
+        """Only the recorded request gets it."""
+        if name not in dict(self.request_headers):
+            self.request_headers.append((name, value))
 
     def begin(self) -> None:
         with noting("a request was not recorded"):
@@ -87,6 +96,8 @@ class Exchange:
             )
             databases.unanswered.add(self.id)
             pause()
+        with noting("the stores in memory are unknown"):
+            memory.begin_request(self.request_headers)
         with noting("the calls of mocks are unknown"):
             self.mocks.begin()
 
@@ -94,6 +105,7 @@ class Exchange:
         databases.unanswered.discard(self.id)
         with noting("the calls of mocks are unknown"):
             self.mocks.end()
+        memory.end_request(self.headers, self.body)
         with noting("a request was not recorded"):
             databases.report_rows()
             if max(len(self.request_body), len(self.body)) > BODY_BYTES_MAX:
