@@ -26,6 +26,7 @@ mod exit;
 mod files;
 mod forget;
 mod forks;
+mod github;
 mod help;
 mod inputs;
 mod interrupt;
@@ -39,6 +40,7 @@ mod programs;
 mod provenance;
 mod publish;
 mod renewals;
+mod repository;
 mod restore;
 mod rolling_update;
 mod scenario_files;
@@ -73,7 +75,8 @@ use terminal::Terminal;
 /// Runs the command line of this process.
 pub fn run() -> ExitCode {
     let Arguments { json, verb } = Arguments::read();
-    let terminal = Terminal::new(json);
+    let simulates = matches!(verb, Verb::Sim(_) | Verb::Replay(_) | Verb::Shrink(_) | Verb::Blame(_) | Verb::Bugs(_));
+    let terminal = Terminal::new(json).in_github_if(simulates && github::is_job());
     // The panic hook has printed where it happened. Scripts must be able to distinguish the exit code from a verdict.
     let exit = panic::catch_unwind(AssertUnwindSafe(|| run_verb(&terminal, verb))).unwrap_or(Exit::Failed);
     // Who keeps the output in a file must not take a part of it for all.

@@ -22,6 +22,8 @@ use dacapo_core::{duration, json, readable::readable};
 pub(crate) use progress::{Activity, Progress, ProgressState, roughly};
 use serde::Serialize;
 
+use crate::github::commands;
+
 /// The version of the JSON Lines.
 const JSON_VERSION: u32 = 1;
 
@@ -40,6 +42,8 @@ const ITEM_INDENT: usize = 4;
 #[derive(Debug)]
 pub(crate) struct Terminal {
     json: bool,
+    /// GitHub's runner reads the output, and carries out the commands in it.
+    is_in_github: bool,
     /// Nothing more is written to stdout: its reader has closed it, as `| head` does, or it cannot take more.
     closed: AtomicBool,
     /// It could not take all, as on a full disk.
@@ -63,10 +67,29 @@ impl Terminal {
     pub(crate) fn new(json: bool) -> Self {
         Self {
             json,
+            is_in_github: false,
             closed: AtomicBool::new(false),
             cut_short: AtomicBool::new(false),
             has_warned: AtomicBool::new(false),
             learned: Mutex::default(),
+        }
+    }
+
+    /// For a job of GitHub Actions, in which no text may pass for a workflow command.
+    pub(crate) fn in_github_if(self, is_in_github: bool) -> Self {
+        Self { is_in_github, ..self }
+    }
+
+    pub(crate) fn is_in_github(&self) -> bool {
+        self.is_in_github
+    }
+
+    /// A command for GitHub's runner: on stdout, unless that carries JSON.
+    pub(crate) fn workflow_command(&self, command: &str) {
+        if self.json {
+            let _ = writeln!(anstream::stderr().lock(), "{command}");
+        } else {
+            self.out(|out| writeln!(out, "{command}"));
         }
     }
 
@@ -88,7 +111,7 @@ impl Terminal {
     /// A line for people, on stdout.
     pub(crate) fn line(&self, text: impl Display) {
         if !self.json {
-            self.out(|out| writeln!(out, "{text}"));
+            self.out(|out| writeln!(out, "{}", self.defused(text)));
         }
     }
 
@@ -137,6 +160,7 @@ impl Terminal {
                 if let Some(warning) = warning.filter(|_| !self.has_warned.swap(true, Ordering::Relaxed)) {
                     self.note(format_args!("warning: {warning}"));
                 }
+                let line = if self.is_in_github { commands::defused_json(&line) } else { line };
                 writeln!(out, "{}", json::one_line(line))
             });
         }
@@ -148,10 +172,9 @@ impl Terminal {
     }
 
     /// A line about progress, on stderr.
-    #[expect(clippy::unused_self, reason = "all printing goes through the terminal")]
     pub(crate) fn note(&self, text: impl Display) {
         // A closed stderr is no reason to stop.
-        let _ = writeln!(anstream::stderr().lock(), "{text}");
+        let _ = writeln!(anstream::stderr().lock(), "{}", self.defused(text));
     }
 
     /// The same, in lines that fit the terminal.
@@ -164,6 +187,10 @@ impl Terminal {
         let sentence = dacapo_backends::location::without_passwords(&sentence(error));
         self.note(format_args!("{} {sentence}", bad("error:")));
         self.object("error", &serde_json::json!({ "message": sentence }));
+    }
+
+    fn defused(&self, text: impl Display) -> String {
+        if self.is_in_github { commands::defused(text.to_string()) } else { text.to_string() }
     }
 
     fn out(&self, write: impl FnOnce(&mut dyn Write) -> io::Result<()>) {

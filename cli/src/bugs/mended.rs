@@ -3,7 +3,7 @@
 use std::{env, fmt, fs, path::Path, sync::LazyLock};
 
 use dacapo_core::{digest::digest_of, readable::readable};
-use dacapo_harness::{Engines, Outcome, Plan, Runner, bugbase::inputs::Inputs, neighbours::Nearby};
+use dacapo_harness::{Engines, Outcome, Plan, Runner, bugbase::inputs::Inputs, finding::Identity, neighbours::Nearby};
 use dacapo_sim::bugbase::KnownBug;
 
 use crate::{
@@ -20,7 +20,10 @@ pub(crate) fn nearby(runner: &dyn Runner, bug: &KnownBug, plan: &Plan, changes: 
     if changes.is_other_setting() {
         Nearby::Passes(0)
     } else {
-        Nearby::of(runner, plan, &|_| bug.engine, Some(&bug.property))
+        // Another finding of trials may violate the same property.
+        let own = bug.identity();
+        let is_own = |now: &Identity| if own.route.is_some() { own.is_like(now) } else { own.property == now.property };
+        Nearby::matching(runner, plan, &|_| bug.engine, &is_own)
     }
 }
 

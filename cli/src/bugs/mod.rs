@@ -8,6 +8,7 @@ pub(crate) mod planted;
 mod promote;
 mod recheck;
 mod rerun;
+mod rerun_report;
 pub(crate) mod retrial;
 pub(crate) mod save;
 mod show;

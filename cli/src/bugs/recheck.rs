@@ -41,6 +41,11 @@ pub(super) enum Rechecked {
 }
 
 impl Rechecker {
+    /// What all new trials so far have violated.
+    pub(super) fn violations(&self) -> impl Iterator<Item = Occurrence> {
+        self.0.values().flatten().flat_map(|recorded| recorded.results.values()).filter_map(SeedResult::occurrence)
+    }
+
     pub(super) fn check(
         &mut self,
         terminal: &Terminal,
@@ -105,7 +110,7 @@ impl Recorded {
         tally.gaps.extend(suite_of(config)?.is_in_doubt().then(|| Suite::DOUBT.to_owned()));
         Ok(Rechecked::Quiet(match tally.accepted.iter().find(|(later, _)| identity.is_like(later)) {
             Some((_, reason)) => Standing::new(State::Accepted, reason),
-            None => retrial.standing(&identity.property, &tally),
+            None => retrial.standing(identity, &tally),
         }))
     }
 }

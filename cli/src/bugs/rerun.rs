@@ -1,12 +1,14 @@
 //! `dacapo bugs rerun`: whether saved bugs still fail.
+//!
+//! A finding of trials is judged by itself. If its plan now shows another one, new trials decide, as if that plan had passed.
 
-use dacapo_core::readable::readable;
+use dacapo_core::{finding::Diagnosis, readable::readable};
 use dacapo_harness::{
     Runner,
     bugbase::standing::Standing,
     campaign::examination::Examination,
     engine::phases::BEYOND_LIMITS,
-    finding::{Occurrence, State},
+    finding::{Identity, Occurrence, State},
     neighbours::Nearby,
     simulation::Acceptance,
 };
@@ -16,6 +18,7 @@ use serde::Serialize;
 use super::{
     RerunArguments, mended, named,
     recheck::{Rechecked, Rechecker},
+    rerun_report::RerunReport,
     save,
 };
 use crate::{
@@ -55,12 +58,20 @@ enum RerunResult {
 }
 
 impl RerunResult {
-    /// A trial that meets a limit, as when its request is refused now, leaves the verdict to new trials.
-    fn is_failure(&self, is_trial: bool) -> bool {
+    /// A trial that meets a limit, as when its request is refused now, leaves the verdict to new trials. So does another
+    /// finding, unless the same value is wrong in it.
+    fn is_failure(&self, saved: &Identity, is_trial: bool) -> bool {
         match self {
             Self::PassesNow => false,
-            Self::FailsOtherwise { property, .. } => !(is_trial && property == BEYOND_LIMITS),
+            Self::FailsOtherwise { now, .. } => !is_trial || saved.shares_place(&now.identity),
             Self::StillFails { .. } | Self::FailsNearby { .. } => true,
+        }
+    }
+
+    fn other_finding(&self) -> Option<&Occurrence> {
+        match self {
+            Self::FailsOtherwise { property, now, .. } if property != BEYOND_LIMITS => Some(now),
+            _ => None,
         }
     }
 
@@ -69,6 +80,9 @@ impl RerunResult {
             Self::StillFails { now, .. } => format!("{}: {}", bad("still fails"), now.seen()),
             Self::FailsOtherwise { property, message, .. } if property == BEYOND_LIMITS => {
                 format!("{}: {message}", bad("undecided"))
+            }
+            Self::FailsOtherwise { property, now, .. } if now.finding.is_some() => {
+                format!("shows another finding ({property}): {}", now.seen())
             }
             Self::FailsOtherwise { property, now, .. } => {
                 format!("{} {property}: {}", bad("now violates"), now.seen())
@@ -93,6 +107,27 @@ struct RerunLine<'a> {
     #[serde(flatten)]
     standing: Standing,
     warning: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    diagnosis: Option<Diagnosis>,
+}
+
+impl RerunLine<'_> {
+    /// `words` say what the bug comes to.
+    fn print(&self, terminal: &Terminal, identity: &Identity, words: String) {
+        terminal.line(format_args!("{}  {identity}", strong(self.id)));
+        let mut lines = vec![format!("original plan  {}", self.found.words())];
+        lines.extend(self.small.as_ref().map(|small| format!("smallest plan  {}", small.words())));
+        lines.extend(Some(words).filter(|words| !words.is_empty()));
+        if let Some(Diagnosis { title, suspects, .. }) = &self.diagnosis {
+            lines.extend(title.as_ref().map(strong));
+            lines.extend(suspects.iter().map(|it| format!("look at {it}: {}", it.source.text.trim())));
+        }
+        lines.extend(self.warning.as_ref().map(|warning| format!("{}: {warning}", strong("warning"))));
+        for line in lines {
+            terminal.item(format_args!("  {line}"));
+        }
+        terminal.object("rerun", self);
+    }
 }
 
 /// What a bug means for the exit code.
@@ -113,37 +148,47 @@ pub(super) fn run(terminal: &Terminal, base: &BugBase, arguments: &RerunArgument
         (arguments.ids.iter().map(|id| named(base, id)).collect::<anyhow::Result<_>>()?, Vec::new())
     };
     // A bug that cannot be read or run does not keep the others from being told.
-    let mut rechecker = Rechecker::default();
-    let results: Vec<_> = bugs.iter().map(|bug| one(terminal, base, bug, &mut rechecker)).collect();
+    let (mut rechecker, mut report) = (Rechecker::default(), RerunReport::default());
+    let results: Vec<_> = bugs.iter().map(|bug| one(terminal, base, bug, &mut rechecker, &mut report)).collect();
     let endings = results.into_iter().collect::<anyhow::Result<Vec<_>>>()?;
     if !unreadable.is_empty() {
         return Err(Usage::error(unreadable.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n")));
     }
+    report.others.extend(rechecker.violations());
+    let (exit, word, why) = verdict(&endings, report.tell_of_new(terminal, base));
+    report.publish(terminal, format!("{word}: {why}"));
+    terminal.line(format_args!("{}: {why}", if exit == Exit::Passed { good(word) } else { bad(word) }));
+    Ok(exit)
+}
+
+/// The exit code, its word, and the reason.
+fn verdict(endings: &[Ending], new_findings: usize) -> (Exit, &'static str, String) {
     let [failing, undecided, accepted] = [Ending::Fails, Ending::Undecided, Ending::Accepted]
         .map(|wanted| endings.iter().filter(|it| **it == wanted).count());
-    let bugs = count(bugs.len() as u64, "bug", "bugs");
-    if failing == 0 && undecided > 0 {
-        terminal.line(format_args!("{}: {undecided} of {bugs} stayed undecided", bad("inconclusive")));
-        return Ok(Exit::Inconclusive);
+    let bugs = count(endings.len() as u64, "bug", "bugs");
+    if failing > 0 {
+        let fail = if failing == 1 { "fails" } else { "fail" };
+        (Exit::Violated, "failed", format!("{failing} of {bugs} still {fail}"))
+    } else if new_findings > 0 {
+        let new = count(new_findings as u64, "new finding", "new findings");
+        (Exit::Violated, "failed", format!("the trials of {bugs} show {new}; run `dacapo sim` for a report"))
+    } else if undecided > 0 {
+        (Exit::Inconclusive, "inconclusive", format!("{undecided} of {bugs} stayed undecided"))
+    } else if accepted > 0 {
+        (Exit::Passed, "passed", format!("only accepted bugs still fail: {accepted} of {bugs}"))
+    } else {
+        (Exit::Passed, "passed", format!("none of {bugs} still fails"))
     }
-    if failing == 0 {
-        let verdict = match accepted {
-            0 => format!("none of {bugs} still fails"),
-            _ => format!("only accepted bugs still fail: {accepted} of {bugs}"),
-        };
-        terminal.line(format_args!("{}: {verdict}", good("passed")));
-        return Ok(Exit::Passed);
-    }
-    terminal.line(format_args!(
-        "{}: {failing} of {bugs} still {}",
-        bad("failed"),
-        if failing == 1 { "fails" } else { "fail" }
-    ));
-    Ok(Exit::Violated)
 }
 
 /// Runs the plans of a bug, prints what they show, and saves its state.
-fn one(terminal: &Terminal, base: &BugBase, bug: &KnownBug, rechecker: &mut Rechecker) -> anyhow::Result<Ending> {
+fn one(
+    terminal: &Terminal,
+    base: &BugBase,
+    bug: &KnownBug,
+    rechecker: &mut Rechecker,
+    report: &mut RerunReport,
+) -> anyhow::Result<Ending> {
     let subject = Subject::named(&bug.scenario)?;
     let (runner, is_trial) = (subject.runner()?, bug.plan.has_trial());
     let changes = mended::Changes::of(&subject, bug, &base.path(bug));
@@ -152,53 +197,57 @@ fn one(terminal: &Terminal, base: &BugBase, bug: &KnownBug, rechecker: &mut Rech
     let (mut found, warning) = rerun(&bug.plan)?;
     let (mut small, of_small) = bug.small.as_ref().map(|small| rerun(&small.plan)).transpose()?.unzip();
     let warning = of_small.unwrap_or(warning).filter(|_| !is_trial);
-    let fails = small.iter().chain([&found]).any(|result| result.is_failure(is_trial));
-    let accepted = if fails { acceptance(&subject, &*runner, bug)? } else { None };
+    let results = || small.iter().map(|small| (small, bug.smallest())).chain([(&found, &bug.plan)]);
+    let failing = results().find(|(result, _)| result.is_failure(&saved.identity, is_trial)).map(|(_, plan)| plan);
+    let others: Vec<&Occurrence> = results().filter_map(|(result, _)| result.other_finding()).collect();
+    let mut accepted =
+        if failing.is_some() || !others.is_empty() { acceptance(&subject, &*runner, bug)? } else { None };
+    let is_hidden = others.iter().any(|other| !other.rules_out(&saved.identity));
+    if failing.is_none() && accepted.is_none() {
+        report.others.extend(others.into_iter().cloned());
+    }
+    // The acceptance of another finding says nothing of this one, unless it keeps this one from being seen.
+    accepted.take_if(|_| failing.is_none() && !is_hidden);
     if let RerunResult::StillFails { now, .. } = &found
         && saved.identity.has_moved(&now.identity)
     {
         save::renew(base, bug.clone(), &subject, &bug.plan, now);
     }
-    let decision = match &accepted {
-        Some(acceptance) => Decision::quiet(Standing::new(State::Accepted, &acceptance.reason)),
-        None if fails => {
-            Decision::failing(None, if changes.inputs.is_empty() { String::new() } else { changes.to_string() })
+    let decision = match (&accepted, failing) {
+        (Some(acceptance), _) => Decision::quiet(Standing::new(State::Accepted, &acceptance.reason)),
+        (_, Some(plan)) => {
+            Decision::failing(plan, None, if changes.inputs.is_empty() { String::new() } else { changes.to_string() })
         }
-        None if is_trial && !changes.is_other_setting() => match rechecker.check(terminal, bug, &saved.identity)? {
+        _ if is_trial && !changes.is_other_setting() => match rechecker.check(terminal, bug, &saved.identity)? {
             Rechecked::Fails(now, plan) => {
                 save::renew(base, bug.clone(), &subject, &plan, &now);
                 let seen = readable(&now.seen()).to_string();
                 let words = format!("{}: a new trial shows it, and is its plan now: {seen}", bad("not fixed"));
-                Decision::failing(Some(now.message), words)
+                Decision::failing(&plan, Some(now.message), words)
             }
             Rechecked::Quiet(standing) if standing.state == State::Accepted => Decision::quiet(standing),
+            Rechecked::Quiet(_) if is_hidden => {
+                Decision::quiet(Standing::new(State::Undecided, "the other finding may hide it; settle that first"))
+            }
             // The test may no longer send the very request that has failed.
             Rechecked::Quiet(standing) => Some(Decision::by_timings(&subject, &*runner, bug, &changes)?)
                 .filter(|nearby| nearby.ending == Ending::Fails)
                 .unwrap_or_else(|| Decision::quiet(standing)),
         },
-        None => Decision::by_timings(&subject, &*runner, bug, &changes)?,
+        _ => Decision::by_timings(&subject, &*runner, bug, &changes)?,
     };
-    let Decision { standing, ending, words, nearby } = decision;
+    let Decision { standing, ending, words, nearby, plan } = decision;
     if let Some(message) = nearby {
         *small.as_mut().unwrap_or(&mut found) = RerunResult::FailsNearby { message };
     }
     standing.save_in(&base.path(bug));
-    terminal.line(format_args!("{}  {}", strong(&bug.id), saved.identity));
-    terminal.item(format_args!("  original plan  {}", found.words()));
-    if let Some(small) = &small {
-        terminal.item(format_args!("  smallest plan  {}", small.words()));
-    }
-    if !words.is_empty() {
-        terminal.item(format_args!("  {words}"));
-    }
-    if let Some(warning) = &warning {
-        terminal.item(format_args!("  {}: {warning}", strong("warning")));
-    }
+    let diagnosis =
+        plan.filter(|_| is_trial || terminal.is_in_github()).and_then(|plan| report.explain(&*runner, bug, &plan));
+    report.notes.push(format!("{} {}: {}. {}", bug.id, saved.identity, standing.state.word(), standing.reason));
     let (changes, differences) = (changes.summary, changes.inputs.all());
     let (id, property) = (&bug.id, &bug.property);
-    terminal
-        .object("rerun", &RerunLine { id, property, found, small, changes, differences, accepted, standing, warning });
+    let line = RerunLine { id, property, found, small, changes, differences, accepted, standing, warning, diagnosis };
+    line.print(terminal, &saved.identity, words);
     Ok(ending)
 }
 
@@ -209,11 +258,19 @@ struct Decision {
     words: String,
     /// The message of another plan that shows it.
     nearby: Option<String>,
+    /// A plan that shows it.
+    plan: Option<Plan>,
 }
 
 impl Decision {
-    fn failing(nearby: Option<String>, words: String) -> Self {
-        Self { standing: Standing::new(State::Known, ""), ending: Ending::Fails, words, nearby }
+    fn failing(plan: &Plan, nearby: Option<String>, words: String) -> Self {
+        Self {
+            standing: Standing::new(State::Known, ""),
+            ending: Ending::Fails,
+            words,
+            nearby,
+            plan: Some(plan.clone()),
+        }
     }
 
     fn quiet(standing: Standing) -> Self {
@@ -223,7 +280,7 @@ impl Decision {
             other => (Ending::Undecided, bad(other.word())),
         };
         let words = format!("{word}: {}", readable(&standing.reason));
-        Self { standing, ending, words, nearby: None }
+        Self { standing, ending, words, nearby: None, plan: None }
     }
 
     fn by_timings(
@@ -235,12 +292,18 @@ impl Decision {
         let nearby = mended::nearby(runner, bug, bug.smallest(), changes);
         let words = mended::verdict(subject, &nearby, bug, changes)?;
         let (state, ending) = match nearby {
-            Nearby::Fails { message, .. } => return Ok(Self::failing(Some(message), words)),
+            Nearby::Fails { plan, message, .. } => return Ok(Self::failing(&plan, Some(message), words)),
             Nearby::Passes(_) if changes.is_other_setting() => (State::Undecided, Ending::Undecided),
             Nearby::Passes(_) if changes.is_any => (State::Fixed, Ending::Passes),
             Nearby::Passes(_) => (State::Undecided, Ending::Passes),
         };
-        Ok(Self { standing: Standing::new(state, format!("it passes; {changes}")), ending, words, nearby: None })
+        Ok(Self {
+            standing: Standing::new(state, format!("it passes; {changes}")),
+            ending,
+            words,
+            nearby: None,
+            plan: None,
+        })
     }
 }
 

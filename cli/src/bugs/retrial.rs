@@ -5,7 +5,7 @@
 //! 1. It still has trials of the finding's route, and still sends its rival.
 //! 2. Their calm runs show each value that was wrong, and compare it.
 //! 3. All races of the route have run, or all strikes if the finding is of a strike, or those of its circumstance. None fails,
-//!    unless that is accepted and was found by comparing it with calm runs.
+//!    unless with another finding that cannot hide this one, or with an accepted one that was found by comparing with calm runs.
 //! 4. One of them has reached its step, and has judged the property. If steps of a race were held, rivals got in.
 //!
 //! Otherwise the finding is undecided.
@@ -16,7 +16,7 @@ use dacapo_core::finding::Verdict;
 use dacapo_harness::{
     Plan,
     bugbase::standing::Standing,
-    campaign::tally::Tally,
+    campaign::{result::SeedResult, tally::Tally},
     finding::{Identity, State},
     plan::TrialOutline,
 };
@@ -129,15 +129,21 @@ impl FreshTrials {
 
 impl Retrial {
     /// Fixed or undecided, for a finding that the trials of this tally have not found again.
-    pub(crate) fn standing(&self, property: &str, tally: &Tally) -> Standing {
+    pub(crate) fn standing(&self, identity: &Identity, tally: &Tally) -> Standing {
         let trials = count(self.seeds.len() as u64, "new trial", "new trials");
-        match self.doubt(property, tally) {
+        let outcome = if self.failed(tally).next().is_some() { "have only other findings" } else { "passed" };
+        match self.doubt(identity, tally) {
             Some(doubt) => Standing::new(State::Undecided, doubt),
-            None => Standing::new(State::Fixed, format!("{trials} of its route could see it, and passed")),
+            None => Standing::new(State::Fixed, format!("{trials} of its route could see it, and {outcome}")),
         }
     }
 
-    fn doubt(&self, property: &str, tally: &Tally) -> Option<String> {
+    fn failed<'a>(&self, tally: &'a Tally) -> impl Iterator<Item = &'a SeedResult> {
+        tally.failed.iter().filter(|it| !it.is_saved && self.seeds.contains(&it.seed))
+    }
+
+    fn doubt(&self, identity: &Identity, tally: &Tally) -> Option<String> {
+        let property = &identity.property;
         if let Some(obstacle) = &self.obstacle {
             return Some(obstacle.clone());
         }
@@ -147,9 +153,11 @@ impl Retrial {
         if let Some(place) = &self.unseen {
             return Some(format!("its trials no longer see {place}; let the test read that, or delete the bug's file"));
         }
-        if let Some(result) = tally.failed.iter().find(|it| !it.is_saved && self.seeds.contains(&it.seed)) {
+        if let Some(result) = self.failed(tally).find(|result| may_hide(result, identity)) {
             let (seed, failure) = (result.seed, result.failed().unwrap_or_default());
-            return Some(format!("seed {seed} of its route fails in another way ({failure}); settle that first"));
+            return Some(format!(
+                "seed {seed} of its route fails in another way ({failure}), which may hide it; settle that first"
+            ));
         }
         // A run that ends early, as with a crash, is never compared.
         for (acceptance, seeds) in tally.cut_short.by_finding() {
@@ -176,6 +184,11 @@ impl Retrial {
     }
 }
 
+/// Whether a finding may still be there behind the failure of this run.
+pub(crate) fn may_hide(result: &SeedResult, identity: &Identity) -> bool {
+    result.occurrence().is_none_or(|other| !other.rules_out(identity))
+}
+
 /// False for the properties of every program, which each run judges.
 fn is_of_trials(property: &str) -> bool {
     programs::trial_properties().iter().any(|(name, _)| *name == property)
@@ -183,27 +196,29 @@ fn is_of_trials(property: &str) -> bool {
 
 #[cfg(all(test, target_os = "linux"))]
 mod tests {
-    use dacapo_harness::{Engine, campaign::result::SeedResult, simulation::Acceptance};
+    use dacapo_harness::{Engine, simulation::Acceptance};
 
     use super::*;
 
     #[test]
     fn fixed_needs_all_trials_one_that_judged_and_none_that_failed() {
         let (retrial, mut tally) = (Retrial { seeds: vec![1, 2], ..Retrial::default() }, Tally::default());
-        let reason = |tally: &Tally| retrial.standing("as_if_in_turn", tally).reason;
+        let mut identity = Identity::default();
+        identity.property = "as_if_in_turn".to_owned();
+        let reason = |tally: &Tally| retrial.standing(&identity, tally).reason;
         tally.trials.insert(1, Vec::new());
         assert_eq!(reason(&tally), "only 1 of its 2 trials have run");
         tally.trials.insert(2, Vec::new());
         assert!(reason(&tally).starts_with("no trial of its route has judged"));
         tally.trials.insert(2, vec!["as_if_in_turn".to_owned()]);
-        assert_eq!(retrial.standing("as_if_in_turn", &tally).state, State::Fixed);
+        assert_eq!(retrial.standing(&identity, &tally).state, State::Fixed);
         tally.gaps.push(Suite::DOUBT.to_owned());
         assert_eq!(reason(&tally), tally.gaps.remove(0));
         for (property, state) in [("no_error_in_race", State::Fixed), ("keeps_running", State::Undecided)] {
             let mut result = SeedResult::harness(1, Engine::Event, String::new());
             (result.failure, result.accepted) = (None, Some(Acceptance::new(property, "**", "known")));
             tally.add(result);
-            assert_eq!(retrial.standing("as_if_in_turn", &tally).state, state, "{property}");
+            assert_eq!(retrial.standing(&identity, &tally).state, state, "{property}");
         }
         tally.add(SeedResult::harness(1, Engine::Event, String::new()));
         assert!(reason(&tally).starts_with("seed 1 of its route fails"));

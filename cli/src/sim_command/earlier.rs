@@ -272,6 +272,7 @@ impl Replayer<'_> {
                     let as_saved = Plan { scenario: bug.scenario.clone(), ..plan.clone() };
                     bug.recurs(saved, scenario, &as_saved, &now)
                 }
+                None if earlier.identity.route.is_some() => earlier.identity.is_like(&now.identity),
                 None => ["", now.identity.property.as_str()].contains(&earlier.identity.property.as_str()),
             };
             return Ok(Replay::Fails { result: Box::new(run.result), is_same });

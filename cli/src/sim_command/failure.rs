@@ -12,7 +12,10 @@ use dacapo_harness::{
 use dacapo_reporting::run::Blamed;
 use dacapo_sim::{Engine, Plan, bugbase::Added};
 
-use super::{accepted, failed_seeds::SeedRun, host_logs, project, summary::CampaignInfo, summary_text::some_of};
+use super::{
+    accepted, failed_seeds::SeedRun, groups::Group, host_logs, project, report::Found, summary::CampaignInfo,
+    summary_text::some_of,
+};
 use crate::{
     bugs::state::State,
     subject::Subject,
@@ -63,16 +66,12 @@ impl Printer for Terminal {
 }
 
 /// Prints the report.
-pub(crate) fn write(
-    out: &dyn Printer,
-    result: &SeedResult,
-    kept: Option<&SavedFailure>,
-    info: &CampaignInfo<'_>,
-) -> anyhow::Result<()> {
+pub(super) fn write(out: &dyn Printer, group: &Group<'_>, info: &CampaignInfo<'_>) -> anyhow::Result<()> {
+    let result = group.first.0;
     let head = |word: &str, rest: String| out.print(Layout::Sentence, &(out.styled(Style::Bad, &word) + &rest));
     let seed = result.seed;
     match &result.failure {
-        Some(SeedFailure::Violated(violated)) => return violation(out, result, violated, kept, info),
+        Some(SeedFailure::Violated(violated)) => return violation(out, group, violated, info),
         Some(SeedFailure::Differs(difference)) => {
             head("NOT DETERMINISTIC", format!(": two runs of seed {seed} differ"));
             difference.lines().for_each(|line| out.print(Layout::Item, line));
@@ -107,15 +106,11 @@ pub(super) fn smallest<'a>(result: &'a SeedResult, kept: Option<&'a SavedFailure
     kept.and_then(|kept| kept.small.as_ref()).unwrap_or(result)
 }
 
-fn violation(
-    out: &dyn Printer,
-    result: &SeedResult,
-    violated: &Violated,
-    kept: Option<&SavedFailure>,
-    info: &CampaignInfo<'_>,
-) -> anyhow::Result<()> {
+fn violation(out: &dyn Printer, group: &Group<'_>, violated: &Violated, info: &CampaignInfo<'_>) -> anyhow::Result<()> {
+    let (result, kept) = (group.first.0, group.first.1.as_ref());
     let plan = Plan::from_json(&violated.plan)?;
     let mut report = report_of(violated, &plan, kept, info);
+    report.facts = group.facts();
     let strong = |id: &String| out.styled(Style::Strong, id);
     let is_trial = plan.has_trial();
     let mut commands =
@@ -151,8 +146,8 @@ fn violation(
     }
     report.facts.push(("code", code(result, info)));
     report.commands = commands.into_iter().map(|(label, rest)| (label, format!("{} {rest}", program()))).collect();
-    report.commands.extend(acceptance(&report, result, kept, info));
-    report.print_with(out, smallest(result, kept).finding().as_ref());
+    report.commands.extend(acceptances(std::iter::once(group.first).chain(group.others.iter().copied()), info));
+    report.print_with(out, smallest(result, kept).finding().as_ref(), &group.diagnosis());
     Ok(())
 }
 
@@ -177,9 +172,21 @@ pub(super) fn report_of<'a>(
     report
 }
 
-/// The lines that say how to accept the finding of a report.
-pub(super) fn acceptance(
-    report: &FailureReport<'_>,
+/// The lines that say how to accept these findings, each once.
+pub(super) fn acceptances<'a>(
+    found: impl Iterator<Item = &'a Found<'a>>,
+    info: &CampaignInfo<'_>,
+) -> Vec<(&'static str, String)> {
+    let mut lines = Vec::new();
+    for line in found.flat_map(|(result, kept)| acceptance(result, kept.as_ref(), info)) {
+        if !lines.contains(&line) {
+            lines.push(line);
+        }
+    }
+    lines
+}
+
+fn acceptance(
     result: &SeedResult,
     kept: Option<&SavedFailure>,
     info: &CampaignInfo<'_>,
@@ -187,6 +194,8 @@ pub(super) fn acceptance(
     if let Some(of_all_seeds) = kept.and_then(|kept| Acceptance::of_finding(&kept.identity)) {
         return accepted::lines(info.subject, &of_all_seeds);
     }
+    let Some((violated, (_, plan))) = result.violated().zip(result.occurrence_in_plan()) else { return Vec::new() };
+    let report = report_of(violated, &plan, kept, info);
     accepted::advice(info.subject, smallest(result, kept), report.plan, report.shrunk.is_some())
 }
 

@@ -7,10 +7,11 @@ use dacapo_core::{
     finding::{Line, LineKind},
     readable::readable,
 };
-use dacapo_harness::{Plan, campaign::tally::Tally};
+use dacapo_harness::{Plan, campaign::tally::Tally, report::Printer};
 
 use super::{
     failure::{self, SavedFailure, program},
+    groups::{self, Group},
     report::Found,
     summary::CampaignInfo,
     summary_text::{self, some_of},
@@ -23,22 +24,18 @@ use crate::{
 /// From so many findings of a test on, the terminal leaves more to the page.
 const MANY: usize = 4;
 
-/// Lines behind their labels.
-type Lines = Vec<(&'static str, String)>;
-
 /// Prints all that stands between the counts and the verdict.
 pub(super) fn write(terminal: &Terminal, tally: &Tally, found: &[Found<'_>], info: &CampaignInfo<'_>) {
     let saved: Vec<&SavedFailure> = found.iter().filter_map(|(_, saved)| saved.as_ref()).collect();
     let is_long = info.subject.has_test() || (info.subject.is_programs() && saved.len() > 1);
     let is_brief = is_long && !info.is_replay && !info.verbose;
     let has_many = info.subject.has_test() && saved.len() >= MANY;
-    let mut acceptances = Lines::new();
-    for one in found {
+    for group in groups::of(found) {
         terminal.line("");
         let written = if is_brief {
-            write_briefly(terminal, one, info, has_many, &mut acceptances)
+            write_briefly(terminal, &group, info, has_many)
         } else {
-            failure::write(terminal, one.0, one.1.as_ref(), info)
+            failure::write(terminal, &group, info)
         };
         if let Err(error) = written {
             terminal.error(&error);
@@ -54,6 +51,7 @@ pub(super) fn write(terminal: &Terminal, tally: &Tally, found: &[Found<'_>], inf
     write_review(terminal, info);
     if is_brief {
         write_saved(terminal, &saved, info);
+        let mut acceptances = failure::acceptances(found.iter().filter(|(_, saved)| saved.is_some()), info);
         if let [(_, how), _, _, ..] = &mut acceptances[..]
             && has_many
         {
@@ -66,16 +64,16 @@ pub(super) fn write(terminal: &Terminal, tally: &Tally, found: &[Found<'_>], inf
     }
 }
 
-/// Prints the story and the command of a finding, and adds the lines that accept it.
-fn write_briefly(
-    terminal: &Terminal,
-    (result, saved): &Found<'_>,
+/// Prints the story and the command of a finding.
+pub(super) fn write_briefly(
+    out: &dyn Printer,
+    group: &Group<'_>,
     info: &CampaignInfo<'_>,
     has_many: bool,
-    acceptances: &mut Lines,
 ) -> anyhow::Result<()> {
+    let (result, saved) = group.first;
     let (Some(violated), Some(saved)) = (result.violated(), saved) else {
-        return failure::write(terminal, result, None, info);
+        return failure::write(out, group, info);
     };
     let plan = Plan::from_json(&violated.plan)?;
     let mut report = failure::report_of(violated, &plan, Some(saved), info);
@@ -85,12 +83,8 @@ fn write_briefly(
     }
     let replay = failure::replay_of(result, Some(saved), info);
     report.commands.extend(replay.map(|replay| ("repeat", format!("{} {replay}", program()))));
-    report.print_briefly_with(terminal, finding.as_ref(), &format!(" ({})", saved.state.word()));
-    for line in failure::acceptance(&report, result, Some(saved), info) {
-        if !acceptances.contains(&line) {
-            acceptances.push(line);
-        }
-    }
+    report.facts = group.facts();
+    report.print_briefly_with(out, finding.as_ref(), &group.diagnosis(), &format!(" ({})", saved.state.word()));
     Ok(())
 }
 

@@ -14,8 +14,14 @@ use dacapo_harness::{
     report::{Plain, Violated},
 };
 
-use super::{failure, report::Found, summary::CampaignInfo, summary_text};
-use crate::{bugs::state::QuietFinding, exit::Usage};
+use super::{
+    failure,
+    groups::{self, Group},
+    report::Found,
+    summary::CampaignInfo,
+    summary_text,
+};
+use crate::{bugs::state::QuietFinding, exit::Usage, repository};
 
 /// The case that stands for all that is no property: errors, and whether enough was tested.
 const CAMPAIGN: &str = "campaign";
@@ -32,6 +38,20 @@ struct Flaw {
     element: &'static str,
     message: String,
     text: String,
+    /// The file, from the root of the repository, and the line.
+    place: Option<(String, u32)>,
+}
+
+impl Flaw {
+    fn new(element: &'static str, message: impl Into<String>, text: impl Into<String>) -> Self {
+        Self { element, message: message.into(), text: text.into(), place: None }
+    }
+
+    /// At the line of a finding, if that is known.
+    fn at(self, found: &Found<'_>) -> Self {
+        let diagnosis = groups::diagnosis(found);
+        Self { place: diagnosis.place().and_then(|it| Some((repository::path_of(&it.path)?, it.line))), ..self }
+    }
 }
 
 /// The file.
@@ -51,15 +71,14 @@ impl Junit {
 
     /// Adds a violation while the campaign still runs.
     pub(super) fn write_seen(&self, seed: u64, Violated { property, message, .. }: &Violated) -> anyhow::Result<()> {
-        let flaw = Flaw { element: "failure", message: message.clone(), text: format!("seed {seed}: {message}") };
+        let flaw = Flaw::new("failure", message, format!("seed {seed}: {message}"));
         self.seen.borrow_mut().entry(property.clone()).or_insert(flaw);
         self.write_error(UNFINISHED)
     }
 
     /// Writes why there is no result, and the violations so far.
     pub(super) fn write_error(&self, why: &str) -> anyhow::Result<()> {
-        let flaw =
-            Flaw { element: "error", message: why.lines().next().unwrap_or_default().to_owned(), text: why.to_owned() };
+        let flaw = Flaw::new("error", why.lines().next().unwrap_or_default(), why);
         let seen = self.seen.borrow();
         let cases = seen.iter().map(|(name, flaw)| (name.as_str(), Some(flaw.clone())));
         self.save(&document("dacapo sim", 0.0, &cases.chain([(CAMPAIGN, Some(flaw))]).collect()))
@@ -68,17 +87,14 @@ impl Junit {
     /// Writes the result.
     pub(super) fn write(&self, tally: &Tally, found: &[Found<'_>], info: &CampaignInfo<'_>) -> anyhow::Result<()> {
         let findings = cases_of_findings(found, info)?;
-        let never = || Flaw { element: "skipped", message: "it was never checked".to_owned(), text: String::new() };
+        let never = || Flaw::new("skipped", "it was never checked", "");
         let checked = tally.checks.iter().map(|(name, checks)| (name.as_str(), (*checks == 0).then(never)));
         let built_in = info.subject.built_in_properties().iter();
         let mut cases: BTreeMap<&str, Option<Flaw>> = checked.chain(built_in.map(|(name, _)| (*name, None))).collect();
         let verdict =
             summary_text::without_failure(tally, info).filter(|_| info.verdict.conclusion != Conclusion::Passed);
-        let unproved = verdict.map(|(word, why)| Flaw {
-            element: "error",
-            message: format!("{word}: {why}"),
-            text: info.verdict.untested.join("\n"),
-        });
+        let unproved =
+            verdict.map(|(word, why)| Flaw::new("error", format!("{word}: {why}"), info.verdict.untested.join("\n")));
         cases.insert(CAMPAIGN, unproved);
         for (finding, sentence) in tally.cut_short.by_finding().into_keys().zip(tally.cut_short.sentences()) {
             let flaw = cases.entry(&finding.property).or_default().get_or_insert_with(never);
@@ -86,9 +102,9 @@ impl Junit {
             flaw.text.extend([sentence.as_str(), "\n"]);
         }
         cases.extend(findings.iter().map(|(name, flaw)| (name.as_str(), Some(flaw.clone()))));
-        for (result, saved) in found {
+        for one @ (result, saved) in found {
             let plain = Plain::default();
-            failure::write(&plain, result, saved.as_ref(), info)?;
+            failure::write(&plain, &Group::alone(one), info)?;
             let (text, violated) = (plain.text(), failure::smallest(result, saved.as_ref()).violated());
             let (name, element, message) = match violated {
                 Some(violated) => (result.failed().unwrap_or(CAMPAIGN), "failure", violated.message.as_str()),
@@ -96,7 +112,7 @@ impl Junit {
             };
             match cases.entry(name).or_default() {
                 Some(first) if first.element == element => first.text.extend(["\n\n", &text]),
-                case => *case = Some(Flaw { element, message: message.to_owned(), text: text.clone() }),
+                case => *case = Some(Flaw::new(element, message, &text).at(one)),
             }
         }
         self.save(&document(&info.subject.to_string(), info.wall_s, &cases))
@@ -126,20 +142,17 @@ fn cases_of_findings(found: &[Found<'_>], info: &CampaignInfo<'_>) -> anyhow::Re
         }
         cases.insert(name, flaw);
     };
-    for (result, saved) in found {
+    for one @ (result, saved) in found {
         if let Some((finding, saved)) = result.finding().zip(saved.as_ref()) {
-            let (plain, message) = (Plain::default(), format!("{}: {finding}", saved.state.word()));
-            failure::write(&plain, result, Some(saved), info)?;
-            add(&saved.identity, Some(&saved.added.bug.id), Flaw { element: "failure", message, text: plain.text() });
+            let title = groups::diagnosis(one).title.unwrap_or_default();
+            let (plain, message) = (Plain::default(), format!("{}: {title}. {finding}", saved.state.word()));
+            failure::write(&plain, &Group::alone(one), info)?;
+            add(&saved.identity, Some(&saved.added.bug.id), Flaw::new("failure", message, plain.text()).at(one));
         }
     }
     for QuietFinding { identity, state, bug, reason } in &info.review.quiet {
         let element = if *state == State::Fixed { NOTE } else { "skipped" };
-        add(
-            identity,
-            bug.as_ref(),
-            Flaw { element, message: format!("{}: {reason}", state.word()), text: String::new() },
-        );
+        add(identity, bug.as_ref(), Flaw::new(element, format!("{}: {reason}", state.word()), ""));
     }
     Ok(cases)
 }
@@ -153,12 +166,15 @@ fn document(suite: &str, wall_s: f64, cases: &BTreeMap<&str, Option<Flaw>>) -> S
     let _ = writeln!(xml, r#"  <testsuite name="{suite}" {counts} skipped="{skipped}" time="{wall_s:.3}">"#);
     for (name, flaw) in cases {
         let _ = write!(xml, r#"    <testcase classname="{suite}" name="{}" time="0""#, escaped(name));
+        if let Some(Flaw { place: Some((file, line)), .. }) = flaw {
+            let _ = write!(xml, r#" file="{}" line="{line}""#, escaped(file));
+        }
         let _ = match flaw {
             None => writeln!(xml, "/>"),
             Some(Flaw { element: NOTE, message, .. }) => {
                 writeln!(xml, ">\n      <{NOTE}>{}</{NOTE}>\n    </testcase>", escaped(message))
             }
-            Some(Flaw { element, message, text }) => {
+            Some(Flaw { element, message, text, .. }) => {
                 let (message, text) = (escaped(message), escaped(text));
                 writeln!(xml, ">\n      <{element} message=\"{message}\">{text}</{element}>\n    </testcase>")
             }

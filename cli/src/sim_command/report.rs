@@ -21,7 +21,7 @@ use super::{
     campaign_page::{self, CampaignPage},
     failed_seeds,
     failure::{SavedFailure, smallest},
-    findings_text,
+    findings_text, job,
     junit::Junit,
     picture, report_files,
     summary::{self, CampaignInfo},
@@ -85,6 +85,7 @@ pub(super) fn report(
     {
         terminal.status("report", file.display());
     }
+    told(terminal, job::publish(terminal, &page));
     summary_text::write_verdict(terminal, tally, seen.map(|violated| violated.message.as_str()), info);
     junit.map(|junit| junit.write(tally, &found, info)).transpose()?;
     if let Some(directory) = directory {
@@ -117,7 +118,9 @@ fn by_bug<'a>(
         }
         let mut saved = None;
         if let Some(violated) = result.violated() {
-            terminal.object("violation", &serde_json::json!({ "seed": result.seed, "violation": violated }));
+            let line =
+                serde_json::json!({ "seed": result.seed, "violation": violated, "diagnosis": result.diagnosis() });
+            terminal.object("violation", &line);
             if let Some(saver) = saver.as_deref_mut() {
                 let identity = result.occurrence().map(|it| it.identity).unwrap_or_default();
                 let mut known = found.iter_mut().filter_map(|(_, saved)| saved.as_mut());

@@ -28,7 +28,7 @@ use super::{
     some_of,
 };
 use crate::{
-    bugs::{save, state::QuietFinding},
+    bugs::{retrial, save, state::QuietFinding},
     subject::Subject,
 };
 
@@ -99,13 +99,9 @@ impl Review {
 
     /// Names the acceptances that have matched nothing in a complete campaign.
     pub(super) fn name_unused(&mut self, all: &[Earlier], subject: &Subject, tally: &Tally) -> anyhow::Result<()> {
-        let used = tally.cut_short.by_finding();
         for acceptance in accepted::of(subject)? {
             let is_replayed = all.iter().any(|it| matches!(&it.replay, Replay::Accepted(own) if *own == acceptance));
-            // Its finding may fail only a strict campaign.
-            let is_warned_of =
-                tally.tested.routes.warnings().any(|(heading, _)| heading.starts_with(&acceptance.property));
-            if !is_replayed && !is_warned_of && !used.contains_key(&acceptance) {
+            if !is_replayed && !tally.has_used(&acceptance) {
                 self.warnings.push(format!(
                     "the acceptance of {} for {:?} ({}) matches nothing in this campaign; remove it if its finding is fixed",
                     readable(&acceptance.property),
@@ -134,18 +130,19 @@ impl Review {
         }
         let file = bugs.join(earlier.file.file_name().unwrap_or_default());
         let accepted = tally.accepted.iter().find(|(later, _)| identity.is_like(later));
+        let is_hidden = earlier.failure().is_some_and(|result| retrial::may_hide(result, identity));
         let mut standing = match (replay, accepted, retrial) {
             (_, Some((_, reason)), _) => Standing::new(State::Accepted, reason),
             (Replay::NotRun | Replay::Unfit(_), ..) => return,
             (Replay::Accepted(acceptance), ..) if earlier.is_covered => {
                 Standing::new(State::Accepted, &acceptance.reason)
             }
+            (.., Some(retrial)) if !is_hidden => retrial.standing(identity, tally),
             (Replay::Fails { .. }, ..) => Standing::new(State::Undecided, "its plan fails in another way now"),
-            (.., Some(retrial)) => retrial.standing(&identity.property, tally),
             (Replay::Undecided(why), ..) => Standing::new(State::Undecided, why),
             _ => Standing::new(State::Undecided, "its plan passes; `dacapo bugs rerun` tells whether it is fixed"),
         };
-        if standing.state == State::Undecided && earlier.failure().is_none() {
+        if standing.state == State::Undecided && !is_hidden {
             standing = Standing::saved_in(&file).filter(|former| former.state == State::Fixed).unwrap_or(standing);
         }
         standing.save_in(&file);

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use dacapo_core::finding::Diagnosis;
 use dacapo_harness::{
     campaign::{
         end::CampaignEnd,
@@ -16,7 +17,7 @@ use dacapo_harness::{
 use dacapo_sim::Engines;
 use serde::Serialize;
 
-use super::{report::Found, review::Review};
+use super::{groups, report::Found, review::Review};
 use crate::{exit::Exit, provenance::Provenance, subject::Subject, terminal::Terminal};
 
 /// How a campaign was started and how it ended.
@@ -114,12 +115,32 @@ struct FindingLine<'a> {
     property: &'a str,
     differs: Vec<String>,
     reason: &'a str,
+    /// Only one that fails has that.
+    #[serde(flatten)]
+    diagnosis: Option<Diagnosis>,
+    /// The id of the finding with which it is shown.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    same_lines_as: Option<&'a str>,
 }
 
 impl<'a> FindingLine<'a> {
     fn of(id: Option<&'a str>, identity: &'a Identity, state: State, reason: &'a str) -> Self {
         let (route, property) = (identity.route.as_deref(), &identity.property);
-        Self { id, state, route, property, differs: identity.differs(), reason }
+        Self { id, state, route, property, differs: identity.differs(), reason, diagnosis: None, same_lines_as: None }
+    }
+
+    fn of_failing(found: &'a [Found<'a>]) -> Vec<Self> {
+        let (groups, mut lines) = (groups::of(found), Vec::new());
+        for one in found {
+            let Some(saved) = &one.1 else { continue };
+            let group = groups.iter().find(|group| group.others.iter().any(|other| std::ptr::eq(*other, one)));
+            lines.push(Self {
+                diagnosis: Some(groups::diagnosis(one)),
+                same_lines_as: group.and_then(|group| Some(group.first.1.as_ref()?.added.bug.id.as_str())),
+                ..Self::of(Some(&saved.added.bug.id), &saved.identity, saved.state, "")
+            });
+        }
+        lines
     }
 }
 
@@ -150,8 +171,7 @@ pub(crate) fn write(terminal: &Terminal, tally: &Tally, found: &[Found<'_>], inf
             saved: result.is_saved,
         })
         .collect();
-    let failing = found.iter().filter_map(|(_, saved)| saved.as_ref()).filter(|_| info.subject.has_test());
-    let failing = failing.map(|it| FindingLine::of(Some(&it.added.bug.id), &it.identity, it.state, ""));
+    let failing = FindingLine::of_failing(found).into_iter().filter(|_| info.subject.has_test());
     let quiet =
         info.review.quiet.iter().map(|it| FindingLine::of(it.bug.as_deref(), &it.identity, it.state, &it.reason));
     let exit = Exit::from(info.verdict.conclusion);

@@ -3,9 +3,11 @@
 //! The judge of trials makes a finding, and the last record of the run carries it. [Masking](Finding::mask) changes what is
 //! shown and saved, and nothing that a finding is known by.
 
+mod diagnosis;
 mod location;
 mod source;
 mod story;
+mod title;
 mod verdict;
 
 use std::{collections::BTreeSet, fmt};
@@ -13,9 +15,10 @@ use std::{collections::BTreeSet, fmt};
 use serde::{Deserialize, Serialize};
 
 pub use self::{
+    diagnosis::{Comparison, Diagnosis, Role, Suspect, outermost},
     location::{Location, Name},
     source::Source,
-    story::{Line, LineKind, whole_sentences},
+    story::{Line, LineKind, as_text, whole_sentences},
     verdict::{Severity, Verdict},
 };
 use crate::digest::digest_of;
@@ -38,6 +41,12 @@ pub struct Finding {
     pub differs: Vec<Vec<Location>>,
     /// What was done and what followed, as the rest of a sentence that begins with the route.
     pub summary: String,
+    /// Its worst difference, as the beginning of a title: `Missing row of orders`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub harm: Option<String>,
+    /// What the tried requests have got; 0 for no response.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub statuses: Vec<u16>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub story: Vec<Line>,
 }
@@ -83,15 +92,19 @@ impl Finding {
         differs.sort_by_cached_key(|value| value.iter().map(Location::to_string).collect::<Vec<_>>());
         let fields: BTreeSet<String> = differs.iter().flatten().map(Location::part_of_id).collect();
         let id = (digest_of(digest_of(0, &verdict.name()), &(route, fields)) >> 32) as u32;
-        let (host, summary, story) = Default::default();
-        Self { id, verdict, severity, route: route.to_owned(), kind, host, differs, summary, story }
+        let (host, summary, harm, statuses, story) = Default::default();
+        Self { id, verdict, severity, route: route.to_owned(), kind, host, differs, summary, harm, statuses, story }
     }
 
     /// Passes its words, and the names in its locations, through a function that hides secrets.
     pub fn mask(&mut self, masked: &dyn Fn(&str) -> String) {
         self.summary = masked(&self.summary);
+        self.harm = self.harm.as_deref().map(masked);
         for line in &mut self.story {
             line.text = masked(&line.text);
+            if let Some(comparison) = &mut line.comparison {
+                comparison.rewrite(masked);
+            }
             if let Some(source) = &mut line.source {
                 source.mask(masked);
             }

@@ -7,7 +7,7 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
-use super::Source;
+use super::{Comparison, Role, Source, outermost};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
@@ -20,6 +20,15 @@ pub struct Line {
     /// Where the application has made that step, if that is certain.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<Box<Source>>,
+    /// The part that its step has in the mistake.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub role: Option<Role>,
+    /// The values of a difference.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub comparison: Option<Box<Comparison>>,
+    /// The name of a pattern, as the beginning of a title: `Lost update of accounts.balance`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mistake: Option<String>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -48,7 +57,15 @@ pub enum LineKind {
 impl LineKind {
     /// A line of this kind.
     pub fn line(self, text: impl Into<String>) -> Line {
-        Line { kind: self, text: text.into(), is_deciding: false, source: None }
+        Line {
+            kind: self,
+            text: text.into(),
+            is_deciding: false,
+            source: None,
+            role: None,
+            comparison: None,
+            mistake: None,
+        }
     }
 }
 
@@ -78,5 +95,40 @@ pub fn whole_sentences(story: &[Line]) -> Vec<Line> {
             [&[done.kind.line(format!("{request} {done}"))], rest].concat()
         }
         _ => story.to_vec(),
+    }
+}
+
+/// A story as plain text. The source of a deciding step stands below it, with its code. Any other source is only named, and so is
+/// one that was shown before.
+pub fn as_text(story: &[Line]) -> Vec<String> {
+    const INDENTATION: &str = "         ";
+    let (mut text, mut shown) = (Vec::new(), Vec::new());
+    for line in story {
+        let Some(source) = line.source.as_deref() else {
+            text.push(line.to_string());
+            continue;
+        };
+        let place = outermost(source);
+        if !line.is_deciding || shown.contains(&place) {
+            text.push(format!("{line} [{}:{}]", place.path, place.line));
+            continue;
+        }
+        shown.push(place);
+        let helper = if source.caller.is_some() { format!(" [through {source}]") } else { String::new() };
+        text.extend([line.to_string(), format!("{INDENTATION}{place}: {}{helper}", place.text.trim())]);
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_code_of_a_line_is_shown_once() {
+        let source = Some(Box::new(Source::new("app.py", 7, "like", "    get()")));
+        let step = Line { is_deciding: true, source, ..LineKind::Step.line("GET a") };
+        let text = as_text(&[step.clone(), step]);
+        assert_eq!(text, ["    GET a", "         app.py:7 in like: get()", "    GET a [app.py:7]"]);
     }
 }

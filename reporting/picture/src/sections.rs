@@ -1,6 +1,6 @@
 //! What the page of a run consists of: what was violated, the states of nodes, the faults, the plan.
 
-use dacapo_core::{Key, trace::history::History};
+use dacapo_core::{Key, finding::Diagnosis, trace::history::History};
 use maud::{Markup, html};
 
 use crate::{
@@ -34,7 +34,11 @@ pub fn verdict_with(run: &Run, detail: &Detail) -> Markup {
         @match &manifest.violation {
             Some(violation) => {
                 p.crumbs { "Run of " (manifest.scenario) ", " (manifest.name) }
-                h1 { (violation.property) " " span.faint { "is violated" } }
+                @let diagnosis = Diagnosis::of_run(&run.records, &detail.story);
+                h1 { @match &diagnosis.title {
+                    Some(title) => { (title) " " span.faint { (violation.property) } }
+                    None => { (violation.property) " " span.faint { "is violated" } }
+                } }
                 div.card.bad.verdict {
                     @if violation.has_sentence() { p.sentence { "Promised: " (violation.sentence) } }
                     @else { p.sentence { (violation.seen()) } }

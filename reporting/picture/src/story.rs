@@ -2,12 +2,13 @@
 //!
 //! The lines of a story are those of the terminal. The steps are drawn from the actions that the story tells.
 
+mod evidence;
 mod released;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use dacapo_core::{
-    finding::{self, Line, LineKind},
+    finding::{self, Line, LineKind, outermost},
     readable::readable,
     trace::{InProgram, What},
 };
@@ -54,7 +55,7 @@ pub fn of_lines(lines: &[impl AsRef<str>]) -> Markup {
 /// A story whose run was not recorded.
 #[doc(hidden)]
 pub fn without_run(story: &[Line]) -> Markup {
-    html! { div.told { @for sentence in &finding::whole_sentences(story) { (line(sentence)) } } }
+    told(story, None)
 }
 
 /// The story of a run. On another page than its own, each step leads to the `address` of that.
@@ -62,19 +63,12 @@ pub fn of_run(run: &Run, detail: &Detail, address: Option<&str>) -> Markup {
     let Some(violation) = &run.manifest.violation else { return html! {} };
     let (is_trial, steps) = (is_of_comparison(run), Steps::of(run, detail, address));
     let story = if detail.story.is_empty() { &lines_of(&violation.story(), is_trial) } else { &detail.story };
-    let story = finding::whole_sentences(story);
     let is_drawn = match steps.sides[..] {
         [] => false,
         [Side::Request(_), _, ..] => true,
         _ => is_trial,
     };
-    html! { div.told { @for block in story.chunk_by(|one, other| one.kind == other.kind) {
-        @let text = html! { @for one in block { (line(one)) } };
-        @if is_drawn && block[0].kind == LineKind::Step {
-            (steps.draw())
-            details.twin { summary { "The steps as text" } (text) }
-        } @else { (text) }
-    } } }
+    told(story, is_drawn.then_some(&steps))
 }
 
 /// The statements, commands and calls of a run, for a search. Those nearest to its story are kept.
@@ -101,9 +95,34 @@ pub(crate) fn is_of_comparison(run: &Run) -> bool {
     run.at(run.point()).is_some_and(|record| matches!(record.what, What::Program(InProgram::Compared { .. })))
 }
 
+fn told(story: &[Line], drawn: Option<&Steps<'_>>) -> Markup {
+    let story = finding::whole_sentences(story);
+    let is_one_block = |one: &Line, other: &Line| match (&one.comparison, &other.comparison) {
+        (None, None) => one.kind == other.kind,
+        (one, other) => one.is_some() && other.is_some(),
+    };
+    html! { div.told {
+        @for block in story.chunk_by(is_one_block) {
+            @if let Some(steps) = drawn.filter(|_| block[0].kind == LineKind::Step) {
+                (steps.draw())
+                details.twin { summary { "The steps as text" } (lines(block)) }
+            } @else { (lines(block)) }
+        }
+        (evidence::code(&story))
+    } }
+}
+
+/// Lines of one kind.
+fn lines(block: &[Line]) -> Markup {
+    match block[0].kind {
+        _ if block[0].comparison.is_some() => evidence::comparisons(block),
+        LineKind::Step | LineKind::Detail => html! { @for text in finding::as_text(block) { p.detail { (text) } } },
+        _ => html! { @for one in block { (line(one)) } },
+    }
+}
+
 fn line(line: &Line) -> Markup {
     match line.kind {
-        LineKind::Step | LineKind::Detail => html! { p.detail { (line) } },
         LineKind::Difference | LineKind::FurtherRow => html! { p.difference data-line { (line.text) } },
         kind => html! { p .pattern[kind == LineKind::Pattern] data-line { (line.text) } },
     }
@@ -173,6 +192,7 @@ impl<'a> Steps<'a> {
                     @if action.is_deciding { b { "decides" } " · " }
                     @if action.request.is_some() && self.sides.len() > 1 { (Request::letter(column)) " · " }
                     (who(action)) " · " (action.at)
+                    @if let Some(source) = &action.source { " · " span.mono { (outermost(source)) } }
                     @if action.is_guess { " · its request is a guess" }
                 }
             }

@@ -12,8 +12,9 @@
 //! Other violations are told apart by the shapes of their messages (`shrink::Kinds`).
 //!
 //! The [`Finding`] itself is plain data of the core. `occurrence` keeps it beside its violation, and `released` reads it from
-//! the words of earlier releases.
+//! the words of earlier releases. `hiding` tells whether a trial with one finding can clear another.
 
+mod hiding;
 mod occurrence;
 pub(crate) mod released;
 

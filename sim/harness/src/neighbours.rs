@@ -4,6 +4,7 @@
 use crate::{
     engine::Engine,
     fault::Trigger,
+    finding::{Identity, Occurrence},
     plan::{Aim, Plan, Trial},
     run::{Outcome, RunOptions, Runner},
 };
@@ -86,17 +87,24 @@ pub enum Nearby {
 impl Nearby {
     /// Runs the neighbours of a plan until one violates this property; without a name, any property.
     pub fn of(runner: &dyn Runner, plan: &Plan, engine_of: &dyn Fn(&Plan) -> Engine, property: Option<&str>) -> Self {
+        // Lines of the code may have moved, so that any violation of the property counts.
+        Self::matching(runner, plan, engine_of, &|now| property.is_none_or(|property| property == now.property))
+    }
+
+    /// Runs them until one has a violation that counts.
+    pub fn matching(
+        runner: &dyn Runner,
+        plan: &Plan,
+        engine_of: &dyn Fn(&Plan) -> Engine,
+        counts: &dyn Fn(&Identity) -> bool,
+    ) -> Self {
         let mut tried = 0;
         for plan in neighbours(plan) {
             let options = RunOptions { engine: engine_of(&plan), ..RunOptions::default() };
             // What cannot be carried out says nothing.
-            let Ok(outcome) = runner.run(&plan, &options) else { continue };
+            let Ok((outcome, now)) = Occurrence::in_run(runner, &plan, &options) else { continue };
             tried += 1;
-            // Lines of the code may have moved, so that any violation of the property counts.
-            if let Some(violation) = &outcome.violation
-                && property.is_none_or(|property| property == violation.property)
-            {
-                let message = violation.message.clone();
+            if let Some(Occurrence { message, .. }) = now.filter(|now| counts(&now.identity)) {
                 return Self::Fails { plan: Box::new(plan), outcome: Box::new(outcome), message };
             }
         }

@@ -17,6 +17,7 @@ use crate::{
     sim_command::{
         failure::{self, SavedFailure, program},
         repeat,
+        groups::{self, Group},
         report::Found,
     },
 };
@@ -37,9 +38,8 @@ pub(super) fn search(page: &CampaignPage<'_>) -> Markup {
 /// The findings, if there are any. Within a state, the worst come first.
 pub(super) fn section(page: &CampaignPage<'_>) -> anyhow::Result<Option<Markup>> {
     let (mut cards, mut properties) = (Vec::new(), BTreeSet::new());
-    for found in page.found {
-        let property = found.0.failed().filter(|property| properties.insert(*property));
-        cards.push((state_of(found), failing(found, property, page)?));
+    for group in groups::of(page.found) {
+        cards.push((state_of_group(&group), failing(&group, &mut properties, page, true)?));
     }
     cards.extend(page.info.review.quiet.iter().map(|finding| (finding.state, quiet(finding))));
     for sentence in accepted_without_test(page) {
@@ -67,10 +67,15 @@ fn states(page: &CampaignPage<'_>) -> BTreeMap<State, usize> {
     let quiet = page.info.review.quiet.iter().map(|finding| finding.state);
     let accepted = accepted_without_test(page).into_iter().map(|_| State::Accepted);
     let mut states = BTreeMap::new();
-    for state in page.found.iter().map(state_of).chain(quiet).chain(accepted) {
+    for state in groups::of(page.found).iter().map(state_of_group).chain(quiet).chain(accepted) {
         *states.entry(state).or_default() += 1;
     }
     states
+}
+
+/// The state that most needs attention.
+fn state_of_group(group: &Group<'_>) -> State {
+    group.others.iter().copied().map(state_of).fold(state_of(group.first), State::min)
 }
 
 fn state_of((result, saved): &Found<'_>) -> State {
@@ -97,10 +102,17 @@ fn quiet(QuietFinding { identity, state, bug, reason }: &QuietFinding) -> Markup
 }
 
 /// One bug with all its seeds, or a failure that is no violation. The table of properties leads to the first of each.
-fn failing(found: &Found<'_>, first_of: Option<&str>, page: &CampaignPage<'_>) -> anyhow::Result<Markup> {
-    let (result, saved, state) = (found.0, found.1.as_ref(), state_of(found));
+/// The cards of findings with the same lines lie within that of the first.
+fn failing<'a>(
+    group: &Group<'a>,
+    properties: &mut BTreeSet<&'a str>,
+    page: &CampaignPage<'_>,
+    is_outer: bool,
+) -> anyhow::Result<Markup> {
+    let (result, saved, state) = (group.first.0, group.first.1.as_ref(), state_of_group(group));
+    let (first_of, diagnosis) = (result.failed().filter(|property| properties.insert(*property)), group.diagnosis());
     let report = Plain::default();
-    failure::write(&report, result, saved, page.info)?;
+    failure::write(&report, group, page.info)?;
     let report = report.text();
     let smallest = failure::smallest(result, saved);
     let (violated, finding) = (smallest.violated(), smallest.finding());
@@ -115,11 +127,12 @@ fn failing(found: &Found<'_>, first_of: Option<&str>, page: &CampaignPage<'_>) -
         None => failure::replay_of(result, saved, page.info).map(|rest| format!("{} {rest}", program())),
     };
     Ok(html! {
-        details.card.bad.failure id=[saved.map(|saved| &saved.added.bug.id)] open[page.found.len() == 1] data-searched data-state=(state.word()) {
+        details.card.bad.failure id=[saved.map(|saved| &saved.added.bug.id)] open[page.found.len() == 1 + group.others.len()] data-searched[is_outer] data-state=(state.word()) {
             summary id=[first_of.map(|property| format!("of-{property}"))] {
                 (chip(state)) " "
-                @if let Some(route) = route { b.mono { (readable(route)) } " " }
+                @if let Some(title) = &diagnosis.title { b { (title) } " " }
                 (result.failed().unwrap_or_default())
+                @if let Some(place) = diagnosis.place() { span.gist.mono { (place) } }
                 span.gist.faint { (readable(gist)) }
             }
             @if let Some(file) = saved.and_then(|saved| saved.regression.as_ref()) {
@@ -136,6 +149,8 @@ fn failing(found: &Found<'_>, first_of: Option<&str>, page: &CampaignPage<'_>) -
                 @if let Some(saved) = saved.filter(|saved| saved.picture.is_some()) { a.button href={ (saved.added.bug.id) ".html" } { "See its run" } }
                 @if let Some(command) = &command { code { (command) } button type="button" data-copy=(command) data-what="Command" hidden { "Copy" } }
             }
+            @if !group.others.is_empty() { p { "The same lines decide these findings, each with its own id:" } }
+            @for other in &group.others { (failing(&Group::alone(other), properties, page, false)?) }
             @if let Some((run, detail, _)) = &run { (story::statements(run, detail)) }
             @if let Some(saved) = saved { (plan(result, saved, page)) }
             details.twin open[violated.is_none()] { summary { "The report, with its commands for the machine that ran it" @if route.is_some() { " and the line that accepts it" } } pre.payload data-line { (report) } }

@@ -92,14 +92,14 @@ impl CampaignPage<'_> {
     }
 
     /// The verdict in a word, and its reason.
-    fn verdict(&self) -> (&'static str, String) {
+    pub(super) fn verdict(&self) -> (&'static str, String) {
         let Self { tally, found, info, .. } = *self;
         if let Some(verdict) = summary_text::without_failure(tally, info) {
             return verdict;
         }
         let word = if info.verdict.conclusion == Conclusion::Inconclusive { "inconclusive" } else { "failed" };
         let seeds = count(tally.seeds, "seed", "seeds");
-        match found.iter().filter(|(result, _)| result.violated().is_some()).count() {
+        match super::groups::of(found).iter().filter(|group| group.first.0.violated().is_some()).count() {
             0 => (word, format!("{} of {seeds} did not pass", grouped(tally.seeds - tally.passed()))),
             findings => (word, count(findings as u64, "finding", "findings")),
         }

@@ -5,3 +5,5 @@ mod checks;
 mod command;
 #[cfg(target_os = "linux")]
 mod lasting;
+#[cfg(target_os = "linux")]
+mod lines;

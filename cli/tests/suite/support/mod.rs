@@ -90,7 +90,7 @@ impl Drop for Running {
 pub(crate) fn dacapo(directory: &Path) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_dacapo"));
     command.current_dir(directory).env("NO_COLOR", "1").env_remove("RUST_LOG").stdin(Stdio::null());
-    command.env(NO_BRIEF_BLAME, "1");
+    command.env(NO_BRIEF_BLAME, "1").env_remove("GITHUB_ACTIONS").env_remove("GITHUB_WORKSPACE");
     // No test calls a container engine, or pulls.
     command.env("DACAPO_CONTAINER_TOOL", "none");
     command

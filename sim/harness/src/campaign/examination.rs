@@ -3,7 +3,7 @@
 use std::sync::mpsc;
 
 use dacapo_core::{
-    finding::Line,
+    finding::{Diagnosis, Finding, Severity},
     trace::{Record, What},
 };
 
@@ -14,7 +14,7 @@ use super::{
 use crate::{
     acceptance::Acceptance,
     engine::phases::BEYOND_LIMITS,
-    finding::{FindingTap, Occurrence},
+    finding::{FindingTap, Occurrence, message},
     plan::{Plan, PlanError},
     recorder::Keep,
     report::{Telling, Violated, difference},
@@ -73,7 +73,7 @@ impl Examination<'_> {
         let acceptance = occurrence.as_ref().and_then(|occurrence| self.acceptance_of(plan, outcome, occurrence));
         let mut result = SeedResult { left_out: left_out.to_vec(), ..SeedResult::of(plan, options.engine, outcome) };
         match (violation.zip(occurrence), acceptance) {
-            (None, _) => result.local.lenient = tap.lenient(),
+            (None, _) => self.note_warning(plan, outcome, tap.warning(), &mut result),
             (Some((limit, _)), _) if limit.property == BEYOND_LIMITS => {
                 result.failure = Some(SeedFailure::Undecided(limit.message.clone()));
             }
@@ -105,7 +105,7 @@ impl Examination<'_> {
         }
         let is_explained = self.telling != Telling::Brief && explains(&result);
         if is_explained && result.local.lenient.is_some() {
-            result.local.lenient_story = self.story_if_strict(runner, plan, options)?;
+            result.local.if_strict = self.finding_if_strict(runner, plan, options)?;
         }
         if is_explained
             && let (Some(SeedFailure::Violated(violated)), Some(violation)) = (&mut result.failure, &outcome.violation)
@@ -113,20 +113,39 @@ impl Examination<'_> {
             let run = (outcome, first.calls.detail.as_mut());
             let (examined, story) = Violated::examined(runner, plan, options.engine, run, violation, self.telling)?;
             *violated = examined;
-            if let Some(finding) = &mut result.finding {
-                finding.story = story;
+            match &mut result.finding {
+                Some(finding) => finding.story = story,
+                None => result.set_diagnosis(Diagnosis::of_story(&story, None)),
             }
         }
         Ok(FinishedRun { result, outcome: first.outcome, difference, calls: first.calls })
     }
 
-    /// The story that a strict campaign would tell of a trial. It is empty if the finding is accepted.
-    fn story_if_strict(&self, runner: &dyn Runner, plan: &Plan, options: &RunOptions) -> Result<Vec<Line>, PlanError> {
+    /// A finding that only warns may be accepted too. Its run has passed either way.
+    fn note_warning(&self, plan: &Plan, outcome: &Outcome, finding: Option<Finding>, result: &mut SeedResult) {
+        let Some(finding) = finding else { return };
+        let lenient = (finding.severity == Severity::IfStrict).then(|| (finding.route.clone(), finding.verdict));
+        let occurrence = Occurrence::new(plan, finding.verdict.name(), &message(&finding), Some(finding));
+        result.accepted_warning = self.acceptance_of(plan, outcome, &occurrence).cloned();
+        if result.accepted_warning.is_none() {
+            result.local.lenient = lenient;
+        } else if lenient.is_some() {
+            result.accepted_as = Some(occurrence.identity);
+        }
+    }
+
+    /// The finding that a strict campaign would make of a trial, with its story.
+    fn finding_if_strict(
+        &self,
+        runner: &dyn Runner,
+        plan: &Plan,
+        options: &RunOptions,
+    ) -> Result<Option<Box<Finding>>, PlanError> {
         let strict = Self { telling: Telling::Story, accepted: self.accepted, ..Examination::PLAIN };
         let options = RunOptions { engine: options.engine, ..RunOptions::default() };
         let is_violation = |result: &SeedResult| result.violated().is_some();
         let run = strict.run_explaining(runner, &plan.clone().with_strict_trial(), &options, &is_violation)?;
-        Ok(run.result.finding.map(|finding| finding.story).unwrap_or_default())
+        Ok(run.result.finding)
     }
 
     /// The first run, and the records of its faults.

@@ -2,7 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use dacapo_core::finding::{Finding, Line, Verdict};
+use dacapo_core::{
+    finding::{Diagnosis, Finding, Verdict},
+    readable::readable,
+};
 use dacapo_properties::{Judged, Scenario};
 use serde::{Deserialize, Serialize};
 
@@ -55,10 +58,16 @@ pub struct SeedResult {
     /// The finding behind its violation. It has a story once the violation is explained.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) finding: Option<Box<Finding>>,
+    /// What the story shows of a violation that has no finding.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) diagnosis: Option<Box<Diagnosis>>,
+    /// The acceptance that covers what it warns of.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) accepted_warning: Option<Acceptance>,
     /// The accepted finding that cut it short.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub accepted: Option<Acceptance>,
-    /// What that finding is known by, if it is one of trials.
+    /// What an accepted finding of trials is known by, also one that would fail only a strict campaign.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub accepted_as: Option<Identity>,
     /// Its plan is that of a saved or promoted bug, so its seed does not repeat it.
@@ -82,9 +91,9 @@ pub(crate) struct Local {
     pub(crate) families: BTreeMap<Family, (u64, u64)>,
     pub(crate) judged: Vec<Judged>,
     trial_kind: Option<TrialKind>,
-    /// The route and the verdict of a finding that fails only a strict campaign, and its story.
+    /// The route and the verdict of a finding that fails only a strict campaign, and what such a campaign tells of it.
     pub(super) lenient: Option<(String, Verdict)>,
-    pub(super) lenient_story: Vec<Line>,
+    pub(super) if_strict: Option<Box<Finding>>,
 }
 
 /// What went wrong in a run.
@@ -146,6 +155,18 @@ pub fn explained(runner: &dyn Runner, plan: &Plan, engine: Engine) -> Result<See
     Ok(run_plan(runner, plan, false, Telling::Story, &RunOptions { engine, ..RunOptions::default() })?.result)
 }
 
+/// For a property of every program that a trial has violated.
+fn title_in_trial(violated: &Violated) -> Option<String> {
+    let harm = match violated.property.as_str() {
+        "no_panic" => "Crash of a program",
+        "keeps_running" => "Exit of a program",
+        "starts_again" => "Failed restart after a fault",
+        "everything_ends" => "Stall",
+        _ => "Failed check",
+    };
+    Some(format!("{harm} in {}", readable(&Plan::from_json(&violated.plan).ok()?.trial_outline()?.route)))
+}
+
 impl SeedResult {
     /// A run that the simulator could not complete.
     pub fn harness(seed: u64, engine: Engine, reason: String) -> Self {
@@ -170,7 +191,12 @@ impl SeedResult {
         let accepted = self.accepted.as_ref().map(|it| format!("{} (accepted)", it.property));
         let violated = self.violated().map(|it| it.property.clone()).or(accepted);
         self.tested.routes.conclude(self.seed, violated.as_deref());
-        self.tested.routes.set_story(&self.local.lenient_story);
+        if let Some(finding) = &self.local.if_strict {
+            self.tested.routes.set_story(finding);
+        }
+        if self.accepted_warning.is_some() && self.accepted_as.is_some() {
+            self.tested.routes.accept_warning();
+        }
         let has_failed = self.violated().is_some();
         self.tested.routes.count(self.local.trial_kind, has_failed);
         self.tested.calls_differ = calls_differ;
@@ -196,6 +222,21 @@ impl SeedResult {
         let violated = self.violated()?;
         let of_older_journal = || released::finding_with_story(&Plan::from_json(&violated.plan).ok()?, violated);
         self.finding.as_deref().cloned().or_else(of_older_journal)
+    }
+
+    /// The title and the lines of its violation.
+    #[doc(hidden)]
+    pub fn diagnosis(&self) -> Diagnosis {
+        if let Some(finding) = self.finding() {
+            return Diagnosis::of(&finding);
+        }
+        let mut diagnosis = self.diagnosis.as_deref().cloned().unwrap_or_default();
+        diagnosis.title = self.violated().and_then(title_in_trial).or(diagnosis.title);
+        diagnosis
+    }
+
+    pub(super) fn set_diagnosis(&mut self, diagnosis: Diagnosis) {
+        self.diagnosis = (diagnosis != Diagnosis::default()).then(|| Box::new(diagnosis));
     }
 
     /// The route and the verdict of its finding, if that fails only a strict campaign.
@@ -224,7 +265,7 @@ impl SeedResult {
     #[doc(hidden)]
     pub fn take_violation(&mut self, other: Self) {
         if other.violated().is_some() {
-            (self.failure, self.finding) = (other.failure, other.finding);
+            (self.failure, self.finding, self.diagnosis) = (other.failure, other.finding, other.diagnosis);
         }
     }
 
@@ -276,6 +317,8 @@ impl SeedResult {
             shapes: outcome.shapes.clone(),
             failure: None,
             finding: None,
+            diagnosis: None,
+            accepted_warning: None,
             accepted: None,
             accepted_as: None,
             is_saved: false,

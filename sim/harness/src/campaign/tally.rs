@@ -1,12 +1,12 @@
 //! The sums over the seeds of a campaign.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use dacapo_core::trace::Fingerprint;
 
 use super::result::SeedResult;
 use crate::{
-    acceptance::CutShort,
+    acceptance::{Acceptance, CutShort},
     fault::Family,
     finding::Identity,
     marks::{Chances, Mark, Reached},
@@ -57,6 +57,8 @@ pub struct Tally {
     pub trials: BTreeMap<u64, Vec<String>>,
     /// The accepted findings of trials, each with its reason.
     pub accepted: Vec<(Identity, String)>,
+    /// The acceptances that have covered a violation or a warning.
+    pub(crate) used: BTreeSet<Acceptance>,
     /// The fingerprint of the library's reports: those of all runs, chained.
     pub(crate) chained: Fingerprint,
     /// The rest is summed up only over runs of this process. These are the runs whose disk lost something noticeably.
@@ -102,13 +104,21 @@ impl Tally {
         self.saved_failing += 1;
     }
 
+    /// Whether an acceptance has covered a violation or a warning.
+    #[doc(hidden)]
+    pub fn has_used(&self, acceptance: &Acceptance) -> bool {
+        self.used.contains(acceptance)
+    }
+
     fn add_trial(&mut self, result: &SeedResult) {
         let routes = &result.tested.routes;
         if !routes.is_empty() {
             let judged = result.checks.iter().filter(|(_, checks)| **checks > 0 && !routes.has_blind_trial());
             self.trials.insert(result.seed, judged.map(|(name, _)| name.clone()).collect());
         }
-        if let (Some(identity), Some(acceptance)) = (result.accepted_as.clone(), &result.accepted) {
+        let acceptance = result.accepted.as_ref().or(result.accepted_warning.as_ref());
+        self.used.extend(acceptance.cloned());
+        if let (Some(identity), Some(acceptance)) = (result.accepted_as.clone(), acceptance) {
             match self.accepted.iter_mut().find(|(earlier, _)| earlier.is_like(&identity)) {
                 Some((earlier, _)) => earlier.extend(identity),
                 None => self.accepted.push((identity, acceptance.reason.clone())),

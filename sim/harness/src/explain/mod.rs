@@ -23,6 +23,7 @@ mod timeline;
 mod trial;
 mod writes;
 
+pub(crate) use dacapo_core::finding::as_text;
 use dacapo_core::{
     Event,
     finding::{Finding, Line, LineKind},
@@ -158,13 +159,12 @@ pub(crate) fn mark_actions(
     }
 }
 
-pub(crate) fn as_text(story: &[Line]) -> Vec<String> {
-    story.iter().map(Line::to_string).collect()
-}
-
 fn made_readable(mut story: Vec<Line>) -> Vec<Line> {
     for line in &mut story {
         line.text = readable(&line.text).to_string();
+        if let Some(comparison) = &mut line.comparison {
+            comparison.rewrite(&|text| readable(text).to_string());
+        }
     }
     story
 }

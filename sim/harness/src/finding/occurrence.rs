@@ -3,7 +3,7 @@
 use std::sync::mpsc::{self, Receiver};
 
 use dacapo_core::{
-    finding::{Finding, Severity, Verdict},
+    finding::{Finding, Severity},
     trace::{InProgram, What},
 };
 use dacapo_properties::Scenario;
@@ -84,10 +84,9 @@ impl FindingTap {
         (Self(receiver), options)
     }
 
-    /// The route and the verdict of a finding that would have failed a strict run.
-    pub(crate) fn lenient(&self) -> Option<(String, Verdict)> {
-        let finding = self.0.try_iter().last().filter(|finding| finding.severity == Severity::IfStrict)?;
-        Some((finding.route, finding.verdict))
+    /// The finding of a run without a violation.
+    pub(crate) fn warning(&self) -> Option<Finding> {
+        self.0.try_iter().last().filter(|finding| finding.severity != Severity::Violation)
     }
 
     /// The finding behind the run's violation. It has no story, since a tap sees that before the run's own tokens are masked.

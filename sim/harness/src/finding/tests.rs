@@ -239,3 +239,23 @@ fn a_second_charge_ranks_before_wrong_data_and_that_before_an_error() {
     let ranks = [identity(&[], "calls of POST /charges to bank"), identity(&[], LIKES), error].map(|it| it.rank());
     assert!(ranks[0] < ranks[1] && ranks[1] < ranks[2], "{ranks:?}");
 }
+
+#[test]
+fn another_finding_clears_only_what_its_trial_has_seen() {
+    let plan = plan_with(&["GET /stats"], 1);
+    let occurrence = |verdict, locations: &[Location], statuses: &[u16]| {
+        let mut finding = finding_at(locations);
+        (finding.verdict, finding.statuses) = (verdict, statuses.to_vec());
+        Occurrence::new(&plan, verdict.name(), "", Some(finding))
+    };
+    let wrong =
+        |field, statuses| occurrence(Verdict::AsIfInTurn, &[Location::in_response(field, "GET /stats")], statuses);
+    let (error, likes) = (occurrence(Verdict::NoErrorInRace, &[], &[200, 500]), wrong("likes", &[200, 200]));
+    assert!(likes.rules_out(&error.identity) && error.rules_out(&likes.identity));
+    assert!(wrong("money", &[200, 200]).rules_out(&likes.identity));
+    assert!(!wrong("likes", &[200, 500]).rules_out(&error.identity) && !wrong("likes", &[]).rules_out(&error.identity));
+    let unread = occurrence(Verdict::AsIfInTurn, &[Location::of_status("GET /stats")], &[200, 200]);
+    for hiding in [&likes, &unread, &Occurrence::new(&plan, "keeps_running", "", None)] {
+        assert!(!hiding.rules_out(&likes.identity), "{hiding:?}");
+    }
+}

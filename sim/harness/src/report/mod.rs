@@ -19,7 +19,7 @@ use std::path::Path;
 
 use dacapo_core::{
     Timestamp,
-    finding::{Finding, whole_sentences},
+    finding::{Diagnosis, Finding, whole_sentences},
 };
 use dacapo_picture::words::{count, says_more};
 
@@ -83,7 +83,8 @@ impl<'a> FailureReport<'a> {
 
     /// Prints the whole report.
     pub fn print(&self, out: &dyn Printer) {
-        self.print_with(out, self.finding_by_words().as_ref());
+        let finding = self.finding_by_words();
+        self.print_with(out, finding.as_ref(), &diagnosis_of(finding.as_ref()));
     }
 
     /// Prints only its first part: what is violated, and what led to it.
@@ -94,13 +95,14 @@ impl<'a> FailureReport<'a> {
     /// Prints it as one of several findings: the story, and the commands. `remark` follows the headline.
     #[doc(hidden)]
     pub fn print_briefly(&self, out: &dyn Printer, remark: &str) {
-        self.print_briefly_with(out, self.finding_by_words().as_ref(), remark);
+        let finding = self.finding_by_words();
+        self.print_briefly_with(out, finding.as_ref(), &diagnosis_of(finding.as_ref()), remark);
     }
 
     /// Like [`print`](Self::print), for a caller that has the violation's finding.
     #[doc(hidden)]
-    pub fn print_with(&self, out: &dyn Printer, finding: Option<&Finding>) {
-        self.print_story_with(out, finding);
+    pub fn print_with(&self, out: &dyn Printer, finding: Option<&Finding>, diagnosis: &Diagnosis) {
+        self.print_beginning(out, finding, diagnosis);
         if !self.violated.timeline.is_empty() {
             self.violated.timeline.iter().for_each(|line| out.print(Layout::Item, &format!("  {line}")));
             out.blank();
@@ -131,12 +133,21 @@ impl<'a> FailureReport<'a> {
     }
 
     #[doc(hidden)]
-    pub fn print_briefly_with(&self, out: &dyn Printer, finding: Option<&Finding>, remark: &str) {
+    pub fn print_briefly_with(
+        &self,
+        out: &dyn Printer,
+        finding: Option<&Finding>,
+        diagnosis: &Diagnosis,
+        remark: &str,
+    ) {
+        print_title(out, diagnosis);
         let seen = self.print_headline(out, finding, remark);
         self.print_told(out, finding);
         if let Some(seen) = seen {
             out.print(Layout::Item, &format!("  {seen}"));
         }
+        print_suspects(out, diagnosis);
+        self.facts.iter().for_each(|(label, fact)| out.print(Layout::Status(label), fact));
         if self.shrunk.is_some() {
             self.print_plan(out);
         }
@@ -145,11 +156,17 @@ impl<'a> FailureReport<'a> {
 
     #[doc(hidden)]
     pub fn print_story_with(&self, out: &dyn Printer, finding: Option<&Finding>) {
+        self.print_beginning(out, finding, &diagnosis_of(finding));
+    }
+
+    fn print_beginning(&self, out: &dyn Printer, finding: Option<&Finding>, diagnosis: &Diagnosis) {
         let Violated { step, at_us, told, story, .. } = self.violated;
+        print_title(out, diagnosis);
         let seen = self.print_headline(out, finding, "");
         out.blank();
         if !told.is_empty() {
             self.print_told(out, finding);
+            print_suspects(out, diagnosis);
             out.blank();
         }
         let place = if *step == 0 { "at the end of the run".to_owned() } else { format!("at step {step}") };
@@ -188,7 +205,7 @@ impl<'a> FailureReport<'a> {
         }
     }
 
-    fn finding_by_words(&self) -> Option<Finding> {
+    pub(crate) fn finding_by_words(&self) -> Option<Finding> {
         released::finding_with_story(self.plan, self.violated)
     }
 
@@ -205,6 +222,22 @@ impl<'a> FailureReport<'a> {
         for line in advice {
             out.print(Layout::Status(""), line);
         }
+    }
+}
+
+fn diagnosis_of(finding: Option<&Finding>) -> Diagnosis {
+    finding.map(Diagnosis::of).unwrap_or_default()
+}
+
+fn print_title(out: &dyn Printer, diagnosis: &Diagnosis) {
+    if let Some(title) = &diagnosis.title {
+        out.print(Layout::Sentence, &out.styled(Style::Strong, title));
+    }
+}
+
+fn print_suspects(out: &dyn Printer, diagnosis: &Diagnosis) {
+    for (index, suspect) in diagnosis.suspects.iter().enumerate() {
+        out.print(Layout::Status(if index == 0 { "look at" } else { "" }), &suspect.to_string());
     }
 }
 

@@ -124,18 +124,8 @@ impl Violated {
     }
 
     /// What the records of a run say of its violation. They are all of the run, or none.
-    pub(crate) fn of(
-        scenario: &dyn Scenario,
-        plan: &Plan,
-        outcome: &Outcome,
-        violation: &Violation,
-        run: (&[Record], &Detail),
-    ) -> Self {
-        Self::with_story(scenario, plan, outcome, violation, run).0
-    }
-
     /// Also returns the lines behind `told`.
-    fn with_story(
+    pub(crate) fn with_story(
         scenario: &dyn Scenario,
         plan: &Plan,
         outcome: &Outcome,

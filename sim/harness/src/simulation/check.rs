@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use dacapo_core::{Timestamp, text_file, trace::history::History};
+use dacapo_core::{Timestamp, finding::Diagnosis, text_file, trace::history::History};
 
 use super::{
     alarm::Alarm,
@@ -468,8 +468,8 @@ impl Runs<'_> {
         let (outcome, logged) = logged(|| recording::run_in_detail(self.check.runner, &plan, engine));
         let (outcome, detail) = outcome?;
         let violation = outcome.violation.as_deref().expect("this very plan was seen to break a promise");
-        let violated =
-            Violated::of(self.check.runner.scenario(), &plan, &outcome, violation, (&outcome.records, &detail));
+        let (violated, lines) =
+            Violated::with_story(self.check.runner.scenario(), &plan, &outcome, violation, (&outcome.records, &detail));
         let acceptance = Acceptance::suggested(&violated, &plan, minimality.is_some());
         let Violated { property, sentence, step, at_us, message, told, timeline, .. } = violated;
         let steps = explain::steps(violation, &outcome.records);
@@ -486,6 +486,7 @@ impl Runs<'_> {
             step,
             at: Timestamp(at_us),
             told,
+            diagnosis: Diagnosis::of_run(&outcome.records, &lines),
             story: report::story(&steps, &outcome.records, STORY_LINES_MAX),
             saved: match origin {
                 Origin::Seed | Origin::Retimed(_) => save(&plan, violation.property),

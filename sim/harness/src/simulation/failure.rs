@@ -5,7 +5,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use dacapo_core::{Timestamp, trace::Fingerprint};
+use dacapo_core::{Timestamp, finding::Diagnosis, trace::Fingerprint};
 
 use crate::{
     acceptance::Acceptance,
@@ -65,6 +65,8 @@ pub struct Failure {
     pub(super) test: Option<String>,
     /// The requests and faults of the run, unless `told` has them.
     pub(super) timeline: Vec<String>,
+    /// Its title and its lines.
+    pub(super) diagnosis: Diagnosis,
     /// What would accept it; none for a promise of the bus.
     pub(super) acceptance: Option<Acceptance>,
 }
@@ -89,7 +91,7 @@ impl fmt::Display for Failure {
             ..FailureReport::of(&violated, &self.plan)
         };
         let plain = Plain::default();
-        report.print(&plain);
+        report.print_with(&plain, report.finding_by_words().as_ref(), &self.diagnosis);
         f.write_str(&plain.text())
     }
 }

@@ -1,9 +1,9 @@
 //! What the trials of a recorded test have done to each route, and what they have found.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use dacapo_core::{
-    finding::{self, Finding, Line, Severity, Verdict, whole_sentences},
+    finding::{self, Diagnosis, Finding, Severity, Verdict, as_text, whole_sentences},
     readable::readable,
     trace::{InProgram, Meeting, Overlap, Record, What},
 };
@@ -140,16 +140,22 @@ impl<'a> RouteRow<'a> {
 }
 
 /// The first trial with a warning.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct Instance {
     seed: Option<u64>,
     text: String,
     /// The lines that a strict campaign would print of it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     story: Vec<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    diagnosis: Option<Diagnosis>,
 }
 
 impl Instance {
+    fn has_lines_of(&self, other: &Self) -> bool {
+        self.diagnosis.as_ref().zip(other.diagnosis.as_ref()).is_some_and(|(own, other)| own.has_lines_of(other))
+    }
+
     /// Its story, or else one sentence.
     fn told(&self) -> String {
         let seed = self.seed.map(|seed| format!(" (seed {seed})")).unwrap_or_default();
@@ -172,11 +178,18 @@ fn with_seeds<'a>(instances: impl Iterator<Item = (&'a String, &'a Instance)>) -
 fn print_warning(out: &dyn Printer, heading: &str, instances: &BTreeMap<String, Instance>) {
     out.print(Layout::Sentence, &format!("{} {heading}", out.styled(Style::Strong, &"WARNING")));
     let mut others = Vec::new();
-    for (nth, (about, instance)) in instances.iter().enumerate() {
-        if nth == 0 || !instance.story.is_empty() {
-            instance.told().lines().for_each(|line| out.print(Layout::Item, &format!("  {line}")));
-        } else {
+    let mut rest: VecDeque<_> = instances.iter().collect();
+    while let Some((about, instance)) = rest.pop_front() {
+        let is_first = instances.keys().next() == Some(about);
+        if !is_first && instance.story.is_empty() {
             others.push((about, instance));
+            continue;
+        }
+        instance.told().lines().for_each(|line| out.print(Layout::Item, &format!("  {line}")));
+        let same: VecDeque<_>;
+        (same, rest) = rest.into_iter().partition(|(_, other)| instance.has_lines_of(other));
+        if !same.is_empty() {
+            out.print(Layout::Item, &format!("  The same lines decide {}.", with_seeds(same.into_iter())));
         }
     }
     if !others.is_empty() {
@@ -249,6 +262,15 @@ impl Routes {
     /// The heading of each warning, and its lines for each route or host that has it.
     pub fn warnings(&self) -> impl Iterator<Item = (&str, Vec<String>)> {
         self.warnings.iter().map(|(heading, all)| (heading.as_str(), all.values().map(Instance::told).collect()))
+    }
+
+    /// The findings that would fail a strict campaign: the heading of each, its diagnosis, and its text.
+    pub fn diagnoses(&self) -> Vec<(&str, &Diagnosis, String)> {
+        let mut all = Vec::new();
+        for (heading, instances) in &self.warnings {
+            all.extend(instances.values().filter_map(|it| Some((heading.as_str(), it.diagnosis.as_ref()?, it.told()))));
+        }
+        all
     }
 
     /// Prints the table, and then the warnings.
@@ -374,7 +396,7 @@ impl Routes {
         self.warnings
             .entry(heading)
             .or_default()
-            .insert(about, Instance { seed: None, text: finding.to_string(), story: Vec::new() });
+            .insert(about, Instance { seed: None, text: finding.to_string(), story: Vec::new(), diagnosis: None });
     }
 
     /// The heading of a finding that is no violation, and the route or host that it is about.
@@ -397,9 +419,23 @@ impl Routes {
     }
 
     /// Gives the finding of its one run a story.
-    pub(crate) fn set_story(&mut self, story: &[Line]) {
+    pub(crate) fn set_story(&mut self, finding: &Finding) {
+        let diagnosis = Diagnosis::of(finding);
+        let mut story = Vec::from_iter(diagnosis.title.clone());
+        story.extend(as_text(&whole_sentences(&finding.story)));
+        story.extend(diagnosis.suspects.iter().map(|suspect| format!("Look at {suspect}.")));
         for instance in self.warnings.values_mut().flat_map(BTreeMap::values_mut) {
-            instance.story = whole_sentences(story).iter().map(Line::to_string).collect();
+            (instance.story, instance.diagnosis) = (story.clone(), Some(diagnosis.clone()));
+        }
+    }
+
+    /// Says that the finding of its one run is accepted, and so would fail no strict campaign.
+    pub(crate) fn accept_warning(&mut self) {
+        self.warnings.clear();
+        for route in self.routes.values_mut() {
+            let names = std::mem::take(&mut route.findings);
+            route.violations.extend(names.iter().map(|name| format!("{name} (accepted)")));
+            route.has_warning = false;
         }
     }
 
@@ -437,7 +473,11 @@ impl Routes {
         for (name, instances) in &other.warnings {
             for (about, instance) in instances {
                 let first = self.warnings.entry(name.clone()).or_default().entry(about.clone());
-                first.and_modify(|first| *first = instance.min(first).clone()).or_insert_with(|| instance.clone());
+                let first = first.or_insert_with(|| instance.clone());
+                // Of several, the one that was explained is told.
+                if (instance.story.is_empty(), instance.seed) < (first.story.is_empty(), first.seed) {
+                    first.clone_from(instance);
+                }
             }
         }
     }

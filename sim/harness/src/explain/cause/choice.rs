@@ -8,6 +8,7 @@ use super::{
     Facts, exception,
     focus::{Focus, Why},
     patterns::{self, Decision},
+    roles,
     trail::{Trail, does_to_file, is_own_request, is_same_work, touches},
 };
 
@@ -58,7 +59,13 @@ pub(super) fn choose<'a>(facts: &Facts<'a, '_>, focus: &Focus<'a, '_>, named: &[
         let writes_wrong = |step: &Action| touches(&[step]).iter().any(|it| !it.is_read() && trail.is_wrong(*it));
         decision.steps.extend(steps.iter().filter(|it| it.kind == Kind::Stop || writes_wrong(it)));
     }
-    Choice { folded: all.len() - steps.len(), steps, undone, decision }
+    let mut choice = Choice { folded: all.len() - steps.len(), steps, undone, decision };
+    // Only a trial knows that its fault has led to what is wrong.
+    if facts.is_trial && choice.decision.roles.is_empty() {
+        choice.decision.roles = roles::without_pattern(facts, &choice);
+        choice.decision.steps.extend(choice.decision.roles.iter().map(|(step, _)| *step));
+    }
+    choice
 }
 
 /// The 5xx of the told requests and of the one whose response differs, with their exceptions.

@@ -5,6 +5,7 @@
 //! | `focus` | which requests are told, and why |
 //! | `trail` | what is wrong, and who else has used it |
 //! | `patterns` | the steps that decide, and their name |
+//! | `roles` | the steps to look at if there is no pattern |
 //! | `exception` | what a host has printed about a 5xx |
 //! | `choice` | which steps get a line |
 //! | `steps`, `abridge` | those lines |
@@ -16,6 +17,7 @@ mod choice;
 mod exception;
 mod focus;
 mod patterns;
+mod roles;
 mod stall;
 mod steps;
 #[cfg(test)]

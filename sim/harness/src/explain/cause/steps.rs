@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use dacapo_core::{
     finding::{
         Line,
-        LineKind::{Detail, Heading, Pattern, Step},
+        LineKind::{Detail, Heading, Step},
     },
     trace::{InProgram, What},
 };
@@ -35,8 +35,10 @@ pub(super) fn tell<'a>(facts: &Facts<'a, '_>, mut focus: Focus<'a, '_>, named: &
     }
     let (mut lines, deciding) = (vec![Heading.line(heading(facts, &focus, &choice))], deciding_words(facts, &choice));
     let decides: BTreeSet<u64> = choice.decision.steps.iter().map(|it| it.id).collect();
+    let roles = choice.decision.roles.clone();
     let about = |action: &Action, mut line: Line| {
         (line.is_deciding, line.source) = (decides.contains(&action.id), action.source.clone());
+        line.role = roles.iter().find(|(step, _)| step.id == action.id).map(|(_, role)| *role);
         line
     };
     for action in &choice.steps {
@@ -69,7 +71,7 @@ pub(super) fn tell<'a>(facts: &Facts<'a, '_>, mut focus: Focus<'a, '_>, named: &
         undone.sort_by_key(|it| it.id);
         lines.extend(undone.iter().map(|it| about(it, Detail.line(format!("   {}", words(facts, it, &deciding))))));
     }
-    lines.extend(decision.pattern.map(|text| Pattern.line(text)));
+    lines.extend(decision.pattern);
     let first = focus.requests.iter().filter_map(|it| it.actions.iter().find(|it| !it.is_routine()));
     let told = steps.iter().chain(first).map(|it| it.id).collect();
     Cause { requests: focus.requests.into_iter().cloned().collect(), lines, told, deciding: decides }

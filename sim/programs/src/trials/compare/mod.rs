@@ -11,7 +11,7 @@
 //!    | state | none is needed | exactly, but for the identifiers that it mentions (`references`) |
 //!
 //! 3. **Diff** (`diff`). `responses`, `rows` and `calls` each begin with what counts of them.
-//! 4. **Tell** each difference (`difference`, `sentence`), and all that was left out (`summary`). The judge weighs them,
+//! 4. **Tell** each difference (`difference`, `sentence`, `harm`), and all that was left out (`summary`). The judge weighs them,
 //!    and a finding is known by their `places`.
 //!
 //! A trial of revision 0 is compared by its responses alone, and names its noise in an older form (`released`).
@@ -20,6 +20,7 @@ pub(super) mod calls;
 mod diff;
 mod difference;
 mod effects;
+mod harm;
 mod identifiers;
 mod mapping;
 mod noise;
@@ -39,6 +40,7 @@ use std::collections::BTreeSet;
 
 pub(super) use self::{
     difference::{CallExcess, Change, Difference, Origin},
+    harm::worst_harm,
     places::wrong_values,
     rules::Rules,
 };

@@ -74,7 +74,7 @@ fn is_same_value(one: &Difference, other: &Difference) -> bool {
         && !is_neighbour
 }
 
-fn place_of(trial: &Trial, Difference { origin, path, change, .. }: &Difference) -> Location {
+pub(super) fn place_of(trial: &Trial, Difference { origin, path, change, .. }: &Difference) -> Location {
     match origin {
         Origin::Response { operation, .. } => {
             let route = route_of(trial, (operation % Trial::IDS) as u32);

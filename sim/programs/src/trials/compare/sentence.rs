@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use dacapo_core::finding::Comparison;
 use dacapo_harness::plan::PathStep;
 use dacapo_picture::words::{clipped, count};
 use serde_json::Value;
@@ -27,16 +28,41 @@ impl Difference {
     /// Such as `GET /cart: total is 8, but 10`. What follows the "but" is that of the calm run.
     pub(in crate::trials) fn sentence(&self, secrets: &BTreeSet<String>) -> String {
         // Acceptances may quote the beginning of a field's value.
-        self.in_words(secrets, matches!(self.change, Change::Line { .. }))
+        self.in_words(secrets, matches!(self.change, Change::Line { .. }), "but")
     }
 
     /// The sentence for a story, which shows any two long values where they differ.
     pub(in crate::trials) fn evidence(&self, secrets: &BTreeSet<String>) -> String {
-        self.in_words(secrets, true)
+        self.in_words(secrets, true, "expected")
     }
 
-    fn in_words(&self, secrets: &BTreeSet<String>, may_cut_beginning: bool) -> String {
-        let [what, here, calm] = self.clauses().map(|clause| {
+    /// The two values of that sentence by themselves.
+    pub(in crate::trials) fn comparison(&self, secrets: &BTreeSet<String>, condition: &str) -> Comparison {
+        let (field, [_, here, calm]) = (self.field(), self.clauses());
+        let counting = |what: String, counts: &[usize; 2]| [what, counts[0].to_string(), counts[1].to_string()];
+        let clauses = match &self.change {
+            Change::Status { .. } => ["status".to_owned(), here, calm],
+            Change::Line { .. } => ["text".to_owned(), here, calm],
+            Change::Lines { line, .. } => [format!("`{line}`"), here, calm],
+            Change::Duplicates { counts } => counting(format!("rows with one `{field}`"), counts),
+            Change::Copies { counts, .. } => match &self.origin {
+                Origin::Call { route, .. } if route == MAIL => counting(format!("mails like {here}"), counts),
+                Origin::Call { .. } => counting(format!("calls of {here}"), counts),
+                _ => counting(format!("rows like {here}"), counts),
+            },
+            _ => [field, here, calm],
+        };
+        let ([what, actual, expected], mut comparison) =
+            (self.fit_to_show(clauses, secrets, true), Comparison::default());
+        (comparison.subject, comparison.condition) =
+            (format!("{}: {what}", self.subject(secrets)), condition.to_owned());
+        (comparison.expected, comparison.actual) = (expected, actual);
+        comparison
+    }
+
+    /// Masks and shortens clauses.
+    fn fit_to_show(&self, clauses: [String; 3], secrets: &BTreeSet<String>, may_cut_beginning: bool) -> [String; 3] {
+        let [what, here, calm] = clauses.map(|clause| {
             let mut clause = masked(&clause, secrets);
             // Rows and calls hold keys that the test has never seen, under any name.
             if !matches!(self.origin, Origin::Response { .. }) && clause.contains(['"', '`']) {
@@ -45,28 +71,40 @@ impl Difference {
             clause
         });
         let [here, calm] = if may_cut_beginning { near_difference([here, calm]) } else { [here, calm] };
-        let [what, here, calm] = [what, here, calm].map(|clause| clipped(&clause, VALUE_CHARS_MAX));
-        let subject = match &self.origin {
+        [what, here, calm].map(|clause| clipped(&clause, VALUE_CHARS_MAX))
+    }
+
+    fn subject(&self, secrets: &BTreeSet<String>) -> String {
+        match &self.origin {
             Origin::Response { line, .. } => line.clone(),
             Origin::Table { name, .. } => format!("`{name}`"),
             Origin::Call { provider, .. } if matches!(self.change, Change::Copies { .. }) => provider.to_string(),
             Origin::Call { provider, route, .. } if route == MAIL => format!("a mail through {provider}"),
             Origin::Call { provider, route, .. } => format!("{} to {provider}", masked(route, secrets)),
-        };
+        }
+    }
+
+    fn in_words(&self, secrets: &BTreeSet<String>, may_cut_beginning: bool, before_calm: &str) -> String {
+        let (subject, [what, here, calm]) =
+            (self.subject(secrets), self.fit_to_show(self.clauses(), secrets, may_cut_beginning));
         let names_field = matches!(
             self.change,
             Change::Value { .. } | Change::Secret { .. } | Change::Items { .. } | Change::Identifiers { .. }
         );
-        format!("{subject}{} {what} {here}, but {calm}", if names_field { ":" } else { "" })
+        format!("{subject}{} {what} {here}, {before_calm} {calm}", if names_field { ":" } else { "" })
+    }
+
+    fn field(&self) -> String {
+        match (path_in_words(&self.path), &self.origin) {
+            (field, _) if !field.is_empty() => field,
+            (_, Origin::Response { .. }) => "the response".to_owned(),
+            _ => "the body".to_owned(),
+        }
     }
 
     /// What differs, how it is in the trial, and how in the calm run.
     fn clauses(&self) -> [String; 3] {
-        let field = match (path_in_words(&self.path), &self.origin) {
-            (field, _) if !field.is_empty() => field,
-            (_, Origin::Response { .. }) => "the response".to_owned(),
-            _ => "the body".to_owned(),
-        };
+        let field = self.field();
         let times = |number: usize| count(number as u64, "time", "times");
         match &self.change {
             Change::Status { here, calm } => ["answers".to_owned(), status(*here), status(*calm)],

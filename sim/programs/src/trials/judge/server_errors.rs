@@ -21,7 +21,7 @@ use super::{
     Conditions, IN_ORDER, Judge, Mismatch, ONLY_FIRST, Ruling, Severity, TrialKind, Verdict,
     race::{only_lacks_calls, racer},
     severity_of,
-    story::{Story, with_body},
+    story::{Story, line_of, with_body},
     weight::Fit,
 };
 use crate::{
@@ -173,7 +173,7 @@ impl Judge<'_> {
         ];
         if let Some(effect) = effect {
             finding.story.push(LineKind::DifferencesHeading.line("It has an effect nevertheless:"));
-            finding.story.push(LineKind::Difference.line(format!("{} without it", effect.evidence(&trial.secrets))));
+            finding.story.push(line_of(trial, effect, ["", "without it"], true));
         }
         finding.story.push(LineKind::Heading.line("What it did last in that run:"));
         finding.story.extend(steps);

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use dacapo_core::finding::{Finding, LineKind, Location};
+use dacapo_core::finding::{Finding, Line, LineKind, Location};
 use dacapo_harness::{
     Plan,
     plan::{Aim, Circumstance, Hold, Trial},
@@ -16,7 +16,7 @@ use crate::{
     trials::{
         choose::strikes,
         circumstances::{self, Account},
-        compare::{Difference, Origin},
+        compare::{Difference, Origin, worst_harm},
     },
 };
 
@@ -65,19 +65,18 @@ pub(super) fn of(plan: &Plan, trial: &Trial, run: &Played, ruling: &Ruling, give
     story.push(LineKind::Sentence.line(done.long));
     story.push(LineKind::DifferencesHeading.line("What followed fits no calm run:"));
     let mut operations: Vec<u64> = tried.iter().map(|heard| heard.operation).collect();
-    for Told { condition, differences } in first_differences(trial, run, ruling) {
-        let condition = account.as_ref().map_or(condition, |account| account.otherwise);
+    let told = first_differences(trial, run, ruling);
+    for Told { condition, differences } in &told {
+        let condition = account.as_ref().map_or(*condition, |account| account.otherwise);
         let is_retried = run.of(Part::Retry).next().is_some();
         // These use the parts of a trial for rounds of their own.
         let has_rounds = trial.circumstance().and_then(Circumstance::host).is_some();
         let when = |it: &Difference, is_retried| if has_rounds { "" } else { when(it, is_retried) };
         let framed = |it: &Difference, words: String| format!("{}{words} {condition}", when(it, is_retried));
         summary.extend((summary.len() < 2).then(|| framed(differences[0], differences[0].sentence(&trial.secrets))));
-        for difference in &differences {
-            let text = framed(difference, difference.evidence(&trial.secrets));
-            let is_row = matches!(difference.origin, Origin::Table { .. }) && when(difference, is_retried).is_empty();
-            let kind = if is_row && !summary.contains(&text) { LineKind::FurtherRow } else { LineKind::Difference };
-            story.push(kind.line(text));
+        for difference in differences {
+            let is_in_summary = summary.contains(&framed(difference, difference.sentence(&trial.secrets)));
+            story.push(line_of(trial, difference, [when(difference, is_retried), condition], is_in_summary));
         }
         if let Origin::Response { operation, .. } = differences[0].origin {
             operations.push(operation);
@@ -120,6 +119,11 @@ pub(super) fn of(plan: &Plan, trial: &Trial, run: &Played, ruling: &Ruling, give
     }
     finding.host = host.filter(|_| is_about_host).or_else(|| trial.circumstance().and_then(Circumstance::host));
     finding.summary = format!("{}; {}", done.short, summary.join("; "));
+    finding.harm = worst_harm(trial, told.iter().flat_map(|it| it.differences.iter().copied()));
+    finding.statuses = tried.iter().map(|heard| heard.answer.status).collect();
+    if let Some(pattern) = story.last_mut().filter(|line| line.kind == LineKind::Pattern) {
+        pattern.mistake = mistake(trial, verdict).map(str::to_owned);
+    }
     finding.story = story;
     Story { finding, steps, differing: differing(run, ruling) }
 }
@@ -152,6 +156,32 @@ impl Story {
         self.finding.summary.push_str(how.lines().next().unwrap_or_default());
         self.finding.story.extend(how.lines().map(|text| LineKind::Difference.line(text)));
         self
+    }
+}
+
+/// A difference between the words that say when it shows, and which calm run has the expected value.
+pub(super) fn line_of(
+    trial: &Trial,
+    difference: &Difference,
+    [when, condition]: [&str; 2],
+    is_in_summary: bool,
+) -> Line {
+    let is_row = matches!(difference.origin, Origin::Table { .. }) && when.is_empty();
+    let kind = if is_row && !is_in_summary { LineKind::FurtherRow } else { LineKind::Difference };
+    let mut line = kind.line(format!("{when}{} {condition}", difference.evidence(&trial.secrets)));
+    let mut comparison = difference.comparison(&trial.secrets, condition);
+    comparison.subject.insert_str(0, when);
+    line.comparison = Some(Box::new(comparison));
+    line
+}
+
+/// The beginning of the title, for a pattern that says more than its verdict.
+fn mistake(trial: &Trial, verdict: Verdict) -> Option<&'static str> {
+    match verdict {
+        Verdict::AsIfInTurn if trial.job.is_some() => Some("Race with the scheduled job for work begun"),
+        Verdict::AsIfInTurn if races_two_reads(trial) => Some("State shared between requests"),
+        Verdict::NoErrorInTurn => Some("Lost early webhook"),
+        _ => None,
     }
 }
 

@@ -2,18 +2,21 @@
 
 use dacapo_picture::detail::{Kind, meaning::Operation};
 
-use super::{Decision, Evidence, Touch};
+use super::{Decision, Evidence, Role, Touch};
 
 pub(super) fn find<'a>(evidence: &Evidence<'a, '_>) -> Option<Decision<'a>> {
     let calls: Vec<_> = evidence.all().filter(|call| is_suspect(evidence, *call)).collect();
     let mut decision = evidence.likeliest_race();
-    for call in first_repeated(&calls)? {
+    let [first, again] = first_repeated(&calls)?;
+    for call in [first, again] {
         if let Some(check) = evidence.beside(call).rfind(|it| it.is_read() && it.is_before(call)) {
             decision.steps.push(check.action);
         }
         decision.steps.push(call.action);
     }
-    Some(decision.named("a call without an idempotency key", "Send a key that is the same for each attempt"))
+    let mistake = format!("Repeated call to {} without an idempotency key", again.access.label);
+    let decision = decision.blaming(again.action, Role::RepeatedCall);
+    Some(decision.named(&mistake, "a call without an idempotency key", "Send a key that is the same for each attempt"))
 }
 
 fn is_suspect(evidence: &Evidence<'_, '_>, call: Touch<'_>) -> bool {

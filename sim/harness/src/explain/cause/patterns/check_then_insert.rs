@@ -17,7 +17,9 @@ pub(super) fn find<'a>(evidence: &Evidence<'a, '_>) -> Option<Decision<'a>> {
         } else {
             continue;
         };
-        return Some(evidence.race(stale).named(&format!("check then insert in {}", read.access.label), remedy));
+        let table = &read.access.label;
+        let (mistake, name) = (format!("Double insert into {table}"), format!("check then insert in {table}"));
+        return Some(evidence.race(stale).named(&mistake, &name, remedy));
     }
     None
 }

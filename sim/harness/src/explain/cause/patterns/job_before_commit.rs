@@ -5,7 +5,7 @@ use dacapo_picture::detail::{
     meaning::{Operation, Store},
 };
 
-use super::{Decision, Evidence, Facts, Touch, is_same_work};
+use super::{Decision, Evidence, Facts, Role, Touch, is_same_work};
 
 pub(super) fn find<'a>(evidence: &Evidence<'a, '_>) -> Option<Decision<'a>> {
     for write in evidence.all().filter(|it| it.access.store == Store::Table && it.changes()) {
@@ -19,7 +19,8 @@ pub(super) fn find<'a>(evidence: &Evidence<'a, '_>) -> Option<Decision<'a>> {
             {
                 let steps = [write.action, job.action, read.action].into_iter().chain(commit).collect();
                 let remedy = "Queue the job after the commit, or store it in the same transaction";
-                return Some(Decision::of(steps).named("a job before its commit", remedy));
+                let decision = Decision::of(steps).blaming(job.action, Role::EarlyJob);
+                return Some(decision.named("Job queued before its commit", "a job before its commit", remedy));
             }
         }
     }

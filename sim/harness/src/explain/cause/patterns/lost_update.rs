@@ -5,7 +5,7 @@ use dacapo_picture::detail::{
     meaning::{Cell, Operation, Store},
 };
 
-use super::{Decision, Evidence, StaleRead, Touch};
+use super::{Decision, Evidence, Role, StaleRead, Touch};
 
 const SQLITE_REMEDY: &str = "Read after BEGIN IMMEDIATE, or let one UPDATE compute only what changes";
 
@@ -35,11 +35,11 @@ fn of_stale_read<'a>(evidence: &Evidence<'a, '_>, stale: StaleRead<'a>) -> Optio
         Store::File if overwrites => "Hold one lock from the read to the end of the write",
         _ => return None,
     };
-    let mut name = format!("lost update of {}", own.label);
+    let mut name = own.label.clone();
     if own.store == Store::Table {
         name.extend([".", shown(write, lost_column(evidence, stale)?)]);
     }
-    Some(evidence.race(stale).named(&name, remedy))
+    Some(evidence.race(stale).named(&format!("Lost update of {name}"), &format!("lost update of {name}"), remedy))
 }
 
 fn lost_column<'a>(evidence: &Evidence<'a, '_>, StaleRead { read, missed, write }: StaleRead<'a>) -> Option<&'a str> {
@@ -69,7 +69,8 @@ fn of_copies<'a>(evidence: &Evidence<'a, '_>, update: Touch<'a>) -> Option<Decis
     let (steps, table) = (vec![read.action, evidence.read_before(update)?.action, update.action], &update.access.label);
     let column = shown(update, column);
     let name = format!("lost update of {table}.{column}, which two copies have read and only one has changed");
-    Some(Decision::of(steps).named(&name, SQLITE_REMEDY))
+    let decision = Decision::of(steps).blaming(read.action, Role::StaleRead).blaming(update.action, Role::StaleWrite);
+    Some(decision.named(&format!("Lost update of {table}.{column}"), &name, SQLITE_REMEDY))
 }
 
 fn shown<'a>(write: Touch<'_>, column: &'a str) -> &'a str {

@@ -24,6 +24,7 @@ mod several_commits;
 mod stuck_job;
 mod unique_index;
 
+use dacapo_core::finding::{Line, LineKind, Role};
 use dacapo_picture::detail::{
     Action, Kind,
     meaning::{Differing, Store},
@@ -58,7 +59,9 @@ const PATTERNS: [Finder; 9] = [
 pub(super) struct Decision<'a> {
     pub(super) steps: Vec<&'a Action>,
     /// The line that names their pattern and its remedy.
-    pub(super) pattern: Option<String>,
+    pub(super) pattern: Option<Line>,
+    /// Those of the steps whose code may have to change.
+    pub(super) roles: Vec<(&'a Action, Role)>,
     /// What two have used at the same time.
     pub(super) contested: Option<&'a str>,
 }
@@ -105,8 +108,18 @@ impl<'a> Decision<'a> {
         self.steps.iter().any(|step| step.is_guess)
     }
 
-    fn named(self, name: &str, remedy: &str) -> Self {
-        Self { pattern: Some(format!("Pattern: {name}. {remedy}.")), ..self }
+    /// `mistake` begins the title of the finding.
+    fn named(self, mistake: &str, name: &str, remedy: &str) -> Self {
+        let mut line = LineKind::Pattern.line(format!("Pattern: {name}. {remedy}."));
+        line.mistake = Some(mistake.to_owned());
+        Self { pattern: Some(line), ..self }
+    }
+
+    /// A step has only the role that it is given last.
+    fn blaming(mut self, step: &'a Action, role: Role) -> Self {
+        self.roles.retain(|(other, _)| other.id != step.id);
+        self.roles.push((step, role));
+        self
     }
 }
 
@@ -166,7 +179,8 @@ impl<'a> Evidence<'a, '_> {
         steps.extend(self.read_before(missed).map(|it| it.action));
         // Otherwise it would seem that the read should have seen the change.
         steps.extend(self.facts.commit_of(missed.action).filter(|_| missed.action.id < read.action.id));
-        Decision { contested: Some(&missed.action.object), ..Decision::of(steps) }
+        let roles = vec![(read.action, Role::StaleRead), (write.action, Role::StaleWrite)];
+        Decision { contested: Some(&missed.action.object), roles, ..Decision::of(steps) }
     }
 
     fn likeliest_race(&self) -> Decision<'a> {

@@ -5,7 +5,7 @@ use dacapo_picture::detail::{
     meaning::{Operation, Store},
 };
 
-use super::{Decision, Evidence, Touch, is_same_work};
+use super::{Decision, Evidence, Role, Touch, is_same_work};
 
 pub(super) fn find<'a>(evidence: &Evidence<'a, '_>) -> Option<Decision<'a>> {
     let (stop, mut kept, mut lost) = (evidence.stop?, Vec::new(), Vec::new());
@@ -23,7 +23,13 @@ pub(super) fn find<'a>(evidence: &Evidence<'a, '_>) -> Option<Decision<'a>> {
             Store::File => "Keep what belongs together in one file, and replace it with one rename",
             _ => "Make these changes in one transaction",
         };
-        return Some(Decision::of(vec![done.action, stop, rest.action]).named("several commits", remedy));
+        let mistake = match (&done.access.label, &rest.access.label) {
+            (kept, lost) if kept == lost => format!("Partial commit of {kept}"),
+            (kept, lost) => format!("Commit of {kept} without {lost}"),
+        };
+        let decision = Decision::of(vec![done.action, stop, rest.action]);
+        let decision = decision.blaming(done.action, Role::Done).blaming(rest.action, Role::Undone);
+        return Some(decision.named(&mistake, "several commits", remedy));
     }
     None
 }

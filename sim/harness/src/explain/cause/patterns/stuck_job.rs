@@ -5,7 +5,7 @@ use dacapo_picture::detail::{
     values,
 };
 
-use super::{Decision, Evidence, Touch};
+use super::{Decision, Evidence, Role, Touch};
 
 pub(super) fn find<'a>(evidence: &Evidence<'a, '_>) -> Option<Decision<'a>> {
     let (facts, stop) = (evidence.facts, evidence.stop?);
@@ -19,7 +19,9 @@ pub(super) fn find<'a>(evidence: &Evidence<'a, '_>) -> Option<Decision<'a>> {
         return None;
     }
     let remedy = "Give a job that is taken a lease, and queue it again when that runs out";
-    Some(Decision::of(vec![claim.action, stop]).named(&format!("a stuck job in {}", claim.access.label), remedy))
+    let (decision, table) =
+        (Decision::of(vec![claim.action, stop]).blaming(claim.action, Role::Claim), &claim.access.label);
+    Some(decision.named(&format!("Stuck job of table {table}"), &format!("a stuck job in {table}"), remedy))
 }
 
 /// Whether no client waits for it.

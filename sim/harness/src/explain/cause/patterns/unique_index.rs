@@ -2,7 +2,7 @@
 
 use dacapo_picture::detail::{Kind, meaning::Store};
 
-use super::{Decision, Evidence, Touch, is_same_work};
+use super::{Decision, Evidence, Role, Touch, is_same_work};
 
 /// The codes of PostgreSQL and of `MySQL`.
 const CODES: [&str; 2] = ["23505", "1062"];
@@ -28,7 +28,11 @@ pub(super) fn find<'a>(evidence: &Evidence<'a, '_>) -> Option<Decision<'a>> {
         let Some(loser) = loser else { continue };
         let name = format!("a lost race for a unique index of {}", winner.access.label);
         let remedy = "Catch the conflict, and respond as if the row had been there before";
-        return Some(Decision::of(vec![winner.action, loser]).named(&name, remedy));
+        let mistake = format!("Unhandled unique conflict on {}", winner.access.label);
+        let write = if loser.kind == Kind::Log { winner.action } else { loser };
+        return Some(
+            Decision::of(vec![winner.action, loser]).blaming(write, Role::Conflict).named(&mistake, &name, remedy),
+        );
     }
     None
 }

@@ -1,0 +1,120 @@
+//! Workflow commands: the lines of a step's output that GitHub's runner carries out.
+//!
+//! The runner reads both stdout and stderr. It takes a line that begins with `::` after any spaces, and the older form `##[`
+//! anywhere in a line. Reports quote programs, so all other output is changed where it has either form.
+
+use dacapo_core::finding::{Comparison, Source};
+use dacapo_reporting::words::clipped;
+
+use super::{Entry, Level};
+use crate::repository;
+
+/// GitHub shows so many errors of a step, and as many warnings.
+const ANNOTATIONS_MAX: usize = 10;
+const TITLE_CHARS_MAX: usize = 255;
+const MESSAGE_CHARS_MAX: usize = 4_096;
+
+const OLDER_FORM: &str = "##[";
+
+/// Each finding gets one annotation before any gets a second.
+pub(super) fn annotations(entries: &[Entry]) -> Vec<String> {
+    let mut commands = Vec::new();
+    for level in [Level::Error, Level::Warning] {
+        let (mut firsts, mut further) = (Vec::new(), Vec::new());
+        for entry in entries.iter().filter(|entry| entry.level == level) {
+            let mut places = Vec::from_iter(entry.diagnosis.place());
+            firsts.push(annotation(entry, entry.diagnosis.place()));
+            for suspect in &entry.diagnosis.suspects {
+                if !places.contains(&&suspect.source) {
+                    places.push(&suspect.source);
+                    further.push(annotation(entry, Some(&suspect.source)));
+                }
+            }
+        }
+        if firsts.len() > ANNOTATIONS_MAX {
+            let (all, word) = (firsts.len(), level.word());
+            commands
+                .push(format!("::notice::Only {ANNOTATIONS_MAX} of {all} {word}s are annotated. See the job summary."));
+        }
+        commands.extend(firsts.into_iter().chain(further).take(ANNOTATIONS_MAX));
+    }
+    commands
+}
+
+/// Text in which the runner finds no command. Other text stays as it is, with its colours.
+pub(crate) fn defused(text: String) -> String {
+    let (plain, mut safe) = (anstream::adapter::strip_str(&text).to_string(), String::new());
+    for line in plain.split_inclusive(['\n', '\r']) {
+        let is_command = line.trim_start().starts_with("::");
+        safe.push_str(&line.replacen("::", ": :", is_command.into()).replace(OLDER_FORM, "## ["));
+    }
+    if safe == plain { text } else { safe }
+}
+
+/// A line of JSON with the same value, in which the runner finds no command.
+pub(crate) fn defused_json(line: &str) -> String {
+    line.replace(OLDER_FORM, r"##\u005b")
+}
+
+fn annotation(entry: &Entry, place: Option<&Source>) -> String {
+    let position = place
+        .and_then(|place| Some(format!("file={},line={},", property(&repository::path_of(&place.path)?), place.line)));
+    let title = property(&clipped(entry.title(), TITLE_CHARS_MAX));
+    let message = data(&clipped(&message(entry), MESSAGE_CHARS_MAX));
+    format!("::{} {}title={title}::{message}", entry.level.word(), position.unwrap_or_default())
+}
+
+fn message(Entry { diagnosis, statement, notes, .. }: &Entry) -> String {
+    let mut lines = vec![statement.clone()];
+    for Comparison { subject, expected, actual, condition, .. } in &diagnosis.comparisons {
+        lines.push(format!("{subject}: actual {actual}, expected {expected} {condition}"));
+    }
+    lines.extend(diagnosis.suspects.iter().map(|suspect| format!("Look at {suspect}.")));
+    lines.extend(diagnosis.pattern.iter().chain(notes).cloned());
+    lines.join("\n")
+}
+
+fn data(text: &str) -> String {
+    encoded(text, &['%', '\r', '\n'])
+}
+
+fn property(text: &str) -> String {
+    encoded(text, &['%', '\r', '\n', ':', ','])
+}
+
+fn encoded(text: &str, special: &[char]) -> String {
+    let encode = |it: char| if special.contains(&it) { format!("%{:02X}", u32::from(it)) } else { it.to_string() };
+    defused(text.to_owned()).chars().map(encode).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn text_of_users_ends_neither_a_property_nor_a_command() {
+        let commands = annotations(&[Entry::saying("5%0A, a::b\r\nc")]);
+        assert_eq!(commands, ["::error title=5%250A%2C a%3A%3Ab%0D%0Ac::5%250A, a::b%0D%0Ac"]);
+    }
+
+    #[test]
+    fn what_github_would_drop_is_counted() {
+        let commands = annotations(&Vec::from_iter((0..12).map(|_| Entry::saying(&"é".repeat(5_000)))));
+        assert!(commands.len() == 11 && commands[0].starts_with("::notice::Only 10 of 12 errors"));
+        assert_eq!(commands[1].rsplit_once("::").unwrap().1.chars().count(), MESSAGE_CHARS_MAX);
+    }
+
+    #[test]
+    fn what_a_program_has_printed_is_no_command() {
+        for (text, safe) in [
+            ("a\n  ::notice::b\r::debug::c", "a\n  : :notice::b\r: :debug::c"),
+            ("\x1b[1m:\x1b[0m:notice::b", ": :notice::b"),
+            ("prints: ###[group]b", "prints: ### [group]b"),
+            ("\x1b[1mstd::io\x1b[0m", "\x1b[1mstd::io\x1b[0m"),
+        ] {
+            assert_eq!(defused(text.to_owned()), safe);
+        }
+        let json = defused_json("\"##[group]\"");
+        assert!(!json.contains(OLDER_FORM) && serde_json::from_str::<String>(&json).unwrap() == "##[group]");
+    }
+}

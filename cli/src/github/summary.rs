@@ -1,0 +1,118 @@
+//! The summary of a job, in GitHub's Markdown.
+
+use std::{
+    fs::File,
+    io::{self, Write as _},
+    path::Path,
+};
+
+use dacapo_core::{finding::Comparison, readable::readable};
+
+use super::{Entry, JobReport, Level};
+
+/// GitHub drops the whole summary of a step that has written more.
+const BYTES_MAX: usize = 1 << 20;
+
+const CUT: &str = "The rest does not fit here. The log of the step has it.\n\n";
+
+/// Other commands of the step may have written to the file before.
+pub(super) fn append(file: &Path, report: &JobReport) -> io::Result<()> {
+    let mut file = File::options().create(true).append(true).open(file)?;
+    let room = BYTES_MAX.saturating_sub(usize::try_from(file.metadata()?.len()).unwrap_or(BYTES_MAX));
+    file.write_all(markdown(report, room).as_bytes())
+}
+
+/// As many whole sections as fit into so many bytes.
+fn markdown(JobReport { verdict, entries, notes, routes }: &JobReport, room: usize) -> String {
+    let mut sections = vec![format!("\n## Dacapo {}\n\n", escaped(verdict)), list(notes)];
+    sections.extend(entries.iter().map(section));
+    sections.extend((!routes.is_empty()).then(|| folded("Routes", routes)));
+    let mut text = String::new();
+    for section in sections {
+        if text.len() + section.len() + CUT.len() > room {
+            return if text.is_empty() { text } else { text + CUT };
+        }
+        text.push_str(&section);
+    }
+    text
+}
+
+fn section(entry: &Entry) -> String {
+    let Entry { level, diagnosis, statement, notes, story } = entry;
+    let warning = if *level == Level::Warning { "Warning: " } else { "" };
+    let mut parts = vec![format!("### {warning}{}\n\n", escaped(entry.title()))];
+    parts.extend(diagnosis.title.is_some().then(|| paragraph(statement)));
+    parts.push(table(&diagnosis.comparisons));
+    for suspect in &diagnosis.suspects {
+        parts.extend([paragraph(&format!("Look at {suspect}:")), fenced(suspect.source.text.trim())]);
+    }
+    parts.extend(diagnosis.pattern.as_deref().map(paragraph));
+    parts.extend([list(notes), folded("What happened", story)]);
+    parts.concat()
+}
+
+fn table(comparisons: &[Comparison]) -> String {
+    let mut rows = String::new();
+    for Comparison { subject, expected, actual, condition, .. } in comparisons {
+        let cells = [subject, &format!("{expected} {condition}"), actual].map(|cell| escaped(cell));
+        rows.extend(["| ", &cells.join(" | "), " |\n"]);
+    }
+    if rows.is_empty() { rows } else { format!("| What | Expected | Actual |\n|---|---|---|\n{rows}\n") }
+}
+
+fn paragraph(text: &str) -> String {
+    escaped(text) + "\n\n"
+}
+
+fn list(items: &[String]) -> String {
+    items.iter().map(|item| ["* ", &paragraph(item)].concat()).collect()
+}
+
+fn folded(heading: &str, text: &str) -> String {
+    format!("<details><summary>{heading}</summary>\n\n{}</details>\n\n", fenced(text))
+}
+
+/// A block of code, whose fence is longer than any in the text.
+fn fenced(text: &str) -> String {
+    let longest = text.split(|letter| letter != '`').map(str::len).max().unwrap_or_default();
+    let fence = "`".repeat(longest.max(2) + 1);
+    format!("{fence}text\n{}\n{fence}\n\n", text.trim_matches('\n'))
+}
+
+/// One line, in which nothing is markup.
+fn escaped(text: &str) -> String {
+    let mut escaped = String::new();
+    for letter in readable(&text.trim().replace('\n', " ")).chars() {
+        match letter {
+            '<' => escaped.push_str("&lt;"),
+            '>' => escaped.push_str("&gt;"),
+            '&' => escaped.push_str("&amp;"),
+            '\\' | '`' | '*' | '_' | '[' | ']' | '#' | '|' | '~' | '$' => escaped.extend(['\\', letter]),
+            _ => escaped.push(letter),
+        }
+    }
+    escaped
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn text_of_users_stays_text() {
+        assert_eq!(escaped("<b>a</b>\n# ![c](d) \\| `e`"), r"&lt;b&gt;a&lt;/b&gt; \# !\[c\](d) \\\| \`e\`");
+        assert_eq!(fenced("a\n```\nb"), "````text\na\n```\nb\n````\n\n");
+    }
+
+    #[test]
+    fn a_summary_keeps_to_its_room_with_whole_sections() {
+        let entries = (0..20).map(|_| Entry::saying("lost")).collect();
+        let report = JobReport { verdict: "failed".to_owned(), entries, notes: Vec::new(), routes: String::new() };
+        for room in (0..1_000).step_by(37) {
+            let text = markdown(&report, room);
+            assert!(text.len() <= room && (text.is_empty() || text.ends_with(CUT)), "{text}");
+            assert_eq!(text.matches("###").count(), text.matches("</details>").count());
+        }
+        assert_eq!(markdown(&report, BYTES_MAX).matches("###").count(), 20);
+    }
+}

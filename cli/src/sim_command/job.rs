@@ -1,0 +1,48 @@
+//! What a campaign tells a job of GitHub Actions.
+
+use dacapo_harness::report::Plain;
+
+use super::{
+    campaign_page::CampaignPage,
+    findings_text,
+    groups::{self, Group},
+    summary::CampaignInfo,
+};
+use crate::{
+    github::{Entry, JobReport, Level},
+    terminal::Terminal,
+};
+
+/// A partition leaves this to the merge, so that no line is annotated twice.
+pub(super) fn publish(terminal: &Terminal, page: &CampaignPage<'_>) -> anyhow::Result<()> {
+    let CampaignPage { tally, found, info, .. } = *page;
+    if !terminal.is_in_github() || info.is_replay || tally.is_part {
+        return Ok(());
+    }
+    let mut entries = groups::of(found).iter().map(|group| entry(group, info)).collect::<anyhow::Result<Vec<_>>>()?;
+    for (heading, diagnosis, story) in tally.tested.routes.diagnoses() {
+        let (level, statement) = (Level::Warning, heading.to_owned());
+        Entry { level, diagnosis: diagnosis.clone(), statement, notes: Vec::new(), story }.add_to(&mut entries);
+    }
+    let mut notes = Vec::from_iter(info.cut.clone());
+    notes.extend(info.review.quiet.iter().map(|it| format!("{}: {}: {}", it.state.word(), it.identity, it.reason)));
+    notes.extend([&info.review.warnings[..], info.verdict.warnings()].concat());
+    let (routes, (word, why)) = (Plain::default(), page.verdict());
+    tally.tested.routes.print_table(&routes);
+    JobReport { verdict: format!("{word}: {why}"), entries, notes, routes: routes.text() }.publish(terminal);
+    Ok(())
+}
+
+fn entry(group: &Group<'_>, info: &CampaignInfo<'_>) -> anyhow::Result<Entry> {
+    let (result, story) = (group.first.0, Plain::default());
+    findings_text::write_briefly(&story, group, info, false)?;
+    let story = story.text();
+    let statement = match result.violated() {
+        Some(violated) => Entry::statement_of(violated),
+        None => story.lines().next().unwrap_or_default().to_owned(),
+    };
+    let level = if result.ends_campaign() { Level::Error } else { Level::Warning };
+    let saved = group.first.1.iter().map(|it| format!("Saved as {} ({})", it.added.bug.id, it.state.word()));
+    let notes = saved.chain(group.facts().into_iter().map(|(_, fact)| fact)).collect();
+    Ok(Entry { level, diagnosis: group.diagnosis(), statement, notes, story })
+}
