@@ -165,5 +165,5 @@ fn trials_branch_from_snapshots_in_a_container() {
     let output = command.output().expect("starts");
     let text = stdout(&output) + &stderr(&output);
     assert!(text.contains("runs from snapshots") && !text.contains("could not use a snapshot"), "{text}");
-    assert!(text.contains("votes is 1, but 2"), "{text}");
+    assert!(text.contains("votes is 1, expected 2"), "{text}");
 }

@@ -161,7 +161,7 @@ fn secrets_leave_only_in_a_plan_and_with_a_warning() {
         object["id"].as_str().unwrap_or_default().clone_into(&mut bug);
         assert!(!has_secret(&object.to_string()), "{object}");
     }
-    assert_prints(&printed(&trial, &["replay", "plan.json"]), 1, &["likes is 1, but 2"]);
+    assert_prints(&printed(&trial, &["replay", "plan.json"]), 1, &["likes is 1, expected 2"]);
     assert!(pages(&trial).contains("logs in with *** ***") && !pages(&trial).contains("swordfish"));
 
     trial.write(".dacapo/bugs/harmless.txt", "");

@@ -20,7 +20,8 @@ fn a_refused_request_comes_between_a_check_and_its_write() {
     const TEST: &str = "curl -s -X PUT app/seat/ann app/seat/bob; curl -s app/plays/";
     let Some(trial) = theatre("rivals-refused") else { return };
     let found = printed(&trial, &["sim", "--profile", "calm", "--test", TEST, "--seed", "2", "--shrink-all"]);
-    let told = ["read of theatre.db and its write to guests", "guests is 2, but 1", "3 operations, 0 faults; minimal"];
+    let told =
+        ["read of theatre.db and its write to guests", "guests is 2, expected 1", "3 operations, 0 faults; minimal"];
     assert_prints(&found, 1, &told);
     let bug = &found.1[found.1.find("bug-").expect("it is saved")..][..12];
     let (_, shown) = printed(&trial, &["bugs", "show", bug]);
@@ -33,7 +34,7 @@ fn swapped_webhooks_only_warn_until_their_route_is_named() {
     let Some(trial) = theatre("rivals-webhooks") else { return };
     let sim = |flag| printed(&trial, &["sim", "--profile", "calm", "--test", TEST, "--seed", "5", "--no-shrink", flag]);
     assert_prints(&sim("--strict"), 0, &["perhaps POST /hooks/{id}", "WARNING in_any_order"]);
-    assert_prints(&sim("--test-webhook=/hooks/*"), 1, &["version is 1, but 2", "POST /hooks/{id} (in_any_order)"]);
+    assert_prints(&sim("--test-webhook=/hooks/*"), 1, &["version is 1, expected 2", "POST /hooks/{id} (in_any_order)"]);
 }
 
 /// Runs a strict campaign without faults for each mode of the society, and checks its exit code and words.
@@ -87,6 +88,6 @@ fn the_500_of_an_early_webhook_counts_only_if_its_effect_is_lost() {
 #[test]
 fn a_session_and_its_messages_only_warn_and_hide_no_lost_update() {
     let test = "curl -sb who=k3j5h7g9f1d2s4a6 -X POST app/donate; curl -sb who=k3j5h7g9f1d2s4a6 app/jar";
-    let (told, warned) = (["VIOLATED as_if_in_turn", "coins is 1, but 2"], ["session_differs"]);
+    let (told, warned) = (["VIOLATED as_if_in_turn", "coins is 1, expected 2"], ["session_differs"]);
     assert_society("sessions", test, &[("bug", 1, &told), ("twin", 0, &warned), ("lasting", 0, &warned)]);
 }

@@ -58,7 +58,7 @@ fn a_lost_update_is_found_shrunk_replayed_and_mended_and_no_page_has_the_passwor
         "flows cookie sid of POST /login · csrf of GET /login",
         "noise <input.csrf> value of GET /login · now of GET /club",
         "was sent twice at once, and got 201 and 201.",
-        "GET /club: votes is 1, but 2 if they are sent in turn",
+        "GET /club: votes is 1, expected 2 if they are sent in turn",
         "5 operations, 0 faults; minimal",
         "your test runner may collect the copies of tests in report/repeat",
         "POST /pings 1 0 untested: no read shows its effect POST /votes 1 0 as_if_in_turn",
@@ -114,7 +114,7 @@ fn each_property_finds_its_mistake_and_none_accuses_the_corrected_twin() {
     let told = [
         "id of POST /seats",
         "app was killed after its first rename or deletion of a file",
-        "GET /club: free is 8, but 9 if the request never arrives",
+        "GET /club: free is 8, expected 9 if the request never arrives",
         "POST /chair (created_twice)",
         "POST /reports (works_again)",
         "POST /seats (all_or_nothing)",

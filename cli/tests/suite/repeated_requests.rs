@@ -56,7 +56,7 @@ fn a_copy_with_a_key_a_uuid_or_a_paid_object_must_not_have_its_effect_again() {
         1,
         &["Pattern: resent request", "Pattern: ignored idempotency key", "Pattern: double submit"],
     );
-    assert_prints(&found, 1, &["two calls of POST /charges", "cash is 180, but 90"]);
+    assert_prints(&found, 1, &["two calls of POST /charges", "cash is 180, expected 90"]);
     guild.fix();
     assert_prints(&guild.strict(), 0, &[]);
 }

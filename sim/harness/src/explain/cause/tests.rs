@@ -95,7 +95,7 @@ fn story(store: Store, actions: &[Action], wording: &str) -> (String, Vec<u64>) 
     let (requests, replies) = (detail.requests(&records), detail.replies());
     let facts = Facts { past: &past, requests, replies, is_trial: true, state_tables: BTreeSet::new() };
     let choice = choice::choose(&facts, &focus::choose(&facts, &[1, 2]), &[1, 2]);
-    (choice.decision.pattern.unwrap_or_default(), choice.steps.iter().map(|it| it.id).collect())
+    (choice.decision.pattern.map(|line| line.text).unwrap_or_default(), choice.steps.iter().map(|it| it.id).collect())
 }
 
 #[test]

@@ -51,7 +51,7 @@ const fn adjective(difference: &Difference) -> &'static str {
     match (&difference.origin, &difference.change) {
         (Origin::Call { excess: CallExcess::Changed, .. }, _) => "Wrong",
         _ if difference.is_loss() => "Missing",
-        (_, Change::Duplicates { .. } | Change::Copies { counts: [_, 1..], .. }) => "Duplicate",
+        (_, Change::Duplicates { .. } | Change::Copies { counts: [_, 1..=usize::MAX], .. }) => "Duplicate",
         (_, Change::Copies { .. } | Change::Items { .. }) => "Extra",
         _ => "Wrong",
     }
