@@ -31,7 +31,7 @@ const LINES: [(&str, &str); 16] = [
 
 impl Learned {
     /// The lines that show the first routes whose replay differs.
-    fn contrasts(&self) -> String {
+    fn evidence_of_replays(&self) -> String {
         let mut routes = BTreeSet::new();
         let differing = self.steps.iter().filter(|step| !step.contrast.is_empty() && routes.insert(&step.route));
         differing.take(CONTRASTS_MAX).flat_map(|step| ["\n", &step.route, &step.contrast]).collect()
@@ -52,7 +52,7 @@ impl Learned {
         for (label, lead) in LINES {
             let items: BTreeSet<String> = remarks.iter().filter(|it| it.0 == label).map(|it| it.1.clone()).collect();
             if !items.is_empty() {
-                let evidence = if label == "differs" { self.contrasts() } else { String::new() };
+                let evidence = if label == "differs" { self.evidence_of_replays() } else { String::new() };
                 lines.push((label, format!("{lead}{}{evidence}", listed(items))));
             }
         }
