@@ -92,7 +92,7 @@ pub(crate) fn host(test: &Test, others: &[HostSpec]) -> HostSpec {
 impl Recording {
     /// Takes what the supervisor tells. It is an error if the test passes a limit.
     pub(crate) fn take(&mut self, line: Line, hosts: &[HostSpec], progress: &Progress) -> Result<(), String> {
-        self.stores.take(&line, hosts, self.cases.is_serving() || self.own_servers.is_serving());
+        self.stores.take(&line, hosts, self.cases.waiting().next().is_some() || self.own_servers.is_serving());
         match line {
             Line::Packet(at_us, packet) => {
                 let answered = self.own_servers.answered();

@@ -241,11 +241,6 @@ impl Cases {
         sent.map(|it| it.origin.since)
     }
 
-    /// Whether a request of a test client is under way in a case that still runs.
-    pub(crate) fn is_serving(&self) -> bool {
-        self.workers.values().any(|worker| worker.unanswered.values().any(|it| Some(it.case) == worker.case))
-    }
-
     /// The requests that have become no exchanges, once the test has ended.
     pub(crate) fn take_omitted(&mut self) -> Omitted {
         for Unanswered { request, .. } in self.workers.values().flat_map(|worker| worker.unanswered.values()) {
