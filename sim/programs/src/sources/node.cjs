@@ -284,6 +284,7 @@ const made = new WeakMap();
 function noteMaking(query) {
   const frames = stack(made.has(query));
   if (frames.length > 0) made.set(query, frames);
+  return query;
 }
 
 /** A command of ioredis passes again when it leaves a pipeline or a queue. */
@@ -324,6 +325,10 @@ const DRIVERS = [
     /^knex\/lib\/query\/querybuilder\.js$/,
     (builder) => before(builder, "table from select first pluck count insert update increment decrement del delete", noteMaking),
   ],
+  [
+    /^knex\/lib\/(client|dialects\/\w+\/index)\.js$/,
+    (client) => around(client, "transaction", (_, __, proceed) => noteMaking(proceed())),
+  ],
   [/^knex\/lib\/raw\.js$/, (raw) => before(raw, "set", noteMaking)],
   [
     /^knex\/lib\/execution\/runner\.js$/,
@@ -332,7 +337,7 @@ const DRIVERS = [
   [
     /^knex\/lib\/execution\/transaction\.js$/,
     (transaction) => {
-      before(transaction, "_evaluateContainer commit rollback", noteMaking);
+      before(transaction, "commit rollback", noteMaking);
       around(transaction, "query", (self, _, proceed) => onBehalfOf(made.get(self) ?? [], proceed));
     },
   ],
