@@ -41,7 +41,7 @@ use super::{
     trials,
 };
 use crate::{
-    exit::{Exit, Usage},
+    exit::Exit,
     interrupt::{Interrupt, SearchTime},
     programs::Suite,
     provenance::Provenance,
