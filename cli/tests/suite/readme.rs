@@ -15,6 +15,8 @@ mod picture;
 mod program;
 mod reader;
 #[cfg(target_os = "linux")]
+mod stock;
+#[cfg(target_os = "linux")]
 mod tickets;
 mod tutorial;
 

@@ -88,8 +88,8 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
 /// The only package with a build script: it compiles the library that is loaded into simulated programs.
 const BUILT_BY_SCRIPT: &str = "sim/programs/preload";
 
-/// Packages that are no members of the workspace: what they are compared with must not come into its lock file.
-const APART: &[&str] = &["benches/peers", "benches/compare"];
+/// Packages that are no members of the workspace: their dependencies must not come into its lock file.
+const APART: &[&str] = &["benches/peers", "benches/compare", "examples/stock", "sim/hooks"];
 
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).expect("the workspace is above").to_owned()

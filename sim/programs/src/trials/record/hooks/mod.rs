@@ -30,6 +30,9 @@ macro_rules! with_contents {
 
 const FILES: &[(&str, &str)] = with_contents![
     "node/events.cjs",
+    "node/exchange.cjs",
+    "node/fastify.cjs",
+    "node/hono.cjs",
     "node/index.cjs",
     "node/runners.cjs",
     "node/server.cjs",

@@ -119,6 +119,11 @@ fn python_with(package: &str) -> Option<String> {
 
 /// All suites have the same two cases. `evidence` is that of the failing one: mocks, settings and forced authentication.
 fn assert_records(script: &str, route: &str, evidence: &Value) -> Vec<Exchange> {
+    assert_records_clients(1, script, route, evidence)
+}
+
+/// The script runs the two cases once for each of its clients.
+fn assert_records_clients(clients: usize, script: &str, route: &str, evidence: &Value) -> Vec<Exchange> {
     let (output, all) = run(script);
     let parsed = |body: &[u8]| serde_json::from_slice::<Value>(body).unwrap_or_default();
     let mut told = Vec::new();
@@ -139,7 +144,7 @@ fn assert_records(script: &str, route: &str, evidence: &Value) -> Vec<Exchange> 
         [["deposits", false], ["GET", "/jars/1", null, {"coins": 6}], [null, []], none],
         [["fails", true], ["GET", "/jars/1", null, {"coins": 5}], [rows, []], evidence],
     ]);
-    assert_eq!(json!(told), expected, "{script}: {output}");
+    assert_eq!(told.chunks(3).map(Value::from).collect::<Vec<_>>(), vec![expected; clients], "{script}: {output}");
     all
 }
 
@@ -207,14 +212,30 @@ fn clients_over_asgi_are_recorded_with_their_overrides() {
 }
 
 #[test]
-fn supertest_is_recorded_under_each_runner_also_if_a_script_sets_node_options() {
+fn supertest_fastify_and_hono_are_recorded_under_each_runner_also_if_a_script_sets_node_options() {
     if !Path::new(&node_modules()).exists() {
         return skip("install sim/programs/tests/hooks/package.json in the folder `hooks` of DACAPO_CLIENTS");
     }
     let mocked = json!([["a mock function"], [], false]);
-    assert_records("npm run --no-update-notifier jest", "/jars/:id", &mocked);
-    assert_records("node_modules/.bin/vitest run --no-cache vitest.test.mjs", "/jars/:id", &mocked);
-    assert_records("NODE_OPTIONS=\"--no-deprecation\" node --test node.test.js", "/jars/:id", &json!([[], [], false]));
+    assert_records_clients(3, "npm run --no-update-notifier jest", "/jars/:id", &mocked);
+    assert_records_clients(3, "node_modules/.bin/vitest run --no-cache vitest.test.mjs", "/jars/:id", &mocked);
+    assert_records_clients(
+        3,
+        "NODE_OPTIONS=\"--no-deprecation\" node --test node.test.js",
+        "/jars/:id",
+        &json!([[], [], false]),
+    );
+}
+
+#[test]
+fn streams_pass_fastify_and_hono_and_a_request_by_socket_is_recorded_once() {
+    if !Path::new(&node_modules()).exists() {
+        return skip("install sim/programs/tests/hooks/package.json in the folder `hooks` of DACAPO_CLIENTS");
+    }
+    let (output, all) = run("node --no-warnings streams.mjs");
+    assert_eq!(output, "ab\nc\nd\n");
+    let recorded: Value = all.iter().map(|it| json!([it.request.target, it.request.body, it.answer.body])).collect();
+    assert_eq!(recorded, json!([["/pieces", b"ab", b"ab"], ["/socket", b"c", b"c"], ["/endless", [], []]]));
 }
 
 #[test]

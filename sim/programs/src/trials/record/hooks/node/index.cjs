@@ -1,14 +1,17 @@
-// Node loads this file when it starts. The hooks report requests to servers in this process, in the format of docs/HOOKS.md.
+// Node loads this file when it starts. The hooks report requests to applications in this process, in the format of docs/HOOKS.md.
 "use strict";
 
 if (process.env.DACAPO_TEST_EVENTS && parseInt(process.versions.node) >= 16) install();
 
 function install() {
   const { before } = require("./events.cjs");
+  const hono = require("./hono.cjs");
   const runners = require("./runners.cjs");
   const sqlite = require("./sqlite.cjs");
 
   require("./server.cjs").patch();
+  require("./fastify.cjs").patch();
+  hono.patch(globalThis);
   if (process.env.NODE_TEST_CONTEXT) runners.patchNodeRunner();
   before(require("child_process").ChildProcess.prototype, "spawn", (_, options) => passOn(options));
 
@@ -16,7 +19,7 @@ function install() {
   const load = modules.load;
   modules.load = function (/** @type {string} */ path) {
     load.call(this, path);
-    runners.patchModule(path, this);
+    runners.patchModule(path, this, hono.patch);
     sqlite.patchModule(path, this.exports);
   };
 }

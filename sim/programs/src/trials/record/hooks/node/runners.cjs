@@ -33,11 +33,14 @@ function fullName(test, parent) {
   return names.filter((name) => name && name !== "ROOT_DESCRIBE_BLOCK" && name !== "<root>").join(" > ");
 }
 
-/** @param {string} path @param {{ exports: any }} loaded */
-function patchModule(path, loaded) {
+/** @param {string} path @param {{ exports: any }} loaded @param {(sandbox: any) => void} patchSandbox */
+function patchModule(path, loaded, patchSandbox) {
   if (/\/jest-(circus\/(build\/)?runner|jasmine2\/build\/index)\.js$/.test(path)) {
     loaded.exports = loaded.exports.default ?? loaded.exports;
-    before(loaded, "exports", (_, _all, _project, environment, runtime) => patchJest(environment, runtime));
+    before(loaded, "exports", (_, _all, _project, environment, runtime) => {
+      patchJest(environment, runtime);
+      patchSandbox(environment.global);
+    });
   } else if (/\/mocha\/lib\/runner\.c?js$/.test(path)) {
     before((loaded.exports.Runner ?? loaded.exports).prototype, "emit", (_, event, test) => {
       if (event === "test" || event === "suite end") end(current, false);

@@ -2,16 +2,8 @@
 "use strict";
 
 const http = require("http");
-const { emit, pause, note, before } = require("./events.cjs");
-const runners = require("./runners.cjs");
-const sqlite = require("./sqlite.cjs");
-
-/** A recording takes no longer body. */
-const BODY_BYTES_MAX = 8 << 20;
-
-/** @type {Set<Exchange>} */
-const unanswered = new Set();
-let lastId = 0;
+const { before } = require("./events.cjs");
+const { Exchange, unanswered, headersOf, leaveOut } = require("./exchange.cjs");
 
 function patch() {
   const servers = /** @type {any} */ (http.Server.prototype);
@@ -27,87 +19,47 @@ function patch() {
       caller.mocks.add("a server that the test runs");
       return serve();
     }
-    new Exchange(application, request, response).record(serve);
+    record(new Exchange(application), request, response, serve);
     return true;
   };
 }
 
-class Exchange {
-  id = ++lastId;
-  /** @type {Buffer[]} */ requestBody = [];
-  /** @type {Buffer[]} */ body = [];
-  /** @type {string[]} */ databases = [];
-  /** @type {Set<string>} */ mocks = new Set();
-  mockCalls = 0;
-
-  /** @param {unknown} application @param {any} request @param {any} response */
-  constructor(application, request, response) {
-    this.application = application;
-    this.request = request;
-    this.response = response;
-  }
-
-  /** @param {() => void} serve */
-  record(serve) {
-    const { request, response } = this;
-    const start = () => this.begin().catch(leaveOut).then(serve);
-    // The application might respond without reading the body, so it starts once a body of known length is there.
-    const awaitsBody = "content-length" in request.headers;
-    const push = request.push;
-    request.push = (/** @type {Buffer | null} */ chunk) => {
-      if (chunk) this.requestBody.push(chunk);
-      else if (awaitsBody) start();
-      return push.call(request, chunk) || awaitsBody;
-    };
-    before(response, "write", (_, chunk, encoding) => this.copy(chunk, encoding));
-    before(response, "end", (_, chunk, encoding) => {
-      this.copy(chunk, encoding);
-      if (unanswered.delete(this)) holdOutput(request.socket, this.end().catch(leaveOut));
-    });
-    response.once("close", () => unanswered.delete(this));
-    unanswered.add(this);
-    if (!awaitsBody) start();
-  }
-
+/** @param {Exchange} exchange @param {any} request @param {any} response @param {() => void} serve */
+function record(exchange, request, response, serve) {
+  const start = async () => {
+    await exchange.begin(request.method, request.url, Object.entries(request.headers)).catch(leaveOut);
+    exchange.serve(serve);
+  };
+  const end = async () => {
+    const route = routeOf(request);
+    // The headers are complete once `response.end` has returned.
+    await undefined;
+    await exchange.end(response.statusCode, headersOf(response), route);
+  };
   /** @param {any} chunk @param {any} encoding */
-  copy(chunk, encoding) {
-    if (chunk && typeof chunk !== "function") this.body.push(Buffer.from(chunk, encoding));
-  }
+  const copy = (chunk, encoding) => {
+    if (chunk && typeof chunk !== "function") exchange.body.push(Buffer.from(chunk, encoding));
+  };
+  // The application might respond without reading the body, so it starts once a body of known length is there.
+  const awaitsBody = "content-length" in request.headers;
+  const push = request.push;
+  request.push = (/** @type {Buffer | null} */ chunk) => {
+    if (chunk) exchange.requestBody.push(chunk);
+    else if (awaitsBody) start();
+    return push.call(request, chunk) || awaitsBody;
+  };
+  before(response, "write", (_, chunk, encoding) => copy(chunk, encoding));
+  before(response, "end", (_, chunk, encoding) => {
+    copy(chunk, encoding);
+    if (exchange.close()) holdOutput(request.socket, end().catch(leaveOut));
+  });
+  response.once("close", () => exchange.close());
+  if (!awaitsBody) start();
+}
 
-  async begin() {
-    const { method, url: target, headers } = this.request;
-    runners.findVitestCase();
-    this.databases = await sqlite.reportRows();
-    this.mockCalls = runners.mockCalls();
-    emit("request", {
-      id: this.id,
-      time_ms: runners.clockMs(),
-      method,
-      target,
-      headers: Object.entries(headers).map(([name, value]) => [name, String(value)]),
-      databases: this.databases,
-    });
-    pause();
-  }
-
-  async end() {
-    const { baseUrl, route } = this.request;
-    if (runners.mockCalls() !== this.mockCalls) this.mocks.add("a mock function");
-    await sqlite.reportRows();
-    // Only this text also has the headers that were passed to `writeHead`.
-    const headers = String(this.response._header).matchAll(/\r\n([^:\r]+): ([^\r]*)/g);
-    emit("response", {
-      id: this.id,
-      request_body: encoded(this.requestBody),
-      status: this.response.statusCode,
-      headers: [...headers].map(([, name, value]) => [name, value]),
-      body: encoded(this.body),
-      // Express keeps no pattern for the prefix of a router, and one with a number or token may vary.
-      route: typeof route?.path === "string" && !/\/\d|\d.*\d/.test(baseUrl) ? (baseUrl ?? "") + route.path : null,
-      mocks: [...this.mocks],
-    });
-    pause();
-  }
+/** Express keeps no pattern for the prefix of a router, and one with a number or token may vary. @param {any} request */
+function routeOf({ baseUrl, route }) {
+  return typeof route?.path === "string" && !/\/\d|\d.*\d/.test(baseUrl) ? (baseUrl ?? "") + route.path : undefined;
 }
 
 /** Keeps the response from the test until the rows are read. @param {any} socket @param {Promise<void>} reading */
@@ -117,18 +69,6 @@ function holdOutput(socket, reading) {
     socket[name] = (/** @type {unknown[]} */ ...args) => void reading.then(() => write.apply(socket, args));
     reading.then(() => delete socket[name]);
   }
-}
-
-/** @param {Buffer[]} chunks */
-function encoded(chunks) {
-  const body = Buffer.concat(chunks);
-  if (body.length > BODY_BYTES_MAX) throw new Error(`a body has more than ${BODY_BYTES_MAX >> 20} MiB`);
-  return body.toString("base64");
-}
-
-/** @param {unknown} error */
-function leaveOut(error) {
-  note(`a request was not recorded: ${error}`);
 }
 
 module.exports = { patch };
