@@ -63,13 +63,17 @@ type reportedKey struct{}
 var lastID atomic.Uint64
 
 func serve(worker string, handler http.Handler, w http.ResponseWriter, r *http.Request) {
-	id := lastID.Add(1)
+	id, headers := lastID.Add(1), pairs(r.Header)
+	// Dacapo reaches the service without TLS, as a proxy does.
+	if (r.TLS != nil || r.URL.Scheme == "https") && r.Header.Get("X-Forwarded-Proto") == "" {
+		headers = append(headers, [2]string{"X-Forwarded-Proto", "https"})
+	}
 	emit("request", worker, fields{
 		"id":      id,
 		"time_ms": time.Now().UnixMilli(),
 		"method":  r.Method,
 		"target":  r.URL.RequestURI(),
-		"headers": pairs(r.Header),
+		"headers": headers,
 	})
 	pause()
 

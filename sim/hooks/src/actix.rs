@@ -18,7 +18,7 @@ use http_body::{Body, Frame};
 
 use crate::{
     Record, RecordedBody, RecordedService, case, events,
-    exchange::{Exchange, Reported, pairs},
+    exchange::{Exchange, Reported, Url, pairs},
 };
 
 impl<S, B> Transform<S, ServiceRequest> for Record
@@ -76,7 +76,8 @@ fn begin(request: &mut ServiceRequest) -> Option<Exchange> {
     let copy = body.start_copy();
     request.set_payload(Payload::Stream { payload: Box::pin(RequestBody(body)) });
     let uri = request.uri();
-    Some(Exchange::begin(request.method().as_str(), uri.path(), uri.query(), &pairs(request.headers()), copy))
+    let url = Url { scheme: uri.scheme_str(), path: uri.path(), query: uri.query() };
+    Some(Exchange::begin(request.method().as_str(), url, pairs(request.headers()), copy))
 }
 
 fn end(mut exchange: Exchange, response: ServiceResponse) -> ServiceResponse {

@@ -17,6 +17,14 @@ use crate::{
 #[derive(Clone)]
 pub(crate) struct Reported;
 
+/// The parts of a request's URL. The frameworks use different versions of the crate `http`.
+#[derive(Clone, Copy)]
+pub(crate) struct Url<'a> {
+    pub(crate) scheme: Option<&'a str>,
+    pub(crate) path: &'a str,
+    pub(crate) query: Option<&'a str>,
+}
+
 /// A request that was reported, and has no response yet. If it is dropped, Dacapo counts the request as left out.
 #[derive(Debug)]
 pub(crate) struct Exchange {
@@ -28,9 +36,14 @@ pub(crate) struct Exchange {
 }
 
 impl Exchange {
-    pub(crate) fn begin(method: &str, path: &str, query: Option<&str>, headers: &[Value], body: BodyCopy) -> Self {
+    pub(crate) fn begin(method: &str, url: Url<'_>, mut headers: Vec<Value>, body: BodyCopy) -> Self {
         static NEXT_ID: AtomicU64 = AtomicU64::new(1);
         let (id, worker) = (NEXT_ID.fetch_add(1, Ordering::Relaxed), case::worker());
+        let Url { scheme, path, query } = url;
+        // Dacapo reaches the service without TLS, as a proxy does.
+        if scheme == Some("https") && headers.iter().all(|pair| pair[0] != "x-forwarded-proto") {
+            headers.push(json!(["x-forwarded-proto", "https"]));
+        }
         let target = query.map_or_else(|| path.to_owned(), |query| format!("{path}?{query}"));
         let time_ms = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis();
         let fields = json!({ "id": id, "time_ms": time_ms, "method": method, "target": target, "headers": headers });

@@ -14,7 +14,7 @@ use tower_service::Service;
 
 use crate::{
     Record, RecordedBody, case, events,
-    exchange::{Exchange, Reported, pairs},
+    exchange::{Exchange, Reported, Url, pairs},
 };
 
 impl<S> Layer<S> for Record {
@@ -83,8 +83,8 @@ fn begin<B: Body<Data = Bytes>>(request: &mut Request<RecordedBody<B>>) -> Optio
     }
     let body = request.body_mut().start_copy();
     let (uri, route) = uri_and_route(request);
-    let mut exchange =
-        Exchange::begin(request.method().as_str(), uri.path(), uri.query(), &pairs(request.headers()), body);
+    let url = Url { scheme: uri.scheme_str(), path: uri.path(), query: uri.query() };
+    let mut exchange = Exchange::begin(request.method().as_str(), url, pairs(request.headers()), body);
     exchange.route = route.map(str::to_owned);
     Some(exchange)
 }

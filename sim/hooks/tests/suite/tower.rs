@@ -41,6 +41,12 @@ fn a_request_is_reported_once_with_its_whole_path_wherever_the_layer_is() {
 }
 
 #[test]
+fn a_secure_request_is_marked_as_a_proxy_does() {
+    let request = r#"POST /echo [["x-forwarded-proto","https"]]"#;
+    assert_records(|| drop(send(jars(), "https://localhost/echo", "")), &[request, "/echo () 200 ()", "passed"]);
+}
+
+#[test]
 fn a_body_that_nobody_reads_is_reported() {
     assert_records(|| drop(send(jars(), "/none", "add")), &["POST /none []", "- (add) 404 ()", "passed"]);
 }

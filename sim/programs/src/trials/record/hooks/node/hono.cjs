@@ -53,8 +53,11 @@ async function record(app, request, serve) {
 
 /** Returns a copy of the request, whose body is still unread. @param {Exchange} exchange @param {Request} request */
 async function begin(exchange, request) {
-  const { pathname, search } = new URL(request.url);
-  await exchange.begin(request.method, pathname + search, [...request.headers]);
+  const { protocol, pathname, search } = new URL(request.url);
+  const headers = [...request.headers];
+  // Dacapo reaches the service without TLS, as a proxy does.
+  if (protocol === "https:" && !request.headers.has("x-forwarded-proto")) headers.push(["x-forwarded-proto", "https"]);
+  await exchange.begin(request.method, pathname + search, headers);
   return request.clone();
 }
 
