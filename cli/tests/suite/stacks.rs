@@ -55,7 +55,7 @@ fn check_python(mode: &str, module: &str, words: &[&str]) {
 
 #[test]
 fn threads_of_python_name_their_lines() {
-    check_python("threads", "threading", &["GET /thread", "reads /tmp/a.db"]);
+    check_python("threads", "threading", &["GET /thread", "users (id 1)"]);
 }
 
 #[test]

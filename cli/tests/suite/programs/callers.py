@@ -21,7 +21,7 @@ RESPONSE = b"HTTP/1.1 200 OK\r\nContent-Length: 1\r\nConnection: close\r\n\r\n%d
 def read() -> int:
     db = sqlite3.connect("/tmp/a.db")
     db.execute("select * from users").fetchall()
-    [(count,)] = db.execute("select n from counts")  # told: reads /tmp/a.db
+    [(count,)] = db.execute("select n from counts")  # told: users (id 1)
     db.close()
     return int(count)
 

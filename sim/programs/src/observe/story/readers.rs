@@ -1,7 +1,8 @@
 //! Chooses the stack for what a request has read from SQLite. That is one action, however many statements it has taken.
 //!
-//! 1. Of the tables that were seen to be read, those count that the request changes; all if it changes none. If one statement was
-//!    the first to read each of them, it is the reader.
+//! 1. Of the tables that were seen to be read, those count that the request changes. SQLite does not write a value that is
+//!    there already, so without a change those count that any request changes. If one statement was the first to read each of them,
+//!    it is the reader.
 //! 2. A table in SQLite's cache is read unseen. Then the reader is the only statement that has not itself begun to write.
 //! 3. Otherwise the action has no stack.
 
@@ -38,9 +39,12 @@ impl Readers {
     }
 
     pub(super) fn give_stacks(&self, actions: &mut BTreeMap<u64, Action>) {
+        let of_requests = self.changed.iter().filter(|(request, _)| request.is_some());
+        let of_any: BTreeSet<String> = of_requests.flat_map(|(_, tables)| tables).cloned().collect();
         for (id, statements) in &self.readings {
             if let Some(action) = actions.get_mut(id) {
-                action.meaning.stack = statements.reader(self.changed.get(&action.request)).unwrap_or_default();
+                let own = self.changed.get(&action.request).filter(|tables| !tables.is_empty());
+                action.meaning.stack = statements.reader(own.unwrap_or(&of_any)).unwrap_or_default();
             }
         }
     }
@@ -69,8 +73,8 @@ impl Statements {
         }
     }
 
-    fn reader(&self, changed: Option<&BTreeSet<String>>) -> Option<Stack> {
-        let counted = self.first_readers.iter().filter(|(table, _)| changed.is_none_or(|all| all.contains(*table)));
+    fn reader(&self, changed: &BTreeSet<String>) -> Option<Stack> {
+        let counted = self.first_readers.iter().filter(|(table, _)| changed.contains(*table));
         let mut readers: BTreeSet<&Stack> = counted.map(|(_, stack)| stack).collect();
         if readers.is_empty() {
             readers.extend(&self.all);
@@ -93,7 +97,7 @@ mod tests {
         }
         statements.locks(&at(lines.len() as u32 + 1));
         statements.commits();
-        statements.reader(Some(&["accounts".to_owned()].into())).map(|stack| stack[0].line)
+        statements.reader(&["accounts".to_owned()].into()).map(|stack| stack[0].line)
     }
 
     #[test]
