@@ -4,10 +4,16 @@
 //! those that are alike and have the same earlier actions in their requests. If there are none, it gets that of all that are
 //! alike, provided that both runs have equally many. It gets none if those stacks differ.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use dacapo_core::digest::digest_of;
-use dacapo_picture::detail::{Action, meaning::Frame};
+use dacapo_picture::detail::{
+    Action,
+    meaning::{Frame, Operation, Store},
+};
 
 use super::{is_work, plain_words, request_lines};
 
@@ -50,7 +56,11 @@ fn keys(actions: &[Action]) -> Vec<Key> {
         let is_data = action.is_on_file() || action.is_http();
         let text = if is_data { action.text.split(' ').next().unwrap_or_default() } else { &action.meaning.content };
         let words = [method, path, &action.object, text].map(|text| plain_words(text).collect::<Vec<_>>());
-        let alone = digest_of(0, &(&action.host, words));
+        // The commits of SQLite differ only in their tables.
+        let changes =
+            action.meaning.accesses.iter().filter(|it| it.store == Store::Table && it.operation != Operation::Read);
+        let tables: BTreeSet<&str> = changes.map(|access| access.object.as_str()).collect();
+        let alone = digest_of(0, &(&action.host, words, tables));
         let in_order = action.request.map(|step| {
             let past: &mut u64 = pasts.entry((step, &action.host)).or_default();
             let digest = digest_of(*past, &alone);
