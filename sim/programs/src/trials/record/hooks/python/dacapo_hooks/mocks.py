@@ -104,12 +104,13 @@ def patch_mock(module: Any) -> None:
 
 def patch_monkeypatch(module: Any) -> None:
     around(module.MonkeyPatch, "undo")(forget)
+    installed = ("/site-packages/", "/dist-packages/", module.__file__.rpartition("_pytest/")[0])
 
     @around(module.MonkeyPatch, "setattr")
     def replace(original: Any, patcher: Any, *args: Any, **kwargs: Any) -> None:
         original(patcher, *args, **kwargs)
         # What a plugin patches serves the test's client or pytest itself, and replaces nothing of the application.
         caller = _getframe(2).f_code.co_filename
-        if "/site-packages/" not in caller and "/dist-packages/" not in caller:
+        if not any(folder in caller for folder in installed):
             for owner, attribute, *_ in getattr(patcher, "_setattr", [])[-1:]:
                 remember(patcher, Patch(owner, attribute))
