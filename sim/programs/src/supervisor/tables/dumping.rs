@@ -102,8 +102,26 @@ impl Dumper {
         {
             *is_written = true;
             self.uses(Peer::File(name.to_owned()), actor);
+        } else if let Some(name) = self.committed_file(call.kind, name) {
+            self.uses(Peer::File(name), actor);
         } else if call.kind == StepKind::Write && (call.data.is_empty() || call.data == SQLITE_HEAD) {
             self.copies.insert(path.to_string(), actor);
+        }
+    }
+
+    /// The file whose transaction this call may commit. Another case may have had it dumped since its last write.
+    fn committed_file(&self, kind: StepKind, path: &str) -> Option<String> {
+        let name = path.strip_suffix("-journal").filter(|_| matches!(kind, StepKind::Write | StepKind::Delete))?;
+        self.files.contains_key(name).then(|| name.to_owned())
+    }
+
+    /// Takes a packet to or from a server. Its responses count too, since a dump may overtake a statement.
+    fn uses_server(&mut self, packet: &Packet) {
+        // So short a packet asks for TLS, pings, or logs out.
+        if let Some(peer @ Peer::Server(..)) =
+            self.connections.get(&packet.connection).filter(|_| packet.bytes.len() > 8)
+        {
+            self.uses(peer.clone(), self.callers.get(&packet.ports[0]).copied().unwrap_or_default());
         }
     }
 
@@ -127,7 +145,11 @@ impl Run<'_> {
         if caller.is_test && listener.is_test {
             return self.dump_for_own_server(packet);
         }
-        if !caller.is_test || packet.way == 1 {
+        if !caller.is_test {
+            return Ok(());
+        }
+        if packet.way == 1 {
+            self.tables.dumper.uses_server(packet);
             return Ok(());
         }
         let known = self.tables.dumper.connections.remove(&packet.connection);
@@ -146,15 +168,11 @@ impl Run<'_> {
                     self.dump_before_first_use(*nth, &name)?;
                     *database = Some(name);
                 }
-                // So short a packet asks for TLS, or logs out.
-                if packet.bytes.len() > 8 {
-                    let actor = self.tables.dumper.callers.get(&packet.ports[0]).copied().unwrap_or_default();
-                    self.tables.dumper.uses(peer.clone(), actor);
-                }
             }
             _ => {}
         }
         self.tables.dumper.connections.insert(packet.connection, peer);
+        self.tables.dumper.uses_server(packet);
         Ok(())
     }
 
