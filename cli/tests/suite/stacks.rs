@@ -21,7 +21,7 @@ fn actions(trial: &Trial, command: &str) -> Option<Vec<(String, Option<u64>)>> {
     trial.write("callers.py", PYTHON);
     trial.write("compose.yaml", &format!("services: {{ app: {{ command: {command}, depends_on: [peer] }}, {peer} }}"));
     let test = "curl -fsS -X POST app/count && curl -fsS app/count";
-    let words = ["sim", "--no-shrink", "--profile", "calm", "--seeds", "1", "--test", test];
+    let words = ["sim", "--no-shrink", "--profile", "calm", "--seeds", "2", "--test", test];
     assert_prints(&printed(trial, &words), 1, &["VIOLATED as_if_in_turn"]);
     let mut runs = fs::read_dir(trial.scratch.join(".dacapo/runs")).expect("is written").flatten();
     let detail = runs.find_map(|run| fs::read_to_string(run.path().join("detail.jsonl")).ok()).expect("is written");

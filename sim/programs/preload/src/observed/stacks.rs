@@ -15,8 +15,8 @@ use crate::{
     processor, raw,
 };
 
-/// So many methods can get a wrapper in one process.
-pub const METHODS_MAX: usize = 8;
+/// So many methods can get a wrapper in one process. uvloop has twelve.
+pub const METHODS_MAX: usize = 16;
 
 /// After so many stops in one life, its stacks are read no more. They take about ten seconds.
 const STOPS_MAX: u32 = 100_000;
@@ -31,8 +31,24 @@ static UNKNOWN_CALLS: [Held<u64>; 2] = [const { Held::new(0) }; 2];
 type Method = unsafe extern "C" fn(usize, usize, usize, usize, usize) -> usize;
 
 static WRAPPED: [Held<Option<Method>>; METHODS_MAX] = [const { Held::none() }; METHODS_MAX];
-const WRAPPERS: [Method; METHODS_MAX] =
-    [wrapper::<0>, wrapper::<1>, wrapper::<2>, wrapper::<3>, wrapper::<4>, wrapper::<5>, wrapper::<6>, wrapper::<7>];
+const WRAPPERS: [Method; METHODS_MAX] = [
+    wrapper::<0>,
+    wrapper::<1>,
+    wrapper::<2>,
+    wrapper::<3>,
+    wrapper::<4>,
+    wrapper::<5>,
+    wrapper::<6>,
+    wrapper::<7>,
+    wrapper::<8>,
+    wrapper::<9>,
+    wrapper::<10>,
+    wrapper::<11>,
+    wrapper::<12>,
+    wrapper::<13>,
+    wrapper::<14>,
+    wrapper::<15>,
+];
 
 /// Why a thread has stopped.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -71,8 +71,9 @@ struct OpenCall {
 #[derive(Default)]
 struct Way {
     sender: Thread,
-    /// That of the last send, which has completed a message.
+    /// That of the last send. For HTTP it is that of the head, since some clients send the body from a task of their own.
     stack: Stack,
+    is_within_http_message: bool,
     reader: Thread,
     sent: u64,
     /// Where the last bytes that were sent begin.
@@ -229,7 +230,9 @@ impl Observer {
     fn send(&mut self, connection: &mut Connection, way: usize, thread: Thread, call: &Call<'_>) {
         let (own, bytes) = (&mut connection.ways[way], call.result as u64);
         (own.sender, own.last_start, own.sent) = (thread, own.sent, own.sent + bytes);
-        own.stack.clone_from(&self.stack);
+        if !own.is_within_http_message {
+            own.stack.clone_from(&self.stack);
+        }
         self.capture.send(self.now, &mut connection.flow, way, call.data, bytes);
         let conversation = &mut connection.session.conversation;
         let all = match call.verb {
@@ -242,6 +245,7 @@ impl Observer {
             }
             _ => conversation.feed(way, call.data),
         };
+        own.is_within_http_message = conversation.protocol == Protocol::Http && all.is_empty();
         if matches!(conversation.protocol, Protocol::Sql | Protocol::Redis) {
             self.databases.insert(connection.hosts[1]);
         }
