@@ -7,6 +7,8 @@
 //! * or reads for several routes, and does other things for each;
 //! * or belongs to the program's start, and has a library call the application back.
 //!
+//! A run with one route lacks that evidence, so the usual spellings of such a call count too.
+//!
 //! **A helper is named with its caller.** A line is a helper's
 //!
 //! * if it does different things for different callers, or enters or leaves a `with` block;
@@ -23,6 +25,17 @@ use super::{Checkout, OwnLine, checkout::Origin, code, go, is_work, plain_words,
 
 /// A shorter word of a key or a path is quoted in many lines by chance.
 const WORD_BYTES_MIN: usize = 3;
+
+/// How a middleware calls the next handler in Django, Starlette, WSGI, ASGI, Express and Go.
+const HANDING_OVER: [&str; 7] = [
+    "get_response(request)",
+    "call_next(",
+    "(environ, start_response)",
+    "(scope, receive, ",
+    " next()",
+    ".ServeHTTP(",
+    "c.Next()",
+];
 
 pub(super) struct Choice {
     pub(super) line: OwnLine,
@@ -76,7 +89,7 @@ pub(super) fn from_stacks(actions: &[Action], checkout: &mut Checkout<'_>) -> BT
 }
 
 impl OwnStack {
-    /// It ends before the first outdated frame.
+    /// It ends before the first frame that is outdated, or hands the request over.
     fn of(host: &str, frames: &[Frame], checkout: &mut Checkout<'_>) -> Self {
         let (mut stack, mut library) = (Self::default(), None::<&Frame>);
         for frame in frames {
@@ -85,9 +98,11 @@ impl OwnStack {
                 Origin::Library => library = Some(frame),
                 Origin::Own(line) => {
                     let text = checkout.files.text(&line.file);
+                    let call = code::line(&text, line.number);
                     match library.take() {
+                        _ if HANDING_OVER.iter().any(|spelling| call.contains(spelling)) => break,
                         Some(_) if !stack.lines.is_empty() => stack.called_back.push(stack.lines.len()),
-                        Some(callee) if go::is_go(frame) && !go::calls(code::line(&text, line.number), callee) => break,
+                        Some(callee) if go::is_go(frame) && !go::calls(call, callee) => break,
                         _ => {}
                     }
                     stack.texts.push(code::texts_of_call(&text, line.number));

@@ -155,7 +155,8 @@ fn only_a_helper_is_named_with_its_caller() {
 
 #[test]
 fn a_middleware_and_the_start_of_a_server_are_not_named_for_a_library() {
-    let project = Project::with(&[("a.py", VIEWS), ("b.py", "go_on()")]);
+    let project = Project::with(&[("a.py", VIEWS), ("b.py", "go_on()\nreturn self.get_response(request)")]);
+    assert_eq!(project.line_of("/lib/orm.py:1:save b.py:2:middleware"), "");
     let stack = "/lib/orm.py:1:save b.py:1:middleware";
     let read = request(1, "GET /users", &[("SELECT users", stack)]);
     let write = request(2, "POST /users", &[("SELECT users", stack), ("UPDATE users", stack)]);
