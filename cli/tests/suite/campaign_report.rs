@@ -52,7 +52,8 @@ async fn five_findings_take_a_hundred_lines_at_most_and_two_clicks_lead_to_a_dec
     let text = stdout(&output);
     assert_eq!(code(&output), 1, "{output:?}");
     let lines = |label: &str| text.lines().filter(|line| line.starts_with(label)).count();
-    assert_eq!(["VIOLATED", "repeat", "saved", "accept", "report"].map(lines), [5, 5, 1, 1, 1], "{text}");
+    assert_eq!(["VIOLATED", "repeat", "saved", "accept", "report"].map(lines), [1; 5], "{text}");
+    assert_eq!(text.matches("Lost update of ").count(), 5, "the same lines decide all five: {text}");
     assert!(text.lines().count() <= 100 && !text.contains("swarm"), "{text}");
 
     let Some(mut browser) = Browser::start(&trial.scratch.join("profile")).await else { return };
@@ -71,7 +72,7 @@ async fn five_findings_take_a_hundred_lines_at_most_and_two_clicks_lead_to_a_dec
     }
 
     browser.go(&page).await;
-    let shown = "document.querySelectorAll('.failure:not([hidden])').length";
+    let shown = "document.querySelectorAll('.failure .failure[open]').length";
     browser.fill("#q", "UPDATES votes").await;
     browser.shows(".failure[open] .step-of.hit", "updates votes").await;
     browser.until(&format!("{shown} === 1")).await;

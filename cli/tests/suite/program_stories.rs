@@ -58,6 +58,9 @@ fn races_are_named_by_their_steps_and_a_500_has_its_exception() {
         "Pattern: lost update of stock.likes",
         "Pattern: check then insert in users",
         "Pattern: a lost race for a unique index of stars",
+        "Double insert into users in POST /users",
+        "Unhandled unique conflict on stars in POST /stars",
+        "after a race in POST /seat",
         "seats 0 → -1",
         "IntegrityError: UNIQUE constraint failed: stars.name",
     ];
@@ -82,7 +85,17 @@ fn a_file_that_both_racers_have_missed_is_told() {
 fn a_crash_between_two_commits_is_named() {
     let Some(trial) = system("commits", "") else { return };
     let found = sim(&trial, "team", "--faults crash-instance --seed 2 -n 1");
-    assert_prints(&found, 1, &["Left undone", "inserts into owners", "Pattern: several commits"]);
+    assert_prints(
+        &found,
+        1,
+        &[
+            "Left undone",
+            "inserts into owners",
+            "Pattern: several commits",
+            "without owners in POST /team",
+            "which is left undone",
+        ],
+    );
     assert!(!found.1.contains("/data/started"), "the next start is no work of the request: {}", found.1);
 }
 
@@ -111,7 +124,7 @@ fn a_call_that_fails_in_the_background_is_told() {
     assert_prints(
         &sim(&trial, "notify", "--faults reset --seed 3 -n 1"),
         1,
-        &["- app-0 → pay-0: POST /hooks/*** → 503"],
+        &["- app-0 → pay-0: POST /hooks/*** → 503", "which makes the call that fails"],
     );
 }
 

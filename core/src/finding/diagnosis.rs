@@ -73,6 +73,7 @@ pub enum Role {
     StaleWrite,
     Done,
     Undone,
+    BeforeError,
     WrongWrite,
 }
 
@@ -167,6 +168,7 @@ impl Role {
             Self::StaleWrite => "acts on the stale read",
             Self::Done => "is done before the interruption",
             Self::Undone => "is left undone",
+            Self::BeforeError => "runs before the request fails",
             Self::WrongWrite => "changes what ends up wrong",
         }
     }

@@ -80,7 +80,15 @@ fn one_mistake_of_two_routes_is_shown_and_annotated_once_and_saved_twice() {
 #[test]
 fn a_finding_is_accepted_or_fixed_whatever_else_its_route_shows() {
     let Some(gallery) = Gallery::of("lines-apart", "app/sign") else { return };
-    gallery.says(&format!("{SIM} --strict"), 1, &["VIOLATED no_error_in_race", "VIOLATED as_if_in_turn"]);
+    gallery.says(
+        &format!("{SIM} --strict"),
+        1,
+        &[
+            "Server error after a race in POST /sign VIOLATED no_error_in_race",
+            "look at app.py:16",
+            "VIOLATED as_if_in_turn",
+        ],
+    );
 
     let compose = gallery.read("compose.yaml");
     let acceptance = "{ property: no_error_in_race, message: 'POST /sign was **', reason: rare }";

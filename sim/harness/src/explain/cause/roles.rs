@@ -1,30 +1,52 @@
-//! Chooses the steps to look at if neither a pattern nor a stale read names them.
+//! Chooses the steps to look at if neither a pattern nor a stale read names them. The first of these that there is counts:
 //!
-//! Those are a call that has failed, and the changes on both sides of an interruption. Without either, it is the last change of
-//! what is wrong.
+//! 1. The changes on both sides of a host's stop.
+//! 2. A call to a provider that has failed or got no response. In a strike, a statement counts too.
+//! 3. The last step of a racer before its 5xx.
+//! 4. The last change of what is wrong. For a read that stays stale, that is the change which it misses.
 
-use dacapo_core::finding::Role;
+use dacapo_core::finding::{Role, TrialKind, Verdict};
 use dacapo_picture::detail::{Action, Kind};
 
 use super::{Facts, choice::Choice, trail::touches};
 
 pub(super) fn without_pattern<'a>(facts: &Facts<'a, '_>, choice: &Choice<'a>) -> Vec<(&'a Action, Role)> {
-    let is_failed_call = |step: &&Action| {
-        touches(&[step]).iter().any(|it| it.is_call()) && (facts.has_failed(step) || facts.reply(step).is_none())
-    };
-    let changes = |step: &&Action| touches(&[step]).iter().any(|it| it.changes());
-    let told = || choice.steps.iter().copied();
-    let mut roles = Vec::new();
-    match told().find(|step| step.kind == Kind::Stop) {
-        Some(stop) => {
-            roles.extend(told().filter(changes).rfind(|step| step.id < stop.id).map(|step| (step, Role::Done)));
-            let undone = choice.undone.iter().copied().find(changes).or(choice.undone.first().copied());
-            roles.extend(undone.map(|step| (step, Role::Undone)));
-        }
-        None => roles.extend(told().find(is_failed_call).map(|step| (step, Role::FailedCall))),
+    let around_stop = around_stop(choice);
+    if !around_stop.is_empty() {
+        return around_stop;
     }
-    if roles.is_empty() {
-        roles.extend(choice.decision.steps.iter().copied().rfind(changes).map(|step| (step, Role::WrongWrite)));
-    }
-    roles
+    let verdict = facts.past.finding.map(|finding| finding.verdict);
+    let writes = if verdict == Some(Verdict::ReadsAreFresh) { &choice.steps } else { &choice.decision.steps };
+    let candidates = [
+        (choice.steps.iter().copied().find(|step| is_failed_call(facts, step)), Role::FailedCall),
+        (before_error(&choice.steps).filter(|_| verdict == Some(Verdict::NoErrorInRace)), Role::BeforeError),
+        (writes.iter().copied().rfind(|step| changes(step)), Role::WrongWrite),
+    ];
+    Vec::from_iter(candidates.into_iter().find_map(|(step, role)| Some((step?, role))))
+}
+
+fn around_stop<'a>(Choice { steps, undone, .. }: &Choice<'a>) -> Vec<(&'a Action, Role)> {
+    let Some(stop) = steps.iter().find(|step| step.kind == Kind::Stop) else { return Vec::new() };
+    let done = steps.iter().rfind(|step| step.id < stop.id && changes(step));
+    let next = undone.iter().find(|step| changes(step)).or(undone.first());
+    [(done, Role::Done), (next, Role::Undone)].into_iter().filter_map(|(step, role)| Some((*step?, role))).collect()
+}
+
+fn is_failed_call(facts: &Facts<'_, '_>, step: &Action) -> bool {
+    let is_strike = facts.past.finding.is_some_and(|finding| finding.kind == TrialKind::Strike);
+    let counts = touches(&[step]).iter().any(|it| it.is_call() || is_strike && step.request.is_some());
+    let is_unanswered = facts.reply(step).is_none_or(|reply| reply.read_at.is_none());
+    step.kind == Kind::Call && counts && (is_unanswered || facts.has_failed(step))
+}
+
+fn before_error<'a>(steps: &[&'a Action]) -> Option<&'a Action> {
+    let error = steps.iter().find(|step| step.kind == Kind::Reply && step.is_error)?;
+    steps
+        .iter()
+        .copied()
+        .rfind(|step| step.id < error.id && step.request == error.request && !touches(&[step]).is_empty())
+}
+
+fn changes(step: &Action) -> bool {
+    touches(&[step]).iter().any(|it| it.changes())
 }

@@ -34,6 +34,7 @@ pub(in crate::trials) fn worst_harm<'a>(
         (Location::Response { route, field }, _) if field.as_str() == Location::BODY => {
             format!("Wrong response to {route}")
         }
+        (Location::Response { route, field }, _) if route.as_str() == trial.route => format!("Wrong {field}"),
         _ => format!("Wrong {place}"),
     })
 }
