@@ -13,6 +13,9 @@ use crate::{
 /// A run that tells more is not kept in memory, and starts cold.
 const TRANSCRIPT_BYTES_MAX: usize = 64 << 20;
 
+/// Why there is no snapshot of programs that do not start.
+pub(super) const ENDS_EARLY: &str = "a run that ends too early";
+
 /// How these kinds of [`Line`] begin. Decoding all lines twice would cost more than the branch itself.
 const FROZEN: &str = r#"[{"Frozen":"#;
 const POINT: &str = r#"[{"BranchPoint":"#;
@@ -91,7 +94,7 @@ impl Transcript {
         socket.rest();
         bytes.ok_or_else(|| match self.ending() {
             Some(Ending::Broken(why)) => why,
-            _ => "a run that ends too early".to_owned(),
+            _ => ENDS_EARLY.to_owned(),
         })
     }
 

@@ -16,13 +16,14 @@ mod turns;
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::{Mutex, MutexGuard, PoisonError},
+    time::Duration,
 };
 
 use dacapo_core::digest::digest_of;
 use dacapo_harness::Plan;
 
 use self::{
-    frozen::{Frozen, Transcript},
+    frozen::{ENDS_EARLY, Frozen, Transcript},
     pool::{Offer, Pool},
     turns::Turns,
 };
@@ -61,6 +62,8 @@ struct State {
     equal: BTreeSet<u64>,
     confirmed: BTreeSet<u64>,
     branched: u64,
+    /// The real time in which the first snapshot was made.
+    start_us: Option<u64>,
     /// Every branch is in the sample.
     verifies_all: bool,
     /// Some branch was used that had not been compared with its cold run.
@@ -106,6 +109,11 @@ impl Branches {
         self.state().pool.expects_many = true;
     }
 
+    /// How long the programs take to start, if a snapshot has shown that.
+    pub(crate) fn time_of_start(&self) -> Option<Duration> {
+        self.state().start_us.map(Duration::from_micros)
+    }
+
     /// The cold run of a trial that was made for its finding.
     fn known(&self, request: &RunRequest) -> Option<Transcript> {
         if request.allows_exits || self.state().in_detail.is_empty() {
@@ -118,6 +126,7 @@ impl Branches {
     fn branch(&self, start: &RunRequest, request: &RunRequest) -> Option<(String, Option<Receipt>)> {
         let (keys, is_verified) = (keys_of_points(start, request), request.audit == Audit::Hash);
         let mut frozen = self.snapshot(request, &keys, is_verified)?;
+        let start_us: u64 = frozen.costs.iter().map(|(_, us)| *us).sum();
         let is_sampled = self.state().count_branch();
         let request = RunRequest {
             audit: if is_sampled { with_hashes(request.audit) } else { request.audit },
@@ -132,6 +141,7 @@ impl Branches {
                 return state.start_cold(&why);
             }
         };
+        self.state().start_us.get_or_insert(start_us);
         for (point, us) in frozen.costs.drain(..) {
             self.state().pool.note_cost(keys[point], us);
         }
@@ -258,7 +268,8 @@ impl Branches {
             Ok(_) => state.start_cold(SNAPSHOTS_ARE_FULL),
             Err(why) => {
                 state.pool.refuse(keys[point], &why);
-                state.start_cold(&why)
+                // Learning also tries settings under which programs may not start.
+                if why == ENDS_EARLY { None } else { state.start_cold(&why) }
             }
         }
     }

@@ -1,7 +1,7 @@
 //! How long a campaign will take, before most of its trials are known.
 //!
-//! The target in the middle of the test stands for all. Of its calm runs, the slowest has started the programs, and the last ones have
-//! used a snapshot if that is possible. What findings add is not foreseen.
+//! The target in the middle of the test stands for all. Of its calm runs, the slowest has started the programs, unless an earlier
+//! snapshot has. The last ones have used a snapshot if that is possible. What findings add is not foreseen.
 
 use std::{collections::VecDeque, time::Duration};
 
@@ -38,7 +38,7 @@ impl Size {
         }
     }
 
-    /// `times` are those of the sample's calm runs, the latest first.
+    /// `times` are those of the sample's calm runs, the latest first, and then that of a start.
     pub(super) fn time(&self, times: &VecDeque<Duration>) -> Option<Duration> {
         let (run, slowest) = (*times.iter().take(TIMED_WAYS.len()).min()?, times.iter().max()?);
         Some(run * (self.trials + self.calm_runs) as u32 + slowest.saturating_sub(run) * self.starts as u32)

@@ -236,7 +236,9 @@ impl Suite {
         let mut sample = self.drafts_without_rival(survey);
         sample.lists.extend(self.races_with_copy(survey).lists);
         let size = Size::of(&sample, self.targets.len(), self.pairs.chosen.len());
-        Some((size.trials as u64, size.time(&progress.take_times())?))
+        let mut times = progress.take_times();
+        times.extend(self.surveyor.runs.branches().time_of_start());
+        Some((size.trials as u64, size.time(&times)?))
     }
 
     /// Lines for people about the trials that lie beyond a limit, as far as those are known, and about further noise.
