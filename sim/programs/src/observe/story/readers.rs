@@ -1,14 +1,13 @@
 //! Chooses the stack for what a request has read from SQLite. That is one action, however many statements it has taken.
 //!
-//! 1. Of the tables that were seen to be read, those count that the request changes. SQLite does not write a value that is
-//!    there already, so without a change those count that any request changes. If one statement was the first to read each of them,
-//!    it is the reader.
+//! 1. A read matters for the tables that other requests change after it; if there are none, for those that its own changes. If one
+//!    statement was the first to read each of them that was seen to be read, it is the reader.
 //! 2. A table in SQLite's cache is read unseen. Then the reader is the only statement that has not itself begun to write.
 //! 3. Otherwise the action has no stack.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dacapo_picture::detail::Action;
+use dacapo_picture::detail::{Action, meaning::Operation};
 
 use super::Stack;
 
@@ -16,8 +15,6 @@ use super::Stack;
 pub(super) struct Readers {
     /// By the id of the action.
     readings: BTreeMap<u64, Statements>,
-    /// The tables that each request has changed.
-    changed: BTreeMap<Option<u64>, BTreeSet<String>>,
 }
 
 /// The statements of one action, which are known by their stacks.
@@ -33,18 +30,21 @@ impl Readers {
         self.readings.entry(reading).or_default()
     }
 
-    pub(super) fn changes(&mut self, request: Option<u64>, transaction: &Action) {
-        let tables = transaction.meaning.accesses.iter().map(|access| access.object.clone());
-        self.changed.entry(request).or_default().extend(tables);
-    }
-
     pub(super) fn give_stacks(&self, actions: &mut BTreeMap<u64, Action>) {
-        let of_requests = self.changed.iter().filter(|(request, _)| request.is_some());
-        let of_any: BTreeSet<String> = of_requests.flat_map(|(_, tables)| tables).cloned().collect();
-        for (id, statements) in &self.readings {
-            if let Some(action) = actions.get_mut(id) {
-                let own = self.changed.get(&action.request).filter(|tables| !tables.is_empty());
-                action.meaning.stack = statements.reader(own.unwrap_or(&of_any)).unwrap_or_default();
+        // The requests that change each table after the action at hand.
+        let mut writers = BTreeMap::<String, BTreeSet<Option<u64>>>::new();
+        for Action { id, request, meaning, .. } in actions.values_mut().rev() {
+            if let Some(statements) = self.readings.get(id) {
+                let of_others = writers.iter().filter(|(_, requests)| requests.iter().any(|other| other != request));
+                let mut changed: BTreeSet<&str> = of_others.map(|(table, _)| table.as_str()).collect();
+                if changed.is_empty() {
+                    changed.extend(writers.keys().map(String::as_str));
+                }
+                meaning.stack = statements.reader(&changed).unwrap_or_default();
+            } else if meaning.operation == Operation::Commit {
+                for access in &meaning.accesses {
+                    writers.entry(access.object.clone()).or_default().insert(*request);
+                }
             }
         }
     }
@@ -73,8 +73,8 @@ impl Statements {
         }
     }
 
-    fn reader(&self, changed: &BTreeSet<String>) -> Option<Stack> {
-        let counted = self.first_readers.iter().filter(|(table, _)| changed.contains(*table));
+    fn reader(&self, changed: &BTreeSet<&str>) -> Option<Stack> {
+        let counted = self.first_readers.iter().filter(|(table, _)| changed.contains(table.as_str()));
         let mut readers: BTreeSet<&Stack> = counted.map(|(_, stack)| stack).collect();
         if readers.is_empty() {
             readers.extend(&self.all);
@@ -85,7 +85,7 @@ impl Statements {
 
 #[cfg(test)]
 mod tests {
-    use dacapo_picture::detail::meaning::Frame;
+    use dacapo_picture::detail::meaning::{Access, Frame, Store};
 
     use super::*;
 
@@ -97,7 +97,7 @@ mod tests {
         }
         statements.locks(&at(lines.len() as u32 + 1));
         statements.commits();
-        statements.reader(&["accounts".to_owned()].into()).map(|stack| stack[0].line)
+        statements.reader(&["accounts"].into()).map(|stack| stack[0].line)
     }
 
     #[test]
@@ -105,5 +105,20 @@ mod tests {
         assert_eq!(reader(&["users", "accounts", "prices"]), Some(2));
         assert_eq!(reader(&[""]), Some(1));
         assert_eq!(reader(&["users", ""]), None);
+    }
+
+    #[test]
+    fn the_table_that_a_rival_changes_matters_more_than_the_own() {
+        let (mut readers, mut actions) = (Readers::default(), BTreeMap::new());
+        for (line, table) in [(1, "prices"), (2, "orders")] {
+            readers.of(1).reads(&Stack::from([Frame::new("app.py", line, "pay")]), [table.to_owned()]);
+        }
+        for (id, request, table) in [(1, 7, ""), (2, 8, "prices"), (3, 7, "orders")] {
+            let action: &mut Action = actions.entry(id).or_default();
+            (action.id, action.request, action.meaning.operation) = (id, Some(request), Operation::Commit);
+            action.meaning.accesses.push(Access::new(Store::Table, table, Operation::Change));
+        }
+        readers.give_stacks(&mut actions);
+        assert_eq!(actions[&1].meaning.stack[0].line, 1);
     }
 }

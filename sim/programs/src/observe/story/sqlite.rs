@@ -73,7 +73,6 @@ impl Observer {
                     (action.machine, action.object) = key.clone();
                     let tie = self.ties.of(thread, &action);
                     action.meaning.stack.clone_from(&self.stack);
-                    self.sqlite.readers.changes(tie.request, &action);
                     self.add(thread, tie, action);
                 }
             }

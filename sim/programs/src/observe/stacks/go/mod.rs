@@ -32,7 +32,8 @@ const GOROUTINES_MAX: u64 = 4_096;
 const HTTP_WRITER: &str = "net/http.(*persistConn).writeLoop";
 const HTTP_CALLER: &str = "net/http.(*persistConn).roundTrip";
 
-/// With a context that can be cancelled, a method of this driver runs a closure in a goroutine, and waits for it.
+/// With a context that can be cancelled, a method of this driver runs a closure in a goroutine, and waits for it. The closure calls
+/// another method of the same receiver.
 const SQLITE_DRIVER: &str = "github.com/mattn/go-sqlite3.";
 
 pub(super) struct Go {
@@ -54,7 +55,7 @@ struct Call {
 /// What the goroutine has on its stack that waits for another.
 struct Waiter {
     function: String,
-    receiver: Option<u64>,
+    receiver: u64,
 }
 
 impl Go {
@@ -149,14 +150,15 @@ impl Waiter {
     /// Returns none if a goroutine with this stack works for itself.
     fn of(memory: &Memory, calls: &[Call]) -> Option<Self> {
         if let Some(writer) = calls.iter().find(|call| call.function() == HTTP_WRITER) {
-            return Some(Self { function: HTTP_CALLER.to_owned(), receiver: Some(memory.word(writer.arguments)?) });
+            return Some(Self { function: HTTP_CALLER.to_owned(), receiver: memory.word(writer.arguments)? });
         }
-        let (method, _) = calls.last()?.function().rsplit_once(".func")?;
-        method.starts_with(SQLITE_DRIVER).then(|| Self { function: method.to_owned(), receiver: None })
+        let [.., work, closure] = calls else { return None };
+        let (method, _) = closure.function().rsplit_once(".func").filter(|(it, _)| it.starts_with(SQLITE_DRIVER))?;
+        Some(Self { function: method.to_owned(), receiver: memory.word(work.arguments)? })
     }
 
     fn is_at(&self, memory: &Memory, call: &Call) -> bool {
-        call.function() == self.function && (self.receiver.is_none() || memory.word(call.arguments) == self.receiver)
+        call.function() == self.function && memory.word(call.arguments) == Some(self.receiver)
     }
 }
 
