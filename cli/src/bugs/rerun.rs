@@ -243,7 +243,9 @@ fn one(
     standing.save_in(&base.path(bug));
     let diagnosis =
         plan.filter(|_| is_trial || terminal.is_in_github()).and_then(|plan| report.explain(&*runner, bug, &plan));
-    report.notes.push(format!("{} {}: {}. {}", bug.id, saved.identity, standing.state.word(), standing.reason));
+    let state = if ending == Ending::Fails { "still fails" } else { standing.state.word() };
+    let reason = if standing.reason.is_empty() { String::new() } else { format!(": {}", standing.reason) };
+    report.notes.push(format!("{} {}: {state}{reason}", bug.id, saved.identity));
     let (changes, differences) = (changes.summary, changes.inputs.all());
     let (id, property) = (&bug.id, &bug.property);
     let line = RerunLine { id, property, found, small, changes, differences, accepted, standing, warning, diagnosis };

@@ -50,7 +50,7 @@ impl<'a> Group<'a> {
         whole
     }
 
-    /// Names the other findings behind a label, with any further remedy.
+    /// Names the other findings behind a label, each with its first difference and any further remedy.
     pub(super) fn facts(&self) -> Vec<(&'static str, String)> {
         let (mut lines, mut patterns) = (Vec::new(), vec![diagnosis(self.first).pattern]);
         for other in &self.others {
@@ -59,6 +59,8 @@ impl<'a> Group<'a> {
             };
             let (property, id, state) = (&saved.identity.property, &saved.added.bug.id, saved.state.word());
             lines.push(format!("{title} ({property}): {id} ({state})"));
+            let story = smallest(other.0, Some(saved)).finding().map(|finding| finding.story).unwrap_or_default();
+            lines.extend(story.iter().find(|line| line.comparison.is_some()).map(ToString::to_string));
             lines.extend(
                 saved.regression.as_ref().map(|file| format!("  the regression {} fails again", file.display())),
             );
