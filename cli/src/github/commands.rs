@@ -99,7 +99,7 @@ mod tests {
 
     #[test]
     fn what_github_would_drop_is_counted() {
-        let commands = annotations(&Vec::from_iter((0..12).map(|_| Entry::saying(&"é".repeat(5_000)))));
+        let commands = annotations(&(0..12).map(|_| Entry::saying(&"é".repeat(5_000))).collect::<Vec<_>>());
         assert!(commands.len() == 11 && commands[0].starts_with("::notice::Only 10 of 12 errors"));
         assert_eq!(commands[1].rsplit_once("::").unwrap().1.chars().count(), MESSAGE_CHARS_MAX);
     }

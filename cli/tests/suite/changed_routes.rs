@@ -33,8 +33,9 @@ fn sim(trial: &Trial, flags: &[&str]) -> (i32, String) {
 fn campaign(trial: &Trial, flags: &[&str]) -> (Vec<u64>, Value) {
     let output = run(trial.scratch.path(), &[&SIM, flags, &["--json"]].concat());
     assert_eq!(code(&output), 0, "{output:?}");
-    let mut lines: Vec<Value> = stdout(&output).lines().map(|line| serde_json::from_str(line).unwrap()).collect();
-    (lines.iter().filter_map(|line| line["seed"].as_u64()).collect(), lines.pop().unwrap())
+    let mut lines: Vec<Value> =
+        stdout(&output).lines().map(|line| serde_json::from_str(line).expect("is JSON")).collect();
+    (lines.iter().filter_map(|line| line["seed"].as_u64()).collect(), lines.pop().expect("has a summary"))
 }
 
 #[test]

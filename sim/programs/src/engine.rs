@@ -214,7 +214,7 @@ impl<S: Scenario> Engine<S> {
                     }
                 }
                 Line::Uncompiled(program, path) if !matches!(request.task, Task::Record) => {
-                    crate::prepared::warn_of_uncompiled(&program, &path)
+                    crate::prepared::warn_of_uncompiled(&program, &path);
                 }
                 Line::Advice(sentence) => crate::prepared::tell_once(&sentence),
                 Line::Refused(sentence) => run.refusals.suspect(sentence),

@@ -135,7 +135,7 @@ pub(crate) fn before(number: usize, [first, second, ..]: Arguments) {
     let socket = stream(first as i32).map(Socket::number);
     match (number, socket) {
         (nr::CONNECT, Some(socket)) => {
-            tell_with(stacks::read(Occasion::Connect(first as i32)), -1, Verb::Connect, socket, 0, &[], &[])
+            tell_with(stacks::read(Occasion::Connect(first as i32)), -1, Verb::Connect, socket, 0, &[], &[]);
         }
         (nr::SHUTDOWN, Some(socket)) if second as i32 != 0 => tell(Verb::Hangup, socket, 0, &[], &[]),
         (nr::WRITE | nr::WRITEV, None) if matches!(first as i32, 1 | 2) => tell(Verb::Print, 0, 0, &[], &[]),

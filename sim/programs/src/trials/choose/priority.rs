@@ -116,7 +116,7 @@ impl Suite {
         let targets = own.iter().flat_map(|track| &tracks[*track].targets);
         let first_races: BTreeSet<u64> = targets.map(|target| *target as u64 + 1).collect();
         let whole_tracks = in_turn(own.into_iter().map(|track| self.seeds_in(track)).collect());
-        let pairs = others.into_iter().map(|track| self.search(track, Sought::PairWith(routes.clone())));
+        let pairs = others.into_iter().map(move |track| self.search(track, Sought::PairWith(routes.clone())));
         first_races.into_iter().chain(whole_tracks).chain(in_turn(pairs.collect()))
     }
 

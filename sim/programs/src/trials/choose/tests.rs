@@ -9,7 +9,7 @@ use dacapo_harness::{
 };
 
 use super::{
-    conflicts::Usage, equivalence::Timeline, holds::Earliest, pairs::PAIRS_OF_TARGET_MAX,
+    conflicts::Usage, equivalence::Timeline, holds::Earliest, order::Queue, pairs::PAIRS_OF_TARGET_MAX,
     targets::TARGETS_OF_ROUTE_MAX, *,
 };
 use crate::{
