@@ -105,6 +105,7 @@ pub(super) fn of_report(
     directory: &Path,
     result: &SeedResult,
     violated: &Violated,
+    bug: Option<&KnownBug>,
     info: &CampaignInfo<'_>,
 ) -> anyhow::Result<()> {
     let name = format!("seed-{}", result.seed);
@@ -115,7 +116,13 @@ pub(super) fn of_report(
         let plan = directory.join(format!("plan-{}.json", result.seed));
         format!("{} replay {}", program(), word(plan.display()))
     };
-    let run = record::record(&directory.join(&name), of_seed(&plan, result.engine, info, replay, needed(violated)))?;
+    let mut recording = of_seed(&plan, result.engine, info, replay, needed(violated));
+    if let Some(bug) = bug {
+        recording
+            .commands
+            .push(("repeat its bug on any machine".to_owned(), repeat::command("replay", bug, info.subject)));
+    }
+    let run = record::record(&directory.join(&name), recording)?;
     record::page(&run, directory.join(format!("{name}.html")))?;
     Ok(())
 }

@@ -97,7 +97,12 @@ pub(super) fn write(directory: &Path, index: &CampaignPage<'_>) -> anyhow::Resul
         // The seed of a saved bug may stand for another plan today.
         if let Some(violated) = result.violated().filter(|_| !result.is_saved) {
             fs::write(directory.join(format!("plan-{}.json", result.seed)), &violated.plan)?;
-            picture::of_report(directory, result, violated, info)?;
+            let saved = found.iter().find_map(|(first, saved)| {
+                saved.as_ref().filter(|saved| {
+                    (first.seed == result.seed && !first.is_saved) || saved.again.contains(&result.seed)
+                })
+            });
+            picture::of_report(directory, result, violated, saved.map(|it| &it.added.bug), info)?;
         }
     }
     if found.iter().any(|(_, saved)| saved.is_some()) {
