@@ -34,5 +34,8 @@ fn a_session_in_redis_repeats_under_another_number_and_one_in_memory_is_named() 
         return skip(&found.1);
     }
     assert_prints(&found, 1, &["reach 4 of the 4 routes", "VIOLATED as_if_in_turn"]);
-    assert_prints(&with_cache(""), 2, &["has put its session or token into Django's LocMemCache"]);
+    // The second campaign is left to `tools/nightly`.
+    if dacapo_testkit::repeats(false, true) {
+        assert_prints(&with_cache(""), 2, &["has put its session or token into Django's LocMemCache"]);
+    }
 }

@@ -231,7 +231,7 @@ def frame(database: Database) -> tuple[list[str], list[str]]:
     if database.kind != "postgres":
         return [], []
     # With autocommit, only the driver knows of a transaction that a statement has begun.
-    if database.is_in_transaction or getattr(getattr(database.connection, "info", None), "transaction_status", 0):
+    if database.is_in_transaction or getattr(getattr(database.connection, "info", None), "transaction_status", False):
         return ["savepoint dacapo"], ["rollback to savepoint dacapo", "release savepoint dacapo"]
     return ["begin"], ["rollback"]
 
