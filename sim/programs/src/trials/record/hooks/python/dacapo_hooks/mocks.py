@@ -43,7 +43,7 @@ class Watch:
         for patch in [patch for own in patches.values() for patch in own]:
             value = patch.value()
             # With `autospec`, a function stands before the mock.
-            mock = vars(value).get("mock") if type(value) is FunctionType else value
+            mock: Any = vars(value).get("mock") if type(value) is FunctionType else value
             if is_mock(type(mock)):
                 self.counted.append((patch, mock, len(mock.mock_calls)))
             elif type(value) is FunctionType and not value.__code__.co_flags & (CO_GENERATOR | CO_ASYNC_GENERATOR):
