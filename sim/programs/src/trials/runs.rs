@@ -103,10 +103,12 @@ impl Runs {
             (recording, failure) = self.record_on(disk.receive(host, &self.hosts), &plan)?;
         }
         let may_fail = self.test.service().is_ok_and(|named| named.is_some_and(|it| it.may_fail));
-        match failure.filter(|_| !may_fail) {
+        let result = match failure.filter(|_| !may_fail) {
             Some(how) => Err(format!("the test fails without any fault: {how}{}", recording.advice(&self.hosts))),
             None => recording.finish(&self.test),
-        }
+        };
+        // Both errors quote what the test has printed.
+        result.map_err(|why| masked(&why, &given_secrets(&self.hosts, blank)))
     }
 
     /// Runs the test once. Also returns how it has failed, if it has.

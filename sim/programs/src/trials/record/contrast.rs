@@ -8,8 +8,8 @@ use dacapo_picture::words::clipped;
 use serde_json::Value;
 
 use crate::{
-    observe::protocols::secrets::masked,
-    script::{Answer, output::Printed},
+    observe::protocols::secrets::{find, in_path, is_distinctive, masked},
+    script::{Answer, output::Printed, request::secrets_of},
 };
 
 /// Of routes that differ alike, so many are shown.
@@ -17,11 +17,17 @@ pub(crate) const CONTRASTS_MAX: usize = 3;
 
 const LINE_CHARS_MAX: usize = 240;
 
+/// So many secrets of a response are masked wherever they come. The others are masked by the names of their fields.
+const ISSUED_MAX: usize = 200;
+
 /// So much of the common beginning of two long bodies is shown before their difference.
 const CONTEXT_CHARS: usize = 40;
 
 /// The lines, each after a line break.
 pub(crate) fn lines(recorded: &Answer, served: &Answer, printed: &[Printed], secrets: &BTreeSet<String>) -> String {
+    let mut secrets = secrets.clone();
+    secrets.extend([recorded, served].into_iter().flat_map(issued_in));
+    let secrets = &secrets;
     let texts = bodies(recorded, served).map(|body| masked(&body, secrets));
     let [in_test, in_service] = from_first_difference(texts);
     let mut lines = vec![
@@ -40,6 +46,17 @@ pub(super) fn visible_text(answer: &Answer) -> String {
     let is_page = answer.body.trim_start().starts_with('<');
     let text = if is_page { without_tags(&answer.body) } else { answer.body.clone() };
     text.split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
+/// The tokens and cookies of a response. Links and logs repeat them under no name.
+fn issued_in(answer: &Answer) -> BTreeSet<String> {
+    let mut all: BTreeSet<String> = find(&answer.body).into_iter().map(|range| answer.body[range].to_owned()).collect();
+    all.extend(answer.location().into_iter().flat_map(in_path));
+    for (_, cookie) in answer.headers.iter().filter(|(name, _)| name == "set-cookie") {
+        let pair = cookie.split(';').next().unwrap_or_default();
+        all.extend(secrets_of("", "", &[("cookie".to_owned(), pair.to_owned())]));
+    }
+    all.into_iter().filter(|it| is_distinctive(it) && !it.contains(' ')).take(ISSUED_MAX).collect()
 }
 
 fn head(answer: &Answer) -> String {
@@ -105,6 +122,17 @@ mod tests {
             lines(&recorded, &served, &printed, &["k7q2m9x4z1".to_owned()].into()),
             "\n  test:    200 {\"ok\":true}\n  service: 200 {\"ok\":false}\n  app | who is ***?"
         );
+    }
+
+    #[test]
+    fn what_a_response_issues_is_masked_in_links_and_logs() {
+        let recorded = answer(201, r#"{"token":"k7q2m9x4","url":"/join/k7q2m9x4"}"#);
+        let mut served = answer(302, "");
+        served.headers.push(("location".into(), "/reset/k7q2a1b2c3d4e5f6g7h8i9".into()));
+        served.headers.push(("set-cookie".into(), "id=k7q2z9y8x7w6v5u4t3s2r1; Path=/".into()));
+        let printed = [Printed { host: NodeName::of("app"), text: "made k7q2z9y8x7w6v5u4t3s2r1".to_owned() }];
+        let shown = lines(&recorded, &served, &printed, &BTreeSet::new());
+        assert!(!shown.contains("k7q2") && shown.contains("/join/***"), "{shown}");
     }
 
     #[test]

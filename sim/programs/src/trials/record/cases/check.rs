@@ -77,10 +77,12 @@ impl Checker<'_> {
     fn variables(&self, exchanges: &[Exchange]) -> Variables {
         let (test, hosts) = (&self.runs.test, &self.runs.hosts);
         let asked = hosts.iter().filter(|host| exchanges.iter().any(|it| it.service == host.service));
-        Variables {
+        let mut variables = Variables {
             of_test: if test.har().is_some() { Vec::new() } else { recording::host(test, hosts).program.variables },
             of_service: asked.flat_map(|host| host.variables.iter().cloned()).collect(),
-        }
+        };
+        variables.assign_as(&test.command);
+        variables
     }
 
     /// What the service reads before it responds to these requests.

@@ -7,7 +7,7 @@ use dacapo_core::ServiceName;
 use super::Checker;
 use crate::{
     script::request,
-    trials::record::{Cause, Exchange, Omitted},
+    trials::record::{Cause, Exchange, Omitted, advice},
 };
 
 /// So many requests are sent to each port.
@@ -43,9 +43,12 @@ impl Checker<'_> {
             self.leave_out_strangers(all, omitted);
             if all.is_empty() {
                 return Err(format!(
-                    "the test asks only servers that it runs itself, and {}:{} has none of their routes. If those are the \
-                     application, let the test serve it below the same prefix as the service does",
-                    front.service, front.port
+                    "the test asks only servers that it runs itself, and {}:{} has answered none of their routes. If \
+                     those are the application, give it the service's prefix for paths, and its keys. If they are mocks, the \
+                     requests to the application were not recorded.\n{}",
+                    front.service,
+                    front.port,
+                    advice::on_nothing_recorded(&self.runs.test.command, &self.runs.test.directory)
                 ));
             }
         }

@@ -1,7 +1,8 @@
 //! Evidence that a suite and its service have different keys.
 //!
 //! A JSON Web Token that is signed with HMAC proves which variable holds its key. For other credentials, the evidence is a secret
-//! variable that both have, with different values. A key in a file or in the code is not seen.
+//! variable that both have, with different values, while the service refuses most credentials. A password signs nothing.
+//! A key in a file or in the code is not seen.
 
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine as _};
 use ring::hmac;
@@ -17,9 +18,20 @@ pub(super) struct Variables {
 }
 
 impl Variables {
+    /// Gives the test what its command assigns, as in `KEY=value pytest`. A value that the shell computes is unknown.
+    pub(super) fn assign_as(&mut self, command: &str) {
+        for word in shlex::split(command).unwrap_or_default() {
+            let Some((name, value)) = word.trim_end_matches(';').split_once('=') else { continue };
+            self.of_test.retain(|(own, _)| own != name);
+            if !value.contains(['$', '`']) {
+                self.of_test.push((name.to_owned(), value.to_owned()));
+            }
+        }
+    }
+
     /// What shows that the credentials of this request were made with a key that the service does not have.
-    pub(super) fn differing_key(&self, request: &Message) -> Option<String> {
-        let Some(token) = SignedToken::of(request) else { return self.differing_secret() };
+    pub(super) fn differing_key(&self, request: &Message, most_are_refused: bool) -> Option<String> {
+        let Some(token) = SignedToken::of(request) else { return self.differing_secret().filter(|_| most_are_refused) };
         if token.signer(&self.of_service).is_some() {
             return None;
         }
@@ -37,7 +49,8 @@ impl Variables {
 
     fn differing_secret(&self) -> Option<String> {
         let differs = |(name, value): &&(String, String)| {
-            is_secret(name) && self.of_test.iter().any(|(own, other)| own == name && other != value)
+            let may_sign = is_secret(name) && !name.to_ascii_lowercase().contains("pass");
+            may_sign && self.of_test.iter().any(|(own, other)| own == name && other != value)
         };
         let names: Vec<&str> = self.of_service.iter().filter(differs).map(|(name, _)| name.as_str()).collect();
         (!names.is_empty()).then(|| format!("test and service have different values of {}", names.join(" and ")))
@@ -90,13 +103,27 @@ mod tests {
     }
 
     #[test]
+    fn a_secret_that_the_command_sets_explains_only_that_most_cookies_are_refused() {
+        let is_blamed = |command: &str, most_are_refused: bool| {
+            let both = ["SECRET_KEY", "DB_PASSWORD"].map(|name| (name.to_owned(), "one".to_owned()));
+            let mut variables = Variables { of_test: both.to_vec(), of_service: both.to_vec() };
+            variables.assign_as(command);
+            variables.differing_key(&Message::default(), most_are_refused).is_some()
+        };
+        assert!(is_blamed("SECRET_KEY='t wo' pytest", true) && !is_blamed("SECRET_KEY=two pytest", false));
+        for command in ["export SECRET_KEY=one; pytest", "SECRET_KEY=$KEY pytest", "DB_PASSWORD=two pytest"] {
+            assert!(!is_blamed(command, true), "{command}");
+        }
+    }
+
+    #[test]
     fn a_token_names_the_variable_that_has_signed_it_whatever_that_is_called() {
         let of =
             |value: &str| vec![("PEPPER".to_owned(), value.to_owned()), ("DB_PASSWORD".to_owned(), value.repeat(2))];
         let variables = Variables { of_test: of("one"), of_service: of("two") };
-        assert!(variables.differing_key(&signed_with("one")).is_some_and(|it| it.contains("the test's PEPPER")));
-        assert_eq!(variables.differing_key(&signed_with("two")), None);
-        assert_eq!(variables.differing_key(&signed_with("in the code")), None);
+        assert!(variables.differing_key(&signed_with("one"), false).is_some_and(|it| it.contains("the test's PEPPER")));
+        assert_eq!(variables.differing_key(&signed_with("two"), true), None);
+        assert_eq!(variables.differing_key(&signed_with("in the code"), true), None);
         assert!(variables.remark_on_token(&signed_with("two")).is_some_and(|it| it.contains("own PEPPER")));
     }
 }

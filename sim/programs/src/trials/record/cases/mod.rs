@@ -141,13 +141,7 @@ impl Checker<'_> {
     }
 
     fn without_failed_cases(&self, mut all: Vec<Exchange>) -> Vec<Exchange> {
-        let cases: BTreeSet<&String> = all.iter().map(|it| &it.context.case).filter(|it| !it.is_empty()).collect();
-        let within = if cases.is_empty() {
-            String::new()
-        } else {
-            format!(" in {}", count(cases.len() as u64, "case", "cases"))
-        };
-        (self.tell)("suite", &format!("{} of a test client{within}", requests(all.len())));
+        (self.tell)("suite", &line_on_suite(&all));
         if self.runs.test.may_fail() && all.iter().any(|it| it.context.case.is_empty()) {
             (self.tell)("note", "cases that have failed are not left out where no hook tells names and outcomes");
         }
@@ -162,6 +156,18 @@ impl Checker<'_> {
         all.retain(|it| !it.context.case_has_failed);
         all
     }
+}
+
+/// Only hooks name cases. A server of the test may serve one case or all.
+fn line_on_suite(all: &[Exchange]) -> String {
+    let named: Vec<&String> = all.iter().map(|it| &it.context.case).filter(|name| !name.is_empty()).collect();
+    let cases = count(named.iter().collect::<BTreeSet<_>>().len() as u64, "case", "cases");
+    let within = match (named.len(), all.len() - named.len()) {
+        (0, _) => String::new(),
+        (_, 0) => format!(", in {cases}"),
+        (named, others) => format!(": {named} in {cases}, and {others} without the name of a case"),
+    };
+    format!("{} that the test serves itself{within}", requests(all.len()))
 }
 
 /// One text for each reason and status: how many requests have it, what to do, and examples. Each miss comes with its route.

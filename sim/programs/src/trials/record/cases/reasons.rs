@@ -77,6 +77,8 @@ pub(super) struct Others<'a> {
     /// Of those with credentials.
     most_are_refused: bool,
     most_are_not_found: bool,
+    /// Also for a request that repeats.
+    logs_csrf_anyway: bool,
     /// Those of the requests that repeat.
     harmless_mocks: BTreeSet<&'a String>,
     pub(super) harmless_stores: BTreeSet<&'a Store>,
@@ -92,6 +94,7 @@ impl<'a> Others<'a> {
         Self {
             most_are_refused: 2 * refused.count() > with_credentials().count(),
             most_are_not_found: 2 * not_found.count() > successes().count(),
+            logs_csrf_anyway: repeated().flat_map(|(_, served)| served.printed).any(|line| names_csrf(&line.text)),
             harmless_stores: repeated().flat_map(|(it, _)| &it.context.stores).map(|it| &it.store).collect(),
             harmless_mocks: repeated().flat_map(|(it, _)| &it.context.client).flat_map(|it| &it.mocks).collect(),
         }
@@ -146,13 +149,12 @@ fn redirect_to_https(facts: &Facts<'_>) -> Option<Blame> {
     (url.starts_with("https://") && is_same).then(|| Reason::Https.since(evidence))
 }
 
-/// The service has to say so. A header or a field such as `csrf_token`, which it merely prints, is not that word.
+/// The service has to say so, and not to say the same of requests that it accepts.
 fn refused_csrf_token(facts: &Facts<'_>) -> Option<Blame> {
-    let names_it =
-        |text: &str| words(text).any(|it| it.eq_ignore_ascii_case("csrf") || it.eq_ignore_ascii_case("xsrf"));
-    let is_said =
-        facts.said().any(|text| names_it(&text)) && !names_it(&visible_text(&Answer::of(&facts.exchange.answer)));
-    (is_said && !facts.served.answer.has_failed()).then(|| Reason::CsrfToken.since("the service says so"))
+    let is_said = facts.said().any(|text| names_csrf(&text));
+    let is_usual = names_csrf(&visible_text(&Answer::of(&facts.exchange.answer)))
+        || facts.others.logs_csrf_anyway && !names_csrf(&visible_text(facts.served.answer));
+    (is_said && !is_usual && !facts.served.answer.has_failed()).then(|| Reason::CsrfToken.since("the service says so"))
 }
 
 /// Only errors and logs count, since a page for debugging lists all settings.
@@ -167,8 +169,8 @@ fn named_setting(facts: &Facts<'_>) -> Option<Blame> {
 }
 
 fn differing_key(facts: &Facts<'_>) -> Option<Blame> {
-    let evidence = facts.variables.differing_key(&facts.exchange.request).filter(|_| facts.is_refused())?;
-    Some(Reason::SigningKey.since(evidence))
+    let evidence = facts.variables.differing_key(&facts.exchange.request, facts.others.most_are_refused)?;
+    facts.is_refused().then(|| Reason::SigningKey.since(evidence))
 }
 
 /// A service that has read a store knows the path, and misses an object.
@@ -257,6 +259,12 @@ impl Reason {
             Self::Unknown => ["no known reason", "This is what was seen"],
         }
     }
+}
+
+/// A header or a field that is merely printed, such as `csrf_token` or `csrf=off`, is not that word.
+fn names_csrf(text: &str) -> bool {
+    let text = text.to_ascii_lowercase().replace("srf=", "srf_");
+    words(&text).any(|word| matches!(word, "csrf" | "xsrf"))
 }
 
 fn words(text: &str) -> impl Iterator<Item = &str> {

@@ -181,8 +181,24 @@ fn a_reason_is_named_only_with_its_evidence() {
     assert_eq!(reason(500, "", |it| it.mocks.push("mail".into())), Some(Reason::Mock));
     assert_eq!(reason(400, "<p>The CSRF token is missing.</p>", |_| {}), Some(Reason::CsrfToken));
     assert_eq!(reason(400, "<input name=csrf>Sold out", |_| {}), Some(Reason::Unknown));
+    assert_eq!(reason(409, "sold out, csrf=off", |_| {}), Some(Reason::Unknown));
     assert_eq!(reason(400, "above LIMIT", |it| it.settings.push("LIMIT".into())), Some(Reason::Settings));
     assert_eq!(reason(400, "sold out", |it| it.settings.push("LIMIT".into())), Some(Reason::Unknown));
+}
+
+#[test]
+fn requests_without_the_name_of_a_case_are_not_counted_into_the_cases_of_others() {
+    let mut all = case(&["POST /a", "GET /a"]);
+    let mut line = |names: [&str; 2]| {
+        all.iter_mut().zip(names).for_each(|(it, name)| it.context.case = name.to_owned());
+        super::line_on_suite(&all)
+    };
+    assert_eq!(line(["", ""]), "2 requests that the test serves itself");
+    assert_eq!(
+        line(["a", ""]),
+        "2 requests that the test serves itself: 1 in 1 case, and 1 without the name of a case"
+    );
+    assert_eq!(line(["a", "b"]), "2 requests that the test serves itself, in 2 cases");
 }
 
 #[test]

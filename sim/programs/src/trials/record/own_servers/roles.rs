@@ -1,6 +1,7 @@
 //! Tells the application from the other servers of a test, by what each listener was seen to do.
 //!
-//! * A listener is a **mock** if all its requests were nested and awaited, and used no database.
+//! * A listener is a **mock** if all its requests were nested and awaited, and used no database. If the test asks servers
+//!   and none uses a database, that proves nothing: the application of a parallel case looks the same.
 //! * It is the **application** if the test itself has asked it, and it has used a database for that. So is a listener that the
 //!   test has asked only for routes of such a one, as in a case in which all requests are refused.
 //! * A route that both kinds have proves nothing for either.
@@ -41,12 +42,13 @@ pub(super) fn of(listeners: &[Listener], requests: &BTreeMap<Tick, Asked>) -> Ve
     }
     let of_mocks = routes_of(all.iter().filter(|signs| signs.as_mock > 0));
     let of_application = routes_of(all.iter().filter(|signs| signs.as_application > 0));
+    let may_lack_sql = of_application.is_empty() && all.iter().any(|signs| signs.nested < signs.requests);
     let role = |(listener, signs): (usize, &Signs)| {
         let is_like_mock = signs.routes.is_subset(&of_mocks);
         let is_like_application = signs.routes.is_subset(&of_application);
         if listeners[listener].steers_browser {
             Role::Browser
-        } else if signs.as_mock == signs.requests && !is_like_application {
+        } else if signs.as_mock == signs.requests && !is_like_application && !may_lack_sql {
             Role::Mock
         } else if is_like_application && !is_like_mock && signs.nested < signs.requests {
             Role::Application

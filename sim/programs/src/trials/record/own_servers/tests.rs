@@ -102,6 +102,15 @@ fn a_nested_request_goes_to_a_mock_and_the_service_decides_on_that_of_a_job() {
 }
 
 #[test]
+fn without_sql_a_case_that_runs_during_the_request_of_another_is_left_to_the_service() {
+    let mut suite = Suite::default();
+    suite.ask(1, "/slow").ask(2, "/fast").answer(2).answer(1);
+    let (all, rest) = suite.finish();
+    assert_eq!(fixtures(&all), ["/fast", "/slow"]);
+    assert!(rest.is_empty() && all.iter().all(|it| it.context.unproven.is_some()), "{rest:?}");
+}
+
+#[test]
 fn an_endless_stream_makes_no_mock_and_is_counted_as_tls_and_http2_are() {
     let mut suite = Suite::default();
     suite.ask(1, "/events").send(1, 1, "HTTP/1.1 200 OK\r\n\r\ndata").ask(2, "/a").answer(2);
