@@ -61,6 +61,8 @@ pub(super) struct Origin {
     pub(super) actor: Actor,
     pub(super) worker: String,
     pub(super) case: Option<usize>,
+    /// Another request waits, so this one may go to a mock while other cases use their databases.
+    pub(super) is_nested: bool,
 }
 
 /// The rows around a request.
@@ -152,7 +154,9 @@ impl Databases {
             around.after.extend_from_slice(database.rows_at(now));
             around.is_used |= evidence.is_used_meanwhile;
             around.is_in_doubt |= database.is_shared_during(origin);
-            if evidence.is_used_meanwhile && !around.is_in_doubt {
+            let is_own_change =
+                database.has_changed_since(origin.since) && (evidence.is_of_thread || evidence.words > 0);
+            if evidence.is_used_meanwhile && !around.is_in_doubt && (!origin.is_nested || is_own_change) {
                 database.served = Some((origin.clone(), now));
             }
         }

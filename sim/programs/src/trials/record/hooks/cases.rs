@@ -137,8 +137,13 @@ impl Cases {
                 if case == self.all.len() {
                     self.all.push(Case::default());
                 }
-                let origin =
-                    Origin { since: self.databases.tick(), actor: self.reporter, worker: name, case: Some(case) };
+                let origin = Origin {
+                    since: self.databases.tick(),
+                    actor: self.reporter,
+                    worker: name,
+                    case: Some(case),
+                    is_nested: false,
+                };
                 let (before, mocks) = (worker.tables.of(&request.databases), BTreeSet::new());
                 worker
                     .unanswered
@@ -177,6 +182,8 @@ impl Cases {
 
     /// Adds a case with the name and the outcome of one that has ended, if one is given. Returns its place.
     pub(crate) fn begin_part_of(&mut self, whole: Option<usize>) -> usize {
+        // A case that has a test client may only have run at the same time.
+        let whole = whole.filter(|place| self.all[*place].exchanges.is_empty());
         let part = |whole: &Case| Case { name: whole.name.clone(), has_failed: whole.has_failed, ..Case::default() };
         self.all.push(whole.map(|place| part(&self.all[place])).unwrap_or_default());
         self.all.len() - 1

@@ -208,9 +208,15 @@ impl OwnServers {
         let (listener, id) = (connection.listener, cases.databases.tick());
         let may_call = |other: usize| other != listener && !self.listeners[other].steers_browser;
         let own = self.waiting.iter().copied().filter(|other| may_call(self.requests[other].listener));
-        let callers = own.chain(cases.waiting()).collect();
+        let callers: Vec<Tick> = own.chain(cases.waiting()).collect();
         let actor = self.listeners[listener].actor;
-        let origin = Origin { since: id, actor, worker: format!("listener {listener}"), case: cases.running() };
+        let origin = Origin {
+            since: id,
+            actor,
+            worker: format!("listener {listener}"),
+            case: cases.running(),
+            is_nested: !callers.is_empty(),
+        };
         request.target = split_url(&request.target).map(|(_, path)| path.to_owned()).unwrap_or(request.target);
         let (mocks, outcome) = (BTreeSet::new(), Err(Cause::NoResponse));
         self.requests

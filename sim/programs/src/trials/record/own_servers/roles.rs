@@ -62,7 +62,7 @@ pub(super) fn of(listeners: &[Listener], requests: &BTreeMap<Tick, Asked>) -> Ve
 
 impl Signs {
     fn add(&mut self, asked: &Asked) {
-        let (is_nested, response) = (!asked.callers.is_empty(), asked.outcome.as_ref().ok());
+        let (is_nested, response) = (asked.origin.is_nested, asked.outcome.as_ref().ok());
         let uses_database = response.is_some_and(|it| it.rows.is_used);
         self.routes.insert(asked.route());
         self.requests += 1;

@@ -158,6 +158,14 @@ fn a_value_of_the_request_finds_its_database_and_without_any_evidence_a_note_say
 }
 
 #[test]
+fn a_mock_does_not_take_the_database_that_another_case_uses_meanwhile() {
+    let mut suite = Suite::default();
+    suite.jar(1, "one").jar(2, "two").ask(1, "/a").ask(2, "/b").jar(1, "more");
+    suite.ask(3, "/mail").jar(2, "less").answer(3).answer(2).answer(1);
+    assert_eq!(fixtures(&suite.finish().0)[1..], ["/b two", "/a one"]);
+}
+
+#[test]
 fn cases_get_their_own_rows_however_they_interleave() {
     for seed in 0..200 {
         let (mut suite, mut steps) = (Suite::default(), [0; 3]);
