@@ -101,7 +101,8 @@ pub(super) fn untested(page: &CampaignPage<'_>) -> Markup {
     let mut gaps: Vec<(&str, &str)> = routes.rows().filter_map(|row| Some((row.name, row.untested()?))).collect();
     let unraced: Vec<(&str, String)> = routes.rows().filter_map(|row| Some((row.name, row.not_raced()?))).collect();
     gaps.extend(unraced.iter().map(|(route, why)| (*route, why.as_str())));
-    let omissions = routes.omissions();
+    let mut omissions = routes.omissions();
+    omissions.retain(|(names, why)| !gaps.iter().any(|(route, told)| route == names && told.starts_with(*why)));
     gaps.extend(omissions.iter().map(|(names, why)| (names.as_str(), *why)));
     let of_campaign = info.cut.iter().chain(&info.verdict.untested).chain(info.verdict.warnings());
     // The routes that such a sentence counts are named above.
@@ -132,7 +133,7 @@ pub(super) fn untested(page: &CampaignPage<'_>) -> Markup {
 /// A sentence, and the lines after it as they were printed.
 fn with_evidence(text: &str) -> Markup {
     let Some((sentence, evidence)) = text.split_once('\n') else { return html! { (readable(text)) } };
-    html! { (readable(sentence)) div.scroll { pre { @for line in evidence.lines() { (readable(line)) "\n" } } } }
+    html! { (readable(sentence)) pre.payload { @for line in evidence.lines() { (readable(line)) "\n" } } }
 }
 
 /// Why a campaign may have no trial of a kind.
