@@ -155,7 +155,8 @@ pub(crate) struct SimArguments {
     /// The scenario to simulate; see `dacapo list scenarios` [default: the project in a directory that `dacapo new` made,
     /// elsewhere bank]
     pub(super) scenario: Option<String>,
-    /// How many seeds to run; with a test, those of changed routes come first [default: 100; 1 with --seed; at most 10000 with --until-covered]
+    /// How many seeds to run; with a test, those of changed routes come first, except with --strict, --seed or --partition
+    /// [default: 100; all trials of a test; 1 with --seed; at most 10000 with --until-covered]
     #[arg(short = 'n', long, value_name = "N", conflicts_with = "time", value_parser = clap::value_parser!(u64).range(1..))]
     pub(super) seeds: Option<u64>,
     /// The first seed: decimal, hexadecimal with 0x, or a commit hash. A test has the same trials for every commit

@@ -60,6 +60,9 @@ impl Beginning {
     }
 
     fn write_page(&self, error: Option<&anyhow::Error>) -> anyhow::Result<()> {
+        if self.directory.as_deref().is_some_and(has_foreign_page) {
+            return Ok(());
+        }
         self.in_directory(|directory| {
             secrets::create_directory(directory)?;
             fs::File::options().create(true).append(true).open(directory.join(FAILURES)).map(drop)
@@ -81,6 +84,13 @@ impl Beginning {
         let refusal = |error| Usage::error(format!("cannot write the report to {}: {error}", directory.display()));
         change(directory).map_err(refusal)
     }
+}
+
+/// Whether its `index.html` is that of no report. Only a campaign's result may replace that, and no mistyped command.
+fn has_foreign_page(directory: &Path) -> bool {
+    directory.join(campaign_page::FILE).is_file()
+        && !directory.join(FAILURES).exists()
+        && !directory.ends_with(record::DIRECTORY)
 }
 
 /// The index; all counters; of each failed seed its plan, its recording and its picture; and of each bug what repeats it elsewhere.
@@ -120,4 +130,20 @@ pub(super) fn write(directory: &Path, index: &CampaignPage<'_>) -> anyhow::Resul
         "runs": tally.chances.runs().collect::<BTreeMap<_, _>>(),
     });
     Ok(fs::write(directory.join(COVERED), format!("{sums:#}\n"))?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_campaign_that_cannot_run_leaves_a_page_of_the_user() {
+        let scratch = dacapo_testkit::Scratch::new("foreign-page");
+        let (page, beginning) =
+            (scratch.path().join(campaign_page::FILE), Beginning::now(Some(scratch.path().to_owned())));
+        fs::write(&page, "mine").unwrap();
+        beginning.write_error(&anyhow::anyhow!("there is no such file"));
+        beginning.remove_earlier_report().unwrap();
+        assert_eq!(fs::read_to_string(page).unwrap(), "mine");
+    }
 }

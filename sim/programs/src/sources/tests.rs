@@ -205,6 +205,13 @@ fn secrets_in_lines_are_masked() {
         ("\tconnect(password='x', key=hunter22)", "    connect(password='***', key=***)"),
         (r#"apiKey := env("API_KEY", "made-up-7")"#, r#"apiKey := env("API_KEY", "***")"#),
         ("post('https://chat.test/aB3dE5gH7jK9mN1pQ3sT5')", "post('https://chat.test/***')"),
+        ("set('Authorization', 'Bearer made-up-7')", "set('Authorization', 'Bearer ***')"),
+        ("PAY_KEY = 'made_up_7'", "PAY_KEY = '***'"),
+        ("connect(env('DB_PASS', 'swordfish'))", "connect(env('DB_PASS', '***'))"),
+        ("password := `swordfish`", "password := `***`"),
+        ("  MadeUp0MadeUp1/MadeUp2+MadeUp3MadeUp4MadeUp5", "  ***"),
+        ("password = form['password']", "password = form['password']"),
+        ("passengers = load('flights', f'Bearer {own_key}')", "passengers = load('flights', f'Bearer {own_key}')"),
     ] {
         assert_eq!(code::shown(line, &["hunter22".to_owned()].into()), expected);
     }
