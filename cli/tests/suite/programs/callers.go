@@ -9,7 +9,7 @@ import (
 
 // The compiler inlines it.
 func save(marks []byte) {
-	os.WriteFile("/tmp/marks", marks, 0o600) // told: writes
+	os.WriteFile("/marks", marks, 0o600) // told: writes
 }
 
 func finish(response *http.Response, err error) bool {
@@ -17,7 +17,7 @@ func finish(response *http.Response, err error) bool {
 }
 
 func serve(w http.ResponseWriter, r *http.Request) {
-	marks, _ := os.ReadFile("/tmp/marks") // told: reads
+	marks, _ := os.ReadFile("/marks") // told: reads
 	if r.Method == "POST" {
 		done := make(chan bool)
 		go func() {

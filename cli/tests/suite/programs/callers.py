@@ -19,7 +19,7 @@ RESPONSE = b"HTTP/1.1 200 OK\r\nContent-Length: 1\r\nConnection: close\r\n\r\n%d
 
 
 def read() -> int:
-    db = sqlite3.connect("/tmp/a.db")
+    db = sqlite3.connect("/a.db")
     db.execute("select * from users").fetchall()
     [(count,)] = db.execute("select n from counts")  # told: users (id 1)
     db.close()
@@ -27,10 +27,10 @@ def read() -> int:
 
 
 def erhöhe(count: int) -> None:
-    db = sqlite3.connect("/tmp/a.db", isolation_level=None)
+    db = sqlite3.connect("/a.db", isolation_level=None)
     db.execute("update counts set n = ?", [count + 1])  # told: updates counts
     db.close()
-    with open("/tmp/note", "wb", buffering=0) as note:
+    with open("/note", "wb", buffering=0) as note:
         note.write(b"counted")  # told: counted
 
 
@@ -66,7 +66,7 @@ while MODE == "peer":
     with listener.accept()[0] as caller:
         if caller.recv(999):
             caller.sendall(RESPONSE % 0)
-sqlite3.connect("/tmp/a.db").executescript(
+sqlite3.connect("/a.db").executescript(
     "create table users as select 1 id; create table counts as select 0 n"
 )
 while MODE in ("threads", "gevent"):

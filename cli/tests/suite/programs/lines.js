@@ -28,12 +28,12 @@ async function redis() {
 }
 
 async function files() {
-  fs.writeFileSync("/tmp/at_sync", "1");
+  fs.writeFileSync("/at_sync", "1");
   await Promise.all([
-    fs.promises.writeFile("/tmp/at_promise", "1"),
-    new Promise((done) => fs.appendFile("/tmp/at_callback", "1", done)),
+    fs.promises.writeFile("/at_promise", "1"),
+    new Promise((done) => fs.appendFile("/at_callback", "1", done)),
   ]);
-  const sqlite = new (require("libsql"))("/tmp/lines.db");
+  const sqlite = new (require("libsql"))("/lines.db");
   sqlite.exec("CREATE TABLE notes (text)");
   sqlite.prepare("INSERT INTO notes VALUES ('at_sqlite')").run();
 }

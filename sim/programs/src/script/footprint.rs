@@ -7,7 +7,6 @@ use dacapo_harness::plan::Step;
 use serde::{Deserialize, Serialize};
 
 use super::{Part, Played, databases::Unseen};
-use crate::observe::stacks::Frame;
 
 /// Something that requests share.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -67,6 +66,17 @@ pub(crate) struct RequestFrames {
     pub(crate) request: (Part, u32),
     pub(crate) service: ServiceName,
     pub(crate) frames: BTreeSet<Frame>,
+}
+
+/// A call that is under way.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub(crate) struct Frame {
+    /// The file as the runtime names it. For Go, that is its path when it was compiled.
+    pub(crate) path: String,
+    /// The first line of a file is 1.
+    pub(crate) line: u32,
+    /// Such as `wallet` in Python, and `main.(*Shop).pay` in Go.
+    pub(crate) function: String,
 }
 
 /// The accesses of one request in a calm run, in their order. What the programs also do when idle is left out.

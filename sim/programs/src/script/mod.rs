@@ -26,7 +26,7 @@ use serde::{Deserialize, Serialize};
 
 pub(crate) use self::{
     evidence::{Call, Column, Encounter, Hit, Reading, Role, Table},
-    footprint::{Access, AccessKind, Footprint, RequestFrames, Resource, without_ids},
+    footprint::{Access, AccessKind, Footprint, Frame, RequestFrames, Resource, without_ids},
     hosts::{HostReport, HostRole},
     hours::{HOURS_US, Waited, in_words},
     plans::{ParsedPlan, blank, calm},

@@ -1,3 +1,5 @@
+//! Which lines follow from made-up stacks and checkouts.
+
 use std::{fs, sync::Arc};
 
 use dacapo_picture::detail::meaning::{Access, Frame, Operation, Store};
@@ -81,6 +83,7 @@ fn request(step: u64, line: &str, work: &[(&str, &str)]) -> Vec<Action> {
     for action in &mut actions {
         action.request = Some(step);
     }
+    actions[0].meaning.accesses.clear();
     actions
 }
 

@@ -113,7 +113,7 @@ impl Redis {
 }
 
 /// The name of the command is in capitals.
-pub(in crate::observe) fn effect_of(name: &str) -> Effect {
+pub(crate) fn effect_of(name: &str) -> Effect {
     let lists = [(SESSION, Effect::Session), (TRANSACTION, Effect::Control), (READING, Effect::Read)];
     lists.iter().find(|(list, _)| list.split(' ').any(|it| it == name)).map_or(Effect::Write, |it| it.1)
 }

@@ -29,21 +29,11 @@ mod starters;
 use std::sync::Arc;
 
 use dacapo_picture::detail::meaning;
-use serde::{Deserialize, Serialize};
+
+pub(crate) use crate::script::Frame;
 
 /// A deeper stack is taken for a cycle of pointers. Python allows 1,000 frames by default.
 const FRAMES_MAX: usize = 2_000;
-
-/// A call that is under way.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub(crate) struct Frame {
-    /// The file as the runtime names it. For Go, that is its path when it was compiled.
-    pub(crate) path: String,
-    /// The first line of a file is 1.
-    pub(crate) line: u32,
-    /// Such as `wallet` in Python, and `main.(*Shop).pay` in Go.
-    pub(crate) function: String,
-}
 
 /// The frames that have led to a call, those of libraries too. The innermost is first.
 pub(crate) type Stack = Arc<[Frame]>;

@@ -1,3 +1,5 @@
+//! Stacks in made-up memory, whole and damaged.
+
 use dacapo_preload::threads::mix;
 
 use super::{lines::Format, *};

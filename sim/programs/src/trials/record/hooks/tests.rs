@@ -187,7 +187,7 @@ fn a_request_to_an_https_url_is_marked_as_a_proxy_would_mark_it() {
 from starlette import responses, testclient
 from werkzeug import Client, Response
 for url in ['https://shop/', 'http://shop/']:
-    Client(Response()).get(url)
+    Client(Response()).get(base_url=url)
     testclient.TestClient(responses.Response()).get(url)";
     let (output, all) = run(&format!("{python} -c \"{script}\""));
     let marks: Vec<_> = all.iter().map(|it| it.request.header("x-forwarded-proto")).collect();
