@@ -7,7 +7,7 @@ use std::{
 };
 
 use actix_web::{
-    Error, HttpMessage as _,
+    Error, HttpMessage as _, HttpRequest,
     body::{BodySize, BoxBody, MessageBody},
     dev::{Payload, Service, ServiceRequest, ServiceResponse, Transform, forward_ready},
     error::PayloadError,
@@ -81,7 +81,7 @@ fn begin(request: &mut ServiceRequest) -> Option<Exchange> {
 }
 
 fn end(mut exchange: Exchange, response: ServiceResponse) -> ServiceResponse {
-    exchange.route = response.request().match_pattern();
+    exchange.route = route(response.request());
     response.map_body(|head, body| {
         let size = body.size();
         let mut frames = RecordedBody::new(AsFrames(body));
@@ -94,6 +94,25 @@ fn end(mut exchange: Exchange, response: ServiceResponse) -> ServiceResponse {
             BoxBody::new(ResponseBody { size, frames })
         }
     })
+}
+
+/// The pattern of the route that has served a request.
+///
+/// `match_pattern` may ignore methods, and name the pattern of `GET /jars/{name}` for `PUT /jars/refill`. If it does
+/// not fit the parameters that the router has taken, they are put back into the path instead.
+fn route(request: &HttpRequest) -> Option<String> {
+    let (pattern, taken) = (request.match_pattern()?, request.match_info());
+    let has_reached_route = taken.unprocessed().is_empty();
+    if !has_reached_route || pattern.matches('{').count() == taken.segment_count() {
+        return Some(pattern);
+    }
+    let mut parameters = taken.iter().peekable();
+    let name_parameter = |segment: &str| match parameters.next_if(|(_, value)| *value == segment) {
+        Some((name, _)) => format!("{{{name}}}"),
+        None => segment.to_owned(),
+    };
+    let segments: Vec<String> = taken.as_str().split('/').map(name_parameter).collect();
+    Some(if parameters.next().is_none() { segments.join("/") } else { pattern })
 }
 
 type Next<T, E> = Poll<Option<Result<T, E>>>;

@@ -45,7 +45,8 @@ impl Exchange {
             headers.push(json!(["x-forwarded-proto", "https"]));
         }
         let target = query.map_or_else(|| path.to_owned(), |query| format!("{path}?{query}"));
-        let time_ms = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis();
+        // The application's lock file may hold an old `serde_json`, in which `json!` panics at a `u128`.
+        let time_ms = u64::try_from(UNIX_EPOCH.elapsed().unwrap_or_default().as_millis()).unwrap_or_default();
         let fields = json!({ "id": id, "time_ms": time_ms, "method": method, "target": target, "headers": headers });
         events::emit("request", &worker, fields);
         events::pause();

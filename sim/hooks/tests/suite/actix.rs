@@ -57,3 +57,15 @@ fn the_error_of_a_middleware_is_reported_with_its_status() {
     };
     assert_records(|| finish(case), &["GET / []", "- () 401 ()", "passed"]);
 }
+
+#[test]
+fn a_request_does_not_get_the_pattern_of_another_method() {
+    let case = async {
+        let app = App::new()
+            .route("/{shelf}/jars/{name}", web::get().to(HttpResponse::Ok))
+            .route("/{shelf}/jars/refill", web::put().to(HttpResponse::Ok));
+        let app = init_service(app.wrap(Record)).await;
+        call_service(&app, TestRequest::put().uri("/top/jars/refill").to_request()).await;
+    };
+    assert_records(|| finish(case), &["PUT /top/jars/refill []", "/{shelf}/jars/refill () 200 ()", "passed"]);
+}
