@@ -11,6 +11,7 @@ mod databases;
 mod exchange;
 pub(super) mod har;
 pub(super) mod hooks;
+mod last_lines;
 mod logs;
 mod omitted;
 mod own_servers;

@@ -11,6 +11,7 @@ use dacapo_picture::words::count;
 use super::{
     BODY_BYTES_MAX, Cause, Context, Exchange, Remarks, advice, check_size,
     hooks::{self, Cases},
+    last_lines::LastLines,
     logs::Logs,
     own_servers::OwnServers,
     serial,
@@ -28,9 +29,6 @@ use crate::{
     tables::copying::{ServiceDisk, activity::Activity},
     trials::{Test, progress::Progress},
 };
-
-/// So many of its last lines are shown if a test fails.
-const LINES_MAX: usize = 30;
 
 /// So many static files do not count as requests.
 const STATIC_FILES_MAX: usize = 50_000;
@@ -53,7 +51,7 @@ pub(crate) struct Recording {
     /// Whether the test has changed a database since its last request.
     has_new_rows: bool,
     bytes: usize,
-    lines: VecDeque<String>,
+    lines: LastLines,
     logs: Logs,
     pub(crate) service_disk: Option<ServiceDisk>,
     pub(crate) refuses_serial_flags: bool,
@@ -194,22 +192,26 @@ impl Recording {
     /// Takes a line of the test's output.
     fn hear(&mut self, line: &str) {
         self.refuses_serial_flags |= serial::is_refusal(line);
-        if self.lines.len() == LINES_MAX {
-            self.lines.pop_front();
-        }
-        self.lines.push_back(format!("\n  | {line}"));
+        self.lines.push(line);
     }
 
     /// What helps to see why the test has failed.
     pub(crate) fn advice(&self, hosts: &[HostSpec]) -> String {
         let advice = match self.others.first() {
             Some((speech @ (Speech::Tls | Speech::Http2), whom)) => speech.note(whom),
-            _ if self.progress().1 == 0 => {
+            reached if self.progress().1 == 0 => {
+                let seen = match reached {
+                    Some((_, whom)) => format!(
+                        "The test has reached {whom}, but has failed before any request was recorded. Check that it \
+                         passes outside Dacapo."
+                    ),
+                    None => "No request has reached a service.".to_owned(),
+                };
                 let ports: BTreeSet<u16> =
                     hosts.iter().flat_map(|host| &host.published).map(|(port, _)| *port).collect();
                 let ports = ports.iter().map(u16::to_string).collect::<Vec<_>>().join(", ");
                 format!(
-                    "No request has reached a service. The test finds services by their names, and at localhost by the \
+                    "{seen} The test finds services by their names, and at localhost by the \
                      `ports` of the compose file ({}); a service has to listen at 0.0.0.0.",
                     if ports.is_empty() { "it has none" } else { &ports }
                 )
@@ -221,7 +223,7 @@ impl Recording {
             }
         };
         let cause = self.logs.explain(&self.exchanges).map(|cause| cause + "\n").unwrap_or_default();
-        format!("{}\n{cause}{advice}", self.lines.iter().map(String::as_str).collect::<String>())
+        format!("{}\n{cause}{advice}", self.lines)
     }
 
     /// The exchanges of a test that has passed, and notes about what else it did.
@@ -283,7 +285,7 @@ impl Recording {
             Some((speech, whom)) if *speech != Speech::Unknown => speech.note(whom),
             _ => advice::on_nothing_recorded(&test.command, &test.directory),
         };
-        let output: String = self.lines.into_iter().collect();
+        let output = self.lines.to_string();
         let output =
             if output.is_empty() { "It has printed nothing.".to_owned() } else { format!("Its last lines:{output}") };
         let lines =
