@@ -44,6 +44,13 @@ fn version(text: &str) -> &str {
     text.split(|c: char| !c.is_ascii_digit() && c != '.').next().unwrap_or_default()
 }
 
+/// Whether the wanted PostgreSQL checks passwords with MD5 by default, and the installed one with SCRAM.
+fn replaces_md5(wanted: &str, installed: &str) -> bool {
+    const FIRST_WITH_SCRAM: u32 = 14;
+    let uses_scram = |version: &str| Some(version.split('.').next()?.parse::<u32>().ok()? >= FIRST_WITH_SCRAM);
+    uses_scram(wanted) == Some(false) && uses_scram(installed) == Some(true)
+}
+
 /// The file of a command.
 pub(super) fn find(command: &str, folders: &[PathBuf]) -> Option<PathBuf> {
     folders.iter().map(|folder| folder.join(command)).find(|file| file.is_file())
@@ -132,13 +139,26 @@ impl StandIn {
         let is_same = program.starts_with(name)
             && !wanted.is_empty()
             && format!("{installed}.").starts_with(&format!("{wanted}."));
-        (!is_same).then(|| format!("the installed {program} {installed} stands in for the image {image}"))
+        let logins = if self.is_postgres && replaces_md5(wanted, installed) {
+            ". It uses SCRAM in place of MD5; if an old driver cannot log in, set POSTGRES_HOST_AUTH_METHOD=trust"
+        } else {
+            ""
+        };
+        (!is_same).then(|| format!("the installed {program} {installed} stands in for the image {image}{logins}"))
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn logins_differ_only_between_an_old_image_and_a_new_server() {
+        assert!(replaces_md5("11.1", "15.18") && replaces_md5("9", "14.0"));
+        for (wanted, installed) in [("14", "15.18"), ("11.1", "13.4"), ("16", "13.4"), ("", "15.18")] {
+            assert!(!replaces_md5(wanted, installed), "{wanted} and {installed}");
+        }
+    }
 
     #[test]
     fn an_image_is_known_under_each_of_its_names_and_under_no_other() {
