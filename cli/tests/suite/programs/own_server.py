@@ -22,12 +22,20 @@ def sql(file: str, text: str, *values: object) -> list[tuple[int]]:
         return database.execute(text, values).fetchall()
 
 
+def new_token() -> str:
+    return f"{os.urandom(12).hex()}{int(time.time()):08x}"
+
+
+def is_from_the_future(token: str) -> bool:
+    return int(token[-8:], 16) > time.time()
+
+
 def shop(file: str, notify: Callable[[], object]) -> Application:
     def handle(method: str, path: str, token: str) -> tuple[int, str]:
         if path not in GOODS:
             return 404, "{}"
         rows = sql(file, "select sold from sellers where token = ?", token[::-1])
-        if not rows:
+        if not rows or is_from_the_future(token):
             return 401, "{}"
         if method == "GET":
             return 200, f'{{"sold": {rows[0][0]}}}'
@@ -73,7 +81,7 @@ def ask(server: http.client.HTTPConnection, method: str, path: str, token: str =
 
 def case(path: str, start: threading.Barrier) -> None:
     with tempfile.TemporaryDirectory() as folder:
-        file, token, mail = shutil.copy("shop.db", folder), os.urandom(16).hex(), mock()
+        file, token, mail = shutil.copy("shop.db", folder), new_token(), mock()
         sql(file, "insert into sellers values (?, 3)", token[::-1])
         server = serve(shop(file, lambda: ask(mail, "POST", "/mail")))
         start.wait()
@@ -83,6 +91,8 @@ def case(path: str, start: threading.Barrier) -> None:
 
 sql("shop.db", "create table if not exists sellers (token, sold)")
 if sys.argv[1] == "service":
+    # The time of a fixture has to include that of a slow start.
+    time.sleep(5)
     serve(shop("shop.db", lambda: None), "0.0.0.0", 8000)
     threading.Event().wait()
 elif sys.argv[1] == "parallel":

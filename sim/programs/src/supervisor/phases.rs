@@ -9,7 +9,8 @@ use dacapo_properties::Operation;
 use super::{Run, SECOND_NS, US_NS, host::Host, process::Code, starts::Start};
 use crate::{
     customers::{self, Patience, Work},
-    run_request::{Ending, Task},
+    run_request::{Ending, Line, Task},
+    tables::copying::activity::Activity,
 };
 
 /// An attempt that takes so long is slow, and the run waits for it beyond its bound.
@@ -70,7 +71,8 @@ impl Run<'_> {
         self.enter(Phase::Faults, self.request.plan.settings.duration_us * US_NS);
         match &self.request.task {
             Task::Workload => self.start_customers(&self.request.plan.operations),
-            Task::Record | Task::ReadFixtures(_) | Task::StartAgain => Ok(()),
+            Task::Record => self.tell(&Line::Activity(Activity::Begins(self.epoch_us() + self.now_ns / US_NS))),
+            Task::ReadFixtures(_) | Task::StartAgain => Ok(()),
             Task::Play(script) => self.start_player(script.clone()),
         }
     }

@@ -15,6 +15,8 @@ pub(crate) struct Actor {
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Activity {
+    /// The services are ready at this time of the wall clocks, in microseconds since 1970. The recording's times count from there.
+    Begins(u64),
     /// It writes the next line of a hook.
     Reports(Actor),
     /// It begins to listen at this port.

@@ -50,6 +50,8 @@ pub(crate) struct Recording {
     case_places: Vec<Option<usize>>,
     /// Whether the test has changed a database since its last request.
     has_new_rows: bool,
+    /// The wall clock at the time 0 of the exchanges.
+    began_us: u64,
     bytes: usize,
     lines: LastLines,
     logs: Logs,
@@ -99,6 +101,7 @@ impl Recording {
                     progress.set_recorded(self.progress());
                 }
             }
+            Line::Activity(Activity::Begins(wall_us)) => self.began_us = wall_us,
             Line::Activity(Activity::Listens(actor, port)) => _ = self.own_servers.listen(actor, port),
             Line::Activity(Activity::Reports(actor)) => self.cases.reporter = actor,
             Line::Activity(Activity::Used(name, actors)) => self.cases.databases.take_use(&name, actors),
@@ -279,6 +282,9 @@ impl Recording {
         }
         kept.extend(of_hooks);
         notes.extend(self.stores.attach(&mut kept));
+        for exchange in kept.iter_mut().filter(|it| it.context.fixture.is_some() || it.context.client.is_some()) {
+            exchange.context.time_us.get_or_insert(self.began_us + exchange.sent_us);
+        }
         let why = match self.others.first() {
             _ if !kept.is_empty() => return Ok((kept, Remarks { notes, omitted })),
             _ if !self.static_files.is_empty() => "the test asks only for static files, which are left out".to_owned(),

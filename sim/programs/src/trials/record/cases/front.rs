@@ -25,12 +25,8 @@ struct Front {
 }
 
 impl Checker<'_> {
-    /// Completes a new recording: a service for the requests of a test client, and a time for each fixture.
+    /// Completes a new recording with a service for the requests of a test client.
     pub(in crate::trials) fn complete(&self, all: &mut Vec<Exchange>, omitted: &mut Omitted) -> Result<(), String> {
-        let epoch_us = self.blank.details().epoch_us();
-        for exchange in all.iter_mut().filter(|it| it.context.fixture.is_some() || it.context.client.is_some()) {
-            exchange.context.time_us.get_or_insert(epoch_us + exchange.sent_us);
-        }
         // The requests from outside can be tried without a port.
         if self.fronts().is_empty() && all.iter().any(|it| it.context.client.is_none()) {
             for Exchange { request, .. } in all.extract_if(.., |it| it.context.client.is_some()) {
