@@ -35,6 +35,7 @@ pub(crate) enum Cause<'a> {
     OtherSite(&'a str),
     UnknownPort(&'a str),
     OwnServer,
+    EarlyRead,
     NoPort,
     Mock,
     Unfinished,
@@ -101,6 +102,7 @@ impl Cause<'_> {
                 "it goes to a server that the test has started itself, and the service has none of its routes"
                     .to_owned()
             }
+            Self::EarlyRead => "it reads from a server of the test that does not listen yet".to_owned(),
             Self::NoPort => "the test serves it itself; give the application's service `ports`".to_owned(),
             Self::Mock => "it goes to a mock that the test runs".to_owned(),
             Self::Unfinished => "the test has not sent all of its body".to_owned(),

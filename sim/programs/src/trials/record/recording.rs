@@ -237,6 +237,7 @@ impl Recording {
             }
         }
         let dumped = self.cases.rows_of_services().unwrap_or_default();
+        let are_early_reads = self.exchanges.iter().all(|it| self.own_servers.is_early_read(&it.request));
         let mut omitted = self.own_servers.finish(&mut self.cases);
         omitted.extend(self.cases.take_omitted());
         let (of_hooks, mut notes) = self.cases.finish();
@@ -271,6 +272,8 @@ impl Recording {
             let Exchange { request, answer, .. } = &exchange;
             if self.static_files.contains(&place) {
                 omitted.add(&request.method, &request.target, Cause::StaticFile);
+            } else if are_early_reads && has_application {
+                omitted.add(&request.method, &request.target, Cause::EarlyRead);
             } else if answer.status == 0 {
                 omitted.add(&request.method, &request.target, Cause::NoResponse);
             } else if request.is_too_large() || answer.is_too_large() {

@@ -28,6 +28,7 @@ use crate::{
     run_request::Packet,
     script::split_url,
     tables::copying::activity::Actor,
+    trials::learn::routes::READING_METHODS,
 };
 
 const WHOM: &str = "a server that the test runs";
@@ -136,6 +137,15 @@ impl OwnServers {
         if let Some(&id) = self.waiting.iter().find(|id| is_same(&self.requests[*id].request)) {
             self.forget(id);
         }
+    }
+
+    /// Whether a request that has reached a service is a read that was meant for one of these servers. A service that
+    /// publishes the same port answers while the test waits for its own server.
+    pub(super) fn is_early_read(&self, request: &Message) -> bool {
+        let Some((host, port)) = request.header("host").and_then(|it| it.rsplit_once(':')) else { return false };
+        READING_METHODS.contains(&request.method.as_str())
+            && matches!(host, "localhost" | "127.0.0.1" | "0.0.0.0" | "[::1]")
+            && port.parse::<u16>().is_ok_and(|port| self.ports.contains_key(&port))
     }
 
     pub(super) const fn answered(&self) -> usize {

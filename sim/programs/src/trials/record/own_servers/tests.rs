@@ -186,3 +186,17 @@ fn cases_get_their_own_rows_however_they_interleave() {
         assert!(rest.is_empty(), "seed {seed}: {rest:?}");
     }
 }
+
+#[test]
+fn only_a_read_at_the_address_of_an_own_server_is_early() {
+    let mut servers = OwnServers::default();
+    servers.listen(thread(1), 8080);
+    let is_early = |method: &str, host: &str| {
+        let text = format!("{method} /health HTTP/1.1\r\nHost: {host}\r\n\r\n");
+        servers.is_early_read(&Parser::new(BODY_BYTES_MAX).feed(0, text.as_bytes())[0])
+    };
+    assert!(is_early("GET", "127.0.0.1:8080"));
+    assert!(!is_early("POST", "127.0.0.1:8080"));
+    assert!(!is_early("GET", "api:8080"));
+    assert!(!is_early("GET", "localhost:9000"));
+}
