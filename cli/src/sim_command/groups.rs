@@ -4,6 +4,9 @@ use dacapo_core::{finding::Diagnosis, readable::readable};
 
 use super::{failure::smallest, report::Found, some_of};
 
+/// How a story introduces the output of a program, such as the exception behind a 500.
+const OUTPUT: &str = "prints: ";
+
 /// A finding whose story is told, and those that only are named with it.
 pub(super) struct Group<'a> {
     pub(super) first: &'a Found<'a>,
@@ -50,7 +53,7 @@ impl<'a> Group<'a> {
         whole
     }
 
-    /// Names the other findings behind a label, each with its first difference and any further remedy.
+    /// Names the other findings behind a label, each with its first difference, its last output and any further remedy.
     pub(super) fn facts(&self) -> Vec<(&'static str, String)> {
         let (mut lines, mut patterns) = (Vec::new(), vec![diagnosis(self.first).pattern]);
         for other in &self.others {
@@ -61,6 +64,8 @@ impl<'a> Group<'a> {
             lines.push(format!("{title} ({property}): {id} ({state})"));
             let story = smallest(other.0, Some(saved)).finding().map(|finding| finding.story).unwrap_or_default();
             lines.extend(story.iter().find(|line| line.comparison.is_some()).map(ToString::to_string));
+            let output = story.iter().rev().find_map(|line| line.text.split_once(OUTPUT));
+            lines.extend(output.map(|(_, text)| format!("  {OUTPUT}{text}")));
             lines.extend(
                 saved.regression.as_ref().map(|file| format!("  the regression {} fails again", file.display())),
             );

@@ -58,6 +58,7 @@ fn races_are_named_by_their_steps_and_a_500_has_its_exception() {
         "Pattern: lost update of stock.likes",
         "Pattern: check then insert in users",
         "Pattern: a lost race for a unique index of stars",
+        "Lost update of stock.likes in POST /like VIOLATED",
         "Double insert into users in POST /users",
         "Unhandled unique conflict on stars in POST /stars",
         "after a race in POST /seat",

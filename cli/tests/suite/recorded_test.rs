@@ -72,7 +72,7 @@ fn a_lost_update_is_found_shrunk_replayed_and_mended_and_no_page_has_the_passwor
     let trace =
         fs::read_to_string(trial.scratch.path().join(format!(".dacapo/runs/{bug}/trace.jsonl"))).expect("is saved");
     for of_rival in [r#""node":"customer-1","what":{"message""#, r#""message":{"to":"customer-1""#] {
-        assert_eq!(trace.matches(of_rival).count(), 1, "the rival's request and response are in its own lane");
+        assert_eq!(trace.matches(of_rival).count(), 2, "the rival reads and votes in its own lane");
     }
     // A saved trial needs its test no longer.
     trial.write("test.sh", "false");
@@ -122,6 +122,8 @@ fn each_property_finds_its_mistake_and_none_accuses_the_corrected_twin() {
     ];
     assert_prints(&sim(&trial, &flags), 1, &told);
     trial.write("docker-compose.override.yml", "services: { app: { environment: [CAREFUL=1] } }");
+    // Otherwise the routes that have changed most would take all 20 trials.
+    fs::remove_file(trial.scratch.join(".dacapo/routes.json")).expect("is written");
     let from_har = [&["sim", "--test", ".dacapo/test.har", "--test-read", "/login"], &flags[..]].concat();
     assert_prints(&printed(&trial, &from_har), 0, &["1 route of 5 untested", "every property held in 20 seeds"]);
 }
@@ -146,7 +148,7 @@ fn a_test_that_shows_nothing_is_inconclusive_and_one_that_cannot_be_read_says_wh
         ("curl -s app/login; echo; echo wrong total; exit 3", 2, "| wrong total The test has to pass"),
         ("curl -s localhost:81", 2, "No request has reached a service"),
         ("curl -s localhost:82", 2, "`ports` of the compose file (8080)"),
-        ("true", 2, "in its own process"),
+        ("true", 2, "It has printed nothing. Requests over a socket are recorded in any language"),
         ("curl -sk https://localhost:8080", 2, "speaks TLS to app:80"),
         ("none.har", 2, "none.har: No such file"),
     ] {

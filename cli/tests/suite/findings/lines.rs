@@ -44,7 +44,8 @@ impl Gallery {
         let job = [("GITHUB_ACTIONS", "true"), ("GITHUB_STEP_SUMMARY", "../summary.md")];
         let output = dacapo(&self.0.join("gallery")).args(line.split(' ')).envs(job).output().expect("starts");
         let both = [stdout(&output), stderr(&output)];
-        assert_prints(&(code(&output), both.concat()), exit, parts);
+        let words = both.concat().split_whitespace().collect::<Vec<_>>().join(" ");
+        assert_prints(&(code(&output), words), exit, parts);
         assert!(!both.concat().contains("##["), "{both:?}");
         both
     }

@@ -56,7 +56,7 @@ fn a_recording_still_shows_its_lost_update() {
                 .flat_map(|route| ["--test-read", route]),
         );
         let found = run(&club, &arguments);
-        assert!(code(&found) == 1 && stdout(&found).contains("votes is 1, but 2"), "{release}: {found:?}");
+        assert!(code(&found) == 1 && stdout(&found).contains("votes is 1, expected 2"), "{release}: {found:?}");
     }
 }
 
@@ -104,7 +104,7 @@ fn a_recording_still_brings_the_rows_of_its_fixture() {
         let Some(market) = market("released-fixture") else { return };
         put(release, "market/test.har", &market.join("test.har"));
         let found = run(&market, &["sim", "--test", "test.har", "--no-shrink", "--seeds", "1"]);
-        assert!(code(&found) == 1 && stdout(&found).contains("stock is 39, but 38"), "{release}: {found:?}");
+        assert!(code(&found) == 1 && stdout(&found).contains("stock is 39, expected 38"), "{release}: {found:?}");
         let again = run(&market, &["replay", "1", "--test", "test.har"]);
         assert!(code(&again) == 1 && !stderr(&again).contains("lacks"), "its seed needs no other flag: {again:?}");
     }

@@ -12,6 +12,7 @@
 //! **A helper is named with its caller.** A line is a helper's
 //!
 //! * if it does different things for different callers, or enters or leaves a `with` block;
+//! * or if it runs a statement of SQL that only a caller quotes;
 //! * or if it does not quote the table, key or path, while a caller does, or while it calls a helper in the same file.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,7 +22,7 @@ use dacapo_picture::detail::{
     meaning::{Frame, Operation, Store},
 };
 
-use super::{Checkout, OwnLine, checkout::Origin, code, go, is_work, plain_words, request_lines};
+use super::{Checkout, OwnLine, checkout::Origin, code, go, is_work, plain_words, request_lines, search};
 
 /// A shorter word of a key or a path is quoted in many lines by chance.
 const WORD_BYTES_MIN: usize = 3;
@@ -137,16 +138,19 @@ impl<'a> Evidence<'a> {
     }
 
     fn choose(&self, action: &Action, stack: &OwnStack) -> Option<Choice> {
-        let object = action.object.to_lowercase();
-        let name = if action.is_on_file() { object.rsplit('/').next()? } else { &object };
-        let names: Vec<&str> = plain_words(name).filter(|word| word.len() >= WORD_BYTES_MIN).collect();
+        let name = name_in_code(action).to_lowercase();
+        let names: Vec<&str> = plain_words(&name).filter(|word| word.len() >= WORD_BYTES_MIN).collect();
         let quotes_object = |index: usize| plain_words(&stack.texts[index]).any(|word| names.contains(&word));
+        let quotes_sql = |index: usize| tables(action).next().is_some() && search::is_statement(&stack.texts[index]);
         let all = 0..stack.lines.len();
         let lines = &stack.lines[..all.take_while(|index| !self.passes_on(&stack.lines[*index..])).count()];
         let is_helper = |&index: &usize| {
             let is_beside_helper = index > 0 && lines[index].file == lines[0].file;
-            let is_better =
-                |outer: usize| quotes_object(outer) || (is_beside_helper && lines[outer].file != lines[0].file);
+            let is_better = |outer: usize| {
+                quotes_object(outer)
+                    || (quotes_sql(outer) && !quotes_sql(index))
+                    || (is_beside_helper && lines[outer].file != lines[0].file)
+            };
             let is_plain = index < stack.managing || self.varies_by_caller(&lines[index]);
             !quotes_object(index) && (is_plain || (index + 1..lines.len()).any(is_better))
         };
@@ -169,8 +173,21 @@ impl<'a> Evidence<'a> {
     }
 }
 
+/// What a line would quote of its object. That of SQLite is a file, but its statements name tables.
+fn name_in_code(action: &Action) -> String {
+    if !action.is_on_file() {
+        return action.object.clone();
+    }
+    let tables: Vec<&str> = tables(action).collect();
+    if tables.is_empty() { action.object.rsplit('/').next().unwrap_or_default().to_owned() } else { tables.join(" ") }
+}
+
+fn tables(action: &Action) -> impl Iterator<Item = &str> {
+    action.meaning.accesses.iter().filter(|access| access.store == Store::Table).map(|access| access.object.as_str())
+}
+
 fn deed(action: &Action) -> Deed<'_> {
-    let is_on_table = action.is_message() && action.meaning.accesses.iter().any(|access| access.store == Store::Table);
+    let is_on_table = action.is_message() && tables(action).next().is_some();
     let operation = match action.meaning.operation {
         _ if action.effect == Effect::Read => Operation::Read,
         // One line creates a file at first, and truncates it later.

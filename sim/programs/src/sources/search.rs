@@ -49,6 +49,12 @@ pub(super) fn is_searchable(action: &Action) -> bool {
         && action.meaning.accesses.iter().any(|it| it.store == Store::Table)
 }
 
+/// Whether a text in small letters begins as a statement does, and goes on to a table.
+pub(super) fn is_statement(text: &str) -> bool {
+    let mut words = text.split_whitespace();
+    words.next().is_some_and(|word| VERBS.contains(&word)) && words.any(|word| matches!(word, "from" | "into" | "set"))
+}
+
 impl Statements {
     pub(super) fn of(files: &mut OwnFiles) -> Self {
         let (mut statements, mut bytes) = (Self::default(), 0);

@@ -157,6 +157,19 @@ fn only_a_helper_is_named_with_its_caller() {
 }
 
 #[test]
+fn a_helper_of_sqlite_is_known_by_the_table_or_the_statement_of_its_caller() {
+    for (call, expected) in [
+        ("run('accounts')", "a.py:6 in run < b.py:1 in pay"),
+        ("run(f'update {table} set n = 1')", "a.py:6 in run < b.py:1 in pay"),
+        ("run('update')", "a.py:6 in run"),
+    ] {
+        let mut commit = statement("UPDATE accounts", "a.py:6:run b.py:1:pay");
+        (commit.kind, commit.object) = (Kind::File, "/data/db".to_owned());
+        assert_eq!(Project::with(&[("a.py", VIEWS), ("b.py", call)]).named(&[commit]), expected);
+    }
+}
+
+#[test]
 fn a_middleware_and_the_start_of_a_server_are_not_named_for_a_library() {
     let project = Project::with(&[("a.py", VIEWS), ("b.py", "go_on()\nreturn self.get_response(request)")]);
     assert_eq!(project.line_of("/lib/orm.py:1:save b.py:2:middleware"), "");
