@@ -8,7 +8,7 @@ use std::{
 };
 
 use dacapo_core::{calendar, hooks::Clock as _, system::SystemClock};
-use dacapo_harness::secrets;
+use dacapo_harness::{partition::merge, secrets};
 
 use super::{
     campaign_page::{self, CampaignPage, no_result},
@@ -37,8 +37,14 @@ impl Beginning {
     }
 
     /// A merge would take the journal of an earlier campaign for that of this partition.
+    /// An unfinished one stays: it cannot pass, and the new journal takes over the seeds that were in flight.
     pub(super) fn remove_earlier_journal(&self) -> anyhow::Result<()> {
-        self.in_directory(|directory| stale_report::remove_file(&partition::journal_in(directory)))
+        self.in_directory(|directory| {
+            let journal = partition::journal_in(directory);
+            let campaigns = merge(std::slice::from_ref(&journal)).unwrap_or_default();
+            let is_unfinished = campaigns.iter().any(|campaign| !campaign.unfinished.is_empty());
+            if is_unfinished { Ok(()) } else { stale_report::remove_file(&journal) }
+        })
     }
 
     pub(crate) fn remove_earlier_report(&self) -> anyhow::Result<()> {
