@@ -28,6 +28,9 @@ use crate::{observe::Packet, script::Encounter};
 /// Later signs are dropped. A race has a few for each hop.
 const SIGNS_MAX: usize = 10_000;
 
+/// A server that also speaks HTTP/2, such as hyper, first reads only as many bytes as the preface of that has.
+const PREFACE_BYTES: usize = 24;
+
 /// A host, and the number of one of its processes.
 type Process = (usize, u32);
 
@@ -80,6 +83,8 @@ pub(crate) struct Race {
     /// The marks of the racers, and the host that the first was sent to.
     marks: BTreeSet<u32>,
     front: usize,
+    /// For the mark of a racer's first [`PREFACE_BYTES`], its whole mark.
+    whole_marks: BTreeMap<u32, u32>,
     sent: usize,
     answered: usize,
     hold: Option<(usize, Stopped)>,
@@ -134,6 +139,9 @@ impl Race {
                 self.front = listener;
             }
             self.marks.extend([mark, GATEWAY]);
+            if let Some(cut) = packet.bytes.get(..PREFACE_BYTES).and_then(mark_of) {
+                self.whole_marks.insert(cut, mark);
+            }
             let (kind, period) = (StepKind::SendsRequest, self.period);
             self.add(Sign { kind, process: (caller, 0), thread: 0, descriptor: None, mark, period });
         }
@@ -170,7 +178,7 @@ impl Race {
         Encounter { overlap, host, is_rival_stuck }
     }
 
-    fn take(&mut self, sign: Sign) {
+    fn take(&mut self, mut sign: Sign) {
         use StepKind::{Create, Delete, Lock, Rename, Responds, Transfer, Write};
         if let Some((_, stopped)) = self.hold.filter(|it| it.0 == sign.process.0 && self.period == Period::Together) {
             let is_held = stopped == Stopped::Thread(sign.thread);
@@ -180,6 +188,9 @@ impl Race {
                 Lock if matches!(stopped, Stopped::Thread(_)) => self.meanwhile.extend([Meanwhile::StoreIsReached]),
                 _ => {}
             }
+        }
+        if sign.kind == StepKind::ReadsRequest && !self.marks.contains(&sign.mark) {
+            sign.mark = self.whole_marks.get(&sign.mark).copied().unwrap_or(sign.mark);
         }
         if sign.kind.is_of_request() {
             self.add(sign);

@@ -66,3 +66,16 @@ fn requests_meet_only_if_the_service_behind_the_proxy_reads_the_rival() {
 fn a_hold_that_was_never_reached_is_no_race() {
     assert_eq!(Race::default().finish(Some(false)).overlap, Overlap::Apart);
 }
+
+#[test]
+fn requests_meet_also_if_the_first_read_ends_within_their_path() {
+    let (mut race, request) = (Race::default(), b"DELETE /api/jars/0123456789abcdef HTTP/1.1\r\n");
+    let mark = mark_of(&request[..PREFACE_BYTES]).expect("begins a request");
+    for connection in [1, 2] {
+        race.racer_is_sent();
+        race.take_packet(&Packet { connection, hosts: [9, APP], ports: [0; 2], way: 0, bytes: request.to_vec() }, true);
+        let (kind, descriptor) = (StepKind::ReadsRequest, Some(connection));
+        race.take(Sign { kind, process: (APP, 1), thread: 1, descriptor, mark, period: race.period });
+    }
+    assert_eq!(race.finish(None).overlap, Overlap::Met);
+}
