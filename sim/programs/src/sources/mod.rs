@@ -3,6 +3,7 @@
 //! * An action with a stack gets one of its frames, or no line at all.
 //! * Node's stacks come from a hook, which changes the run. So they are taken from a second run.
 //! * A statement without a stack is searched by its text.
+//! * The middle of a very long loop gets no lines, which bounds memory and traces.
 //!
 //! | module | content |
 //! |---|---|
@@ -32,6 +33,9 @@ use dacapo_picture::detail::{Action, Kind};
 pub(crate) use self::checkout::{Checkout, OwnFunction};
 use self::{choice::Choice, search::Statements};
 
+/// If one request runs a line again and again, so many of the first and of the last actions name it.
+const LOOP_END_ACTIONS: usize = 1_000;
+
 /// A line in one of the application's own files.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct OwnLine {
@@ -51,6 +55,9 @@ pub(crate) fn add_to(actions: &mut [Action], checkout: &mut Checkout<'_>, secret
             choices.insert(action.id, Choice { line, caller: None });
         }
     }
+    for id in amid_long_loops(actions, &choices) {
+        choices.remove(&id);
+    }
     let mut shown = BTreeMap::<OwnLine, Source>::new();
     let mut show = |line| Box::new(shown.entry(line).or_insert_with_key(|line| checkout.show(line, secrets)).clone());
     for action in actions {
@@ -58,6 +65,19 @@ pub(crate) fn add_to(actions: &mut [Action], checkout: &mut Checkout<'_>, secret
             action.source.insert(show(line)).caller = caller.map(&mut show);
         }
     }
+}
+
+/// The ids of such actions. All that a host does outside of requests counts as one request.
+fn amid_long_loops(actions: &[Action], choices: &BTreeMap<u64, Choice>) -> Vec<u64> {
+    let mut loops = BTreeMap::<_, Vec<u64>>::new();
+    for action in actions {
+        if let Some(Choice { line, caller }) = choices.get(&action.id) {
+            loops.entry((&action.host, action.request, line, caller)).or_default().push(action.id);
+        }
+    }
+    let middles =
+        loops.values().filter_map(|ids| ids.get(LOOP_END_ACTIONS..ids.len().saturating_sub(LOOP_END_ACTIONS)));
+    middles.flatten().copied().collect()
 }
 
 /// Whether it is a statement, a command, a call or the use of a file, and no mere upkeep.
