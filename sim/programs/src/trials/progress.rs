@@ -30,7 +30,9 @@ impl Runs {
     /// Says in a few words how far learning is.
     pub fn progress(&self) -> String {
         match &*self.progress.state() {
-            State { runs: 0, recorded: (cases, requests), .. } if cases + requests > 0 => {
+            // Without a hook, no case is ever seen to end.
+            State { runs: 0, recorded: (0, requests @ 1..), .. } => format!("recording request {requests}"),
+            State { runs: 0, recorded: (cases @ 1.., requests), .. } => {
                 format!("recording case {}, request {requests}", cases + 1)
             }
             State { stage, runs: 0, .. } => stage.clone(),
