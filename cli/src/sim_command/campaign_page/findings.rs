@@ -16,8 +16,8 @@ use crate::{
     diagnose::plan_text,
     sim_command::{
         failure::{self, SavedFailure, program},
-        repeat,
         groups::{self, Group},
+        repeat,
         report::Found,
     },
 };
