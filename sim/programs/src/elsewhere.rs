@@ -34,6 +34,12 @@ pub(crate) mod engine {
 
         pub(crate) fn verify_all(&self) {}
 
+        pub(crate) fn expect_many_runs(&self) {}
+
+        pub(crate) fn time_of_start(&self) -> Option<std::time::Duration> {
+            None
+        }
+
         pub(crate) fn are_trusted(&self) -> bool {
             true
         }
@@ -150,4 +156,8 @@ impl crate::root::Root {
     pub(crate) fn is_sealed(&self) -> bool {
         false
     }
+}
+
+pub(crate) mod prepared {
+    pub(crate) fn warn_of_uncompiled(_: &str, _: &str) {}
 }

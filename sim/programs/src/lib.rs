@@ -98,7 +98,7 @@ mod supervisor;
 #[allow(dead_code, reason = "nothing is started")]
 mod elsewhere;
 #[cfg(any(not(target_os = "linux"), elsewhere))]
-use elsewhere::{engine, entry, file, hold, refusals};
+use elsewhere::{engine, entry, file, hold, prepared, refusals};
 
 pub use dacapo_harness::{
     self,
