@@ -270,7 +270,7 @@ pub(crate) struct ServeArguments {
 /// `service`
 #[derive(Debug, Args)]
 pub(crate) struct ServiceArguments {
-    /// The script, see docs/LUA.md; or a service of the demonstration bank: bank:users, bank:accounts,
+    /// The script, see docs/guides/lua.md; or a service of the demonstration bank: bank:users, bank:accounts,
     /// bank:transactions
     #[arg(value_name = "FILE.lua")]
     pub(crate) script: PathBuf,
@@ -287,7 +287,7 @@ pub(crate) struct ServiceArguments {
     /// SQLite file beside the script]
     #[arg(long, value_name = "PLACE")]
     pub(crate) state: Option<StateAt>,
-    /// The script is one of the old platform; see docs/OLD-SCRIPTS.md
+    /// The script is one of the old platform; see docs/guides/migration.md
     #[arg(long)]
     pub(crate) old: bool,
     /// How many states to keep in memory; others are rebuilt when needed [default: 65536]

@@ -62,7 +62,7 @@ pub(crate) async fn join(
     };
     if let Some(risk) = replication.risk().filter(|_| !settings.allow_asynchronous) {
         return Err(Usage::error(format!(
-            "{risk}; see docs/CLUSTER.md for safe settings, or add --allow-asynchronous"
+            "{risk}; see docs/guides/cluster.md for safe settings, or add --allow-asynchronous"
         )));
     }
     let mut config = Config::with_lease(settings.advertised(listening), settings.lease);

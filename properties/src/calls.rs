@@ -17,7 +17,7 @@ use crate::{
 const ANSWERED: Promise = Promise {
     name: "calls_are_answered",
     sentence: "a call is made only after its commit, its outside does not object to it, and it gets one response on its key",
-    source: "docs/CALLS.md",
+    source: "docs/guides/calls.md",
 };
 
 /// Judges that promise.

@@ -53,7 +53,7 @@ pub const UNSEEN: &[&Promise] = &[&always::no_duplicate_processing::PROMISE, &al
 const HANDLERS_SUCCEED: Promise = Promise {
     name: "handlers_succeed",
     sentence: "once the faults have stopped, no handler fails at the same event again and again",
-    source: "docs/PYTHON-AND-TYPESCRIPT.md",
+    source: "docs/guides/python-and-typescript.md",
 };
 
 /// A handler may fail for so long after the faults, since what it calls may have to recover; and so often after that.

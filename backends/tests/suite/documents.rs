@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use crate::common::{Server, schema};
 
 const ROUTER: &str = include_str!("../../src/server/http/mod.rs");
-const PROTOCOL: &str = include_str!("../../../docs/PROTOCOL.md");
+const PROTOCOL: &str = include_str!("../../../docs/reference/protocol.md");
 const METHODS: [&str; 4] = ["get", "post", "put", "delete"];
 
 /// Status, headers in lower case, and body of one request.

@@ -9,9 +9,9 @@ use serde_json::json;
 
 use crate::common::Server;
 
-const MANUAL: &str = include_str!("../../../docs/OPERATING.md");
+const MANUAL: &str = include_str!("../../../docs/guides/operating.md");
 /// Names the metrics that only a bus on PostgreSQL has.
-const CLUSTER: &str = include_str!("../../../docs/CLUSTER.md");
+const CLUSTER: &str = include_str!("../../../docs/guides/cluster.md");
 const ALERTS: &str = include_str!("../../../ops/alerts.yaml");
 const DASHBOARD: &str = include_str!("../../../ops/grafana-dashboard.json");
 
@@ -138,7 +138,7 @@ async fn the_manual_names_every_metric_and_the_dashboard_no_other() {
         None,
         "an alert asks for a metric that does not exist"
     );
-    assert_eq!(named_in(MANUAL), exist, "docs/OPERATING.md on the left, what the bus tells on the right");
+    assert_eq!(named_in(MANUAL), exist, "docs/guides/operating.md on the left, what the bus tells on the right");
 
     let dashboard: serde_json::Value = serde_json::from_str(DASHBOARD).expect("the dashboard is JSON");
     let panels = dashboard["panels"].as_array().expect("has panels");

@@ -9,7 +9,7 @@ use dacapo_core::{
     wire::{FromBus, ToBus},
 };
 
-const DOCUMENT: &str = include_str!("../../../docs/PROTOCOL.md");
+const DOCUMENT: &str = include_str!("../../../docs/reference/protocol.md");
 
 /// The bodies of the code blocks that are opened by this line.
 fn blocks(opening: &str) -> Vec<&'static str> {

@@ -56,7 +56,7 @@ pub(crate) struct PlantedArguments {
     pub(crate) shrink: Duration,
     #[command(flatten)]
     pub(crate) jobs: Jobs,
-    /// Write the table as Markdown, as in docs/PLANTED-BUGS.md
+    /// Write the table as Markdown, as in docs/internals/planted-bugs.md
     #[arg(long)]
     pub(crate) markdown: bool,
 }

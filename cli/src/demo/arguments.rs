@@ -52,7 +52,7 @@ pub(crate) struct DemoArguments {
     /// The cache of each of the store's six connections, in KiB [default: 8192]
     #[arg(long, value_name = "KIB")]
     pub(crate) store_cache_kib: Option<u32>,
-    /// Set a limit of the bus, see docs/CONFIGURATION.md; repeatable
+    /// Set a limit of the bus, see docs/reference/configuration.md; repeatable
     #[arg(long, value_name = "KEY=VALUE")]
     pub(crate) set: Vec<String>,
 }

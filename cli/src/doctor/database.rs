@@ -61,7 +61,8 @@ fn rights(lacking: &[String]) -> Finding {
     if lacking.is_empty() {
         return Finding::new("rights", Health::Good, "this user may run a bus here");
     }
-    let sentence = format!("this user cannot run a bus, and needs {}; see docs/POSTGRES.md", lacking.join(", "));
+    let sentence =
+        format!("this user cannot run a bus, and needs {}; see docs/guides/postgresql.md", lacking.join(", "));
     Finding::new("rights", Health::Bad, sentence)
 }
 
@@ -85,7 +86,7 @@ fn replication(replication: &Replication, allows_risk: bool) -> Finding {
     let (health, verdict) = match replication.risk() {
         _ if missing > 0 => {
             let missing = count(missing, "synchronous replica is", "synchronous replicas are");
-            (Health::Bad, format!("{missing} missing, so every commit hangs; see docs/CLUSTER.md"))
+            (Health::Bad, format!("{missing} missing, so every commit hangs; see docs/guides/cluster.md"))
         }
         Some(risk) if allows_risk => (Health::Mind, risk),
         Some(risk) => (Health::Bad, format!("{risk}; change that, or add --allow-asynchronous")),

@@ -37,7 +37,9 @@ pub(crate) struct PersonalArguments {
 
 /// `forget`
 #[derive(Debug, Args)]
-#[command(after_help = "It cannot be undone. It reaches no exports, mails or other systems; see docs/FORGETTING.md.")]
+#[command(
+    after_help = "It cannot be undone. It reaches no exports, mails or other systems; see docs/guides/personal-data.md."
+)]
 pub(crate) struct ForgetArguments {
     /// The persons, such as user-7
     #[arg(value_name = "PERSON", required = true, value_parser = |name: &str| Key::new(name))]

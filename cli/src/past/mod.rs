@@ -38,7 +38,7 @@ struct PastArguments {
     /// The store: a file, a postgres:// address, or a recorded run. It is only read; a bus may be using it
     #[arg(long, visible_alias = "store", value_name = "STORE", default_value = "dacapo.db")]
     db: PathBuf,
-    /// The script is one of the old platform; see docs/OLD-SCRIPTS.md
+    /// The script is one of the old platform; see docs/guides/migration.md
     #[arg(long)]
     old: bool,
 }

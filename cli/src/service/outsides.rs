@@ -11,7 +11,7 @@ use crate::exit::Usage;
 /// The flags for it.
 #[derive(Debug, Clone, Default, Args)]
 pub(crate) struct OutsideArguments {
-    /// Where a system is that the script calls, such as payments=URL; see docs/CALLS.md
+    /// Where a system is that the script calls, such as payments=URL; see docs/guides/calls.md
     #[arg(long = "outside", value_name = "NAME=URL", value_parser = named)]
     urls: Vec<(String, String)>,
     /// A file with headers for every call to that system, one `Name: value` a line

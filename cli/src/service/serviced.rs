@@ -25,7 +25,7 @@ const NAME: &str = "serviced";
 #[derive(Debug, Args)]
 #[command(version)]
 pub(crate) struct ServicedArguments {
-    /// The script, see docs/OLD-SCRIPTS.md
+    /// The script, see docs/guides/migration.md
     #[arg(value_name = "FILE.lua")]
     script: PathBuf,
     /// What is logged [default: what `RUST_LOG` says, or info]

@@ -54,7 +54,7 @@ pub(super) struct Key {
     pub(super) kind: Kind,
 }
 
-/// All settings but the limits. docs/CONFIGURATION.md explains each.
+/// All settings but the limits. docs/reference/configuration.md explains each.
 pub(super) const KEYS: &[Key] = &[
     Key { name: "db", kind: Kind::Text(None) },
     Key { name: "store", kind: Kind::Text(None) },
@@ -123,16 +123,19 @@ mod tests {
 
     #[test]
     fn the_manual_names_every_setting_and_every_limit() {
-        let manual = include_str!("../../../docs/CONFIGURATION.md");
+        let manual = include_str!("../../../docs/reference/configuration.md");
         let limits = toml::Table::try_from(dacapo_core::Limits::default()).expect("limits are numbers");
         for name in KEYS.iter().map(|key| key.name).chain(limits.keys().map(String::as_str)) {
-            assert!(manual.contains(&format!("| `{name}` |")), "docs/CONFIGURATION.md does not explain {name}");
+            assert!(
+                manual.contains(&format!("| `{name}` |")),
+                "docs/reference/configuration.md does not explain {name}"
+            );
         }
     }
 
     #[test]
     fn the_manual_tells_the_smallest_value_of_each_limit() {
-        let manual = include_str!("../../../docs/CONFIGURATION.md");
+        let manual = include_str!("../../../docs/reference/configuration.md");
         for Range { name, unit, least, .. } in Limits::RANGES {
             let row = manual.lines().find(|line| line.starts_with(&format!("| `{name}` |"))).expect("has a row");
             let told = row.split('|').nth(3).unwrap_or_default().trim().replace(',', "");

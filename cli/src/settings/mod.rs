@@ -38,7 +38,7 @@ const SEND_QUEUE_BYTES_LEAST: usize = 64 << 10;
 /// The flags that set them.
 #[derive(Debug, Clone, Default, Args)]
 pub(crate) struct SettingArguments {
-    /// The configuration file, in TOML; see docs/CONFIGURATION.md
+    /// The configuration file, in TOML; see docs/reference/configuration.md
     #[arg(long, value_name = "FILE")]
     pub(crate) config: Option<PathBuf>,
     /// The store: a SQLite file, or a postgres:// address; it is created if it does not exist
@@ -69,7 +69,7 @@ pub(crate) struct SettingArguments {
     /// Without --auth, accept requests for this host name besides localhost, such as `bus.example`; repeatable
     #[arg(long = "host", value_name = "NAME")]
     pub(crate) hosts: Vec<String>,
-    /// Also speak the old platform's protocol, on `/`; see docs/OLD-CLIENTS.md
+    /// Also speak the old platform's protocol, on `/`; see docs/guides/migration.md
     #[arg(long)]
     pub(crate) old_clients: bool,
     /// With --auth, give old clients from these addresses the rights of the token of this name, such as
@@ -236,7 +236,7 @@ impl Values {
         let names = KEYS.iter().map(|key| key.name).chain(self.0.keys().map(String::as_str));
         let help = match nearest(name, names) {
             Some(near) => format!("did you mean {near}?"),
-            None => "docs/CONFIGURATION.md lists them all".to_owned(),
+            None => "docs/reference/configuration.md lists them all".to_owned(),
         };
         Usage::error(format!("{origin}: there is no setting {name}; {help}"))
     }
@@ -532,7 +532,7 @@ mod tests {
         assert!(refused("lisen = \"127.0.0.1:8\"").contains("did you mean listen?"));
         assert!(refused("[limits]\ngarce = 5").contains("did you mean limits.grace?"));
         assert!(refused("grace = 5").contains("put it under [limits]"));
-        assert!(refused("colour = 5").contains("docs/CONFIGURATION.md"));
+        assert!(refused("colour = 5").contains("docs/reference/configuration.md"));
         assert!(refused("listen = 5").contains("is not a text"));
         assert!(refused("listen = \"here\"").contains("is not an address"));
         assert!(refused("auth = \"yes\"").contains("true or false"));

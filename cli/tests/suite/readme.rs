@@ -1,6 +1,6 @@
 //! What the README and the pages below docs/ show is what happens.
 //!
-//! `DACAPO_UPDATE_README=1` writes what happens into the pages instead; docs/CONTRIBUTING.md has the command.
+//! `DACAPO_UPDATE_README=1` writes what happens into the pages instead; docs/internals/contributing.md has the command.
 
 #[expect(dead_code, clippy::print_stdout, reason = "that it compiles is what is tested")]
 mod client;
@@ -36,7 +36,7 @@ const VIOLATED: &str = "VIOLATED ";
 
 #[test]
 fn the_table_of_planted_bugs_names_every_bug_and_how_it_was_measured() {
-    let text = Page::of("docs/PLANTED-BUGS.md").text();
+    let text = Page::of("docs/internals/planted-bugs.md").text();
     let (_, rest) = text.split_once("<!-- planted bugs: begin -->").expect("the table begins");
     let (table, _) = rest.split_once("<!-- planted bugs: end -->").expect("the table ends");
     for bug in Bug::ALL {
@@ -80,7 +80,7 @@ fn heads<S: AsRef<str>>(lines: impl IntoIterator<Item = S>) -> Vec<String> {
 
 #[test]
 fn the_campaign_that_is_shown_prints_what_it_shows() {
-    let (scratch, page) = (Scratch::new("readme"), Page::of("docs/CAMPAIGNS.md"));
+    let (scratch, page) = (Scratch::new("readme"), Page::of("docs/reference/campaigns.md"));
     if std::env::var_os("DACAPO_UPDATE_README").is_some() {
         page.update("success", SUCCESS, &stdout(&run_here(scratch.path(), &["sim"])));
     }
@@ -96,7 +96,7 @@ fn the_campaign_that_is_shown_prints_what_it_shows() {
 
 #[test]
 fn the_failure_that_is_shown_names_the_promise_in_its_words() {
-    let (whole, short) = (Page::of("docs/FAILURES.md"), Page::of("README.md"));
+    let (whole, short) = (Page::of("docs/guides/failures.md"), Page::of("README.md"));
     let printed = dacapo_core::planted::BUILT_IN.then(|| {
         let scratch = Scratch::new("readme-failure");
         let output = run_here(scratch.path(), &["sim", "--bug", "overdraft-unguarded"]);
@@ -131,23 +131,23 @@ fn the_failure_that_is_shown_names_the_promise_in_its_words() {
 #[test]
 fn the_sources_that_are_shown_are_those_that_are_tested() {
     for (page, name, file) in [
-        ("docs/RUST.md", "service", "cli/tests/suite/readme/greeter.rs"),
-        ("docs/RUST.md", "program", "cli/tests/suite/readme/program.rs"),
-        ("docs/RUST.md", "client", "cli/tests/suite/readme/client.rs"),
-        ("docs/TESTING.md", "test", "cli/tests/suite/readme/greeting.rs"),
+        ("docs/guides/rust.md", "service", "cli/tests/suite/readme/greeter.rs"),
+        ("docs/guides/rust.md", "program", "cli/tests/suite/readme/program.rs"),
+        ("docs/guides/rust.md", "client", "cli/tests/suite/readme/client.rs"),
+        ("docs/guides/test-services.md", "test", "cli/tests/suite/readme/greeting.rs"),
         ("README.md", "test", "examples/known/web/test_bank.py"),
-        ("docs/TUTORIAL.md", "file bank_app.py", "examples/known/web/bank_app.py"),
-        ("docs/TUTORIAL.md", "file schema.sql", "examples/known/web/schema.sql"),
-        ("docs/TUTORIAL.md", "file Dockerfile", "examples/known/web/Dockerfile"),
-        ("docs/TUTORIAL.md", "file compose.yaml", "examples/known/web/compose.yaml"),
-        ("docs/TUTORIAL.md", "file test_bank.py", "examples/known/web/test_bank.py"),
-        ("docs/PROGRAMS.md", "server", "examples/tickets/tickets.py"),
-        ("docs/PROGRAMS.md", "tickets' workload", "examples/tickets/workload.lua"),
-        ("docs/PROGRAMS.md", "test", "examples/shop/tests/suite/simulated/mod.rs"),
-        ("docs/CALLS.md", "call", "examples/orders/src/lib.rs"),
-        ("docs/CALLS.md", "provider", "examples/orders/tests/suite/provider.rs"),
-        ("docs/CALLS.md", "script", "cli/tests/suite/lua/calls/services/welcome.lua"),
-        ("docs/RUST.md", "timer", "examples/orders/src/lib.rs"),
+        ("docs/tutorials/first-bug.md", "file bank_app.py", "examples/known/web/bank_app.py"),
+        ("docs/tutorials/first-bug.md", "file schema.sql", "examples/known/web/schema.sql"),
+        ("docs/tutorials/first-bug.md", "file Dockerfile", "examples/known/web/Dockerfile"),
+        ("docs/tutorials/first-bug.md", "file compose.yaml", "examples/known/web/compose.yaml"),
+        ("docs/tutorials/first-bug.md", "file test_bank.py", "examples/known/web/test_bank.py"),
+        ("docs/guides/programs.md", "server", "examples/tickets/tickets.py"),
+        ("docs/guides/programs.md", "tickets' workload", "examples/tickets/workload.lua"),
+        ("docs/guides/programs.md", "test", "examples/shop/tests/suite/simulated/mod.rs"),
+        ("docs/guides/calls.md", "call", "examples/orders/src/lib.rs"),
+        ("docs/guides/calls.md", "provider", "examples/orders/tests/suite/provider.rs"),
+        ("docs/guides/calls.md", "script", "cli/tests/suite/lua/calls/services/welcome.lua"),
+        ("docs/guides/rust.md", "timer", "examples/orders/src/lib.rs"),
         ("examples/seats/README.md", "test", "examples/seats/tests/suite/simulation/mod.rs"),
         ("examples/seats/README.md", "promise", "examples/seats/tests/suite/simulation/promises.rs"),
     ] {

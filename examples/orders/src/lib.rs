@@ -1,7 +1,7 @@
 //! An order service with a timer and a call to the outside.
 //!
 //! `PUT /orders/{id}` with an amount in pence places an order. `POST /orders/{id}/pay` has it charged by a payment
-//! provider. Each order has a timer that cancels it if nobody pays. `docs/CALLS.md` walks through it.
+//! provider. Each order has a timer that cancels it if nobody pays. `docs/guides/calls.md` walks through it.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Products, and orders that take from their stock. `order` has the race that `docs/TUTORIAL-RUST.md` finds.
+//! Products, and orders that take from their stock. `order` has the race that `docs/tutorials/rust-service.md` finds.
 
 use axum::{
     Json, Router,

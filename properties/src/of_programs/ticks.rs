@@ -22,7 +22,7 @@ use crate::{
 const PROMISE: Promise = Promise {
     name: "ticks_succeed",
     sentence: "no timer at intervals fails at every tick",
-    source: "docs/PYTHON-AND-TYPESCRIPT.md",
+    source: "docs/guides/python-and-typescript.md",
 };
 
 /// The properties of a scenario, and this one if the campaign is strict.

@@ -1,4 +1,4 @@
-//! Writes the lines that Dacapo reads. `docs/HOOKS.md` has their format.
+//! Writes the lines that Dacapo reads. `docs/reference/hooks.md` has their format.
 
 use std::{
     env,

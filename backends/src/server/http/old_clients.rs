@@ -114,7 +114,7 @@ impl Entrance {
         }
         let Some(name) = permit.peer.and_then(|peer| self.config.token_of(peer.ip())) else {
             let error = "this bus requires a token, and neither the URL has one (/?token=…) nor the address (--old-client-address)";
-            let error = HttpError::new(StatusCode::UNAUTHORIZED, error, "see docs/OLD-CLIENTS.md");
+            let error = HttpError::new(StatusCode::UNAUTHORIZED, error, "see docs/guides/migration.md");
             return Err(error.with(header::WWW_AUTHENTICATE, "Bearer"));
         };
         if request.headers().contains_key(header::ORIGIN) && !is_ours(text(request, header::HOST), &self.config.hosts) {

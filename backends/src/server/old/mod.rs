@@ -1,4 +1,4 @@
-//! The protocol of the platform that Dacapo succeeds, translated to the bus's own. docs/OLD-CLIENTS.md describes it.
+//! The protocol of the platform that Dacapo succeeds, translated to the bus's own. docs/guides/migration.md describes it.
 //!
 //! A client type is a service, and all its clients together are one instance of it. So the bus keeps what is pending, in
 //! order and durably, and this module decides which client gets it.

@@ -20,7 +20,7 @@ fn of(texts: &[&str]) -> Corpus {
 
 /// The examples of the protocol's document.
 pub(crate) fn frames() -> Corpus {
-    let protocol = include_str!("../../../../docs/PROTOCOL.md");
+    let protocol = include_str!("../../../../docs/reference/protocol.md");
     let frames = protocol.lines().filter(|line| line.starts_with("{\"kind\""));
     let mut examples: Corpus = frames.map(|frame| frame.as_bytes().to_vec()).collect();
     let both = format!("[{},{}]", String::from_utf8_lossy(&examples[0]), String::from_utf8_lossy(&examples[1]));

@@ -1,7 +1,7 @@
 //! Nonsense that resembles what is right: examples, with bytes changed, cut out, repeated and put together anew.
 //!
 //! It is no match for a fuzzer that sees which branches were taken (`tools/fuzz/` has the same targets for cargo-fuzz, and
-//! docs/CONTRIBUTING.md says how they are run), but it runs everywhere. Each target gets a second;
+//! docs/internals/contributing.md says how they are run), but it runs everywhere. Each target gets a second;
 //! `DACAPO_FUZZ_SECONDS=600 tools/test --all dacapo fuzz::` gives it ten minutes. What fails is printed with its number, which
 //! repeats it: `DACAPO_FUZZ_FROM=n`.
 

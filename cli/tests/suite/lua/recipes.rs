@@ -1,4 +1,4 @@
-//! The recipes of docs/LUA.md and docs/TIMERS.md, run as they stand there.
+//! The recipes of docs/guides/lua.md and docs/guides/timers.md, run as they stand there.
 
 use std::{collections::BTreeSet, fs, path::Path};
 
@@ -12,7 +12,8 @@ use crate::support::{
 
 /// The blocks of code below a heading.
 fn recipe(heading: &str) -> Vec<String> {
-    let page = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/LUA.md")).expect("is there");
+    let page =
+        fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/guides/lua.md")).expect("is there");
     let section = page.split("\n##").find(|section| section.starts_with(&format!("# {heading}\n"))).expect(heading);
     section.split("```").skip(1).step_by(2).filter_map(|block| Some(block.split_once('\n')?.1.to_owned())).collect()
 }
@@ -111,7 +112,7 @@ fn a_member_is_renewed_each_month_until_they_leave() {
 
 #[test]
 fn a_subscription_is_renewed_each_month_until_it_is_cancelled() {
-    let (_, rest) = include_str!("../../../../docs/TIMERS.md").split_once("```lua\n").expect("has an example");
+    let (_, rest) = include_str!("../../../../docs/guides/timers.md").split_once("```lua\n").expect("has an example");
     assert_renews(rest.split_once("```").expect("it ends").0, "Subscribed", "Cancelled");
 }
 

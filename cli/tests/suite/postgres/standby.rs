@@ -99,7 +99,7 @@ fn a_commit_that_no_replica_has_is_neither_acknowledged_nor_shown() {
     let (leader, standby) = leader_and_standby(&primary.url(), &[]);
     accept(&leader, "a");
     let metrics = standby.get("/metrics").body;
-    let manual = include_str!("../../../../docs/CLUSTER.md");
+    let manual = include_str!("../../../../docs/guides/cluster.md");
     for name in manual.lines().filter_map(|line| line.strip_prefix("| `dacapo_")?.split('`').next()) {
         assert!(metrics.contains(&format!("# TYPE dacapo_{name} gauge")), "{name}");
     }

@@ -1,4 +1,4 @@
-//! The commands of `docs/PUBLISH.md`. `rows.jsonl` is what psql has printed, `topic.jsonl` what kcat has, and `pages.json` is
+//! The commands of `docs/guides/publish.md`. `rows.jsonl` is what psql has printed, `topic.jsonl` what kcat has, and `pages.json` is
 //! written from the documentation of `KurrentDB`.
 
 use std::{fs, process::Command};
@@ -16,7 +16,7 @@ use crate::{
 };
 
 fn block(name: &str) -> Vec<String> {
-    Page::of("docs/PUBLISH.md").block(name)
+    Page::of("docs/guides/publish.md").block(name)
 }
 
 #[test]

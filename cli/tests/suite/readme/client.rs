@@ -1,4 +1,4 @@
-//! The program in docs/RUST.md that is no service, word for word.
+//! The program in docs/guides/rust.md that is no service, word for word.
 
 use dacapo_service::{
     Client, ClientError, EventType, Key,

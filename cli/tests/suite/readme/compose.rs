@@ -10,7 +10,7 @@ use super::{
 };
 use crate::{clients::assert_prints, compose::with_drivers, support::scratch_for_programs};
 
-const TUTORIAL: &str = "docs/TUTORIAL.md";
+const TUTORIAL: &str = "docs/tutorials/first-bug.md";
 
 #[test]
 fn an_update_is_lost_until_the_rows_are_locked() {

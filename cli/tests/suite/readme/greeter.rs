@@ -1,4 +1,4 @@
-//! The service that docs/RUST.md shows, word for word.
+//! The service that docs/guides/rust.md shows, word for word.
 
 use dacapo_service::prelude::*;
 

@@ -1,4 +1,4 @@
-//! The test that docs/TESTING.md shows, word for word.
+//! The test that docs/guides/test-services.md shows, word for word.
 
 use std::collections::BTreeMap;
 

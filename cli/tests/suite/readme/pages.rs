@@ -21,11 +21,7 @@ impl Page {
 
     /// Every page that tells people what to type.
     pub(crate) fn all() -> Vec<Self> {
-        let files = fs::read_dir(root().join("docs")).expect("can be read");
-        let files = files.map(|entry| entry.expect("can be read").path());
-        let pages = files.filter(|path| path.extension().is_some_and(|extension| extension == "md"));
-        let named = |path: PathBuf| Some(format!("docs/{}", path.file_name()?.to_string_lossy()));
-        let mut pages: Vec<String> = pages.filter_map(named).collect();
+        let mut pages = pages_below("docs");
         pages.extend(
             ["README.md", "ARCHITECTURE.md", "examples/seats/README.md", "examples/shop/README.md"].map(str::to_owned),
         );
@@ -74,6 +70,21 @@ impl Page {
         }
         commands
     }
+}
+
+/// The paths of the pages in a folder and in its subfolders.
+fn pages_below(folder: &str) -> Vec<String> {
+    let mut pages = Vec::new();
+    for entry in fs::read_dir(root().join(folder)).expect("can be read") {
+        let entry = entry.expect("can be read");
+        let path = format!("{folder}/{}", entry.file_name().to_string_lossy());
+        if entry.path().is_dir() {
+            pages.extend(pages_below(&path));
+        } else if entry.path().extension().is_some_and(|extension| extension == "md") {
+            pages.push(path);
+        }
+    }
+    pages
 }
 
 /// A command line of a page.

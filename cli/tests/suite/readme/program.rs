@@ -1,4 +1,4 @@
-//! What runs the service in docs/RUST.md, word for word.
+//! What runs the service in docs/guides/rust.md, word for word.
 
 use super::Greeter;
 

@@ -25,7 +25,7 @@ fn the_tutorial_for_rust_fits_its_example() {
     let mut copy = Command::new("cp");
     copy.args(["--recursive", "--parents"]).args(SOURCES).arg(scratch.path()).current_dir(root());
     assert!(copy.status().expect("starts").success());
-    let (page, example) = (Page::of("docs/TUTORIAL-RUST.md"), scratch.join("examples/stock"));
+    let (page, example) = (Page::of("docs/tutorials/rust-service.md"), scratch.join("examples/stock"));
     let read = |file: &str| fs::read_to_string(example.join(file)).expect("is there");
     for file in ["Cargo.toml", "compose.yaml", "src/lib.rs", "tests/api/orders.rs", "tests/api/products.rs"] {
         let shown = page.block(&format!("part of {file}")).join("\n");

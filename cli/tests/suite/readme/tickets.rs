@@ -21,7 +21,7 @@ fn a_ticket_is_sold_twice_until_the_line_is_added() {
         dacapo_testkit::skip(&format!("there is no {PYTHON} with sqlite3"));
         return;
     }
-    let (scratch, page) = (scratch_for_programs("readme-tickets"), Page::of("docs/PROGRAMS.md"));
+    let (scratch, page) = (scratch_for_programs("readme-tickets"), Page::of("docs/guides/programs.md"));
     let save = |file: &str, lines: &[String]| fs::write(scratch.path().join(file), lines.join("\n")).expect("is saved");
     let mut server = page.block("server");
     save("tickets.py", &server);

@@ -27,7 +27,7 @@ fn a_service_with_a_timer_is_simulated_fixed_served_and_seen_in_the_viewer() {
     let mut servers = Vec::new();
     // Each address of the page, and the one that stands in for it.
     let mut addresses: Vec<(String, String)> = Vec::new();
-    follow(&Page::of("docs/TUTORIAL-BUS.md"), scratch.path(), |words, shown| {
+    follow(&Page::of("docs/tutorials/bus-service.md"), scratch.path(), |words, shown| {
         let real = |word: &str| addresses.iter().fold(word.to_owned(), |word, (shown, real)| word.replace(shown, real));
         let words: Vec<String> = words.iter().copied().map(real).collect();
         match &words.iter().map(String::as_str).collect::<Vec<_>>()[..] {

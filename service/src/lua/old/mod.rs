@@ -1,4 +1,4 @@
-//! The meaning that scripts had on the old platform; docs/OLD-SCRIPTS.md is the manual.
+//! The meaning that scripts had on the old platform; docs/guides/migration.md is the manual.
 //!
 //! There, listeners and routes wrote to one Redis server, and rebuild handlers were for the past only. Here, what a call
 //! writes is an entry of the service's journal, in the same commit as what it sends. An entry expects the journal's

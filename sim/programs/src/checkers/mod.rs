@@ -312,7 +312,7 @@ impl Property for Checking {
     }
 
     fn source(&self) -> &'static str {
-        "docs/CLIENTS.md"
+        "docs/guides/clients.md"
     }
 
     fn observe(&mut self, record: &Record) -> Verdict {

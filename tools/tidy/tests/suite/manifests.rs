@@ -42,7 +42,7 @@ fn no_dependency_needs_a_newer_rust_than_we_promise() {
 
 #[test]
 fn the_documents_tell_the_oldest_rust() {
-    for document in ["README.md", "docs/CONTRIBUTING.md"] {
+    for document in ["README.md", "docs/internals/contributing.md"] {
         let text = fs::read_to_string(root().join(document)).expect("is there");
         assert!(text.contains("Rust 1."), "{document} does not tell it");
         for (at, _) in text.match_indices("Rust 1.") {

@@ -1,4 +1,4 @@
-//! Hooks for test clients that call an application in the test's own process. docs/HOOKS.md has their format.
+//! Hooks for test clients that call an application in the test's own process. docs/reference/hooks.md has their format.
 //!
 //! The hooks are in `python` and `node`, and this file puts them on the test's host. `events` parses their lines, `rows`
 //! keeps the tables that they tell, and `cases` makes exchanges of it all.

@@ -260,7 +260,8 @@ fn a_projects_own_sitecustomize_still_runs() {
 
 #[test]
 fn the_example_of_the_manual_is_a_request_with_its_fixture() {
-    let page = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/HOOKS.md")).expect("is there");
+    let page =
+        fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/hooks.md")).expect("is there");
     let lines: Result<Vec<Value>, _> = page.lines().filter(|it| it.starts_with(HOOK_LINE)).map(str::parse).collect();
     let (all, notes) = read(&lines.expect("is JSON"));
     assert_eq!((fixture(&all[0]), &*all[0].answer.body, notes.len()), (json!([[["1", "5"]]]), &b"{}"[..], 0));

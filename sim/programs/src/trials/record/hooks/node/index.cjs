@@ -1,4 +1,4 @@
-// Node loads this file when it starts. The hooks report requests to applications in this process, in the format of docs/HOOKS.md.
+// Node loads this file when it starts. The hooks report requests to applications in this process, in the format of docs/reference/hooks.md.
 "use strict";
 
 if (process.env.DACAPO_TEST_EVENTS && parseInt(process.versions.node) >= 16) install();

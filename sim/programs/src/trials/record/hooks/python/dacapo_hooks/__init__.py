@@ -1,4 +1,4 @@
-"""Reports the requests of test clients in the format of docs/HOOKS.md.
+"""Reports the requests of test clients in the format of docs/reference/hooks.md.
 
 A library is patched after the project has imported it, and never imported for that. The hooks do not change the outcome of
 a test: their own errors become notes.
