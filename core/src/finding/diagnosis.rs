@@ -32,7 +32,7 @@ pub struct Diagnosis {
     /// The sentences that name the pattern and its remedy.
     pub pattern: Option<String>,
     mistake: Option<String>,
-    /// A step with a role has no source.
+    /// A step with a role has no source, or it is not known which read a write acts on.
     is_partial: bool,
 }
 
@@ -99,6 +99,7 @@ impl Diagnosis {
             diagnosis.add(line);
         }
         diagnosis.suspects.sort_by_key(|suspect| suspect.role);
+        diagnosis.is_partial |= matches!(diagnosis.suspects[..], [Suspect { role: Role::StaleWrite, .. }]);
         let title = match (&diagnosis.mistake, finding) {
             (Some(mistake), Some(finding)) => Some(format!("{mistake} in {}", finding.route)),
             (None, Some(finding)) => Some(title::of(finding)),

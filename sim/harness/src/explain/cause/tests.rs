@@ -2,6 +2,7 @@
 
 use dacapo_core::{
     NodeName, ServiceName, Timestamp,
+    finding::Source,
     trace::{Record, What},
 };
 use dacapo_picture::detail::{
@@ -75,6 +76,15 @@ fn race(store: Store, write: Operation) -> Vec<Action> {
 
 /// The pattern, and the ids of the told steps, of a trial in which `t` and `v` differ.
 fn story(store: Store, actions: &[Action], wording: &str) -> (String, Vec<u64>) {
+    chosen(store, actions, wording, |choice| {
+        (
+            choice.decision.pattern.map(|line| line.text).unwrap_or_default(),
+            choice.steps.iter().map(|it| it.id).collect(),
+        )
+    })
+}
+
+fn chosen<T>(store: Store, actions: &[Action], wording: &str, take: impl FnOnce(choice::Choice<'_>) -> T) -> T {
     let mut detail = Detail::default();
     for (id, action) in (1..).zip(actions) {
         detail.actions.push(with(action.clone(), |it| (it.id, it.step, it.text) = (id, 2, wording.to_owned())));
@@ -94,8 +104,32 @@ fn story(store: Store, actions: &[Action], wording: &str) -> (String, Vec<u64>) 
     let past = Past { detail: &detail, ..Past::of(&Plain, &records, &violation) };
     let (requests, replies) = (detail.requests(&records), detail.replies());
     let facts = Facts { past: &past, requests, replies, is_trial: true, state_tables: BTreeSet::new() };
-    let choice = choice::choose(&facts, &focus::choose(&facts, &[1, 2]), &[1, 2]);
-    (choice.decision.pattern.map(|line| line.text).unwrap_or_default(), choice.steps.iter().map(|it| it.id).collect())
+    take(choice::choose(&facts, &focus::choose(&facts, &[1, 2]), &[1, 2]))
+}
+
+#[test]
+fn of_two_reads_of_a_row_only_the_one_that_alone_has_the_changed_column_is_blamed() {
+    let at = |line: u32, column: &str, operation: Operation| {
+        with(step(1, Store::Table, "t", operation), |it| {
+            (it.source, it.meaning.content) = (Some(Source::new("app.py", line, "", "").into()), column.to_owned());
+        })
+    };
+    for write in [Overwrite, Change] {
+        for (reads, expected) in [
+            ([(1, "role"), (2, "n")], &[2, 9][..]),
+            ([(1, "n"), (2, "role")], &[1, 9]),
+            ([(1, "n"), (2, "n")], &[9]),
+            ([(1, "n"), (1, "n")], &[1, 9]),
+        ] {
+            let mut actions = Vec::from(reads.map(|(line, column)| at(line, column, Read)));
+            actions.extend([step(2, Store::Table, "t", write), at(9, "n", write)]);
+            let blamed: Vec<u32> = chosen(Store::Table, &actions, "", |choice| {
+                assert_eq!(choice.decision.pattern.is_some(), write == Overwrite);
+                choice.decision.roles.iter().map(|(step, _)| step.source.as_ref().unwrap().line).collect()
+            });
+            assert_eq!(blamed, expected, "{write:?} after {reads:?}");
+        }
+    }
 }
 
 #[test]

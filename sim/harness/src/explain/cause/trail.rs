@@ -57,6 +57,16 @@ pub(super) fn does_to_file(action: &Action, operation: Operation) -> bool {
 }
 
 impl Touch<'_> {
+    pub(super) fn is(self, other: Self) -> bool {
+        std::ptr::eq(self.access, other.access)
+    }
+
+    /// Whether its statement names the column, or its reply has it.
+    pub(super) fn reads_column(self, column: &str) -> bool {
+        let meaning = &self.action.meaning;
+        meaning.row.iter().any(|cell| cell.0 == column) || meaning.content.contains(column)
+    }
+
     pub(super) const fn is_before(self, other: Self) -> bool {
         self.action.id < other.action.id
     }

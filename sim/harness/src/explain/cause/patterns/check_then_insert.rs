@@ -19,7 +19,7 @@ pub(super) fn find<'a>(evidence: &Evidence<'a, '_>) -> Option<Decision<'a>> {
         };
         let table = &read.access.label;
         let (mistake, name) = (format!("Double insert into {table}"), format!("check then insert in {table}"));
-        return Some(evidence.race(stale).named(&mistake, &name, remedy));
+        return Some(evidence.race(stale, is_check).named(&mistake, &name, remedy));
     }
     None
 }

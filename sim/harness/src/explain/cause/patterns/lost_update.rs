@@ -27,7 +27,15 @@ fn of_stale_read<'a>(evidence: &Evidence<'a, '_>, stale: StaleRead<'a>) -> Optio
     if !(is_same_row && is_update && lasts && evidence.trail.is_wrong(write)) {
         return None;
     }
-    let overwrites = own.operation == Operation::Overwrite && evidence.read_before(write)?.action.id == read.action.id;
+    let is_read_of_value = |it: &Touch<'a>| {
+        it.is_read()
+            && it.may_meet(write)
+            && it.is_before(write)
+            && has_lost_value(evidence, StaleRead { read: *it, ..stale })
+    };
+    // A later read of the value may have seen the change.
+    let is_last_read = evidence.beside(write).rfind(is_read_of_value).is_some_and(|it| it.action.id == read.action.id);
+    let overwrites = own.operation == Operation::Overwrite && is_last_read;
     let remedy = match own.store {
         Store::Table if write.is_of_sqlite() => SQLITE_REMEDY,
         Store::Table if overwrites => "Lock the row before you read it, or let one UPDATE compute only what changes",
@@ -39,13 +47,19 @@ fn of_stale_read<'a>(evidence: &Evidence<'a, '_>, stale: StaleRead<'a>) -> Optio
     if own.store == Store::Table {
         name.extend([".", shown(write, lost_column(evidence, stale)?)]);
     }
-    Some(evidence.race(stale).named(&format!("Lost update of {name}"), &format!("lost update of {name}"), remedy))
+    let decision = evidence.race(stale, |other| has_lost_value(evidence, other));
+    Some(decision.named(&format!("Lost update of {name}"), &format!("lost update of {name}"), remedy))
+}
+
+/// Whether the read has the value that is lost. A key or a file is one value.
+fn has_lost_value<'a>(evidence: &Evidence<'a, '_>, stale: StaleRead<'a>) -> bool {
+    stale.write.access.store != Store::Table || lost_column(evidence, stale).is_some()
 }
 
 fn lost_column<'a>(evidence: &Evidence<'a, '_>, StaleRead { read, missed, write }: StaleRead<'a>) -> Option<&'a str> {
-    let (differences, replaced, read) = (evidence.differences(write), &missed.access.replaced, &read.action.meaning);
+    let (differences, replaced) = (evidence.differences(write), &missed.access.replaced);
     for cell @ (column, _) in &write.access.written {
-        let was_read = has_column(&read.row, column) || read.content.contains(column);
+        let was_read = read.reads_column(column);
         // The statements of SQLite are not seen, so there the old value has to come back.
         let is_lost =
             if write.is_of_sqlite() { replaced.contains(cell) } else { was_read && has_column(replaced, column) };

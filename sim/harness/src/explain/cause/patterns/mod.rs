@@ -14,6 +14,9 @@
 //!
 //! Any other read that misses a change is marked as deciding, and gets no name. A race in bookkeeping, such as a rate limiter,
 //! explains a difference elsewhere only if there is no other race.
+//!
+//! A request may read the same data twice, as in a middleware and in its handler. Their order does not say which read feeds the
+//! write. So a read is blamed only if no other line has read what was changed. Otherwise all are told, and only the write is blamed.
 
 mod call_without_key;
 mod check_then_insert;
@@ -27,16 +30,19 @@ mod unique_index;
 use dacapo_core::finding::{Line, LineKind, Role};
 use dacapo_picture::detail::{
     Action, Kind,
-    meaning::{Differing, Store},
+    meaning::{Differing, Operation, Store},
 };
 
 use super::{
     Facts,
-    trail::{Touch, Trail, is_own_request, is_same_work, touches},
+    trail::{Touch, Trail, does_to_file, is_own_request, is_same_work, touches},
 };
 
 /// Accesses are compared in threes, so only so many are looked at. Those of what is wrong come first.
 const TOUCHES_MAX: usize = 200;
+
+/// Of several lines that may feed a write, so many are told.
+const READS_MAX: usize = 3;
 
 /// Looks for one pattern.
 type Finder = for<'a> fn(&Evidence<'a, '_>) -> Option<Decision<'a>>;
@@ -174,17 +180,44 @@ impl<'a> Evidence<'a, '_> {
         self.beside(write).rfind(|it| it.is_read() && it.may_meet(write) && it.is_before(write))
     }
 
-    fn race(&self, StaleRead { read, missed, write }: StaleRead<'a>) -> Decision<'a> {
-        let mut steps = vec![read.action, missed.action, write.action];
+    /// All reads that have missed the same change before the same write.
+    fn alternatives(&self, stale: StaleRead<'a>) -> impl Iterator<Item = StaleRead<'a>> {
+        self.stale.iter().copied().filter(move |it| it.missed.is(stale.missed) && it.write.is(stale.write))
+    }
+
+    /// One read for each line that may feed the write. `fits` says which reads the pattern allows.
+    fn feeding_reads(&self, stale: StaleRead<'a>, fits: impl Fn(StaleRead<'a>) -> bool) -> Vec<&'a Action> {
+        let mut reads = vec![stale.read];
+        reads.extend(self.alternatives(stale).filter(|it| fits(*it)).map(|it| it.read));
+        prefer(&mut reads, |read| !read.access.object.is_empty());
+        prefer(&mut reads, |read| !does_to_file(read.action, Operation::Open));
+        prefer(&mut reads, |read| stale.missed.access.replaced.iter().any(|(column, _)| read.reads_column(column)));
+        let mut by_line: Vec<&Action> = Vec::new();
+        for Touch { action, .. } in reads {
+            if by_line.len() < READS_MAX && by_line.iter().all(|other| other.source != action.source) {
+                by_line.push(action);
+            }
+        }
+        by_line
+    }
+
+    fn race(&self, stale: StaleRead<'a>, fits: impl Fn(StaleRead<'a>) -> bool) -> Decision<'a> {
+        let (StaleRead { missed, write, .. }, reads) = (stale, self.feeding_reads(stale, fits));
+        let mut steps = [&reads[..], &[missed.action, write.action]].concat();
         steps.extend(self.read_before(missed).map(|it| it.action));
         // Otherwise it would seem that the read should have seen the change.
-        steps.extend(self.facts.commit_of(missed.action).filter(|_| missed.action.id < read.action.id));
-        let roles = vec![(read.action, Role::StaleRead), (write.action, Role::StaleWrite)];
+        if reads.iter().any(|read| missed.action.id < read.id) {
+            steps.extend(self.facts.commit_of(missed.action));
+        }
+        let mut roles = vec![(write.action, Role::StaleWrite)];
+        if let [read] = reads[..] {
+            roles.insert(0, (read, Role::StaleRead));
+        }
         Decision { contested: Some(&missed.action.object), roles, ..Decision::of(steps) }
     }
 
     fn likeliest_race(&self) -> Decision<'a> {
-        self.stale.first().map(|stale| self.race(*stale)).unwrap_or_default()
+        self.stale.first().map(|stale| self.race(*stale, |_| true)).unwrap_or_default()
     }
 
     /// How its table or provider differs from calm runs.
@@ -208,5 +241,12 @@ impl<'a> Evidence<'a, '_> {
 
     fn is_surplus(&self, touch: Touch<'_>) -> bool {
         self.differences(touch).iter().any(|it| it.is_surplus)
+    }
+}
+
+/// Keeps the reads that have some evidence, unless none has it.
+fn prefer<'a>(reads: &mut Vec<Touch<'a>>, has_evidence: impl Fn(&Touch<'a>) -> bool) {
+    if reads.iter().any(&has_evidence) {
+        reads.retain(has_evidence);
     }
 }
