@@ -91,7 +91,9 @@ fn found_in(row: RouteRow<'_>, page: &CampaignPage<'_>) -> Markup {
             span.nowrap { (quiet.identity.property) " " (findings::chip(quiet.state)) } " "
         }
         @if row.untested().is_some() { a.chip.warn href="#untested" { "untested" } " " }
-        @if row.not_raced().is_some() { a.chip.warn href="#untested" { "not raced" } " " }
+        @if row.not_raced().is_some() {
+            a.chip.warn href="#untested" { @if row.was_raced() { "partly raced" } @else { "not raced" } } " "
+        }
         @if row.has_warning() { a.chip.warn href="#warnings" { "warning" } }
     }
 }

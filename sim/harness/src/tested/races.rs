@@ -1,7 +1,7 @@
 //! Which routes were raced. A race counts only if its requests met.
 //!
 //! * A hold proves more than a timing: an event loop may read two requests, and still serve them in turn. So if no hold of a
-//!   route has let its rival in, its timings do not count either.
+//!   route has let its rival in, its timings do not count either, unless one has a finding.
 //! * A route without a race that counts is *not raced*. That is a gap, unless its service is deployed to take one request at a
 //!   time. It is none either if the route has nothing to hold, and other requests have met in that service: its handler never waits.
 //! * A hold that has blocked its whole service is a gap even if other holds of the route have met.
@@ -29,6 +29,9 @@ struct AtService {
     holds: BTreeMap<Overlap, u64>,
     timings: BTreeMap<Overlap, u64>,
     is_deployed_so: bool,
+    /// A finding shows that requests which are sent at once do meet.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    is_proven: bool,
 }
 
 /// Why races of a route do not count.
@@ -51,10 +54,18 @@ impl Races {
         self.0.is_empty()
     }
 
+    /// Says that its one race has a finding.
+    pub(super) fn prove(&mut self) {
+        for at in self.0.values_mut() {
+            at.is_proven = at.timings.contains_key(&Overlap::Met);
+        }
+    }
+
     pub(super) fn add(&mut self, other: &Self) {
         for (service, more) in &other.0 {
             let at = self.0.entry(service.clone()).or_default();
             at.is_deployed_so |= more.is_deployed_so;
+            at.is_proven |= more.is_proven;
             for (sums, more) in [(&mut at.holds, &more.holds), (&mut at.timings, &more.timings)] {
                 for (overlap, races) in more {
                     *sums.entry(*overlap).or_default() += races;
@@ -66,7 +77,8 @@ impl Races {
     /// How many count.
     pub(super) fn met(&self) -> u64 {
         let holds = |overlap| self.0.values().filter_map(|at| at.holds.get(&overlap)).sum::<u64>();
-        if holds(Overlap::Met) == 0 && holds(Overlap::OneAtATime) + holds(Overlap::BehindHold) > 0 {
+        let is_proven = holds(Overlap::Met) > 0 || self.0.values().any(|at| at.is_proven);
+        if !is_proven && holds(Overlap::OneAtATime) + holds(Overlap::BehindHold) > 0 {
             return 0;
         }
         holds(Overlap::Met) + self.0.values().filter_map(|at| at.timings.get(&Overlap::Met)).sum::<u64>()
@@ -80,8 +92,12 @@ impl Races {
     /// Says that the route was not raced, or only in part, and why.
     pub(super) fn shortfall(&self) -> Option<String> {
         let Obstacle { service, overlap, is_deployed_so, .. } = self.obstacle()?;
-        let extent = if self.met() == 0 { "not raced" } else { "not raced at every step" };
+        let extent = self.extent();
         Some(format!("{extent}: {}{}", overlap.at(service), if is_deployed_so { ", as it is deployed" } else { "" }))
+    }
+
+    fn extent(&self) -> &'static str {
+        if self.met() == 0 { "not raced" } else { "not raced at every step" }
     }
 
     /// Whether it has a shortfall that its deployment does not explain.
@@ -117,8 +133,8 @@ impl Races {
     }
 }
 
-/// The routes that a strict campaign lacks, by service and reason.
-pub(super) struct Gaps<'a>(BTreeMap<(&'a str, Overlap), Vec<&'a str>>);
+/// The routes that a strict campaign lacks, by service, reason and extent.
+pub(super) struct Gaps<'a>(BTreeMap<(&'a str, Overlap, &'static str), Vec<&'a str>>);
 
 impl<'a> Gaps<'a> {
     pub(super) fn of(routes: &[(&'a str, &'a Races)]) -> Self {
@@ -131,16 +147,16 @@ impl<'a> Gaps<'a> {
             let Some(obstacle) = races.obstacle() else { continue };
             let has_never_met = races.falls_short() && !obstacle.is_held && !concurrent.contains(obstacle.service);
             if has_never_met || races.was_held_in_vain() {
-                gaps.entry((obstacle.service, obstacle.overlap)).or_default().push(route);
+                gaps.entry((obstacle.service, obstacle.overlap, races.extent())).or_default().push(route);
             }
         }
         Self(gaps)
     }
 
     pub(super) fn sentences(&self) -> Vec<String> {
-        let sentence = |(&(service, overlap), routes): (&(&str, Overlap), &Vec<&str>)| {
+        let sentence = |(&(service, overlap, extent), routes): (&(&str, Overlap, &str), &Vec<&str>)| {
             let fact = format!(
-                "{} not raced, since {}",
+                "{} {extent}, since {}",
                 count(routes.len() as u64, "route was", "routes were"),
                 overlap.at(service)
             );
@@ -207,5 +223,14 @@ mod tests {
         let other = races(&[Met], &[], false);
         assert_eq!(gaps_of(&[&other, &races(&[], &[OneAtATime], false)]), 0);
         assert_eq!(gaps_of(&[&other, &races(&[OneAtATime], &[], false)]), 1);
+    }
+
+    #[test]
+    fn a_route_with_a_found_race_was_raced_although_its_pauses_block_the_service() {
+        let (mut route, mut found) = (races(&[OneAtATime], &[], false), races(&[], &[Met], false));
+        found.prove();
+        route.add(&found);
+        assert_eq!(route.met(), 1);
+        assert!(Gaps::of(&[("POST /a", &route)]).sentences()[0].contains(route.extent()));
     }
 }

@@ -11,7 +11,7 @@ use dacapo_picture::words::{count, shortened};
 use serde::{Deserialize, Serialize};
 
 use super::{
-    ledger::{Claims, Ledger, Reason, Weight, some_names},
+    ledger::{Claims, Ledger, Reason, State, Weight, some_names},
     races::{Gaps, Races},
 };
 use crate::{
@@ -132,6 +132,11 @@ impl<'a> RouteRow<'a> {
     /// Whether its holds prove nothing, since no rival got in.
     pub fn was_held_in_vain(self) -> bool {
         self.route.races.was_held_in_vain()
+    }
+
+    /// Whether any of its races counts.
+    pub const fn was_raced(self) -> bool {
+        self.route.raced > 0
     }
 
     pub const fn has_warning(self) -> bool {
@@ -360,7 +365,14 @@ impl Routes {
             What::Said { .. } if record.node == simulator() => {
                 self.routes.values_mut().filter(|route| route.raced == 0).for_each(|route| route.struck = 1);
             }
-            What::Program(InProgram::Found(finding)) if finding.severity != Severity::Violation => self.warn(finding),
+            What::Program(InProgram::Found(finding)) => {
+                if matches!(finding.severity, Severity::Violation | Severity::IfStrict) {
+                    self.routes.values_mut().for_each(|route| route.races.prove());
+                }
+                if finding.severity != Severity::Violation {
+                    self.warn(finding);
+                }
+            }
             _ => {}
         }
     }
@@ -507,17 +519,19 @@ impl Routes {
         self.routes.values().filter(|route| route.untested.is_some()).count()
     }
 
-    /// Says so if nothing was tested.
+    /// Says so if nothing was tested, and a longer campaign would not try another request.
     pub(super) fn in_vain(&self) -> Option<String> {
         const NOTHING: &str =
             "no request could be tested; let the test change something, and then read what it has changed";
-        (!self.is_empty() && self.untested() == self.routes.len()).then(|| NOTHING.to_owned())
+        let mut requests = self.ledger.iter().flat_map(|ledger| &ledger.requests.entries);
+        let has_more = requests.any(|it| matches!(it.state, State::LeftOut(Reason { weight: Weight::Pending, .. })));
+        (!self.is_empty() && self.untested() == self.routes.len() && !has_more).then(|| NOTHING.to_owned())
     }
 
     /// Says so if only some routes were, and what else a strict campaign lacks.
     pub(super) fn gaps(&self) -> Vec<String> {
         let (untested, all, mut gaps) = (self.untested(), self.routes.len(), Vec::new());
-        if 0 < untested && untested < all {
+        if untested > 0 && self.in_vain().is_none() {
             gaps.push(format!("{} of {all} untested; the table says why", count(untested as u64, "route", "routes")));
         }
         let mut names: Vec<&str> = self.left_out(Weight::Gap).flat_map(|(_, names)| names).collect();
@@ -533,7 +547,7 @@ impl Routes {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tested::ledger::{Claim, State};
+    use crate::tested::ledger::Claim;
 
     #[test]
     fn a_timing_does_not_try_a_pair_whose_holds_have_all_missed() {
@@ -551,6 +565,18 @@ mod tests {
             (pair.seeds, pair.holds) = (vec![1, 2, 3], vec![1, 2]);
             all.settle(&Claims { requests: Vec::new(), rivals: vec![pair] }, 1..=3);
             assert_eq!((all.ledger().unwrap().rivals.tried, all.gaps().len()), (tried, gaps));
+        }
+    }
+
+    #[test]
+    fn an_untestable_route_is_only_a_gap_while_others_wait_for_their_turn() {
+        for (other, is_in_vain) in [(Reason::pending(), false), (Reason::new(Weight::Named, "it fails"), true)] {
+            let mut routes = Routes::default();
+            routes.add_untried("POST /a", "no read shows its effect");
+            routes.add_untried("POST /b", &other.why);
+            let requests = vec![Claim::new("POST /b", State::LeftOut(other))];
+            routes.settle(&Claims { requests, rivals: Vec::new() }, 1..=1);
+            assert_eq!((routes.in_vain().is_some(), routes.gaps().is_empty()), (is_in_vain, is_in_vain));
         }
     }
 }
