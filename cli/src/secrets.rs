@@ -48,7 +48,7 @@ pub(crate) fn what_is_committed(plan: &Plan) -> String {
 fn mask(name: &str, value: &mut Value, known: &BTreeSet<String>) {
     match (name, value) {
         ("plan" | "file", _) => {}
-        ("scenario" | "command", Value::String(line)) => *line = secrets::without(line, &secrets::of_flags(line)),
+        ("scenario" | "command", Value::String(line)) => *line = secrets::masked_flags(line),
         (_, Value::String(text)) => *text = secrets::without(text, known),
         (_, Value::Array(items)) => items.iter_mut().for_each(|item| mask(name, item, known)),
         (_, Value::Object(members)) => members.iter_mut().for_each(|(name, member)| mask(name, member, known)),

@@ -501,7 +501,7 @@ fn announce(terminal: &Terminal, arguments: &SimArguments, config: &CampaignConf
     terminal.aside(format_args!(
         "{} {}, profile {}, {}: {what}{}{}",
         strong("sim"),
-        config.subject,
+        dacapo_harness::secrets::masked_flags(&config.subject.to_string()),
         config.profile,
         engines_words(&config.subject, config.engines),
         if config.verify { ", each run twice" } else { "" },

@@ -19,6 +19,7 @@ use dacapo_harness::{
     },
     logs::{Logged, logged},
     report::Telling,
+    secrets::masked_flags,
 };
 use dacapo_sim::{
     End, Engine, Plan, RunOptions,
@@ -187,13 +188,18 @@ fn announce(
     let bug = plan.bug.map(Bug::name);
     if let Some(trial) = plan.trial_outline() {
         let route = dacapo_core::readable::readable(&trial.route);
-        terminal.note(format_args!("{} seed {}, {}: a trial of {route}", strong("replay"), plan.seed, plan.scenario));
+        terminal.note(format_args!(
+            "{} seed {}, {}: a trial of {route}",
+            strong("replay"),
+            plan.seed,
+            masked_flags(&plan.scenario)
+        ));
     } else {
         terminal.note(format_args!(
             "{} seed {}, {}, profile {}, {}: {} operations, {} faults{}",
             strong("replay"),
             plan.seed,
-            plan.scenario,
+            masked_flags(&plan.scenario),
             plan.profile_name(),
             subject.engine_words(engine),
             plan.operation_count(),

@@ -11,6 +11,7 @@ use dacapo_harness::{
     Plan,
     campaign::{end::CampaignEnd, result::SeedResult, tally::Tally},
     finding::Identity,
+    secrets::masked_flags,
 };
 
 use super::{CampaignConfig, arguments::SimArguments, profile, route_memory};
@@ -29,7 +30,11 @@ pub(super) fn learn<'a>(
     config: &'a CampaignConfig,
 ) -> anyhow::Result<Option<&'a Suite>> {
     let (Subject::Programs(programs), true) = (&config.subject, config.subject.has_test()) else { return Ok(None) };
-    terminal.aside(format_args!("{} {}: learning from calm runs of the test", strong("sim"), programs.flags()));
+    terminal.aside(format_args!(
+        "{} {}: learning from calm runs of the test",
+        strong("sim"),
+        masked_flags(programs.flags())
+    ));
     terminal.aside(programs.date_line());
     if arguments.verify {
         programs::verify_branches(programs)?;

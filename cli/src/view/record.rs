@@ -56,7 +56,7 @@ pub(crate) fn record(path: &Path, recording: Recording<'_>) -> anyhow::Result<Ru
         ..fault
     });
     let manifest = Manifest {
-        scenario: secrets::without(&plan.scenario, &secrets::of_flags(&plan.scenario)),
+        scenario: secrets::masked_flags(&plan.scenario),
         provenance: provenance.to_string(),
         blamed,
         faults: faults.collect(),

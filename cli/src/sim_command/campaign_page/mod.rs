@@ -69,7 +69,7 @@ impl CampaignPage<'_> {
         let body = html! { div.campaign {
             p.crumbs {
                 @let subject = info.subject.to_string();
-                "Campaign of " (secrets::without(&subject, &secrets::of_flags(&subject)))
+                "Campaign of " (secrets::masked_flags(&subject))
                 @if !has_test { ", profile " (info.profile) }
                 @if let Some(bug) = info.bug { ", planted bug " (bug) }
             }

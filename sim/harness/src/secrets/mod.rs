@@ -116,10 +116,20 @@ pub fn without(text: &str, known: &BTreeSet<String>) -> String {
     replaced(text, Vec::new(), known)
 }
 
+/// A command line without its secrets.
+#[doc(hidden)]
+pub fn masked_flags(line: &str) -> String {
+    without(line, &of_flags(line))
+}
+
 fn replaced(text: &str, mut ranges: Vec<Range<usize>>, known: &BTreeSet<String>) -> String {
     let is_word = |letter: char| letter.is_alphanumeric();
     for (at, secret) in known.iter().flat_map(|secret| text.match_indices(secret.as_str())) {
         let end = at + secret.len();
+        // To mask the name in `password=password` would give the value away.
+        if !is_distinctive(secret) && is_secret(secret) && value_in(&text[end..]).is_some() {
+            continue;
+        }
         ranges.extend((!text[..at].ends_with(is_word) && !text[end..].starts_with(is_word)).then_some(at..end));
     }
     ranges.sort_by_key(|range| range.start);
@@ -244,5 +254,11 @@ mod tests {
         ] {
             assert_eq!(masked(text, &known), expected);
         }
+    }
+
+    #[test]
+    fn a_command_line_loses_its_secrets_and_keeps_their_names() {
+        let line = "--test 'TOKEN=k7q2m9x4 curl -d password=password app'";
+        assert_eq!(masked_flags(line), "--test 'TOKEN=*** curl -d password=*** app'");
     }
 }

@@ -77,6 +77,13 @@ pub(crate) fn secrets_in(requests: &[TrialRequest]) -> BTreeSet<String> {
     requests.iter().flat_map(of_one).collect()
 }
 
+/// Whether a password is a plain word that also names a secret field. It is masked only as a value, or it would hide such names.
+fn is_field_name(secret: &str, text: &str) -> bool {
+    !secrets::is_distinctive(secret)
+        && secrets::is_secret(secret)
+        && secrets::masked(text, &BTreeSet::new()).contains(secret)
+}
+
 /// The passwords, tokens and cookies of one request.
 pub(crate) fn secrets_of(path: &str, body: &str, headers: &[(String, String)]) -> BTreeSet<String> {
     let mut all = BTreeSet::new();
@@ -99,7 +106,9 @@ pub(crate) fn secrets_of(path: &str, body: &str, headers: &[(String, String)]) -
         all.extend(basic.and_then(|pair| Some(pair.split_once(':')?.1.to_owned())));
         all.extend(value.rsplit(' ').next().map(str::to_owned));
     }
-    all.retain(|secret| secret.len() >= SECRET_BYTES_MIN);
+    all.retain(|secret| {
+        secret.len() >= SECRET_BYTES_MIN && !is_field_name(secret, path) && !is_field_name(secret, body)
+    });
     all
 }
 
@@ -176,4 +185,14 @@ pub(crate) fn procedure(request: &Message) -> Option<(String, bool)> {
 fn form(text: &str) -> Vec<(String, String)> {
     let pairs = text.split('&').filter_map(|pair| pair.split_once('='));
     pairs.map(|(name, value)| (decoded(name), decoded(&value.replace('+', " ")))).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_password_that_names_its_field_is_not_masked_elsewhere() {
+        assert_eq!(Vec::from_iter(secrets_of("/", "password=password&new_password=topsecret", &[])), ["topsecret"]);
+    }
 }
