@@ -2,11 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use dacapo_core::readable::readable;
 use dacapo_harness::secrets::{self, PlanSecrets};
 use dacapo_sim::Plan;
 use serde_json::Value;
 
-use crate::terminal::count;
+use crate::{sim_command::word, terminal::count};
 
 /// How the scenario of programs begins, as a text of JSON. No other scenario has secrets.
 const OF_PROGRAMS: &str = "\"programs --";
@@ -28,6 +29,13 @@ pub(crate) fn masked_line(line: String) -> (String, Option<String>) {
     let original = object.clone();
     mask("", &mut object, &held.values);
     (if object == original { line } else { object.to_string() }, warning)
+}
+
+/// An error with its causes, without control characters and without the secrets of this command line.
+pub(crate) fn masked_error(error: &anyhow::Error) -> String {
+    let command: Vec<String> = std::env::args_os().map(|it| word(it.display())).collect();
+    let text = secrets::without(&format!("{error:#}"), &secrets::of_flags(&command.join(" ")));
+    text.lines().map(readable).collect::<Vec<_>>().join("\n")
 }
 
 /// What somebody publishes who commits this plan of programs.

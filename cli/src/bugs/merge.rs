@@ -63,7 +63,10 @@ pub(super) fn run(terminal: &Terminal, bugs: &Path, arguments: &MergeArguments) 
     let beginning = Beginning::now(arguments.report.clone());
     beginning.remove_earlier_report()?;
     merge_all(terminal, bugs, arguments)
-        .inspect_err(|error| beginning.write_error(error))
+        .inspect_err(|error| {
+            beginning.write_error(error);
+            crate::github::publish_error(terminal, error);
+        })
         .map_err(|error| if error.is::<JournalError>() { Usage::error(error.to_string()) } else { error })
 }
 

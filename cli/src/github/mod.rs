@@ -10,7 +10,7 @@ use std::{env, path::Path};
 use dacapo_core::finding::Diagnosis;
 use dacapo_harness::report::Violated;
 
-use crate::terminal::Terminal;
+use crate::{secrets::masked_error, terminal::Terminal};
 
 /// What a job is told.
 pub(crate) struct JobReport {
@@ -45,6 +45,18 @@ pub(crate) enum Level {
 /// Whether this process is part of such a job.
 pub(crate) fn is_job() -> bool {
     env::var_os("GITHUB_ACTIONS").is_some_and(|value| value == "true")
+}
+
+/// Tells the job, if there is one, why a campaign has no verdict.
+pub(crate) fn publish_error(terminal: &Terminal, error: &anyhow::Error) {
+    if !terminal.is_in_github() {
+        return;
+    }
+    let story = masked_error(error);
+    let statement = story.lines().next().unwrap_or_default().to_owned();
+    let entry = Entry { level: Level::Error, diagnosis: Diagnosis::default(), statement, notes: Vec::new(), story };
+    let verdict = "ended with an error".to_owned();
+    JobReport { verdict, entries: vec![entry], notes: Vec::new(), routes: String::new() }.publish(terminal);
 }
 
 impl JobReport {

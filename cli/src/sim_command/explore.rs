@@ -155,6 +155,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &SimArguments) -> anyhow::Resu
     let junit = arguments.junit.as_deref().map(Junit::begin).transpose()?;
     campaign(terminal, arguments, &beginning, junit.as_ref()).inspect_err(|error| {
         beginning.write_error(error);
+        crate::github::publish_error(terminal, error);
         // If this fails too, the first error is the one to tell.
         let _ = junit.as_ref().map(|junit| junit.write_error(&format!("{error:#}")));
     })
@@ -166,7 +167,10 @@ fn begin(terminal: &Terminal, arguments: &SimArguments, beginning: &Beginning) -
         beginning.remove_earlier_journal()?;
     }
     beginning.remove_earlier_report()?;
-    // This builds images, and a page with today's date may lie in their context.
+    // Images are built next. The directory of a partition would make its images differ from those of the others.
+    if beginning.directory.is_some() && arguments.share.partition.is_none() {
+        beginning.write_undated()?;
+    }
     let config = config_of(terminal, arguments)?;
     // Workers read them too, and could not say what is wrong.
     accepted::of(&config.subject)?;

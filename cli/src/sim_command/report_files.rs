@@ -53,7 +53,12 @@ impl Beginning {
 
     /// Writes that the campaign has not ended. If that fails, a long campaign would end without its report.
     pub(super) fn write_unfinished(&self) -> anyhow::Result<()> {
-        self.write_page(None)
+        self.write_page(Some((&self.date, &self.provenance)), None)
+    }
+
+    /// Writes that page without date and commit. It may lie in the context of an image, which must not change with each campaign.
+    pub(super) fn write_undated(&self) -> anyhow::Result<()> {
+        self.write_page(None, None)
     }
 
     /// Writes why there is no result.
@@ -61,11 +66,11 @@ impl Beginning {
         // A whole report may be followed by an error, as when its images cannot be written.
         if !self.directory.as_ref().is_some_and(|directory| directory.join(COVERED).exists()) {
             // If this fails too, the first error is the one to tell.
-            let _ = self.write_page(Some(error));
+            let _ = self.write_page(Some((&self.date, &self.provenance)), Some(error));
         }
     }
 
-    fn write_page(&self, error: Option<&anyhow::Error>) -> anyhow::Result<()> {
+    fn write_page(&self, began: Option<(&str, &Provenance)>, error: Option<&anyhow::Error>) -> anyhow::Result<()> {
         if self.directory.as_deref().is_some_and(has_foreign_page) {
             return Ok(());
         }
@@ -73,7 +78,7 @@ impl Beginning {
             secrets::create_directory(directory)?;
             fs::File::options().create(true).append(true).open(directory.join(FAILURES)).map(drop)
         })?;
-        let write = |directory| no_result::write(directory, &self.date, &self.provenance, error);
+        let write = |directory| no_result::write(directory, began, error);
         if let Some(directory) = &self.directory {
             return write(directory.as_path());
         }
@@ -151,5 +156,17 @@ mod tests {
         beginning.write_error(&anyhow::anyhow!("there is no such file"));
         beginning.remove_earlier_report().unwrap();
         assert_eq!(fs::read_to_string(page).unwrap(), "mine");
+    }
+
+    #[test]
+    fn the_page_before_images_are_built_is_the_same_on_each_day() {
+        let scratch = dacapo_testkit::Scratch::new("undated-page");
+        let pages = ["2026-01-01", "2026-01-02"].map(|date| {
+            let beginning = Beginning { date: date.to_owned(), ..Beginning::now(Some(scratch.path().to_owned())) };
+            beginning.remove_earlier_report().unwrap();
+            beginning.write_undated().unwrap();
+            fs::read_to_string(scratch.path().join(campaign_page::FILE)).unwrap()
+        });
+        assert!(pages[0] == pages[1] && pages[0].contains("Campaign unfinished"));
     }
 }

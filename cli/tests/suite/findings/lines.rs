@@ -101,3 +101,11 @@ fn a_finding_is_accepted_or_fixed_whatever_else_its_route_shows() {
     gallery.write("app.py", &gallery.read("app.py").replace("insert into", "insert or ignore into"));
     gallery.says("bugs rerun", 1, &["shows another finding", "fixed: ", "1 of 2 bugs still fails"]);
 }
+
+#[test]
+fn a_campaign_that_cannot_run_has_a_summary_without_the_secrets_of_its_flags() {
+    let Some(gallery) = Gallery::of("lines-erred", "app/front") else { return };
+    gallery.says("sim --test TOKEN=k7q2m9x4;false", 2, &["TOKEN=***", "::error"]);
+    let summary = gallery.read("../summary.md");
+    assert!(summary.contains("## Dacapo ended with an error") && !summary.contains("k7q2m9x4"), "{summary}");
+}
