@@ -18,7 +18,7 @@ use serde::Serialize;
 use super::{
     RerunArguments, mended, named,
     recheck::{Rechecked, Rechecker},
-    rerun_report::RerunReport,
+    rerun_report::{NewFindings, RerunReport},
     save,
 };
 use crate::{
@@ -154,24 +154,25 @@ pub(super) fn run(terminal: &Terminal, base: &BugBase, arguments: &RerunArgument
     if !unreadable.is_empty() {
         return Err(Usage::error(unreadable.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n")));
     }
-    report.others.extend(rechecker.violations());
-    let (exit, word, why) = verdict(&endings, report.tell_of_new(terminal, base));
+    let (exit, word, why) = verdict(&endings, report.tell_of_new(terminal, base, rechecker.violations()));
     report.publish(terminal, format!("{word}: {why}"));
     terminal.line(format_args!("{}: {why}", if exit == Exit::Passed { good(word) } else { bad(word) }));
     Ok(exit)
 }
 
 /// The exit code, its word, and the reason.
-fn verdict(endings: &[Ending], new_findings: usize) -> (Exit, &'static str, String) {
+fn verdict(endings: &[Ending], new: NewFindings) -> (Exit, &'static str, String) {
     let [failing, undecided, accepted] = [Ending::Fails, Ending::Undecided, Ending::Accepted]
         .map(|wanted| endings.iter().filter(|it| **it == wanted).count());
     let bugs = count(endings.len() as u64, "bug", "bugs");
     if failing > 0 {
         let fail = if failing == 1 { "fails" } else { "fail" };
         (Exit::Violated, "failed", format!("{failing} of {bugs} still {fail}"))
-    } else if new_findings > 0 {
-        let new = count(new_findings as u64, "new finding", "new findings");
-        (Exit::Violated, "failed", format!("the trials of {bugs} show {new}; run `dacapo sim` for a report"))
+    } else if new.all > 0 {
+        let (exit, word) =
+            if new.is_in_saved_plan { (Exit::Violated, "failed") } else { (Exit::Inconclusive, "inconclusive") };
+        let new = count(new.all, "new finding", "new findings");
+        (exit, word, format!("the trials of {bugs} show {new}; run `dacapo sim` for a report"))
     } else if undecided > 0 {
         (Exit::Inconclusive, "inconclusive", format!("{undecided} of {bugs} stayed undecided"))
     } else if accepted > 0 {
@@ -344,4 +345,15 @@ fn rerun(
         }
     };
     Ok((result, warning))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_new_finding_fails_in_a_saved_plan_and_is_inconclusive_in_a_new_trial() {
+        let exit = |is_in_saved_plan| verdict(&[Ending::Passes], NewFindings { all: 1, is_in_saved_plan }).0;
+        assert_eq!([true, false].map(exit), [Exit::Violated, Exit::Inconclusive]);
+    }
 }

@@ -20,8 +20,16 @@ pub(super) struct RerunReport {
     entries: Vec<Entry>,
     /// A sentence for each bug.
     pub(super) notes: Vec<String>,
-    /// What the trials of these bugs have violated besides, unless that is accepted.
+    /// What the saved plans of these bugs have violated besides, unless that is accepted.
     pub(super) others: Vec<Occurrence>,
+}
+
+/// The findings that are neither saved nor accepted.
+#[derive(Clone, Copy, Default)]
+pub(super) struct NewFindings {
+    pub(super) all: u64,
+    /// A saved plan shows one of them, and not only a new trial.
+    pub(super) is_in_saved_plan: bool,
 }
 
 impl RerunReport {
@@ -37,11 +45,17 @@ impl RerunReport {
         Some(diagnosis)
     }
 
-    /// Prints the other findings that are no saved bugs, and returns their number. A fix that trades one bug for another must not pass.
-    pub(super) fn tell_of_new(&mut self, terminal: &Terminal, base: &BugBase) -> usize {
+    /// Prints the other findings that are no saved bugs. A fix that trades one bug for another must not pass.
+    pub(super) fn tell_of_new(
+        &mut self,
+        terminal: &Terminal,
+        base: &BugBase,
+        of_new_trials: impl Iterator<Item = Occurrence>,
+    ) -> NewFindings {
         let saved = base.contents().unwrap_or_default().bugs;
         let mut known: Vec<_> = saved.iter().map(|bug| base.occurrence(bug).identity).collect();
-        for other in std::mem::take(&mut self.others) {
+        let (mut new, of_saved_plans) = (NewFindings::default(), self.others.len());
+        for (nth, other) in self.others.drain(..).chain(of_new_trials).enumerate() {
             if known.iter().any(|known| *known == other.identity || known.is_like(&other.identity)) {
                 continue;
             }
@@ -58,8 +72,10 @@ impl RerunReport {
                 story: other.message,
             });
             known.push(other.identity);
+            new.all += 1;
+            new.is_in_saved_plan |= nth < of_saved_plans;
         }
-        known.len() - saved.len()
+        new
     }
 
     pub(super) fn publish(self, terminal: &Terminal, verdict: String) {
