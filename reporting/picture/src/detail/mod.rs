@@ -32,6 +32,9 @@ pub struct Detail {
     /// The secrets that its run has shown, until its source lines are masked. They are never stored.
     #[doc(hidden)]
     pub secrets: BTreeSet<String>,
+    /// The hosts on which a process has loaded Node. They are never stored.
+    #[doc(hidden)]
+    pub node_hosts: BTreeSet<dacapo_core::NodeName>,
     /// What differs from calm runs, if it is of a trial.
     #[doc(hidden)]
     pub differing: Vec<meaning::Differing>,
@@ -179,6 +182,7 @@ impl Detail {
         actions: Vec::new(),
         packets: Vec::new(),
         secrets: BTreeSet::new(),
+        node_hosts: BTreeSet::new(),
         differing: Vec::new(),
         story: Vec::new(),
     };

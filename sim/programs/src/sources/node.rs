@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
-use dacapo_picture::detail::Action;
+use dacapo_picture::detail::Detail;
 
-use super::{checkout::files_of_command, code, is_work, own_files::read};
+use super::is_work;
 use crate::{
     program::ProgramSpec,
     root::{MountSource, MountSpec},
@@ -17,20 +17,11 @@ const HOOK: &str = include_str!("node.cjs");
 const IN_IMAGE: &str = "/.dacapo-stacks.cjs";
 const IN_MEMORY: &str = "/dev/shm/dacapo-stacks.cjs";
 
-const COMMANDS: [&str; 6] = ["node", "nodejs", "npm", "npx", "pnpm", "yarn"];
-
-/// Whether a host has worked without stacks, and its command or a script that this names starts Node.
-/// A wrong yes only costs a run.
-pub(crate) fn needs_hook(host: &HostSpec, actions: &[Action]) -> bool {
-    let work = || actions.iter().filter(|action| action.is_on(&host.name) && is_work(action));
+/// Whether a host has loaded Node, and has worked without stacks.
+pub(crate) fn needs_hook(host: &HostSpec, detail: &Detail) -> bool {
+    let work = || detail.actions.iter().filter(|action| action.is_on(&host.name) && is_work(action));
     let has_stacks = work().any(|action| action.request.is_some() && !action.meaning.stack.is_empty());
-    if work().next().is_none() || has_stacks || !host.network.public_names.is_empty() {
-        return false;
-    }
-    let script =
-        |file: &Path| read(file).filter(|text| text.starts_with("#!") || file.extension() == Some("sh".as_ref()));
-    let scripts = files_of_command(host).into_iter().filter_map(|file| script(&file));
-    scripts.chain([host.code.to_string()]).any(|text| code::words(&text).any(|word| COMMANDS.contains(&word)))
+    detail.node_hosts.contains(&host.name) && work().next().is_some() && !has_stacks
 }
 
 pub(crate) fn has_hook(host: &HostSpec) -> bool {

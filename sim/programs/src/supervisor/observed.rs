@@ -21,6 +21,9 @@ impl Run<'_> {
         let Some((call, process)) = Call::decode(call).zip(self.hosts[n].process.as_mut()) else { return Ok(()) };
         let reader = process.stacks.get_mut();
         let (stack, new) = (reader.stack(call.stack), reader.take_new());
+        if reader.take_node() {
+            self.tell_seen(Seen::RunsNode(n))?;
+        }
         if let Some((stack, probe)) = stack.zip(self.probe()) {
             probe.journal.add_stack(n, stack);
         }

@@ -123,7 +123,7 @@ impl<S: Scenario> TrialRunner<S> {
 
     /// Only a run that a story may tell is worth a second one.
     fn add_sources(&self, request: &RunRequest, detail: &mut Detail, is_told: bool) {
-        if is_told && let Some(second) = self.run_with_hooks(request, &detail.actions) {
+        if is_told && let Some(second) = self.run_with_hooks(request, detail) {
             second_run::copy_stacks(&second, &mut detail.actions);
         }
         let secrets = std::mem::take(&mut detail.secrets);
@@ -131,8 +131,8 @@ impl<S: Scenario> TrialRunner<S> {
     }
 
     /// Repeats a run with the hook of Node, if any host needs that. However it ends, only its actions count.
-    fn run_with_hooks(&self, request: &RunRequest, actions: &[Action]) -> Option<Vec<Action>> {
-        let needing = request.system.hosts.iter().filter(|host| node::needs_hook(host, actions));
+    fn run_with_hooks(&self, request: &RunRequest, detail: &Detail) -> Option<Vec<Action>> {
+        let needing = request.system.hosts.iter().filter(|host| node::needs_hook(host, detail));
         let services: Vec<_> = needing.map(|host| &host.service).collect();
         if services.is_empty() {
             return None;

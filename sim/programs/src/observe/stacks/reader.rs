@@ -18,6 +18,9 @@ const KEPT_FRAMES_MAX: usize = 300_000;
 /// The number of a stack that is not known.
 const UNKNOWN: u32 = 0;
 
+/// Node exports this for its addons, from its program or from its library.
+const NODE_SYMBOL: &str = "node_module_register";
+
 #[derive(Default)]
 pub(crate) struct Reader {
     programs: Vec<Program>,
@@ -32,6 +35,7 @@ pub(crate) struct Reader {
     kept_frames: usize,
     /// How many stacks [`Self::take_new`] has returned.
     taken: usize,
+    has_found_node: bool,
 }
 
 /// What a process shares with the children that it forks.
@@ -49,9 +53,10 @@ impl Reader {
     /// `process` is the kernel's number.
     pub(crate) fn answer(&mut self, process: u32, stop: Stop) -> Answer {
         let mut answer = Answer::default();
-        let Some(memory) = Memory::of(process) else { return answer };
+        let memory = Memory::of(process);
         let known = (stop.runtime as usize).checked_sub(1);
-        let Some(place) = known.or_else(|| self.find_runtime(process, &memory)) else { return answer };
+        let Some(place) = known.or_else(|| self.find_runtime(process, memory.as_ref())) else { return answer };
+        let Some(memory) = memory else { return answer };
         let Some(Program { runtime, starters }) = self.programs.get_mut(place) else { return answer };
         (answer.runtime, answer.wants_loops) = (place as u32 + 1, matches!(runtime, Runtime::Python(_)));
         let frames = match runtime {
@@ -86,16 +91,23 @@ impl Reader {
         (taken as u32 + 1..).zip(self.stacks[taken..].iter().cloned()).collect()
     }
 
+    /// Returns whether Node was found since the last time. Only a hook can tell its stacks.
+    pub(crate) fn take_node(&mut self) -> bool {
+        std::mem::take(&mut self.has_found_node)
+    }
+
     /// Returns the place of the new program.
-    fn find_runtime(&mut self, process: u32, memory: &Memory) -> Option<usize> {
+    fn find_runtime(&mut self, process: u32, memory: Option<&Memory>) -> Option<usize> {
+        let symbols = [python::SYMBOLS, &[NODE_SYMBOL]].concat();
         for file in elf::mapped_by(process) {
             if self.plain_files.contains(&file.path) {
                 continue;
             }
-            let runtime = match file.read(python::SYMBOLS) {
-                Some(elf) if Python::is_in(&elf) => Python::of(&elf, memory).map(Runtime::Python),
-                Some(elf) if Go::is_in(&elf) => Go::of(&elf, memory).map(Runtime::Go),
-                _ => {
+            let runtime = match file.read(&symbols) {
+                Some(elf) if Python::is_in(&elf) => Python::of(&elf, memory?).map(Runtime::Python),
+                Some(elf) if Go::is_in(&elf) => Go::of(&elf, memory?).map(Runtime::Go),
+                other => {
+                    self.has_found_node |= other.is_some_and(|elf| elf.symbols.contains_key(NODE_SYMBOL));
                     self.plain_files.insert(file.path);
                     None
                 }

@@ -100,6 +100,7 @@ pub(crate) struct Observer {
     /// That of the last call.
     stack: Stack,
     announced: Announced,
+    node_hosts: BTreeSet<NodeName>,
     ties: Ties,
     connections: Connections,
     files: Files,
@@ -190,6 +191,7 @@ impl Observer {
                     self.on_sqlite(host, None, &FileCall::of(&call));
                 }
             }
+            Seen::RunsNode(host) => self.node_hosts.extend(self.names.get(host).cloned()),
             Seen::Announced(host, line) => self.announced.take(host, at_us, &line),
             Seen::Waits(host, waits) => self.waits(host, waits),
             Seen::Stack(host, number, stack) => {
@@ -239,7 +241,7 @@ impl Observer {
         files::drop_idle_misses(&mut actions);
         let mut detail = Detail::default();
         (detail.actions, detail.packets) = (actions, self.capture.finish(&self.names, &self.secrets));
-        detail.secrets = self.secrets;
+        (detail.secrets, detail.node_hosts) = (self.secrets, self.node_hosts);
         detail
     }
 
