@@ -18,7 +18,7 @@ services:
   db: { image: postgres, environment: [POSTGRES_HOST_AUTH_METHOD=trust], healthcheck: { test: pg_isready } }
   cache: { image: redis }
   provider: { command: node dist/lines.js provider }
-x-dacapo: { clients: { app: { command: node dist/lines.js } } }
+x-dacapo: { clients: { app: { command: ./runtime dist/lines.js } } }
 ";
 
 fn marks(text: &str) -> BTreeSet<String> {
@@ -40,6 +40,10 @@ fn each_driver_of_node_leads_to_its_own_line() {
     trial.write("lines.js", PROGRAM);
     trial.write("compose.yaml", COMPOSE);
     symlink(&packages, directory.join("node_modules")).unwrap();
+    // No word of the command says that this is Node.
+    let folders = env::var_os("PATH").unwrap();
+    let node = env::split_paths(&folders).map(|folder| folder.join("node")).find(|file| file.exists()).unwrap();
+    symlink(node, directory.join("runtime")).unwrap();
     let mut compiler = Command::new(packages.join(".bin/esbuild"));
     let compiled =
         compiler.args(["lines.js", "--minify", "--sourcemap", "--outdir=dist"]).current_dir(directory).output();
