@@ -118,6 +118,12 @@ fn in_a_container_a_program_has_a_name_and_room_and_runs_what_it_has_copied() {
 }
 
 #[test]
+fn a_read_of_zeros_is_whole_however_long_it_takes() {
+    let text = Trial::of("zeros").simulated("dd if=/dev/zero of=/dev/null bs=256M count=1 status=noxfer 2>&1");
+    assert_eq!(said(&text), ["1+0 records in", "1+0 records out", "is over"], "{text}");
+}
+
+#[test]
 fn an_unfit_real_folder_is_an_error_of_the_simulator_and_no_violation() {
     const SOURCE: &str = r#"
 #include <fcntl.h>

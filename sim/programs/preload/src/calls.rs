@@ -183,7 +183,7 @@ unsafe fn simulate(me: usize, number: usize, arguments: Arguments) -> isize {
             },
             nr::PREAD64 | nr::PWRITE64 | nr::PREADV | nr::PWRITEV | nr::PREADV2 | nr::PWRITEV2 => {
                 let result = files::transfer::transfer(me, number, arguments);
-                result.unwrap_or_else(|| raw::call(number, arguments))
+                result.unwrap_or_else(|| files::zero::transfer_whole(number, arguments))
             }
             nr::FUTEX => time::futex(me, arguments),
             nr::EPOLL_WAIT => waiting::epoll(me, arguments),

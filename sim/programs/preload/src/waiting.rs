@@ -173,7 +173,7 @@ unsafe fn when_ready(me: usize, events: i16, number: usize, arguments: Arguments
         return signals::interrupted(restarts);
     }
     // SAFETY: the kernel gets the call unchanged, and the caller keeps its buffers valid during the wait above.
-    let result = unsafe { raw::call(number, arguments) };
+    let result = unsafe { files::zero::transfer_whole(number, arguments) };
     if result > 0 {
         threads::touch_all();
     }

@@ -22,6 +22,7 @@
 //! | [`made_up`], [`random`] | files and numbers that the run gives |
 //! | [`real`], [`visible`] | the real machine's files that are open, and those of its system that a host sees |
 //! | `room` | a real file system that is full |
+//! | `zero` | reads of `/dev/zero`, which a real signal would cut short |
 //! | [`system`] | the system's own calls |
 
 mod cgroup;
@@ -56,6 +57,7 @@ pub mod transfer;
 mod translation;
 pub mod tree;
 pub mod visible;
+pub(crate) mod zero;
 
 use core::{ffi::CStr, slice};
 
