@@ -21,7 +21,7 @@ use crate::{
     renewals, rolling_update,
     sim_command::word,
     subscriptions,
-    terminal::Terminal,
+    terminal::{Terminal, count},
 };
 
 /// The scenario that runs where nothing else is named or found.
@@ -136,6 +136,17 @@ impl Subject {
     /// Whether its seeds are the trials of a recorded test.
     pub(crate) fn has_test(&self) -> bool {
         matches!(self, Self::Programs(programs) if programs.has_test())
+    }
+
+    /// What one of its runs is called.
+    pub(crate) fn run_noun(&self) -> &'static str {
+        if self.has_test() { "trial" } else { "seed" }
+    }
+
+    /// `1 seed`, or `26 trials`.
+    pub(crate) fn runs(&self, number: u64) -> String {
+        let run = self.run_noun();
+        count(number, run, &format!("{run}s"))
     }
 
     /// Whether it is made of programs with a bus among them.

@@ -133,10 +133,20 @@ impl Terminal {
 
     /// What was learned of a test, for people and for programs. It is kept for the page of the campaign.
     pub(crate) fn learned(&self, name: &str, text: &str) {
-        let lines: Vec<_> = text.split('\n').map(readable).collect();
-        for (place, line) in lines.iter().enumerate() {
-            self.status(if place == 0 { name } else { "" }, line);
+        self.status_lines(name, text);
+        self.keep_learned(name, text);
+    }
+
+    /// Prints several lines after one label.
+    pub(crate) fn status_lines(&self, name: &str, text: &str) {
+        for (place, line) in text.split('\n').enumerate() {
+            self.status(if place == 0 { name } else { "" }, readable(line));
         }
+    }
+
+    /// Gives what was learned only to programs and to the page.
+    pub(crate) fn keep_learned(&self, name: &str, text: &str) {
+        let lines: Vec<_> = text.split('\n').map(readable).collect();
         self.object("learned", &serde_json::json!({ "about": name, "text": text }));
         self.learned.lock().unwrap_or_else(PoisonError::into_inner).push((name.to_owned(), lines.join("\n")));
     }

@@ -88,9 +88,10 @@ pub(super) fn run(terminal: &Terminal, base: &BugBase) -> anyhow::Result<Exit> {
         }
         let plan = bug.smallest();
         terminal.line(faint(format_args!(
-            "              {} and {}, seed {}, found {}, last {}",
+            "              {} and {}, {} {}, found {}, last {}",
             plan.operation_words(),
             count(plan.faults.len() as u64, "fault", "faults"),
+            if plan.has_trial() { "trial" } else { "seed" },
             bug.seed,
             count(bug.count, "time", "times"),
             bug.last_seen,

@@ -32,7 +32,7 @@ pub(crate) fn verdict(subject: &Subject, nearby: &Nearby, bug: &KnownBug, change
     match nearby {
         Nearby::Passes(_) if changes.is_other_setting() => Ok(changes.undecided()),
         Nearby::Passes(tried) if bug.plan.has_trial() => Ok(format!(
-            "{}: it passes with {tried} other timings too, but an edit may only have moved its step; `dacapo bugs rerun` \
+            "{}: it passes with {tried} other timings too, but an edit may only have moved the bug; `dacapo bugs rerun` \
              decides with new trials",
             strong("undecided")
         )),

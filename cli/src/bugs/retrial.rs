@@ -156,7 +156,7 @@ impl Retrial {
         if let Some(result) = self.failed(tally).find(|result| may_hide(result, identity)) {
             let (seed, failure) = (result.seed, result.failed().unwrap_or_default());
             return Some(format!(
-                "seed {seed} of its route fails in another way ({failure}), which may hide it; settle that first"
+                "trial {seed} of its route fails in another way ({failure}), which may hide it; settle that first"
             ));
         }
         // A run that ends early, as with a crash, is never compared.
@@ -165,7 +165,7 @@ impl Retrial {
             if !is_of_trials(other)
                 && let Some(seed) = seeds.iter().find(|seed| self.seeds.contains(seed))
             {
-                return Some(format!("an accepted finding ({other}) cut seed {seed} of its route short"));
+                return Some(format!("trial {seed} of its route stopped at an accepted finding ({other})"));
             }
         }
         let judged: Vec<&Vec<String>> = self.seeds.iter().filter_map(|seed| tally.trials.get(seed)).collect();
@@ -221,6 +221,6 @@ mod tests {
             assert_eq!(retrial.standing(&identity, &tally).state, state, "{property}");
         }
         tally.add(SeedResult::harness(1, Engine::Event, String::new()));
-        assert!(reason(&tally).starts_with("seed 1 of its route fails"));
+        assert!(reason(&tally).starts_with("trial 1 of its route fails"));
     }
 }

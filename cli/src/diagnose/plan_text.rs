@@ -1,6 +1,6 @@
 //! A plan as text, a line for each item.
 
-use dacapo_core::Timestamp;
+use dacapo_core::{Timestamp, finding::reworded};
 use dacapo_harness::plan::{Piece, Trial};
 use dacapo_properties::Operation;
 use dacapo_sim::{Fault, Minimality, Plan, fault::Trigger};
@@ -28,7 +28,7 @@ pub(crate) fn lines(plan: &Plan) -> Vec<String> {
 
 /// `operation 7     tried  shop: POST /orders/…/pay`. Queries and bodies are left out, since they may hold secrets.
 fn trial_lines(trial: &Trial) -> Vec<String> {
-    let parts = [("before", &trial.before), ("tried", &trial.tried), ("look", &trial.look), ("after", &trial.after)];
+    let parts = [("before", &trial.before), ("tried", &trial.tried), ("read", &trial.look), ("after", &trial.after)];
     let line = |part: &str, id: &u32| {
         let request = trial.request(*id)?;
         let path: String = request.path.iter().map(|it| if let Piece::Text(text) = it { text } else { "…" }).collect();
@@ -40,7 +40,14 @@ fn trial_lines(trial: &Trial) -> Vec<String> {
         ))
     };
     let requests = parts.into_iter().flat_map(|(part, ids)| ids.iter().filter_map(move |id| line(part, id)));
-    requests.chain(trial.aim.iter().map(|aim| format!("{:24}  {aim}", "aim"))).collect()
+    requests
+        .chain(
+            trial
+                .aim
+                .iter()
+                .map(|aim| format!("{:24}  {}", "aim", reworded(&aim.to_string()).replace(" is held", " is paused"))),
+        )
+        .collect()
 }
 
 /// `operation 7    1.204s  customer 2 asks accounts: POST /accounts/a-1/deposit {"pence":5}`

@@ -1,6 +1,6 @@
 //! What happens the moment that a violation is seen, before any run that explains it.
 
-use dacapo_core::readable::readable;
+use dacapo_core::{finding::reworded, readable::readable};
 use dacapo_harness::{bugbase::saver::FailureSaver, campaign::result::SeedResult};
 use dacapo_properties::Scenario;
 
@@ -36,10 +36,12 @@ impl Alarm<'_> {
         let (message, saved) =
             (readable(violated.message.lines().next().unwrap_or_default()), saved.unwrap_or_default());
         self.terminal.aside(format_args!(
-            "{} seed {}: {}: {message}{saved}",
+            "{} {} {}: {}: {}{saved}",
             bad("failed"),
+            self.subject.run_noun(),
             result.seed,
-            violated.property
+            violated.property,
+            reworded(&message)
         ));
     }
 }

@@ -278,7 +278,11 @@ impl Replayer<'_> {
             return Ok(Replay::Fails { result: Box::new(run.result), is_same });
         }
         let is_shrunk = earlier.bug.as_ref().is_some_and(|(bug, _)| bug.small.is_some());
-        let missed = tester.take().routes.has_blind_trial().then(|| "its plan no longer reaches its step".to_owned());
+        let missed = tester
+            .take()
+            .routes
+            .has_blind_trial()
+            .then(|| "its plan no longer reaches the statement or call that it tests".to_owned());
         let missed = missed.or_else(|| mended::missed_fault(&run.outcome, is_shrunk));
         Ok(run.result.accepted.map_or(Replay::Passes(missed), Replay::Accepted))
     }

@@ -48,7 +48,7 @@ use crate::{
     seed::Seed,
     stopwatch::Stopwatch,
     subject::Subject,
-    terminal::{Progress, ProgressState, Terminal, bad, count, strong},
+    terminal::{Progress, ProgressState, Terminal, bad, strong},
     work_directory::{self, WorkDirectory},
 };
 
@@ -273,7 +273,7 @@ fn campaign(
         watch: &watch,
         time: arguments.time,
         progress: Progress::new(seeds_here),
-        standing: ProgressState { of: seeds_here, ..ProgressState::default() },
+        standing: ProgressState { of: seeds_here, has_test: suite.is_some(), ..ProgressState::default() },
         alarm: Alarm { terminal, subject: &config.subject, scenario: &*scenario, provenance, junit },
         saver: &mut saver,
         seen: None,
@@ -349,7 +349,7 @@ fn conclude(
             earlier,
         })?;
     }
-    trials::tell_of_snapshots(terminal, suite);
+    trials::tell_of_snapshots(terminal, suite, arguments.verbose);
     trials::tell_of_the_rest(terminal, suite, &tally, ended);
     tally.gaps.extend(suite.filter(|suite| suite.is_empty()).map(|_| Suite::EMPTY.to_owned()));
     let never = profile::never_began(&config.profile, config.engines, &tally);
@@ -425,8 +425,9 @@ impl Workers<anyhow::Error> for Processes<'_> {
             }
             None | Some(SeedFailure::Violated(_) | SeedFailure::Unusable(_)) => return Ok(Some(result)),
         };
+        let run = self.config.subject.run_noun();
         self.progress
-            .aside(|| self.terminal.aside(format_args!("{} seed {}: {}", bad(word), result.seed, readable(why))));
+            .aside(|| self.terminal.aside(format_args!("{} {run} {}: {}", bad(word), result.seed, readable(why))));
         Ok(Some(result))
     }
 
@@ -471,31 +472,33 @@ impl Processes<'_> {
         if ended == CampaignEnd::Interrupted {
             self.saver.stop_shrinking();
         }
+        let run = self.config.subject.run_noun();
         self.told.retain(|seed| tally.failed.iter().all(|result| result.seed != *seed));
         if !self.told.is_empty() {
             let seeds = some_of(self.told.iter().map(u64::to_string));
             self.terminal
-                .aside(format_args!("not kept, since the results end earlier: seed {seeds}; --keep-going keeps all"));
+                .aside(format_args!("not kept, since the results end earlier: {run} {seeds}; --keep-going keeps all"));
         }
         let seeds: Vec<String> = self.pool.in_flight().iter().map(ToString::to_string).collect();
         if ended == CampaignEnd::Interrupted && !seeds.is_empty() {
-            self.terminal.note(format_args!("interrupted while running seeds {}", seeds.join(", ")));
+            self.terminal.note(format_args!("interrupted while running {run}s {}", seeds.join(", ")));
         }
     }
 }
 
 /// Says what is about to run; `seeds` is none when time is the limit.
 fn announce(terminal: &Terminal, arguments: &SimArguments, config: &CampaignConfig, first: Seed, seeds: Option<u64>) {
+    let run = config.subject.run_noun();
     let what = match (seeds, arguments.time) {
-        (Some(1), _) => format!("seed {first}"),
+        (Some(1), _) => format!("{run} {first}"),
         (Some(seeds), _) if arguments.until_covered.is_some() => {
-            format!("up to {seeds} seeds from {first}, until everything is covered")
+            format!("up to {seeds} {run}s from {first}, until everything is covered")
         }
         (Some(seeds), _) => {
-            format!("{} from {first}", count(seeds, "seed", "seeds"))
+            format!("{} from {first}", config.subject.runs(seeds))
         }
-        (None, Some(time)) => format!("seeds from {first} for {} s", time.as_secs()),
-        (None, None) => format!("seeds from {first}"),
+        (None, Some(time)) => format!("{run}s from {first} for {} s", time.as_secs()),
+        (None, None) => format!("{run}s from {first}"),
     };
     let what = match arguments.share.partition.zip(partition::report_directory(arguments)) {
         Some((partition, report)) => format!("partition {partition} of {what}, reported in {}", report.display()),

@@ -117,7 +117,7 @@ impl Extent {
             // Without a failure, the verdict itself says so.
             let is_cut =
                 matches!(ended, CampaignEnd::Interrupted | CampaignEnd::Incomplete) && !tally.failed.is_empty();
-            return is_cut.then(|| format!("cut short after {}", count(tally.seeds, "seed", "seeds")));
+            return is_cut.then(|| format!("ended early after {}", count(tally.seeds, "seed", "seeds")));
         }
         let trials = match self.trials {
             _ if tally.is_part && ended == CampaignEnd::SeedsDone => return None,
@@ -130,7 +130,7 @@ impl Extent {
             0 => String::new(),
             untested => format!(", with {untested} of {} routes untested", routes().count()),
         };
-        Some(format!("cut short after {trials}{untested}{}", self.complete_routes(tally).unwrap_or_default()))
+        Some(format!("ended early after {trials}{untested}{}", self.complete_routes(tally).unwrap_or_default()))
     }
 
     /// Says which routes have had all their trials. A partition cannot know, and the journals of 0.3.0 do not tell.
@@ -164,7 +164,7 @@ impl Extent {
             verdict.add_gap(sentence.clone());
         }
         let is_cut = !tally.is_part && self.cut(tally, ended).is_some();
-        for ((kind, is_at_risk), tried) in ["race", "strike"].iter().zip(self.at_risk).zip(tally.tested.routes.totals())
+        for ((kind, is_at_risk), tried) in ["race", "crash"].iter().zip(self.at_risk).zip(tally.tested.routes.totals())
         {
             if is_cut && is_at_risk && tried == 0 {
                 verdict.add_gap(format!("no {kind} was tried; raise --seeds or --time"));

@@ -79,8 +79,9 @@ impl<'a> SeedRun<'a> {
             )));
         }
         if !lacking.is_empty() {
+            let run = self.subject.run_noun();
             terminal.aside(format_args!(
-                "{}: this is not the run in which seed {seed} has failed here, since it lacks{lacking}; to repeat that one:\n  {command}",
+                "{}: this is not the run in which {run} {seed} has failed here, since it lacks{lacking}; to repeat that one:\n  {command}",
                 strong("warning")
             ));
         }

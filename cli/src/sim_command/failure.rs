@@ -69,21 +69,21 @@ impl Printer for Terminal {
 pub(super) fn write(out: &dyn Printer, group: &Group<'_>, info: &CampaignInfo<'_>) -> anyhow::Result<()> {
     let result = group.first.0;
     let head = |word: &str, rest: String| out.print(Layout::Sentence, &(out.styled(Style::Bad, &word) + &rest));
-    let seed = result.seed;
+    let run = format!("{} {}", info.subject.run_noun(), result.seed);
     match &result.failure {
         Some(SeedFailure::Violated(violated)) => return violation(out, group, violated, info),
         Some(SeedFailure::Differs(difference)) => {
-            head("NOT DETERMINISTIC", format!(": two runs of seed {seed} differ"));
+            head("NOT DETERMINISTIC", format!(": two runs of {run} differ"));
             difference.lines().for_each(|line| out.print(Layout::Item, line));
         }
         Some(SeedFailure::Harness(reason)) => {
-            head("SIMULATOR ERROR", format!(" at seed {seed}: {reason}"));
+            head("SIMULATOR ERROR", format!(" at {run}: {reason}"));
             let whose = "This is a bug in Dacapo or a problem of this machine. It says nothing about your services.";
             out.print(Layout::Sentence, whose);
         }
-        Some(SeedFailure::Unusable(reason)) => head("CANNOT RUN", format!(" seed {seed}: {reason}")),
+        Some(SeedFailure::Unusable(reason)) => head("CANNOT RUN", format!(" {run}: {reason}")),
         Some(SeedFailure::Undecided(reason)) => {
-            head("UNDECIDED", format!(" at seed {seed}: {reason}"));
+            head("UNDECIDED", format!(" at {run}: {reason}"));
             if info.as_drawn {
                 out.print(Layout::Command("trace"), &format!("{} {} --trace", program(), replay_of_seed(result, info)));
             }
@@ -122,7 +122,8 @@ fn violation(out: &dyn Printer, group: &Group<'_>, violated: &Violated, info: &C
         report.facts.extend(blamed.as_ref().map(|blamed| ("decided", blamed.text.clone())));
         report.facts.push(("saved", format!("{} ({times}) in {}", strong(&bug.id), added.path.display())));
         report.facts.extend(is_repeated.then(|| ("state", state.word().to_owned())));
-        report.facts.extend((!again.is_empty()).then(|| ("other seeds", some_of(again.iter().map(u64::to_string)))));
+        let others = if is_trial { "also trials" } else { "other seeds" };
+        report.facts.extend((!again.is_empty()).then(|| (others, some_of(again.iter().map(u64::to_string)))));
         let history =
             picture.as_ref().map(|(page, _)| page.with_extension("history.json")).filter(|file| file.is_file());
         report.facts.extend(history.map(|file| ("history", file.display().to_string())));
@@ -133,7 +134,7 @@ fn violation(out: &dyn Printer, group: &Group<'_>, violated: &Violated, info: &C
             Some(_) => ("trace", format!("replay {}{bugs} --trace", bug.id)),
             None => ("shrink", format!("shrink {}{bugs}", bug.id)),
         });
-        commands.extend(info.subject.is_programs().then(|| ("step in", format!("replay {}{bugs} --hold", bug.id))));
+        commands.extend(info.subject.is_programs().then(|| ("debug", format!("replay {}{bugs} --hold", bug.id))));
         // A trial names its own moment.
         commands.extend((!is_trial).then(|| ("explain", format!("blame {}{bugs}", bug.id))));
         commands.extend(picture.as_ref().map(|(_, run)| ("view", format!("view {}", word(run.display())))));
@@ -141,7 +142,7 @@ fn violation(out: &dyn Printer, group: &Group<'_>, violated: &Violated, info: &C
     if !result.left_out.is_empty() {
         report.facts.push((
             "note",
-            "this happens without the faults of the accepted finding that the seed met first".to_owned(),
+            "this happens without the faults of the accepted finding that the run met first".to_owned(),
         ));
     }
     report.facts.push(("code", code(result, info)));

@@ -1,6 +1,9 @@
 //! Findings that the same lines decide are shown as one. Each keeps its id, its state and its acceptance.
 
-use dacapo_core::{finding::Diagnosis, readable::readable};
+use dacapo_core::{
+    finding::{Diagnosis, reworded},
+    readable::readable,
+};
 
 use super::{failure::smallest, report::Found, some_of};
 
@@ -63,7 +66,7 @@ impl<'a> Group<'a> {
             let (property, id, state) = (&saved.identity.property, &saved.added.bug.id, saved.state.word());
             lines.push(format!("{title} ({property}): {id} ({state})"));
             let story = smallest(other.0, Some(saved)).finding().map(|finding| finding.story).unwrap_or_default();
-            lines.extend(story.iter().find(|line| line.comparison.is_some()).map(ToString::to_string));
+            lines.extend(story.iter().find(|line| line.comparison.is_some()).map(|line| reworded(&line.to_string())));
             let output = story.iter().rev().find_map(|line| line.text.split_once(OUTPUT));
             lines.extend(output.map(|(_, text)| format!("  {OUTPUT}{text}")));
             lines.extend(

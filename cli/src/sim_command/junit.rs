@@ -96,7 +96,9 @@ impl Junit {
         let unproved =
             verdict.map(|(word, why)| Flaw::new("error", format!("{word}: {why}"), info.verdict.untested.join("\n")));
         cases.insert(CAMPAIGN, unproved);
-        for (finding, sentence) in tally.cut_short.by_finding().into_keys().zip(tally.cut_short.sentences()) {
+        for (finding, sentence) in
+            tally.cut_short.by_finding().into_keys().zip(tally.cut_short.sentences_about(info.subject.run_noun()))
+        {
             let flaw = cases.entry(&finding.property).or_default().get_or_insert_with(never);
             flaw.message = format!("accepted: {}", finding.reason);
             flaw.text.extend([sentence.as_str(), "\n"]);

@@ -20,6 +20,7 @@ mod groups;
 mod host_logs;
 mod job;
 mod junit;
+mod learned;
 pub(crate) mod partition;
 mod picture;
 mod pool;

@@ -136,7 +136,7 @@ pub(super) fn of_seed<'a>(
     needed: Vec<(u32, bool)>,
 ) -> Recording<'a> {
     Recording {
-        name: format!("seed {}", plan.seed),
+        name: format!("{} {}", info.subject.run_noun(), plan.seed),
         plan,
         engine,
         subject: info.subject,

@@ -189,7 +189,7 @@ fn announce(
     if let Some(trial) = plan.trial_outline() {
         let route = dacapo_core::readable::readable(&trial.route);
         terminal.note(format_args!(
-            "{} seed {}, {}: a trial of {route}",
+            "{} trial {}, {}: {route}",
             strong("replay"),
             plan.seed,
             masked_flags(&plan.scenario)

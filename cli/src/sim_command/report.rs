@@ -55,7 +55,7 @@ pub(super) fn report(
     Files { directory, junit }: Files<'_>,
 ) -> anyhow::Result<()> {
     if let [SeedResult { seed, failure: Some(SeedFailure::Unusable(reason)), .. }] = &tally.failed[..] {
-        let which = if tally.seeds > 1 { format!("seed {seed}: ") } else { String::new() };
+        let which = if tally.seeds > 1 { format!("{} {seed}: ", info.subject.run_noun()) } else { String::new() };
         return Err(Usage::error(which + reason));
     }
     if !info.is_replay {

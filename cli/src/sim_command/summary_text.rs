@@ -26,14 +26,15 @@ pub(crate) fn write_counts(terminal: &Terminal, tally: &Tally, info: &CampaignIn
             let others = [
                 (failed - undecided - tally.saved_failing, "failed"),
                 (undecided, "undecided"),
-                (tally.cut_short.seeds(), "cut short"),
+                (tally.cut_short.seeds(), "stopped at an accepted finding"),
             ];
             let others = others.into_iter().filter(|(seeds, _)| *seeds > 0);
             let all = [(tally.passed(), "passed")].into_iter().chain(others);
             all.map(|(seeds, how)| format!("{} {how}", grouped(seeds))).collect::<Vec<_>>().join(", ")
         }
     };
-    terminal.status("seeds", format_args!("{} in {}, {outcome}", grouped(tally.seeds), span(info.wall_s)));
+    let label = format!("{}s", info.subject.run_noun());
+    terminal.status(&label, format_args!("{} in {}, {outcome}", grouped(tally.seeds), span(info.wall_s)));
     // Those of a test stand below its findings.
     for sentence in tally.cut_short.sentences().into_iter().filter(|_| !info.subject.has_test()) {
         terminal.status("accepted", sentence);
@@ -72,7 +73,7 @@ pub(crate) fn write_routes(terminal: &Terminal, tally: &Tally, info: &CampaignIn
 }
 
 fn write_warnings(terminal: &Terminal, tally: &Tally, info: &CampaignInfo<'_>) {
-    let seeds = count(tally.seeds, "seed", "seeds");
+    let seeds = info.subject.runs(tally.seeds);
     let exempt = if info.subject.has_test() { "" } else { "bus:untested(…)" };
     warn(terminal, &seeds, info.verdict.warnings(), exempt, "--strict, the campaign");
     warn_of_parked(terminal, &seeds, &tally.tested.parked());
@@ -121,7 +122,7 @@ fn verdict(tally: &Tally, seen: Option<&str>, info: &CampaignInfo<'_>) -> String
     let failed: Vec<&SeedResult> =
         tally.failed.iter().filter(|result| is_undecided || result.ends_campaign()).collect();
     if is_undecided {
-        let noun = if failed.len() == 1 { "seed" } else { "seeds" };
+        let noun = noun_for(failed.len(), info.subject.run_noun());
         let seeds = some_of(failed.iter().map(|result| result.seed.to_string()));
         return format!("{}: {noun} {seeds} met a limit of the simulator or of a check", bad("inconclusive"));
     }
@@ -131,11 +132,15 @@ fn verdict(tally: &Tally, seen: Option<&str>, info: &CampaignInfo<'_>) -> String
         return format!("{}: {}", bad("failed"), some_of(findings.into_iter()));
     }
     let seen = seen.and_then(|seen| seen.lines().next()).map(|seen| format!(": {seen}")).unwrap_or_default();
-    format!("{}: {}{seen}", bad("failed"), failed_plans(&failed))
+    format!("{}: {}{seen}", bad("failed"), failed_plans(&failed, info.subject.run_noun()))
+}
+
+fn noun_for(number: usize, run: &str) -> String {
+    if number == 1 { run.to_owned() } else { format!("{run}s") }
 }
 
 /// Names the seeds and the saved plans that have failed. The seed of a saved plan may pass today.
-fn failed_plans(failed: &[&SeedResult]) -> String {
+fn failed_plans(failed: &[&SeedResult], run: &str) -> String {
     let (mut seeds, mut saved, mut parts) = (Vec::new(), Vec::new(), Vec::new());
     for result in failed {
         let property = result.failed().unwrap_or_default();
@@ -146,7 +151,7 @@ fn failed_plans(failed: &[&SeedResult]) -> String {
         }
     }
     if !seeds.is_empty() {
-        let noun = if seeds.len() == 1 { "seed" } else { "seeds" };
+        let noun = noun_for(seeds.len(), run);
         parts.push(format!("{noun} {}", some_of(seeds.into_iter())));
     }
     if !saved.is_empty() {
@@ -158,12 +163,12 @@ fn failed_plans(failed: &[&SeedResult]) -> String {
 
 /// The verdict in a word, and its reason; none if a seed has failed.
 pub(super) fn without_failure(tally: &Tally, info: &CampaignInfo<'_>) -> Option<(&'static str, String)> {
-    let seeds = count(tally.passed(), "seed", "seeds");
+    let seeds = info.subject.runs(tally.passed());
     let lenient = tally.tested.routes.lenient_findings();
     let clean = if lenient.is_some() { "no violation" } else { "every property held" };
     let (held, cut_short) = match tally.cut_short.seeds() {
         0 => (clean, String::new()),
-        more => ("nothing new was found", format!("; accepted findings cut {} more short", grouped(more))),
+        more => ("nothing new was found", format!("; {} more stopped at an accepted finding", grouped(more))),
     };
     Some(match info.verdict.conclusion {
         _ if !tally.failed.is_empty() => return None,
@@ -180,7 +185,7 @@ pub(super) fn without_failure(tally: &Tally, info: &CampaignInfo<'_>) -> Option<
         }
         Conclusion::Interrupted => ("interrupted", format!("{held} until then")),
         _ if tally.seeds == 0 && tally.gaps.is_empty() => {
-            ("inconclusive", "no seed was completed; run it for longer".to_owned())
+            ("inconclusive", format!("no {} was completed; run it for longer", info.subject.run_noun()))
         }
         _ => match &info.verdict.untested[..] {
             [] => ("inconclusive", "not everything that can happen did happen; run more seeds".to_owned()),
@@ -193,7 +198,7 @@ pub(super) fn without_failure(tally: &Tally, info: &CampaignInfo<'_>) -> Option<
     })
 }
 
-fn tested(terminal: &Terminal, tally: &Tally, info: &CampaignInfo<'_>) {
+fn write_totals(terminal: &Terminal, tally: &Tally, info: &CampaignInfo<'_>) {
     let kinds = tally.faults.values().filter(|begun| **begun > 0).count() as u64;
     let faults = tally.faults.values().sum();
     let built_in = info.subject.built_in_properties().len();
@@ -208,6 +213,20 @@ fn tested(terminal: &Terminal, tally: &Tally, info: &CampaignInfo<'_>) {
             built_in + tally.checks.len(),
         ),
     );
+}
+
+/// The properties for which no run had anything to check.
+fn never_checked(tally: &Tally) -> Vec<&str> {
+    tally.checks.iter().filter(|(_, checks)| **checks == 0).map(|(name, _)| name.as_str()).collect()
+}
+
+fn tested(terminal: &Terminal, tally: &Tally, info: &CampaignInfo<'_>) {
+    // The table of routes says what the trials of a test have done.
+    let is_brief = info.subject.has_test() && !info.is_replay && !info.verbose;
+    if !is_brief {
+        write_totals(terminal, tally, info);
+    }
+    let built_in = info.subject.built_in_properties().len();
     // Authors look for their own properties first.
     let own = info.subject.scenario().map(|scenario| scenario.properties()).unwrap_or_default();
     let own: Vec<&str> = own.iter().map(|property| property.name()).collect();
@@ -219,8 +238,15 @@ fn tested(terminal: &Terminal, tally: &Tally, info: &CampaignInfo<'_>) {
     let is_asserted = |name: &&str| built_in > 0 && !own.contains(name) && !of_bus.contains(name);
     let asserted = tally.checks.keys().map(String::as_str).filter(is_asserted);
     let was_checked = |name: &&str| tally.checks.get(*name).is_some_and(|checks| *checks > 0);
-    listed(terminal, "among them", own.iter().copied().chain(asserted).filter(was_checked).map(str::to_owned));
+    let label = if is_brief { "properties" } else { "among them" };
+    listed(terminal, label, own.iter().copied().chain(asserted).filter(was_checked).map(str::to_owned));
     listed(terminal, "of the bus", of_bus.iter().copied().filter(was_checked).map(str::to_owned));
+    let mut never = never_checked(tally);
+    never.retain(|name| !of_states.contains(name));
+    if !never.is_empty() && !info.verbose {
+        let names = some_of(never.into_iter().map(str::to_owned));
+        terminal.status("unchecked", format_args!("no run had anything to check for {names}"));
+    }
     let (both, silent) = (of_states.join(" and "), tally.tested.without_folds().join(", "));
     let unchecked: Vec<&str> = of_states.into_iter().filter(|name| !was_checked(name)).collect();
     if unchecked.len() > 1 {
@@ -249,7 +275,9 @@ fn tested(terminal: &Terminal, tally: &Tally, info: &CampaignInfo<'_>) {
     if is_unoptimised() {
         terminal.status("build", "unoptimised, and slow; the fast one is `cargo run --release -- sim`");
     }
-    terminal.status("fingerprint", tally.fingerprint);
+    if !is_brief {
+        terminal.status("fingerprint", tally.fingerprint);
+    }
 }
 
 /// The commit, and the profile if faults were drawn from one.
@@ -268,7 +296,7 @@ fn every_counter(terminal: &Terminal, tally: &Tally) {
     for (label, counts) in [("faults", &tally.faults), ("checks", &tally.checks)] {
         pairs(terminal, label, counts.iter().map(|(name, n)| (name.as_str(), *n)));
     }
-    let never: Vec<&str> = tally.checks.iter().filter(|(_, checks)| **checks == 0).map(|(name, _)| &**name).collect();
+    let never = never_checked(tally);
     if !never.is_empty() {
         terminal.status("unchecked", never.join(", "));
     }
@@ -324,7 +352,7 @@ mod tests {
     fn a_saved_plan_is_not_named_by_its_seed() {
         let [drawn, mut saved] = [3, 7].map(|seed| SeedResult::harness(seed, Engine::Event, String::new()));
         saved.is_saved = true;
-        assert_eq!(failed_plans(&[&drawn]), "seed 3 (harness)");
-        assert_eq!(failed_plans(&[&saved, &drawn]), "seed 3 (harness) and 1 saved plan (harness)");
+        assert_eq!(failed_plans(&[&drawn], "seed"), "seed 3 (harness)");
+        assert_eq!(failed_plans(&[&saved, &drawn], "seed"), "seed 3 (harness) and 1 saved plan (harness)");
     }
 }

@@ -14,7 +14,7 @@ use dacapo_harness::{
     secrets::masked_flags,
 };
 
-use super::{CampaignConfig, arguments::SimArguments, profile, route_memory};
+use super::{CampaignConfig, arguments::SimArguments, learned, profile, route_memory};
 use crate::{
     exit::Usage,
     programs::{self, Suite},
@@ -31,7 +31,7 @@ pub(super) fn learn<'a>(
 ) -> anyhow::Result<Option<&'a Suite>> {
     let (Subject::Programs(programs), true) = (&config.subject, config.subject.has_test()) else { return Ok(None) };
     terminal.aside(format_args!(
-        "{} {}: learning from calm runs of the test",
+        "{} {}: learning from baseline runs of the test",
         strong("sim"),
         masked_flags(programs.flags())
     ));
@@ -41,7 +41,7 @@ pub(super) fn learn<'a>(
     }
     let how_far = || Some(format!("learning: {}", programs::learning_progress(programs)?));
     let suite = Activity::show(terminal, &how_far, |activity| {
-        let tell = |label: &str, line: &str| activity.aside(|| terminal.learned(label, line));
+        let tell = |label: &str, line: &str| activity.aside(|| learned::tell(terminal, arguments.verbose, label, line));
         programs::suite(programs, &profile::named(&config.profile)?, &tell)
     })?;
     let is_ordered = route_memory::is_used(arguments) && route_memory::recall(terminal, suite);
@@ -57,7 +57,7 @@ pub(super) fn learn<'a>(
     if let Some(Seed(first)) = arguments.first_seed(true).filter(|first| !suite.has(first.0)) {
         let Some(next) = suite.seeds_from(first).next() else {
             return Err(Usage::error(format!(
-                "the test has no trial {first}; its seeds number its trials from 1, so leave out --seed"
+                "the test has no trial {first}; trials are numbered from 1, and all run without --seed"
             )));
         };
         terminal.aside(format_args!("note: no trial has the number {first}; the next one is {next}"));
@@ -80,9 +80,9 @@ fn estimate(trials: u64, time: Duration, jobs: usize, is_verified: bool) -> Stri
 }
 
 /// Says which runs have used snapshots, and why others could not.
-pub(super) fn tell_of_snapshots(terminal: &Terminal, suite: Option<&Suite>) {
+pub(super) fn tell_of_snapshots(terminal: &Terminal, suite: Option<&Suite>, with_details: bool) {
     for (label, line) in suite.into_iter().flat_map(Suite::use_of_snapshots) {
-        terminal.learned(label, &line);
+        learned::tell(terminal, with_details, label, &line);
     }
 }
 
@@ -92,11 +92,11 @@ pub(super) fn tell_of_the_rest(terminal: &Terminal, suite: Option<&Suite>, tally
         terminal.learned("left out", &line);
     }
     let done = match suite.filter(|_| !tally.is_part && ended != CampaignEnd::Interrupted).map(Suite::count) {
-        Some(Some(all)) if all > tally.seeds => format!("only {} of {all}", tally.seeds),
-        Some(None) => format!("only {}, of a number that is not known yet", tally.seeds),
+        Some(Some(all)) if all > tally.seeds => format!("only {} of {all} trials", tally.seeds),
+        Some(None) => format!("only {}, and the total is not known yet", count(tally.seeds, "trial", "trials")),
         _ => return,
     };
-    terminal.status("trials", format_args!("{done}; all of them run without --seed, --seeds and --time"));
+    terminal.status("incomplete", format_args!("{done}; all of them run without --seed, --seeds and --time"));
 }
 
 /// The routes of a test, each with why it would have had no trial.

@@ -33,6 +33,8 @@ pub(crate) struct ProgressState {
     pub(crate) missing: Vec<String>,
     /// Where the first seed stands that takes long.
     pub(crate) pulse: Option<Pulse>,
+    /// Whether the runs are trials of a test.
+    pub(crate) has_test: bool,
 }
 
 /// The progress display.
@@ -145,7 +147,8 @@ fn style(has_end: bool) -> ProgressStyle {
 fn describe(standing: &ProgressState, elapsed: Duration) -> String {
     let seconds = elapsed.as_secs_f64().max(0.001);
     let per_minute = (standing.done as f64 / seconds * 60.0).round() as u64;
-    let mut text = format!("seeds, {} per minute, {} simulated", grouped(per_minute), span(standing.simulated_s));
+    let run = if standing.has_test { "trial" } else { "seed" };
+    let mut text = format!("{run}s, {} per minute, {} simulated", grouped(per_minute), span(standing.simulated_s));
     if standing.failed > 0 {
         text.extend([", ", &grouped(standing.failed), " failed"]);
     }
@@ -153,7 +156,7 @@ fn describe(standing: &ProgressState, elapsed: Duration) -> String {
         [] => {}
         marks => text.extend([", ", &marks.len().to_string(), " coverage marks to reach"]),
     }
-    text.extend(standing.pulse.map(|pulse| format!("; {pulse}")));
+    text.extend(standing.pulse.map(|pulse| format!("; {}", pulse.sentence_about(run))));
     text
 }
 
@@ -173,6 +176,7 @@ mod tests {
             of: Some(100),
             failed: 1,
             pulse: None,
+            has_test: false,
             simulated_s: 1_800.0,
             missing: vec!["zombie_fenced".to_owned(), "lane_parked".to_owned()],
         };

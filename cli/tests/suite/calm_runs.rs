@@ -29,6 +29,6 @@ fn neither_a_signature_nor_a_cache_nor_a_refused_file_hides_a_lost_update() {
 fn a_job_is_awaited_and_an_expiry_is_not_and_neither_elapsed_time_nor_a_fixture_misleads() {
     const SCRIPT: &str = "post visit; curl -s app/rooms/1; post export; post hold; post buy";
     let Some(passed) = race("calm-time", SCRIPT, "1") else { return };
-    assert_prints(&passed, 0, &["POST /export gets 6 s", "cannot wait for that of POST /hold"]);
+    assert_prints(&passed, 0, &["POST /export gets 6 s", "cannot wait for the background work of POST /hold"]);
     assert!(!passed.1.contains(" flows "), "{}", passed.1);
 }

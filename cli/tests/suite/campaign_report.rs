@@ -61,7 +61,7 @@ async fn five_findings_take_a_hundred_lines_at_most_and_two_clicks_lead_to_a_dec
     for width in WIDTHS {
         browser.look(width, 900, width < 720).await;
         browser.go(&page).await;
-        browser.shows(".routes [data-kind=Holds]", "1 of 1 failed").await;
+        browser.shows(".routes [data-kind=Paused]", "1 of 1 failed").await;
         browser.shows("#untested + dl", "POST /ping").await;
         browser.click(".routes .found a").await;
         shows_a_race(&mut browser, ".failure[open]").await;

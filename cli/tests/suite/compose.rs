@@ -162,7 +162,7 @@ time.sleep(999)"#;
     trial.write("more.yaml", error.split("\n\n").nth(1).expect("it shows the lines to add"));
     words.extend(["--compose", "more.yaml"]);
     let Some(trace) = with_drivers(trial.scratch.path(), &words, &[]) else { return };
-    let notes = ["stands in for the image postgres:9-alpine"];
+    let notes = ["runs in place of the image postgres:9-alpine"];
     assert_prints(&trace, 0, &[&notes[..], &["needs its password", "finds [('a',), ('b',)] 1"]].concat());
 }
 

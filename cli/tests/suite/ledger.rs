@@ -39,7 +39,7 @@ fn a_request_to_a_server_of_the_test_that_is_not_the_service_is_named_in_the_las
     let test = format!(
         "{python} -S -m http.server & sleep 5; curl -d '' localhost:8000/own app:8000/fill && curl app:8000/jar"
     );
-    assert_prints(&sim(&trial, &test, &["-n", "1"]), 0, &["has started itself", "1 seed; not tested: POST /own"]);
+    assert_prints(&sim(&trial, &test, &["-n", "1"]), 0, &["has started itself", "1 trial; not tested: POST /own"]);
 }
 
 #[test]
@@ -69,7 +69,7 @@ fn terminal_page_and_json_count_alike_and_an_upload_without_its_body_is_a_gap() 
 fn a_request_whose_own_calm_run_fails_is_left_out_and_its_seed_goes_to_another() {
     let Some(trial) = jar("ledger-calm-failure") else { return };
     let test = "curl -fd '' app:8000/light app:8000/douse && curl app:8000/jar";
-    let named = ["untested: a calm run of it has failed", "2 seeds; not tested: POST /light"];
+    let named = ["untested: a baseline run of it has failed", "2 trials; not tested: POST /light"];
     assert_prints(&sim(&trial, test, &["-n", "2"]), 0, &named);
 }
 

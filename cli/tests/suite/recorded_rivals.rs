@@ -25,7 +25,7 @@ fn a_refused_request_comes_between_a_check_and_its_write() {
     assert_prints(&found, 1, &told);
     let bug = &found.1[found.1.find("bug-").expect("it is saved")..][..12];
     let (_, shown) = printed(&trial, &["bugs", "show", bug]);
-    assert!(shown.contains("on app-0 is held"), "{shown}");
+    assert!(shown.contains("on app-0 is paused"), "{shown}");
 }
 
 #[test]

@@ -53,12 +53,12 @@ fn assert_no_page_has_the_password(folder: &Path) -> usize {
 #[test]
 fn a_lost_update_is_found_shrunk_replayed_and_mended_and_no_page_has_the_password() {
     let Some(trial) = club("test-race", "ask /votes -d ''; ask /pings -d ''; ask /club") else { return };
-    let found = sim(&trial, &["-n", "2", "--shrink-all", "--junit", "junit.xml", "--report", "report"]);
+    let found = sim(&trial, &["-n", "2", "--stats", "--shrink-all", "--junit", "junit.xml", "--report", "report"]);
     let told = [
-        "flows cookie sid of POST /login · csrf of GET /login",
-        "noise <input.csrf> value of GET /login · now of GET /club",
+        "for later requests: cookie sid of POST /login · csrf of GET /login",
+        "baseline runs differ in: <input.csrf> value of GET /login · now of GET /club",
         "was sent twice at once, and got 201 and 201.",
-        "GET /club: votes is 1, expected 2 if they are sent in turn",
+        "GET /club: votes is 1, expected 2 if they are sent one after the other",
         "5 operations, 0 faults; minimal",
         "your test runner may collect the copies of tests in report/repeat",
         "POST /pings 1 0 untested: no read shows its effect POST /votes 1 0 as_if_in_turn",
@@ -125,7 +125,7 @@ fn each_property_finds_its_mistake_and_none_accuses_the_corrected_twin() {
     // Otherwise the routes that have changed most would take all 20 trials.
     fs::remove_file(trial.scratch.join(".dacapo/routes.json")).expect("is written");
     let from_har = [&["sim", "--test", ".dacapo/test.har", "--test-read", "/login"], &flags[..]].concat();
-    assert_prints(&printed(&trial, &from_har), 0, &["1 route of 5 untested", "every property held in 20 seeds"]);
+    assert_prints(&printed(&trial, &from_har), 0, &["1 route of 5 untested", "every property held in 20 trials"]);
 }
 
 #[test]

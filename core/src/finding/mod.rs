@@ -9,6 +9,7 @@ mod source;
 mod story;
 mod title;
 mod verdict;
+mod wording;
 
 use std::{collections::BTreeSet, fmt};
 
@@ -20,6 +21,7 @@ pub use self::{
     source::Source,
     story::{Line, LineKind, as_text, whole_sentences},
     verdict::{Severity, Verdict},
+    wording::reworded,
 };
 use crate::digest::digest_of;
 

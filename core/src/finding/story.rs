@@ -7,7 +7,7 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
-use super::{Comparison, Role, Source, outermost};
+use super::{Comparison, Role, Source, outermost, reworded};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
@@ -88,13 +88,19 @@ impl fmt::Display for Line {
     }
 }
 
-/// Joins the tried request with what was done to it.
+/// A story as it is shown: the tried request is joined with what was done to it, and sentences are [`reworded`].
 pub fn whole_sentences(story: &[Line]) -> Vec<Line> {
-    match story {
+    let mut story = story.to_vec();
+    for line in &mut story {
+        if !matches!(line.kind, LineKind::Request | LineKind::Step | LineKind::Detail) {
+            line.text = reworded(&line.text);
+        }
+    }
+    match &story[..] {
         [request, done, rest @ ..] if request.kind == LineKind::Request => {
             [&[done.kind.line(format!("{request} {done}"))], rest].concat()
         }
-        _ => story.to_vec(),
+        _ => story,
     }
 }
 

@@ -52,7 +52,7 @@ impl Overlap {
         match self {
             Self::Met => format!("the requests met in {service}"),
             Self::OneAtATime => format!("{service} took one request at a time"),
-            Self::BehindHold => format!("the rival waited behind the held message of {service}"),
+            Self::BehindHold => format!("the other request waited behind the paused message of {service}"),
             Self::Apart => format!("the requests never met in {service}"),
         }
     }

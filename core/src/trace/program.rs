@@ -153,11 +153,10 @@ impl fmt::Display for InProgram {
             Self::Exited { code, said } if said.is_empty() => write!(f, "ends with code {code}"),
             Self::Exited { code, said } => write!(f, "ends with code {code}: {said}"),
             Self::Lost { file, change } => write!(f, "after the power cut, {file} {change}"),
-            Self::Variation { text, .. } | Self::Warning { text, .. } | Self::Compared { text, .. } => {
-                f.write_str(text)
-            }
+            Self::Variation { text, .. } | Self::Warning { text, .. } => f.write_str(text),
+            Self::Compared { text, .. } => f.write_str(&crate::finding::reworded(text)),
             Self::Trial { route, is_race: true, .. } => write!(f, "a trial begins, in which {route} is raced"),
-            Self::Trial { route, .. } => write!(f, "a trial begins, in which {route} is struck"),
+            Self::Trial { route, .. } => write!(f, "a trial begins, in which {route} may meet a fault"),
             Self::Appeared { folder } => write!(f, "uses the directory {folder}, which nobody has made"),
             Self::NoServerReached => f.write_str("the clients are done, and none has reached a server"),
             Self::Raced(meeting) => meeting.fmt(f),

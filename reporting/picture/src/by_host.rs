@@ -7,7 +7,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use dacapo_core::{
-    NodeName, narrate,
+    NodeName,
+    finding::reworded,
+    narrate,
     trace::{InProgram, Record, What},
 };
 use maud::{Markup, html};
@@ -262,7 +264,7 @@ impl<'a> ByHost<'a> {
 fn violated(violation: &Violation) -> Markup {
     html! {
         div.violated data-problem-mark="" {
-            b { (violation.property) " is violated" @if violation.has_sentence() { ": " (violation.sentence) } }
+            b { (violation.property) " is violated" @if violation.has_sentence() { ": " (reworded(&violation.sentence)) } }
             p { (violation.seen()) }
         }
     }
@@ -298,7 +300,7 @@ pub fn legend() -> Markup {
             span.line { (sign(html! { line.dead x1="13" x2="13" y1="0" y2="14" {} })) "not running" }
             span.line { (sign(html! { path.message d="M1 7H20" {} path.head d="M25 7l-7 -4v8z" {} })) "message" }
             span.line { (sign(html! { rect.open.operation x="10" y="0" width="6" height="14" {} })) "waits for a response" }
-            span.line { (sign(html! { rect.struck x="3" y="0" width="20" height="14" {} })) "struck by a fault" }
+            span.line { (sign(html! { rect.struck x="3" y="0" width="20" height="14" {} })) "hit by a fault" }
             span.line { (sign(html! { rect.of-story x="0" y="0" width="26" height="14" {} })) "leads to the violation" }
         }
     }

@@ -1,6 +1,10 @@
 //! What the page of a run consists of: what was violated, the states of nodes, the faults, the plan.
 
-use dacapo_core::{Key, finding::Diagnosis, trace::history::History};
+use dacapo_core::{
+    Key,
+    finding::{Diagnosis, reworded},
+    trace::history::History,
+};
 use maud::{Markup, html};
 
 use crate::{
@@ -40,7 +44,7 @@ pub fn verdict_with(run: &Run, detail: &Detail) -> Markup {
                     None => { (violation.property) " " span.faint { "is violated" } }
                 } }
                 div.card.bad.verdict {
-                    @if violation.has_sentence() { p.sentence { "Promised: " (violation.sentence) } }
+                    @if violation.has_sentence() { p.sentence { "Promised: " (reworded(&violation.sentence)) } }
                     @else { p.sentence { (violation.seen()) } }
                     (story::of_run(run, detail, None))
                     // The story of a comparison with calm runs says what was seen.

@@ -29,7 +29,7 @@ pub(super) fn section(context: &PageContext<'_>, event: &Event) -> Markup {
                                 td.mono { @for person in &part.about { (person) " " } }
                                 td {
                                     @if part.value().is_some() { "kept beside the log" }
-                                    @else { span.chip.warn { "forgotten" } " the payload shows a stand-in" }
+                                    @else { span.chip.warn { "forgotten" } " the payload shows a placeholder" }
                                 }
                             }
                         }

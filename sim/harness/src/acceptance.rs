@@ -199,9 +199,14 @@ impl CutShort {
 
     /// A sentence for each finding.
     pub fn sentences(&self) -> Vec<String> {
+        self.sentences_about("seed")
+    }
+
+    /// A sentence for each finding, with this word for a run.
+    pub fn sentences_about(&self, run: &str) -> Vec<String> {
         let sentence = |(Acceptance { property, reason, .. }, seeds): (&Acceptance, Vec<u64>)| match seeds[..] {
-            [seed] => format!("{property} cut seed {seed} short: {reason}"),
-            _ => format!("{property} cut {} seeds short, first seed {}: {reason}", seeds.len(), seeds[0]),
+            [seed] => format!("{property} stopped {run} {seed}: {reason}"),
+            _ => format!("{property} stopped {} {run}s, first {run} {}: {reason}", seeds.len(), seeds[0]),
         };
         self.by_finding().into_iter().map(sentence).collect()
     }

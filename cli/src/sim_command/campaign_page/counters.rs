@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use dacapo_core::finding::reworded;
 use dacapo_harness::campaign::tally::Tally;
 use dacapo_reporting::{page::parts::bar, words::says_more};
 use maud::{Markup, html};
@@ -35,12 +36,12 @@ pub(super) fn properties(tally: &Tally, info: &CampaignInfo<'_>) -> Markup {
             thead { tr { th scope="col" { "Verdict" } th scope="col" { "Property" } th scope="col" .number { "Checks" } } }
             tbody { @for name in names { tr {
                 td { @match (violations.get(name), checks.get(name)) {
-                    (Some(seeds), _) => { a.chip.bad href={ "#of-" (name) } { "violated" } div.faint.small { "in " (count(*seeds, "seed", "seeds")) } }
+                    (Some(seeds), _) => { a.chip.bad href={ "#of-" (name) } { "violated" } div.faint.small { "in " (info.subject.runs(*seeds)) } }
                     _ if accepted.keys().any(|it| it.property == name) => a.chip.quiet href="#failures" { "accepted" },
                     (None, None | Some(0)) => span.chip.quiet { "never reached" },
                     (None, Some(_)) => span.chip.good { "held" },
                 } }
-                td.breaks { b { (name) } @if let Some(sentence) = sentences.get(name).filter(|it| says_more(it, name)) { " " span.faint { (sentence) } } }
+                td.breaks { b { (name) } @if let Some(sentence) = sentences.get(name).filter(|it| says_more(it, name)) { " " span.faint { (reworded(sentence)) } } }
                 td.number.mono { @if let Some(checks) = checks.get(name) { (grouped(*checks)) } }
             } } }
         } }
@@ -51,7 +52,7 @@ pub(super) fn faults(tally: &Tally) -> Markup {
     let mut struck: Vec<_> = tally.faults.iter().filter(|(_, times)| **times > 0).collect();
     struck.sort_by_key(|(_, times)| std::cmp::Reverse(**times));
     html! {
-        @if struck.is_empty() { p.empty { "No fault struck." } }
+        @if struck.is_empty() { p.empty { "No fault was injected." } }
         table.totals { tbody { @for (name, times) in &struck {
             tr { th scope="row" { (name) } td { (bar(**times, *struck[0].1)) } td.number.mono { (grouped(**times)) } }
         } } }
@@ -60,7 +61,7 @@ pub(super) fn faults(tally: &Tally) -> Markup {
 
 pub(super) fn unreached(tally: &Tally, info: &CampaignInfo<'_>) -> Markup {
     let idle = tally.faults.iter().filter(|(_, times)| **times == 0);
-    let idle = idle.map(|(name, _)| format!("faults of the kind {name} were planned, and none struck"));
+    let idle = idle.map(|(name, _)| format!("faults of the kind {name} were planned, and none was injected"));
     let sentences: Vec<String> =
         info.verdict.untested.iter().chain(info.verdict.warnings()).cloned().chain(idle).collect();
     let marks: Vec<_> = info.expected.iter().filter(|mark| !tally.reached(mark.name)).collect();

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dacapo_core::readable::readable;
+use dacapo_core::{finding::reworded, readable::readable};
 use dacapo_harness::{campaign::result::SeedResult, report::Plain};
 use dacapo_reporting::{
     run::{Detail, Run},
@@ -118,7 +118,7 @@ fn failing<'a>(
     let (violated, finding) = (smallest.violated(), smallest.finding());
     let route = saved.and_then(|saved| saved.identity.route.as_deref());
     let message = match &finding {
-        Some(finding) if route.is_some() => &format!("It {}", finding.summary),
+        Some(finding) if route.is_some() => &format!("It {}", reworded(&finding.summary)),
         _ => violated.map_or(&report, |violated| &violated.message),
     };
     let gist = message.lines().next().unwrap_or_default();
@@ -149,7 +149,7 @@ fn failing<'a>(
                 @if let Some(saved) = saved.filter(|saved| saved.picture.is_some()) { a.button href={ (saved.added.bug.id) ".html" } { "See its run" } }
                 @if let Some(command) = &command { code { (command) } button type="button" data-copy=(command) data-what="Command" hidden { "Copy" } }
             }
-            @if !group.others.is_empty() { p { "The same lines decide these findings, each with its own id:" } }
+            @if !group.others.is_empty() { p { "The same lines cause these findings, each with its own id:" } }
             @for other in &group.others { (failing(&Group::alone(other), properties, page, false)?) }
             @if let Some((run, detail, _)) = &run { (story::statements(run, detail)) }
             @if let Some(saved) = saved { (plan(result, saved, page)) }
@@ -174,7 +174,7 @@ fn plan(result: &SeedResult, saved: &SavedFailure, page: &CampaignPage<'_>) -> M
         @if page.has_pages_of_seeds && !seeds.is_empty() { p.faint {
             "Found by "
             @for (index, seed) in seeds.iter().enumerate() {
-                @if index > 0 { ", " } a href={ "seed-" (seed) ".html" } { "seed " (seed) }
+                @if index > 0 { ", " } a href={ "seed-" (seed) ".html" } { (page.info.subject.run_noun()) " " (seed) }
             }
             "."
         } }

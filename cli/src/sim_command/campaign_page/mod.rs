@@ -13,6 +13,7 @@ use std::{
 };
 
 use anyhow::Context as _;
+use dacapo_core::finding::reworded;
 use dacapo_harness::{
     campaign::{tally::Tally, verdict::Conclusion},
     secrets,
@@ -83,7 +84,7 @@ impl CampaignPage<'_> {
             h2 #properties { "Properties" }
             (counters::properties(tally, info))
             @if !has_test { section.columns {
-                div { h2 #faults { "Faults that struck" } (counters::faults(tally)) }
+                div { h2 #faults { "Injected faults" } (counters::faults(tally)) }
                 div { h2 #unreached { "Never reached" } (counters::unreached(tally, info)) }
             } }
             p.faint.small { (info.provenance) ", fingerprint " (tally.fingerprint) }
@@ -98,7 +99,7 @@ impl CampaignPage<'_> {
             return verdict;
         }
         let word = if info.verdict.conclusion == Conclusion::Inconclusive { "inconclusive" } else { "failed" };
-        let seeds = count(tally.seeds, "seed", "seeds");
+        let seeds = info.subject.runs(tally.seeds);
         match super::groups::of(found).iter().filter(|group| group.first.0.violated().is_some()).count() {
             0 => (word, format!("{} of {seeds} did not pass", grouped(tally.seeds - tally.passed()))),
             findings => (word, count(findings as u64, "finding", "findings")),
@@ -132,7 +133,7 @@ impl CampaignPage<'_> {
                 h2 #warnings { "Warnings" }
                 @for sentence in of_review { p.card.warn data-searched { (sentence) } }
                 @for (heading, sentences) in &of_trials { details.card.warn.warning data-searched {
-                    summary { (heading) }
+                    summary { (reworded(heading)) }
                     @for sentence in sentences {
                         @let (first, story) = sentence.split_once('\n').unwrap_or((sentence, ""));
                         p data-line { (first) }

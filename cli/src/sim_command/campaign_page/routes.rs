@@ -8,13 +8,14 @@ use dacapo_harness::tested::{
 use maud::{Markup, html};
 
 use super::{CampaignPage, findings};
+use crate::sim_command::learned;
 
 /// The columns: the kind, its name, and what its trials do.
 const KINDS: [(TrialKind, &str, &str); 6] = [
-    (TrialKind::Hold, "Holds", "one step waits while a rival is served"),
-    (TrialKind::Timing, "Timings", "two requests start together"),
-    (TrialKind::Strike, "Strikes", "a host is killed or loses power, or a reply is lost"),
-    (TrialKind::Provider, "Providers", "a call to a provider fails or is slow"),
+    (TrialKind::Hold, "Paused", "a race in which one request is paused while the other is served"),
+    (TrialKind::Timing, "Sent at once", "a race in which two requests start together"),
+    (TrialKind::Strike, "Crashes", "a host is killed or loses power, or a reply is lost"),
+    (TrialKind::Provider, "External services", "a call to an external service fails or is slow"),
     (TrialKind::Webhook, "Webhooks", "a webhook comes twice or out of order"),
     (TrialKind::Circumstance, "Circumstances", "one thing is as in production, such as a second click or a restart"),
 ];
@@ -24,7 +25,7 @@ const LEFT_OUT: [(&str, &str); 9] = [
     ("left out", "Left out"),
     ("differs", "Not tried, since a replay differs"),
     ("stores", "Not read directly"),
-    ("noise", "Not compared, since calm runs differ"),
+    ("noise", "Not compared, since baseline runs differ"),
     ("times", "Compared only as null or not"),
     ("ignored", "Ignored as you asked"),
     ("bookkeeping", "Taken for bookkeeping"),
@@ -53,7 +54,7 @@ pub(super) fn table(page: &CampaignPage<'_>) -> Markup {
         } }
         p.legend { @for (_, name, meaning) in KINDS { span { b { (name) } ": " (meaning) "." } } }
         @if let Some(ledger) = page.tally.tested.routes.ledger() {
-            (account("Requests", &ledger.requests)) (account("Rivals", &ledger.rivals))
+            (account("Requests", &ledger.requests)) (account("Pairs of requests", &ledger.rivals))
         }
     } }
 }
@@ -119,9 +120,10 @@ pub(super) fn untested(page: &CampaignPage<'_>) -> Markup {
     for (label, line) in page.learned {
         match LEFT_OUT.iter().find(|(own, _)| own == label) {
             Some((_, meaning)) => gaps.push((*meaning, line.as_str())),
-            None => others.push((label.as_str(), line.as_str())),
+            None => others.push(learned::explained(label, line)),
         }
     }
+    let others: Vec<(&str, &str)> = others.iter().map(|(label, line)| (*label, line.as_str())).collect();
     let list = |lines: &[(&str, &str)]| {
         html! { dl.reasons { @for (what, why) in lines { dt { (readable(what)) } dd { (with_evidence(why)) } } } }
     };
@@ -142,9 +144,9 @@ fn with_evidence(text: &str) -> Markup {
 const fn why_none(kind: TrialKind, is_cut: bool) -> &'static str {
     match kind {
         _ if is_cut => "none was run before the campaign ended",
-        TrialKind::Hold => "no tried request has a step that can be held",
+        TrialKind::Hold => "no tried request has a statement or call at which it can be paused",
         TrialKind::Strike => "the chosen faults allow none, or no request has an effect that can be seen",
-        TrialKind::Provider => "no request calls a service with `stands_in_for`, or the chosen faults lack `reset`",
+        TrialKind::Provider => "no request calls a mock with `stands_in_for`, or the chosen faults lack `reset`",
         TrialKind::Webhook => "no request looks like a webhook; --test-webhook names their routes",
         TrialKind::Circumstance => "--profile calm or --faults leaves them out, or no request could be tried",
         _ => "no request could be tried",

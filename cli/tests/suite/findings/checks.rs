@@ -118,7 +118,7 @@ fn an_acceptance_covers_its_finding_and_no_other() {
     let also_without = check(&scratch, known("pause"), |_, _| LOST).unwrap_err();
     assert!(also_without.broken().unwrap().plan.faults.is_empty());
     let all = check(&scratch, known("pause"), |plan, _| LOST.filter(|_| !plan.faults.is_empty())).unwrap_err();
-    assert!(all.to_string().contains("cut every run short"), "{all}");
+    assert!(all.to_string().contains("every run stopped at an accepted finding"), "{all}");
     for wrong in [Acceptance::new("kept", "**", "all"), Acceptance::new("kept", "lost", " "), known("nap").unwrap()] {
         assert!(catch_unwind(AssertUnwindSafe(|| Demands::default().accept(wrong))).is_err());
     }

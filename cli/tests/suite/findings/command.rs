@@ -152,7 +152,7 @@ fn the_printed_line_accepts_a_finding_in_a_compose_file() {
     write(&project, "compose.yaml", &compose);
     assert_prints(&said(&project, SIM), 2, &["compose.yaml:9", "its reason is empty"]);
     write(&project, "compose.yaml", &compose.replace(r#""""#, "it is a cache"));
-    let parts = ["passed, ", " cut short", "it is a cache", "accepted findings cut"];
+    let parts = ["passed, ", " stopped at an accepted finding", "it is a cache", "more stopped at"];
     let output = said(&project, &format!("{SIM} -n 12 --junit out.xml --partition 1/1"));
     assert_prints(&output, 0, &parts);
     assert!(!output.1.contains("the 12 seeds"), "{}", output.1);
@@ -170,5 +170,9 @@ fn a_workload_accepts_findings_too_and_runs_that_they_cut_short_do_not_pass() {
     let sim = SIM.replace("--compose compose.yaml", flags);
     let line = line_to_add(&said(&project, &sim)).replace(r#""""#, r#""known""#);
     write(&project, "w.lua", &format!("-- accept: text/html\n{line}"));
-    assert_prints(&said(&project, &format!("{sim} --workload w.lua")), 3, &["0 passed, 2 cut short", "every run"]);
+    assert_prints(
+        &said(&project, &format!("{sim} --workload w.lua")),
+        3,
+        &["0 passed, 2 stopped at an accepted finding", "every run"],
+    );
 }

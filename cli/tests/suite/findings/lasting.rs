@@ -45,7 +45,7 @@ impl Shelf {
 #[test]
 fn a_bug_outlasts_edits_is_fixed_only_by_new_trials_and_is_noticed_when_it_returns() {
     let Some(shelf) = Shelf::of("lasting-edits") else { return };
-    let found = shelf.says(&format!("{SIM} -n 1"), 1, &["(new)", "cut short after 1"]);
+    let found = shelf.says(&format!("{SIM} -n 1"), 1, &["(new)", "ended early after 1"]);
     let id = &found[found.find("bug-").expect("it is saved")..][..12];
     shelf.edit("shelf.py", "  lend(db)", "  db.execute('update shelf set coins = coins + 2'); lend(db)");
     shelf.says("bugs rerun", 1, &["not fixed: a new trial shows it"]);
@@ -124,7 +124,7 @@ fn a_token_that_is_a_key_of_a_response_has_no_part_in_a_bug() {
 fn nothing_passes_for_what_was_not_tried() {
     let Some(shelf) = Shelf::of("lasting-untried") else { return };
     shelf.edit("shelf.py", MISTAKE, FIX);
-    shelf.says("sim -n 1 --strict", 3, &["no strike was tried"]);
+    shelf.says("sim -n 1 --strict", 3, &["no crash was tried"]);
     shelf.says("bugs rerun --bugs misspelt", 2, &["there is no directory misspelt"]);
     shelf.0.write("cut.json", "{");
     shelf.says("bugs rerun --bugs .", 2, &["is not a saved bug"]);

@@ -42,7 +42,7 @@ fn an_id_stays_a_duplicate_and_late_values_are_not_stored_until_that_is_lifted()
     let said = viewer.line().to_string();
     let address = said.split("http://").nth(1).and_then(|rest| rest.split(['/', '"']).next()).expect("says where");
     for (path, shown) in
-        [("event/p1", "shows a stand-in"), ("event/p4", "kept beside the log"), ("key/%24personal", "user-7")]
+        [("event/p1", "shows a placeholder"), ("event/p4", "kept beside the log"), ("key/%24personal", "user-7")]
     {
         let page = crate::support::http::request(address, &format!("GET /{path}"), &[], "").body;
         assert!(page.contains(shown), "{page}");

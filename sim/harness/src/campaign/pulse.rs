@@ -53,11 +53,17 @@ impl Pulse {
             run(&options)
         })
     }
+
+    /// Says where it stands, with this word for a run.
+    #[doc(hidden)]
+    pub fn sentence_about(&self, run: &str) -> String {
+        format!("{run} {} is at step {} ({}) after {} s", self.seed, self.step, Timestamp(self.at_us), self.seconds)
+    }
 }
 
 impl fmt::Display for Pulse {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "seed {} is at step {} ({}) after {} s", self.seed, self.step, Timestamp(self.at_us), self.seconds)
+        f.write_str(&self.sentence_about("seed"))
     }
 }
 

@@ -11,7 +11,7 @@ const SEEDS_OF_CHECK: u64 = 10;
 
 /// Why a campaign proves nothing whose findings are all accepted.
 pub(crate) const ALL_CUT_SHORT: &str =
-    "accepted findings cut every run short; run more seeds, or leave out the faults that lead to them";
+    "every run stopped at an accepted finding; run more seeds, or leave out the faults that lead to them";
 
 /// How a campaign ends. The worst is the greatest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -19,7 +19,7 @@ use std::path::Path;
 
 use dacapo_core::{
     Timestamp,
-    finding::{Diagnosis, Finding, whole_sentences},
+    finding::{Diagnosis, Finding, reworded, whole_sentences},
 };
 use dacapo_picture::words::{count, says_more};
 
@@ -170,7 +170,8 @@ impl<'a> FailureReport<'a> {
             out.blank();
         }
         let place = if *step == 0 { "at the end of the run".to_owned() } else { format!("at step {step}") };
-        let place = format!("{place}, {}, of seed {}", Timestamp(*at_us), self.seed);
+        let run = if self.plan.has_trial() { "trial" } else { "seed" };
+        let place = format!("{place}, {}, of {run} {}", Timestamp(*at_us), self.seed);
         out.print(Layout::Sentence, &seen.map_or_else(|| format!("Seen {place}."), |seen| format!("{seen} ({place})")));
         if let Some(backtrace) = self.backtrace {
             out.print(Layout::Sentence, &format!("stack backtrace:\n{backtrace}"));
@@ -186,9 +187,9 @@ impl<'a> FailureReport<'a> {
     /// Returns what the property saw, unless the headline or the story says that.
     fn print_headline(&self, out: &dyn Printer, finding: Option<&Finding>, remark: &str) -> Option<String> {
         let Violated { property, sentence, message, .. } = self.violated;
-        let message = finding.map_or_else(|| message.clone(), Finding::to_string);
+        let message = finding.map_or_else(|| message.clone(), |finding| reworded(&finding.to_string()));
         let (headline, seen) =
-            if says_more(sentence, property) { (sentence.clone(), Some(message)) } else { (message, None) };
+            if says_more(sentence, property) { (reworded(sentence), Some(message)) } else { (message, None) };
         let (violated, property) = (out.styled(Style::Bad, &"VIOLATED"), out.styled(Style::Strong, property));
         out.print(Layout::Sentence, &format!("{violated} {property}: {headline}{remark}"));
         if let Some(file) = self.regression {

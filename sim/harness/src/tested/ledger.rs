@@ -134,7 +134,10 @@ impl Claim {
     pub(super) fn demand_a_hold(&mut self, missed: &BTreeSet<u64>) {
         if !self.holds.is_empty() && self.holds.iter().all(|seed| missed.contains(seed)) {
             self.seeds.clear();
-            self.otherwise = State::LeftOut(Reason::new(Weight::Gap, "no step that was to be held has come"));
+            self.otherwise = State::LeftOut(Reason::new(
+                Weight::Gap,
+                "no trial reached the statement or call at which it was to pause",
+            ));
         }
     }
 
@@ -167,7 +170,7 @@ impl Claims {
 impl Ledger {
     /// Both accounts, each with its label.
     pub const fn accounts(&self) -> [(&'static str, &Account); 2] {
-        [("requests", &self.requests), ("rivals", &self.rivals)]
+        [("requests", &self.requests), ("pairs", &self.rivals)]
     }
 
     /// The names of what is left out with at least this weight, by reason, the weightiest first.

@@ -97,7 +97,7 @@ impl Races {
     }
 
     fn extent(&self) -> &'static str {
-        if self.met() == 0 { "not raced" } else { "not raced at every step" }
+        if self.met() == 0 { "not raced" } else { "not raced at every point" }
     }
 
     /// Whether it has a shortfall that its deployment does not explain.

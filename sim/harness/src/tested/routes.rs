@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use dacapo_core::{
-    finding::{self, Diagnosis, Finding, Severity, Verdict, as_text, whole_sentences},
+    finding::{self, Diagnosis, Finding, Severity, Verdict, as_text, reworded, whole_sentences},
     readable::readable,
     trace::{InProgram, Meeting, Overlap, Record, What},
 };
@@ -163,17 +163,17 @@ impl Instance {
 
     /// Its story, or else one sentence.
     fn told(&self) -> String {
-        let seed = self.seed.map(|seed| format!(" (seed {seed})")).unwrap_or_default();
+        let seed = self.seed.map(|seed| format!(" (trial {seed})")).unwrap_or_default();
         let (first, rest) = self.story.split_first().unwrap_or((&self.text, &[]));
         let rest = rest.iter().map(|line| readable(line).to_string());
-        [format!("{}{seed}", readable(first))].into_iter().chain(rest).collect::<Vec<_>>().join("\n")
+        [format!("{}{seed}", readable(&reworded(first)))].into_iter().chain(rest).collect::<Vec<_>>().join("\n")
     }
 }
 
-/// `POST /orders in seed 3, …`
+/// `POST /orders in trial 3, …`
 fn with_seeds<'a>(instances: impl Iterator<Item = (&'a String, &'a Instance)>) -> String {
     let with_seed = |(about, instance): (&String, &Instance)| match instance.seed {
-        Some(seed) => format!("{} in seed {seed}", readable(about)),
+        Some(seed) => format!("{} in trial {seed}", readable(about)),
         None => readable(about).to_string(),
     };
     instances.map(with_seed).collect::<Vec<_>>().join(", ")
@@ -181,7 +181,7 @@ fn with_seeds<'a>(instances: impl Iterator<Item = (&'a String, &'a Instance)>) -
 
 /// Prints each story. A plain warning is told once, and then only names its other routes.
 fn print_warning(out: &dyn Printer, heading: &str, instances: &BTreeMap<String, Instance>) {
-    out.print(Layout::Sentence, &format!("{} {heading}", out.styled(Style::Strong, &"WARNING")));
+    out.print(Layout::Sentence, &format!("{} {}", out.styled(Style::Strong, &"WARNING"), reworded(heading)));
     let mut others = Vec::new();
     let mut rest: VecDeque<_> = instances.iter().collect();
     while let Some((about, instance)) = rest.pop_front() {
@@ -194,7 +194,7 @@ fn print_warning(out: &dyn Printer, heading: &str, instances: &BTreeMap<String, 
         let same: VecDeque<_>;
         (same, rest) = rest.into_iter().partition(|(_, other)| instance.has_lines_of(other));
         if !same.is_empty() {
-            out.print(Layout::Item, &format!("  The same lines decide {}.", with_seeds(same.into_iter())));
+            out.print(Layout::Item, &format!("  The same lines cause it for {}.", with_seeds(same.into_iter())));
         }
     }
     if !others.is_empty() {
@@ -293,7 +293,7 @@ impl Routes {
                 print_warning(out, heading, instances);
                 continue;
             }
-            let about = with_seeds(instances.iter());
+            let (heading, about) = (reworded(heading), with_seeds(instances.iter()));
             out.print(Layout::Item, &format!("{} {heading} ({about})", out.styled(Style::Strong, &"WARNING")));
         }
     }
@@ -303,7 +303,7 @@ impl Routes {
         let name = |route: &str| shortened(&readable(route), ROUTE_CHARS_MAX);
         let Some(width) = self.routes.keys().map(|route| name(route).chars().count()).max() else { return };
         out.blank();
-        out.print(Layout::Item, &out.styled(Style::Faint, &format!("  {:width$}  raced  struck  findings", "route")));
+        out.print(Layout::Item, &out.styled(Style::Faint, &format!("  {:width$}  races  faults  findings", "route")));
         for (route, Route { raced, races, struck, violations, findings, has_warning, untested, kinds, .. }) in
             &self.routes
         {
@@ -334,7 +334,8 @@ impl Routes {
         }
         let circumstances: u64 = self.rows().filter_map(|row| Some(row.trials(TrialKind::Circumstance)?.0)).sum();
         if circumstances > 0 {
-            out.print(Layout::Status("besides"), &count(circumstances, "circumstance", "circumstances"));
+            let tried = count(circumstances, "circumstance", "circumstances");
+            out.print(Layout::Status("also tried"), &format!("{tried} of production"));
         }
         let omissions = self.omissions();
         for (names, why) in omissions.iter().take(REASONS_MAX) {
@@ -401,7 +402,7 @@ impl Routes {
             route.findings.extend((finding.severity == Severity::IfStrict).then(|| finding.verdict.name().to_owned()));
         }
         if finding.verdict.is_blind() && self.void.is_empty() {
-            self.discount(Reason::new(Weight::Named, finding.verdict.words().1));
+            self.discount(Reason::new(Weight::Named, reworded(finding.verdict.words().1)));
         }
         self.missed_hosts.extend(finding.host.clone().filter(|_| finding.verdict == Verdict::StepIsMissed));
         let (heading, about) = Self::warning_of(finding);

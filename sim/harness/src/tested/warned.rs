@@ -85,7 +85,7 @@ fn stand_in<'a>(sentences: impl Iterator<Item = &'a str>) -> Option<String> {
     let names = Vec::from_iter(names.filter(is_public).collect::<std::collections::BTreeSet<_>>()).join(", ");
     (!names.is_empty()).then(|| {
         format!(
-            "  A service of a compose file can stand in, also over HTTPS:\n    services:\n      outside:\n        command: \
+            "  A service of a compose file can be its mock, also over HTTPS:\n    services:\n      outside:\n        command: \
              PROGRAM ARGUMENT…\n        x-dacapo: {{ stands_in_for: [{names}] }}"
         )
     })

@@ -109,7 +109,7 @@ pub(super) fn programs(
                 continue;
             }
             Some((Err(Lack::Missing(why)), Wanted { name, .. })) => {
-                substitutes.push(substitute(service, &format!("an installed stand-in for {name}"), &why));
+                substitutes.push(substitute(service, &format!("an installed program in place of {name}"), &why));
             }
             None => {}
         }
@@ -181,7 +181,7 @@ impl Finder<'_> {
 /// Names only the program, since its arguments may hold secrets.
 fn installed_line(service: &Service, spec: &ProgramSpec, otherwise: Otherwise) -> String {
     let what = match (&service.image, &spec.code) {
-        (Some(image), _) if otherwise == Otherwise::StandIn => format!("stand-in for {image}"),
+        (Some(image), _) if otherwise == Otherwise::StandIn => format!("program in place of {image}"),
         (_, CodeSpec::Command(words)) => words.iter().find(|word| !word.contains('=')).cloned().unwrap_or_default(),
         (_, code) => code.to_string(),
     };
@@ -204,7 +204,7 @@ fn ways_on(missing: &[Missing<'_>], offered: &[String]) -> String {
         let what = if wanted.build.is_some() { "is built as the image" } else { "has the image" };
         let _ = write!(text, "\n  {}", service.field.error(format!("{what} {}", wanted.name)));
         let _ = match otherwise {
-            Otherwise::Lacks(program) => write!(text, "; {program} would stand in, but is not installed"),
+            Otherwise::Lacks(program) => write!(text, "; {program} could run in its place, but is not installed"),
             Otherwise::Nothing => {
                 write!(lines, "\n    {}:\n      x-dacapo:\n        {}", service.name, installed::suggested(service))
             }

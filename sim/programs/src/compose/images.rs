@@ -144,7 +144,7 @@ impl StandIn {
         } else {
             ""
         };
-        (!is_same).then(|| format!("the installed {program} {installed} stands in for the image {image}{logins}"))
+        (!is_same).then(|| format!("the installed {program} {installed} runs in place of the image {image}{logins}"))
     }
 }
 

@@ -36,7 +36,7 @@ impl Runs {
                 format!("recording case {}, request {requests}", cases + 1)
             }
             State { stage, runs: 0, .. } => stage.clone(),
-            State { stage, runs, .. } => format!("{stage}, calm run {runs}"),
+            State { stage, runs, .. } => format!("{stage}, baseline run {runs}"),
         }
     }
 }

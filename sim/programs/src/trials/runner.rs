@@ -217,7 +217,7 @@ impl<S: Scenario> TrialRunner<S> {
                 run.ending = Some(Ending::Done);
             }
             Err(why) => {
-                recorder.accuse(phases::beyond_limits(step, format!("a calm run to compare with has failed: {why}")));
+                recorder.accuse(phases::beyond_limits(step, format!("a baseline run has failed: {why}")));
             }
         }
         let is_missed = trial.circumstance().is_some()

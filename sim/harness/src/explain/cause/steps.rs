@@ -150,7 +150,7 @@ fn heading(facts: &Facts<'_, '_>, focus: &Focus<'_, '_>, Choice { steps, folded,
         Why::Lost(_) | Why::Named => format!("What {letters} did"),
     };
     let mut notes = Vec::new();
-    notes.extend((*folded > 0).then(|| count(*folded as u64, "step is folded", "steps are folded")));
+    notes.extend((*folded > 0).then(|| count(*folded as u64, "step is not shown", "steps are not shown")));
     notes.extend(steps.iter().any(|it| it.request.is_none()).then(|| "- is background work".to_owned()));
     notes.extend(steps.iter().any(|it| it.is_guess).then(|| "? marks a guessed request".to_owned()));
     if notes.is_empty() { format!("{head}:") } else { format!("{head} ({}):", notes.join("; ")) }

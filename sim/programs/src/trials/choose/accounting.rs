@@ -23,7 +23,7 @@ impl Suite {
             claimant.add_rival(Rival::Pair(*ids), reason.clone());
         }
         // Only tested routes have turns, in which their pairs get another reason.
-        let without_turn = Reason::new(Weight::Harmless, "the request that would be held is untested");
+        let without_turn = Reason::new(Weight::Harmless, "the request that would be paused is untested");
         for ids in self.pairs.chosen.iter().map(|pair| pair.ids).chain(self.pairs.repeated.iter().copied()) {
             claimant.add_rival(Rival::Pair(ids), without_turn.clone());
         }
@@ -75,7 +75,7 @@ impl Suite {
             return why.clone();
         }
         let is_in_vain = !self.targets.is_empty() && trials().all(|trial| trial.untested.is_some());
-        let why = self.routes().get(route).copied().or(is_in_vain.then_some("no read shows the effect of any change"));
+        let why = self.routes().get(route).copied().or(is_in_vain.then_some("no read shows the effect of any write"));
         why.map(str::to_owned)
     }
 }
@@ -86,8 +86,8 @@ impl Backlog {
         let Some(rival) = rival else { return };
         let reason = match drafts {
             Ok(Drafts { why_none: Some(reason), .. }) => reason.clone(),
-            Ok(_) => Reason::new(Weight::Harmless, "it cannot come between two steps that conflict with it"),
-            Err(_) => Reason::new(Weight::Gap, "a calm run of the two has failed"),
+            Ok(_) => Reason::new(Weight::Harmless, "it cannot come between two statements that conflict with it"),
+            Err(_) => Reason::new(Weight::Gap, "a baseline run of the two has failed"),
         };
         self.surveyed.push((rival, reason));
     }

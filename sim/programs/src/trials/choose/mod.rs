@@ -143,7 +143,7 @@ impl Suite {
         "the test has no request that changes something and succeeds; add one, and a read that shows its effect";
 
     /// Why its trials prove nothing, if it [is in doubt](Self::is_in_doubt).
-    pub const DOUBT: &str = "a branch has failed its check, so earlier ones may have hidden a finding; \
+    pub const DOUBT: &str = "a run from a snapshot has failed its check, so earlier ones may have hidden a finding; \
                              run again with DACAPO_SNAPSHOT_MB=0";
 
     /// Records the test and learns from it. `change` gives all plans their settings; `tell` gets labels and lines for people, and
@@ -227,7 +227,7 @@ impl Suite {
     pub fn estimate(&self) -> Option<(u64, Duration)> {
         let middle = self.targets.len().checked_sub(1)? / 2;
         let progress = &self.surveyor.runs.progress;
-        progress.set_stage("timing the runs of one request");
+        progress.set_stage("estimating the time");
         progress.take_times();
         let survey = self.survey(middle).ok()?;
         for way in TIMED_WAYS {
@@ -247,16 +247,20 @@ impl Suite {
         let mut add = |number: usize, [one, many]: [&str; 2], why: &str| {
             lines.extend((number > 0).then(|| format!("{}; {why}", count(number as u64, one, many))));
         };
-        add(self.webhooks.left_out, ["webhook", "webhooks"], &format!("a route is tried with {EVENTS_OF_ROUTE_MAX}"));
+        add(
+            self.webhooks.left_out,
+            ["webhook", "webhooks"],
+            &format!("only {EVENTS_OF_ROUTE_MAX} are tried for one route"),
+        );
         let beyond_limits = self.tracks.all().map(|track| lock(&track.backlog).beyond_limits).sum();
-        let why = "a request with very many steps gets only its likeliest";
-        add(beyond_limits, ["hold or strike", "holds and strikes"], why);
+        let why = "a request with very many statements gets only the trials that are likeliest to fail";
+        add(beyond_limits, ["race or crash", "races and crashes"], why);
         let failures: Vec<String> = self.tracks.all().flat_map(|track| lock(&track.backlog).failures.clone()).collect();
-        let why = format!("a calm run has failed: {}", failures.first().map_or("", String::as_str));
-        add(failures.len(), ["rival", "rivals"], &why);
+        let why = format!("a baseline run has failed: {}", failures.first().map_or("", String::as_str));
+        add(failures.len(), ["pair of requests", "pairs of requests"], &why);
         lines.extend(self.failed_targets().map(|(_, why)| why));
         if self.pairs.has_distant {
-            lines.push(format!("races of requests that are more than {DISTANCE_MAX} changes apart"));
+            lines.push(format!("races of requests that are more than {DISTANCE_MAX} writes apart"));
         }
         let noise = self.surveyor.runs.examined.noise().clone();
         lines.extend((!noise.is_empty()).then(|| format!("noise that only trials have shown: {}", listed(noise))));
@@ -413,7 +417,7 @@ impl Suite {
         let target = &self.targets[position];
         let survey = self.surveys[position].get_or_init(|| self.surveyor.of_target(target));
         let route = &self.surveyor.learned.step(target.requests[0]).route;
-        survey.as_ref().map_err(|why| format!("a calm run of {route} has failed: {why}"))
+        survey.as_ref().map_err(|why| format!("a baseline run of {route} has failed: {why}"))
     }
 }
 

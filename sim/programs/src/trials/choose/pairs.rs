@@ -287,7 +287,7 @@ impl Rank {
         if is_beyond_limit {
             Reason::new(
                 Weight::Named,
-                "each request meets only its likeliest rivals; a shorter test reaches the others",
+                "each request races only with those that are likeliest to conflict; a shorter test reaches the others",
             )
         } else if self.comes_too_late {
             Reason::new(Weight::Harmless, "the second needs the response of the first")

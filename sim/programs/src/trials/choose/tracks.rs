@@ -159,7 +159,7 @@ impl Suite {
             Slot::FirstRace(position) => self.first_race(position),
             Slot::Later(draft) => Ok(*draft),
             Slot::Empty | Slot::BeyondTheLast => Err(format!(
-                "the test has no trial {seed}; use a seed that a campaign has printed for the same code and flags"
+                "the test has no trial {seed}; use a number that a campaign has printed for the same code and flags"
             )),
         }
     }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use dacapo_core::finding::{Finding, Line, LineKind, Location};
+use dacapo_core::finding::{Finding, Line, LineKind, Location, reworded};
 use dacapo_harness::{
     Plan,
     plan::{Aim, Circumstance, Hold, Trial},
@@ -169,7 +169,7 @@ pub(super) fn line_of(
     let is_row = matches!(difference.origin, Origin::Table { .. }) && when.is_empty();
     let kind = if is_row && !is_in_summary { LineKind::FurtherRow } else { LineKind::Difference };
     let mut line = kind.line(format!("{when}{} {condition}", difference.evidence(&trial.secrets)));
-    let mut comparison = difference.comparison(&trial.secrets, condition);
+    let mut comparison = difference.comparison(&trial.secrets, &reworded(condition));
     comparison.subject.insert_str(0, when);
     line.comparison = Some(Box::new(comparison));
     line

@@ -168,7 +168,7 @@ impl Learned {
         let has_cookies =
             exchanges.iter().any(|it| it.request.header("cookie").or(it.answer.header("set-cookie")).is_some());
         learned.whole.keeps_cookies = !has_cookies && runs.test.har().is_some() && learned.whole.tables.is_empty();
-        let failed = |why| format!("a calm replay of the test has failed: {why}");
+        let failed = |why| format!("a baseline run of the test has failed: {why}");
         let recorded: Vec<Answer> = exchanges.iter().map(|exchange| Answer::of(&exchange.answer)).collect();
         let mut replay = Replay::of(&mut learned.whole, &recorded, runs, blank).map_err(failed)?;
         blank.clone_from(&replay.blank);
@@ -298,7 +298,7 @@ impl Learned {
                     heard.id
                 ));
             }
-            self.remark("note", format!("most changes cannot be repeated, from {line} on. {advice}"));
+            self.remark("note", format!("most writes cannot be repeated, from {line} on. {advice}"));
         }
         for unloaded in replay.unloaded.values() {
             self.remark("note", format!("a fixture is not whole: {}", unloaded.why));

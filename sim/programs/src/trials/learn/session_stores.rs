@@ -61,7 +61,7 @@ impl Learned {
             self.request_mut(id).changes_only_session = changes_only_session;
         }
         for name in &names {
-            self.remark("sessions", format!("differences only warn in `{name}`"));
+            self.remark("sessions", format!("a difference is only a warning in `{name}`"));
         }
         self.whole.session_tables = names;
     }

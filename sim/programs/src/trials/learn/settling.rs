@@ -163,7 +163,7 @@ impl Learned {
     fn do_not_wait(&mut self, ids: &[u32], work: &mut BTreeMap<u32, u64>) {
         for id in ids {
             work.remove(id);
-            self.remark("jobs", format!("the test cannot wait for that of {}", self.step(*id).route));
+            self.remark("jobs", format!("the test cannot wait for the background work of {}", self.step(*id).route));
         }
     }
 }

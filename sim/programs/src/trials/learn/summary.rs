@@ -15,14 +15,14 @@ const LINES: [(&str, &str); 16] = [
     ("signed", "they repeat only under the recording's seed: "),
     ("reads", ""),
     ("changes", ""),
-    ("refused", "in spite of their status: "),
+    ("refused", "treated as refused in spite of their status: "),
     ("differs", ""),
     ("sessions", ""),
     ("jobs", ""),
     ("looks", "sent less often, since they change what the test sees: "),
     ("rows", "compared in "),
-    ("bookkeeping", "differences only warn in "),
-    ("unseen", "nothing tells whether requests read them, so differences fail only with --strict in "),
+    ("bookkeeping", "a difference is only a warning in "),
+    ("unseen", "Dacapo cannot see whether requests read these tables, so a difference fails only with --strict: "),
     ("calls", "compared for "),
     ("stores", "only responses were judged for "),
     ("hints", ""),
@@ -45,8 +45,9 @@ impl Learned {
         let changing = self.steps.iter().filter(|step| step.changes).count();
         let tried = self.targets.iter().filter(|id| self.step(**id).changes).count();
         let alike =
-            if tried < changing { format!(", of which {tried} differ in route or footprint") } else { String::new() };
-        let mut lines = vec![("test", format!("{all}: {reading} reading, {changing} changing{alike}"))];
+            if tried < changing { format!(" of {}", count(tried as u64, "kind", "kinds")) } else { String::new() };
+        let (reads, writes) = (count(reading as u64, "read", "reads"), count(changing as u64, "write", "writes"));
+        let mut lines = vec![("test", format!("{all}: {reads}, {writes}{alike}"))];
         let mut remarks = self.remarks.clone();
         remarks.extend(requests.iter().flat_map(|request| self.remarks_on(request)));
         for (label, lead) in LINES {
@@ -104,7 +105,10 @@ impl Learned {
             remarks.push(("sessions", format!("a restart ends them, so {route} is repeated")));
         }
         if request.work_us > SETTLE_US {
-            remarks.push(("jobs", format!("{route} gets {} s", request.work_us.div_ceil(1_000_000))));
+            remarks.push((
+                "jobs",
+                format!("{route} gets {} s for its background work", request.work_us.div_ceil(1_000_000)),
+            ));
         }
         for resource in step.footprint.writes().into_iter().filter(|it| !self.housekeeping.contains(it)) {
             match resource {

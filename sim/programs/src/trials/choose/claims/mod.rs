@@ -20,7 +20,7 @@ use crate::{
 };
 
 /// Why a target has no trial. The line `left out` says how that run has ended.
-pub(super) const FAILS_CALMLY: &str = "a calm run of it has failed";
+pub(super) const FAILS_CALMLY: &str = "a baseline run of it has failed";
 
 /// What is known of a test's requests before they are replayed.
 #[derive(Default)]
@@ -182,11 +182,11 @@ impl Learned {
         let step = self.step(id);
         match &step.unrepeatable {
             _ if self.request(id).is_read => State::OnlyReads,
-            _ if self.is_for_provider(id) => left_out(Weight::Harmless, "it goes to a provider"),
+            _ if self.is_for_provider(id) => left_out(Weight::Harmless, "it goes to an external service"),
             Some(why) => left_out(Weight::Gap, why),
             None if step.changes => left_out(
                 Weight::Gap,
-                format!("a route is tried with {TARGETS_OF_ROUTE_MAX} footprints; run the test in parts"),
+                format!("only {TARGETS_OF_ROUTE_MAX} kinds of requests are tried for one route; run the test in parts"),
             ),
             None if Answer::is_detour(step.recorded) => left_out(Weight::Harmless, "it is redirected, and sent again"),
             None if !self.effects(id).is_empty() => {

@@ -106,7 +106,7 @@ impl Checker<'_> {
 }
 
 fn failed(why: &str) -> String {
-    format!("a calm replay of the test has failed: {why}")
+    format!("a baseline run of the test has failed: {why}")
 }
 
 pub(super) fn misses(

@@ -254,7 +254,7 @@ impl Reason {
                  file to --test",
             ],
             Self::RateLimit => ["a rate limit", "Raise the service's limit in the compose file"],
-            Self::Mock => ["a mock", "If it replaces a provider, add a service with `stands_in_for`"],
+            Self::Mock => ["a mock", "If it replaces an external service, add a mock with `stands_in_for`"],
             Self::Settings => ["overridden settings", "Give the service those settings too"],
             Self::Unknown => ["no known reason", "This is what was seen"],
         }

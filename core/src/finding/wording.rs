@@ -1,0 +1,69 @@
+//! The words in which people read a finding.
+//!
+//! The sentences of a finding are recorded. They are part of a run's fingerprint, and an acceptance may quote them, so they stay
+//! as they were released. Where the manual has another word, the terminal and the pages replace the phrase when they show it.
+//!
+//! A sentence also quotes the application's data. So each phrase here is long enough to be Dacapo's own.
+
+/// Each recorded phrase, and how it is shown.
+const PHRASES: &[(&str, &str)] = &[
+    ("What followed fits no calm run", "The outcome matches no baseline run"),
+    ("in any calm run", "in any baseline run"),
+    ("in a calm run", "in a baseline run"),
+    ("a state that no calm run has", "a state that no baseline run has"),
+    ("a database that calm runs can read", "a database that baseline runs can read"),
+    ("and no calm run can tell", "and no baseline run can tell"),
+    ("if they are sent in turn", "if they are sent one after the other"),
+    ("if they come in turn", "if they come one after the other"),
+    ("if the two run in turn", "if the two run one after the other"),
+    ("was sent twice in turn", "was sent twice in a row"),
+    ("As many requests in turn do", "The same requests, sent one after the other, do"),
+    ("replicas that were asked in turn", "replicas that were asked alternately"),
+    ("get other responses than in turn", "get other responses than if sent one after the other"),
+    ("a call to a silent provider", "a call to an external service that does not respond"),
+    ("the provider was unavailable for its", "the external service was unavailable for its"),
+    ("a pooled connection or a provider's token", "a pooled connection or a token of an external service"),
+    ("was held before its", "was paused before its"),
+    ("was sent, but its aim (", "was sent, but what the trial had planned ("),
+    ("is held) was missed", "is paused) was missed"),
+    ("is held, and the rival comes after", "is paused, and the other request comes after"),
+    ("a trial has missed the step that it aims at", "a trial never reached the statement or call that it was to test"),
+    ("a request that names its intent has", "a request that can be recognised, as by an idempotency key, has"),
+    (
+        "a read shows a change, also if it was sent before that change too",
+        "a read shows a write, even if an earlier read has filled a cache",
+    ),
+    (
+        "no 5xx does harm when requests come one after the other and nothing fails",
+        "without races and faults, no request gets a 5xx that does harm",
+    ),
+];
+
+/// A recorded sentence in the words of the manual.
+pub fn reworded(recorded: &str) -> String {
+    let mut text = recorded.to_owned();
+    for (phrase, shown) in PHRASES {
+        text = text.replace(phrase, shown);
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_data_of_an_application_keeps_its_words() {
+        assert_eq!(
+            reworded(r#"provider is "calm run", expected "in turn" if they are sent in turn"#),
+            r#"provider is "calm run", expected "in turn" if they are sent one after the other"#
+        );
+    }
+
+    #[test]
+    fn a_sentence_may_be_reworded_twice() {
+        for (phrase, shown) in PHRASES {
+            assert_eq!(reworded(&reworded(phrase)), *shown);
+        }
+    }
+}
