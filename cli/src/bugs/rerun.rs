@@ -2,7 +2,10 @@
 //!
 //! A finding of trials is judged by itself. If its plan now shows another one, new trials decide, as if that plan had passed.
 
-use dacapo_core::{finding::Diagnosis, readable::readable};
+use dacapo_core::{
+    finding::{Diagnosis, reworded},
+    readable::readable,
+};
 use dacapo_harness::{
     Runner,
     bugbase::standing::Standing,
@@ -77,15 +80,15 @@ impl RerunResult {
 
     fn words(&self) -> String {
         match self {
-            Self::StillFails { now, .. } => format!("{}: {}", bad("still fails"), now.seen()),
+            Self::StillFails { now, .. } => format!("{}: {}", bad("still fails"), reworded(&now.seen())),
             Self::FailsOtherwise { property, message, .. } if property == BEYOND_LIMITS => {
                 format!("{}: {message}", bad("undecided"))
             }
             Self::FailsOtherwise { property, now, .. } if now.finding.is_some() => {
-                format!("shows another finding ({property}): {}", now.seen())
+                format!("shows another finding ({property}): {}", reworded(&now.seen()))
             }
             Self::FailsOtherwise { property, now, .. } => {
-                format!("{} {property}: {}", bad("now violates"), now.seen())
+                format!("{} {property}: {}", bad("now violates"), reworded(&now.seen()))
             }
             Self::FailsNearby { .. } => "passes with this timing".to_owned(),
             Self::PassesNow => good("passes now"),
@@ -222,7 +225,7 @@ fn one(
         _ if is_trial && !changes.is_other_setting() => match rechecker.check(terminal, bug, &saved.identity)? {
             Rechecked::Fails(now, plan) => {
                 save::renew(base, bug.clone(), &subject, &plan, &now);
-                let seen = readable(&now.seen()).to_string();
+                let seen = reworded(&readable(&now.seen()));
                 let words = format!("{}: a new trial shows it, and is its plan now: {seen}", bad("not fixed"));
                 Decision::failing(&plan, Some(now.message), words)
             }

@@ -1,6 +1,9 @@
 //! What `bugs rerun` tells beside the state of each bug: today's lines of those that fail, new findings, and all that for GitHub.
 
-use dacapo_core::{finding::Diagnosis, readable::readable};
+use dacapo_core::{
+    finding::{Diagnosis, reworded},
+    readable::readable,
+};
 use dacapo_harness::{
     BugBase, Plan, RunOptions, Runner,
     bugbase::KnownBug,
@@ -59,7 +62,7 @@ impl RerunReport {
             if known.iter().any(|known| *known == other.identity || known.is_like(&other.identity)) {
                 continue;
             }
-            let (identity, seen) = (&other.identity, readable(&other.seen()).into_owned());
+            let (identity, seen) = (&other.identity, reworded(&readable(&other.seen())));
             terminal.item(format_args!("{}  {identity}: {seen}", bad("new finding")));
             let line =
                 serde_json::json!({ "property": identity.property, "route": identity.route, "message": other.message });

@@ -1,5 +1,6 @@
 //! `dacapo bugs show`.
 
+use dacapo_core::finding::reworded;
 use dacapo_harness::campaign::result::explained;
 use dacapo_sim::{BugBase, bugbase::KnownBug};
 
@@ -90,5 +91,5 @@ fn as_it_is_now(terminal: &Terminal, base: &BugBase, bug: &KnownBug) -> anyhow::
 
 fn as_it_was(terminal: &Terminal, bug: &KnownBug) {
     terminal.sentence(format_args!("{} {}: {}", bad("VIOLATED"), strong(&bug.property), bug.sentence));
-    terminal.sentence(format_args!("when it was found: {}", bug.message));
+    terminal.sentence(format_args!("when it was found: {}", reworded(&bug.message)));
 }

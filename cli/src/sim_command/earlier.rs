@@ -137,7 +137,8 @@ pub(super) fn replay(
     let replayer = Replayer { config, suite, runner: &*runner, accepted: &accepted };
     for earlier in all {
         let Some((plan, engine)) = &earlier.plan else { continue };
-        let replay = if is_over() { Err(anyhow!("it was cut short")) } else { replayer.replay(earlier, plan, *engine) };
+        let replay =
+            if is_over() { Err(anyhow!("the campaign ended early")) } else { replayer.replay(earlier, plan, *engine) };
         earlier.replay = replay.unwrap_or_else(|why| Replay::Unfit(why.to_string()));
         if let Replay::Fails { is_same: true, .. } = earlier.replay {
             terminal.note(format_args!("{} {}: {}", bad("still fails"), earlier.name(), earlier.identity));

@@ -1,5 +1,6 @@
 //! What a campaign tells a job of GitHub Actions.
 
+use dacapo_core::finding::reworded;
 use dacapo_harness::report::Plain;
 
 use super::{
@@ -21,7 +22,7 @@ pub(super) fn publish(terminal: &Terminal, page: &CampaignPage<'_>) -> anyhow::R
     }
     let mut entries = groups::of(found).iter().map(|group| entry(group, info)).collect::<anyhow::Result<Vec<_>>>()?;
     for (heading, diagnosis, story) in tally.tested.routes.diagnoses() {
-        let (level, statement) = (Level::Warning, heading.to_owned());
+        let (level, statement) = (Level::Warning, reworded(heading));
         Entry { level, diagnosis: diagnosis.clone(), statement, notes: Vec::new(), story }.add_to(&mut entries);
     }
     let mut notes = Vec::from_iter(info.cut.clone());

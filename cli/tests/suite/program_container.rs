@@ -167,7 +167,7 @@ fn trials_branch_from_snapshots_in_a_container() {
     );
     let mut command = Command::new(trial.wrapper[0]);
     command.args(&trial.wrapper[1..]).arg(env!("CARGO_BIN_EXE_dacapo")).current_dir(trial.scratch.path());
-    command.args(["sim", "--test", "sh test.sh", "--test-read", "POST /login", "--seeds", "1", "--verify"]);
+    command.args(["sim", "--test", "sh test.sh", "--test-read", "POST /login", "--seeds", "1", "--verify", "--stats"]);
     let output = command.output().expect("starts");
     let text = stdout(&output) + &stderr(&output);
     assert!(text.contains("runs from snapshots") && !text.contains("could not use a snapshot"), "{text}");

@@ -23,6 +23,7 @@ fn a_refused_request_comes_between_a_check_and_its_write() {
     let told =
         ["read of theatre.db and its write to guests", "guests is 2, expected 1", "3 operations, 0 faults; minimal"];
     assert_prints(&found, 1, &told);
+    assert!(!found.1.contains("runs from snapshots"), "details need --stats: {}", found.1);
     let bug = &found.1[found.1.find("bug-").expect("it is saved")..][..12];
     let (_, shown) = printed(&trial, &["bugs", "show", bug]);
     assert!(shown.contains("on app-0 is paused"), "{shown}");

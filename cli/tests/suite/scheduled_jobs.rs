@@ -33,7 +33,7 @@ fn assert_campaign(job: &str, faults: &str, code: i32, told: &[&str]) {
 
 #[test]
 fn a_token_that_is_kept_for_hours_is_found_and_an_expired_login_is_no_finding() {
-    let told = ["VIOLATED works_hours_later", "after 9 hours without a request", "a provider's token"];
+    let told = ["VIOLATED works_hours_later", "after 9 hours without a request", "a token of an external service"];
     assert_campaign("token 60", NO_FAULTS, 1, &told);
     assert_campaign("token-renewed 60", NO_FAULTS, 0, &[]);
 }

@@ -265,7 +265,7 @@ fn violated(violation: &Violation) -> Markup {
     html! {
         div.violated data-problem-mark="" {
             b { (violation.property) " is violated" @if violation.has_sentence() { ": " (reworded(&violation.sentence)) } }
-            p { (violation.seen()) }
+            p { (reworded(violation.seen())) }
         }
     }
 }

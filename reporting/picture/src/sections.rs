@@ -45,10 +45,10 @@ pub fn verdict_with(run: &Run, detail: &Detail) -> Markup {
                 } }
                 div.card.bad.verdict {
                     @if violation.has_sentence() { p.sentence { "Promised: " (reworded(&violation.sentence)) } }
-                    @else { p.sentence { (violation.seen()) } }
+                    @else { p.sentence { (reworded(violation.seen())) } }
                     (story::of_run(run, detail, None))
                     // The story of a comparison with calm runs says what was seen.
-                    @if violation.has_sentence() && !story::is_of_comparison(run) { p { (violation.seen()) } }
+                    @if violation.has_sentence() && !story::is_of_comparison(run) { p { (reworded(violation.seen())) } }
                     @let timeline = violation.timeline();
                     @if !timeline.is_empty() { details.twin { summary { "Requests and faults as text" } ul.told { @for line in timeline { li { (line) } } } } }
                     p.faint { "What leads to it is marked below." }
