@@ -7,7 +7,7 @@ mod summary;
 
 use std::{env, path::Path};
 
-use dacapo_core::finding::Diagnosis;
+use dacapo_core::finding::{Diagnosis, reworded};
 use dacapo_harness::report::Violated;
 
 use crate::{secrets::masked_error, terminal::Terminal};
@@ -75,7 +75,7 @@ impl JobReport {
 
 impl Entry {
     pub(crate) fn statement_of(violated: &Violated) -> String {
-        format!("{} is violated: {}", violated.property, violated.message.lines().next().unwrap_or_default())
+        format!("{} is violated: {}", violated.property, reworded(violated.message.lines().next().unwrap_or_default()))
     }
 
     /// If one of these has the same lines, it becomes a note of that.

@@ -1,6 +1,6 @@
 //! The names that `dacapo list` prints.
 
-use dacapo_core::Limits;
+use dacapo_core::{Limits, finding::reworded};
 use dacapo_properties::Judge;
 use dacapo_sim::{
     Family, Profile,
@@ -26,7 +26,7 @@ pub(crate) fn properties() -> Vec<Item> {
     }
     for (name, sentence) in programs::properties().iter().chain(programs::trial_properties()) {
         if items.iter().all(|item| item.name != *name) {
-            items.push(Item::new(*name, *sentence));
+            items.push(Item::new(*name, reworded(sentence)));
         }
     }
     let demanded = |(name, sentence)| Item::new(name, format!("{sentence} (a warning, unless --check names it)"));
