@@ -1,7 +1,7 @@
-"""Judges a client by the rules of an instance in docs/reference/protocol.md, against a real bus.
+"""Judges a client by the rules of an instance in scenarios/README.md, against a real bus.
 
 usage: scenarios.py DACAPO PUPPET…   runs them; PUPPET is the command of a puppet, see scenarios/README.md
-       scenarios.py --rules          prints the rules as docs/reference/protocol.md must list them
+       scenarios.py --rules          prints the rules as scenarios/README.md must list them
 
 SCENARIOS="calls. forgotten" runs only those whose name has one of these words.
 """

@@ -11,20 +11,17 @@ const TRANSACTIONS: Promise = Promise {
     name: "handlers_are_transactions",
     sentence: "a handler that is called again with the same event and state does the same: it changes nothing but its \
                state and what it sends",
-    source: "docs/guides/lua.md, what a script must keep to",
+    source: "docs/reference/lua.md#rules-for-scripts",
 };
 
 const ERRORS: Promise = Promise {
     name: "handlers_do_not_fail",
     sentence: "no handler ends with an error; one that has to wait calls bus:retry",
-    source: "docs/guides/lua.md, what a script must keep to",
+    source: "docs/reference/lua.md#rules-for-scripts",
 };
 
-const TIMERS: Promise = Promise {
-    name: "timers_do_not_fail",
-    sentence: "no timer ends with an error",
-    source: "docs/guides/rust.md, timers",
-};
+const TIMERS: Promise =
+    Promise { name: "timers_do_not_fail", sentence: "no timer ends with an error", source: "docs/guides/timers.md" };
 
 /// The promise of timers in Rust. Nobody waits for a timer, so its errors show nowhere else.
 pub fn of_timers() -> Box<dyn Property> {

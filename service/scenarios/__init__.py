@@ -1,4 +1,4 @@
-"""The scenarios, one file a topic. The docstring of each is its rule in docs/reference/protocol.md."""
+"""The scenarios, one file a topic. The docstring of each is its rule in README.md."""
 
 TOPICS = [
     "sessions",

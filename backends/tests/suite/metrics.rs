@@ -9,9 +9,7 @@ use serde_json::json;
 
 use crate::common::Server;
 
-const MANUAL: &str = include_str!("../../../docs/guides/operating.md");
-/// Names the metrics that only a bus on PostgreSQL has.
-const CLUSTER: &str = include_str!("../../../docs/guides/cluster.md");
+const MANUAL: &str = include_str!("../../../docs/reference/metrics.md");
 const ALERTS: &str = include_str!("../../../ops/alerts.yaml");
 const DASHBOARD: &str = include_str!("../../../ops/grafana-dashboard.json");
 
@@ -138,7 +136,8 @@ async fn the_manual_names_every_metric_and_the_dashboard_no_other() {
         None,
         "an alert asks for a metric that does not exist"
     );
-    assert_eq!(named_in(MANUAL), exist, "docs/guides/operating.md on the left, what the bus tells on the right");
+    let (of_every_bus, of_clusters) = MANUAL.split_once("## Metrics of a cluster").expect("has that section");
+    assert_eq!(named_in(of_every_bus), exist, "docs/reference/metrics.md on the left, what the bus tells on the right");
 
     let dashboard: serde_json::Value = serde_json::from_str(DASHBOARD).expect("the dashboard is JSON");
     let panels = dashboard["panels"].as_array().expect("has panels");
@@ -154,7 +153,7 @@ async fn the_manual_names_every_metric_and_the_dashboard_no_other() {
         for name in named_in(expression) {
             let family = ["_bucket", "_sum", "_count"].iter().find_map(|end| name.strip_suffix(end)).unwrap_or(&name);
             assert!(
-                exist.contains(family) || named_in(CLUSTER).contains(family),
+                exist.contains(family) || named_in(of_clusters).contains(family),
                 "{expression} asks for {name}, which does not exist"
             );
             shown.insert(family.to_owned());

@@ -10,6 +10,7 @@ use dacapo_core::{
 };
 
 const DOCUMENT: &str = include_str!("../../../docs/reference/protocol.md");
+const HTTP_API: &str = include_str!("../../../docs/reference/http-api.md");
 
 /// The bodies of the code blocks that are opened by this line.
 fn blocks(opening: &str) -> Vec<&'static str> {
@@ -54,11 +55,11 @@ fn the_places_of_the_document_are_those_of_its_events() {
         position_place: String,
     }
     let place = |event: &Event| format!("{}-{:016x}", event.position, checksum(event));
-    let page = DOCUMENT.lines().find(|line| line.starts_with("{\"events\":[")).expect("shows a page");
+    let page = HTTP_API.lines().find(|line| line.starts_with("{\"events\":[")).expect("shows a page");
     let page: Page = serde_json::from_str(page).expect("is one");
     assert_eq!(page.position_place, place(&page.events[0]));
     let event = serde_json::from_str(blocks("json")[0]).expect("is one");
-    assert!(DOCUMENT.contains(&format!("such as `{}`", place(&event))));
+    assert!(HTTP_API.contains(&format!("such as `{}`", place(&event))));
 }
 
 #[test]

@@ -13,7 +13,7 @@ use crate::{
 };
 
 const DACAPO: &str = env!("CARGO_BIN_EXE_dacapo");
-const PROTOCOL: &str = include_str!("../../../docs/reference/protocol.md");
+const RULES: &str = include_str!("../../../service/scenarios/README.md");
 const SOURCE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../service");
 
 /// What `service/build-clients` has built.
@@ -32,9 +32,9 @@ fn printed(command: &mut Command) -> (i32, String) {
 
 /// Runs all scenarios but those that need a capability which the language is documented to lack.
 fn scenarios(python: &str, puppet: &[&str], language: &str) {
-    let row = PROTOCOL.lines().find_map(|line| line.strip_prefix(&format!("| {language} | *")));
+    let row = RULES.lines().find_map(|line| line.strip_prefix(&format!("| {language} | *")));
     let lacks =
-        row.and_then(|row| row.strip_suffix("* |")).expect("docs/reference/protocol.md says what the language lacks");
+        row.and_then(|row| row.strip_suffix("* |")).expect("service/scenarios/README.md says what the language lacks");
     let mut command = Command::new(python);
     // With these, each puppet would compile Python's library anew, or read all of the machine's certificates.
     command.env_remove("PYTHONDONTWRITEBYTECODE").env_remove("NODE_EXTRA_CA_CERTS");
@@ -43,15 +43,15 @@ fn scenarios(python: &str, puppet: &[&str], language: &str) {
 }
 
 #[test]
-fn the_protocol_lists_the_rule_of_each_scenario_and_no_other() {
+fn the_page_lists_the_rule_of_each_scenario_and_no_other() {
     let Some(python) = python_with(&["json"]) else { return };
     let (code, rules) = printed(Command::new(python).arg(format!("{SOURCE}/scenarios.py")).arg("--rules"));
     assert_eq!(code, 0, "{rules}");
-    let (_, listed) = PROTOCOL.split_once("kept true by cli/tests/suite/languages.rs -->").expect("has the list");
+    let (_, listed) = RULES.split_once("kept true by cli/tests/suite/languages.rs -->").expect("has the list");
     assert_eq!(
         listed.trim(),
         rules.trim(),
-        "end docs/reference/protocol.md with what `service/scenarios.py --rules` prints"
+        "end service/scenarios/README.md with what `service/scenarios.py --rules` prints"
     );
 }
 

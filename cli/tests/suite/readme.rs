@@ -147,22 +147,13 @@ fn the_sources_that_are_shown_are_those_that_are_tested() {
         ("docs/guides/calls.md", "call", "examples/orders/src/lib.rs"),
         ("docs/guides/calls.md", "provider", "examples/orders/tests/suite/provider.rs"),
         ("docs/guides/calls.md", "script", "cli/tests/suite/lua/calls/services/welcome.lua"),
-        ("docs/guides/rust.md", "timer", "examples/orders/src/lib.rs"),
+        ("docs/guides/timers.md", "timer", "examples/orders/src/lib.rs"),
         ("examples/seats/README.md", "test", "examples/seats/tests/suite/simulation/mod.rs"),
         ("examples/seats/README.md", "promise", "examples/seats/tests/suite/simulation/promises.rs"),
     ] {
         let source = fs::read_to_string(root().join(file)).expect("is there").replace("pub(crate) ", "");
         let shown = Page::of(page).block(name).join("\n").replace("pub(crate) ", "");
         assert!(source.contains(shown.trim()), "{page} shows another {name} than {file} has");
-    }
-}
-
-#[test]
-fn the_index_of_the_manual_names_every_page() {
-    let index = Page::of("docs/README.md").text();
-    for page in Page::all() {
-        let Some(name) = page.0.strip_prefix("docs/").filter(|name| *name != "README.md") else { continue };
-        assert!(index.contains(&format!("]({name})")), "docs/README.md does not link to {name}");
     }
 }
 

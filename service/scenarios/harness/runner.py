@@ -32,12 +32,13 @@ def topics():
 def listed():
     lines = ["| capability | means |", "|---|---|", *(f"| *{name}* | {means} |" for name, means in CAPABILITIES.items())]
     for topic, scenarios in topics():
-        lines += ["", f"**{topic.capitalize()}** ([scenarios](../service/scenarios/{topic}.py))", ""]
+        lines += ["", f"**{topic.capitalize()}** ([scenarios]({topic}.py))", ""]
         for number, scenario in enumerate(scenarios, 1):
             text = rule_of(scenario) + (f" *({', '.join(scenario.needs)})*" if scenario.needs else "")
             mark = f"{number}. "
             lines += textwrap.wrap(text, 120, initial_indent=mark, subsequent_indent=" " * len(mark), break_on_hyphens=False)
-    return "\n".join(lines)
+    # A rule links to a section of the protocol by its anchor alone.
+    return "\n".join(lines).replace("](#", "](../../docs/reference/protocol.md#")
 
 
 def run(dacapo, puppet, words):

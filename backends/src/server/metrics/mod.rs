@@ -1,4 +1,4 @@
-//! Counters for `/metrics`, in Prometheus's text format. `docs/guides/operating.md` says what each is good for.
+//! Counters for `/metrics`, in Prometheus's text format. `docs/reference/metrics.md` says what each is good for.
 //!
 //! Events are counted where they happen, by adding to an atomic number: no lock, and nothing is kept per event. The bus
 //! is asked how services are doing only when somebody reads the page.

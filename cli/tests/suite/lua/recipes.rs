@@ -4,6 +4,7 @@ use std::{collections::BTreeSet, fs, path::Path};
 
 use serde_json::json;
 
+use crate::readme::pages::Page;
 use crate::support::{
     Scratch, code,
     process::{at_once, bus, impatient_bus, service},
@@ -107,22 +108,11 @@ bus:sometimes('a_debit', function(event) return event.type == 'Moved' and event.
 
 #[test]
 fn a_member_is_renewed_each_month_until_they_leave() {
-    assert_renews(&recipe("Renew every month")[0], "Joined", "Left");
-}
-
-#[test]
-fn a_subscription_is_renewed_each_month_until_it_is_cancelled() {
-    let (_, rest) = include_str!("../../../../docs/guides/timers.md").split_once("```lua\n").expect("has an example");
-    assert_renews(rest.split_once("```").expect("it ends").0, "Subscribed", "Cancelled");
-}
-
-/// Simulates four months of a script whose renewals begin and end with these types of events.
-fn assert_renews(script: &str, begins: &str, ends: &str) {
     const WORKLOAD: &str = r#"
 bus:publisher("desk")
 bus:workload(function()
   local function told(at, event_type, key) return { at = at, event = { type = event_type, key = key, data = {} } } end
-  return { told(0, BEGINS, "ann"), told(0, BEGINS, "bob"), told(5, ENDS, "bob") }
+  return { told(0, "Joined", "ann"), told(0, "Joined", "bob"), told(5, "Left", "bob") }
 end)
 for month = 1, 4 do bus:time_passes(2 * month, 30 * 86400) end
 bus:at_the_end("renewed", function(events)
@@ -135,9 +125,8 @@ end)"#;
     let scratch = Scratch::new("recipe-renewals");
     let services = scratch.path().join("services");
     fs::create_dir(&services).expect("can be made");
-    save(&services, &[script]);
-    let workload = format!("local BEGINS, ENDS = {begins:?}, {ends:?}{WORKLOAD}");
-    fs::write(scratch.path().join("workload.lua"), workload).expect("can be written");
+    save(&services, &[&Page::of("docs/guides/timers.md").block("script").join("\n")]);
+    fs::write(scratch.path().join("workload.lua"), WORKLOAD).expect("can be written");
     let simulated = run(scratch.path(), &["sim", "--profile", "calm", "--seeds", "1"]);
     assert_eq!(code(&simulated), 0, "{}", stdout(&simulated));
 }

@@ -1,5 +1,6 @@
 //! What the documents and manifests say of the tree is true of the tree.
 
+mod book;
 mod layers;
 mod manifests;
 mod safety;

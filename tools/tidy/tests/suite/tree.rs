@@ -105,7 +105,7 @@ fn manifest(package: &str) -> Table {
 }
 
 /// Every file below the root that git would take, by its path from there.
-fn files() -> Vec<PathBuf> {
+pub(crate) fn files() -> Vec<PathBuf> {
     fn walk(directory: &Path, found: &mut Vec<PathBuf>) {
         for entry in fs::read_dir(directory).expect("can be read") {
             let path = entry.expect("can be read").path();
@@ -391,7 +391,7 @@ fn prose(text: &str) -> String {
 }
 
 /// What links call the headings of a page.
-fn anchors(text: &str) -> BTreeSet<String> {
+pub(crate) fn anchors(text: &str) -> BTreeSet<String> {
     let anchor = |heading: &str| {
         let kept = heading.chars().filter(|letter| letter.is_alphanumeric() || matches!(letter, ' ' | '-' | '_'));
         kept.map(|letter| if letter == ' ' { '-' } else { letter }).collect::<String>().to_lowercase()

@@ -1,0 +1,98 @@
+//! The book has every page of the manual, and the paths that programs print lead to pages.
+
+use std::{collections::BTreeSet, path::Path};
+
+use crate::tree::{anchors, files, read};
+
+/// The pages in `docs/` that releases up to 0.3.0 name in their output or their packages, and that have moved since.
+/// Each is one line now, of which `tools/book/build` makes a redirect.
+const MOVED: [&str; 13] = [
+    "CALLS.md",
+    "CLIENTS.md",
+    "CLUSTER.md",
+    "CONFIGURATION.md",
+    "FORGETTING.md",
+    "LUA.md",
+    "OLD-CLIENTS.md",
+    "OLD-SCRIPTS.md",
+    "PLANTED-BUGS.md",
+    "POSTGRES.md",
+    "PYTHON-AND-TYPESCRIPT.md",
+    "RUST.md",
+    "YOUR-TEST.md",
+];
+
+/// The pages below `docs/` that have not moved, by their paths from there.
+fn pages() -> BTreeSet<String> {
+    let mut pages = BTreeSet::new();
+    for path in files().iter().filter(|path| path.extension().is_some_and(|extension| extension == "md")) {
+        if let Ok(page) = path.strip_prefix("docs") {
+            pages.insert(page.to_string_lossy().into_owned());
+        }
+    }
+    pages.retain(|page| !MOVED.contains(&page.as_str()));
+    pages
+}
+
+/// The text and the target of the first link in a line.
+fn link(line: &str) -> Option<(&str, &str)> {
+    let (text, rest) = line.split_once('[')?.1.split_once("](")?;
+    Some((text, rest.split_once(')')?.0))
+}
+
+fn page_text(page: &str) -> String {
+    read(Path::new("docs").join(page))
+}
+
+#[test]
+fn the_summary_lists_every_page_for_users_by_its_title() {
+    let mut listed = BTreeSet::new();
+    for (text, page) in page_text("SUMMARY.md").lines().filter_map(link) {
+        assert_eq!(page_text(page).lines().find_map(|line| line.strip_prefix("# ")), Some(text), "the title of {page}");
+        listed.insert(page.to_owned());
+    }
+    let mut for_users = pages();
+    for_users.retain(|page| !page.starts_with("internals/") && !["FORMATS.md", "SUMMARY.md"].contains(&page.as_str()));
+    let differing: Vec<_> = for_users.symmetric_difference(&listed).collect();
+    assert!(differing.is_empty(), "docs/SUMMARY.md must list exactly the pages for users: {differing:?}");
+}
+
+#[test]
+fn what_a_release_prints_still_leads_to_a_page() {
+    let pages = pages();
+    for moved in MOVED {
+        let text = page_text(moved);
+        let target = text.strip_prefix("Moved to ").and_then(link);
+        assert!(target.is_some_and(|(_, page)| pages.contains(page)), "docs/{moved} does not lead to a page: {text}");
+    }
+    assert!(pages.contains("FORMATS.md"));
+    let sections = anchors(&read("ARCHITECTURE.md"));
+    for section in ["what-is-promised", "the-rules-of-the-bus", "the-rules-of-services"] {
+        assert!(sections.contains(section), "ARCHITECTURE.md lacks {section}");
+    }
+}
+
+#[test]
+fn every_page_and_heading_that_the_source_names_is_there() {
+    let pages = pages();
+    let is_source = |path: &Path| {
+        let extension = path.extension().and_then(std::ffi::OsStr::to_str);
+        let is_foreign = path.iter().any(|part| part == "released" || part == "node_modules");
+        !is_foreign && matches!(extension, Some("rs" | "py" | "ts" | "cjs" | "lua" | "toml" | "yaml" | "json"))
+    };
+    let mut named = 0;
+    for file in files().iter().filter(|path| is_source(path)) {
+        for rest in read(file).split("docs/").skip(1) {
+            let is_end = |letter: char| !letter.is_ascii_alphanumeric() && !"/.#_-".contains(letter);
+            let target = rest.split(is_end).next().unwrap_or_default().trim_end_matches('.');
+            let (page, heading) = target.split_once('#').unwrap_or((target, ""));
+            if Path::new(page).extension().is_some_and(|extension| extension == "md") {
+                let is_there =
+                    pages.contains(page) && (heading.is_empty() || anchors(&page_text(page)).contains(heading));
+                assert!(is_there, "{} names docs/{target}, which has moved or is not there", file.display());
+                named += 1;
+            }
+        }
+    }
+    assert!(named > 50, "paths were looked at: {named}");
+}
