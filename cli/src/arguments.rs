@@ -27,14 +27,14 @@ use crate::{
 /// What `--version` says behind the name.
 pub(crate) const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (", env!("DACAPO_ORIGIN"), ")");
 
-/// A deterministic simulator: it runs your compose file or any Linux program under faults, shrinks a failure, and repeats it from a
-/// seed. It also has an event bus for event-sourced services, and a viewer for what happened.
+/// Dacapo tests programs under races, crashes and other faults, and repeats each failure exactly. It also has an event
+/// bus for event-sourced services.
 #[derive(Debug, Parser)]
 #[command(name = "dacapo", version = VERSION, max_term_width = 80, after_help = exit::HELP, subcommand_required = true)]
 #[command(arg_required_else_help = true)]
 pub(crate) struct Arguments {
-    /// Print JSON Lines on stdout, and nothing else there
-    #[arg(long, global = true)]
+    /// Print only JSON Lines on stdout
+    #[arg(long, global = true, display_order = help::LAST)]
     pub(crate) json: bool,
     /// The verb
     #[command(subcommand)]
@@ -46,21 +46,21 @@ pub(crate) struct Arguments {
 pub(crate) enum Verb {
     /// Test a compose file, a program or services under faults
     Sim(SimArguments),
-    /// Run one seed or one saved plan again
+    /// Run one seed, trial or saved bug again
     Replay(ReplayArguments),
     /// Find the smallest plan that still fails the same way
     Shrink(ShrinkArguments),
     /// Find the step at which the failure of a run became inevitable
     Blame(BlameArguments),
-    /// List, run again and promote the failures that were found
+    /// List and rerun saved bugs, or keep them as regression tests
     Bugs(BugsArguments),
-    /// Check every possible order of a few events and faults
+    /// Check the bus in every possible order of a few events and faults
     Search(SearchArguments),
-    /// Test the SQLite store against power cuts, on a simulated disk
+    /// Test the bus's SQLite store under simulated power cuts
     Crash(crate::crash::CrashArguments),
     /// Run a demonstration bank: bus, services, customers, web page
     Demo(DemoArguments),
-    /// Run the bus on a SQLite file or on PostgreSQL
+    /// Run the event bus on a SQLite file or on PostgreSQL
     Serve(ServeArguments),
     /// Let the buses go on after PostgreSQL has lost events
     AcceptLoss(crate::cluster::AcceptLossArguments),
@@ -80,37 +80,37 @@ pub(crate) enum Verb {
     Bench(BenchArguments),
     /// Query the events of a store or of a running bus
     Events(EventsArguments),
-    /// Show what a key held at any moment
+    /// Show the state of a key at any moment
     State(crate::past::state::StateArguments),
-    /// Take the decisions in a log again with new code, and compare
+    /// Run new code on a recorded log, and compare its decisions
     Rehearse(crate::past::rehearse::RehearseArguments),
-    /// Show what waits, since when and why, and what to do
+    /// Show which events are waiting, why, and what to do
     Why(WhyArguments),
     /// List or change the types of events that a service takes
     Types(TypesArguments),
-    /// Make a new store of the log up to a moment
+    /// Copy the log up to a moment into a new store
     Fork(crate::forks::ForkArguments),
-    /// Make one store of two, or list where they conflict
+    /// Merge two stores into a new one, or list their conflicts
     Join(crate::forks::JoinArguments),
-    /// Tell who still takes or reads some types, with lag and last read
+    /// List who still reads some event types, with lag and last read
     Readers(crate::streams::ReadersArguments),
-    /// Mark types as deprecated, and refuse new readers
+    /// Mark event types as deprecated, and refuse new readers
     Retire(crate::streams::RetireArguments),
     /// Deliver parked keys of a service again
     Retry(RetryArguments),
-    /// Pass over a parked key's event for ever, or give up a call
+    /// Skip a parked key's event permanently, or give up a call
     Skip(SkipArguments),
     /// Back up a store, also while a bus is using it
     Backup(BackupArguments),
     /// Replace a store by a backup
     Restore(RestoreArguments),
-    /// Say which fields of events are personal, or list them
+    /// Declare which fields of events are personal, or list them
     Personal(crate::forget::PersonalArguments),
     /// Delete the personal values of a person
     Forget(crate::forget::ForgetArguments),
     /// Copy a store into a new one: a file, or a log on PostgreSQL
     Copy(crate::copy::CopyArguments),
-    /// Show in a browser what caused what, in a store or in runs
+    /// Browse the events of a store or a run, and what caused them
     View(ViewArguments),
     /// Write a recorded run or a selection of events to one file
     Export(ExportArguments),
@@ -154,7 +154,8 @@ impl Verb {
 /// What runs a plan.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum EngineName {
-    /// All three: every 10th seed (10, 20, …) on stack, every 100th (25, 125, …) on turmoil, all others on event
+    /// Both the event loop and the full stack: seeds 10, 20, … run on `stack`, seeds 25, 125, … on `turmoil`, and all
+    /// others on `event`
     Both,
     /// Bus and services in an event loop without sockets: fast, so it runs many seeds
     Event,
@@ -191,7 +192,7 @@ pub(crate) struct SearchArguments {
     /// Send this many requests to a real service, instead of publishing events to a simplified one
     #[arg(long, value_name = "N", default_value_t = 0, conflicts_with_all = ["events", "nacks", "late", "retries", "rebuilds"], value_parser = clap::value_parser!(u8).range(0..=4))]
     pub(crate) requests: u8,
-    /// Keys of these events, used in turn
+    /// Keys of these events, used round-robin
     #[arg(long, value_name = "N", default_value_t = 2, value_parser = clap::value_parser!(u8).range(1..=9))]
     pub(crate) keys: u8,
     /// Instances of the service
@@ -283,8 +284,8 @@ pub(crate) struct ServiceArguments {
     /// The name of this instance, unique within the service [default: SERVICE-1]
     #[arg(long, value_name = "NAME")]
     pub(crate) instance: Option<String>,
-    /// Where to keep the state: memory, sqlite:FILE, redis://HOST:PORT, or rediss://HOST:PORT with TLS [default: a
-    /// SQLite file beside the script]
+    /// Where to keep the state: `memory`, `sqlite:FILE`, `redis://HOST:PORT`, or `rediss://HOST:PORT` with TLS
+    /// [default: a SQLite file beside the script]
     #[arg(long, value_name = "PLACE")]
     pub(crate) state: Option<StateAt>,
     /// The script is one of the old platform; see docs/guides/migration.md
@@ -302,9 +303,9 @@ pub(crate) struct ServiceArguments {
 /// What `new` creates.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum NewWhat {
-    /// A service in Lua, with a workload and an invariant to simulate it with
+    /// A service on the bus, with a workload and an invariant to simulate it with
     Service,
-    /// A web service in Python that needs no bus, with a workload and a mistake to switch on
+    /// A web service in Python that needs no bus, with a workload and a bug to switch on
     Program,
 }
 
@@ -410,7 +411,7 @@ pub(crate) struct ViewArguments {
     /// Accept requests for this host name, besides localhost and IP addresses; repeatable
     #[arg(long, value_name = "NAME")]
     pub(crate) host: Vec<String>,
-    /// Show what keys held, by the Lua scripts in this directory; `bank:` for the demonstration bank
+    /// Show the states of keys, computed by the Lua scripts in this directory; `bank:` for the demonstration bank
     #[arg(long, value_name = "DIR")]
     pub(crate) services: Option<PathBuf>,
     /// Which events move money, as JSON [default: those of the demonstration bank]
@@ -518,14 +519,10 @@ impl Arguments {
             Some(term) if is_term(term) => OsString::from(format!("!{term}")),
             _ => argument,
         };
-        let matches = Self::command_in_groups().try_get_matches_from(serviced::command_line().map(respell));
+        let words: Vec<OsString> = serviced::command_line().map(respell).collect();
+        let matches = help::as_asked_in(&words, Self::command()).try_get_matches_from(words);
         let matches = matches.unwrap_or_else(|error| crate::store::without_password(error).exit());
         Self::from_arg_matches(&matches).unwrap_or_else(|error| error.exit())
-    }
-
-    /// The command line, with its verbs in groups on the first page of the help.
-    pub(crate) fn command_in_groups() -> clap::Command {
-        help::in_groups(Self::command())
     }
 }
 

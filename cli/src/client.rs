@@ -15,7 +15,7 @@ use crate::{exit::Usage, files};
 /// What is the same for every verb that talks to a bus.
 #[derive(Debug, Clone, Default, Args)]
 pub(crate) struct ClientArguments {
-    /// A file that holds the access token for the bus [default: the variable `DACAPO_TOKEN`]
+    /// A file with the access token for the bus [default: the variable `DACAPO_TOKEN`]
     #[arg(long, value_name = "FILE")]
     pub(crate) token_file: Option<PathBuf>,
     /// The certificates to trust, in PEM: the bus's own, or those that signed it [default: those that the system

@@ -16,7 +16,7 @@ use crate::{
 
 /// Printed below the options of `--help`.
 const HELP: &str = "\
-The copy holds the events, completions, services and lanes of one moment, and ends with the same head. No bus can use it before it is complete. To move a log, stop its buses first: what they accept later is not copied.";
+The copy contains the events, completions, services and lanes of one moment, and ends with the same head. No bus can use it before it is complete. To move a log, stop its buses first: what they accept later is not copied.";
 
 /// The time between two lines of progress.
 const PROGRESS_EVERY: Duration = Duration::from_secs(5);

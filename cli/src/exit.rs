@@ -35,7 +35,7 @@ Exit codes:
     2  usage error: a wrong argument, or a file that cannot be used
     3  inconclusive: something was never tested, or time ran out
     4  not deterministic: two runs of one plan differ
-    5  the two runs compared by `diff` differ, or rehearsed decisions, or the stores of a `join`
+    5  `diff` or `rehearse` found a difference, or `join` a conflict
    70  Dacapo itself failed: a port, a disk, a bug in the simulator
    72  the store's file was moved or deleted while the bus ran
    77  the bus refuses a service: its types, name, token or protocol

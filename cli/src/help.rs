@@ -1,34 +1,35 @@
-//! The order of the help: verbs in groups, and the flags of `sim` by task, as people need them.
+//! The layout of the help. The texts are the comments of the command line's types.
+//!
+//! * `--help` and `help COMMAND` show everything: verbs in groups, and the flags of a simulation by task.
+//! * `-h` fits a screen of 80 columns and 24 lines. `short` says what it keeps.
+//! * `reference` writes the same definitions into the manual.
+//!
+//! Both layouts accept the same command lines.
 
-use std::fmt::Write as _;
+#[cfg(test)]
+mod reference;
+mod short;
+#[cfg(test)]
+mod tests;
+
+use std::{ffi::OsString, fmt::Write as _};
 
 use clap::Command;
 
+/// The place of a flag that comes after all others but `--help`.
+pub(crate) const LAST: usize = 998;
+
 /// The groups, each with its verbs. `serviced` is in none, since it is only for those who come from the old platform.
 const GROUPS: &[(&str, &[&str])] = &[
-    ("Start here", &["sim", "demo", "new", "doctor"]),
-    ("Find bugs", &["replay", "shrink", "blame", "bugs", "search", "crash"]),
-    (
-        "Run it",
-        &[
-            "serve",
-            "service",
-            "publish",
-            "types",
-            "retry",
-            "skip",
-            "token",
-            "backup",
-            "restore",
-            "copy",
-            "accept-loss",
-            "bench",
-        ],
-    ),
-    ("Look into it", &["events", "state", "view", "why", "verify", "export", "diff", "list"]),
+    ("Start here", &["sim", "replay", "serve", "view", "new", "demo"]),
+    ("Study a failure", &["bugs", "shrink", "blame", "diff", "export", "list"]),
+    ("Operate the bus", &["service", "publish", "types", "retry", "skip", "token"]),
+    ("Inspect the bus", &["events", "state", "why"]),
+    ("Keep a store safe", &["backup", "restore", "verify", "copy", "accept-loss"]),
     ("Forget a person", &["personal", "forget"]),
-    ("Change it", &["rehearse", "fork", "join", "readers", "retire"]),
-    ("Set up your shell", &["completions", "man"]),
+    ("Change services", &["rehearse", "fork", "join", "readers", "retire"]),
+    ("Test the bus itself", &["bench", "search", "crash"]),
+    ("Set up", &["doctor", "completions", "man"]),
 ];
 
 /// The flags of `sim` by task, each with its name in the code.
@@ -36,25 +37,26 @@ const TASKS: &[(&str, &[&str])] = &[
     ("What to simulate", &["compose", "env_file", "program", "services", "with_bus", "images", "images_from"]),
     (
         "The workload and its checks",
-        &[
-            "test",
-            "test_read",
-            "test_webhook",
-            "test_ignore",
-            "client",
-            "check",
-            "workload",
-            "customers",
-            "operations",
-            "strict",
-        ],
+        &["test", "test_read", "test_webhook", "test_ignore", "client", "check", "workload", "customers", "operations"],
     ),
     ("Faults", &["faults", "without", "lasting", "profile"]),
     (
-        "The campaign",
-        &["seeds", "seed", "time", "until_covered", "jobs", "keep_going", "verify", "partition", "engine", "bug"],
+        CAMPAIGN,
+        &[
+            "seeds",
+            "seed",
+            "time",
+            "strict",
+            "until_covered",
+            "jobs",
+            "keep_going",
+            "verify",
+            "partition",
+            "engine",
+            "bug",
+        ],
     ),
-    ("Results", &["report", "report_images", "junit", "verbose", "bugs", "no_shrink", "shrink_all"]),
+    (RESULTS, &["report", "report_images", "junit", "verbose", "bugs", "no_shrink", "shrink_all"]),
     (
         "Setting up programs",
         &["variable", "port", "directory", "file", "shared_files", "prepare", "date", "stop_signal", "may_exit"],
@@ -63,20 +65,9 @@ const TASKS: &[(&str, &[&str])] = &[
     ("Recorded requests as the workload", &["from", "at", "requests", "with_personal"]),
 ];
 
-/// What `sim -h` has, each with a text that fits one line.
-const FIRST_FLAGS: &[(&str, &str)] = &[
-    ("compose", "The services of a compose file"),
-    ("program", "One Linux program; repeatable"),
-    ("test", "Race and crash the requests of a test"),
-    ("client", "A program that prints its operations"),
-    ("check", "Judge those: set, register, queue, bank"),
-    ("workload", "Requests and invariants in Lua"),
-    ("faults", "Only these kinds, such as power-cut"),
-    ("seeds", "How many runs [default: 100, or all trials]"),
-    ("seed", "The first seed; alone, only that one"),
-    ("time", "Run for this long, such as 90s or 15m"),
-    ("report", "Write pages, plans and recordings there"),
-];
+/// The tasks that only `sim` has.
+const CAMPAIGN: &str = "The campaign";
+const RESULTS: &str = "Results";
 
 const EXAMPLES: &str = r#"Examples:
   dacapo sim --test "pytest e2e"
@@ -86,105 +77,43 @@ const EXAMPLES: &str = r#"Examples:
 /// Wide enough for the longest verb.
 const VERB_WIDTH: usize = 11;
 
-/// The same command with its verbs in groups; clap itself knows one list only.
-pub(crate) fn in_groups(command: Command) -> Command {
+const OPENING: &str = "{about-with-newline}\n{usage-heading} {usage}\n";
+
+/// Gives the command the layout that these words ask for. Clap has only one template and one set of headings for both.
+pub(crate) fn as_asked_in(words: &[OsString], command: Command) -> Command {
+    let asks_for_all = words.iter().any(|word| word == "--help" || word == "help");
+    if asks_for_all { in_full(command) } else { short::for_one_screen(command) }
+}
+
+fn in_full(command: Command) -> Command {
+    let header = *command.get_styles().get_header();
+    let groups: String = GROUPS.iter().map(|(title, verbs)| described(&command, title, verbs)).collect();
+    let template = format!("{OPENING}{groups}\n{header}Options:{header:#}\n{{options}}{{after-help}}");
+    command.help_template(template).mut_subcommands(|verb| match verb.get_name() {
+        "sim" => by_task(verb, &[]).after_help(EXAMPLES),
+        "replay" | "shrink" | "blame" => by_task(verb, &[CAMPAIGN, RESULTS]),
+        _ => verb,
+    })
+}
+
+/// A group of verbs, each with its sentence.
+fn described(command: &Command, title: &str, verbs: &[&str]) -> String {
     let (header, literal) = (*command.get_styles().get_header(), *command.get_styles().get_literal());
-    let mut template = "{about-with-newline}\n{usage-heading} {usage}\n".to_owned();
-    for (title, verbs) in GROUPS {
-        writeln!(template, "\n{header}{title}:{header:#}").expect("texts take all");
-        for verb in *verbs {
-            let about = command.find_subcommand(verb).and_then(Command::get_about);
-            let about = about.unwrap_or_else(|| panic!("{verb} is a verb with a sentence"));
-            writeln!(template, "  {literal}{verb:<VERB_WIDTH$}{literal:#}  {about}").expect("texts take all");
-        }
+    let mut text = format!("\n{header}{title}:{header:#}\n");
+    for verb in verbs {
+        let about = command.find_subcommand(verb).and_then(Command::get_about);
+        let about = about.unwrap_or_else(|| panic!("{verb} is a verb with a sentence"));
+        writeln!(text, "  {literal}{verb:<VERB_WIDTH$}{literal:#}  {about}").expect("texts take all");
     }
-    write!(template, "\n{header}Options:{header:#}\n{{options}}{{after-help}}").expect("texts take all");
-    command.help_template(template).mut_subcommands(|verb| if verb.get_name() == "sim" { by_task(verb) } else { verb })
+    text
 }
 
-/// `sim` with its flags by task, and only the first ones in its short help.
-fn by_task(sim: Command) -> Command {
-    let flags = TASKS.iter().flat_map(|(task, flags)| flags.iter().map(move |flag| (*task, *flag)));
-    let sim = flags
-        .enumerate()
-        .fold(sim, |sim, (place, (task, flag))| sim.mut_arg(flag, |flag| flag.help_heading(task).display_order(place)));
-    let sim = sim.mut_args(|flag| match FIRST_FLAGS.iter().find(|(first, _)| flag.get_id() == first) {
-        Some((_, short)) => {
-            let long = flag.get_long_help().or(flag.get_help()).cloned().unwrap_or_default();
-            flag.help(short).long_help(long)
-        }
-        None => flag.hide_short_help(true),
-    });
-    sim.after_help(EXAMPLES)
-}
-
-#[cfg(test)]
-mod tests {
-    use std::collections::BTreeSet;
-
-    use clap::Command;
-
-    use super::{EXAMPLES, GROUPS, TASKS};
-    use crate::arguments::Arguments;
-
-    const COLUMNS: usize = 80;
-
-    /// This command and all below it, each with the words that lead to it.
-    fn all(command: &Command, path: &str, found: &mut Vec<(String, Command)>) {
-        found.push((path.to_owned(), command.clone()));
-        for below in command.get_subcommands() {
-            all(below, &format!("{path} {}", below.get_name()), found);
+/// Puts the flags of a verb under the headings of their tasks.
+fn by_task(mut verb: Command, left_out: &[&str]) -> Command {
+    for (task, flags) in TASKS.iter().filter(|(task, _)| !left_out.contains(task)) {
+        for (place, flag) in flags.iter().enumerate() {
+            verb = verb.mut_arg(flag, |flag| flag.help_heading(*task).display_order(place));
         }
     }
-
-    #[test]
-    fn every_verb_stands_in_one_group() {
-        let command = Arguments::command_in_groups();
-        let verbs: BTreeSet<&str> =
-            command.get_subcommands().filter(|verb| !verb.is_hide_set()).map(Command::get_name).collect();
-        let grouped: Vec<&str> = GROUPS.iter().flat_map(|(_, verbs)| *verbs).copied().chain(["serviced"]).collect();
-        assert_eq!(grouped.len(), verbs.len());
-        assert_eq!(grouped.into_iter().collect::<BTreeSet<_>>(), verbs);
-    }
-
-    #[test]
-    fn every_flag_of_sim_has_a_task_and_its_short_help_fits_a_screen_and_a_half() {
-        let mut sim = Arguments::command_in_groups().find_subcommand("sim").unwrap().clone().term_width(COLUMNS);
-        let flags: BTreeSet<&str> = sim.get_arguments().map(|flag| flag.get_id().as_str()).collect();
-        assert_eq!(flags, TASKS.iter().flat_map(|(_, flags)| *flags).copied().chain(["scenario"]).collect());
-        let short = sim.render_help().to_string();
-        // `--json` is added later.
-        assert!(short.lines().count() < 36, "{short}");
-        assert!(short.contains("--seed <") && short.contains("--time <"), "{short}");
-    }
-
-    #[test]
-    fn the_examples_of_sim_are_accepted() {
-        for example in EXAMPLES.lines().skip(1) {
-            Arguments::command_in_groups().try_get_matches_from(shlex::split(example).unwrap()).unwrap();
-        }
-    }
-
-    #[test]
-    fn help_fits_eighty_columns_and_breaks_no_word() {
-        let mut commands = Vec::new();
-        all(&Arguments::command_in_groups(), "dacapo", &mut commands);
-        assert!(commands.len() > 30, "verbs have verbs of their own");
-        for (path, command) in commands {
-            let render = |columns: usize| {
-                let mut command = command.clone().term_width(columns);
-                [command.render_help().to_string(), command.render_long_help().to_string()]
-            };
-            let unbroken: String = render(0).concat();
-            let known: BTreeSet<&str> = unbroken.split_whitespace().collect();
-            for help in render(COLUMNS) {
-                for line in help.lines() {
-                    assert!(line.chars().count() <= COLUMNS, "{path} --help is too wide:\n{line}");
-                }
-                for word in help.split_whitespace() {
-                    assert!(known.contains(word), "{path} --help breaks a word: {word:?}");
-                }
-            }
-        }
-    }
+    verb
 }

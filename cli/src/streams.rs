@@ -37,16 +37,16 @@ pub(crate) struct ReadersArguments {
 The timers that wait with these types are named. To move those of a whole version:
   dacapo retire 'orders.v1.*' --on 2027-03-01 --move-timers 'orders.v2.*'")]
 pub(crate) struct RetireArguments {
-    /// From when on they cannot be read, such as 2027-03-01 (UTC) or 2027-03-01T12:00+01:00
+    /// The date from which they cannot be read, such as 2027-03-01 (UTC) or 2027-03-01T12:00+01:00
     #[arg(long, value_name = "DATE", value_parser = date, required_unless_present = "cancel")]
     on: Option<WallTime>,
     /// A page that tells consumers what to do
     #[arg(long, value_name = "URL")]
     migration: Option<String>,
-    /// Retire them although services take them; these go on
+    /// Retire them although services still take them; those services continue
     #[arg(long)]
     force: bool,
-    /// Take the retirement of this pattern back
+    /// Cancel the retirement of this pattern
     #[arg(long, conflicts_with_all = ["on", "migration", "force", "move_timers", "cancel_timers"])]
     cancel: bool,
     #[command(flatten)]

@@ -47,7 +47,7 @@ pub(crate) struct TypesArguments {
     /// Deliver all events of this type in the log, except those that the service has completed or skipped; repeatable
     #[arg(long, value_name = "TYPE", value_parser = event_type)]
     from_beginning: Vec<EventType>,
-    /// Take a type again that was given up, or ahead of its release; repeatable
+    /// Take a type that was given up, or one that only the service's next release handles; repeatable
     #[arg(long, value_name = "TYPE", value_parser = event_type)]
     add: Vec<EventType>,
     #[command(flatten)]

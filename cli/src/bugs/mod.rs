@@ -48,7 +48,7 @@ pub(crate) struct BugsArguments {
 pub(crate) enum BugsVerb {
     /// List the saved bugs
     List,
-    /// Put the reports of partitions together: one summary, and each bug once
+    /// Merge the reports of partitions: one summary, and each bug once
     Merge(merge::MergeArguments),
     /// Measure how many seeds it takes to find each planted bug
     Planted(planted::PlantedArguments),

@@ -16,7 +16,7 @@ use crate::{
 /// A plan on the command line, and how to run it.
 #[derive(Debug, Args)]
 pub(crate) struct PlanArguments {
-    /// A seed, a bug from `dacapo bugs list`, or the file of a saved plan
+    /// A seed, the number of a trial, a bug from `dacapo bugs list`, or the file of a saved plan
     #[arg(value_name = "SEED|BUG|FILE")]
     pub(crate) what: String,
     /// The scenario of the seed [default: as for `sim`]
@@ -28,7 +28,7 @@ pub(crate) struct PlanArguments {
     /// Plant this bug and see it found; needs a build with `--features planted-bugs`
     #[arg(long, value_name = "NAME")]
     pub(crate) bug: Option<String>,
-    /// The seed is of a campaign with --strict
+    /// Run the seed or trial as `sim --strict` does
     #[arg(long)]
     pub(crate) strict: bool,
     /// The directory in which failures are saved

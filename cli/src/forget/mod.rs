@@ -44,10 +44,10 @@ pub(crate) struct ForgetArguments {
     /// The persons, such as user-7
     #[arg(value_name = "PERSON", required = true, value_parser = |name: &str| Key::new(name))]
     persons: Vec<Key>,
-    /// Only search: tell how many values would be deleted, and where they would stay in clear
+    /// Only search: print how many values would be deleted, and where readable copies would stay
     #[arg(long, conflicts_with_all = ["no_search", "lift", "list"])]
     dry_run: bool,
-    /// Do not search, which reads the whole log; copies that only the search finds then stay
+    /// Do not search the whole log for copies of the values; such copies then stay
     #[arg(long)]
     no_search: bool,
     /// Store new values of these persons again; the forgotten ones stay forgotten

@@ -38,7 +38,7 @@ pub(crate) struct FromArguments {
     /// Begin at this time, position or KEY@VERSION [default: just before the last requests]
     #[arg(long, value_name = "MOMENT", requires = "from")]
     at: Option<Moment>,
-    /// Send at most this many
+    /// Send at most this many of the recorded requests
     #[arg(long, value_name = "N", default_value_t = 500, requires = "from", value_parser = clap::value_parser!(u32).range(1..=100_000))]
     requests: u32,
     /// Keep personal values; they get into plans and recordings, which `forget` does not reach

@@ -26,7 +26,7 @@ pub(crate) struct RehearseArguments {
     /// Only what came after this moment, such as the last release
     #[arg(long, value_name = "MOMENT", default_value = "0")]
     since: Moment,
-    /// Wanted differences, one a line. If the file does not exist, it is written with those that are found
+    /// A file of intended differences, one per line. If it does not exist, it is written with those that are found
     #[arg(long, value_name = "FILE")]
     accept: Option<PathBuf>,
     #[command(flatten)]

@@ -21,7 +21,7 @@ pub(crate) struct StateArguments {
     /// The key
     #[arg(value_parser = |name: &str| Key::new(name))]
     key: Key,
-    /// The Lua script that folds it; or bank:accounts, bank:users, bank:transactions
+    /// The Lua script that computes its state; or bank:accounts, bank:users, bank:transactions
     #[arg(long, value_name = "FILE.lua")]
     service: PathBuf,
     /// The moment; v7 is a version of this key
@@ -30,7 +30,8 @@ pub(crate) struct StateArguments {
     /// Also print what each event changed
     #[arg(long)]
     changes: bool,
-    /// Read only this key's events: quick on a long log, but without what the script writes there for other keys' events
+    /// Read only this key's events. That is quick on a long log, but misses what the events of other keys change in its
+    /// state
     #[arg(long, conflicts_with = "old")]
     own_events: bool,
     #[command(flatten)]

@@ -21,18 +21,18 @@ use crate::{arguments::duration, exit::Usage};
 #[command(next_help_heading = "Your own programs")]
 #[command(group = ArgGroup::new("hosts").args(["compose", "program"]).multiple(true))]
 pub(crate) struct ProgramArguments {
-    /// Simulate the services of this compose file; a further file is laid over it
+    /// Simulate the services of this compose file; repeatable, and later files override earlier ones
     #[arg(long, value_name = "FILE")]
     pub(crate) compose: Vec<String>,
-    /// Take the variables of compose files from this file instead of .env; a further file is laid over it
+    /// Take the variables of compose files from this file instead of .env; repeatable, and later files override earlier
+    /// ones
     #[arg(long, value_name = "FILE")]
     pub(crate) env_file: Vec<String>,
-    /// Simulate this Linux program: its name, and the command that starts it, such as shop="./shop --port 80".
-    /// shop:2=./shop runs two instances; repeatable
+    /// Simulate this Linux program, such as `shop="./shop --port 80"`. `shop:2=./shop` runs two instances; repeatable
     #[arg(long, value_name = "NAME=COMMAND")]
     pub(crate) program: Vec<String>,
-    /// Add the real bus on a simulated disk, and judge its promises; programs find it in `DACAPO_BUS`, and --services run
-    /// beside them. With =bank, each program replaces the bank's service of the same name
+    /// Add the real bus on a simulated disk, and check its guarantees. Programs find it in `DACAPO_BUS`, and --services
+    /// run beside them. With `=bank`, each program replaces the example bank's service of the same name
     #[arg(long, value_name = "bank", num_args = 0..=1, require_equals = true, default_missing_value = "", requires = "hosts")]
     #[serde(skip)]
     pub(crate) with_bus: Option<String>,
@@ -40,15 +40,16 @@ pub(crate) struct ProgramArguments {
     #[arg(skip)]
     #[serde(skip)]
     pub(crate) services: Option<PathBuf>,
-    /// Run this program as a client, which does operations with its own driver and prints their history, such as
-    /// client:3="python3 client.py"; repeatable
+    /// Run this program as a client, such as `client:3="python3 client.py"`. A client calls your servers, and prints
+    /// its operations for --check; repeatable
     #[arg(long, value_name = "NAME=COMMAND")]
     pub(crate) client: Vec<String>,
-    /// Judge the history of the clients as a set, register, queue, queue-once, queue-ordered or bank; or make a warning
-    /// a violation, such as no-server-error; repeatable
+    /// Check the operations of the clients as a set, register, queue, queue-once, queue-ordered or bank. Or name a
+    /// warning that is to fail the run, such as no-server-error; repeatable
     #[arg(long, value_name = "CHECK", value_delimiter = ',')]
     pub(crate) check: Vec<String>,
-    /// Set an environment variable of a program, which sees no others: shop:DATABASE=/var/lib/shop.db; repeatable
+    /// Set an environment variable of a program, such as `shop:DATABASE=/var/lib/shop.db`. Programs do not inherit
+    /// yours; repeatable
     #[arg(long, value_name = "NAME:VARIABLE=VALUE")]
     pub(crate) variable: Vec<String>,
     /// Send the requests for a program to this port [default: the lowest at which it listens]; repeatable
@@ -64,7 +65,7 @@ pub(crate) struct ProgramArguments {
     /// Copy the file or directory SOURCE to PATH on the disk of a program before each run; repeatable
     #[arg(long, value_name = "NAME:PATH=SOURCE")]
     pub(crate) file: Vec<String>,
-    /// Run this command once on the host of a program, such as db:"initdb -D /data", and begin every run from the disk
+    /// Run this command once on the host of a program, such as `db:"initdb -D /data"`. Every run begins with the disk
     /// that it leaves; repeatable
     #[arg(long, value_name = "NAME:COMMAND")]
     pub(crate) prepare: Vec<String>,
@@ -76,7 +77,8 @@ pub(crate) struct ProgramArguments {
     /// [default: 60s; 0s if the workload plans faults]
     #[arg(long, value_name = "DURATION")]
     pub(crate) ready_within: Option<String>,
-    /// How long a customer waits for a response before it asks again [default: 1.5s while a fault is on, else 60s]
+    /// How long a customer of the workload waits for a response before it retries [default: 1.5s during a fault, else
+    /// 60s]
     #[arg(long, value_name = "DURATION")]
     pub(crate) patience: Option<String>,
     /// Allow this program to exit with an error, even without a fault; repeatable
@@ -88,7 +90,7 @@ pub(crate) struct ProgramArguments {
     /// Continue each run for this long after the last response, so that background work can finish [default: 5s]
     #[arg(long, value_name = "DURATION")]
     pub(crate) settling: Option<String>,
-    /// Leave out these kinds of faults in every form, such as power-cut,pause; with db:power-cut only for that program;
+    /// Leave out these kinds of faults, such as `power-cut,pause`. `db:power-cut` applies only to that program;
     /// repeatable
     #[arg(long, value_name = "[NAME:]KINDS")]
     pub(crate) without: Vec<String>,
@@ -96,17 +98,21 @@ pub(crate) struct ProgramArguments {
     /// with clients, else less]
     #[arg(long, value_name = "DURATION")]
     pub(crate) recover_within: Option<String>,
-    /// Record the HTTP requests of this passing test, also of a test client, or take them from .har files; then race and crash
-    /// each, and compare with calm runs. Seeds number these trials [default: all]. Uses this directory's compose files
+    /// Record the HTTP requests of this passing test, or read them from .har files. Then race and crash each write, and
+    /// compare the result with baseline runs. Each such run is a trial.
+    ///
+    /// Without --compose or --program, the services are those of this directory's compose files.
     #[arg(long, value_name = "COMMAND", conflicts_with_all = ["client", "workload"])]
     pub(crate) test: Option<String>,
-    /// Treat this route of the test as read-only, such as "POST /report"; repeatable
+    /// Treat this route of the test as a read, such as `"POST /report"`; repeatable
     #[arg(long, value_name = "ROUTE")]
     pub(crate) test_read: Vec<String>,
-    /// Demand that the test's webhooks at this route may come twice and out of order, such as "POST /hooks/*"; repeatable
+    /// Check that the test's webhooks at this route can arrive twice and out of order, such as `"POST /hooks/*"`;
+    /// repeatable
     #[arg(long, value_name = "ROUTE")]
     pub(crate) test_webhook: Vec<String>,
-    /// Do not compare this JSON field, table, column, provider or provider's route, nor lines with this text; repeatable
+    /// Leave this out of comparisons: a JSON field, a table, a column, an external service or one of its routes, or
+    /// lines with this text; repeatable
     #[arg(long, value_name = "FIELD")]
     pub(crate) test_ignore: Vec<String>,
     /// The date at which runs begin, such as 2030-06-01 or 2030-06-01T12:00:00Z. With `today`, certificates that were made

@@ -63,7 +63,7 @@ pub(crate) struct PublishArguments {
     /// Its data [default: null]
     #[arg(long, value_name = "JSON", requires = "event_type", allow_negative_numbers = true)]
     data: Option<String>,
-    /// Its id, with which it is published once however often this is run [default: a new one]
+    /// Its id; publishing the same id again adds no second event [default: a new one]
     #[arg(long, requires = "event_type")]
     id: Option<String>,
     /// Publish it only if its key is at this version; 0 means that the key has no event

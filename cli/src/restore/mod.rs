@@ -59,13 +59,13 @@ pub(crate) struct RestoreArguments {
     /// The personal values of this backup, or of a later one [default: BACKUP.personal]
     #[arg(long, value_name = "FILE")]
     personal: Option<PathBuf>,
-    /// Do without that file: all personal values are forgotten
+    /// Restore without the file of personal values: all of them are forgotten
     #[arg(long, conflicts_with = "personal")]
     without_personal: bool,
-    /// A list of the forgotten, besides the one beside the store; repeatable
+    /// A list of forgotten persons, in addition to the one beside the store; repeatable
     #[arg(long, value_name = "FILE")]
     forgotten: Vec<PathBuf>,
-    /// Do without such a list: values that were forgotten after the backup come back
+    /// Restore without a list of forgotten persons: values that were forgotten after the backup come back
     #[arg(long, conflicts_with = "forgotten")]
     without_forgotten: bool,
 }

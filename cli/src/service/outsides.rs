@@ -11,19 +11,19 @@ use crate::exit::Usage;
 /// The flags for it.
 #[derive(Debug, Clone, Default, Args)]
 pub(crate) struct OutsideArguments {
-    /// Where a system is that the script calls, such as payments=URL; see docs/guides/calls.md
+    /// The address of an external service that the script calls, such as payments=URL; see docs/guides/calls.md
     #[arg(long = "outside", value_name = "NAME=URL", value_parser = named)]
     urls: Vec<(String, String)>,
-    /// A file with headers for every call to that system, one `Name: value` a line
+    /// A file with headers for every call to that external service, one `Name: value` per line
     #[arg(long = "outside-headers", value_name = "NAME=FILE", value_parser = named)]
     headers: Vec<(String, String)>,
-    /// Trust only the certificates in this PEM file for that system
+    /// Trust only the certificates in this PEM file for that external service
     #[arg(long = "outside-ca", value_name = "NAME=FILE", value_parser = named)]
     certificates: Vec<(String, String)>,
-    /// Begin at most so many attempts a second at that system, from this instance
+    /// Send at most N attempts per second from this instance to that external service
     #[arg(long = "outside-rate", value_name = "NAME=N", value_parser = named_number::<f64>)]
     rates: Vec<(String, f64)>,
-    /// Have at most so many attempts under way at that system, from this instance
+    /// Have at most N attempts in progress from this instance to that external service
     #[arg(long = "outside-at-once", value_name = "NAME=N", value_parser = named_number::<u32>)]
     at_once: Vec<(String, u32)>,
 }

@@ -152,46 +152,56 @@ impl Jobs {
 #[derive(Debug, Args)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a flag of the command line")]
 pub(crate) struct SimArguments {
-    /// The scenario to simulate; see `dacapo list scenarios` [default: the project in a directory that `dacapo new` made,
-    /// elsewhere bank]
+    /// A built-in scenario; see `dacapo list scenarios` [default: this directory's project of `dacapo new`, or its
+    /// compose file if there is a test; else the example bank]
     pub(super) scenario: Option<String>,
-    /// How many seeds to run; with a test, those of changed routes come first, except with --strict, --seed or --partition
-    /// [default: 100; all trials of a test; 1 with --seed; at most 10000 with --until-covered]
+    /// How many seeds to run, or how many trials of a test [default: 100; all trials of a test; 1 with --seed; at most
+    /// 10000 with --until-covered]
+    ///
+    /// The trials of changed routes come first, except with --strict, --seed or --partition.
     #[arg(short = 'n', long, value_name = "N", conflicts_with = "time", value_parser = clap::value_parser!(u64).range(1..))]
     pub(super) seeds: Option<u64>,
-    /// The first seed: decimal, hexadecimal with 0x, or a commit hash. A test has the same trials for every commit
+    /// The first seed: decimal, hexadecimal with 0x, or a commit hash. Alone, it runs only that seed.
+    ///
+    /// With a test, it is the number of a trial, and a commit hash has no effect.
     #[arg(long)]
     pub(super) seed: Option<Seed>,
-    /// Run seeds for this long instead, such as 90s, 15m or 2h
+    /// Run for this long, such as 90s, 15m or 2h, instead of a number of seeds or trials
     #[arg(long, value_name = "DURATION", value_parser = duration)]
     pub(super) time: Option<Duration>,
     /// Stop when every coverage mark was reached and the last SEEDS seeds (50 if left out) showed nothing new
     #[arg(long, value_name = "SEEDS", num_args = 0..=1, default_missing_value = "50", value_parser = clap::value_parser!(u64).range(1..))]
     pub(super) until_covered: Option<u64>,
-    /// The simulation engine
+    /// The engine that simulates the bus and its services; not for programs
     #[arg(long, value_enum, default_value = "both", conflicts_with = "hosts")]
     pub(super) engine: EngineName,
     #[command(flatten)]
     pub(super) jobs: Jobs,
-    /// Continue after the first failure
+    /// Continue after the first failure. The trials of a test always do
     #[arg(long)]
     pub(super) keep_going: bool,
-    /// End as inconclusive instead of warning: if a handler or a route is never called, a request has no route, no two
-    /// requests overlap, or a program is not ready in time. Also, missing directories are not created for programs. With
-    /// --test, findings that are marked "if strict" fail, such as those of circumstances
+    /// Also fail for what could not be tested, and for findings that are marked "if strict".
+    ///
+    /// With a test, those findings become violations (exit code 1). Examples are a 500 that only a race causes, a call
+    /// without a time-out, and a scheduled job that does its work twice. The campaign is inconclusive (exit code 3) if
+    /// a route is untested or could not be raced, or if --seeds or --time left out a route, all races or all crashes.
+    ///
+    /// Without a test, the campaign is inconclusive if, for example, a handler or a route is never called, no two
+    /// requests overlap, or a program is not ready in time. A directory that a program misses is not created for it. On
+    /// the bus, `one_key_per_intent` must hold.
     #[arg(long)]
     pub(super) strict: bool,
-    /// Print all counters: faults by kind, checks by property, coverage marks. Also print each finding in full
+    /// Print the details too: each finding in full, faults by kind, checks by property, coverage marks
     #[arg(short, long = "stats", alias = "verbose")]
     pub(super) verbose: bool,
     /// Write the campaign as a page (index.html) into this directory, with all counters. Each failure comes with its plans,
     /// recording and picture, and the files needed to run it elsewhere
     #[arg(long, value_name = "DIR")]
     pub(super) report: Option<PathBuf>,
-    /// Put the container images of failures into the report, too, with any secrets that they hold
+    /// Also put the container images of failures into the report, with any secrets that they contain
     #[arg(long, requires = "report")]
     pub(super) report_images: bool,
-    /// Write the result as XML that CI servers show: a test case for each property, with the report as its failure
+    /// Write the result as XML for CI servers, with a test case for each property
     #[arg(long, value_name = "FILE")]
     pub(super) junit: Option<PathBuf>,
     /// Run every plan twice, and fail if the two runs differ
@@ -230,7 +240,8 @@ pub(crate) struct ReplayArguments {
     /// Stop at this step, and print the last records before it
     #[arg(long, value_name = "STEP")]
     pub(super) until: Option<u64>,
-    /// Hold the programs at the violation, a time (2.5s) or a step, to run a command inside a host, copy its disk or attach gdb
+    /// Hold the run to debug it: at the violation, a time (2.5s) or a step. You can then run a command inside a host,
+    /// copy its disk or attach gdb
     #[arg(long, value_name = "WHEN", num_args = 0..=1, default_missing_value = "violation", conflicts_with_all = ["until", "verify"])]
     pub(super) hold: Option<String>,
     /// Leave out fault N of the plan; repeatable
@@ -256,7 +267,7 @@ pub(crate) struct ReplayArguments {
     pub(super) verbose: bool,
     #[command(flatten)]
     pub(super) plan: PlanArguments,
-    /// What to do at the hold, instead of asking: `exec HOST COMMAND`, `copy HOST DIR` or `gdb HOST`
+    /// With --hold, do this instead of asking: `exec HOST COMMAND`, `copy HOST DIR` or `gdb HOST`
     #[arg(last = true, requires = "hold", help_heading = None)]
     pub(super) action: Vec<String>,
 }

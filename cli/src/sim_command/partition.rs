@@ -54,8 +54,8 @@ const DIRECTORY: &str = ".dacapo/partitions";
 /// A campaign on many machines.
 #[derive(Debug, Args)]
 pub(crate) struct PartitionArguments {
-    /// Run only this share of the seeds, such as 3/16, and report below --report or .dacapo/partitions; `dacapo bugs
-    /// merge` puts the reports together
+    /// Run only this share of the seeds or trials, such as 3/16. The report goes below --report or .dacapo/partitions,
+    /// and `dacapo bugs merge` merges the reports
     #[arg(long, value_name = "K/N", conflicts_with = "until_covered")]
     pub(super) partition: Option<Partition>,
 }

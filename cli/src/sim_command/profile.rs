@@ -17,16 +17,17 @@ const LASTING_US: RangeInclusive<u64> = 1_000_000..=30 * 86_400_000_000;
 #[derive(Debug, Clone, Default, Args)]
 #[command(next_help_heading = "The size of a run")]
 pub(crate) struct ShapeArguments {
-    /// How many customers there are [default: as the profile says]
+    /// How many simulated customers send the workload's requests [default: as the profile says]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=100))]
     pub(crate) customers: Option<u32>,
-    /// How many operations they do, about [default: as the profile says]
+    /// About how many operations a run has [default: as the profile says]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..1_000_000))]
     pub(crate) operations: Option<u64>,
     /// How long faults may last, such as 30s [default: as the profile says]
     #[arg(long, value_name = "DURATION", value_parser = crate::arguments::duration)]
     pub(crate) lasting: Option<Duration>,
-    /// Only these kinds of faults, each in every seed, such as reset,pause; see `dacapo list faults`
+    /// Inject only these kinds of faults, such as `reset,pause`; see `dacapo list faults`. Without a test, every seed
+    /// has each of them
     #[arg(long, value_name = "KINDS", value_delimiter = ',')]
     pub(crate) faults: Vec<String>,
 }

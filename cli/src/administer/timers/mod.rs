@@ -33,10 +33,10 @@ const KEYS_SHOWN_MAX: usize = 20;
 /// What becomes of the timers.
 #[derive(Debug, Args)]
 pub(crate) struct TimerArguments {
-    /// Let their waiting timers fire this type instead, with the same times and data
+    /// Let the waiting timers of these types fire this type instead, with the same times and data
     #[arg(long, value_name = "TYPE", value_parser = |name: &str| EventType::new(name))]
     move_timers: Option<EventType>,
-    /// Cancel their waiting timers, whenever these are due
+    /// Cancel the waiting timers of these types, whenever they are due
     #[arg(long, conflicts_with = "move_timers")]
     cancel_timers: bool,
 }

@@ -8,4 +8,5 @@ mod others;
 mod outages;
 mod readiness;
 mod requests;
+mod schema;
 mod service;
