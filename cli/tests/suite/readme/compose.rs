@@ -39,10 +39,10 @@ fn assert_first_trial_passes(directory: &Path) {
     assert_prints(&passed, 0, &["POST /transfers 1 0 none"]);
 }
 
-/// One run stands for the tutorial's first campaign, for its step in CI, and for the README's command.
+/// One run stands for the tutorial's first campaign, for the nightly command of the recipe for CI, and for the README's command.
 fn first_trial_as_in_ci(directory: &Path, arguments: &[&str]) -> Option<(i32, String)> {
-    let text = Page::of(TUTORIAL).text();
-    let in_ci = text.lines().find_map(|line| line.strip_prefix("- run: dacapo ")).expect("has a step for CI");
+    let text = Page::of("docs/guides/ci.md").text().replace("\"$EXTENT\"", "--strict");
+    let in_ci = text.lines().find_map(|line| line.trim().strip_prefix("- run: dacapo ")).expect("has a step for CI");
     let words: Vec<&str> = in_ci.split(' ').chain(["--seeds", "1"]).collect();
     assert!(words.starts_with(arguments), "{in_ci} only adds flags to {arguments:?}");
 
@@ -50,7 +50,8 @@ fn first_trial_as_in_ci(directory: &Path, arguments: &[&str]) -> Option<(i32, St
     for line in Page::of("README.md").block("lost update").iter().skip(1) {
         assert_prints(&found, 1, &[&line.replace('…', "").split_whitespace().collect::<Vec<_>>().join(" ")]);
     }
-    assert!(fs::read_to_string(directory.join("junit.xml")).expect("is written").contains("<failure"));
+    assert_shows(&Page::of("docs/guides/failures.md").block("lost update").join("\n"), &found.1);
+    assert!(fs::read_to_string(directory.join(".dacapo/report/junit.xml")).expect("is written").contains("<failure"));
     assert!(directory.join(".dacapo/report/repeat/test_bank.py").is_file());
     Some((found.0, found.1.replace(".dacapo/report/index.html", ".dacapo/runs/index.html")))
 }

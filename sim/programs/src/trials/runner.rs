@@ -225,7 +225,7 @@ impl<S: Scenario> TrialRunner<S> {
         let judged = |((name, sentence), is_checked)| Judged {
             name,
             sentence,
-            source: "docs/guides/your-tests.md",
+            source: "docs/reference/verdicts.md",
             checks: u64::from(is_checked && !is_missed),
             sometimes: Vec::new(),
         };

@@ -48,7 +48,7 @@ const LANGUAGES: [Language; 5] = [
 ];
 
 const FOR_ALL: &str = "Requests over a socket are recorded in any language: those to a service of the compose file, and those to a \
-                       server that the test starts. See docs/reference/hooks.md";
+                       server that the test starts. See docs/guides/test-suites.md";
 
 /// Lines of advice.
 pub(super) fn on_nothing_recorded(command: &str, directory: &Path) -> String {
