@@ -1,6 +1,6 @@
 //! Services in Lua: a script, run by the same machine as every other service.
 //!
-//! docs/guides/lua.md is the manual for authors of scripts. The implementation:
+//! docs/reference/lua.md is the manual for authors of scripts. The implementation:
 //!
 //! | file | content |
 //! |---|---|
