@@ -44,7 +44,7 @@ def personal_fields_are_declared_before_anything_else(world):
 
 @rule()
 def no_running_instance_has_a_forgotten_value(world):
-    """At each [notice of a new forgetting](#system-events), drop what you folded from the declared types."""
+    """At each [notice of a new forgetting](#notices-of-forgetting), drop what you folded from the declared types."""
     one, two = begin(world), world.service("two")
     world.publish(signed("bob", "Robert Sample"))
     for count, (person, name) in enumerate({"ann": NAME, "bob": "Robert Sample"}.items(), 1):

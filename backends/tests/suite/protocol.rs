@@ -15,7 +15,11 @@ const HTTP_API: &str = include_str!("../../../docs/reference/http-api.md");
 /// The bodies of the code blocks that are opened by this line.
 fn blocks(opening: &str) -> Vec<&'static str> {
     let opening = format!("```{opening}\n");
-    DOCUMENT.split(&*opening).skip(1).map(|rest| rest.split("```").next().expect("is closed").trim()).collect()
+    [DOCUMENT, HTTP_API]
+        .into_iter()
+        .flat_map(|page| page.split(&*opening).skip(1))
+        .map(|rest| rest.split("```").next().expect("is closed").trim())
+        .collect()
 }
 
 #[test]
