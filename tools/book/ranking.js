@@ -30,7 +30,7 @@
     [/n['’]t\b/g, " not"],
     [/['’]s\b/g, ""],
   ];
-  const FILLERS = new Set(["dacapo", "use", "using", "work", "works", "want", "mean", "means", "instead", "way", "possible"]);
+  const FILLERS = new Set("dacapo enable instead make mean means possible see use using want way work works".split(" "));
 
   /** @param {string} word */
   function matters(word) {
@@ -62,7 +62,7 @@
     "limit maximum max",
     "mock stub fake",
     "replay reproduce",
-    "shrink minimize minimise",
+    "shrink minimize minimise smaller",
     "tls ssl https",
   ].map(stemsOf);
 
