@@ -76,6 +76,8 @@ pub use config::{ServerConfig, Tokens};
 pub use dacapo_core::wire::RECOVERING;
 pub use dacapo_http::names;
 pub use descriptors::Room;
+#[doc(hidden)]
+pub use http::binding;
 pub use http::{structured, understood};
 pub use old::{AddressRights, AddressRightsError, OldClients};
 pub use shutdown::{Shutdown, Trigger};

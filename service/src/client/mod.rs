@@ -43,11 +43,14 @@ use dacapo_core::{
     store::BackedUp,
     system::{SystemClock, SystemEntropy},
 };
-use hyper::{StatusCode, header::HeaderName};
+use hyper::{
+    StatusCode,
+    header::{CONTENT_TYPE, HeaderName, HeaderValue},
+};
 use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::Value;
 
-use self::http::{Ask, Deadlines, Http, said};
+use self::http::{Ask, Deadlines, Http, Reply, said};
 use crate::{driver::ANY_ROLE, reach::Reach, service::Method};
 
 pub use dacapo_core::{EventId, Guard, NewEvent, Source, store::Query};
@@ -176,13 +179,29 @@ impl Client {
 
     /// Publishes several events, all or none.
     pub async fn publish_all(&self, batch: impl Into<Batch>) -> Result<Vec<Published>, ClientError> {
+        let body = Data::of(&batch.into()).as_str().to_owned();
+        let ask = Ask { method: hyper::Method::POST, ..Ask::get(targets::path(&["v1", "events"])) }.with_body(body);
+        self.receipts(&self.http.ask(&ask).await?)
+    }
+
+    /// Makes one attempt to publish a body in any format of `POST /v1/events`. It is for callers that must make sure of
+    /// the log before they try again.
+    #[doc(hidden)]
+    pub async fn try_publish(&self, content_type: &'static str, body: String) -> Result<Vec<Published>, ClientError> {
+        let mut ask = Ask { method: hyper::Method::POST, ..Ask::get(targets::path(&["v1", "events"])) }.with_body(body);
+        ask.headers.insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
+        let reply = self.http.reply(&ask).await.map_err(|failure| self.http.error(&ask, failure))?;
+        if reply.status == StatusCode::TOO_MANY_REQUESTS {
+            return Err(self.answered(reply.status, &reply.body));
+        }
+        self.receipts(&reply)
+    }
+
+    fn receipts(&self, reply: &Reply) -> Result<Vec<Published>, ClientError> {
         #[derive(Deserialize)]
         struct Receipts {
             receipts: Vec<Receipt>,
         }
-        let body = Data::of(&batch.into()).as_str().to_owned();
-        let ask = Ask { method: hyper::Method::POST, ..Ask::get(targets::path(&["v1", "events"])) }.with_body(body);
-        let reply = self.http.ask(&ask).await?;
         match serde_json::from_slice(&reply.body) {
             Ok(Receipts { receipts }) => receipts.into_iter().map(|receipt| self.published(receipt)).collect(),
             Err(error) if reply.status == StatusCode::OK => Err(self.not_a_bus(&error)),

@@ -14,6 +14,9 @@ pub(crate) mod buses;
 mod connect;
 #[cfg(feature = "net")]
 mod http;
+#[cfg(feature = "net")]
+#[doc(hidden)]
+pub mod link;
 mod points;
 #[cfg(feature = "net")]
 mod refusal;

@@ -38,7 +38,7 @@ use crate::{
 };
 
 /// How long the last frames and answers may take to leave at a graceful end.
-const FAREWELL_DEADLINE: Duration = Duration::from_secs(1);
+pub(super) const FAREWELL_DEADLINE: Duration = Duration::from_secs(1);
 
 /// Whoever calls a service is trusted to read its answers.
 const DEADLINES: Deadlines = Deadlines { headers: Duration::from_secs(10), reading: None };

@@ -18,7 +18,8 @@
 
 mod couriers;
 mod logged;
-mod names;
+#[doc(hidden)]
+pub mod names;
 mod notices;
 
 use std::{collections::BTreeMap, future::Future, io, pin::Pin, sync::Arc};

@@ -23,13 +23,15 @@ const HOST_BYTES_MAX: usize = InstanceName::BYTES_MAX - 11;
 const HOST_BYTES_KEPT: usize = HOST_BYTES_MAX - 17;
 
 /// A name that is reserved until this is dropped.
-pub(super) struct Claimed {
-    pub(super) name: InstanceName,
+pub struct Claimed {
+    /// The name.
+    pub name: InstanceName,
     _held: Option<held::Number>,
 }
 
 impl Claimed {
-    pub(super) fn of(service: &ServiceName) -> Self {
+    /// Reserves the first name that is free.
+    pub fn of(service: &ServiceName) -> Self {
         let host = shortened(&host());
         let free = (1..=NUMBERS).find_map(|number| Some((number, held::Number::take(service, number)?)));
         let (number, held) = free.map_or_else(|| (std::process::id(), None), |(number, held)| (number, Some(held)));

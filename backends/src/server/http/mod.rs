@@ -52,7 +52,10 @@ use serde::Serialize;
 use tokio::time::timeout;
 
 use self::error::HttpError;
-pub use self::{cloudevents::structured, publish::understood};
+pub use self::{
+    cloudevents::{binding, structured},
+    publish::understood,
+};
 use super::{metrics, permit::Permit, shared::Shared, socket};
 
 /// The read buffer of a WebSocket. Tungstenite's own default of 128 KiB costs 2 GiB at the limit of connections.

@@ -21,7 +21,7 @@ pub(super) fn derived(source: &str, id: &str) -> Result<EventId, NameError> {
 }
 
 /// A text as a name: itself, or if it is too long, its beginning and a digest of all of it.
-pub(super) fn name_of(text: &str) -> String {
+pub fn name_of(text: &str) -> String {
     if text.len() <= NAME_BYTES_MAX { text.to_owned() } else { abridged(text, &[text]) }
 }
 

@@ -13,6 +13,7 @@
 //! beside ([`kept`]).
 
 mod binary;
+pub mod binding;
 mod draft;
 mod ids;
 mod incoming;

@@ -101,7 +101,7 @@ fn readable_time(time: &str) -> Option<String> {
 /// An event in structured mode. JSON data is the text that it came as.
 pub fn structured(event: &Event) -> String {
     let shown = Shown::of(event);
-    let data = payload::member(event, shown.form, shown.content_type());
+    let data = payload::member(&event.data, shown.form, shown.content_type());
     let mut members: BTreeMap<&str, Data> =
         shown.attributes.iter().map(|(name, text)| (name.as_str(), Data::of(text))).collect();
     members.extend(data);

@@ -78,6 +78,23 @@ pub(super) fn of_body(content_type: Option<&str>, body: &[u8]) -> Result<(Data, 
     }
 }
 
+/// Data that is never refused: what is no JSON keeps its bytes, whatever its type says.
+pub(super) fn of_any(content_type: Option<&str>, body: Option<&[u8]>) -> (Data, Form) {
+    let Some(body) = body else { return (Data::null(), Form::Absent) };
+    if body.is_empty() {
+        return (Data::null(), Form::Empty);
+    }
+    // Short binary values may read as a number between blanks, which JSON would lose.
+    let is_meant = |data: &Data| {
+        content_type.is_some() || data.as_str().len() == body.len() || data.as_str().starts_with(['{', '['])
+    };
+    match content_type.is_none_or(is_json).then(|| of_json(body)) {
+        Some(Ok((data, form))) if is_meant(&data) => (data, form),
+        Some(_) => of_bytes(body, false),
+        None => of_bytes(body, content_type.is_some_and(is_text)),
+    }
+}
+
 /// Data that came as `data_base64`.
 pub(super) fn of_base64(content_type: Option<&str>, text: &str) -> Result<(Data, Form), CloudEventError> {
     let bytes = BASE64
@@ -105,14 +122,14 @@ fn of_bytes(bytes: &[u8], is_text: bool) -> (Data, Form) {
 }
 
 /// The member of an event in structured mode that bears its data, and its JSON; none if it has none.
-pub(super) fn member(event: &Event, form: Form, content_type: Option<&str>) -> Option<(&'static str, Data)> {
+pub(super) fn member(data: &Data, form: Form, content_type: Option<&str>) -> Option<(&'static str, Data)> {
     match form {
-        Form::Plain => Some(("data", event.data.clone())),
+        Form::Plain => Some(("data", data.clone())),
         Form::Absent => None,
         Form::Empty if content_type.is_some_and(is_text) => Some(("data", Data::of(""))),
         Form::Empty => Some(("data_base64", Data::of(""))),
-        Form::Bytes => Some(("data_base64", Data::of(&BASE64.encode(text_of(event))))),
-        Form::Base64 => Some(("data_base64", event.data.clone())),
+        Form::Bytes => Some(("data_base64", Data::of(&BASE64.encode(text_of(data))))),
+        Form::Base64 => Some(("data_base64", data.clone())),
     }
 }
 
@@ -121,17 +138,17 @@ pub(super) fn body(event: &Event, form: Form, content_type: Option<&str>) -> Vec
     match form {
         Form::Absent | Form::Empty => Vec::new(),
         Form::Plain if content_type.is_none_or(is_json) => event.data.as_str().as_bytes().to_vec(),
-        Form::Plain | Form::Bytes => text_of(event).into_bytes(),
+        Form::Plain | Form::Bytes => text_of(&event.data).into_bytes(),
         Form::Base64 => {
-            let text = text_of(event);
+            let text = text_of(&event.data);
             BASE64.decode(&text).unwrap_or_else(|_| text.into_bytes())
         }
     }
 }
 
 /// Text is kept as a JSON string; what is none is the text that it is.
-fn text_of(event: &Event) -> String {
-    event.data.to().unwrap_or_else(|_| event.data.as_str().to_owned())
+fn text_of(data: &Data) -> String {
+    data.to().unwrap_or_else(|_| data.as_str().to_owned())
 }
 
 /// Whether data of this type is JSON.

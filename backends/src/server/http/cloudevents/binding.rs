@@ -1,0 +1,37 @@
+//! The mapping of CloudEvents, for bindings to other protocols than HTTP. There, a body may be absent as well as empty.
+
+use std::collections::BTreeMap;
+
+use dacapo_core::{Attributes, Data, Event, attributes::AttributeError};
+
+pub use super::ids::name_of;
+use super::{
+    kept::Kept,
+    outgoing::Shown,
+    payload::{self, Form},
+};
+
+/// An event in binary mode: all its attributes, and its body.
+pub fn binary(event: &Event) -> (BTreeMap<String, String>, Option<Vec<u8>>) {
+    let shown = Shown::of(event);
+    let body = (shown.form != Form::Absent).then(|| payload::body(event, shown.form, shown.content_type()));
+    (shown.attributes, body)
+}
+
+/// The member that bears a body in structured mode, with its JSON.
+pub fn data_member(content_type: Option<&str>, body: Option<&[u8]>) -> Option<(&'static str, Data)> {
+    let (data, form) = payload::of_any(content_type, body);
+    payload::member(&data, form, content_type)
+}
+
+/// The data and attributes from which [`binary`] makes this body and these extensions again.
+pub fn stored(body: Option<&[u8]>, extensions: BTreeMap<String, String>) -> Result<(Data, Attributes), AttributeError> {
+    let (data, form) = payload::of_any(extensions.get("datacontenttype").map(String::as_str), body);
+    Ok((data, Kept { form, ..Kept::default() }.with(extensions)?))
+}
+
+/// One extension of an event, also if it is kept with others in one attribute.
+pub fn extension(event: &Event, name: &str) -> Option<String> {
+    let plain = event.attributes.get(name).map(str::to_owned);
+    plain.or_else(|| Kept::of(&event.attributes).0.get(name).map(str::to_owned))
+}
