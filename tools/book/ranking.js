@@ -96,13 +96,22 @@
     return (rarity * weight) / (weight + SATURATION);
   }
 
+  /** Begins at the first sentence with a word of the question. @param {string} body @param {Set<string>} stems */
+  function excerpt(body, stems) {
+    const sentences = body.split(". ");
+    const first = sentences.findIndex((sentence) => stemsOf(sentence).some((stem) => stems.has(stem)));
+    const words = sentences.slice(Math.max(first, 0)).join(". ").split(" ");
+    return words.slice(0, search.results_options.teaser_word_count).join(" ");
+  }
+
   /** @param {string} question */
   elasticlunr.Index.prototype.search = function (question) {
     if (entries.length === 0) {
       entries = Object.values(this.documentStore.docs).map(entryOf);
       for (const stem of entries.flatMap((entry) => [...entry.weights.keys()])) counts.set(stem, (counts.get(stem) ?? 0) + 1);
     }
-    const terms = [...new Set(stemsOf(question))].map((stem) => ({ stem, related: relatedTo(stem) }));
+    const stems = new Set(stemsOf(question));
+    const terms = [...stems].map((stem) => ({ stem, related: relatedTo(stem) }));
     const results = entries.map((entry) => {
       let score = 0;
       for (const { stem, related } of terms) {
@@ -111,7 +120,9 @@
       if (search.doc_urls[entry.section.id].startsWith("guides/")) score *= GUIDE_FACTOR;
       return { ref: entry.section.id, doc: entry.section, score };
     });
-    return results.filter(({ score }) => score > 0).sort((one, other) => other.score - one.score);
+    const ranked = results.filter(({ score }) => score > 0).sort((one, other) => other.score - one.score);
+    const shown = ranked.slice(0, search.results_options.limit_results);
+    return shown.map((result) => ({ ...result, doc: { ...result.doc, body: excerpt(result.doc.body, stems) } }));
   };
 
   // A result's page marks the words of the question, and would mark every letter "a" and "I".
