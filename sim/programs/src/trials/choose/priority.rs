@@ -207,3 +207,7 @@ fn in_turn(mut lists: VecDeque<impl Iterator<Item = u64>>) -> impl Iterator<Item
         }
     })
 }
+
+#[cfg(test)]
+#[cfg(all(target_os = "linux", not(elsewhere)))]
+mod tests;

@@ -105,7 +105,7 @@ fn conflicting(learned: &Learned) -> Vec<[u32; 2]> {
     learned.pairs(&learned.all_targets().0).chosen.iter().filter(|pair| pair.conflicts).map(|pair| pair.ids).collect()
 }
 
-fn allowed(kinds: &[Family]) -> Allowed {
+pub(super) fn allowed(kinds: &[Family]) -> Allowed {
     let program = |name| Program { spec: ProgramSpec::new(ServiceName::of(name), 1, CodeSpec::Command(Vec::new())) };
     let hosts = ["app", "db", "bank"].map(program).iter().flat_map(Program::hosts).collect();
     Allowed { kinds: kinds.to_vec(), hosts, providers: [NodeName::of("bank-0")].into() }

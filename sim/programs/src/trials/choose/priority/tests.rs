@@ -1,0 +1,85 @@
+//! The order of seeds, for made-up tracks that need no calm run.
+
+use std::{sync::Arc, time::Duration};
+
+use dacapo_core::NodeName;
+use dacapo_harness::plan::Trial;
+
+use super::*;
+use crate::{
+    script::blank,
+    trials::{
+        Runs, Test,
+        choose::{
+            Surveyor, Tier, Tracks, strikes,
+            tests::{allowed, learned},
+        },
+    },
+};
+
+/// Three routes, whose first races have the seeds 1 to 3. Each track has these trials:
+///
+/// | route | race | pair with the next route | strike | strike |
+/// |---|---|---|---|---|
+/// | `/a` | 4 | 7 | 10 | 13 |
+/// | `/b` | 5 | 8 | 11 | 14 |
+/// | `/c` | 6 | 9 | 12 | 15 |
+fn suite(footprint_of_b: &str) -> Suite {
+    let second = format!("POST /b -> 200 -> {footprint_of_b}");
+    let learned = learned(&["POST /a -> 200 -> write:a", second.as_str(), "POST /c -> 200 -> write:c"]);
+    let (targets, _) = learned.all_targets();
+    let tracks = Tracks::of(&learned, &targets);
+    for track in tracks.all() {
+        lock(&track.backlog).batches.clear();
+    }
+    for (id, track) in (1..).zip(&tracks.of_routes) {
+        let strike = || ready(&[id], Form::Strike(strikes::when_idle(&NodeName::of("app-0"))));
+        let [race, pair] = [id, id % 3 + 1].map(|other| ready(&[id, other], Form::Timing(0)));
+        lock(&track.backlog).queue.add(Tier::Likely, [race, pair, strike(), strike()]);
+    }
+    let runs = Runs::of(&[], Duration::ZERO, Test::default()).unwrap();
+    let (sent, lost_routes, pairs, webhooks, memory) = Default::default();
+    Suite {
+        surveyor: Surveyor { runs, blank: blank(""), learned },
+        allowed: allowed(&strikes::KINDS),
+        is_narrowed: false,
+        surveys: targets.iter().map(|_| std::sync::OnceLock::new()).collect(),
+        targets,
+        sent,
+        lost_routes,
+        pairs,
+        webhooks,
+        tracks,
+        memory,
+    }
+}
+
+fn ready(tried: &[u32], form: Form) -> Entry {
+    let mut trial = Trial::default();
+    trial.tried = tried.to_vec();
+    Entry::Ready(Draft { trial: Arc::new(trial), form })
+}
+
+/// The order after a complete campaign in which the second route had the footprint `write:b`.
+fn second_order(footprint_of_b: &str) -> Vec<u64> {
+    let (first, second) = (suite("write:b"), suite(footprint_of_b));
+    first.recall(None);
+    assert!(first.ordered_seeds().eq(1..=15));
+    let remembered = first.remember(&(1..=15).collect(), &BTreeSet::new()).unwrap();
+    second.recall(Some(remembered.as_bytes()));
+    second.ordered_seeds().collect()
+}
+
+#[test]
+fn unchanged_routes_get_their_first_race_strike_and_pair_before_the_rest() {
+    let [races, strikes, pairs] = [[1, 2, 3], [10, 11, 12], [7, 8, 9]];
+    assert_eq!(second_order("write:b"), [races, strikes, pairs, [4, 5, 6], [13, 14, 15]].concat());
+}
+
+#[test]
+fn a_changed_route_and_its_pairs_come_before_the_first_trials_of_the_others() {
+    let order = second_order("read:b write:b");
+    assert_eq!(order[..6], [2, 5, 8, 11, 14, 7]);
+    assert_eq!(order[6..11], [1, 3, 10, 12, 9]);
+    assert_eq!(order[11..], [4, 6, 13, 15]);
+}
