@@ -12,7 +12,7 @@ use std::{
 
 use super::{Disk, entry::Origin, names_in, view::PUT_AT};
 
-const CACHE: &str = "__pycache__";
+pub(super) const CACHE: &str = "__pycache__";
 const LIST: &str = "paths.json";
 
 impl Disk {

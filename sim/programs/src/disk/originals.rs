@@ -7,7 +7,7 @@ use std::{
 };
 
 use super::{
-    Disk, SharedDisk, View,
+    Disk, SharedDisk, View, bytecode,
     entry::{Entry, Origin},
     metadata_below, names_in,
     view::{MEMORY, MOUNTED},
@@ -21,7 +21,7 @@ use crate::{
 
 /// The search for databases that nobody has opened looks at so many files of a machine, and not into these folders.
 const SEARCHED_FILES_MAX: usize = 20_000;
-const FOLDERS_OF_CODE: [&str; 4] = [".git", "node_modules", "site-packages", "__pycache__"];
+const FOLDERS_OF_CODE: [&str; 4] = [".git", "node_modules", "site-packages", bytecode::CACHE];
 
 /// The disk of a machine, and how its hosts see it.
 pub(crate) struct MachineFiles<'a> {
@@ -47,7 +47,7 @@ pub(crate) enum Store {
 }
 
 impl MachineFiles<'_> {
-    /// Searches the folders that programs have touched.
+    /// Searches the folders that programs have touched, but not their bytecode, which may be thousands of files.
     pub(crate) fn stores(&self) -> Vec<(PathBuf, Store)> {
         let (disk, mut stores, mut folders) = (self.disk.borrow(), Vec::new(), vec![PathBuf::from("/")]);
         while let Some(folder) = folders.pop() {
@@ -60,7 +60,7 @@ impl MachineFiles<'_> {
                 stores.push((folder, Store::Server { product, is_open }));
                 continue;
             }
-            for name in names {
+            for name in names.into_iter().filter(|name| name != bytecode::CACHE) {
                 let real = real.join(&name);
                 match real.symlink_metadata() {
                     Ok(found) if found.is_dir() && disk.pending(&found).is_none() => folders.push(folder.join(name)),
