@@ -13,7 +13,7 @@ use dacapo_harness::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::{Move, ParsedPlan, Part, Script, wait_us};
+use super::{Move, ParsedPlan, Part, SHORT, Script, wait_us};
 use crate::{
     observe::protocols::secrets::masked,
     run_request::{RunRequest, Task},
@@ -84,6 +84,21 @@ fn legs_of(trunk: Script, trial: &Trial) -> Vec<Leg> {
     legs
 }
 
+/// Lets a replay of a short test share the first leg of its trials, and so their start of the programs.
+/// That leg is the pause before the first request. A test with fixtures gets its branch point when it is [staged](super::staged).
+pub(crate) fn share_start(Script(moves): &mut Script, whole: &mut Trial) {
+    let has_trunk = moves.iter().any(|step| matches!(step, Move::BranchPoint));
+    if has_trunk || whole.requests.len() > SHORT || whole.requests.iter().any(|request| request.fixture.is_some()) {
+        return;
+    }
+    let first_move = moves.iter().find(|step| !matches!(step, Move::Trace | Move::ReadStacks));
+    if let Some(first) = whole.requests.first_mut()
+        && matches!(first_move, Some(Move::Send(Part::Before, id)) if *id == first.id)
+    {
+        moves.splice(..0, [Move::Rest(std::mem::take(&mut first.pause_us)), Move::BranchPoint]);
+    }
+}
+
 /// Returns the moves of the trunk, and those after it.
 pub(crate) fn split(request: &RunRequest) -> Option<(Script, Script)> {
     let Task::Play(Script(moves)) = &request.task else { return None };
@@ -138,6 +153,22 @@ mod tests {
             legs_of(Script(moves.take_while(|it| !matches!(it, Move::BranchPoint)).collect()), &trial)
         });
         assert_eq!(format!("{earlier:?}"), format!("{:?}", &later[..2]));
+    }
+
+    #[test]
+    fn a_replay_has_the_first_leg_of_a_trial_and_pauses_only_once() {
+        let mut trial = Trial::default();
+        (trial.revision, trial.before, trial.tried) = (Trial::REVISION, vec![1], vec![2]);
+        trial.requests.extend((1..=2).map(|id| TrialRequest::new(id, ServiceName::of("app"), 80, String::new())));
+        trial.requests[0].pause_us = 700_000;
+        let first_leg = |Script(moves), trial: &Trial| {
+            let trunk = moves.into_iter().take_while(|it| !matches!(it, Move::BranchPoint)).collect();
+            format!("{:?}", legs_of(Script(trunk), trial)[0])
+        };
+        let (mut replay, mut whole) = (Script(vec![Move::Send(Part::Before, 1)]).traced(), trial.clone());
+        share_start(&mut replay, &mut whole);
+        assert_eq!(first_leg(replay, &whole), first_leg(Script::of(&trial, Way::AsTried, REST_US), &trial));
+        assert_eq!(whole.requests[0].pause_us, 0);
     }
 
     #[test]

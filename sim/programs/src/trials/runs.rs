@@ -9,7 +9,7 @@ use std::{
 
 use dacapo_core::{ServiceName, digest::digest_of};
 use dacapo_harness::{
-    Plan,
+    Fault, Plan,
     finding::Place,
     plan::{Circumstance, Trial},
     secrets::{masked, without},
@@ -34,7 +34,7 @@ use crate::{
     program::Program,
     run_request::Line,
     scenario::ProgramScenario,
-    script::{Move, ParsedPlan, Part, Played, REST_US, Script, Way, calm, request::secrets_in, staged},
+    script::{Move, ParsedPlan, Part, Played, REST_US, Script, Way, calm, request::secrets_in, staged, trunk},
     system::{HostSpec, SystemSpec},
 };
 
@@ -154,6 +154,19 @@ impl Runs {
             stores.complete(&mut run, trial);
         }
         Ok(run)
+    }
+
+    /// Makes a run of learning, if possible from the snapshot that the trials use too.
+    pub(super) fn replay(
+        &self,
+        blank: &Plan,
+        whole: &Trial,
+        mut script: Script,
+        faults: Vec<Fault>,
+    ) -> Result<Played, String> {
+        let mut whole = whole.clone();
+        trunk::share_start(&mut script, &mut whole);
+        self.play(&Plan { faults, ..calm(blank, &whole) }, script)
     }
 
     /// All that has to be masked in a text about these requests.

@@ -39,6 +39,8 @@ pub(super) struct Frozen {
     pub(super) bytes: u64,
     /// What the pool has not been told yet.
     pub(super) costs: Costs,
+    /// Its next branch has the changes of another to roll back.
+    pub(super) has_branched: bool,
 }
 
 impl Frozen {
@@ -48,12 +50,13 @@ impl Frozen {
         let mut socket = server.begin().map_err(|error| error.to_string())?;
         let (mut so_far, mut costs) = (Transcript::default(), Costs::new());
         let bytes = so_far.until_frozen(&mut socket, request, &mut costs)? + so_far.0.len() as u64;
-        Ok(Self { socket, server, so_far, key, bytes, costs })
+        Ok(Self { socket, server, so_far, key, bytes, costs, has_branched: false })
     }
 
     /// Carries out the rest of a run. After an error there is no further branch.
     pub(super) fn branch(&mut self, request: &RunRequest) -> Result<Transcript, String> {
         let (mut whole, mut costs) = (self.so_far.clone(), Costs::new());
+        self.has_branched = true;
         self.server.resume(&mut self.socket);
         whole.until_frozen(&mut self.socket, request, &mut costs)?;
         // The first is the time of the rollback.

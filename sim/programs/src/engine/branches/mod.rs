@@ -4,6 +4,7 @@
 //! * Nothing of a branch is used before it has ended. If it fails, the run starts cold, and the summary says why.
 //! * A branch is compared with its cold run, line by line: if it is in the sample or is to be verified, with all system calls;
 //!   if it does not end as planned; and if a new finding rests on it.
+//! * The sample begins with the first branch that follows a rollback, and has no fault: a restart would be paid twice.
 //! * A finding is confirmed once. Workers with an equal one wait for that, and the cold run also gives its story and its page.
 //! * After one difference, all runs start cold. If an unchecked branch was used until then, the campaign cannot pass.
 
@@ -33,8 +34,8 @@ use crate::{
     sources::node,
 };
 
-/// The numbers of the first branches that are compared with their cold runs, and the distance between later ones.
-const FIRST_SAMPLES: [u64; 2] = [2, 20];
+/// The number of the second branch in the sample, and the distance between later ones.
+const SECOND_SAMPLE: u64 = 20;
 const SAMPLE_EVERY: u64 = 200;
 
 /// Cold runs of each kind are remembered until they take so many bytes.
@@ -62,6 +63,7 @@ struct State {
     equal: BTreeSet<u64>,
     confirmed: BTreeSet<u64>,
     branched: u64,
+    sampled: u64,
     /// The real time in which the first snapshot was made.
     start_us: Option<u64>,
     /// Every branch is in the sample.
@@ -127,7 +129,7 @@ impl Branches {
         let (keys, is_verified) = (keys_of_points(start, request), request.audit == Audit::Hash);
         let mut frozen = self.snapshot(request, &keys, is_verified)?;
         let start_us: u64 = frozen.costs.iter().map(|(_, us)| *us).sum();
-        let is_sampled = self.state().count_branch();
+        let is_sampled = self.state().count_branch(frozen.has_branched && request.plan.faults.is_empty());
         let request = RunRequest {
             audit: if is_sampled { with_hashes(request.audit) } else { request.audit },
             ..request.clone()
@@ -296,9 +298,15 @@ impl Branches {
 
 impl State {
     /// Returns whether this one is in the sample.
-    fn count_branch(&mut self) -> bool {
+    fn count_branch(&mut self, may_be_first: bool) -> bool {
         self.branched += 1;
-        self.verifies_all || FIRST_SAMPLES.contains(&self.branched) || self.branched.is_multiple_of(SAMPLE_EVERY)
+        let is_due = match self.branched {
+            ..SECOND_SAMPLE => may_be_first && self.sampled == 0,
+            SECOND_SAMPLE => true,
+            later => later.is_multiple_of(SAMPLE_EVERY),
+        };
+        self.sampled += u64::from(is_due);
+        is_due || self.verifies_all
     }
 
     fn start_cold<T>(&mut self, why: &str) -> Option<T> {

@@ -76,13 +76,20 @@ fn the_sample_catches_a_planted_mistake_in_the_rollback() {
     for is_planted in [false, true] {
         let branches = branches(1 << 30, is_planted);
         assert!(branches.run(&request).is_none());
-        for _ in 0..FIRST_SAMPLES[0] {
+        for _ in 0..2 {
             assert!(branches.run(&request).unwrap().0.contains("found plain"));
         }
         assert_eq!(branches.run(&request).is_none(), is_planted);
         assert_eq!(branches.summary().iter().any(|(_, line)| line.ends_with(DIFFERS)), is_planted);
         assert_eq!(branches.are_in_doubt(), is_planted);
     }
+}
+
+#[test]
+fn the_first_sample_waits_for_a_suitable_branch_and_the_others_do_not() {
+    let mut state = State::default();
+    let sampled: Vec<u64> = (1..=400).filter(|number| state.count_branch((4..10).contains(number))).collect();
+    assert_eq!(sampled, [4, 20, 200, 400]);
 }
 
 #[test]

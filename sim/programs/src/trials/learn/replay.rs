@@ -15,7 +15,7 @@ use super::{
     gist::{Deviation, Usual},
 };
 use crate::{
-    script::{Answer, LONG_REST_US, Move, Part, Played, Script, calm, databases::Question},
+    script::{Answer, LONG_REST_US, Move, Part, Played, Script, databases::Question},
     trials::runs::{RECORDING_SEED, Runs},
 };
 
@@ -58,7 +58,7 @@ impl<'a> Replay<'a> {
 
     /// Makes another calm run.
     pub(crate) fn play(&self, whole: &Trial, script: Script) -> Result<Played, String> {
-        self.runs.play(&calm(&self.blank, whole), script)
+        self.runs.replay(&self.blank, whole, script, Vec::new())
     }
 
     /// The test's own requests that fare otherwise in this run, in their order.
@@ -83,7 +83,7 @@ impl<'a> Replay<'a> {
     }
 
     fn with(whole: &Trial, recorded: &[Answer], runs: &'a Runs, blank: Plan) -> Result<Self, String> {
-        let run = runs.play(&calm(&blank, whole), watched(whole))?;
+        let run = runs.replay(&blank, whole, watched(whole), Vec::new())?;
         if run.heard.len() != recorded.len() {
             return Err(format!("it has ended after {} of {} requests", run.heard.len(), recorded.len()));
         }

@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 
 use dacapo_harness::{
-    Fault, Plan,
+    Fault,
     plan::{Piece, TrialRequest},
 };
 
@@ -19,7 +19,7 @@ use super::{
 };
 use crate::{
     observe::protocols::secrets::{self, is_secret},
-    script::{Heard, Move, Part, REST_US, Stage, calm, request::filled},
+    script::{Heard, Move, Part, REST_US, Stage, request::filled},
     trials::choose::strikes,
 };
 
@@ -73,7 +73,7 @@ impl Learned {
         script.0.push(Move::Send(Part::Retry, id));
         let hosts = replay.runs.hosts.iter().filter(|host| !host.is_spared && !host.is_client);
         let faults = (1..).zip(hosts).map(|(id, host)| Fault { id, ..strikes::when_idle(&host.name) }).collect();
-        let Ok(run) = replay.runs.play(&Plan { faults, ..calm(&replay.blank, &self.whole) }, script) else {
+        let Ok(run) = replay.runs.replay(&replay.blank, &self.whole, script, faults) else {
             return false;
         };
         let usual = replay.answer(id);
