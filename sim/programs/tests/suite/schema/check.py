@@ -67,7 +67,7 @@ VALUES: list[object] = [
     *(-1, 0, 1, 1.5, "2", 63, 101, 65_535, 65_536, 999_999, 1_000_000),
     *("1s", "1500ms", "1.5m", ".5h", "720h", "30 s", "1d", "1m30s", "-5s"),
     *("1979-12-31", "1980-01-01", "2199-12-31", "2200-01-01", "2030-06-01T12:00:00Z", "2030-06-01 12:00+01:00", "2030-06-01T12:00"),
-    *("/health", "a.example", "*.a.example", "a.*.example", "https://a.example", "a.example:443", "a" * 253, "a" * 254),
+    *("/health", "a.example", "*.a.example", "a.*.example", "https://a.example", "a.example:443", "a" * 55, "a" * 56),
     *("pause", "pause of app", "pause at app", "pause,reset", "set"),
     *([], ["sh", "-c", 1], ["sh"] * 24, ["sh"] * 25, {}, {"unknown": "sh"}, {"a b": "sh"}, {"c": ["sh"]}, {"c": [["sh"]]}),
     *({"c" * 64: "sh"}, {"c" * 65: "sh"}, RUNNABLE, FINDING),
