@@ -4,12 +4,16 @@
 //!
 //! Each look interrupts the program, and each question steps it through hundreds of instructions. So both are rare, until a thread
 //! of the life has waited in a loop, which goes on until the next question. When they come changes no result.
+//! A life that computes much, as in the imports of a large application, is asked later with each question that has found no loop.
 
 use std::time::Duration;
 
 /// A wait that outlasts the kernel's tick also sets no timer of the hardware, which is slow in a virtual machine.
 const USUAL: Pace = Pace { look_every: Duration::from_millis(16), first_question: 1, growth: 8 };
 const AFTER_SPIN: Pace = Pace { look_every: Duration::from_millis(2), first_question: 4, growth: 2 };
+
+/// However many questions were in vain, the next comes after so many looks without a call.
+const FIRST_QUESTION_MAX: u32 = 16;
 
 /// After so much processor time without a wait, a process is examined for a loop that changes nothing.
 pub(super) const SUSPECT_AFTER: Duration = Duration::from_secs(5);
@@ -38,8 +42,12 @@ pub(super) struct Pace {
 }
 
 impl Pace {
-    pub(super) const fn of(has_spun: bool) -> Self {
-        if has_spun { AFTER_SPIN } else { USUAL }
+    /// For a life that has been asked so many `questions`.
+    pub(super) fn of(has_spun: bool, questions: u32) -> Self {
+        if has_spun {
+            return AFTER_SPIN;
+        }
+        Self { first_question: (questions / 2).clamp(USUAL.first_question, FIRST_QUESTION_MAX), ..USUAL }
     }
 }
 
@@ -119,7 +127,7 @@ mod tests {
     #[test]
     fn work_without_calls_is_questioned_rarely_unless_its_life_has_spun() {
         for (has_spun, expected_ms) in [(false, [16, 128, 640, 1_152]), (true, [8, 16, 32, 64])] {
-            let (mut effort, pace, mut asked_ms) = (Effort::default(), Pace::of(has_spun), Vec::new());
+            let (mut effort, pace, mut asked_ms) = (Effort::default(), Pace::of(has_spun, 0), Vec::new());
             for _ in 0..100 {
                 effort.add(Look::default(), pace);
                 asked_ms.extend(effort.asks(pace).then_some(effort.quiet.as_millis()));
@@ -128,6 +136,16 @@ mod tests {
             effort.add(Look { calls: 1, ..Look::default() }, pace);
             assert!(!effort.asks(pace) && !effort.has_asked());
         }
+    }
+
+    #[test]
+    fn questions_in_vain_delay_the_next_one_within_a_bound_and_only_until_a_loop_is_found() {
+        let first_ms = |has_spun, questions| {
+            let pace = Pace::of(has_spun, questions);
+            (pace.look_every * pace.first_question).as_millis()
+        };
+        assert_eq!([0, 10, u32::MAX].map(|questions| first_ms(false, questions)), [16, 80, 256]);
+        assert_eq!(first_ms(true, u32::MAX), 8);
     }
 
     #[test]

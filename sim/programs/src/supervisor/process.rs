@@ -2,7 +2,7 @@
 //! supervisor's children.
 
 use std::{
-    cell::RefCell,
+    cell::{Cell, RefCell},
     ffi::{CString, OsStr},
     io,
     os::{
@@ -147,6 +147,8 @@ pub(crate) struct Process {
     pub(super) stacks: RefCell<Reader>,
     /// It ended before its first turn, or while it was ahead of the run.
     untold_end: Option<End>,
+    /// How often it was asked where it is.
+    questions: Cell<u32>,
     /// The run has held, so a debugger may be attached.
     pub(super) may_be_traced: bool,
     /// Once it runs a person's command, no time is too long for it, unless an order waits in this socket.
@@ -172,6 +174,7 @@ impl Process {
             inbox: Inbox::new()?,
             stacks: RefCell::default(),
             untold_end: None,
+            questions: Cell::new(0),
             may_be_traced: false,
             console: None,
         };
@@ -263,7 +266,7 @@ impl Process {
 
     fn wait_for_word(&self, effort: &mut Effort) -> Option<End> {
         while self.page.rests.swap(0, SeqCst) == 0 {
-            let pace = Pace::of(self.page.life().has_spun());
+            let pace = Pace::of(self.page.life().has_spun(), self.questions.get());
             let short = rustix::time::Timespec { tv_sec: 0, tv_nsec: pace.look_every.as_nanos() as i64 };
             if futex::wait(&self.page.rests, futex::Flags::empty(), 0, Some(&short)) == Err(Errno::TIMEDOUT)
                 && let Some(end) = self.look(effort, pace)
@@ -303,6 +306,7 @@ impl Process {
             return Some(End::Hung(place_in_file(runner, life.place()).filter(|_| effort.has_asked())));
         }
         if effort.asks(pace) {
+            self.questions.set(self.questions.get().saturating_add(1));
             signal(runner, ASKS_FOR_PLACE);
         }
         (effort.waited > WAIT_MAX).then_some(End::Strayed)
