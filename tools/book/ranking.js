@@ -133,4 +133,13 @@
       link.search = `highlight=${words.filter(matters).join("%20")}`;
     });
   }).observe(list, { childList: true });
+
+  // A question in the page's address may have been answered before this file ran. mdBook searches again only for another text.
+  if (list.children.length > 0) {
+    const field = /** @type {HTMLInputElement} */ (document.getElementById("mdbook-searchbar"));
+    for (const text of [`${field.value}?`, field.value]) {
+      field.value = text;
+      field.dispatchEvent(new KeyboardEvent("keyup"));
+    }
+  }
 })();
