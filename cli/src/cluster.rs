@@ -30,6 +30,9 @@ pub(crate) const RETRY: Duration = Duration::from_millis(500);
 
 /// `accept-loss`
 #[derive(Debug, Args)]
+#[command(after_help = "\
+If the former primary still has the events, bring it back instead. After a loss,
+deleted personal values may be back. See docs/guides/cluster.md.")]
 pub(crate) struct AcceptLossArguments {
     /// The address of the log on PostgreSQL
     #[arg(long, visible_alias = "db", value_name = "URL")]

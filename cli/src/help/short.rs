@@ -262,7 +262,7 @@ pub(super) const SUMMARIES: &[Summary] = &[
             ("at", "A time, a position or a version"),
             ("changes", "Also print what each event changed"),
         ],
-        example: "dacapo state acc-3 --service bank:accounts --db demo.db --at v7",
+        example: "dacapo state shelf-a --service stock.lua --db bus.db --at v7",
     },
     Summary {
         verb: "rehearse",

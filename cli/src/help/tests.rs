@@ -1,3 +1,5 @@
+//! The help of every command: its size, its completeness and its examples.
+
 use std::{collections::BTreeSet, ffi::OsString};
 
 use clap::{Command, CommandFactory as _, error::ErrorKind};
