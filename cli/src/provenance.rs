@@ -7,6 +7,9 @@ use std::{fmt, process::Command};
 
 use serde::Serialize;
 
+/// The commit of a directory that is in no repository.
+const UNKNOWN: &str = "unknown";
+
 /// Where a run comes from.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub(crate) struct Provenance {
@@ -23,8 +26,12 @@ impl Provenance {
         let clean = git(&["status", "--porcelain"]).map(|text| text.trim().is_empty());
         match commit {
             Some(commit) => Self { commit, clean },
-            None => Self { commit: "unknown".to_owned(), clean: None },
+            None => Self { commit: UNKNOWN.to_owned(), clean: None },
         }
+    }
+
+    pub(crate) fn is_known(&self) -> bool {
+        self.commit != UNKNOWN
     }
 
     /// The same with as much of the commit's hash as people use.

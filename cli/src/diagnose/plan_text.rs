@@ -40,14 +40,8 @@ fn trial_lines(trial: &Trial) -> Vec<String> {
         ))
     };
     let requests = parts.into_iter().flat_map(|(part, ids)| ids.iter().filter_map(move |id| line(part, id)));
-    requests
-        .chain(
-            trial
-                .aim
-                .iter()
-                .map(|aim| format!("{:24}  {}", "aim", reworded(&aim.to_string()).replace(" is held", " is paused"))),
-        )
-        .collect()
+    let aim = trial.aim.as_ref().map(|aim| reworded(&aim.to_string()).replace(" is held", " is paused"));
+    requests.chain(aim.map(|aim| format!("{:24}  {aim}", "aim"))).collect()
 }
 
 /// `operation 7    1.204s  customer 2 asks accounts: POST /accounts/a-1/deposit {"pence":5}`

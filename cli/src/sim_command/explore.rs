@@ -481,7 +481,8 @@ impl Processes<'_> {
         }
         let seeds: Vec<String> = self.pool.in_flight().iter().map(ToString::to_string).collect();
         if ended == CampaignEnd::Interrupted && !seeds.is_empty() {
-            self.terminal.note(format_args!("interrupted while running {run}s {}", seeds.join(", ")));
+            let noun = super::summary_text::noun_for(seeds.len(), run);
+            self.terminal.note(format_args!("interrupted while running {noun} {}", seeds.join(", ")));
         }
     }
 }

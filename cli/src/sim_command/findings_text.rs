@@ -107,7 +107,9 @@ fn write_review(terminal: &Terminal, info: &CampaignInfo<'_>) {
 fn write_saved(terminal: &Terminal, saved: &[&SavedFailure], info: &CampaignInfo<'_>) {
     let Some(directory) = saved.first().and_then(|first| first.added.path.parent()) else { return };
     let bugs = some_of(saved.iter().map(|it| format!("{} ({})", it.added.bug.id, it.state.word())));
-    terminal.status("saved", format_args!("{bugs} in {}, at {}", directory.display(), summary_text::code(info)));
+    let has_code = info.provenance.is_known() || !info.subject.has_test();
+    let code = if has_code { format!(", at {}", summary_text::code(info)) } else { String::new() };
+    terminal.status("saved", format_args!("{bugs} in {}{code}", directory.display()));
     // The page of a test's campaign leads to all pictures.
     if saved.len() == 1 || !info.subject.has_test() {
         let pages = saved.iter().filter_map(|it| it.picture.as_ref());

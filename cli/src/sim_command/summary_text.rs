@@ -135,7 +135,8 @@ fn verdict(tally: &Tally, seen: Option<&str>, info: &CampaignInfo<'_>) -> String
     format!("{}: {}{seen}", bad("failed"), failed_plans(&failed, info.subject.run_noun()))
 }
 
-fn noun_for(number: usize, run: &str) -> String {
+/// The word for a run, in the singular or the plural.
+pub(super) fn noun_for(number: usize, run: &str) -> String {
     if number == 1 { run.to_owned() } else { format!("{run}s") }
 }
 
@@ -271,7 +272,9 @@ fn tested(terminal: &Terminal, tally: &Tally, info: &CampaignInfo<'_>) {
         CampaignEnd::SeedsDone | CampaignEnd::FirstFailure | CampaignEnd::Interrupted | CampaignEnd::Incomplete => {}
         ended => terminal.status("stopped", ended.words()),
     }
-    terminal.status("code", code(info));
+    if !is_brief || info.provenance.is_known() {
+        terminal.status("code", code(info));
+    }
     if is_unoptimised() {
         terminal.status("build", "unoptimised, and slow; the fast one is `cargo run --release -- sim`");
     }

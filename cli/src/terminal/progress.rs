@@ -148,7 +148,11 @@ fn describe(standing: &ProgressState, elapsed: Duration) -> String {
     let seconds = elapsed.as_secs_f64().max(0.001);
     let per_minute = (standing.done as f64 / seconds * 60.0).round() as u64;
     let run = if standing.has_test { "trial" } else { "seed" };
-    let mut text = format!("{run}s, {} per minute, {} simulated", grouped(per_minute), span(standing.simulated_s));
+    let plural = if standing.of.unwrap_or(standing.done) == 1 { "" } else { "s" };
+    let mut text = format!("{run}{plural}, {} per minute", grouped(per_minute));
+    if !standing.has_test {
+        text.extend([", ", &span(standing.simulated_s), " simulated"]);
+    }
     if standing.failed > 0 {
         text.extend([", ", &grouped(standing.failed), " failed"]);
     }

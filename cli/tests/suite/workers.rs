@@ -86,7 +86,7 @@ fn ctrl_c_ends_a_campaign_with_its_summary_and_leaves_no_worker_behind() {
     let summary = summary(&stdout(&output));
     assert_eq!((summary["kind"].as_str(), summary["ended"].as_str()), (Some("summary"), Some("interrupted")));
     assert!(summary["seeds"].as_u64() >= Some(1), "{summary}");
-    assert!(stderr(&output).contains("interrupted while running seeds "), "{output:?}");
+    assert!(stderr(&output).contains("interrupted while running seed"), "{output:?}");
     for worker in workers {
         assert!(is_gone(worker), "worker {worker} is still there");
     }
