@@ -1,1 +1,35 @@
-//! The bridge between the bus and Kafka.
+//! The bridge between a bus and a topic of Kafka: the code of `dacapo bridge`. It is a client of both, and keeps no state
+//! of its own.
+//!
+//! | module | what lives there |
+//! |---|---|
+//! | `outbound` | a service that sends events to the topic |
+//! | `inbound` | a consumer that publishes the topic's records |
+//! | `history` | a topic as the permanent copy of a log |
+//! | `mapping` | events as records, and records as events |
+//! | `kafka` | librdkafka's settings and clients |
+//! | `status` | health and metrics |
+
+#![cfg(feature = "kafka")]
+#![doc(hidden)]
+
+mod bridge;
+mod error;
+mod history;
+mod inbound;
+mod kafka;
+mod mapping;
+mod outbound;
+mod status;
+
+/// For the tests of the binary, since a development dependency cannot be optional.
+pub use rdkafka;
+
+pub use self::{
+    bridge::{Bridge, Bus},
+    error::Error,
+    history::{Filled, fill},
+    inbound::bring_in,
+    kafka::Settings,
+    outbound::{Selection, send_out},
+};

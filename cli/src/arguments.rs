@@ -76,6 +76,8 @@ pub(crate) enum Verb {
     New(NewArguments),
     /// Publish one event, or the JSON Lines of a file
     Publish(crate::publish::PublishArguments),
+    /// Send events to Kafka, or bring a topic into the log
+    Bridge(crate::bridge::BridgeArguments),
     /// Measure the throughput and latency of a bus
     Bench(BenchArguments),
     /// Query the events of a store or of a running bus

@@ -23,7 +23,7 @@ pub(crate) const LAST: usize = 998;
 const GROUPS: &[(&str, &[&str])] = &[
     ("Start here", &["sim", "replay", "serve", "view", "new", "demo"]),
     ("Study a failure", &["bugs", "shrink", "blame", "diff", "export", "list"]),
-    ("Operate the bus", &["service", "publish", "types", "retry", "skip", "token"]),
+    ("Operate the bus", &["service", "publish", "bridge", "types", "retry", "skip", "token"]),
     ("Inspect the bus", &["events", "state", "why"]),
     ("Keep a store safe", &["backup", "restore", "verify", "copy", "accept-loss"]),
     ("Forget a person", &["personal", "forget"]),

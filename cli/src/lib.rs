@@ -12,6 +12,7 @@ mod administer;
 mod arguments;
 mod backup;
 mod bench;
+mod bridge;
 mod bugs;
 mod client;
 mod cluster;
@@ -105,6 +106,7 @@ fn run_verb(terminal: &Terminal, verb: Verb) -> Exit {
         Verb::Serviced(arguments) => service::serviced::run(terminal, arguments),
         Verb::New(arguments) => new::run(terminal, &arguments),
         Verb::Publish(arguments) => publish::run(terminal, &arguments),
+        Verb::Bridge(arguments) => bridge::run(terminal, &arguments),
         Verb::Bench(arguments) => bench::run(terminal, &arguments),
         Verb::Events(arguments) => events::run(terminal, &arguments),
         Verb::Backup(arguments) => backup::run(terminal, &arguments),

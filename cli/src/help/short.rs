@@ -58,6 +58,10 @@ const PLAN: Flag = ("what", "A seed, a trial's number, a bug's id, or a plan's f
 const TEST: Flag = ("test", "The test, as given to `sim`");
 const COMPOSE: Flag = ("compose", "The compose file, as given to `sim`");
 const STRICT: Flag = ("strict", "Run it as `sim --strict` does");
+const BUS_NAME: Flag = ("bus_name", "The name of this bus in all its bridges");
+const BROKERS: Flag = ("brokers", "Kafka's brokers [default: 127.0.0.1:9092]");
+const KAFKA_CONFIG: Flag = ("kafka_config", "Settings of librdkafka, such as TLS and SASL");
+const MONITORING: Flag = ("listen", "Serve /health_check and /metrics there");
 
 const SETTINGS: &[Flag] = &[
     ("db", "A SQLite file or a postgres:// URL"),
@@ -125,6 +129,46 @@ pub(super) const SUMMARIES: &[Summary] = &[
             ("as_found", "Use a bug's original plan, not the smallest"),
         ],
         example: "dacapo blame plan.json",
+    },
+    Summary {
+        verb: "bridge out",
+        flags: &[
+            BUS_NAME,
+            ("types", "The types to send, with commas between them"),
+            ("all", "Send all types, also future ones"),
+            ("personal", "Send personal values too"),
+            BROKERS,
+            KAFKA_CONFIG,
+            BUS,
+            TOKEN,
+            MONITORING,
+        ],
+        example: "dacapo bridge out orders --bus-name shop --types Placed,Paid",
+    },
+    Summary {
+        verb: "bridge in",
+        flags: &[
+            BUS_NAME,
+            ("dead_letters", "The topic for records that the bus refuses"),
+            BROKERS,
+            KAFKA_CONFIG,
+            BUS,
+            TOKEN,
+            MONITORING,
+        ],
+        example: "dacapo bridge in payments --bus-name shop",
+    },
+    Summary {
+        verb: "bridge fill",
+        flags: &[
+            ("bus_name", "The name of the bus that wrote the topic"),
+            ("skip_gaps", "Go on where the topic lacks events"),
+            BROKERS,
+            KAFKA_CONFIG,
+            BUS,
+            TOKEN,
+        ],
+        example: "dacapo bridge fill shop-log --bus-name shop",
     },
     Summary {
         verb: "bugs merge",

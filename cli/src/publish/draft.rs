@@ -14,7 +14,7 @@ use super::{PublishArguments, time, warnings::Warning};
 
 /// What a line comes to.
 #[derive(Debug)]
-pub(super) struct Line {
+pub(crate) struct Line {
     /// None for an event from flags.
     pub(super) number: Option<u64>,
     pub(super) bytes: usize,
@@ -37,7 +37,7 @@ pub(super) enum Content {
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
-pub(super) struct Draft {
+pub(crate) struct Draft {
     #[serde(rename = "type")]
     event_type: Value,
     key: Value,
@@ -57,7 +57,7 @@ pub(super) struct Draft {
 }
 
 impl Draft {
-    pub(super) fn of_line(line: &str) -> Result<Self, String> {
+    pub(crate) fn of_line(line: &str) -> Result<Self, String> {
         if line.starts_with('[') {
             return Err("this is a JSON array; give one event in each line, as `jq -c '.[]'` prints them".to_owned());
         }
@@ -86,7 +86,7 @@ impl Draft {
     }
 
     /// `source` and `id` are for a draft that names none.
-    pub(super) fn line(self, source: &Source, id: impl FnOnce() -> String) -> Result<Line, String> {
+    pub(crate) fn line(self, source: &Source, id: impl FnOnce() -> String) -> Result<Line, String> {
         let (version, exported_at, mut warnings) = (self.version, self.exported_at(), Vec::new());
         let content = match (self.event_type.as_str().filter(|it| it.starts_with('$')).zip(version), exported_at) {
             (None, _) => {

@@ -1,10 +1,10 @@
 //! `dacapo publish`: one event from flags, or the JSON Lines of a file, in their order and once each.
 
-mod draft;
+pub(crate) mod draft;
 pub(crate) mod lines;
 mod order;
 mod personal;
-mod publisher;
+pub(crate) mod publisher;
 mod time;
 mod warnings;
 

@@ -18,32 +18,32 @@ use crate::{
 
 /// What has become of the lines so far.
 #[derive(Default, Serialize)]
-pub(super) struct Receipts {
+pub(crate) struct Receipts {
     accepted: u64,
     duplicates: u64,
     first: Option<Position>,
-    pub(super) last: Option<Position>,
+    pub(crate) last: Option<Position>,
     personal: u64,
     left_out: u64,
     warnings: u64,
 }
 
-pub(super) struct Publisher<'a> {
+pub(crate) struct Publisher<'a> {
     runtime: tokio::runtime::Runtime,
     bus: Client,
     personal: Personal,
     warnings: Warnings<'a>,
-    pub(super) receipts: Receipts,
+    pub(crate) receipts: Receipts,
 }
 
 impl<'a> Publisher<'a> {
-    pub(super) fn new(terminal: &'a Terminal, bus: Client) -> io::Result<Self> {
+    pub(crate) fn new(terminal: &'a Terminal, bus: Client) -> io::Result<Self> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let (personal, receipts) = Default::default();
         Ok(Self { runtime, bus, personal, warnings: Warnings::new(terminal), receipts })
     }
 
-    pub(super) fn send(&mut self, lines: &[Line]) -> anyhow::Result<()> {
+    pub(crate) fn send(&mut self, lines: &[Line]) -> anyhow::Result<()> {
         let mut batch = Vec::new();
         for line in lines {
             let Content::Event(event) = &line.content else {
@@ -68,7 +68,7 @@ impl<'a> Publisher<'a> {
     }
 
     /// Prints the last warnings.
-    pub(super) fn finish(&mut self) {
+    pub(crate) fn finish(&mut self) {
         if let Some(sentence) = self.personal.finish() {
             self.warnings.tell(None, "forgettings", &sentence);
         }
@@ -150,7 +150,7 @@ impl Receipts {
         format!("{}, {} in the log already", count(self.accepted, "new event", "new events"), grouped(self.duplicates))
     }
 
-    pub(super) fn print(&self, terminal: &Terminal, took: Duration) {
+    pub(crate) fn print(&self, terminal: &Terminal, took: Duration) {
         terminal.object("published", self);
         let positions = match self.first.zip(self.last) {
             None => String::new(),

@@ -156,11 +156,23 @@ fn resolved(selection: &[&str]) -> BTreeSet<String> {
 /// Any selection has at least the features of the README's first command, and at most those of the workspace.
 #[test]
 fn the_first_campaign_and_every_selection_of_tests_have_the_features_of_the_whole_workspace() {
-    let whole = resolved(&["--workspace", "--features", "as-tested"]);
+    let whole = resolved(&["--workspace", "--exclude", "dacapo-bridge", "--features", "as-tested"]);
     let least = resolved(&["--features", "as-tested", "--edges", "no-dev"]);
     let missing: Vec<&String> = whole.difference(&least).filter(|line| !line.starts_with("dacapo-tidy ")).collect();
     assert!(missing.is_empty(), "tools/features/Cargo.toml has to ask for these too: {missing:#?}");
     assert!(whole.iter().any(|line| line.starts_with("dacapo-core ") && line.contains("planted-bugs")));
+}
+
+#[test]
+fn the_commands_of_the_readme_build_no_part_of_the_bridge() {
+    let has = |selection: &[&str], name: &str| resolved(selection).iter().any(|line| line.starts_with(name));
+    assert!(!has(&["--workspace", "--features", "as-tested"], "rdkafka"));
+    assert!(!has(&["--workspace", "--exclude", "dacapo-bridge", "--features", "as-tested"], "dacapo-bridge "));
+    // With this function in the place of cargo, the script prints what it would run.
+    let script = r#"cargo() { echo "$@"; }; export -f cargo; unset DACAPO_TEST_PROFILE; tools/test"#;
+    let output = Command::new("bash").args(["-c", script]).current_dir(root()).output().expect("bash is here");
+    let commands = String::from_utf8_lossy(&output.stdout);
+    assert!(commands.contains("--exclude dacapo-bridge") && !commands.contains("kafka"), "{output:?}");
 }
 
 #[test]

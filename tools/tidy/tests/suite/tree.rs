@@ -19,6 +19,7 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
     // Its tests run services on a real bus.
     ("service", &["core", "backends/http", "backends"]),
     ("backends", &["core", "backends/http"]),
+    ("bridge", &["core", "service", "backends", "backends/http"]),
     ("properties", &["core", "service"]),
     ("bank", &["core", "service", "properties"]),
     ("reporting/picture", &["core"]),
@@ -40,6 +41,7 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
             "sim",
             "reporting",
             "bank/web",
+            "bridge",
         ],
     ),
     ("benches", &["core", "service", "backends", "properties", "bank", "sim"]),

@@ -1,0 +1,154 @@
+//! What all directions share: both sides, the clock, and the request to end.
+
+use std::{net::SocketAddr, pin::pin, sync::Arc, time::Duration};
+
+use dacapo_core::{
+    Event, EventId, EventType, InstanceName, ServiceName, Timestamp, WallTime,
+    access::Secret,
+    digest::digest_of,
+    hooks::Entropy as _,
+    store::Query,
+    system::SystemEntropy,
+    wire::{Hello, Start},
+};
+use dacapo_service::{Client, driver::BusConnect};
+use tokio::{runtime::Runtime, time};
+
+use crate::{
+    Error, Settings,
+    kafka::Topic,
+    status::{self, Direction, Part, Status},
+};
+
+/// How often anything that waits looks whether the bridge was asked to end.
+pub(crate) const TICK: Duration = Duration::from_millis(100);
+
+/// Between two attempts at a side that is down.
+pub(crate) const RETRY_PAUSE: Duration = Duration::from_millis(250);
+
+/// A bus that takes longer for a response makes the bridge unhealthy.
+const BUS_IS_SLOW: Duration = Duration::from_secs(3);
+
+/// The bus of a bridge.
+#[non_exhaustive]
+pub struct Bus {
+    pub(crate) name: String,
+    pub(crate) client: Client,
+    pub(crate) connectors: Vec<BusConnect>,
+    token: Option<Secret>,
+}
+
+impl Bus {
+    /// `name` tells its records from those of other buses.
+    pub fn new(name: String, client: Client, connectors: Vec<BusConnect>, token: Option<Secret>) -> Self {
+        Self { name, client, connectors, token }
+    }
+
+    /// The first frame of a new incarnation.
+    pub(crate) fn hello(&self, service: ServiceName, instance: InstanceName, types: Vec<EventType>) -> Hello {
+        let (incarnation, bearer) = (SystemEntropy::new().next_u64(), self.token.clone());
+        Hello { service, instance, incarnation, types, start: Start::Beginning, credit: 0, bearer }
+    }
+}
+
+/// A bus and a topic that have both responded.
+pub struct Bridge {
+    pub(crate) bus: Bus,
+    pub(crate) topic: Arc<Topic>,
+    pub(crate) settings: Arc<Settings>,
+    pub(crate) status: Arc<Status>,
+    pub(crate) runtime: Runtime,
+    is_interrupted: Box<dyn Fn() -> bool>,
+}
+
+impl Bridge {
+    /// Fails within seconds if an address, the topic, a password or the token is wrong.
+    pub fn open(
+        bus: Bus,
+        settings: Settings,
+        topic: &str,
+        is_interrupted: impl Fn() -> bool + 'static,
+    ) -> Result<Self, Error> {
+        settings.check()?;
+        let settings = Arc::new(settings);
+        let bridge = Self {
+            bus,
+            topic: Arc::new(Topic::open(&settings, topic)?),
+            settings,
+            status: Arc::default(),
+            runtime: runtime()?,
+            is_interrupted: Box::new(is_interrupted),
+        };
+        bridge.check_bus()?;
+        Ok(bridge)
+    }
+
+    /// Begins to watch the topic, and to serve health and metrics.
+    pub(crate) fn monitor(&self, direction: Direction, http: Option<SocketAddr>) -> Result<(), Error> {
+        status::watch(&self.status, &self.topic);
+        http.map_or(Ok(()), |address| status::serve(&self.status, address, direction, &self.topic.name))
+    }
+
+    /// The default name of the service that sends to the topic. Names with a dot are those of couriers.
+    pub(crate) fn service(&self) -> ServiceName {
+        let name = format!("kafka-{}", self.topic.name.replace('.', "_"));
+        ServiceName::new(name.as_str())
+            .unwrap_or_else(|_| ServiceName::of(format!("{name:.47}-{:016x}", digest_of(0, &name))))
+    }
+
+    /// The consumer group. Each bus needs its own, to get all records.
+    pub(crate) fn group(&self) -> String {
+        self.settings.group().map_or_else(|| format!("dacapo-{}-{}", self.bus.name, self.topic.name), str::to_owned)
+    }
+
+    /// Checks that the bus responds, and lets the token read.
+    pub(crate) fn check_bus(&self) -> Result<(), Error> {
+        self.find(&EventId::of("$none")).map(drop)
+    }
+
+    /// The time of the first event that the token may read.
+    pub(crate) fn log_began(&self) -> Result<Option<WallTime>, Error> {
+        let page = self.ask(self.bus.client.query(&Query { limit: 1, ..Query::default() }))??;
+        Ok(page.events.first().map(|event| event.time))
+    }
+
+    /// The log's event of this id.
+    pub(crate) fn find(&self, id: &EventId) -> Result<Option<Event>, Error> {
+        let query = Query { id: Some(id.clone()), limit: 1, ..Query::default() };
+        Ok(self.ask(self.bus.client.query(&query))??.events.pop())
+    }
+
+    /// Waits for a response of the bus, unless the bridge is asked to end meanwhile.
+    pub(crate) fn ask<T>(&self, response: impl Future<Output = T>) -> Result<T, Error> {
+        let (mut response, since) = (pin!(response), self.now());
+        loop {
+            if let Ok(response) = self.runtime.block_on(async { time::timeout(TICK, &mut response).await }) {
+                return Ok(response);
+            }
+            self.go_on()?;
+            if self.now().since(since) > BUS_IS_SLOW {
+                self.status.fail(Part::Bus, "the bus does not respond");
+            }
+        }
+    }
+
+    /// Waits before the next attempt.
+    pub(crate) fn pause(&self) -> Result<(), Error> {
+        self.runtime.block_on(async { time::sleep(RETRY_PAUSE).await });
+        self.go_on()
+    }
+
+    /// Fails once the bridge was asked to end.
+    pub(crate) fn go_on(&self) -> Result<(), Error> {
+        if (self.is_interrupted)() { Err(Error::Interrupted) } else { Ok(()) }
+    }
+
+    pub(crate) fn now(&self) -> Timestamp {
+        self.status.now().monotonic
+    }
+}
+
+pub(crate) fn runtime() -> Result<Runtime, Error> {
+    let built = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    built.map_err(|error| Error::Failed(format!("cannot start the bridge: {error}")))
+}

@@ -1,0 +1,153 @@
+//! Fills an empty bus from a topic that is the permanent copy of a log.
+//!
+//! * Only each key is in order within a partition, since lanes are independent. So all records are sorted on disk.
+//! * Repeats count once, and events that a restore took back are left out (`spool`).
+//! * A copy has every position. Filling ends before the first that is missing, unless gaps are to be skipped.
+//! * Each service of the log is registered without types. Those that it declares later count from then on, so it folds the
+//!   history, and does not handle it again.
+
+mod spool;
+
+use dacapo_core::{Event, InstanceName, Position, ServiceName, store::Query};
+use dacapo_service::{Method, driver::link::Link};
+use serde::Serialize;
+use serde_json::Value;
+
+use self::spool::Spool;
+use crate::{
+    Bridge, Error,
+    kafka::Reader,
+    mapping::{self, original},
+};
+
+/// A batch ends at so many events or bytes.
+const BATCH_EVENTS: usize = 500;
+const BATCH_BYTES: usize = 1 << 20;
+
+/// What the topic had.
+#[derive(Debug, Default, Serialize)]
+#[non_exhaustive]
+pub struct Filled {
+    /// All records.
+    pub records: u64,
+    /// Those that are not of this bus's copy.
+    pub foreign: u64,
+    /// Those that repeat an earlier one.
+    pub repeats: u64,
+    /// Events that a restore has taken back.
+    pub taken_back: u64,
+    /// Positions that were skipped, since the topic lacks them.
+    pub missing: u64,
+    /// The services that were registered.
+    pub services: Vec<ServiceName>,
+}
+
+/// Gives the log's events to `publish` in batches, in their order. It can be interrupted, and repeated.
+pub fn fill(
+    bridge: &Bridge,
+    skips_gaps: bool,
+    mut publish: impl FnMut(&[Event]) -> Result<(), Error>,
+) -> Result<Filled, Error> {
+    check_no_service(bridge)?;
+    let mut filled = Filled::default();
+    let mut spool = read(bridge, &mut filled)?;
+    filled.foreign += spool.keep_one_log()?;
+    filled.taken_back = spool.settle()?;
+    check_empty(bridge, &spool)?;
+    let mut position = Position::ZERO;
+    loop {
+        bridge.go_on()?;
+        let mut batch = spool.run_after(position, BATCH_EVENTS, BATCH_BYTES)?;
+        let (Some(first), Some(last)) = (batch.first(), batch.last()) else { return Ok(filled) };
+        filled.missing += first.position.0 - position.0 - 1;
+        if filled.missing > 0 && !skips_gaps {
+            return Err(Error::Failed(format!(
+                "the topic lacks position {} of the log, so the bus has only the events and forgettings before it; let \
+                 `bridge out` catch up and run this again, or go on without the missing events with --skip-gaps",
+                position.next()
+            )));
+        }
+        position = last.position;
+        for event in &mut batch {
+            if let Some(service) = registered_by(event).filter(|service| *service != bridge.service()) {
+                register(bridge, &service)?;
+                filled.services.push(service);
+            }
+            if let Some(cause) = event.causation.as_ref().filter(|_| filled.missing > 0)
+                && !spool.has(cause)?
+            {
+                event.causation = None;
+            }
+        }
+        publish(&batch)?;
+    }
+}
+
+/// Reads the topic up to its present end.
+fn read(bridge: &Bridge, filled: &mut Filled) -> Result<Spool, Error> {
+    let (reader, spool, bus) = (Reader::new(bridge)?, Spool::new()?, bridge.bus.name.as_str());
+    for (partition, offsets) in reader.partitions()? {
+        tracing::info!("reading partition {partition}, offsets {} to {}", offsets.start, offsets.end - 1);
+        reader.read(partition, offsets, |fetched| {
+            filled.records += 1;
+            match original::read(&fetched.record).filter(|_| mapping::sender(&fetched.record) == Some(bus)) {
+                Some(original) => filled.repeats += u64::from(!spool.add(original.log, &original.event)?),
+                None => filled.foreign += 1,
+            }
+            Ok(())
+        })?;
+    }
+    if filled.foreign == filled.records {
+        let topic = &bridge.topic.name;
+        return Err(Error::Usage(format!(
+            "the topic {topic} is no copy of the bus {bus}; one is written by `dacapo bridge out {topic} --bus-name {bus} \
+             --all --personal`"
+        )));
+    }
+    Ok(spool)
+}
+
+fn check_no_service(bridge: &Bridge) -> Result<(), Error> {
+    let listed: Value = bridge.ask(bridge.bus.client.call(Method::Get, &["v1", "services"], &Value::Null))??;
+    match listed["services"].as_array().into_iter().flatten().find(|service| !service["types"][0].is_null()) {
+        None => Ok(()),
+        Some(service) => Err(Error::Usage(format!(
+            "the service {} of this bus would handle the history again; fill a new store before any service connects",
+            service["name"]
+        ))),
+    }
+}
+
+/// A bus counts as empty if its first and last events, apart from its own, are from an earlier attempt.
+fn check_empty(bridge: &Bridge, spool: &Spool) -> Result<(), Error> {
+    for newest_first in [false, true] {
+        let mut query = Query { newest_first, ..Query::default() };
+        let outermost = loop {
+            let page = bridge.ask(bridge.bus.client.query(&query))??;
+            let found = page.events.into_iter().find(|event| !event.key.is_reserved());
+            if found.is_some() || page.next.is_none() {
+                break found;
+            }
+            query.cursor = page.next;
+        };
+        if let Some(Event { id, .. }) = outermost
+            && !spool.has(&id)?
+        {
+            return Err(Error::Usage(format!("the bus is not empty: it has the event {id}; fill a new store")));
+        }
+    }
+    Ok(())
+}
+
+fn registered_by(event: &Event) -> Option<ServiceName> {
+    let name = event.key.as_str().strip_prefix("$service/").filter(|_| event.version.0 == 1)?;
+    ServiceName::new(name).ok()
+}
+
+fn register(bridge: &Bridge, service: &ServiceName) -> Result<(), Error> {
+    let hello = bridge.bus.hello(service.clone(), InstanceName::of("bridge-fill"), Vec::new());
+    let joined = bridge.ask(Link::new(bridge.bus.connectors.clone()).join(hello, bridge.now()))?;
+    let (session, _) =
+        joined.map_err(|failure| Error::Failed(format!("cannot register {service}: {}", failure.why)))?;
+    bridge.ask(session.leave())
+}

@@ -1,0 +1,59 @@
+//! In: a consumer that publishes the topic's records, and commits their offsets after the receipts.
+//!
+//! * **Exactly once** needs no fencing. A record always gets the same id, so a repeat is a duplicate.
+//! * **Order.** Every instance publishes a partition without gaps from a committed offset, one batch after the other. So also
+//!   an instance that has lost the partition can only add the record that is next.
+//! * **Before each batch** it makes sure that topic and log are still the same. Otherwise, and after any error that lasts, it
+//!   leaves the group, and begins again from what was committed.
+//! * **Memory** is two batches, and what librdkafka fetches ahead.
+
+mod batch;
+mod bookmark;
+mod dead_letters;
+mod log;
+mod member;
+
+use std::{convert::Infallible, net::SocketAddr, time::Duration};
+
+use self::{dead_letters::DeadLetters, member::Member};
+use crate::{
+    Bridge, Error,
+    status::{Direction, Part},
+};
+
+/// For so long an instance keeps its partitions while it cannot go on. It is well below `max.poll.interval.ms`.
+const PATIENCE: Duration = Duration::from_secs(60);
+
+/// Each join rebalances the whole group. So while it keeps failing, the pauses before it double up to so many.
+const PAUSES_MAX: u32 = 64;
+
+/// Runs until it is interrupted, or the bus refuses its token. Refused records go to the topic `dead_letters`, or else stop
+/// their partition. `http` is for health and metrics.
+pub fn bring_in(bridge: &Bridge, dead_letters: Option<&str>, http: Option<SocketAddr>) -> Result<Infallible, Error> {
+    let mut dead_letters = dead_letters.map(|topic| DeadLetters::open(bridge, topic)).transpose()?;
+    bridge.monitor(Direction::In, http)?;
+    tracing::info!("reading the topic {} in the group {}", bridge.topic.name, bridge.group());
+    let (started, mut pauses) = (bridge.now(), 1);
+    loop {
+        let joined = bridge.now();
+        match Member::run(bridge, dead_letters.as_mut()) {
+            Err(denied @ Error::Denied(_)) if bridge.now().since(started) < PATIENCE => return Err(denied),
+            Err(Error::Unavailable(why) | Error::Denied(why)) => bridge.status.fail(Part::Consumer, &why),
+            Err(error) => return Err(error),
+        }
+        pauses = if bridge.now().since(joined) < PATIENCE { (2 * pauses).min(PAUSES_MAX) } else { 1 };
+        (0..pauses).try_for_each(|_| bridge.pause())?;
+    }
+}
+
+/// Tries again while a part is unavailable.
+fn patiently<T>(bridge: &Bridge, part: Part, mut attempt: impl FnMut() -> Result<T, Error>) -> Result<T, Error> {
+    let since = bridge.now();
+    loop {
+        match attempt() {
+            Err(Error::Unavailable(why)) if bridge.now().since(since) < PATIENCE => bridge.status.fail(part, &why),
+            ended => return ended.inspect(|_| bridge.status.recover(part)),
+        }
+        bridge.pause()?;
+    }
+}

@@ -1,0 +1,93 @@
+//! Sends records, and reports one outcome for each.
+
+use std::sync::Arc;
+
+use rdkafka::{
+    error::{KafkaError, RDKafkaErrorCode as Code},
+    message::{DeliveryResult, Header, OwnedHeaders},
+    producer::{BaseRecord, Producer as _, ProducerContext, ThreadedProducer},
+};
+use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
+
+use super::{Record, context::Context};
+use crate::{Error, Settings};
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Outcome {
+    Acknowledged,
+    /// The broker will never take the record, or another one of its batch.
+    Refused(String),
+    /// It is not the record's fault. The topic may have it all the same.
+    Failed(String),
+}
+
+/// The callers bound how many records are under way, and so how many reports wait.
+type Reports<Tag> = UnboundedSender<(Tag, Outcome)>;
+
+pub(crate) struct Producer<Tag: Send + Sync + 'static> {
+    topic: String,
+    client: ThreadedProducer<Context<Reports<Tag>>>,
+    reports: UnboundedReceiver<(Tag, Outcome)>,
+}
+
+impl<Tag: Send + Sync + 'static> Producer<Tag> {
+    pub(crate) fn new(settings: &Arc<Settings>, topic: &str) -> Result<Self, Error> {
+        let (sender, reports) = mpsc::unbounded_channel();
+        let client = settings.config().create_with_context(Context::new(settings, sender));
+        Ok(Self { topic: topic.to_owned(), client: client.map_err(|error| settings.unusable(&error))?, reports })
+    }
+
+    pub(crate) fn send(&self, record: &Record, tag: Tag) {
+        let mut headers = OwnedHeaders::new_with_capacity(record.headers.len());
+        for header in &record.headers {
+            headers = headers.insert(Header { key: &header.name, value: header.value.as_deref() });
+        }
+        let mut sent = BaseRecord::with_opaque_to(&self.topic, Box::new(tag)).headers(headers);
+        (sent.key, sent.payload) = (record.key.as_deref(), record.value.as_deref());
+        if let Err((error, sent)) = self.client.send(sent) {
+            let _ = self.client.context().own.send((*sent.delivery_opaque, Outcome::of(&error)));
+        }
+    }
+
+    pub(crate) async fn report(&mut self) -> (Tag, Outcome) {
+        self.reports.recv().await.expect("the client has the sender")
+    }
+
+    pub(crate) fn try_report(&mut self) -> Option<(Tag, Outcome)> {
+        self.reports.try_recv().ok()
+    }
+
+    /// Replaces a client that librdkafka has given up, and returns why. Earlier records then get no report.
+    pub(crate) fn renew_if_broken(&mut self) -> Result<Option<String>, Error> {
+        let Some((_, why)) = self.client.client().fatal_error() else { return Ok(None) };
+        *self = Self::new(&self.client.context().settings, &self.topic)?;
+        Ok(Some(why))
+    }
+}
+
+impl Outcome {
+    fn of(error: &KafkaError) -> Self {
+        match error.rdkafka_error_code() {
+            Some(
+                code @ (Code::MessageSizeTooLarge
+                | Code::MessageBatchTooLarge
+                | Code::InvalidMessageSize
+                | Code::InvalidMessage
+                | Code::InvalidRecord),
+            ) => Self::Refused(code.to_string()),
+            code => Self::Failed(code.map_or_else(|| error.to_string(), |code| code.to_string())),
+        }
+    }
+}
+
+impl<Tag: Send + Sync> ProducerContext for Context<Reports<Tag>> {
+    type DeliveryOpaque = Box<Tag>;
+
+    fn delivery(&self, result: &DeliveryResult<'_>, tag: Box<Tag>) {
+        let outcome = match result {
+            Ok(_) => Outcome::Acknowledged,
+            Err((error, _)) => Outcome::of(error),
+        };
+        let _ = self.own.send((*tag, outcome));
+    }
+}

@@ -1,0 +1,90 @@
+//! Reads ranges of offsets. It joins no group, and commits nothing.
+
+use std::{ops::Range, time::Duration};
+
+use rdkafka::{
+    Offset,
+    consumer::{BaseConsumer, Consumer as _},
+    error::{KafkaError, RDKafkaErrorCode as Code},
+};
+
+use super::{Fetched, context::Context};
+use crate::{Bridge, Error, bridge::TICK};
+
+/// A read fails after so long without a record.
+const SILENCE_MAX: Duration = Duration::from_secs(30);
+
+pub(crate) struct Reader<'a> {
+    bridge: &'a Bridge,
+    client: BaseConsumer<Context>,
+}
+
+impl<'a> Reader<'a> {
+    pub(crate) fn new(bridge: &'a Bridge) -> Result<Self, Error> {
+        let settings = &bridge.settings;
+        let mut config = settings.config();
+        // librdkafka assigns partitions only to a client that names a group.
+        config.set("group.id", bridge.group()).set("enable.auto.commit", "false");
+        // A fetch that waits at the end of one partition delays the next.
+        config.set("enable.partition.eof", "true").set("fetch.wait.max.ms", "10");
+        let client = config.create_with_context(Context::new(settings, ()));
+        Ok(Self { bridge, client: client.map_err(|error| settings.unusable(&error))? })
+    }
+
+    /// Each partition that has records, with their offsets.
+    pub(crate) fn partitions(&self) -> Result<Vec<(i32, Range<i64>)>, Error> {
+        let topic = &self.bridge.topic;
+        let partitions = topic.partitions()?;
+        let (beginnings, ends) = (topic.beginnings(&partitions)?, topic.ends(&partitions)?);
+        let ranges = partitions.into_iter().map(|partition| (partition, beginnings[&partition]..ends[&partition]));
+        Ok(ranges.filter(|(_, offsets)| !offsets.is_empty()).collect())
+    }
+
+    /// Not every offset has a record: compaction and transactions leave gaps, also at the end.
+    pub(crate) fn read(
+        &self,
+        partition: i32,
+        offsets: Range<i64>,
+        mut take: impl FnMut(Fetched) -> Result<(), Error>,
+    ) -> Result<(), Error> {
+        let topic = &self.bridge.topic;
+        let failure = |why: String| format!("cannot read partition {partition} of {}: {why}", topic.name);
+        let start = topic.list([(partition, Offset::Offset(offsets.start))]);
+        self.client.assign(&start).map_err(|error| Error::Unavailable(failure(error.to_string())))?;
+        let (mut next, mut heard) = (offsets.start, self.bridge.now());
+        while next < offsets.end {
+            self.bridge.go_on()?;
+            match self.client.poll(TICK) {
+                Some(Ok(message)) => {
+                    let fetched = Fetched::of(&message);
+                    (next, heard) = (fetched.offset + 1, self.bridge.now());
+                    if offsets.contains(&fetched.offset) {
+                        take(fetched)?;
+                    }
+                }
+                Some(Err(KafkaError::PartitionEOF(ended))) if ended == partition => break,
+                Some(Err(KafkaError::MessageConsumption(code))) if is_lasting(code) => {
+                    return Err(Error::Failed(failure(code.to_string())));
+                }
+                _ if self.bridge.now().since(heard) > SILENCE_MAX => {
+                    let why = self.client.context().complaint().map(|complaint| complaint.text);
+                    return Err(Error::Unavailable(failure(why.unwrap_or("Kafka does not respond".to_owned()))));
+                }
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+}
+
+fn is_lasting(code: Code) -> bool {
+    code == Code::TopicAuthorizationFailed || loses_records(code)
+}
+
+/// After these errors librdkafka goes on behind records that it could not read, or stops fetching.
+pub(super) fn loses_records(code: Code) -> bool {
+    matches!(
+        code,
+        Code::AutoOffsetReset | Code::LogTruncation | Code::BadMessage | Code::BadCompression | Code::NotImplemented
+    )
+}

@@ -1,0 +1,65 @@
+//! Records as plain data.
+
+use rdkafka::{Message as _, message::BorrowedMessage};
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Record {
+    pub(crate) key: Option<Vec<u8>>,
+    /// A tombstone has none.
+    pub(crate) value: Option<Vec<u8>>,
+    pub(crate) headers: Vec<Header>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Header {
+    pub(crate) name: String,
+    pub(crate) value: Option<Vec<u8>>,
+}
+
+/// A record with its place in the topic.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Fetched {
+    pub(crate) partition: i32,
+    pub(crate) offset: i64,
+    /// In milliseconds since 1970.
+    pub(crate) timestamp: Option<i64>,
+    pub(crate) record: Record,
+}
+
+impl Record {
+    /// The last header of this name, if it is a text.
+    pub(crate) fn header(&self, name: &str) -> Option<&str> {
+        self.headers.iter().rfind(|header| header.name == name)?.text()
+    }
+
+    pub(crate) fn add_header(&mut self, name: impl Into<String>, text: impl Into<String>) {
+        self.headers.push(Header { name: name.into(), value: Some(text.into().into_bytes()) });
+    }
+
+    pub(crate) fn bytes(&self) -> usize {
+        let values = self.headers.iter().map(|header| &header.value).chain([&self.key, &self.value]);
+        let names: usize = self.headers.iter().map(|header| header.name.len()).sum();
+        names + values.flatten().map(Vec::len).sum::<usize>()
+    }
+}
+
+impl Header {
+    pub(crate) fn text(&self) -> Option<&str> {
+        str::from_utf8(self.value.as_ref()?).ok()
+    }
+}
+
+impl Fetched {
+    pub(super) fn of(message: &BorrowedMessage<'_>) -> Self {
+        Self {
+            partition: message.partition(),
+            offset: message.offset(),
+            timestamp: message.timestamp().to_millis(),
+            record: Record {
+                key: message.key().map(<[u8]>::to_vec),
+                value: message.payload().map(<[u8]>::to_vec),
+                headers: super::native::headers(message),
+            },
+        }
+    }
+}

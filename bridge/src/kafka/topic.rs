@@ -1,0 +1,149 @@
+//! Questions about a topic. They have connections of their own, since a broker responds in order, and a fetch waits.
+
+use std::{
+    collections::BTreeMap,
+    fmt::Display,
+    sync::{Arc, Mutex},
+    time::Duration,
+};
+
+use rdkafka::{
+    Offset, TopicPartitionList,
+    consumer::{BaseConsumer, Consumer as _},
+    error::RDKafkaErrorCode as Code,
+    metadata::{Metadata, MetadataBroker, MetadataPartition},
+};
+
+use super::{TIMEOUT, context::Context, native};
+use crate::{Error, Settings, status::lock};
+
+pub(crate) struct Topic {
+    pub(crate) name: String,
+    /// The id of its cluster, a slash and its name: no other topic has that.
+    pub(crate) address: String,
+    client: BaseConsumer<Context>,
+    /// The one that has told the topic's id last.
+    broker: Mutex<Option<i32>>,
+}
+
+impl Topic {
+    /// Fails unless the topic exists.
+    pub(crate) fn open(settings: &Arc<Settings>, name: &str) -> Result<Self, Error> {
+        let client = settings.config().create_with_context(Context::new(settings, ()));
+        let client = client.map_err(|error| settings.unusable(&error))?;
+        let mut topic = Self { name: name.to_owned(), address: String::new(), client, broker: Mutex::default() };
+        topic.partitions()?;
+        topic.address = format!("{}/{name}", topic.client.client().fetch_cluster_id(TIMEOUT).unwrap_or_default());
+        Ok(topic)
+    }
+
+    pub(crate) fn partitions(&self) -> Result<Vec<i32>, Error> {
+        let metadata = self.metadata()?;
+        self.take_complaints();
+        self.client.context().forget_complaint();
+        let topic = metadata.topics().first().ok_or_else(|| self.error(Code::UnknownTopicOrPartition))?;
+        match topic.error() {
+            Some(code) => Err(self.error(code.into())),
+            None => Ok(topic.partitions().iter().map(MetadataPartition::id).collect()),
+        }
+    }
+
+    /// The id that the topic has now. One that is made anew gets another.
+    pub(crate) fn id(&self) -> Result<Option<String>, Error> {
+        let known = lock(&self.broker).take();
+        let broker = known.map_or_else(|| self.live_broker(), Ok)?;
+        let id = native::topic_id(self.client.client(), broker, &self.name).map_err(|code| self.error(code))?;
+        *lock(&self.broker) = Some(broker);
+        Ok(id)
+    }
+
+    /// The offsets of the oldest records.
+    pub(crate) fn beginnings(&self, partitions: &[i32]) -> Result<BTreeMap<i32, i64>, Error> {
+        self.offsets(partitions, Offset::Beginning)
+    }
+
+    /// The offsets behind the last committed records.
+    pub(crate) fn ends(&self, partitions: &[i32]) -> Result<BTreeMap<i32, i64>, Error> {
+        self.offsets(partitions, Offset::End)
+    }
+
+    /// The offset behind the last record, also if that is in an open transaction.
+    pub(crate) fn uncommitted_end(&self, partition: i32) -> Result<i64, Error> {
+        let settings = &self.client.context().settings;
+        let client = settings
+            .config()
+            .set("isolation.level", "read_uncommitted")
+            .create_with_context(Context::new(settings, ()));
+        let client: BaseConsumer<Context> = client.map_err(|error| settings.unusable(&error))?;
+        let (_, end) =
+            client.fetch_watermarks(&self.name, partition, TIMEOUT).map_err(|error| self.unavailable(&error))?;
+        Ok(end)
+    }
+
+    fn offsets(&self, partitions: &[i32], which: Offset) -> Result<BTreeMap<i32, i64>, Error> {
+        if partitions.is_empty() {
+            return Ok(BTreeMap::new());
+        }
+        let asked = self.list(partitions.iter().map(|partition| (*partition, which)));
+        let found = self.client.offsets_for_times(asked, TIMEOUT).map_err(|error| self.unavailable(&error))?;
+        let mut offsets = BTreeMap::new();
+        for entry in found.elements() {
+            entry.error().map_err(|error| self.unavailable(&error))?;
+            let Offset::Offset(offset) = entry.offset() else { return Err(self.error(Code::LeaderNotAvailable)) };
+            offsets.insert(entry.partition(), offset);
+        }
+        Ok(offsets)
+    }
+
+    pub(super) fn list(&self, offsets: impl IntoIterator<Item = (i32, Offset)>) -> TopicPartitionList {
+        let mut list = TopicPartitionList::new();
+        for (partition, offset) in offsets {
+            list.add_partition(&self.name, partition).set_offset(offset).expect("no offset is negative");
+        }
+        list
+    }
+
+    fn metadata(&self) -> Result<Metadata, Error> {
+        self.client.fetch_metadata(Some(&self.name), TIMEOUT).map_err(|error| self.unavailable(&error))
+    }
+
+    fn live_broker(&self) -> Result<i32, Error> {
+        let metadata = self.metadata()?;
+        // A broker that is only known by its address has no id yet.
+        let responded = Some(metadata.orig_broker_id()).filter(|id| *id >= 0);
+        responded.or(metadata.brokers().first().map(MetadataBroker::id)).ok_or_else(|| self.error(Code::AllBrokersDown))
+    }
+
+    /// Hands the queued errors and lines to the context. `poll` returns nothing for a line, as for an empty queue.
+    fn take_complaints(&self) {
+        while self.client.poll(Duration::ZERO).is_some() || self.client.context().has_logged() {}
+    }
+
+    fn error(&self, code: Code) -> Error {
+        let (name, brokers) = (&self.name, self.client.context().settings.brokers());
+        match code {
+            Code::UnknownTopicOrPartition | Code::UnknownTopic => {
+                Error::Unavailable(format!("Kafka at {brokers} has no topic {name}; check its name, or create it"))
+            }
+            Code::TopicAuthorizationFailed => {
+                Error::Unavailable(format!("Kafka at {brokers} denies access to the topic {name}; check its ACLs"))
+            }
+            _ => self.unavailable(&code),
+        }
+    }
+
+    fn unavailable(&self, error: &dyn Display) -> Error {
+        self.take_complaints();
+        let brokers = self.client.context().settings.brokers();
+        let Some(complaint) = self.client.context().complaint() else {
+            let name = &self.name;
+            return Error::Unavailable(format!("Kafka at {brokers} does not respond for the topic {name}: {error}"));
+        };
+        let (what, check) = match complaint.code {
+            Code::Authentication => ("log in to", "sasl.username, sasl.password and sasl.mechanism"),
+            Code::SSL => ("use TLS with", "security.protocol and ssl.ca.location"),
+            _ => ("reach", "the address and security.protocol"),
+        };
+        Error::Unavailable(format!("cannot {what} Kafka at {brokers}: {}; check {check}", complaint.text))
+    }
+}

@@ -1,0 +1,237 @@
+//! A record as something to publish.
+//!
+//! A CloudEvent stays one, since only the bus can tell whether its id is free and its cause is there. Any other record gets
+//! an id from its place. The result for a record must never change: read again, it would be doubled or refused.
+
+use std::collections::BTreeMap;
+
+use base64::{Engine as _, engine::general_purpose::STANDARD};
+use dacapo_backends::server::binding;
+use dacapo_core::{
+    CorrelationId, Data, EventId, EventType, Key, NewEvent, Source, WallTime, calendar, limits::TIMER_TIME_MAX,
+};
+use serde_json::{Value, json};
+
+use super::{CONTENT_TYPE, DATA_CONTENT_TYPE, PREFIX, RECORD, TRACE, VIA, is_internal, original};
+use crate::kafka::{Fetched, Header};
+
+/// The source of records that name none.
+const SOURCE: &str = "kafka";
+
+/// Attributes for what a record has, and an event has no field for.
+const HEADERS: &str = "kafkaheaders";
+const KEY: &str = "kafkakey";
+const TOMBSTONE: &str = "kafkatombstone";
+
+/// The reading bus, and the topic.
+#[derive(Clone, Copy)]
+pub(crate) struct Route<'a> {
+    pub(crate) bus: &'a str,
+    pub(crate) topic: &'a str,
+    pub(crate) topic_id: Option<&'a str>,
+    pub(crate) address: &'a str,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Incoming {
+    /// In the bus's own JSON.
+    Event(Data),
+    /// In structured mode.
+    CloudEvent(Data),
+    /// A CloudEvent with a cause and no correlation. If the cause is not in the log, it gets the correlation of its batch.
+    Uncorrelated(Data),
+    Skipped(&'static str),
+    Unreadable(String),
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Mode {
+    Plain,
+    Binary,
+    /// Binary, with a value that is not the JSON that its content type says.
+    Mislabelled,
+    Structured,
+}
+
+impl Incoming {
+    pub(crate) fn of(fetched: &Fetched, route: &Route<'_>) -> Self {
+        let content_type = fetched.record.header(CONTENT_TYPE).unwrap_or_default().trim().to_ascii_lowercase();
+        let read = if content_type.starts_with("application/cloudevents+json") && fetched.record.value.is_some() {
+            structured(fetched, route)
+        } else if fetched.record.header("ce_specversion").is_some()
+            && !content_type.starts_with("application/cloudevents")
+        {
+            Ok(binary(fetched, route, Mode::Binary))
+        } else {
+            plain(fetched, route)
+        };
+        read.unwrap_or_else(Self::Unreadable)
+    }
+
+    /// Whether it can be in one batch with the record before it.
+    pub(crate) fn may_follow(&self, before: &Self) -> bool {
+        matches!(
+            (before, self),
+            (Self::Event(_), Self::Event(_)) | (Self::CloudEvent(_) | Self::Uncorrelated(_), Self::CloudEvent(_))
+        )
+    }
+
+    pub(crate) fn json(&self) -> Option<&str> {
+        match self {
+            Self::Event(json) | Self::CloudEvent(json) | Self::Uncorrelated(json) => Some(json.as_str()),
+            Self::Skipped(_) | Self::Unreadable(_) => None,
+        }
+    }
+}
+
+fn plain(fetched: &Fetched, route: &Route<'_>) -> Result<Incoming, String> {
+    let Fetched { partition, offset, timestamp, record } = fetched;
+    let mut attributes = attributes(fetched, route, Mode::Plain);
+    // With the timestamp, it differs also where a broker has no topic ids, or uses an offset again after losing records.
+    let (topic, topic_id, stamp) = (route.topic, route.topic_id.unwrap_or("-"), timestamp.unwrap_or_default());
+    let id = binding::name_of(&format!("{topic}/{topic_id}/{partition}/{offset:012}/{stamp}"));
+    let whole_key = key(fetched).unwrap_or_else(|| format!("{topic}-{partition}"));
+    let key = binding::name_of(&whole_key);
+    if key != whole_key {
+        attributes.insert(KEY.to_owned(), whole_key);
+    }
+    let time = WallTime(u64::try_from(stamp).unwrap_or_default().saturating_mul(1_000));
+    if time.0 > 0 && time < TIMER_TIME_MAX {
+        attributes.insert("time".to_owned(), calendar::rfc3339_millis(time));
+    }
+    let (data, attributes) = binding::stored(record.value.as_deref(), attributes).map_err(|error| error.to_string())?;
+    let event = NewEvent::new(EventId::of(id.as_str()), EventType::of(topic), Key::of(key), data)
+        .with_source(Source::of(SOURCE))
+        .with_correlation(CorrelationId::of(id))
+        .with_attributes(attributes);
+    Ok(Incoming::Event(Data::of(&event)))
+}
+
+fn binary(fetched: &Fetched, route: &Route<'_>, mode: Mode) -> Incoming {
+    let attributes = attributes(fetched, route, mode);
+    let content_type = attributes.get(DATA_CONTENT_TYPE).map(String::as_str);
+    let data = binding::data_member(content_type, fetched.record.value.as_deref());
+    if matches!(data, Some(("data_base64", _))) && content_type.is_some_and(is_json) {
+        // The bus would refuse it. Serializers with a schema registry write such values.
+        return binary(fetched, route, Mode::Mislabelled);
+    }
+    let mut members = Members(attributes.into_iter().map(|(name, text)| (name, Data::of(&text))).collect());
+    members.0.extend(data.map(|(name, data)| (name.to_owned(), data)));
+    members.finish(fetched, route)
+}
+
+/// Whether the bus takes data of this type for JSON.
+fn is_json(content_type: &str) -> bool {
+    binding::data_member(Some(content_type), Some(b"0")).is_some_and(|(_, data)| data.as_str() == "0")
+}
+
+fn structured(fetched: &Fetched, route: &Route<'_>) -> Result<Incoming, String> {
+    let members = serde_json::from_slice(fetched.record.value.as_deref().unwrap_or_default());
+    // The error's own text could quote the record.
+    let mut members =
+        Members(members.map_err(|_| "its content-type is that of a CloudEvent, but it is no JSON object")?);
+    for (name, text) in attributes(fetched, route, Mode::Structured) {
+        if !TRACE.contains(&name.as_str()) || members.text(&name).is_none() {
+            members.set(&name, &text);
+        }
+    }
+    Ok(members.finish(fetched, route))
+}
+
+/// A CloudEvent in structured mode.
+struct Members(BTreeMap<String, Data>);
+
+impl Members {
+    fn text(&self, name: &str) -> Option<String> {
+        self.0.get(name)?.to::<String>().ok().filter(|text| !text.is_empty())
+    }
+
+    fn set(&mut self, name: &str, text: &str) {
+        self.0.insert(name.to_owned(), Data::of(text));
+    }
+
+    fn finish(mut self, fetched: &Fetched, route: &Route<'_>) -> Incoming {
+        if let Some(via) = self.text(VIA) {
+            if via.split(' ').any(|bus| bus == route.bus) {
+                return Incoming::Skipped("its dacapovia says that this bus has sent it");
+            }
+            if self.text("type").and_then(|name| EventType::new(name).ok()).as_ref().is_some_and(is_internal) {
+                return Incoming::Skipped("it is internal to another bus");
+            }
+            // Only a bus may use an id that begins with `$`, as it does for the event of a timer.
+            let first_bus = via.split(' ').next().unwrap_or_default();
+            for name in ["id", "causationid"] {
+                if let Some(id) = self.text(name).filter(|id| id.starts_with('$')) {
+                    self.set(name, &format!("{first_bus}/{id}"));
+                }
+            }
+        }
+        match (key(fetched), self.text("partitionkey")) {
+            (Some(key), None) => self.set("partitionkey", &key),
+            (Some(key), Some(own)) if key != own => self.set(KEY, &key),
+            _ => {}
+        }
+        match (self.text("correlationid"), self.text("causationid"), self.text("id")) {
+            (None, None, Some(id)) => self.set("correlationid", &id),
+            (None, Some(_), _) => return Incoming::Uncorrelated(Data::of(&self.0)),
+            _ => {}
+        }
+        Incoming::CloudEvent(Data::of(&self.0))
+    }
+}
+
+/// The record's key as a text that the log takes.
+fn key(fetched: &Fetched) -> Option<String> {
+    const ENCODED: &str = "base64:";
+    let bytes = fetched.record.key.as_ref().filter(|bytes| !bytes.is_empty())?;
+    let is_plain =
+        |text: &&str| !text.starts_with('$') && !text.starts_with(ENCODED) && !text.contains(char::is_control);
+    let text = str::from_utf8(bytes).ok().filter(is_plain);
+    Some(text.map_or_else(|| [ENCODED, &STANDARD.encode(bytes)].concat(), str::to_owned))
+}
+
+/// The attributes that come of a record's headers and place.
+fn attributes(fetched: &Fetched, route: &Route<'_>, mode: Mode) -> BTreeMap<String, String> {
+    let (record, mut attributes, mut others) = (&fetched.record, BTreeMap::new(), Vec::new());
+    // Of several headers for one attribute, the last counts, and one with the prefix before one without.
+    let (prefixed, bare): (Vec<_>, Vec<_>) =
+        record.headers.iter().enumerate().rev().partition(|(_, header)| header.name.starts_with(PREFIX));
+    for (index, header) in prefixed.into_iter().chain(bare) {
+        let is_taken = match (attribute_name(&header.name, mode), header.text()) {
+            (Some(name), Some(text)) => attributes.entry(name.to_owned()).or_insert_with(|| text.to_owned()) == text,
+            _ => header.name == original::HEADER || (mode == Mode::Structured && header.name == CONTENT_TYPE),
+        };
+        if !is_taken {
+            others.push(index);
+        }
+    }
+    if !others.is_empty() {
+        others.sort_unstable();
+        attributes.insert(HEADERS.to_owned(), listed(others.iter().map(|index| &record.headers[*index])));
+    }
+    if record.value.is_none() {
+        attributes.insert(TOMBSTONE.to_owned(), "true".to_owned());
+    }
+    attributes.insert(RECORD.to_owned(), format!("{}/{}/{}", route.address, fetched.partition, fetched.offset));
+    attributes
+}
+
+fn attribute_name(header: &str, mode: Mode) -> Option<&str> {
+    let is_name =
+        |name: &str| !matches!(name, "" | "data") && name.bytes().all(|it| matches!(it, b'a'..=b'z' | b'0'..=b'9'));
+    match header.strip_prefix(PREFIX) {
+        Some(DATA_CONTENT_TYPE) if mode == Mode::Mislabelled => None,
+        Some(name) => (matches!(mode, Mode::Binary | Mode::Mislabelled) && is_name(name)).then_some(name),
+        None if header == CONTENT_TYPE => matches!(mode, Mode::Plain | Mode::Binary).then_some(DATA_CONTENT_TYPE),
+        None => TRACE.contains(&header).then_some(header),
+    }
+}
+
+/// Headers as a list of pairs, since names may repeat.
+fn listed<'a>(headers: impl Iterator<Item = &'a Header>) -> String {
+    let pair = |header: &Header| match (header.text().filter(|text| !text.contains(char::is_control)), &header.value) {
+        (None, Some(bytes)) => json!([header.name, { "base64": STANDARD.encode(bytes) }]),
+        (text, _) => json!([header.name, text]),
+    };
+    headers.map(pair).collect::<Value>().to_string()
+}

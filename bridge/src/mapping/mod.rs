@@ -1,0 +1,45 @@
+//! Events as records, and records as events, by CloudEvents' binding for Kafka. Attributes and data are mapped as the bus
+//! maps them over HTTP.
+//!
+//! Two rules prevent loops. A record names each bus that has sent it, and does not enter one of them again. An event names
+//! the record that it came from, and is not sent to that topic.
+
+pub(crate) mod incoming;
+pub(crate) mod original;
+pub(crate) mod outgoing;
+#[cfg(test)]
+mod tests;
+
+use dacapo_core::{
+    EventType,
+    attributes::{BAGGAGE, TRACEPARENT, TRACESTATE},
+    bookkeeping::{CALL_REQUESTED, is_bookkeeping},
+};
+
+use crate::kafka::Record;
+
+/// How the header of an attribute begins.
+const PREFIX: &str = "ce_";
+
+/// The header for the attribute [`DATA_CONTENT_TYPE`].
+const CONTENT_TYPE: &str = "content-type";
+const DATA_CONTENT_TYPE: &str = "datacontenttype";
+
+/// Attributes that tracing libraries look for in headers without a prefix.
+const TRACE: [&str; 3] = [TRACEPARENT, TRACESTATE, BAGGAGE];
+
+/// The attribute with the names of the buses that have sent an event, in order, with spaces between them.
+const VIA: &str = "dacapovia";
+
+/// The attribute with the record that an event came from: `CLUSTER/TOPIC/PARTITION/OFFSET`.
+const RECORD: &str = "kafkarecord";
+
+/// Whether Dacapo writes this type for itself. Such events hold the bodies of requests, and another bus would act on them.
+pub(crate) fn is_internal(event_type: &EventType) -> bool {
+    is_bookkeeping(event_type) || event_type.as_str().starts_with(CALL_REQUESTED)
+}
+
+/// The name of the bus whose bridge has written this record.
+pub(crate) fn sender(record: &Record) -> Option<&str> {
+    record.header(&[PREFIX, VIA].concat())?.rsplit(' ').next()
+}

@@ -1,0 +1,88 @@
+//! Out: a service that sends its deliveries to the topic, and completes each once the broker has acknowledged it.
+//!
+//! | module | what lives there |
+//! |---|---|
+//! | `lanes` | which event is sent next, and what the bus is told |
+//! | `session` | one connection to the bus |
+//! | `selection` | which types and values leave |
+//! | `restore` | versions in the topic that the log has lost |
+
+mod lanes;
+mod restore;
+mod selection;
+mod session;
+
+use std::{convert::Infallible, net::SocketAddr};
+
+use dacapo_core::{Key, ServiceName, WallTime, personal::Book, wire::Hello};
+use dacapo_service::{
+    driver::{BusConnect, link::Link},
+    runner::names::Claimed,
+};
+
+pub use self::selection::Selection;
+use self::{lanes::Lanes, restore::RestoreCheck};
+use crate::{
+    Bridge, Error,
+    kafka::Producer,
+    status::{Direction, Part},
+};
+
+/// What outlasts a connection to the bus.
+struct Outbound<'a> {
+    bridge: &'a Bridge,
+    selection: Selection,
+    /// The declarations of personal fields.
+    book: Book,
+    /// The time of the log's first event. Only a copy needs it.
+    log_began: WallTime,
+    lanes: Lanes,
+    producer: Producer<Key>,
+    /// Why the producer has failed since its last acknowledgement.
+    failure: Option<String>,
+    restore: RestoreCheck,
+}
+
+/// Runs until it is interrupted, or the bus refuses it. `http` is for health and metrics.
+pub fn send_out(
+    bridge: &Bridge,
+    selection: Selection,
+    service: Option<ServiceName>,
+    http: Option<SocketAddr>,
+) -> Result<Infallible, Error> {
+    let service = service.unwrap_or_else(|| bridge.service());
+    let instance = Claimed::of(&service);
+    let producer = Producer::new(&bridge.settings, &bridge.topic.name)?;
+    bridge.monitor(Direction::Out, http)?;
+    tracing::info!("sending to the topic {} as the service {service}", bridge.topic.name);
+
+    let hello = bridge.bus.hello(service, instance.name.clone(), selection.types()).with_early_deliveries(true);
+    let mut link = Link::new(bridge.bus.connectors.clone());
+    let (book, log_began, lanes, restore) = Default::default();
+    let mut outbound = Outbound { bridge, selection, book, log_began, lanes, producer, failure: None, restore };
+    loop {
+        match outbound.connect(&mut link, &hello) {
+            Err(Error::Unavailable(why)) => bridge.status.fail(Part::Bus, &why),
+            Err(error) => return Err(error),
+        }
+        bridge.pause()?;
+    }
+}
+
+impl Outbound<'_> {
+    fn connect(&mut self, link: &mut Link<BusConnect>, hello: &Hello) -> Result<Infallible, Error> {
+        let bridge = self.bridge;
+        self.restore.run(bridge, self.selection.is_copy())?;
+        let joined = bridge.ask(link.join(hello.clone(), bridge.now()))?;
+        let (session, welcome) = joined.map_err(|failure| match failure.refusal {
+            Some(refusal) => Error::Refused(refusal.to_string()),
+            None => Error::Unavailable(format!("cannot connect to the bus: {}", failure.why)),
+        })?;
+        if self.selection.is_copy() {
+            self.log_began = bridge.log_began()?.unwrap_or_default();
+        }
+        bridge.status.recover(Part::Bus);
+        self.lanes.begin_session();
+        bridge.runtime.block_on(self.serve(session, &welcome))
+    }
+}

@@ -1,0 +1,165 @@
+//! Finds the versions that the topic has, and that a restore has taken out of the log.
+//!
+//! The topic is the only memory of what was sent. So before a bridge sends anything, it compares the end of each partition
+//! with the log, and reads backwards for as long as it finds lost events. After a reconnect it does so only if the newest
+//! event that it has sent is gone.
+//!
+//! A permanent copy takes nothing from another log, such as that of a bus that has come up on an empty disk.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::{Range, RangeInclusive},
+};
+
+use dacapo_core::{Event, EventId, Key, Position, WallTime, calendar};
+
+use crate::{
+    Bridge, Error,
+    kafka::{Fetched, Reader, Record},
+    mapping::{self, original},
+};
+
+/// Offsets that are compared at once.
+const WINDOW: i64 = 2_000;
+
+/// Keys that are gathered before they are logged. Beyond it, a key may get several lines.
+const KEYS_MAX: usize = 100_000;
+
+#[derive(Default)]
+pub(super) struct RestoreCheck {
+    /// The newest event that is known to be sent.
+    newest: Option<Sent>,
+}
+
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct Sent {
+    time: WallTime,
+    position: Position,
+    id: EventId,
+    key: Key,
+    version: u64,
+}
+
+type Lost = BTreeMap<Key, RangeInclusive<u64>>;
+
+impl RestoreCheck {
+    pub(super) fn note(&mut self, event: &Event) {
+        if self.newest.as_ref().is_none_or(|newest| newest.position < event.position) {
+            let (id, key) = (event.id.clone(), event.key.clone());
+            self.newest = Some(Sent { time: event.time, position: event.position, id, key, version: event.version.0 });
+        }
+    }
+
+    pub(super) fn run(&mut self, bridge: &Bridge, is_copy: bool) -> Result<(), Error> {
+        if let Some(newest) = &self.newest
+            && newest.is_in_log(bridge)?
+        {
+            return Ok(());
+        }
+        let comparison = Comparison { bridge, is_copy, log_began: bridge.log_began()?, reader: Reader::new(bridge)? };
+        let mut newest = None;
+        for (partition, offsets) in comparison.reader.partitions()? {
+            match comparison.report_lost(partition, offsets) {
+                Ok(kept) => newest = newest.max(kept),
+                Err(Error::Failed(why)) if !is_copy => {
+                    tracing::warn!("{why}; versions that a restore took back are not named");
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        self.newest = newest;
+        Ok(())
+    }
+}
+
+struct Comparison<'a> {
+    bridge: &'a Bridge,
+    is_copy: bool,
+    log_began: Option<WallTime>,
+    reader: Reader<'a>,
+}
+
+impl Comparison<'_> {
+    /// Reports the lost events at the end of a partition. Returns the newest one that the log has.
+    fn report_lost(&self, partition: i32, mut unread: Range<i64>) -> Result<Option<Sent>, Error> {
+        let (mut lost, mut newest_kept, mut has_lost) = (Lost::new(), None, true);
+        while std::mem::take(&mut has_lost) && !unread.is_empty() {
+            let start = (unread.end - WINDOW).max(unread.start);
+            // A restore takes the newest events, so all before a kept one are kept.
+            for sent in self.window(partition, start..unread.end)?.into_iter().rev() {
+                if self.is_kept(&sent)? {
+                    newest_kept = newest_kept.max(Some(sent));
+                    break;
+                }
+                has_lost = true;
+                let versions = lost.entry(sent.key).or_insert(sent.version..=sent.version);
+                *versions = sent.version.min(*versions.start())..=sent.version.max(*versions.end());
+            }
+            unread.end = start;
+            if lost.len() >= KEYS_MAX {
+                report(self.bridge, std::mem::take(&mut lost));
+            }
+        }
+        report(self.bridge, lost);
+        Ok(newest_kept)
+    }
+
+    /// The events of this bus at these offsets, oldest first.
+    fn window(&self, partition: i32, offsets: Range<i64>) -> Result<BTreeSet<Sent>, Error> {
+        let (mut window, bus) = (BTreeSet::new(), self.bridge.bus.name.as_str());
+        self.reader.read(partition, offsets, |Fetched { record, .. }| {
+            if mapping::sender(&record) != Some(bus) {
+                return Ok(());
+            }
+            if self.is_copy && original::read(&record).is_some_and(|original| Some(original.log) != self.log_began) {
+                return Err(Error::Usage(format!(
+                    "the topic {} is the copy of another log of the bus {bus}, so nothing is added to it; fill an empty bus \
+                     from it with `dacapo bridge fill`, and give this log a new topic",
+                    self.bridge.topic.name
+                )));
+            }
+            window.extend(Sent::of(&record));
+            Ok(())
+        })?;
+        Ok(window)
+    }
+
+    fn is_kept(&self, sent: &Sent) -> Result<bool, Error> {
+        if self.log_began.is_some_and(|began| sent.time < began) {
+            // A log that was filled from a copy has the same events with later times.
+            return Ok(self.bridge.find(&sent.id)?.is_some_and(|event| event.version.0 == sent.version));
+        }
+        sent.is_in_log(self.bridge)
+    }
+}
+
+fn report(bridge: &Bridge, lost: Lost) {
+    for (key, versions) in lost {
+        let (first, last) = versions.into_inner();
+        bridge.status.figures().reused_versions += last - first + 1;
+        let versions = if first == last { format!("version {first}") } else { format!("versions {first} to {last}") };
+        tracing::warn!(
+            "the log was restored without {versions} of {key}; as the key goes on, the topic {} has each twice",
+            bridge.topic.name
+        );
+    }
+}
+
+impl Sent {
+    /// None for the bus's own events.
+    fn of(record: &Record) -> Option<Self> {
+        Some(Self {
+            time: calendar::parse(record.header("ce_dacapotime")?)?.time,
+            position: Position(record.header("ce_dacapoposition")?.parse().ok()?),
+            id: EventId::new(record.header("ce_dacapoid")?).ok()?,
+            key: Key::new(str::from_utf8(record.key.as_ref()?).ok()?).ok().filter(|key| !key.is_reserved())?,
+            version: record.header("ce_keyversion")?.parse().ok()?,
+        })
+    }
+
+    /// An event that `restore --lost` brings back may have another position, and be a microsecond later.
+    fn is_in_log(&self, bridge: &Bridge) -> Result<bool, Error> {
+        let found = bridge.find(&self.id)?;
+        Ok(found.is_some_and(|event| event.version.0 == self.version && event.time.0.abs_diff(self.time.0) <= 1))
+    }
+}

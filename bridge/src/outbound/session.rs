@@ -1,0 +1,149 @@
+//! One connection to the bus: it carries frames and reports to the lanes, and does what they want.
+
+use std::{convert::Infallible, time::Duration};
+
+use dacapo_core::{
+    Key, personal,
+    wire::{Credit, FromBus, Ping, Ready, Welcome},
+};
+use dacapo_service::driver::{BusConnect, link::Session};
+use futures_util::FutureExt as _;
+use tokio::time::{MissedTickBehavior, interval};
+
+use super::Outbound;
+use crate::{Error, bridge::TICK, kafka::Outcome, status::Part};
+
+/// Frames that are taken before anything is sent.
+const FRAMES_AT_ONCE: usize = 512;
+
+/// How long open deliveries may take once the bridge was asked to end.
+const DRAIN: Duration = Duration::from_secs(5);
+
+/// A record that waits longer for its acknowledgement makes the bridge unhealthy.
+const BROKER_IS_SLOW: Duration = Duration::from_secs(10);
+
+impl Outbound<'_> {
+    pub(super) async fn serve(
+        &mut self,
+        mut session: Session<BusConnect>,
+        welcome: &Welcome,
+    ) -> Result<Infallible, Error> {
+        let bridge = self.bridge;
+        let heartbeat = Duration::from_millis(welcome.heartbeat_deadline_ms);
+        let periods = [TICK, heartbeat / 3, Duration::from_millis(welcome.delivery_deadline_ms) / 3];
+        let [mut ticks, mut pings, mut extensions] = periods.map(|period| {
+            let mut timer = interval(period);
+            timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
+            timer
+        });
+        let (mut heard, mut credit, mut ends_at) = (bridge.now(), welcome.credit, None);
+        self.lanes.frames.push(Ready {}.into());
+        loop {
+            let wanted = if ends_at.is_some() { 0 } else { self.lanes.credit() };
+            if std::mem::replace(&mut credit, wanted) != wanted {
+                self.lanes.frames.push(Credit { request: None, credit }.into());
+            }
+            self.send_records();
+            session.send(&std::mem::take(&mut self.lanes.frames)).await;
+            if ends_at.is_some_and(|end| bridge.now() >= end || self.lanes.oldest_event().is_none()) {
+                session.leave().await;
+                return Err(Error::Interrupted);
+            }
+            tokio::select! {
+                biased;
+                _ = ticks.tick() => {
+                    self.check_producer()?;
+                    if bridge.go_on().is_err() {
+                        ends_at.get_or_insert(bridge.now() + DRAIN);
+                    }
+                }
+                _ = pings.tick() => self.lanes.frames.push(Ping { nonce: 0 }.into()),
+                _ = extensions.tick() => self.lanes.extend(),
+                (key, outcome) = self.producer.report() => self.take_report(key, &outcome),
+                frame = session.hear() => {
+                    self.take_frame(frame)?;
+                    heard = bridge.now();
+                }
+            }
+            for frame in std::iter::from_fn(|| session.hear().now_or_never()).take(FRAMES_AT_ONCE) {
+                self.take_frame(frame)?;
+                heard = bridge.now();
+            }
+            while let Some((key, outcome)) = self.producer.try_report() {
+                self.take_report(key, &outcome);
+            }
+            if bridge.now().since(heard) > heartbeat {
+                return Err(disconnected("it is silent"));
+            }
+        }
+    }
+
+    fn take_frame(&mut self, frame: Result<FromBus, String>) -> Result<(), Error> {
+        match frame.map_err(|why| disconnected(&why))? {
+            FromBus::Deliver(delivery) => self.lanes.delivered(delivery),
+            FromBus::Fenced(fenced) => self.lanes.fenced(&fenced),
+            FromBus::Events(notice) if notice.request == personal::NOTICE => {
+                self.book = personal::Book::default();
+                self.book.extend(&notice.events);
+            }
+            FromBus::Error(error) => return Err(disconnected(&error.message)),
+            FromBus::Closing(closing) => return Err(disconnected(&closing.reason)),
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn send_records(&mut self) {
+        let (bridge, now) = (self.bridge, self.bridge.now());
+        while let Some(event) = self.lanes.take_due(now) {
+            if self.selection.skips(&event, &bridge.topic.address) {
+                bridge.status.figures().skipped += 1;
+                self.lanes.reported(event.key.clone(), &Outcome::Acknowledged, now);
+            } else {
+                self.restore.note(&event);
+                self.producer.send(
+                    &self.selection.record(&event, &self.book, &bridge.bus.name, self.log_began),
+                    event.key.clone(),
+                );
+            }
+        }
+    }
+
+    fn take_report(&mut self, key: Key, outcome: &Outcome) {
+        let status = &self.bridge.status;
+        match outcome {
+            Outcome::Acknowledged => {
+                status.figures().records += 1;
+                self.failure = None;
+            }
+            Outcome::Failed(why) => self.failure = Some(why.clone()),
+            Outcome::Refused(_) => {}
+        }
+        if let Some(reason) = self.lanes.reported(key, outcome, self.bridge.now()) {
+            status.figures().refused += 1;
+            tracing::error!("{reason}; the key's later events wait");
+        }
+    }
+
+    fn check_producer(&mut self) -> Result<(), Error> {
+        let (status, now) = (&self.bridge.status, self.bridge.status.now());
+        if let Some(why) = self.producer.renew_if_broken()? {
+            self.lanes.send_again(now.monotonic);
+            self.failure = Some(why);
+        }
+        let oldest = self.lanes.oldest_event();
+        status.figures().oldest_delivery =
+            Duration::from_micros(now.wall.0.saturating_sub(oldest.unwrap_or(now.wall).0));
+        let is_slow = self.lanes.waiting_since().is_some_and(|since| now.monotonic.since(since) > BROKER_IS_SLOW);
+        let failure = self.failure.as_deref().filter(|_| oldest.is_some());
+        match failure.or(is_slow.then_some("Kafka does not acknowledge records")) {
+            Some(why) => status.fail(Part::Producer, &format!("cannot write to {}: {why}", self.bridge.topic.name)),
+            None => status.recover(Part::Producer),
+        }
+        Ok(())
+    }
+}
+
+fn disconnected(why: &str) -> Error {
+    Error::Unavailable(format!("the connection to the bus has ended: {why}"))
+}

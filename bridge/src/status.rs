@@ -1,0 +1,200 @@
+//! Health and metrics, and the server that shows them.
+
+use std::{
+    collections::BTreeMap,
+    fmt::Write as _,
+    future::pending,
+    net::SocketAddr,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    thread,
+    time::Duration,
+};
+
+use axum::{Json, Router, http::StatusCode, routing::get};
+use dacapo_core::{Now, Timestamp, hooks::Clock as _, system::SystemClock};
+use dacapo_http::Deadlines;
+use hyper_util::service::TowerToHyperService;
+use serde_json::{Value, json};
+
+use crate::{Error, kafka::Topic};
+
+/// How often the brokers are asked for the topic and its ends.
+const WATCH_EVERY: Duration = Duration::from_secs(2);
+
+const DEADLINES: Deadlines = Deadlines { headers: Duration::from_secs(10), reading: Some(Duration::from_secs(30)) };
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Direction {
+    Out,
+    In,
+}
+
+/// What can have a problem.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Part {
+    Bus,
+    Topic,
+    Producer,
+    Consumer,
+    Partition(i32),
+}
+
+/// The figures of [`Status::metrics`], which describes them.
+#[derive(Debug, Default)]
+pub(crate) struct Figures {
+    pub(crate) records: u64,
+    pub(crate) skipped: u64,
+    pub(crate) refused: u64,
+    pub(crate) duplicates: u64,
+    pub(crate) missed: u64,
+    pub(crate) reused_versions: u64,
+    pub(crate) oldest_delivery: Duration,
+    lags: BTreeMap<i32, Lag>,
+}
+
+#[derive(Debug, Default)]
+struct Lag {
+    next: i64,
+    end: i64,
+    /// When it was first seen to be behind.
+    since: Option<Timestamp>,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Status {
+    clock: SystemClock,
+    problems: Mutex<BTreeMap<Part, String>>,
+    figures: Mutex<Figures>,
+}
+
+impl Status {
+    pub(crate) fn now(&self) -> Now {
+        self.clock.now()
+    }
+
+    pub(crate) fn figures(&self) -> MutexGuard<'_, Figures> {
+        lock(&self.figures)
+    }
+
+    /// Notes a problem. It is logged when it begins.
+    pub(crate) fn fail(&self, part: Part, why: &str) {
+        if lock(&self.problems).insert(part, why.to_owned()).is_none() {
+            tracing::warn!("{why}");
+        }
+    }
+
+    pub(crate) fn recover(&self, part: Part) {
+        let mut problems = lock(&self.problems);
+        if problems.remove(&part).is_some() && problems.is_empty() && !matches!(part, Part::Partition(_)) {
+            tracing::info!("the bridge works again");
+        }
+    }
+
+    /// Notes that a partition is done up to this offset.
+    pub(crate) fn advance(&self, partition: i32, next: i64) {
+        let mut figures = self.figures();
+        let lag = figures.lags.entry(partition).or_default();
+        lag.next = next;
+        if next >= lag.end {
+            lag.since = None;
+        }
+    }
+
+    /// Forgets the partitions that this instance no longer reads.
+    pub(crate) fn keep_partitions(&self, is_kept: impl Fn(i32) -> bool) {
+        self.figures().lags.retain(|partition, _| is_kept(*partition));
+    }
+
+    fn note_ends(&self, ends: &BTreeMap<i32, i64>) {
+        for (partition, lag) in &mut self.figures().lags {
+            lag.end = ends.get(partition).copied().unwrap_or(lag.end);
+            lag.since = (lag.next < lag.end).then_some(lag.since.unwrap_or(self.now().monotonic));
+        }
+    }
+
+    fn health(&self) -> (StatusCode, Json<Value>) {
+        let problems: Vec<String> = lock(&self.problems).values().cloned().collect();
+        if problems.is_empty() {
+            (StatusCode::OK, Json(json!({ "status": "ok" })))
+        } else {
+            (StatusCode::SERVICE_UNAVAILABLE, Json(json!({ "status": "failing", "problems": problems })))
+        }
+    }
+
+    fn metrics(&self, direction: Direction, topic: &str) -> String {
+        let problems: Vec<Part> = lock(&self.problems).keys().copied().collect();
+        let figures = self.figures();
+        let behind_since = figures.lags.values().filter_map(|lag| lag.since).min();
+        let lag = behind_since.map_or(figures.oldest_delivery, |since| self.now().monotonic.since(since));
+
+        let mut text = String::new();
+        let way = if direction == Direction::Out { "out" } else { "in" };
+        let mut add = |name: &str, help: &str, value: u64| {
+            let kind = if name.ends_with("_total") { "counter" } else { "gauge" };
+            let name = format!("dacapo_bridge_{name}");
+            let _ = writeln!(text, "# HELP {name} {help}\n# TYPE {name} {kind}");
+            let _ = writeln!(text, "{name}{{direction=\"{way}\",topic=\"{topic}\"}} {value}");
+        };
+        add("healthy", "1 if the health check passes.", problems.is_empty().into());
+        add("lag_seconds", "For how long the bridge has been behind.", lag.as_secs());
+        add("records_total", "Records that the other side has taken.", figures.records);
+        add("skipped_total", "Records that would loop, or are internal to a bus.", figures.skipped);
+        add("refused_total", "Refusals of records by the other side.", figures.refused);
+        if direction == Direction::Out {
+            add("reused_versions_total", "Versions in the topic that a restore took back.", figures.reused_versions);
+        } else {
+            let behind = figures.lags.values().map(|lag| (lag.end - lag.next).max(0) as u64).sum();
+            let stopped = problems.iter().filter(|part| matches!(part, Part::Partition(_))).count();
+            add("lag_records", "Offsets up to the ends of this instance's partitions.", behind);
+            add("partitions", "Partitions that this instance reads.", figures.lags.len() as u64);
+            add("partitions_stopped", "Partitions that stand at a refused record.", stopped as u64);
+            add("duplicates_total", "Records that the log had already.", figures.duplicates);
+            add("missed_total", "Offsets that Kafka deleted before they were read.", figures.missed);
+        }
+        text
+    }
+}
+
+/// Watches the topic on a thread, so that health and lag stay true while the bridge is idle or waits for the bus.
+#[expect(clippy::disallowed_methods, reason = "the bridge is never simulated")]
+pub(crate) fn watch(status: &Arc<Status>, topic: &Arc<Topic>) {
+    let (status, topic) = (Arc::downgrade(status), Arc::downgrade(topic));
+    thread::spawn(move || {
+        loop {
+            thread::sleep(WATCH_EVERY);
+            let (Some(status), Some(topic)) = (status.upgrade(), topic.upgrade()) else { return };
+            let read: Vec<i32> = status.figures().lags.keys().copied().collect();
+            match topic.partitions().and_then(|_| topic.ends(&read)) {
+                Ok(ends) => {
+                    status.note_ends(&ends);
+                    status.recover(Part::Topic);
+                }
+                Err(error) => status.fail(Part::Topic, &error.to_string()),
+            }
+        }
+    });
+}
+
+/// Serves `/health_check` and `/metrics` on a thread.
+pub(crate) fn serve(status: &Arc<Status>, address: SocketAddr, direction: Direction, topic: &str) -> Result<(), Error> {
+    let runtime = crate::bridge::runtime()?;
+    let listener = runtime
+        .block_on(tokio::net::TcpListener::bind(address))
+        .map_err(|error| Error::Failed(format!("cannot listen at {address}: {error}; choose another --listen")))?;
+    tracing::info!("/health_check and /metrics are at http://{}", listener.local_addr().unwrap_or(address));
+    let (for_health, for_metrics, topic) = (Arc::clone(status), Arc::clone(status), topic.to_owned());
+    let router = Router::new()
+        .route("/health_check", get(move || async move { for_health.health() }))
+        .route("/metrics", get(move || async move { for_metrics.metrics(direction, &topic) }));
+    thread::spawn(move || {
+        runtime.block_on(dacapo_http::accept(listener, pending(), |io, connections| {
+            let service = TowerToHyperService::new(router.clone());
+            connections.spawn(dacapo_http::serve_connection(io, service, DEADLINES, true, pending()));
+        }));
+    });
+    Ok(())
+}
+
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
