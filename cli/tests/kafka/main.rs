@@ -1,0 +1,11 @@
+//! `dacapo bridge` between real buses and librdkafka's mock cluster. `tools/kafka/check` uses a real broker.
+
+#![expect(clippy::unwrap_used, reason = "all of this is a test")]
+
+mod cluster;
+mod history;
+mod inbound;
+mod ledger;
+mod operations;
+mod outbound;
+mod processes;
