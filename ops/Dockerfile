@@ -3,17 +3,18 @@
 # docker run -v dacapo:/var/lib/dacapo -p 127.0.0.1:7171:7171 dacapo
 # Whoever publishes the port beyond this machine gives it TLS: --tls-cert and --tls-key, or a proxy.
 FROM rust:1-slim-bookworm AS build
-RUN apt-get update && apt-get install -y --no-install-recommends gcc make libc6-dev && rm -rf /var/lib/apt/lists/*
+RUN apt-get update && apt-get install -y --no-install-recommends gcc g++ make perl libc6-dev && rm -rf /var/lib/apt/lists/*
 WORKDIR /src
 COPY . .
 ARG DACAPO_COMMIT
-RUN cargo build --release --locked -p dacapo
+RUN cargo build --release --locked -p dacapo --features kafka && tools/notices dacapo/kafka >THIRD-PARTY-NOTICES
 
 FROM debian:bookworm-slim
-# Certificates: to reach other buses over TLS.
+# Certificates: to reach other buses and Kafka over TLS.
 RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates && rm -rf /var/lib/apt/lists/*
 RUN useradd --system --home-dir /var/lib/dacapo --create-home dacapo
 COPY --from=build /src/target/release/dacapo /usr/local/bin/dacapo
+COPY --from=build /src/THIRD-PARTY-NOTICES /usr/share/doc/dacapo/
 USER dacapo
 WORKDIR /var/lib/dacapo
 VOLUME /var/lib/dacapo

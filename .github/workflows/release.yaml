@@ -18,7 +18,7 @@ jobs:
     steps:
       - run: |
           dnf module enable --assumeyes nodejs:20
-          dnf install --assumeyes binutils findutils gcc git gzip make nodejs npm python3.11-pip tar
+          dnf install --assumeyes binutils diffutils findutils gcc gcc-c++ git gzip make nodejs npm perl-core python3.11-pip tar which
           alternatives --set python3 /usr/bin/python3.11
           curl --proto =https --fail --silent --show-error https://sh.rustup.rs | sh -s -- -y --profile minimal
           echo "$HOME/.cargo/bin" >>"$GITHUB_PATH"
@@ -32,6 +32,10 @@ jobs:
           installed/bin/pip install packages/cli/*manylinux_2_28*.whl
           installed/bin/dacapo --version | grep "^dacapo ${GITHUB_REF_NAME#v} "
           installed/bin/dacapo doctor | grep "^ok  *programs"
+      - name: The binary has the bridge, and needs no library for it
+        run: |
+          (installed/bin/dacapo bridge in none --bus-name none 2>&1 || true) | grep "cannot reach Kafka"
+          ! ldd installed/bin/dacapo | grep -E 'libssl|libcrypto|libz|libsasl|librdkafka'
       - run: |
           tar --create --gzip --directory packages --file "packages/dacapo-container-$(uname --machine).tar.gz" container
           rm -r packages/container

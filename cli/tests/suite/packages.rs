@@ -68,6 +68,7 @@ fn the_archive_holds_all_that_a_user_needs() {
         "README.md",
         "LICENSE-MIT",
         "LICENSE-APACHE",
+        "THIRD-PARTY-NOTICES",
         "docs/guides/operating.md",
         "ops/dacapo.service",
         "examples/known/web/compose.yaml",
