@@ -52,6 +52,7 @@ pub fn fill(
     let mut filled = Filled::default();
     let mut spool = read(bridge, &mut filled)?;
     filled.foreign += spool.keep_one_log()?;
+    filled.repeats += spool.drop_moved()?;
     filled.taken_back = spool.settle()?;
     check_empty(bridge, &spool)?;
     let mut position = Position::ZERO;

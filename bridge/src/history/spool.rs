@@ -19,13 +19,19 @@ const SCHEMA: &str = "
         position INTEGER, time INTEGER, id TEXT, json TEXT, log INTEGER, is_repeated INTEGER, UNIQUE (position, time, log));
     BEGIN;";
 
+/// `restore --lost` may move an event to a later position or microsecond, from where it is sent again.
+const DROP_MOVED: &str = "
+    DELETE FROM events WHERE EXISTS (
+        SELECT 1 FROM events AS first INDEXED BY ids
+        WHERE first.id = events.id AND abs(first.time - events.time) <= 1
+            AND (first.position, first.time) < (events.position, events.time))";
+
 /// The positions with several events, each with the latest time of such events up to there.
 const RESTORES: &str = "
     CREATE TABLE restores (position INTEGER PRIMARY KEY, time INTEGER);
     INSERT INTO restores
         SELECT position, max(max(time)) OVER (ORDER BY position) FROM events WHERE NOT is_repeated
-        GROUP BY position HAVING count(*) > 1;
-    CREATE INDEX ids ON events (id);";
+        GROUP BY position HAVING count(*) > 1;";
 
 const TAKE_BACK: &str = "
     DELETE FROM events WHERE time < (
@@ -74,10 +80,21 @@ impl Spool {
         Ok(self.0.execute(others, [])? as u64)
     }
 
+    /// Removes the repeats that have another position or time, and counts them.
+    pub(super) fn drop_moved(&mut self) -> Result<u64, Error> {
+        self.0.execute_batch("CREATE INDEX ids ON events (id)")?;
+        Ok(self.0.execute(DROP_MOVED, [])? as u64)
+    }
+
     /// Removes the events that restores have taken back, and counts them.
     pub(super) fn settle(&mut self) -> Result<u64, Error> {
         self.0.execute_batch(RESTORES)?;
-        Ok((self.0.execute(TAKE_BACK, [])? + self.0.execute(CHOOSE, [])?) as u64)
+        let count =
+            || self.0.query_row("SELECT count(*) FROM events WHERE NOT is_repeated", [], |row| row.get::<_, i64>(0));
+        let before = count()?;
+        self.0.execute_batch(TAKE_BACK)?;
+        self.0.execute_batch(CHOOSE)?;
+        Ok((before - count()?) as u64)
     }
 
     pub(super) fn has(&self, id: &EventId) -> Result<bool, Error> {
@@ -133,6 +150,7 @@ mod tests {
             let event = NewEvent::new(EventId::of(time.to_string()), EventType::of("T"), Key::of("k"), &1);
             spool.add(WallTime(1), &event.accepted(Position(*position), Version(1), WallTime(*time))).unwrap();
         }
+        spool.drop_moved().unwrap();
         spool.settle().unwrap();
         spool.run_after(Position::ZERO, 100, 100_000).unwrap().iter().map(|event| event.time.0).collect()
     }
@@ -140,6 +158,11 @@ mod tests {
     #[test]
     fn positions_decide_the_order_and_repeats_count_once() {
         assert_eq!(merged(&[(3, 5), (1, 10), (2, 20), (1, 10), (5, 50)]), [10, 20, 5]);
+    }
+
+    #[test]
+    fn an_event_that_was_sent_again_from_a_later_position_shows_no_restore() {
+        assert_eq!(merged(&[(1, 10), (2, 20), (3, 30), (3, 20), (4, 30)]), [10, 20, 30]);
     }
 
     #[test]
