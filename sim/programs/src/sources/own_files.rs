@@ -50,7 +50,10 @@ pub(super) struct OwnFiles {
 impl OwnFiles {
     pub(super) fn around(directory: &Path) -> Self {
         let working_directory = fs::canonicalize(directory).unwrap_or_default();
-        let top = working_directory.ancestors().find(|it| it.join(".git").exists()).unwrap_or(&working_directory);
+        let is_repository = |directory: &&Path| directory.join(".git").exists();
+        // A project in a directory of builds or packages is no part of the repository around that.
+        let boundary = working_directory.ancestors().find(|it| is_repository(it) || is_installed(it));
+        let top = boundary.filter(is_repository).unwrap_or(&working_directory);
         Self { top: top.to_owned(), working_directory, list: None, texts: BTreeMap::new() }
     }
 

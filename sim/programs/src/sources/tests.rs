@@ -257,3 +257,10 @@ fn a_second_run_gives_stacks_by_request_text_and_order() {
     assert_eq!(lines(&["SELECT 7 a", "UPDATE a", "SELECT 7 a"]), [1, 2, 3]);
     assert_eq!(lines(&["DELETE b", "SELECT 7 a", "UPDATE a"]), [0, 0, 2]);
 }
+
+#[test]
+fn a_project_in_the_build_directory_of_a_repository_is_its_own_checkout() {
+    let project = Project::with(&[("target/CACHEDIR.TAG", ""), ("target/shop/a.py", VIEWS)]);
+    let shop = project.scratch.path().join("checkout/target/shop");
+    assert_eq!(own_files::OwnFiles::around(&shop).at(&shop.join("a.py")).as_deref(), Some("a.py"));
+}
