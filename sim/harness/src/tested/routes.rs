@@ -520,19 +520,21 @@ impl Routes {
         self.routes.values().filter(|route| route.untested.is_some()).count()
     }
 
-    /// Says so if nothing was tested, and a longer campaign would not try another request.
+    /// Says so if nothing was tested.
     pub(super) fn in_vain(&self) -> Option<String> {
         const NOTHING: &str =
             "no request could be tested; let the test change something, and then read what it has changed";
+        const NOT_YET: &str = "no request could be tested so far; run more trials";
         let mut requests = self.ledger.iter().flat_map(|ledger| &ledger.requests.entries);
         let has_more = requests.any(|it| matches!(it.state, State::LeftOut(Reason { weight: Weight::Pending, .. })));
-        (!self.is_empty() && self.untested() == self.routes.len() && !has_more).then(|| NOTHING.to_owned())
+        (!self.is_empty() && self.untested() == self.routes.len())
+            .then(|| if has_more { NOT_YET } else { NOTHING }.to_owned())
     }
 
     /// Says so if only some routes were, and what else a strict campaign lacks.
     pub(super) fn gaps(&self) -> Vec<String> {
         let (untested, all, mut gaps) = (self.untested(), self.routes.len(), Vec::new());
-        if untested > 0 && self.in_vain().is_none() {
+        if 0 < untested && untested < all {
             gaps.push(format!("{} of {all} untested; the table says why", count(untested as u64, "route", "routes")));
         }
         let mut names: Vec<&str> = self.left_out(Weight::Gap).flat_map(|(_, names)| names).collect();
@@ -570,14 +572,14 @@ mod tests {
     }
 
     #[test]
-    fn an_untestable_route_is_only_a_gap_while_others_wait_for_their_turn() {
-        for (other, is_in_vain) in [(Reason::pending(), false), (Reason::new(Weight::Named, "it fails"), true)] {
+    fn the_test_is_not_blamed_while_requests_wait_for_their_turn() {
+        for (other, is_blamed) in [(Reason::pending(), false), (Reason::new(Weight::Named, "it fails"), true)] {
             let mut routes = Routes::default();
             routes.add_untried("POST /a", "no read shows its effect");
             routes.add_untried("POST /b", &other.why);
             let requests = vec![Claim::new("POST /b", State::LeftOut(other))];
             routes.settle(&Claims { requests, rivals: Vec::new() }, 1..=1);
-            assert_eq!((routes.in_vain().is_some(), routes.gaps().is_empty()), (is_in_vain, is_in_vain));
+            assert_eq!(routes.in_vain().unwrap().contains("let the test"), is_blamed);
         }
     }
 }

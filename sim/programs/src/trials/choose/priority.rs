@@ -5,6 +5,8 @@
 //! 3. The rest, in ascending order.
 //!
 //! Each seed comes exactly once. If all routes are new, the order is the ascending one.
+//!
+//! A campaign that has tested nothing is inconclusive. So if the first trial can show nothing, one that can goes before it.
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
@@ -64,13 +66,19 @@ impl Suite {
         let races = tracks.clone().filter_map(|track| self.first_race_in(track));
         let strikes = tracks.clone().filter_map(|track| self.search(track, Sought::Strike).next());
         let pairs = tracks.filter_map(|track| self.search(track, Sought::Pair).next());
+        let mut all = changed.chain(races).chain(strikes).chain(pairs).chain(self.seeds_from(1)).peekable();
+        let opening = match all.peek() {
+            Some(first) if self.shows_nothing(*first) => {
+                (1..=self.targets.len() as u64).find(|seed| !self.shows_nothing(*seed))
+            }
+            _ => None,
+        };
         let mut given = BTreeSet::new();
-        changed
-            .chain(races)
-            .chain(strikes)
-            .chain(pairs)
-            .chain(self.seeds_from(1))
-            .filter(move |seed| given.insert(*seed))
+        opening.into_iter().chain(all).filter(move |seed| given.insert(*seed))
+    }
+
+    fn shows_nothing(&self, seed: u64) -> bool {
+        self.draft(seed).is_ok_and(|draft| draft.trial.untested.is_some())
     }
 
     /// The routes whose trials are all known, each with its seeds and those of its pairs. That takes no run.
