@@ -157,7 +157,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &SimArguments) -> anyhow::Resu
         beginning.write_error(error);
         crate::github::publish_error(terminal, error);
         // If this fails too, the first error is the one to tell.
-        let _ = junit.as_ref().map(|junit| junit.write_error(&format!("{error:#}")));
+        let _ = junit.as_ref().map(|junit| junit.write_error(&crate::secrets::masked_error(error)));
     })
 }
 

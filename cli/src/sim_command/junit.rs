@@ -117,7 +117,7 @@ impl Junit {
                 case => *case = Some(Flaw::new(element, message, &text).at(one)),
             }
         }
-        self.save(&document(&info.subject.to_string(), info.wall_s, &cases))
+        self.save(&document(&dacapo_harness::secrets::masked_flags(&info.subject.to_string()), info.wall_s, &cases))
     }
 
     fn save(&self, document: &str) -> anyhow::Result<()> {

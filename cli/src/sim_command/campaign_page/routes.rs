@@ -1,5 +1,7 @@
 //! The routes of a test by kinds of trials, and what was not tested.
 
+use std::collections::BTreeSet;
+
 use dacapo_core::readable::readable;
 use dacapo_harness::tested::{
     RouteRow, TrialKind,
@@ -8,7 +10,7 @@ use dacapo_harness::tested::{
 use maud::{Markup, html};
 
 use super::{CampaignPage, findings};
-use crate::sim_command::learned;
+use crate::sim_command::{groups, learned};
 
 /// The columns: the kind, its name, and what its trials do.
 const KINDS: [(TrialKind, &str, &str); 6] = [
@@ -83,9 +85,18 @@ fn has_tested(row: RouteRow<'_>, kind: TrialKind) -> bool {
 
 /// Links to what was found in a route.
 fn found_in(row: RouteRow<'_>, page: &CampaignPage<'_>) -> Markup {
-    let failing = page.found.iter().filter_map(|(_, saved)| saved.as_ref());
+    let mut failing = Vec::new();
+    for group in groups::of(page.found) {
+        // Findings that are shown as one get one link for each property.
+        let mut properties = BTreeSet::new();
+        for saved in [group.first].into_iter().chain(group.others).filter_map(|(_, saved)| saved.as_ref()) {
+            if saved.identity.route.as_deref() == Some(row.name) && properties.insert(&saved.identity.property) {
+                failing.push(saved);
+            }
+        }
+    }
     html! {
-        @for saved in failing.filter(|saved| saved.identity.route.as_deref() == Some(row.name)) {
+        @for saved in failing {
             a href={ "#" (saved.added.bug.id) } { (saved.identity.property) } " "
         }
         @for quiet in page.info.review.quiet.iter().filter(|quiet| quiet.identity.route.as_deref() == Some(row.name)) {
