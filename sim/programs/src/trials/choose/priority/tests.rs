@@ -43,7 +43,7 @@ fn suite(footprint_of_b: &str) -> Suite {
         surveyor: Surveyor { runs, blank: blank(""), learned },
         allowed: allowed(&strikes::KINDS),
         is_narrowed: false,
-        surveys: targets.iter().map(|_| std::sync::OnceLock::new()).collect(),
+        surveys: targets.iter().map(|_| std::sync::OnceLock::from(Err("it is made up".to_owned()))).collect(),
         targets,
         sent,
         lost_routes,
