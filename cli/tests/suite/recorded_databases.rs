@@ -36,7 +36,7 @@ fn a_table_is_state_whatever_hides_its_read() {
     let routes = ["view", "function", "procedure", "trigger", "child", "partition"];
     let requests = format!("-X POST 'app/{{{}}}'", routes.join(","));
     let Some(found) = races("hidden", "", &requests, &["-n", "1"]) else { return };
-    assert_prints(&found, 1, &["6 changing", "VIOLATED as_if_in_turn", "`likes`: n is 11"]);
+    assert_prints(&found, 1, &["6 writes", "VIOLATED as_if_in_turn", "`likes`: n is 11"]);
     assert!(
         !found.1.contains("a difference is only a warning") && !found.1.contains("only with --strict:"),
         "{}",

@@ -120,7 +120,7 @@ fn each_property_finds_its_mistake_and_none_accuses_the_corrected_twin() {
         "POST /seats (all_or_nothing)",
         "PUT /logo (confirmed_is_done)",
     ];
-    assert_prints(&sim(&trial, &flags), 1, &told);
+    assert_prints(&sim(&trial, &[&flags[..], &["--stats"]].concat()), 1, &told);
     trial.write("docker-compose.override.yml", "services: { app: { environment: [CAREFUL=1] } }");
     // Otherwise the routes that have changed most would take all 20 trials.
     fs::remove_file(trial.scratch.join(".dacapo/routes.json")).expect("is written");
