@@ -62,6 +62,7 @@ mod token;
 mod verify;
 mod view;
 mod why;
+mod wording;
 mod work_directory;
 
 use std::{

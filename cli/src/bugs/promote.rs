@@ -6,10 +6,7 @@
 use std::{collections::BTreeMap, fs};
 
 use anyhow::Context as _;
-use dacapo_core::{
-    finding::{Finding, reworded},
-    readable::readable,
-};
+use dacapo_core::{finding::Finding, readable::readable};
 use dacapo_harness::{bugbase::KnownBug, finding::State, neighbours::Nearby};
 use dacapo_sim::{
     BugBase, Engine, Outcome, Plan, RunOptions,
@@ -25,6 +22,7 @@ use crate::{
     exit::{Exit, Usage},
     subject::Subject,
     terminal::{Terminal, good},
+    wording,
 };
 
 /// A file of regressions.
@@ -123,7 +121,11 @@ pub(super) fn run(terminal: &Terminal, base: &BugBase, arguments: &PromoteArgume
 fn is_found_anew(terminal: &Terminal, base: &BugBase, bug: &KnownBug) -> anyhow::Result<bool> {
     match Rechecker::default().check(terminal, bug, &base.occurrence(bug).identity)? {
         Rechecked::Fails(now, _) => {
-            terminal.aside(format_args!("a new trial still shows {}: {}", bug.id, reworded(&readable(&now.seen()))));
+            terminal.aside(format_args!(
+                "a new trial still shows {}: {}",
+                bug.id,
+                wording::shown(&now.identity.property, &readable(&now.seen()))
+            ));
             Ok(true)
         }
         Rechecked::Quiet(standing) => {

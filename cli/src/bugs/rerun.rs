@@ -2,10 +2,7 @@
 //!
 //! A finding of trials is judged by itself. If its plan now shows another one, new trials decide, as if that plan had passed.
 
-use dacapo_core::{
-    finding::{Diagnosis, reworded},
-    readable::readable,
-};
+use dacapo_core::{finding::Diagnosis, readable::readable};
 use dacapo_harness::{
     Runner,
     bugbase::standing::Standing,
@@ -29,6 +26,7 @@ use crate::{
     sim_command::accepted,
     subject::Subject,
     terminal::{Terminal, bad, count, good, strong},
+    wording,
 };
 
 /// The result of a plan that is run again.
@@ -80,15 +78,17 @@ impl RerunResult {
 
     fn words(&self) -> String {
         match self {
-            Self::StillFails { now, .. } => format!("{}: {}", bad("still fails"), reworded(&now.seen())),
+            Self::StillFails { now, .. } => {
+                format!("{}: {}", bad("still fails"), wording::shown(&now.identity.property, &now.seen()))
+            }
             Self::FailsOtherwise { property, message, .. } if property == BEYOND_LIMITS => {
                 format!("{}: {message}", bad("undecided"))
             }
             Self::FailsOtherwise { property, now, .. } if now.finding.is_some() => {
-                format!("shows another finding ({property}): {}", reworded(&now.seen()))
+                format!("shows another finding ({property}): {}", wording::shown(&now.identity.property, &now.seen()))
             }
             Self::FailsOtherwise { property, now, .. } => {
-                format!("{} {property}: {}", bad("now violates"), reworded(&now.seen()))
+                format!("{} {property}: {}", bad("now violates"), wording::shown(&now.identity.property, &now.seen()))
             }
             Self::FailsNearby { .. } => "passes with this timing".to_owned(),
             Self::PassesNow => good("passes now"),
@@ -225,7 +225,7 @@ fn one(
         _ if is_trial && !changes.is_other_setting() => match rechecker.check(terminal, bug, &saved.identity)? {
             Rechecked::Fails(now, plan) => {
                 save::renew(base, bug.clone(), &subject, &plan, &now);
-                let seen = reworded(&readable(&now.seen()));
+                let seen = wording::shown(&now.identity.property, &readable(&now.seen()));
                 let words = format!("{}: a new trial shows it, and is its plan now: {seen}", bad("not fixed"));
                 Decision::failing(&plan, Some(now.message), words)
             }

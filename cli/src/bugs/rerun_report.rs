@@ -1,9 +1,6 @@
 //! What `bugs rerun` tells beside the state of each bug: today's lines of those that fail, new findings, and all that for GitHub.
 
-use dacapo_core::{
-    finding::{Diagnosis, reworded},
-    readable::readable,
-};
+use dacapo_core::{finding::Diagnosis, readable::readable};
 use dacapo_harness::{
     BugBase, Plan, RunOptions, Runner,
     bugbase::KnownBug,
@@ -16,6 +13,7 @@ use dacapo_harness::{
 use crate::{
     github::{Entry, JobReport, Level},
     terminal::{Terminal, bad},
+    wording,
 };
 
 #[derive(Default)]
@@ -62,7 +60,8 @@ impl RerunReport {
             if known.iter().any(|known| *known == other.identity || known.is_like(&other.identity)) {
                 continue;
             }
-            let (identity, seen) = (&other.identity, reworded(&readable(&other.seen())));
+            let (identity, seen) =
+                (&other.identity, wording::shown(&other.identity.property, &readable(&other.seen())));
             terminal.item(format_args!("{}  {identity}: {seen}", bad("new finding")));
             let line =
                 serde_json::json!({ "property": identity.property, "route": identity.route, "message": other.message });

@@ -1,6 +1,5 @@
 //! `dacapo bugs show`.
 
-use dacapo_core::finding::reworded;
 use dacapo_harness::campaign::result::explained;
 use dacapo_sim::{BugBase, bugbase::KnownBug};
 
@@ -11,6 +10,7 @@ use crate::{
     sim_command::{program, tell},
     subject::Subject,
     terminal::{Terminal, bad, count, strong},
+    wording,
 };
 
 /// Prints everything that is known about a bug. The flag is that of its base, for commands.
@@ -90,6 +90,11 @@ fn as_it_is_now(terminal: &Terminal, base: &BugBase, bug: &KnownBug) -> anyhow::
 }
 
 fn as_it_was(terminal: &Terminal, bug: &KnownBug) {
-    terminal.sentence(format_args!("{} {}: {}", bad("VIOLATED"), strong(&bug.property), bug.sentence));
-    terminal.sentence(format_args!("when it was found: {}", reworded(&bug.message)));
+    terminal.sentence(format_args!(
+        "{} {}: {}",
+        bad("VIOLATED"),
+        strong(&bug.property),
+        wording::shown(&bug.property, &bug.sentence)
+    ));
+    terminal.sentence(format_args!("when it was found: {}", wording::shown(&bug.property, &bug.message)));
 }

@@ -7,10 +7,10 @@ mod summary;
 
 use std::{env, path::Path};
 
-use dacapo_core::finding::{Diagnosis, reworded};
+use dacapo_core::finding::Diagnosis;
 use dacapo_harness::report::Violated;
 
-use crate::{secrets::masked_error, terminal::Terminal};
+use crate::{secrets::masked_error, terminal::Terminal, wording};
 
 /// What a job is told.
 pub(crate) struct JobReport {
@@ -75,7 +75,8 @@ impl JobReport {
 
 impl Entry {
     pub(crate) fn statement_of(violated: &Violated) -> String {
-        format!("{} is violated: {}", violated.property, reworded(violated.message.lines().next().unwrap_or_default()))
+        let message = violated.message.lines().next().unwrap_or_default();
+        format!("{} is violated: {}", violated.property, wording::shown(&violated.property, message))
     }
 
     /// If one of these has the same lines, it becomes a note of that.

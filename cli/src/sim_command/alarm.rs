@@ -1,6 +1,6 @@
 //! What happens the moment that a violation is seen, before any run that explains it.
 
-use dacapo_core::{finding::reworded, readable::readable};
+use dacapo_core::readable::readable;
 use dacapo_harness::{bugbase::saver::FailureSaver, campaign::result::SeedResult};
 use dacapo_properties::Scenario;
 
@@ -10,6 +10,7 @@ use crate::{
     provenance::Provenance,
     subject::Subject,
     terminal::{Terminal, bad},
+    wording,
 };
 
 /// Where a violation goes at once.
@@ -41,7 +42,7 @@ impl Alarm<'_> {
             self.subject.run_noun(),
             result.seed,
             violated.property,
-            reworded(&message)
+            wording::shown(&violated.property, &message)
         ));
     }
 }
