@@ -89,7 +89,8 @@ fn read(bridge: &Bridge, filled: &mut Filled) -> Result<Spool, Error> {
     let (reader, spool, bus) = (Reader::new(bridge)?, Spool::new()?, bridge.bus.name.as_str());
     for (partition, offsets) in reader.partitions()? {
         tracing::info!("reading partition {partition}, offsets {} to {}", offsets.start, offsets.end - 1);
-        reader.read(partition, offsets, |fetched| {
+        // A fetch tells where the partition ends. Asked for that, Tansu leaves out most of its last batch.
+        reader.read(partition, offsets.start..i64::MAX, |fetched| {
             filled.records += 1;
             match original::read(&fetched.record).filter(|_| mapping::sender(&fetched.record) == Some(bus)) {
                 Some(original) => filled.repeats += u64::from(!spool.add(original.log, &original.event)?),

@@ -32,17 +32,24 @@ pub(super) struct Member<'a> {
     route: Route<'a>,
     log: Log<'a>,
     partitions: BTreeMap<i32, Progress>,
+    /// The last that this process has stored for each partition. Some brokers keep no text beside an offset.
+    bookmarks: &'a mut BTreeMap<i32, String>,
 }
 
 impl Member<'_> {
     /// Joins once both sides respond, and leaves at the first error.
-    pub(super) fn run(bridge: &Bridge, dead_letters: Option<&mut DeadLetters>) -> Result<Infallible, Error> {
+    pub(super) fn run(
+        bridge: &Bridge,
+        dead_letters: Option<&mut DeadLetters>,
+        bookmarks: &mut BTreeMap<i32, String>,
+    ) -> Result<Infallible, Error> {
         let (log, topic) = (Log::new(bridge), &bridge.topic);
         log.check()?;
         let (topic_id, group) = (topic.id()?, Group::join(bridge)?);
         let route =
             Route { bus: &bridge.bus.name, topic: &topic.name, topic_id: topic_id.as_deref(), address: &topic.address };
-        let mut member = Member { bridge, dead_letters, group: &group, route, log, partitions: BTreeMap::new() };
+        let mut member =
+            Member { bridge, dead_letters, group: &group, route, log, partitions: BTreeMap::new(), bookmarks };
         let ended = member.consume();
         for partition in member.partitions.into_keys() {
             bridge.status.recover(Part::Partition(partition));
@@ -184,16 +191,20 @@ impl Member<'_> {
         Ok(())
     }
 
-    fn store(&self, partition: i32) -> Result<(), Error> {
+    fn store(&mut self, partition: i32) -> Result<(), Error> {
         let Progress { first, next, .. } = self.partitions[&partition];
         let bookmark = Bookmark { topic_id: self.route.topic_id.map(str::to_owned), first, receipt: self.log.newest };
         self.bridge.status.advance(partition, next);
-        self.group.store(partition, next, Data::of(&bookmark).as_str())
+        self.bookmarks.insert(partition, Data::of(&bookmark).as_str().to_owned());
+        self.group.store(partition, next, &self.bookmarks[&partition])
     }
 
     fn assign(&mut self, partitions: &[i32]) -> Result<(), Error> {
         let Bridge { topic, status, .. } = self.bridge;
         let mut committed = self.group.committed(partitions)?;
+        for (partition, (_, text)) in committed.iter_mut().filter(|(_, (_, text))| text.is_empty()) {
+            *text = self.bookmarks.get(partition).cloned().unwrap_or_default();
+        }
         let (beginnings, ends) = (topic.beginnings(partitions)?, topic.ends(partitions)?);
         for &partition in partitions {
             let assigned = Assigned {

@@ -13,7 +13,7 @@ mod dead_letters;
 mod log;
 mod member;
 
-use std::{convert::Infallible, net::SocketAddr, time::Duration};
+use std::{collections::BTreeMap, convert::Infallible, net::SocketAddr, time::Duration};
 
 use self::{dead_letters::DeadLetters, member::Member};
 use crate::{
@@ -33,10 +33,10 @@ pub fn bring_in(bridge: &Bridge, dead_letters: Option<&str>, http: Option<Socket
     let mut dead_letters = dead_letters.map(|topic| DeadLetters::open(bridge, topic)).transpose()?;
     bridge.monitor(Direction::In, http)?;
     tracing::info!("reading the topic {} in the group {}", bridge.topic.name, bridge.group());
-    let (started, mut pauses) = (bridge.now(), 1);
+    let (started, mut pauses, mut bookmarks) = (bridge.now(), 1, BTreeMap::new());
     loop {
         let joined = bridge.now();
-        match Member::run(bridge, dead_letters.as_mut()) {
+        match Member::run(bridge, dead_letters.as_mut(), &mut bookmarks) {
             Err(denied @ Error::Denied(_)) if bridge.now().since(started) < PATIENCE => return Err(denied),
             Err(Error::Unavailable(why) | Error::Denied(why)) => bridge.status.fail(Part::Consumer, &why),
             Err(error) => return Err(error),

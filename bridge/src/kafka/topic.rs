@@ -33,7 +33,13 @@ impl Topic {
         let client = client.map_err(|error| settings.unusable(&error))?;
         let mut topic = Self { name: name.to_owned(), address: String::new(), client, broker: Mutex::default() };
         topic.partitions()?;
-        topic.address = format!("{}/{name}", topic.client.client().fetch_cluster_id(TIMEOUT).unwrap_or_default());
+        let cluster = topic.client.client().fetch_cluster_id(TIMEOUT).unwrap_or_default();
+        if cluster.is_empty() {
+            tracing::warn!(
+                "the brokers tell no cluster id, so {name} is taken for the same topic in all such clusters"
+            );
+        }
+        topic.address = format!("{cluster}/{name}");
         Ok(topic)
     }
 

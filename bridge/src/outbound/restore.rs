@@ -83,10 +83,12 @@ impl Comparison<'_> {
     /// Reports the lost events at the end of a partition. Returns the newest one that the log has.
     fn report_lost(&self, partition: i32, mut unread: Range<i64>) -> Result<Option<Sent>, Error> {
         let (mut lost, mut newest_kept, mut has_lost) = (Lost::new(), None, true);
+        // The first read goes beyond the end that the broker has named, which may be too early.
+        let mut beyond = WINDOW;
         while std::mem::take(&mut has_lost) && !unread.is_empty() {
             let start = (unread.end - WINDOW).max(unread.start);
             // A restore takes the newest events, so all before a kept one are kept.
-            for sent in self.window(partition, start..unread.end)?.into_iter().rev() {
+            for sent in self.window(partition, start..unread.end + std::mem::take(&mut beyond))?.into_iter().rev() {
                 if self.is_kept(&sent)? {
                     newest_kept = newest_kept.max(Some(sent));
                     break;

@@ -108,13 +108,14 @@ fn an_instance_that_wakes_after_it_was_replaced_only_repeats() {
 fn an_outage_of_the_brokers_completes_nothing_and_parks_nothing() {
     let (cluster, mut ledger) = (Cluster::with(&["orders"]), Ledger::default());
     let mut bus = Bus::new("shop", &cluster);
-    bus.flags = "--set delivery_deadline=4500 --set failures_max=1";
+    // Without extensions, the lanes would be parked within 8 s. A stall of the machine costs one failure, however long it is.
+    bus.flags = "--set delivery_deadline=1500 --set failures_max=5 --set backoff_max=100";
     bus.restart();
     let bridge = bus.bridge(OUT);
     until(|| bus.server().metric("service_instances_ready") == Some(1));
     cluster.mock().broker_down(ALL_BROKERS).unwrap();
     bus.publish(orders(&mut ledger, 100));
-    until(|| bridge.metric("bridge_lag_seconds") > Some(5) && bridge.health() == 503);
+    until(|| bridge.metric("bridge_lag_seconds") > Some(8) && bridge.health() == 503);
     assert_eq!(bus.server().metric("service_backlog_events"), Some(100));
     assert_eq!(bus.server().metric("service_lanes_parked"), Some(0));
     cluster.mock().broker_up(ALL_BROKERS).unwrap();
