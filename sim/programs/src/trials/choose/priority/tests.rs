@@ -7,11 +7,11 @@ use dacapo_harness::plan::Trial;
 
 use super::*;
 use crate::{
-    script::blank,
+    script::{Footprint, blank},
     trials::{
         Runs, Test,
         choose::{
-            Surveyor, Tier, Tracks, strikes,
+            Survey, Surveyor, Tier, Tracks, strikes,
             tests::{allowed, learned},
         },
     },
@@ -37,13 +37,15 @@ fn suite(footprint_of_b: &str) -> Suite {
         let [race, pair] = [id, id % 3 + 1].map(|other| ready(&[id, other], Form::Timing(0)));
         lock(&track.backlog).queue.add(Tier::Likely, [race, pair, strike(), strike()]);
     }
+    let survey = |id| Survey { trial: learned.slices(id).pop().unwrap(), footprint: Footprint::default(), moments: Vec::new() };
+    let surveys = targets.iter().map(|target| std::sync::OnceLock::from(Ok(survey(target.requests[0])))).collect();
     let runs = Runs::of(&[], Duration::ZERO, Test::default()).unwrap();
     let (sent, lost_routes, pairs, webhooks, memory) = Default::default();
     Suite {
         surveyor: Surveyor { runs, blank: blank(""), learned },
         allowed: allowed(&strikes::KINDS),
         is_narrowed: false,
-        surveys: targets.iter().map(|_| std::sync::OnceLock::from(Err("it is made up".to_owned()))).collect(),
+        surveys,
         targets,
         sent,
         lost_routes,
