@@ -37,7 +37,8 @@ fn suite(footprint_of_b: &str) -> Suite {
         let [race, pair] = [id, id % 3 + 1].map(|other| ready(&[id, other], Form::Timing(0)));
         lock(&track.backlog).queue.add(Tier::Likely, [race, pair, strike(), strike()]);
     }
-    let survey = |id| Survey { trial: learned.slices(id).pop().unwrap(), footprint: Footprint::default(), moments: Vec::new() };
+    let survey =
+        |id| Survey { trial: learned.slices(id).pop().unwrap(), footprint: Footprint::default(), moments: Vec::new() };
     let surveys = targets.iter().map(|target| std::sync::OnceLock::from(Ok(survey(target.requests[0])))).collect();
     let runs = Runs::of(&[], Duration::ZERO, Test::default()).unwrap();
     let (sent, lost_routes, pairs, webhooks, memory) = Default::default();
