@@ -3,7 +3,10 @@
 //! The sentences of a finding are recorded. They are part of a run's fingerprint, and an acceptance may quote them, so they stay
 //! as they were released. Where the manual has another word, the terminal and the pages replace the phrase when they show it.
 //!
-//! A sentence also quotes the application's data. So each phrase here is long enough to be Dacapo's own.
+//! A sentence also quotes the application's data. What stands in double quotes is never changed. For other data, each phrase
+//! here is long enough to be Dacapo's own.
+
+use std::ops::Range;
 
 /// Each recorded phrase, and how it is shown.
 const PHRASES: &[(&str, &str)] = &[
@@ -41,7 +44,35 @@ const PHRASES: &[(&str, &str)] = &[
 
 /// A recorded sentence in the words of the manual.
 pub fn reworded(recorded: &str) -> String {
-    let mut text = recorded.to_owned();
+    let (mut text, mut done) = (String::new(), 0);
+    for quoted in quotations(recorded) {
+        text.push_str(&replace_phrases(&recorded[done..quoted.start]));
+        done = quoted.end;
+        text.push_str(&recorded[quoted]);
+    }
+    text + &replace_phrases(&recorded[done..])
+}
+
+/// The strings in double quotes. If one was shortened and has lost its end, none can be told from the text between them.
+fn quotations(text: &str) -> Vec<Range<usize>> {
+    let (mut found, mut start) = (Vec::new(), None);
+    let mut bytes = text.bytes().enumerate();
+    while let Some((at, byte)) = bytes.next() {
+        match (byte, start) {
+            (b'"', None) => start = Some(at),
+            (b'"', Some(opened)) => {
+                found.push(opened..at);
+                start = None;
+            }
+            (b'\\', Some(_)) => _ = bytes.next(),
+            _ => {}
+        }
+    }
+    if start.is_some() { Vec::new() } else { found }
+}
+
+fn replace_phrases(own: &str) -> String {
+    let mut text = own.to_owned();
     for (phrase, shown) in PHRASES {
         text = text.replace(phrase, shown);
     }
@@ -58,6 +89,13 @@ mod tests {
             reworded(r#"provider is "calm run", expected "in turn" if they are sent in turn"#),
             r#"provider is "calm run", expected "in turn" if they are sent one after the other"#
         );
+    }
+
+    #[test]
+    fn a_whole_phrase_stays_if_it_is_quoted() {
+        for value in [r#""1 km in a calm run""#, r#""é \" in a calm run \\""#, r#"{"note": "shorte…"#] {
+            assert_eq!(reworded(&format!("is {value} in a calm run")), format!("is {value} in a baseline run"));
+        }
     }
 
     #[test]
