@@ -1,3 +1,5 @@
+//! Tests of the mapping between events and records.
+
 use dacapo_core::{Event, NewEvent, Position, Version, WallTime};
 use serde_json::{Value, json};
 

@@ -222,10 +222,12 @@ fn there_is_one_binary_beside_the_examples_and_two_build_scripts() {
 
 #[test]
 fn a_package_has_one_program_of_integration_tests() {
+    // The first belongs to the quick tier, and the second is built only with its feature.
+    let apart = ["cli/tests/smoke.rs", "cli/tests/kafka"];
     for (package, _) in DEPENDENCIES {
         let tests = Path::new(package).join("tests");
         for path in rust_files().iter().filter(|path| path.starts_with(&tests)) {
-            let is_placed = path.starts_with(tests.join("suite")) || path == Path::new("cli/tests/smoke.rs");
+            let is_placed = path.starts_with(tests.join("suite")) || apart.iter().any(|it| path.starts_with(it));
             assert!(is_placed, "{} belongs into tests/suite", path.display());
         }
     }
