@@ -1,6 +1,9 @@
 //! The order of seeds, for made-up tracks that need no calm run.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
 
 use dacapo_core::NodeName;
 use dacapo_harness::plan::Trial;
@@ -46,7 +49,7 @@ fn suite(footprint_of_b: &str) -> Suite {
         surveyor: Surveyor { runs, blank: blank(""), learned },
         allowed: allowed(&strikes::KINDS),
         is_narrowed: false,
-        surveys,
+        surveys: targets.iter().map(|_| OnceLock::from(Err("it is made up".to_owned()))).collect(),
         targets,
         sent,
         lost_routes,
@@ -65,9 +68,11 @@ fn ready(tried: &[u32], form: Form) -> Entry {
 
 /// The order after a complete campaign in which the second route had the footprint `write:b`.
 fn second_order(footprint_of_b: &str) -> Vec<u64> {
-    let (first, second) = (suite("write:b"), suite(footprint_of_b));
+    let (mut first, second) = (suite("write:b"), suite(footprint_of_b));
     first.recall(None);
     assert!(first.ordered_seeds().eq(1..=15));
+    // A route whose calm run has failed would not be remembered as complete.
+    first.surveys.fill_with(OnceLock::new);
     let remembered = first.remember(&(1..=15).collect(), &BTreeSet::new()).unwrap();
     second.recall(Some(remembered.as_bytes()));
     second.ordered_seeds().collect()
