@@ -10,11 +10,11 @@ use dacapo_harness::plan::Trial;
 
 use super::*;
 use crate::{
-    script::{Footprint, blank},
+    script::blank,
     trials::{
         Runs, Test,
         choose::{
-            Survey, Surveyor, Tier, Tracks, strikes,
+            Surveyor, Tier, Tracks, strikes,
             tests::{allowed, learned},
         },
     },
@@ -40,9 +40,6 @@ fn suite(footprint_of_b: &str) -> Suite {
         let [race, pair] = [id, id % 3 + 1].map(|other| ready(&[id, other], Form::Timing(0)));
         lock(&track.backlog).queue.add(Tier::Likely, [race, pair, strike(), strike()]);
     }
-    let survey =
-        |id| Survey { trial: learned.slices(id).pop().unwrap(), footprint: Footprint::default(), moments: Vec::new() };
-    let surveys = targets.iter().map(|target| std::sync::OnceLock::from(Ok(survey(target.requests[0])))).collect();
     let runs = Runs::of(&[], Duration::ZERO, Test::default()).unwrap();
     let (sent, lost_routes, pairs, webhooks, memory) = Default::default();
     Suite {
