@@ -2,13 +2,12 @@
 
 #![cfg(target_os = "linux")]
 
-use crate::{
-    program_trial::Trial,
+use crate::support::{
+    browser::{Browser, WIDTHS},
+    code,
     programs::python,
-    support::{
-        browser::{Browser, WIDTHS},
-        code, run, stdout,
-    },
+    run, stdout,
+    trial::Trial,
 };
 
 /// Each route but `/ping` counts in a row of its own, and loses updates.

@@ -6,11 +6,11 @@ use std::fs;
 
 use serde_json::Value;
 
-use crate::{
-    clients::{assert_prints, printed},
-    program_trial::Trial,
+use crate::support::{
+    code,
     programs::python,
-    support::{code, run, stdout},
+    run, stdout,
+    trial::{Trial, assert_prints, printed},
 };
 
 const LIBRARY: &str = include_str!("programs/lending_desk.py");

@@ -6,22 +6,10 @@ use std::fs;
 
 use serde_json::Value;
 
-use crate::{
-    program_trial::Trial,
+use crate::support::{
     programs::python,
-    support::{code, run, stderr, stdout},
+    trial::{Trial, assert_prints, printed},
 };
-
-/// The exit code of a command, and all that it prints on single lines.
-pub(crate) fn printed(trial: &Trial, words: &[&str]) -> (i32, String) {
-    let output = run(trial.scratch.path(), words);
-    (code(&output), (stdout(&output) + &stderr(&output)).split_whitespace().collect::<Vec<_>>().join(" "))
-}
-
-#[track_caller]
-pub(crate) fn assert_prints((code, text): &(i32, String), expected: i32, parts: &[&str]) {
-    assert!(*code == expected && parts.iter().all(|part| text.contains(part)), "{code}, {parts:?}: {text}");
-}
 
 /// A verb with the store, two of its clients, and further flags. `{}` in `client` stands for the client's own command.
 pub(crate) fn with_store(trial: &Trial, verb: &[&str], client: &str, flags: &[&str]) -> Option<(i32, String)> {

@@ -2,13 +2,13 @@
 
 #![cfg(target_os = "linux")]
 
-use std::{env, fs, path::Path, process::Output};
+use std::{fs, path::Path};
 
-use crate::{
-    clients::{assert_prints, printed},
-    program_trial::Trial,
-    programs::python_with,
-    support::{code, dacapo, stderr, stdout},
+use crate::support::{
+    code, dacapo,
+    programs::with_drivers,
+    stderr,
+    trial::{Trial, assert_prints, printed},
 };
 
 const ONE_CLIENT: &str = "\nx-dacapo: { clients: { client: 'true' }, lasting: 3s }";
@@ -17,20 +17,6 @@ const ONE_CLIENT: &str = "\nx-dacapo: { clients: { client: 'true' }, lasting: 3s
 fn traced(trial: &Trial, services: &str) -> (i32, String) {
     trial.write("compose.yaml", &format!("services:\n{services}{ONE_CLIENT}"));
     printed(trial, &["replay", "1", "--trace", "--profile", "calm", "--compose", "compose.yaml"])
-}
-
-/// Runs the binary with Python and the drivers of `examples/known` in `PATH`; none if something is not installed.
-pub(crate) fn with_drivers(folder: &Path, words: &[&str], variables: &[(&str, &str)]) -> Option<(i32, String)> {
-    let python = python_with(&["flask", "gunicorn", "psycopg2", "pytest", "redis", "requests"])?;
-    let path = format!("{}:{}", Path::new(&python).parent()?.display(), env::var("PATH").unwrap_or_default());
-    let output: Output =
-        dacapo(folder).args(words).env("PATH", path).envs(variables.iter().copied()).output().expect("starts");
-    let text = (stdout(&output) + &stderr(&output)).split_whitespace().collect::<Vec<_>>().join(" ");
-    if text.contains("is not installed") {
-        dacapo_testkit::skip(&text);
-        return None;
-    }
-    Some((code(&output), text))
 }
 
 #[test]

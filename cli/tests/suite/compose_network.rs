@@ -4,10 +4,9 @@
 
 use std::time::UNIX_EPOCH;
 
-use crate::{
-    clients::{assert_prints, printed},
-    program_trial::Trial,
+use crate::support::{
     programs::python,
+    trial::{Trial, assert_prints, printed},
 };
 
 /// Takes an address and a port, and answers each request with that port and the caller's address.

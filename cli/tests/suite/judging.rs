@@ -2,10 +2,9 @@
 
 #![cfg(target_os = "linux")]
 
-use crate::{
-    clients::{assert_prints, printed},
-    program_trial::Trial,
+use crate::support::{
     programs::python,
+    trial::{Trial, assert_prints, printed},
 };
 
 /// It wants its token for `/me`, refuses `/no`, and names the method in a header.

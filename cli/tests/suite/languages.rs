@@ -6,10 +6,8 @@ mod puppet;
 
 use std::{fs, path::Path, process::Command};
 
-use crate::{
-    clients::assert_prints,
-    programs::python_with,
-    support::{code, run, scratch_for_programs, skip, stderr, stdout},
+use crate::support::{
+    code, programs::python_with, run, scratch_for_programs, skip, stderr, stdout, trial::assert_prints,
 };
 
 const DACAPO: &str = env!("CARGO_BIN_EXE_dacapo");

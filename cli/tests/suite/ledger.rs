@@ -6,10 +6,9 @@ use std::fs;
 
 use serde_json::{Value, json};
 
-use crate::{
-    clients::{assert_prints, printed},
-    program_trial::Trial,
+use crate::support::{
     programs::python,
+    trial::{Trial, assert_prints, printed},
 };
 
 fn jar(name: &str) -> Option<Trial> {

@@ -51,7 +51,6 @@ mod program_roots;
 mod program_stories;
 mod program_system;
 mod program_trees;
-mod program_trial;
 mod program_verdicts;
 mod programs;
 mod project;

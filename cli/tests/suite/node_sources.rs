@@ -6,10 +6,7 @@ use std::{collections::BTreeSet, env, fs, os::unix::fs::symlink, path::Path, pro
 
 use serde_json::Value;
 
-use crate::{
-    program_trial::Trial,
-    support::{code, dacapo, skip},
-};
+use crate::support::{code, dacapo, skip, trial::Trial};
 
 const PROGRAM: &str = include_str!("programs/lines.js");
 

@@ -4,11 +4,7 @@
 
 use std::path::Path;
 
-use crate::{
-    clients::assert_prints,
-    programs::python_with,
-    support::{code, dacapo, scratch_for_programs, stderr, stdout},
-};
+use crate::support::{code, dacapo, programs::python_with, scratch_for_programs, stderr, stdout, trial::assert_prints};
 
 #[test]
 fn nothing_is_lost_when_the_standby_is_promoted_and_no_bus_gives_up() {

@@ -4,10 +4,9 @@
 
 use std::fs;
 
-use crate::{
-    clients::{assert_prints, printed},
-    program_trial::Trial,
+use crate::support::{
     programs::python_with,
+    trial::{Trial, assert_prints, printed},
 };
 
 const PROGRAM: &str = r#"

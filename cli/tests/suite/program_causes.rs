@@ -9,10 +9,12 @@ use std::{
 
 use dacapo_core::trace;
 
-use crate::{
-    program_trial::Trial,
+use crate::support::{
+    browser::Browser,
+    code, dacapo,
     programs::{python, python_with},
-    support::{browser::Browser, code, dacapo, scratch_for_programs, stderr, stdout},
+    scratch_for_programs, stderr, stdout,
+    trial::Trial,
 };
 
 const SYSTEM: &str = "--compose compose.yaml --profile calm --lasting 3s";

@@ -6,9 +6,9 @@ use std::{process::Command, sync::Barrier, thread};
 
 use dacapo_programs::prelude::*;
 
-use crate::{
-    program_trial::{Trial, said},
-    support::{stderr, stdout},
+use crate::support::{
+    stderr, stdout,
+    trial::{Trial, said},
 };
 
 /// Its filter, a small `/dev/shm` with `noexec`, and a user that has no name and no home.
@@ -155,7 +155,7 @@ int main(int count, char **arguments) {
 
 #[test]
 fn trials_branch_from_snapshots_in_a_container() {
-    let Some(python) = crate::programs::python() else { return };
+    let Some(python) = crate::support::programs::python() else { return };
     let trial = inside("branches", DOCKER);
     trial.write("club.py", include_str!("programs/club.py"));
     trial.write("compose.yaml", &format!("services: {{ app: {{ command: {python} -S club.py }} }}"));

@@ -2,11 +2,7 @@
 
 #![cfg(target_os = "linux")]
 
-use crate::{
-    program_trial::Trial,
-    programs::python,
-    support::{code, dacapo, stderr, stdout},
-};
+use crate::support::{code, dacapo, programs::python, stderr, stdout, trial::Trial};
 
 /// The server is killed after a second.
 const KILLED: &str = "--profile calm --workload killed.lua --ready-within 9s";

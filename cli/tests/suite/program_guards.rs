@@ -5,9 +5,10 @@
 
 use std::{fs, process::Command};
 
-use crate::{
+use crate::support::{
+    Scratch,
     programs::{python, scratch},
-    support::{Scratch, skip, stderr, stdout},
+    skip, stderr, stdout,
 };
 
 const WORKLOAD: &str = r#"

@@ -2,10 +2,11 @@
 
 #![cfg(target_os = "linux")]
 
-use crate::{
-    program_trial::{Trial, WORKLOAD, said},
+use crate::support::{
+    code,
     programs::python,
-    support::{code, run, stdout},
+    run, stdout,
+    trial::{Trial, WORKLOAD, said},
 };
 
 /// It accepts connections, and reads whatever comes.

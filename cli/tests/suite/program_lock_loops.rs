@@ -2,7 +2,7 @@
 
 #![cfg(target_os = "linux")]
 
-use crate::program_trial::Trial;
+use crate::support::trial::Trial;
 
 const ASKS: &str = r#"
 #include <pthread.h>
@@ -25,5 +25,9 @@ fn a_loop_of_locks_gives_way_in_a_run_that_switches_no_threads() {
     let Some(()) = trial.compile("cc", "asks", ASKS) else { return };
     // The run that records a test has no variations.
     let words = ["sim", "--program", "p=sleep 999", "--test", "./asks; false"];
-    crate::clients::assert_prints(&crate::clients::printed(&trial, &words), 2, &["the other thread has run"]);
+    crate::support::trial::assert_prints(
+        &crate::support::trial::printed(&trial, &words),
+        2,
+        &["the other thread has run"],
+    );
 }

@@ -2,10 +2,7 @@
 
 #![cfg(target_os = "linux")]
 
-use crate::{
-    program_trial::Trial,
-    support::{run, stdout},
-};
+use crate::support::{run, stdout, trial::Trial};
 
 /// It never syncs its folder, and says whether it misses what ext4 would have kept.
 const SOURCE: &str = r#"

@@ -2,7 +2,10 @@
 
 #![cfg(target_os = "linux")]
 
-use crate::{clients::printed, program_trial::Trial, programs::python};
+use crate::support::{
+    programs::python,
+    trial::{Trial, printed},
+};
 
 /// The trace of two services, whose run is verified.
 fn trace(name: &str, [kitchen, guest]: [&str; 2]) -> String {

@@ -14,9 +14,10 @@ use std::{
 
 use dacapo_programs::prelude::*;
 
-use crate::{
+use crate::support::{
+    Scratch, code, dacapo,
     programs::{python, scratch},
-    support::{Scratch, code, dacapo, scratch_for_programs, stderr, stdout},
+    scratch_for_programs, stderr, stdout,
 };
 
 /// A folder with `prepared.py`, and a cache.

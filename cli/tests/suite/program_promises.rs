@@ -2,9 +2,9 @@
 
 #![cfg(target_os = "linux")]
 
-use crate::{
-    program_trial::{Trial, WORKLOAD, said},
+use crate::support::{
     programs::python,
+    trial::{Trial, WORKLOAD, said},
 };
 
 /// All that is printed of a run of this script under these faults; none if there is no Python.

@@ -5,10 +5,9 @@
 
 use std::{fs, process::Command};
 
-use crate::{
-    clients::{assert_prints, printed},
-    program_trial::{Trial, said},
-    support::stdout,
+use crate::support::{
+    stdout,
+    trial::{Trial, assert_prints, printed, said},
 };
 
 fn write_services(trial: &Trial, services: &str) {

@@ -6,11 +6,10 @@ use std::{fs, process::Command};
 
 use serde_json::Value;
 
-use crate::{
-    clients::{assert_prints, printed},
-    program_trial::Trial,
-    programs::python,
-    support::{run, skip, stderr, stdout},
+use crate::support::{
+    programs::{has_redis, python},
+    run, stderr, stdout,
+    trial::{Trial, assert_prints, printed},
 };
 
 const APPLICATION: &str = include_str!("programs/mistakes.py");
@@ -40,14 +39,6 @@ fn sim(trial: &Trial, routes: &str, flags: &str) -> (i32, String) {
 fn pages(trial: &Trial) -> String {
     let files = fs::read_dir(trial.scratch.join(".dacapo/runs")).expect("is there").flatten();
     files.filter_map(|file| fs::read_to_string(file.path()).ok()).collect()
-}
-
-pub(crate) fn has_redis() -> bool {
-    Command::new("redis-server")
-        .arg("--version")
-        .output()
-        .inspect_err(|_| skip("redis-server is not installed"))
-        .is_ok()
 }
 
 #[test]

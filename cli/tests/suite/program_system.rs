@@ -4,10 +4,10 @@
 
 use std::process::Command;
 
-use crate::{
-    program_trial::{Trial, WORKLOAD, said},
+use crate::support::{
     programs::python,
-    support::skip,
+    skip,
+    trial::{Trial, WORKLOAD, said},
 };
 
 /// Returns a trial that has this script, and the command that runs it; none if there is no Python.

@@ -3,10 +3,10 @@
 
 #![cfg(target_os = "linux")]
 
-use crate::{
-    program_trial::{Trial, WORKLOAD, said},
+use crate::support::{
     programs::python,
-    support::stdout,
+    stdout,
+    trial::{Trial, WORKLOAD, said},
 };
 
 /// Executes its arguments under a filter with which no other filter can be installed.

@@ -13,9 +13,10 @@ use rustix::{
     process::{Pid, Signal, kill_process},
 };
 
-use crate::{
+use crate::support::{
+    Scratch, code, dacapo,
     programs::{python, scratch},
-    support::{Scratch, code, dacapo, run, stderr, stdout},
+    run, stderr, stdout,
 };
 
 /// One seed without faults.

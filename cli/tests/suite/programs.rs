@@ -12,49 +12,11 @@ use std::{
 use object::{Object as _, ObjectSymbol as _};
 use serde_json::Value;
 
-use crate::support::{Scratch, code, dacapo, run, stderr, stdout};
-
-/// A directory with the programs' sources and workloads.
-pub(crate) fn scratch(test: &str) -> Scratch {
-    let scratch = crate::support::scratch_for_programs(test);
-    let sources = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/suite/programs");
-    for file in fs::read_dir(sources).expect("is there").flatten() {
-        fs::copy(file.path(), scratch.path().join(file.file_name())).expect("can be copied");
-    }
-    scratch
-}
-
-/// Compiles the program in C; none if there is no compiler, or it cannot link in this way.
-pub(crate) fn compiled(directory: &Path, flags: &[&str]) -> Option<()> {
-    let compiled = Command::new("cc").args(["-o", "notes", "notes.c"]).args(flags).current_dir(directory).status();
-    let works = compiled.is_ok_and(|status| status.success());
-    if !works {
-        dacapo_testkit::skip(&format!("there is no C compiler that links with {flags:?}"));
-    }
-    works.then_some(())
-}
-
-/// The interpreter itself, not a script that looks for it.
-pub(crate) fn python() -> Option<String> {
-    let asked = Command::new("python3").args(["-c", "import sqlite3, sys; print(sys.executable)"]).output();
-    let path = asked.ok().filter(|output| output.status.success()).map(|output| stdout(&output).trim().to_owned());
-    if path.is_none() {
-        dacapo_testkit::skip("there is no python3 with sqlite3");
-    }
-    path
-}
-
-/// The Python that `DACAPO_PYTHON` names, or else that of `PATH`; none unless it has these modules.
-pub(crate) fn python_with(modules: &[&str]) -> Option<String> {
-    let python = std::env::var("DACAPO_PYTHON").unwrap_or_else(|_| "python3".to_owned());
-    let script = format!("import sys, {}; print(sys.executable)", modules.join(", "));
-    let asked = Command::new(&python).args(["-c", &script]).output();
-    let path = asked.ok().filter(|output| output.status.success()).map(|output| stdout(&output).trim().to_owned());
-    if path.is_none() {
-        dacapo_testkit::skip(&format!("{python} lacks one of {modules:?}; install them, and name it in DACAPO_PYTHON"));
-    }
-    path
-}
+use crate::support::{
+    code, dacapo,
+    programs::{compiled, python, scratch},
+    run, stderr, stdout,
+};
 
 /// A campaign, with its last line.
 fn sim(directory: &Path, arguments: &[&str]) -> (Output, Value) {

@@ -4,10 +4,9 @@
 
 use std::{fs::File, time::Duration};
 
-use crate::{
-    clients::{assert_prints, printed},
-    program_trial::Trial,
+use crate::support::{
     programs::python,
+    trial::{Trial, assert_prints, printed},
 };
 
 const REQUESTS: &str = "curl -s -X PUT app/seat/ann; curl -s app/plays/";

@@ -2,11 +2,10 @@
 
 #![cfg(target_os = "linux")]
 
-use crate::{
-    clients::{assert_prints, printed},
-    program_trial::Trial,
+use crate::support::{
     programs::python_with,
-    support::skip,
+    skip,
+    trial::{Trial, assert_prints, printed},
 };
 
 const COMPOSE: &str = "

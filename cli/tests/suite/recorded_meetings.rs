@@ -4,11 +4,9 @@
 
 use std::fs;
 
-use crate::{
-    clients::{assert_prints, printed},
-    program_stories::has_redis,
-    program_trial::Trial,
-    programs::python,
+use crate::support::{
+    programs::{has_redis, python},
+    trial::{Trial, assert_prints, printed},
 };
 
 const SHOUT: &str = "curl -fsS -X POST app/shout && curl -fsS app/text";

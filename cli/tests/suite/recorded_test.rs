@@ -6,10 +6,9 @@ use std::{fs, path::Path};
 
 use dacapo_programs::{CheckError, Compose, Test, prelude::*};
 
-use crate::{
-    clients::{assert_prints, printed},
-    program_trial::Trial,
+use crate::support::{
     programs::python,
+    trial::{Trial, assert_prints, printed},
 };
 
 const PASSWORD: &str = "open-sesame";

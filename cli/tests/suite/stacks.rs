@@ -6,10 +6,9 @@ use std::{collections::BTreeSet, fs, process::Command};
 
 use serde_json::Value;
 
-use crate::{
-    clients::{assert_prints, printed},
-    program_trial::Trial,
+use crate::support::{
     programs::{python, python_with},
+    trial::{Trial, assert_prints, printed},
 };
 
 const PYTHON: &str = include_str!("programs/callers.py");

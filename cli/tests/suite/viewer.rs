@@ -324,7 +324,7 @@ fn a_page_that_stands_alone_needs_nobody() {
 #[test]
 fn operations_that_contradict_each_other_are_bars_in_their_order() {
     in_browser("viewer-bars", async |_, browser| {
-        let trial = crate::program_trial::Trial::of("bars");
+        let trial = crate::support::trial::Trial::of("bars");
         let entries =
             [(0, "invoke", "write", 1), (0, "ok", "write", 1), (0, "invoke", "write", 2), (1, "invoke", "write", 3)];
         let entries =

@@ -7,10 +7,9 @@ use std::time::Duration;
 use dacapo_programs::{Operation, Simulation, executable, promise, seeds};
 use serde_json::json;
 
-use crate::{
-    clients::{assert_prints, printed},
-    program_trial::Trial,
+use crate::support::{
     programs::python_with,
+    trial::{Trial, assert_prints, printed},
 };
 
 const WORKLOAD: &str = r#"

@@ -8,11 +8,13 @@ use dacapo_programs::{Faults, Operation, Simulation, executable, seed};
 use serde_json::json;
 
 use crate::{
-    clients::{assert_prints, printed},
     languages::built,
-    program_trial::Trial,
-    programs::python_with,
-    support::{code, stderr},
+    support::{
+        code,
+        programs::python_with,
+        stderr,
+        trial::{Trial, assert_prints, printed},
+    },
 };
 
 const WORKLOAD: &str = r#"

@@ -95,7 +95,7 @@ fn ctrl_c_ends_a_campaign_with_its_summary_and_leaves_no_worker_behind() {
 #[cfg(target_os = "linux")]
 #[test]
 fn runs_of_programs_are_spread_over_the_processors() {
-    let trial = crate::program_trial::Trial::of("processors");
+    let trial = crate::support::trial::Trial::of("processors");
     let mut command = support::dacapo(trial.scratch.path());
     command.args(["sim", "--program", "p=/bin/sleep 999", "--workload", "w.lua", "--jobs", "4", "--seeds", "100000"]);
     command.args(["--keep-going", "--no-shrink"]).stdout(Stdio::null()).stderr(Stdio::null());

@@ -7,10 +7,7 @@ use std::{
     process::Stdio,
 };
 
-use crate::{
-    clients::assert_prints,
-    support::{Scratch, code, dacapo, scratch_for_programs, stderr, stdout},
-};
+use crate::support::{Scratch, code, dacapo, scratch_for_programs, stderr, stdout, trial::assert_prints};
 
 const SIM: &str = "sim -j 1 --profile calm --lasting 1s --no-shrink --compose compose.yaml";
 

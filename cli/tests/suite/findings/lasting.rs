@@ -2,10 +2,9 @@
 
 use std::fs;
 
-use crate::{
-    clients::{assert_prints, printed},
-    program_trial::Trial,
+use crate::support::{
     programs::python,
+    trial::{Trial, assert_prints, printed},
 };
 
 const SIM: &str = "sim -j 1 --profile calm --no-shrink";

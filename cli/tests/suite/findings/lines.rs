@@ -4,10 +4,8 @@ use std::fs;
 
 use serde_json::Value;
 
-use crate::{
-    clients::assert_prints,
-    programs::python,
-    support::{Scratch, code, dacapo, scratch_for_programs, stderr, stdout},
+use crate::support::{
+    Scratch, code, dacapo, programs::python, scratch_for_programs, stderr, stdout, trial::assert_prints,
 };
 
 const SIM: &str = "sim -j 1 --profile calm --no-shrink";

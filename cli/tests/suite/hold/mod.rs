@@ -6,11 +6,7 @@ use std::{fs, os::unix::fs::MetadataExt as _, process::Command};
 
 use dacapo_programs::{Operation, Simulation, executable, seeds};
 
-use crate::{
-    program_trial::Trial,
-    programs::python,
-    support::{code, dacapo, run, skip, stderr, stdout},
-};
+use crate::support::{code, dacapo, programs::python, run, skip, stderr, stdout, trial::Trial};
 
 /// A folder with programs.
 struct System(Trial);

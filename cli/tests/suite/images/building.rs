@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::{CALM, CLIENT, project::Project, trace};
-use crate::clients::assert_prints;
+use crate::support::trial::assert_prints;
 
 const WAITS: &str = "\nx-dacapo: { clients: { client: { command: sleep 1 } } }";
 

@@ -5,7 +5,7 @@ use std::{fs, process::Command};
 use serde_json::{Value, json};
 
 use super::{CALM, CLIENT, project::Project, trace};
-use crate::{clients::assert_prints, support::stdout};
+use crate::support::{stdout, trial::assert_prints};
 
 /// `is COMMAND TEXT` complains unless the output ends with the text.
 const PRELUDE: &str = r#"busybox --install -s /bin

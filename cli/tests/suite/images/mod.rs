@@ -14,10 +14,7 @@ use dacapo_programs::{CheckError, Compose, prelude::*};
 use serde_json::json;
 
 use self::project::Project;
-use crate::{
-    clients::assert_prints,
-    support::{stderr, stdout},
-};
+use crate::support::{stderr, stdout, trial::assert_prints};
 
 const CALM: &str = "--compose compose.yaml --profile calm --lasting 2s";
 const CLIENT: &str =

@@ -5,10 +5,7 @@ use std::{fs, process::Command};
 use serde_json::{Value, json};
 
 use super::{CALM, CLIENT, project::Project, word_after};
-use crate::{
-    clients::assert_prints,
-    support::{code, stderr, stdout},
-};
+use crate::support::{code, stderr, stdout, trial::assert_prints};
 
 /// Runs a script in the project, with Dacapo as `$0`.
 fn shell(project: &Project, script: &str) -> (i32, String) {

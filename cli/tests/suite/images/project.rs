@@ -4,10 +4,7 @@ use std::{env, fs, os::unix::fs::PermissionsExt as _, process::Command};
 
 use serde_json::{Value, json};
 
-use crate::{
-    program_trial::Trial,
-    support::{code, dacapo, skip, stderr, stdout},
-};
+use crate::support::{code, dacapo, skip, stderr, stdout, trial::Trial};
 
 /// Makes `NAME.tar` of a configuration. The file `/version` holds the third argument.
 const MAKE: &str = r#"set -e

@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::{CLIENT, Project, trace};
-use crate::clients::assert_prints;
+use crate::support::trial::assert_prints;
 
 #[test]
 fn only_a_service_whose_second_start_has_an_effect_has_its_first_in_each_run() {

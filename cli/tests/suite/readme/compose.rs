@@ -8,7 +8,7 @@ use super::{
     pages::Page,
     reader::{assert_shows, code_of, follow},
 };
-use crate::{clients::assert_prints, compose::with_drivers, support::scratch_for_programs};
+use crate::support::{programs::with_drivers, scratch_for_programs, trial::assert_prints};
 
 const TUTORIAL: &str = "docs/tutorials/first-bug.md";
 

@@ -5,9 +5,10 @@
 use std::fs;
 
 use super::{RELEASED, open_run, put, put_bug, put_text};
-use crate::{
+use crate::support::{
+    code,
     programs::{compiled, scratch},
-    support::{code, run, stdout},
+    run, stdout,
 };
 
 /// `notes.c` does not sync, and loses a note at a power cut.

@@ -5,10 +5,7 @@
 use std::{collections::BTreeSet, fs, path::Path};
 
 use super::{RELEASED, folder, json, put, put_text, text};
-use crate::{
-    programs::scratch,
-    support::{Scratch, code, run, skip, stderr, stdout},
-};
+use crate::support::{Scratch, code, programs::scratch, run, skip, stderr, stdout};
 
 /// A folder with the club that `released/make` has tested.
 fn club(test: &str) -> Option<Scratch> {

@@ -4,7 +4,9 @@ pub(crate) mod browser;
 pub(crate) mod http;
 pub(crate) mod postgres;
 pub(crate) mod process;
+pub(crate) mod programs;
 pub(crate) mod traffic;
+pub(crate) mod trial;
 
 use std::{
     io::{BufRead as _, BufReader},

@@ -222,8 +222,8 @@ fn there_is_one_binary_beside_the_examples_and_two_build_scripts() {
 
 #[test]
 fn a_package_has_one_program_of_integration_tests() {
-    // The first belongs to the quick tier, and the second is built only with its feature.
-    let apart = ["cli/tests/smoke.rs", "cli/tests/kafka"];
+    // The first belongs to the quick tier, the second is built only with its feature, and the third is too long for CI.
+    let apart = ["cli/tests/smoke.rs", "cli/tests/kafka", "cli/tests/nightly"];
     for (package, _) in DEPENDENCIES {
         let tests = Path::new(package).join("tests");
         for path in rust_files().iter().filter(|path| path.starts_with(&tests)) {

@@ -1,13 +1,10 @@
-//! Runs a command on a simulated host, and on Linux itself to compare.
+//! A folder with programs, and what is printed there: by the binary, by a simulated host, and by Linux to compare.
 
 #![cfg(target_os = "linux")]
 
 use std::{fs, process::Command};
 
-use crate::{
-    programs::scratch,
-    support::{Scratch, code, skip, stderr, stdout},
-};
+use crate::support::{Scratch, code, programs::scratch, run, skip, stderr, stdout};
 
 /// It ends the run when the host has said its last word.
 pub(crate) const WORKLOAD: &str = r#"
@@ -84,4 +81,15 @@ pub(crate) fn said(trace: &str) -> Vec<&str> {
     let mut lines: Vec<_> = texts.filter(|text| !text.starts_with("refused ")).collect();
     lines.truncate(lines.iter().position(|line| *line == "is over").map_or(usize::MAX, |last| last + 1));
     lines
+}
+
+/// The exit code of a command, and all that it prints on single lines.
+pub(crate) fn printed(trial: &Trial, words: &[&str]) -> (i32, String) {
+    let output = run(trial.scratch.path(), words);
+    (code(&output), (stdout(&output) + &stderr(&output)).split_whitespace().collect::<Vec<_>>().join(" "))
+}
+
+#[track_caller]
+pub(crate) fn assert_prints((code, text): &(i32, String), expected: i32, parts: &[&str]) {
+    assert!(*code == expected && parts.iter().all(|part| text.contains(part)), "{code}, {parts:?}: {text}");
 }

@@ -1,0 +1,8 @@
+//! The long campaigns. CI compiles and lints them; `tools/nightly` and `tools/test --all` run them.
+//!
+//! A module continues the module of the same name in `suite`, where each feature keeps a test that finds its bug.
+//! What both need is in `suite/support`.
+
+#[path = "../suite/support/mod.rs"]
+#[expect(dead_code, reason = "the suite uses the rest")]
+mod support;
