@@ -1,4 +1,4 @@
-"""The derived names of docs/reference/protocol.md, written from that page, so that all languages are held to the same."""
+"""The derived names of docs/FORMATS.md, written from that page, so that all languages are held to the same."""
 
 WORD, MULTIPLIER = (1 << 64) - 1, 0x9E3779B97F4A7C15
 

@@ -1,6 +1,6 @@
 /**
  * The default `Idempotency-Key` of a call. It names the call, whatever else its step emits.
- * docs/reference/protocol.md has the formula.
+ * docs/FORMATS.md has the formula.
  *
  * It is written into an attribute, so the data stays as the handler gave it. But it would confirm a guess at a personal value in the
  * path. So in a log with personal fields it is written into the request, and is forgotten with that.
