@@ -2,10 +2,11 @@
 //
 // mdBook's own ranking lets one common word in a short heading beat a section that has all the others. This uses BM25 over the same
 // sections: a rare word counts most, and a heading more than the text. Guides come before the reference where both fit.
+// A long section, such as the table of limits, counts by its best passage.
 "use strict";
 
 /** @typedef {{ id: string, title: string, breadcrumbs: string, body: string }} Section */
-/** @typedef {{ section: Section, weights: Map<string, number> }} Entry */
+/** @typedef {{ section: Section, weights: Map<string, number> }} Entry A section, or a passage of a long one. */
 
 (() => {
   const { elasticlunr, search } = /** @type {any} */ (window);
@@ -15,6 +16,7 @@
   const HEADING_WEIGHT = 4;
   const PAGE_TITLE_WEIGHT = 1;
   const USUAL_WORDS = 70;
+  const LONG_WORDS = 600;
   const SATURATION = 2;
   const GUIDE_FACTOR = 1.15;
   const RELATED_FACTOR = 0.6;
@@ -66,6 +68,17 @@
     "tls ssl https",
   ].map(stemsOf);
 
+  /** Passages overlap by half, so that each sentence or row is whole in one. @param {Section} section @returns {Section[]} */
+  function passagesOf(section) {
+    const words = section.body.split(" ");
+    if (words.length < LONG_WORDS) return [section];
+    const passages = [];
+    for (let start = 0; start + USUAL_WORDS / 2 < words.length; start += USUAL_WORDS / 2) {
+      passages.push({ ...section, body: words.slice(start, start + USUAL_WORDS).join(" ") });
+    }
+    return passages;
+  }
+
   /** @param {Section} section @returns {Entry} */
   function entryOf(section) {
     const weights = new Map();
@@ -107,8 +120,11 @@
   /** @param {string} question */
   elasticlunr.Index.prototype.search = function (question) {
     if (entries.length === 0) {
-      entries = Object.values(this.documentStore.docs).map(entryOf);
-      for (const stem of entries.flatMap((entry) => [...entry.weights.keys()])) counts.set(stem, (counts.get(stem) ?? 0) + 1);
+      const sections = Object.values(this.documentStore.docs);
+      entries = sections.flatMap(passagesOf).map(entryOf);
+      for (const section of sections) {
+        for (const stem of entryOf(section).weights.keys()) counts.set(stem, (counts.get(stem) ?? 0) + 1);
+      }
     }
     const stems = new Set(stemsOf(question));
     const terms = [...stems].map((stem) => ({ stem, related: relatedTo(stem) }));
@@ -121,7 +137,8 @@
       return { ref: entry.section.id, doc: entry.section, score };
     });
     const ranked = results.filter(({ score }) => score > 0).sort((one, other) => other.score - one.score);
-    const shown = ranked.slice(0, search.results_options.limit_results);
+    const best = ranked.filter((result) => result === ranked.find(({ ref }) => ref === result.ref));
+    const shown = best.slice(0, search.results_options.limit_results);
     return shown.map((result) => ({ ...result, doc: { ...result.doc, body: excerpt(result.doc.body, stems) } }));
   };
 
