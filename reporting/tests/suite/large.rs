@@ -1,5 +1,5 @@
 //! What pages cost on a long log. The test counts the bytes that they read. It also prints their times, and judges
-//! none: docs/reference/performance.md has them for `DACAPO_EVENTS=10000000`.
+//! none. `DACAPO_EVENTS=10000000` measures a log of that length.
 
 // Linux counts the reads of each thread.
 #![cfg(target_os = "linux")]
