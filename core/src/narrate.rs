@@ -38,11 +38,28 @@ impl fmt::Display for StoryLine {
 
 /// A record in words.
 pub fn line(record: &Record) -> StoryLine {
+    let text = match &record.what {
+        What::Said { text } if record.node.as_str() == "simulator" => of_simulator(text),
+        what => words(what),
+    };
     StoryLine {
         step: record.step,
         at_us: record.at.0,
         node: record.node.to_string(),
-        text: shortened(&readable(&words(&record.what))),
+        text: shortened(&readable(&text)),
+    }
+}
+
+/// What the simulator does in a trial, in the words of the manual. The recorded text is part of a fingerprint, so it stays.
+fn of_simulator(recorded: &str) -> String {
+    if let Some(what) = recorded.strip_prefix("holds ") {
+        format!("pauses {what}")
+    } else if let Some(refusal) = recorded.strip_suffix("the provider is unavailable") {
+        format!("{refusal}the external service is unavailable")
+    } else if recorded == "releases what it has held" {
+        "ends the pause".to_owned()
+    } else {
+        recorded.to_owned()
     }
 }
 
@@ -231,5 +248,19 @@ fn receipt_words(receipt: &Receipt) -> String {
         Receipt::Inconsistent { key, head, .. } => format!("inconsistent, since the head of {key} is {head}"),
         Receipt::Refused { message, .. } => format!("refused: {message}"),
         Receipt::Throttled => "throttled".to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::NodeName;
+
+    #[test]
+    fn the_simulator_pauses_and_a_program_keeps_its_words() {
+        for (node, shown) in [("simulator", "pauses the reply"), ("app-0", "holds the reply")] {
+            let what = What::Said { text: "holds the reply".to_owned() };
+            assert_eq!(line(&Record { step: 1, at: Timestamp(0), node: NodeName::of(node), what }).text, shown);
+        }
     }
 }

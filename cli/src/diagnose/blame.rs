@@ -74,8 +74,9 @@ pub(crate) fn run(terminal: &Terminal, arguments: &BlameArguments) -> anyhow::Re
         return Ok(Exit::Inconclusive);
     }
     terminal.note(format_args!(
-        "{} seed {}, {}: {} continuations from each step, for up to {}",
+        "{} {} {}, {}: {} continuations from each step, for up to {}",
         strong("blame"),
+        if plan.has_trial() { "trial" } else { "seed" },
         plan.seed,
         plan.scenario,
         arguments.samples,

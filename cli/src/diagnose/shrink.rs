@@ -57,8 +57,9 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ShrinkArguments) -> anyhow::R
     }
     let budget = arguments.time.map_or_else(|| default_budget(&*runner, whole, engine), Ok)?;
     terminal.note(format_args!(
-        "{} seed {}, {}: {}, for up to {}",
+        "{} {} {}, {}: {}, for up to {}",
         strong("shrink"),
+        if whole.has_trial() { "trial" } else { "seed" },
         whole.seed,
         whole.scenario,
         plan_text::size(whole),

@@ -26,23 +26,23 @@ impl Alarm<'_> {
     /// Saves it, and then prints it. What cannot be written now is tried again, and told, with the report.
     pub(super) fn raise(&self, saver: Option<&mut FailureSaver>, result: &SeedResult) {
         let Some(violated) = result.violated() else { return };
+        let finding = result.finding();
         let saved = saver.and_then(|saver| {
             save::describe(saver, self.subject);
             let origin = || save::origin(self.provenance, self.subject);
-            let finding = result.finding();
             saver.keep_provisionally_with(self.scenario, result.engine, (violated, finding.as_ref()), &origin).ok()?;
             Some(format!("; saved in {}", saver.directory().display()))
         });
-        let _ = self.junit.map(|junit| junit.write_seen(result.seed, violated));
-        let (message, saved) =
-            (readable(violated.message.lines().next().unwrap_or_default()), saved.unwrap_or_default());
+        let _ = self.junit.map(|junit| junit.write_seen(self.subject.run_noun(), result.seed, violated));
+        let (story, saved) = (finding.map(|finding| finding.story).unwrap_or_default(), saved.unwrap_or_default());
+        let message = wording::with_expected(violated.message.lines().next().unwrap_or_default(), &story);
         self.terminal.aside(format_args!(
             "{} {} {}: {}: {}{saved}",
             bad("failed"),
             self.subject.run_noun(),
             result.seed,
             violated.property,
-            wording::shown(&violated.property, &message)
+            wording::shown(&violated.property, &readable(&message))
         ));
     }
 }

@@ -70,8 +70,13 @@ impl Junit {
     }
 
     /// Adds a violation while the campaign still runs.
-    pub(super) fn write_seen(&self, seed: u64, Violated { property, message, .. }: &Violated) -> anyhow::Result<()> {
-        let flaw = Flaw::new("failure", message, format!("seed {seed}: {message}"));
+    pub(super) fn write_seen(
+        &self,
+        run: &str,
+        seed: u64,
+        Violated { property, message, .. }: &Violated,
+    ) -> anyhow::Result<()> {
+        let flaw = Flaw::new("failure", message, format!("{run} {seed}: {message}"));
         self.seen.borrow_mut().entry(property.clone()).or_insert(flaw);
         self.write_error(UNFINISHED)
     }

@@ -112,7 +112,7 @@ fn each_property_finds_its_mistake_and_none_accuses_the_corrected_twin() {
     let flags = ["-n", "20", "--no-shrink", "--faults", "crash-instance"];
     let told = [
         "id of POST /seats",
-        "app was killed after its first rename or deletion of a file",
+        "app was killed after its first file rename or deletion (in SQLite, a commit)",
         "GET /club: free is 8, expected 9 if the request never arrives",
         "POST /chair (created_twice)",
         "POST /reports (works_again)",

@@ -164,7 +164,7 @@ impl Role {
             Self::FirstLock => "locks what the other transaction needs",
             Self::SecondLock => "waits for the other transaction",
             Self::Conflict => "writes the value that must be unique",
-            Self::Claim => "sets the mark that stays",
+            Self::Claim => "marks the job as taken, and nothing resets that",
             Self::StaleRead => "reads what somebody else then changes",
             Self::StaleWrite => "acts on the stale read",
             Self::Done => "is done before the interruption",

@@ -26,6 +26,8 @@ const PHRASES: &[(&str, &str)] = &[
     ("a call to a silent provider", "a call to an external service that does not respond"),
     ("the provider was unavailable for its", "the external service was unavailable for its"),
     ("a pooled connection or a provider's token", "a pooled connection or a token of an external service"),
+    ("rename or deletion of a file", "file rename or deletion (in SQLite, a commit)"),
+    ("its turn has not come", "its trials have not run yet"),
     ("was held before its", "was paused before its"),
     ("was sent, but its aim (", "was sent, but what the trial had planned ("),
     ("is held) was missed", "is paused) was missed"),

@@ -239,6 +239,7 @@ impl<'a> ByHost<'a> {
         let message = self.message(row);
         let fault = |id: &u32| self.faults.get(id).map_or_else(|| format!("fault {id}"), |fault| fault.text.clone());
         match &record.what {
+            What::Said { .. } if record.node.as_str() == "simulator" => whole(&narrate::line(record).text),
             What::Said { .. } if self.has_bus => html! { code { (said::line(&row.text, record.at)) } },
             What::Said { text } => html! { code { (said::line(text, record.at)) } },
             What::Message { to, text } => html! { "→ " b { (to) } " " code { (whole(text)) } },

@@ -90,6 +90,16 @@ pub fn statements(run: &Run, detail: &Detail) -> Markup {
     } } }
 }
 
+/// A sentence of the terminal, with what it has between backticks as code. If one has no partner, all stay.
+#[doc(hidden)]
+pub fn with_code(sentence: &str) -> Markup {
+    let parts: Vec<&str> = sentence.split('`').collect();
+    if parts.len().is_multiple_of(2) || sentence.contains("``") {
+        return html! { (sentence) };
+    }
+    html! { @for pair in parts.chunks(2) { (pair[0]) @if let Some(quoted) = pair.get(1) { code { (quoted) } } } }
+}
+
 /// Whether its violation is a trial's difference from calm runs.
 pub(crate) fn is_of_comparison(run: &Run) -> bool {
     run.at(run.point()).is_some_and(|record| matches!(record.what, What::Program(InProgram::Compared { .. })))
@@ -123,8 +133,8 @@ fn lines(block: &[Line]) -> Markup {
 
 fn line(line: &Line) -> Markup {
     match line.kind {
-        LineKind::Difference | LineKind::FurtherRow => html! { p.difference data-line { (line.text) } },
-        kind => html! { p .pattern[kind == LineKind::Pattern] data-line { (line.text) } },
+        LineKind::Difference | LineKind::FurtherRow => html! { p.difference data-line { (with_code(&line.text)) } },
+        kind => html! { p .pattern[kind == LineKind::Pattern] data-line { (with_code(&line.text)) } },
     }
 }
 
@@ -209,6 +219,12 @@ mod tests {
         let page = of_lines(&["POST /a <b>", "was sent twice at once.", "What followed:", "  a is 1"]).into_string();
         assert!(page.contains(">POST /a &lt;b&gt; was sent twice at once.</p>"), "{page}");
         assert_eq!(page.matches("<p").count(), 3);
+    }
+
+    #[test]
+    fn only_pairs_of_backticks_become_code() {
+        assert_eq!(with_code("`<a>` has `b`.").into_string(), "<code>&lt;a&gt;</code> has <code>b</code>.");
+        assert_eq!(with_code("`a` has `b…").into_string(), "`a` has `b…");
     }
 
     #[test]

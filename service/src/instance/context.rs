@@ -144,7 +144,8 @@ impl<'a, State: Default> Context<'a, State> {
         }
     }
 
-    /// All events of a key, of any type, in order; 10,000 at most. They are not guarded: events that are added later do
+    /// All events of a key, of any type, in order. Beyond about 10,000, the newest are left out, and a warning is logged.
+    /// They are not guarded: events that are added later do
     /// not make the decision void. If they are not in memory, they are fetched, and the handler runs again.
     pub fn events(&mut self, key: &Key) -> Result<&'a [Arc<Event>], Interrupt> {
         self.ran.queried.insert(key.clone());

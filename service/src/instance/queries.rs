@@ -132,6 +132,13 @@ impl<S: Service> Instance<S> {
             return self.ask_query(key);
         }
         query.done = true;
+        if page.more && query.events.len() >= EVENTS_MAX {
+            tracing::warn!(
+                "a handler gets only the oldest {} events of the key {key}, since `events` and `bus:query` read no more; \
+                 use the key's state instead",
+                query.events.len()
+            );
+        }
         // The first run uses the events up, and the others ask again. So the oldest goes first.
         let mut waiters: Vec<Waiter> = std::mem::take(&mut query.waiters).into_iter().collect();
         waiters.sort_by_key(|waiter| self.work_of(*waiter).map(|(ticket, ..)| ticket));

@@ -8,6 +8,8 @@ use dacapo_core::{
     trace::{Record, What},
 };
 
+use crate::engine::phases::simulator;
+
 /// For each host that has written anything, the ending of its file, such as `db-0.log`, and the text. A line begins with
 /// its time and step, at which a replay can hold.
 pub fn files(records: &[Record]) -> Vec<(String, String)> {
@@ -16,6 +18,7 @@ pub fn files(records: &[Record]) -> Vec<(String, String)> {
     for record in records {
         let Some(log) = logs.get_mut(&record.node) else { continue };
         let text = match &record.what {
+            What::Said { .. } if record.node == simulator() => narrate::line(record).text,
             What::Said { text } => readable(&text.replace('\t', "    ")).to_string(),
             What::Started { .. } | What::Stopped { .. } => format!("-- {}", narrate::line(record).text),
             _ => continue,

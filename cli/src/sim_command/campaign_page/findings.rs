@@ -20,6 +20,7 @@ use crate::{
         repeat,
         report::Found,
     },
+    wording,
 };
 
 /// The field of the search, and a choice of the states. The script shows them.
@@ -118,7 +119,9 @@ fn failing<'a>(
     let (violated, finding) = (smallest.violated(), smallest.finding());
     let route = saved.and_then(|saved| saved.identity.route.as_deref());
     let message = match &finding {
-        Some(finding) if route.is_some() => &format!("It {}", reworded(&finding.summary)),
+        Some(finding) if route.is_some() => {
+            &format!("It {}", reworded(&wording::with_expected(&finding.summary, &finding.story)))
+        }
         _ => violated.map_or(&report, |violated| &violated.message),
     };
     let gist = message.lines().next().unwrap_or_default();
@@ -133,7 +136,7 @@ fn failing<'a>(
                 @if let Some(title) = &diagnosis.title { b { (title) } " " }
                 (result.failed().unwrap_or_default())
                 @if let Some(place) = diagnosis.place() { span.gist.mono { (place) } }
-                span.gist.faint { (readable(gist)) }
+                span.gist.faint { (story::with_code(&readable(gist))) }
             }
             @if let Some(file) = saved.and_then(|saved| saved.regression.as_ref()) {
                 p.alert { "This bug was fixed before: the regression " (file.display()) " fails again." }

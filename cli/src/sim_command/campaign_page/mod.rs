@@ -18,7 +18,7 @@ use dacapo_harness::{
     campaign::{tally::Tally, verdict::Conclusion},
     secrets,
 };
-use dacapo_reporting::{export, page::parts::figure};
+use dacapo_reporting::{export, page::parts::figure, story::with_code};
 use maud::{Markup, html};
 
 use super::{report::Found, summary::CampaignInfo, summary_text};
@@ -74,7 +74,7 @@ impl CampaignPage<'_> {
                 @if !has_test { ", profile " (info.profile) }
                 @if let Some(bug) = info.bug { ", planted bug " (bug) }
             }
-            h1 { (word) ": " span.faint { (why) @if let Some(cut) = &info.cut { "; " (cut) } } }
+            h1 { (word) ": " span.faint { (with_code(&why)) @if let Some(cut) = &info.cut { "; " (cut) } } }
             (origin(info.began, info.provenance))
             (self.figures(has_test))
             @if has_test || findings.is_some() { (findings::search(self)) }
@@ -131,12 +131,12 @@ impl CampaignPage<'_> {
         html! {
             @if !of_trials.is_empty() || !of_review.is_empty() { section data-searched-part {
                 h2 #warnings { "Warnings" }
-                @for sentence in of_review { p.card.warn data-searched { (sentence) } }
+                @for sentence in of_review { p.card.warn data-searched { (with_code(sentence)) } }
                 @for (heading, sentences) in &of_trials { details.card.warn.warning data-searched {
                     summary { (reworded(heading)) }
                     @for sentence in sentences {
                         @let (first, story) = sentence.split_once('\n').unwrap_or((sentence, ""));
-                        p data-line { (first) }
+                        p data-line { (with_code(first)) }
                         @if !story.is_empty() { pre data-line { (story) } }
                     }
                 } }

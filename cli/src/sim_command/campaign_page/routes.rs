@@ -2,11 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use dacapo_core::readable::readable;
+use dacapo_core::{finding::reworded, readable::readable};
 use dacapo_harness::tested::{
     RouteRow, TrialKind,
     ledger::{Account, State, Weight},
 };
+use dacapo_reporting::story::with_code;
 use maud::{Markup, html};
 
 use super::{CampaignPage, findings};
@@ -72,7 +73,7 @@ fn account(title: &str, account: &Account) -> Markup {
                 State::StoodFor { by } => { "like " (readable(by)) },
                 State::OnlyReads => "only reads",
                 State::LeftOut(reason) => {
-                    span.chip.warn[reason.weight > Weight::Harmless] { "left out" } " " (readable(&reason.why))
+                    span.chip.warn[reason.weight > Weight::Harmless] { "left out" } " " (shown(&reason.why))
                 },
             } }
         } }
@@ -147,8 +148,12 @@ pub(super) fn untested(page: &CampaignPage<'_>) -> Markup {
 
 /// A sentence, and the lines after it as they were printed.
 fn with_evidence(text: &str) -> Markup {
-    let Some((sentence, evidence)) = text.split_once('\n') else { return html! { (readable(text)) } };
-    html! { (readable(sentence)) pre.payload { @for line in evidence.lines() { (readable(line)) "\n" } } }
+    let Some((sentence, evidence)) = text.split_once('\n') else { return shown(text) };
+    html! { (shown(sentence)) pre.payload { @for line in evidence.lines() { (readable(line)) "\n" } } }
+}
+
+fn shown(sentence: &str) -> Markup {
+    with_code(&readable(&reworded(sentence)))
 }
 
 /// Why a campaign may have no trial of a kind.

@@ -5,12 +5,14 @@ use std::collections::BTreeMap;
 use dacapo_core::finding::{Diagnosis, Line, Source, outermost};
 use maud::{Markup, html};
 
+use super::with_code;
+
 /// A table of the differences among these lines.
 pub(super) fn comparisons(lines: &[Line]) -> Markup {
     html! { table.compared {
         thead { tr { th { "What" } th { "Expected" } th { "Actual" } } }
         tbody { @for comparison in lines.iter().filter_map(|line| line.comparison.as_ref()) { tr data-line {
-            td { (comparison.subject) " " }
+            td { (with_code(&comparison.subject)) " " }
             td { code { (comparison.expected) } " " small { (comparison.condition) } " " }
             td { code.actual { (comparison.actual) } }
         } } }

@@ -216,8 +216,9 @@ impl FailureSaver {
         note: &(dyn Fn(String) + Sync),
     ) -> Result<Option<(Shrunk, Option<Shrunk>)>, PlanError> {
         let budget = default_budget(runner, plan, *engine)?;
+        let noun = if plan.has_trial() { "trial" } else { "seed" };
         note(format!(
-            "shrinking the plan of seed {seed} for up to {}; it is saved as {id}, and Ctrl-C keeps the smallest so far",
+            "shrinking the plan of {noun} {seed} for up to {}; it is saved as {id}, and Ctrl-C keeps the smallest so far",
             duration::show(budget)
         ));
         let run = RunOptions { engine: *engine, ..RunOptions::default() };
@@ -226,7 +227,7 @@ impl FailureSaver {
             Ok(shrunk) if shrunk.0.failing.property == *property => Ok(Some(shrunk)),
             // The run is not deterministic.
             Ok(_) | Err(ShrinkError::Passes) => {
-                note(format!("seed {seed} did not fail the same way again; check it with --verify"));
+                note(format!("{noun} {seed} did not fail the same way again; check it with --verify"));
                 Ok(None)
             }
             Err(ShrinkError::Plan(error)) => Err(error),

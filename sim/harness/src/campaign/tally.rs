@@ -10,6 +10,7 @@ use crate::{
     fault::Family,
     finding::Identity,
     marks::{Chances, Mark, Reached},
+    plan::Plan,
     shapes::Shapes,
     tested::Tested,
 };
@@ -115,6 +116,11 @@ impl Tally {
         if !routes.is_empty() {
             let judged = result.checks.iter().filter(|(_, checks)| **checks > 0 && !routes.has_blind_trial());
             self.trials.insert(result.seed, judged.map(|(name, _)| name.clone()).collect());
+        } else if let Some(violated) = result.violated()
+            && let Some(trial) = Plan::from_json(&violated.plan).ok().and_then(|plan| plan.trial_outline())
+        {
+            // The campaign was interrupted before this violation was explained, so its run was not counted.
+            self.tested.routes.add_violation(&trial.route, &violated.property);
         }
         let acceptance = result.accepted.as_ref().or(result.accepted_warning.as_ref());
         self.used.extend(acceptance.cloned());

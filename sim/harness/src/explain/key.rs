@@ -102,11 +102,13 @@ impl<'a> History<'a> {
         };
         let how = match (later.given_up, earlier.demanded) {
             (Some(_), _) => {
-                format!("{other} demanded that it still held, but then sent the same again without that demand")
+                format!(
+                    "{other} demanded that the key was still at that version, but then sent the same again without that demand"
+                )
             }
-            _ if !is_same => "it did not demand that this version still held".to_owned(),
-            (None, None) => "neither decision demanded that it still held".to_owned(),
-            (None, Some(_)) => "only the first decision demanded that it still held".to_owned(),
+            _ if !is_same => "it did not demand that the key was still at that version".to_owned(),
+            (None, None) => "neither decision demanded that the key was still at that version".to_owned(),
+            (None, Some(_)) => "only the first decision demanded that the key was still at that version".to_owned(),
         };
         let decisions = [(first, one), (self.events.len() - 1, other)].map(|(index, by)| Decision {
             by: by.to_string(),

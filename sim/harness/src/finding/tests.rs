@@ -11,9 +11,13 @@ use super::{released::LAST_LINE, *};
 use crate::{
     acceptance::Acceptance,
     bugbase::{self, BugBase, Provenance},
+    campaign::{
+        result::{SeedFailure, SeedResult},
+        tally::Tally,
+    },
     engine::{Engine, phases::simulator},
     plan::{self, Settings, Trial, TrialRequest},
-    report::Plain,
+    report::{Plain, Violated},
     secrets::without,
     tested::Routes,
 };
@@ -56,6 +60,15 @@ fn saved(plan: &Plan, finding: &Finding, message: &str) -> (String, Occurrence) 
     let added = base.add_occurrence(found, &occurrence).unwrap();
     let counted = base.count(bugbase::read(&added.path).unwrap(), String::new(), None).unwrap();
     (added.bug.id, base.occurrence(&counted.bug))
+}
+
+#[test]
+fn the_table_names_the_violation_of_an_interrupted_trial() {
+    let violated = Violated { property: PROPERTY.to_owned(), plan: plan_with(&[], 1).to_json(), ..Violated::default() };
+    let (mut tally, out) = (Tally::of("swarm"), Plain::default());
+    tally.add(SeedResult { failure: Some(SeedFailure::Violated(violated)), ..SeedResult::default() });
+    tally.tested.routes.print_table(&out);
+    assert!(out.text().lines().any(|line| line.contains("POST /likes") && line.ends_with(PROPERTY)));
 }
 
 /// The table of routes after one trial with this finding, and whether that trial was blind.

@@ -118,7 +118,7 @@ impl Reason {
         Self { weight, why: why.into() }
     }
 
-    /// That of what the campaign has not reached.
+    /// That of what the campaign has not reached. Plans and journals have these words, so they are reworded when shown.
     pub fn pending() -> Self {
         Self::new(Weight::Pending, "its turn has not come")
     }
@@ -218,6 +218,26 @@ impl Account {
             parts.extend((number > 0).then(|| count(number, one, many)));
         }
         format!("{}: {}", count(self.all, "in all", "in all"), parts.join(", "))
+    }
+
+    /// Such as `3 with nothing to try, 2 not run yet`, if any is left out.
+    pub(super) fn why_left_out(&self) -> Option<String> {
+        let mut counts: BTreeMap<Weight, u64> = BTreeMap::new();
+        for entry in &self.entries {
+            if let State::LeftOut(reason) = &entry.state {
+                *counts.entry(reason.weight.min(Weight::Named)).or_default() += entry.count;
+            }
+        }
+        let mut parts = Vec::new();
+        for (weight, number) in counts {
+            let why = match weight {
+                Weight::Harmless => "with nothing to try",
+                Weight::Pending => "not run yet",
+                Weight::Named | Weight::Gap => "that Dacapo could not try",
+            };
+            parts.push(count(number, why, why));
+        }
+        (!parts.is_empty()).then(|| parts.join(", "))
     }
 }
 

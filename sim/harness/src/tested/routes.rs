@@ -216,6 +216,13 @@ impl Routes {
         self.routes.entry(route.to_owned()).or_insert(Route { untested: Some(why.to_owned()), ..Route::default() });
     }
 
+    /// Adds the violation of a trial of which nothing else is known.
+    pub(crate) fn add_violation(&mut self, route: &str, property: &str) {
+        let route = self.routes.entry(route.to_owned()).or_default();
+        route.violations.insert(property.to_owned());
+        route.untested = None;
+    }
+
     /// Settles the claims of a campaign in which the trials of these seeds have run.
     pub fn settle(&mut self, claims: &Claims, seeds: impl Iterator<Item = u64>) {
         let void: BTreeMap<u64, Reason> = self.void.iter().cloned().collect();
@@ -313,7 +320,7 @@ impl Routes {
             let named: Vec<String> = violated.chain(found).collect();
             let findings = match untested {
                 _ if !named.is_empty() => named.join(", "),
-                Some(why) => format!("{}: {why}", out.styled(Style::Strong, &"untested")),
+                Some(why) => format!("{}: {}", out.styled(Style::Strong, &"untested"), reworded(why)),
                 None if !has_warning && kinds.keys().eq([&TrialKind::Circumstance]) => {
                     format!("none in {}", count(kinds[&TrialKind::Circumstance].run, "circumstance", "circumstances"))
                 }
@@ -330,7 +337,8 @@ impl Routes {
     fn print_ledger(&self, out: &dyn Printer) {
         let Some(ledger) = &self.ledger else { return };
         for (label, account) in ledger.accounts() {
-            out.print(Layout::Status(label), &account.sums());
+            let why = account.why_left_out().map(|why| format!(" ({why})")).unwrap_or_default();
+            out.print(Layout::Status(label), &format!("{}{why}", account.sums()));
         }
         let circumstances: u64 = self.rows().filter_map(|row| Some(row.trials(TrialKind::Circumstance)?.0)).sum();
         if circumstances > 0 {
@@ -550,7 +558,7 @@ impl Routes {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tested::ledger::Claim;
+    use crate::{report::Plain, tested::ledger::Claim};
 
     #[test]
     fn a_timing_does_not_try_a_pair_whose_holds_have_all_missed() {
@@ -569,6 +577,19 @@ mod tests {
             all.settle(&Claims { requests: Vec::new(), rivals: vec![pair] }, 1..=3);
             assert_eq!((all.ledger().unwrap().rivals.tried, all.gaps().len()), (tried, gaps));
         }
+    }
+
+    #[test]
+    fn the_table_says_why_something_was_left_out() {
+        let (mut routes, out) = (Routes::default(), Plain::default());
+        routes.add_untried("POST /a", &Reason::pending().why);
+        let reasons = [Reason::pending(), Reason::pending(), Reason::new(Weight::Harmless, "it is refused")];
+        let rivals = reasons.map(|reason| Claim::new("POST /a against POST /b", State::LeftOut(reason))).to_vec();
+        routes.settle(&Claims { requests: Vec::new(), rivals }, 1..=1);
+        routes.print_table(&out);
+        let text = out.text();
+        assert!(text.contains("untested: its trials have not run yet"), "{text}");
+        assert!(text.contains("3 left out (1 with nothing to try, 2 not run yet)"), "{text}");
     }
 
     #[test]

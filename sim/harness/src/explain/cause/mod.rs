@@ -117,7 +117,9 @@ impl<'a> Facts<'a, '_> {
         let text = brief(action, TEXT_CHARS_MAX);
         let result = |reply| named_row(action, reply, &text, deciding).unwrap_or_else(|| brief(reply, REPLY_CHARS_MAX));
         match self.reply(action) {
-            Some(reply) if reply.read_at.is_none() => format!("{text} → {} (never read)", result(reply)),
+            Some(reply) if reply.read_at.is_none() => {
+                format!("{text} → {} (the caller never read this reply)", result(reply))
+            }
             Some(reply) if reply.text.eq_ignore_ascii_case(&text) => text,
             Some(reply) => format!("{text} → {}", result(reply)),
             None if action.kind == Kind::Call => format!("{text} → no reply"),

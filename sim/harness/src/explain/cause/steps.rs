@@ -65,7 +65,7 @@ pub(super) fn tell<'a>(facts: &Facts<'a, '_>, mut focus: Focus<'a, '_>, named: &
     let Choice { steps, mut undone, decision, .. } = choice;
     if !undone.is_empty() {
         let more = (undone.len() > UNDONE_MAX).then(|| format!(" ({UNDONE_MAX} of {} steps)", undone.len()));
-        lines.push(Heading.line(format!("Left undone, of what it does without faults{}:", more.unwrap_or_default())));
+        lines.push(Heading.line(format!("Left undone because of the fault{}:", more.unwrap_or_default())));
         undone.sort_by_key(|it| !decides.contains(&it.id));
         undone.truncate(UNDONE_MAX);
         undone.sort_by_key(|it| it.id);
@@ -151,8 +151,8 @@ fn heading(facts: &Facts<'_, '_>, focus: &Focus<'_, '_>, Choice { steps, folded,
     };
     let mut notes = Vec::new();
     notes.extend((*folded > 0).then(|| count(*folded as u64, "step is not shown", "steps are not shown")));
-    notes.extend(steps.iter().any(|it| it.request.is_none()).then(|| "- is background work".to_owned()));
-    notes.extend(steps.iter().any(|it| it.is_guess).then(|| "? marks a guessed request".to_owned()));
+    notes.extend(steps.iter().any(|it| it.request.is_none()).then(|| "a step with - is background work".to_owned()));
+    notes.extend(steps.iter().any(|it| it.is_guess).then(|| "a step with ? may belong to another request".to_owned()));
     if notes.is_empty() { format!("{head}:") } else { format!("{head} ({}):", notes.join("; ")) }
 }
 
