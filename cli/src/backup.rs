@@ -40,7 +40,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &BackupArguments) -> anyhow::R
         strong("backup"),
         backed_up.path.display(),
         backed_up.position,
-        count(backed_up.completions, "completion", "completions"),
+        count(backed_up.completions, "completed delivery", "completed deliveries"),
         count(backed_up.keys, "key", "keys"),
         backed_up.bytes >> 10,
     ));

@@ -23,7 +23,8 @@ impl Provenance {
     /// Asks `git` about the working directory.
     pub(crate) fn here() -> Self {
         let commit = git(&["rev-parse", "HEAD"]).map(|text| text.trim().to_owned()).filter(|text| !text.is_empty());
-        let clean = git(&["status", "--porcelain"]).map(|text| text.trim().is_empty());
+        // Dacapo's own directory holds no code, and a CI job may have restored it from a cache.
+        let clean = git(&["status", "--porcelain", "--", ":/", ":(exclude).dacapo"]).map(|text| text.trim().is_empty());
         match commit {
             Some(commit) => Self { commit, clean },
             None => Self { commit: UNKNOWN.to_owned(), clean: None },

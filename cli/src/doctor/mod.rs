@@ -186,7 +186,9 @@ fn clock(settings: &Settings) -> Finding {
 
 fn bugs(_: &Settings) -> Finding {
     if planted::BUILT_IN {
-        Finding::new("bugs", Health::Mind, "this build contains planted bugs: use it for simulations, never deploy it")
+        let sentence = "this build has planted bugs for `sim --bug`. They are off otherwise, but deploy a bus only from a \
+                        build without the feature `planted-bugs`";
+        Finding::new("bugs", Health::Mind, sentence)
     } else {
         Finding::new("bugs", Health::Good, "this build contains no planted bugs")
     }

@@ -17,10 +17,14 @@ pub(super) fn programs(_: &Settings) -> Finding {
 
 pub(super) fn images(_: &Settings) -> Finding {
     match programs::container_tool() {
-        Ok(tool) => Finding::new("images", Health::Good, format!("are pulled and built by {tool}")),
+        Ok(tool) => Finding::new("images", Health::Good, format!("{tool} pulls and builds them")),
         Err(why) if cfg!(not(target_os = "linux")) => {
-            Finding::new("images", Health::Mind, format!("cannot run, since {why}"))
+            Finding::new("images", Health::Mind, format!("no image can run, since {why}"))
         }
-        Err(why) => Finding::new("images", Health::Mind, format!("come only from --images-from, since {why}")),
+        Err(why) => {
+            let sentence =
+                format!("installed programs and --images-from work, but no image can be pulled, since {why}");
+            Finding::new("images", Health::Mind, sentence)
+        }
     }
 }

@@ -19,7 +19,8 @@ const CODE: [&str; 18] = [
     "ts",
 ];
 
-/// What else is taken from the context of a build. Any other file may hold a secret, and reports are uploaded.
+/// What else is taken from the context of a build, and from folders of templates.
+/// Any other file may hold a secret, and reports are uploaded.
 const TEMPLATES: [&str; 8] = ["css", "ejs", "erb", "hbs", "html", "j2", "jinja", "tmpl"];
 
 /// A program may start in a folder that holds far more than its project. What is nearest comes first.
@@ -31,7 +32,7 @@ const BYTES_MAX: u64 = 64 << 20;
 pub(crate) struct Surroundings {
     /// Code.
     pub(crate) sources: Vec<PathBuf>,
-    /// The templates in build contexts.
+    /// The templates in build contexts, and in folders named `templates` or `views`.
     pub(crate) context: Vec<PathBuf>,
     /// Files and folders that may be private or large.
     pub(crate) others: Vec<PathBuf>,
@@ -67,7 +68,7 @@ impl Programs {
                 if is_taken && path.is_dir() {
                     open.extend(entries(&path));
                 } else if is_taken
-                    && (is_code(&path) || is_context && has_ending(&path, &TEMPLATES))
+                    && (is_code(&path) || (is_context || is_among_templates(&path)) && has_ending(&path, &TEMPLATES))
                     && path.is_file()
                     && fs::File::open(&path).is_ok()
                 {
@@ -95,6 +96,10 @@ fn entries(folder: &Path) -> VecDeque<PathBuf> {
 
 fn is_code(file: &Path) -> bool {
     file.ends_with("package.json") || has_ending(file, &CODE)
+}
+
+fn is_among_templates(file: &Path) -> bool {
+    file.is_relative() && file.iter().any(|folder| folder == "templates" || folder == "views")
 }
 
 fn has_ending(file: &Path, endings: &[&str]) -> bool {

@@ -157,7 +157,7 @@ fn put_in_place(terminal: &Terminal, arguments: &RestoreArguments, backup: &Path
             .line(format_args!("Before you start the bus, bring them back with their timers and calls:\n  {command}"));
     } else {
         terminal.line(format_args!(
-            "If an export has later events, or a store that an earlier restore has kept, bring them back before you start \
+            "If you have later events in an export or in a former store, bring them back before you start \
              the bus:\n  {}",
             command(Path::new("FILE"), &restored.path)
         ));

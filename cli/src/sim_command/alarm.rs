@@ -1,6 +1,6 @@
 //! What happens the moment that a violation is seen, before any run that explains it.
 
-use dacapo_core::readable::readable;
+use dacapo_core::{finding::with_expected, readable::readable};
 use dacapo_harness::{bugbase::saver::FailureSaver, campaign::result::SeedResult};
 use dacapo_properties::Scenario;
 
@@ -35,7 +35,7 @@ impl Alarm<'_> {
         });
         let _ = self.junit.map(|junit| junit.write_seen(self.subject.run_noun(), result.seed, violated));
         let (story, saved) = (finding.map(|finding| finding.story).unwrap_or_default(), saved.unwrap_or_default());
-        let message = wording::with_expected(violated.message.lines().next().unwrap_or_default(), &story);
+        let message = with_expected(violated.message.lines().next().unwrap_or_default(), &story);
         self.terminal.aside(format_args!(
             "{} {} {}: {}: {}{saved}",
             bad("failed"),

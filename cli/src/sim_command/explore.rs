@@ -525,7 +525,7 @@ fn announce(terminal: &Terminal, arguments: &SimArguments, config: &CampaignConf
 fn engines_words(subject: &Subject, engines: Engines) -> String {
     match engines {
         Engines::Both => {
-            format!("event engine, every {FULL_STACK_EVERY}th seed on stack, every {TURMOIL_EVERY}th on turmoil")
+            format!("simulation engines: event, stack (1 seed in {FULL_STACK_EVERY}), turmoil (1 in {TURMOIL_EVERY})")
         }
         Engines::Event => subject.engine_words(Engine::Event),
         Engines::Stack => subject.engine_words(Engine::Stack),

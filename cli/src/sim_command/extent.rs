@@ -137,6 +137,9 @@ impl Extent {
     fn complete_routes(&self, tally: &Tally) -> Option<String> {
         let known = self.seeds_by_route.as_ref().filter(|_| !tally.is_part)?;
         let complete = known.iter().filter(|(_, seeds)| seeds.iter().all(|seed| tally.trials.contains_key(seed)));
+        let is_untested =
+            |route: &str| tally.tested.routes.rows().any(|row| row.name == route && row.untested().is_some());
+        let complete = complete.filter(|(route, _)| !is_untested(route));
         let routes: Vec<String> = complete.map(|(route, _)| readable(route).to_string()).collect();
         Some(match routes.len() {
             0 => "; no route had all its trials".to_owned(),

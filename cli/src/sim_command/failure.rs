@@ -119,9 +119,14 @@ fn violation(out: &dyn Printer, group: &Group<'_>, violated: &Violated, info: &C
         let bug = &added.bug;
         let is_repeated = *state == State::Known && bug.count > 1;
         let times = if is_repeated { format!("found {} times", bug.count) } else { state.word().to_owned() };
+        if report.shrunk.is_some() && info.as_drawn && !is_trial && !result.is_saved {
+            report.facts.push(("", "a replay of the seed runs the whole plan, so its story may differ".to_owned()));
+        }
         report.facts.extend(blamed.as_ref().map(|blamed| ("decided", blamed.text.clone())));
         report.facts.push(("saved", format!("{} ({times}) in {}", strong(&bug.id), added.path.display())));
-        report.facts.extend(is_repeated.then(|| ("state", state.word().to_owned())));
+        report
+            .facts
+            .extend(is_repeated.then(|| ("state", format!("{}: an earlier run has found it too", state.word()))));
         let others = if is_trial { "also trials" } else { "other seeds" };
         report.facts.extend((!again.is_empty()).then(|| (others, some_of(again.iter().map(u64::to_string)))));
         let history =

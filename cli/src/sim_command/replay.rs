@@ -105,9 +105,10 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ReplayArguments) -> anyhow::R
     let telling = if attributes { Telling::Attributed } else { Telling::Story };
     let examination = Examination { twice: arguments.verify, telling, seen: &seen, ..Examination::PLAIN };
     let run = |options: &RunOptions| logged(|| examination.run(&attended, &plan, options));
-    let tell = |pulse| {
+    let noun = if plan.has_trial() { "trial" } else { "seed" };
+    let tell = |pulse: Pulse| {
         if !attended.was_entered() {
-            terminal.note(pulse);
+            terminal.note(pulse.sentence_about(noun));
         }
     };
     let (ran, logs) = Pulse::during(plan.seed, &options, (PULSE_EVERY, &tell), run);

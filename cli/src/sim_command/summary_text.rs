@@ -239,7 +239,7 @@ fn tested(terminal: &Terminal, tally: &Tally, info: &CampaignInfo<'_>) {
     let is_asserted = |name: &&str| built_in > 0 && !own.contains(name) && !of_bus.contains(name);
     let asserted = tally.checks.keys().map(String::as_str).filter(is_asserted);
     let was_checked = |name: &&str| tally.checks.get(*name).is_some_and(|checks| *checks > 0);
-    let label = if is_brief { "properties" } else { "among them" };
+    let label = if is_brief { "checked for" } else { "among them" };
     listed(terminal, label, own.iter().copied().chain(asserted).filter(was_checked).map(str::to_owned));
     listed(terminal, "of the bus", of_bus.iter().copied().filter(was_checked).map(str::to_owned));
     let mut never = never_checked(tally);

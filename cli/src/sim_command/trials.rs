@@ -71,7 +71,7 @@ pub(super) fn learn<'a>(
 fn estimate(trials: u64, time: Duration, jobs: usize, is_verified: bool) -> String {
     let at_once = std::thread::available_parallelism().map_or(jobs, |processors| jobs.min(processors.get()));
     format!(
-        "the whole test has about {}, which take about {} with {}; circumstances{} and findings add to that",
+        "the whole test has about {}, which take about {} with {}; later kinds of trials{} and findings add to that",
         count(trials, "trial", "trials"),
         roughly(time / at_once.max(1) as u32),
         count(jobs as u64, "job", "jobs"),
@@ -93,10 +93,10 @@ pub(super) fn tell_of_the_rest(terminal: &Terminal, suite: Option<&Suite>, tally
     }
     let done = match suite.filter(|_| !tally.is_part && ended != CampaignEnd::Interrupted).map(Suite::count) {
         Some(Some(all)) if all > tally.seeds => format!("only {} of {all} trials", tally.seeds),
-        Some(None) => format!("only {}, and the total is not known yet", count(tally.seeds, "trial", "trials")),
+        Some(None) => format!("only {} of an unknown total", count(tally.seeds, "trial", "trials")),
         _ => return,
     };
-    terminal.status("incomplete", format_args!("{done}; all of them run without --seed, --seeds and --time"));
+    terminal.status("incomplete", format_args!("{done}; to run all trials, leave out --seed, --seeds and --time"));
 }
 
 /// The routes of a test, each with why it would have had no trial.

@@ -21,7 +21,7 @@ pub use self::{
     source::Source,
     story::{Line, LineKind, as_text, whole_sentences},
     verdict::{Severity, Verdict},
-    wording::reworded,
+    wording::{reworded, with_expected},
 };
 use crate::digest::digest_of;
 

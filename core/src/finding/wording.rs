@@ -8,6 +8,8 @@
 
 use std::ops::Range;
 
+use super::Line;
+
 /// Each recorded phrase, and how it is shown.
 const PHRASES: &[(&str, &str)] = &[
     ("What followed fits no calm run", "The outcome matches no baseline run"),
@@ -27,6 +29,7 @@ const PHRASES: &[(&str, &str)] = &[
     ("the provider was unavailable for its", "the external service was unavailable for its"),
     ("a pooled connection or a provider's token", "a pooled connection or a token of an external service"),
     ("rename or deletion of a file", "file rename or deletion (in SQLite, a commit)"),
+    ("it is a violation if `--faults` names power-cut", "that fails a campaign only with `--faults power-cut`"),
     ("its turn has not come", "its trials have not run yet"),
     ("was held before its", "was paused before its"),
     ("was sent, but its aim (", "was sent, but what the trial had planned ("),
@@ -53,6 +56,18 @@ pub fn reworded(recorded: &str) -> String {
         text.push_str(&recorded[quoted]);
     }
     text + &replace_phrases(&recorded[done..])
+}
+
+/// A finding's summary with the differences as its story tells them: `is 1, expected 2` for the recorded `is 1, but 2`.
+#[doc(hidden)]
+pub fn with_expected(summary: &str, story: &[Line]) -> String {
+    let mut summary = summary.to_owned();
+    for line in story {
+        if let Some((actual, expected)) = line.text.split_once(", expected ") {
+            summary = summary.replace(&format!("{actual}, but {expected}"), &line.text);
+        }
+    }
+    summary
 }
 
 /// The strings in double quotes. If one was shortened and has lost its end, none can be told from the text between them.
@@ -84,6 +99,13 @@ fn replace_phrases(own: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::finding::LineKind;
+
+    #[test]
+    fn only_the_differences_of_a_summary_say_expected() {
+        let story = [LineKind::Difference.line("a is 2, expected 1")];
+        assert_eq!(with_expected("sent, but lost; a is 2, but 1", &story), "sent, but lost; a is 2, expected 1");
+    }
 
     #[test]
     fn the_data_of_an_application_keeps_its_words() {

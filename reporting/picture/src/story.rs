@@ -199,7 +199,7 @@ impl<'a> Steps<'a> {
                     None => { @if action.kind == Kind::Call { " " code.reply { "→ no reply" } } }
                 }
                 small {
-                    @if action.is_deciding { b { "decides" } " · " }
+                    @if action.is_deciding { b { "part of the cause" } " · " }
                     @if action.request.is_some() && self.sides.len() > 1 { (Request::letter(column)) " · " }
                     (who(action)) " · " (action.at)
                     @if let Some(source) = &action.source { " · " span.mono { (outermost(source)) } }

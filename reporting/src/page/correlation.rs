@@ -308,7 +308,7 @@ fn legend(context: &PageContext<'_>, graph: &Graph) -> Markup {
             @for name in sources.keys() { (parts::service(context, name)) " " }
             span.line { svg width="26" height="10" aria-hidden="true" { path.edge d="M1 5H25" {} } "cause" }
             span.line { svg width="26" height="10" aria-hidden="true" { path.edge.critical d="M1 5H25" {} } "critical path" }
-            span.line { svg width="26" height="10" aria-hidden="true" { path.same-key d="M1 5H25" {} } "next on the key" }
+            span.line { svg width="26" height="10" aria-hidden="true" { path.same-key d="M1 5H25" {} } "next event of the same key" }
         }
     }
 }

@@ -66,7 +66,7 @@ fn attention(context: &PageContext<'_>, survey: &Survey) -> Markup {
     html! {
         (super::forged::card(context))
         div.cards {
-            @if quiet { div.card.good { h3 { "No lane is parked or failing" } } }
+            @if quiet { div.card.good { h3 { "No lane is parked or failing" } p { "No service is stuck on an event that it fails to handle." } } }
             @if !parked.is_empty() {
                 div.card.bad {
                     h3 { (count(parked.len() as u64, "lane is parked", "lanes are parked")) }

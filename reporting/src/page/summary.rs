@@ -25,6 +25,9 @@ pub(super) fn summary(declared: Option<&Declared>, event: &Event) -> String {
     };
     let text = |value: &RawValue| serde_json::from_str::<String>(value.get()).ok();
     let sentence = SENTENCES.iter().find_map(|name| text(fields.get(*name)?).filter(|text| text.contains(' ')));
+    if event.event_type.as_str() == "$OwnerLeft" && sentence.as_deref() == Some("it sent `bye`") {
+        return "an instance of the service shut down cleanly".to_owned();
+    }
     let sentence =
         sentence.map(|sentence| declared.and_then(|declared| declared.reworded(&sentence)).unwrap_or(sentence));
     let mut parts: Vec<String> =

@@ -2,7 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dacapo_core::{finding::reworded, readable::readable};
+use dacapo_core::{
+    finding::{reworded, with_expected},
+    readable::readable,
+};
 use dacapo_harness::{campaign::result::SeedResult, report::Plain};
 use dacapo_reporting::{
     run::{Detail, Run},
@@ -20,7 +23,6 @@ use crate::{
         repeat,
         report::Found,
     },
-    wording,
 };
 
 /// The field of the search, and a choice of the states. The script shows them.
@@ -120,7 +122,7 @@ fn failing<'a>(
     let route = saved.and_then(|saved| saved.identity.route.as_deref());
     let message = match &finding {
         Some(finding) if route.is_some() => {
-            &format!("It {}", reworded(&wording::with_expected(&finding.summary, &finding.story)))
+            &format!("It {}", reworded(&with_expected(&finding.summary, &finding.story)))
         }
         _ => violated.map_or(&report, |violated| &violated.message),
     };
@@ -156,7 +158,7 @@ fn failing<'a>(
             @for other in &group.others { (failing(&Group::alone(other), properties, page, false)?) }
             @if let Some((run, detail, _)) = &run { (story::statements(run, detail)) }
             @if let Some(saved) = saved { (plan(result, saved, page)) }
-            details.twin open[violated.is_none()] { summary { "The report, with its commands for the machine that ran it" @if route.is_some() { " and the line that accepts it" } } pre.payload data-line { (report) } }
+            details.twin open[violated.is_none()] { summary { "Terminal output" @if route.is_some() { ", and how to accept this finding" } } pre.payload data-line { (report) } }
         }
     })
 }

@@ -57,7 +57,8 @@ impl Pulse {
     /// Says where it stands, with this word for a run.
     #[doc(hidden)]
     pub fn sentence_about(&self, run: &str) -> String {
-        format!("{run} {} is at step {} ({}) after {} s", self.seed, self.step, Timestamp(self.at_us), self.seconds)
+        let at = Timestamp(self.at_us);
+        format!("{run} {} is at step {} ({at} simulated) after {} s of real time", self.seed, self.step, self.seconds)
     }
 }
 

@@ -15,7 +15,7 @@ pub(super) fn lines(violated: &Violated, out: &dyn Printer) -> Vec<String> {
         return vec!["none had begun".to_owned()];
     }
     if *without_faults == Some(true) {
-        return vec!["none needed: the property is violated without any fault".to_owned()];
+        return vec!["none needed: some happened, but the property is violated without them too".to_owned()];
     }
     let others = |others: usize, rest: &str| {
         out.styled(Style::Faint, &format!("{} {rest}", count(others as u64, "other", "others")))

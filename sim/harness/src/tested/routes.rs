@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use dacapo_core::{
-    finding::{self, Diagnosis, Finding, Severity, Verdict, as_text, reworded, whole_sentences},
+    finding::{self, Diagnosis, Finding, Severity, Verdict, as_text, reworded, whole_sentences, with_expected},
     readable::readable,
     trace::{InProgram, Meeting, Overlap, Record, What},
 };
@@ -343,7 +343,10 @@ impl Routes {
         let circumstances: u64 = self.rows().filter_map(|row| Some(row.trials(TrialKind::Circumstance)?.0)).sum();
         if circumstances > 0 {
             let tried = count(circumstances, "circumstance", "circumstances");
-            out.print(Layout::Status("also tried"), &format!("{tried} of production"));
+            out.print(
+                Layout::Status("also tried"),
+                &format!("{tried} of production, such as a second click or a restart"),
+            );
         }
         let omissions = self.omissions();
         for (names, why) in omissions.iter().take(REASONS_MAX) {
@@ -414,10 +417,11 @@ impl Routes {
         }
         self.missed_hosts.extend(finding.host.clone().filter(|_| finding.verdict == Verdict::StepIsMissed));
         let (heading, about) = Self::warning_of(finding);
+        let text = with_expected(&finding.to_string(), &finding.story);
         self.warnings
             .entry(heading)
             .or_default()
-            .insert(about, Instance { seed: None, text: finding.to_string(), story: Vec::new(), diagnosis: None });
+            .insert(about, Instance { seed: None, text, story: Vec::new(), diagnosis: None });
     }
 
     /// The heading of a finding that is no violation, and the route or host that it is about.

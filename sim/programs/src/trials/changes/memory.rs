@@ -93,7 +93,7 @@ impl Memory {
             (State::Changed, "new or changed"),
             (State::Affected, "may run code that has changed"),
             (State::StillChanged, "changed earlier, and not all trials have passed since"),
-            (State::Unfinished, "not all trials have passed yet"),
+            (State::Unfinished, "some of their trials have yet to run or to pass"),
         ] {
             let routes: BTreeSet<String> = self.that_are(state).intersection(shown).map(ToString::to_string).collect();
             if !routes.is_empty() && (state != State::Unfinished || routes.len() < shown.len()) {

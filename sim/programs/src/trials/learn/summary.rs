@@ -15,13 +15,16 @@ const LINES: [(&str, &str); 16] = [
     ("signed", "they repeat only under the recording's seed: "),
     ("reads", ""),
     ("changes", ""),
-    ("refused", "treated as refused in spite of their status: "),
+    ("refused", "some requests to these routes count as refused, in spite of their status: "),
     ("differs", ""),
     ("sessions", ""),
     ("jobs", ""),
     ("looks", "sent less often, since they change what the test sees: "),
     ("rows", "compared in "),
-    ("bookkeeping", "a difference is only a warning in "),
+    (
+        "bookkeeping",
+        "tables that no request reads, or that refused requests write too; a difference is only a warning in ",
+    ),
     ("unseen", "Dacapo cannot see whether requests read these tables, so a difference fails only with --strict: "),
     ("calls", "compared for "),
     ("stores", "only responses were judged for "),
@@ -44,10 +47,13 @@ impl Learned {
         let reading = requests.iter().filter(|request| request.is_read).count();
         let changing = self.steps.iter().filter(|step| step.changes).count();
         let tried = self.targets.iter().filter(|id| self.step(**id).changes).count();
-        let alike =
-            if tried < changing { format!(" of {}", count(tried as u64, "kind", "kinds")) } else { String::new() };
+        let alike = if tried < changing { format!(" ({tried} distinct)") } else { String::new() };
         let (reads, writes) = (count(reading as u64, "read", "reads"), count(changing as u64, "write", "writes"));
-        let mut lines = vec![("test", format!("{all}: {reads}, {writes}{alike}"))];
+        let rest = match requests.len().saturating_sub(reading + changing) {
+            0 => String::new(),
+            others => format!(", and {others} more, such as refused ones"),
+        };
+        let mut lines = vec![("test", format!("{all}: {reads}, {writes}{alike}{rest}"))];
         let mut remarks = self.remarks.clone();
         remarks.extend(requests.iter().flat_map(|request| self.remarks_on(request)));
         for (label, lead) in LINES {

@@ -165,9 +165,9 @@ fn line_on_suite(all: &[Exchange]) -> String {
     let within = match (named.len(), all.len() - named.len()) {
         (0, _) => String::new(),
         (_, 0) => format!(", in {cases}"),
-        (named, others) => format!(": {named} in {cases}, and {others} without the name of a case"),
+        (named, others) => format!(": {named} in {cases}, and {others} whose case Dacapo cannot tell"),
     };
-    format!("{} that the test serves itself{within}", requests(all.len()))
+    format!("{} handled in the test's own process{within}", requests(all.len()))
 }
 
 /// One text for each reason and status: how many requests have it, what to do, and examples. Each miss comes with its route.

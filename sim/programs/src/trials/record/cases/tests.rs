@@ -193,12 +193,12 @@ fn requests_without_the_name_of_a_case_are_not_counted_into_the_cases_of_others(
         all.iter_mut().zip(names).for_each(|(it, name)| it.context.case = name.to_owned());
         super::line_on_suite(&all)
     };
-    assert_eq!(line(["", ""]), "2 requests that the test serves itself");
+    assert_eq!(line(["", ""]), "2 requests handled in the test's own process");
     assert_eq!(
         line(["a", ""]),
-        "2 requests that the test serves itself: 1 in 1 case, and 1 without the name of a case"
+        "2 requests handled in the test's own process: 1 in 1 case, and 1 whose case Dacapo cannot tell"
     );
-    assert_eq!(line(["a", "b"]), "2 requests that the test serves itself, in 2 cases");
+    assert_eq!(line(["a", "b"]), "2 requests handled in the test's own process, in 2 cases");
 }
 
 #[test]
