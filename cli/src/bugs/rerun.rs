@@ -181,7 +181,7 @@ fn verdict(endings: &[Ending], new: NewFindings) -> (Exit, &'static str, String)
     } else if accepted > 0 {
         (Exit::Passed, "passed", format!("only accepted bugs still fail: {accepted} of {bugs}"))
     } else {
-        (Exit::Passed, "passed", format!("none of {bugs} still fails"))
+        (Exit::Passed, "passed", format!("{bugs} rerun, and none still fails"))
     }
 }
 

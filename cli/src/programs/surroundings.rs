@@ -112,3 +112,14 @@ fn is_foreign(path: &Path) -> bool {
         || path.is_symlink()
         || ["CACHEDIR.TAG", "pyvenv.cfg"].iter().any(|mark| path.join(mark).exists())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_page_is_a_template_only_in_a_folder_of_templates_of_the_project() {
+        let files = ["./blog/templates/auth/login.html", "./htmlcov/index.html", "/srv/views/index.html"];
+        assert_eq!(files.map(|file| is_among_templates(Path::new(file))), [true, false, false]);
+    }
+}

@@ -7,7 +7,7 @@ use super::{
     campaign_page::CampaignPage,
     findings_text,
     groups::{self, Group},
-    summary::CampaignInfo,
+    repeat,
 };
 use crate::{
     github::{Entry, JobReport, Level},
@@ -20,7 +20,7 @@ pub(super) fn publish(terminal: &Terminal, page: &CampaignPage<'_>) -> anyhow::R
     if !terminal.is_in_github() || info.is_replay || tally.is_part {
         return Ok(());
     }
-    let mut entries = groups::of(found).iter().map(|group| entry(group, info)).collect::<anyhow::Result<Vec<_>>>()?;
+    let mut entries = groups::of(found).iter().map(|group| entry(group, page)).collect::<anyhow::Result<Vec<_>>>()?;
     for (heading, diagnosis, story) in tally.tested.routes.diagnoses() {
         let (level, statement) = (Level::Warning, reworded(heading));
         Entry { level, diagnosis: diagnosis.clone(), statement, notes: Vec::new(), story }.add_to(&mut entries);
@@ -34,7 +34,8 @@ pub(super) fn publish(terminal: &Terminal, page: &CampaignPage<'_>) -> anyhow::R
     Ok(())
 }
 
-fn entry(group: &Group<'_>, info: &CampaignInfo<'_>) -> anyhow::Result<Entry> {
+fn entry(group: &Group<'_>, page: &CampaignPage<'_>) -> anyhow::Result<Entry> {
+    let info = page.info;
     let (result, story) = (group.first.0, Plain::default());
     findings_text::write_briefly(&story, group, info, false)?;
     let story = story.text();
@@ -44,6 +45,10 @@ fn entry(group: &Group<'_>, info: &CampaignInfo<'_>) -> anyhow::Result<Entry> {
     };
     let level = if result.ends_campaign() { Level::Error } else { Level::Warning };
     let saved = group.first.1.iter().map(|it| format!("Saved as {} ({})", it.added.bug.id, it.state.word()));
-    let notes = saved.chain(group.facts().into_iter().map(|(_, fact)| fact)).collect();
+    let mut notes: Vec<String> = saved.chain(group.facts().into_iter().map(|(_, fact)| fact)).collect();
+    if let Some(saved) = group.first.1.as_ref().filter(|_| page.has_pages_of_seeds) {
+        let command = repeat::command("replay", &saved.added.bug, info.subject);
+        notes.push(format!("To repeat it on your machine, download this job's report, and run in it: {command}"));
+    }
     Ok(Entry { level, diagnosis: group.diagnosis(), statement, notes, story })
 }

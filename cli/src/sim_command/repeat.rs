@@ -230,7 +230,7 @@ impl Elsewhere {
         let instead = match violated {
             Some(it) if kind(&it.property, &it.message) == kind(&self.property, &self.message) => return Ok(()),
             Some(it) => format!("ends with {}: {}", it.property, it.message.lines().next().unwrap_or_default()),
-            None => "violates nothing".to_owned(),
+            None => "does not reach the violation".to_owned(),
         };
         Err(Usage::error(format!(
             "cannot repeat the violation of {} here: {obstacles}. The run {instead}. Bring what {} lists, or replay the plan in its project",

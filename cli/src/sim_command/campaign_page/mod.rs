@@ -74,7 +74,8 @@ impl CampaignPage<'_> {
                 @if !has_test { ", profile " (info.profile) }
                 @if let Some(bug) = info.bug { ", planted bug " (bug) }
             }
-            h1 { (word) ": " span.faint { (with_code(&why)) @if let Some(cut) = &info.cut { "; " (cut) } } }
+            h1 { (word) ": " span.faint { (with_code(&why)) } }
+            @if let Some(cut) = &info.cut { p { "The campaign " (cut) "." } }
             (origin(info.began, info.provenance))
             (self.figures(has_test))
             @if has_test || findings.is_some() { (findings::search(self)) }

@@ -56,6 +56,7 @@ pub(super) fn table(page: &CampaignPage<'_>) -> Markup {
             } } }
         } }
         p.legend { @for (_, name, meaning) in KINDS { span { b { (name) } ": " (meaning) "." } } }
+        p.faint.small { "These are all trials that ran. The terminal counts a race only if its requests overlapped." }
         @if let Some(ledger) = page.tally.tested.routes.ledger() {
             (account("Requests", &ledger.requests)) (account("Pairs of requests", &ledger.rivals))
         }

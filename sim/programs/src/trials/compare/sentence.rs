@@ -44,7 +44,7 @@ impl Difference {
             Change::Status { .. } => ["status".to_owned(), here, calm],
             Change::Line { .. } => ["text".to_owned(), here, calm],
             Change::Lines { line, .. } => [format!("`{line}`"), here, calm],
-            Change::Duplicates { counts } => counting(format!("rows with one `{field}`"), counts),
+            Change::Duplicates { counts } => counting(format!("rows with the same `{field}`"), counts),
             Change::Copies { counts, .. } => match &self.origin {
                 Origin::Call { route, .. } if route == MAIL => counting(format!("mails like {here}"), counts),
                 Origin::Call { .. } => counting(format!("calls of {here}"), counts),
