@@ -120,7 +120,7 @@ fn violation(out: &dyn Printer, group: &Group<'_>, violated: &Violated, info: &C
         let is_repeated = *state == State::Known && bug.count > 1;
         let times = if is_repeated { format!("found {} times", bug.count) } else { state.word().to_owned() };
         if report.shrunk.is_some() && info.as_drawn && !is_trial && !result.is_saved {
-            report.facts.push(("", "a replay of the seed runs the whole plan, so its story may differ".to_owned()));
+            report.facts.push(("", "the seed itself runs the unshrunk plan, and may tell another story".to_owned()));
         }
         report.facts.extend(blamed.as_ref().map(|blamed| ("decided", blamed.text.clone())));
         report.facts.push(("saved", format!("{} ({times}) in {}", strong(&bug.id), added.path.display())));
