@@ -70,7 +70,8 @@ fn holds(scenario: &dyn Scenario, plan: &Plan) -> Result<(), TestCaseError> {
 fn the_bank_keeps_its_promises_under_every_plan() {
     let bank = dacapo_bank::bank();
     let plans = plans(Arc::new(bank), profile());
-    let result = runner(from_environment("DACAPO_BANK_CASES", CASES)).run(&plans, |plan| holds(&bank, &plan));
+    let result = runner(from_environment("DACAPO_BANK_CASES", dacapo_testkit::repeats(CASES / 3, CASES)))
+        .run(&plans, |plan| holds(&bank, &plan));
     if let Err(TestError::Fail(reason, plan)) = result {
         let path = std::env::temp_dir().join(format!("dacapo-plan-{}.json", plan.seed));
         fs::write(&path, plan.to_json()).expect("can be written");

@@ -7,51 +7,20 @@ use std::fs;
 use serde_json::Value;
 
 use crate::support::{
-    programs::python,
+    clients::with_store,
     trial::{Trial, assert_prints, printed},
 };
 
-/// A verb with the store, two of its clients, and further flags. `{}` in `client` stands for the client's own command.
-pub(crate) fn with_store(trial: &Trial, verb: &[&str], client: &str, flags: &[&str]) -> Option<(i32, String)> {
-    let python = python()?;
-    let store = format!("store={python} -S lines_store.py");
-    let client = format!("client:2={}", client.replace("{}", &format!("{python} -S lines_client.py")));
-    let own = [
-        "--program",
-        &store,
-        "--client",
-        &client,
-        "--directory",
-        "client:.",
-        "--check",
-        "set",
-        "--operations",
-        "4",
-        "--lasting",
-        "3s",
-    ];
-    Some(printed(trial, &[verb, &own, flags].concat()))
-}
-
 #[test]
-fn a_lost_write_is_shrunk_to_one_client_with_one_operation_and_its_history_is_saved() {
-    let trial = Trial::of("client-lost");
+fn a_lost_write_is_found_and_its_history_is_saved() {
+    let trial = Trial::of("client-history");
     let flags = ["--faults", "power-cut", "--variable", "store:CARELESS=1"];
-    let Some(found) = with_store(&trial, &["sim"], "{}", &flags) else { return };
-    assert_prints(
-        &found,
-        1,
-        &["VIOLATED set", "which was added (lost: 1 of 1)", "1 operation of 1 client, 1 fault; minimal"],
-    );
+    let Some(found) = with_store(&trial, &["sim", "-j1", "--no-shrink"], "{}", &flags) else { return };
+    assert_prints(&found, 1, &["VIOLATED set", "(lost: "]);
     let file = found.1.split(' ').find(|word| word.ends_with(".history.json")).expect("it names the history");
     let history: Vec<Value> =
         serde_json::from_slice(&fs::read(trial.scratch.join(file)).expect("is there")).expect("is JSON");
-    assert_eq!(
-        (&history[1]["type"], &history[1]["f"], &history[1]["process"]),
-        (&"ok".into(), &"add".into(), &0.into())
-    );
-    let bug = found.1.split(' ').find(|word| word.starts_with("bug-") && !word.ends_with(',')).expect("it is saved");
-    assert_prints(&printed(&trial, &["replay", bug]), 1, &["VIOLATED set"]);
+    assert!(history.iter().any(|entry| entry["type"] == "ok" && entry["f"] == "add"), "{history:?}");
 }
 
 #[test]

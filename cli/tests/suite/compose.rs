@@ -2,7 +2,7 @@
 
 #![cfg(target_os = "linux")]
 
-use std::{fs, path::Path};
+use std::fs;
 
 use crate::support::{
     code, dacapo,
@@ -150,19 +150,4 @@ time.sleep(999)"#;
     let Some(trace) = with_drivers(trial.scratch.path(), &words, &[]) else { return };
     let notes = ["runs in place of the image postgres:9-alpine"];
     assert_prints(&trace, 0, &[&notes[..], &["needs its password", "finds [('a',), ('b',)] 1"]].concat());
-}
-
-/// The README's test has another row; `tools/nightly` runs all.
-#[test]
-fn redis_loses_what_it_has_not_synced_and_its_control_passes() {
-    let trial = Trial::of("compose-redis");
-    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../examples/known/redis-everysec.yaml");
-    let words = ["sim", "--seeds", "2", "--no-shrink", "--keep-going", "--compose", file.to_str().expect("is a text")];
-    let Some(found) = with_drivers(trial.scratch.path(), &words, &[]) else { return };
-    assert_prints(&found, 1, &["VIOLATED set", "it was not synced"]);
-    assert_prints(
-        &with_drivers(trial.scratch.path(), &words, &[("CONTROL", "1")]).expect("it is installed"),
-        0,
-        &["among them set"],
-    );
 }

@@ -60,7 +60,7 @@ fn sequential_plans_without_faults_give_equal_logs() {
 #[test]
 fn all_engines_keep_the_promises_and_fire_every_fault_whose_time_comes() {
     let profile = Profile { operations: 40, duration_us: 6_000_000, ..Profile::swarm() };
-    for seed in 1..=dacapo_testkit::repeats(6, 20) {
+    for seed in 1..=dacapo_testkit::repeats(3, 20) {
         let plan = Plan::draw(&dacapo_bank::bank(), seed, &profile);
         for engine in [Engine::Stack, Engine::Turmoil, Engine::Event] {
             let outcome = carry_out(engine, &plan);

@@ -29,7 +29,6 @@ mod lua_table;
 mod machine;
 mod node_sources;
 mod operate;
-mod own_cluster;
 mod own_servers;
 mod packages;
 mod page;

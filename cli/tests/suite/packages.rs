@@ -72,6 +72,10 @@ fn the_archive_holds_all_that_a_user_needs() {
         "docs/guides/operating.md",
         "ops/dacapo.service",
         "examples/known/web/compose.yaml",
+        "examples/stock/Cargo.toml",
+        "sim/hooks/src/lib.rs",
+        "service/Cargo.toml",
+        "Cargo.lock",
     ] {
         assert!(root.join(file).is_file(), "{file} is missing");
     }
@@ -84,7 +88,7 @@ fn the_archive_holds_all_that_a_user_needs() {
 #[test]
 fn pip_and_npm_install_the_binary_from_one_file() {
     // Who has built the clients has both.
-    let Some(_) = crate::languages::built() else { return };
+    let Some(_) = crate::support::languages::built() else { return };
     let scratch = Scratch::new("wrapped");
     let commands = "python3 -m pip install --quiet --no-index --target pip \"$1\"/cli/*.whl
         npm install --offline --no-audit --prefix npm \"$1\"/cli/*.tgz";

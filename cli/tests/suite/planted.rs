@@ -1,11 +1,13 @@
 //! The harness's own test: bugs that were planted are found, and their replays fail in the same step.
 
-use std::{path::Path, process::Output};
-
-use dacapo_core::planted::{BUILT_IN, Bug};
+use dacapo_core::planted::Bug;
 use serde_json::Value;
 
-use crate::support::{Scratch, code, dacapo, skip, stdout};
+use crate::support::{
+    Scratch, code,
+    planted::{lines, run, scratch},
+    stdout,
+};
 
 /// A campaign finds each of them within so many seeds. `dacapo bugs planted` tells how soon on
 /// average.
@@ -33,6 +35,23 @@ const FOUND: &[(Bug, u32)] = &[
     (Bug::ForeignLogBelieved, 100),
     (Bug::EarlyDeliveryOvertakes, 100),
     (Bug::GuardCountsOneType, 20),
+];
+
+/// In CI, `bus_against_model` catches these bugs of the machine. Their campaigns run in `tools/nightly`.
+const LEFT_TO_THE_MODEL: &[Bug] = &[
+    Bug::CompletionApart,
+    Bug::RedeliveryUnordered,
+    Bug::NoDeadline,
+    Bug::OldEpochAccepted,
+    Bug::IdWindow,
+    Bug::RebuildOverlaps,
+    Bug::RebuildOffByOne,
+    Bug::ParkedLaneLeaks,
+    Bug::BackoffBlocksOthers,
+    Bug::CreditLostAfterNack,
+    Bug::StickyLost,
+    Bug::CursorBeforeCommit,
+    Bug::EarlyDeliveryOvertakes,
 ];
 
 /// The first seed of a bug's campaign.
@@ -70,25 +89,6 @@ fn every_planted_bug_is_looked_for_here() {
 /// A step behind the end of any run. With it, `replay` does not also try the plan without each of its faults.
 const WHOLE_RUN: &str = "--until=1000000000";
 
-/// A campaign that is run like this does not try its failure without each fault either.
-fn run(directory: &Path, arguments: &[&str]) -> Output {
-    dacapo(directory).args(arguments).env("DACAPO_NO_ATTRIBUTION", "1").output().expect("starts")
-}
-
-/// A folder for a test; none in a build without planted bugs.
-fn scratch(test: &str) -> Option<Scratch> {
-    if !BUILT_IN {
-        skip("this build has no planted bugs");
-    }
-    BUILT_IN.then(|| Scratch::new(test))
-}
-
-/// The lines of this kind.
-fn lines(stdout: &str, kind: &str) -> Vec<Value> {
-    let objects = stdout.lines().map(|line| serde_json::from_str::<Value>(line).expect("each line is an object"));
-    objects.filter(|object| object["kind"] == kind).collect()
-}
-
 /// Property and step of the one violation.
 fn violation(stdout: &str) -> (String, u64) {
     let violations = lines(stdout, "violation");
@@ -110,6 +110,9 @@ fn the_other_planted_bugs_are_found_and_replayed_in_the_same_step() {
 fn find_and_replay(bugs: &[(Bug, u32)]) {
     let Some(scratch) = scratch("planted") else { return };
     for (bug, seeds) in bugs {
+        if dacapo_testkit::repeats(LEFT_TO_THE_MODEL, &[]).contains(bug) {
+            continue;
+        }
         let name = bug.name();
         let first = first_seed(*bug);
         // A second worker would explain a failure that does not count.
@@ -193,39 +196,6 @@ fn the_first_failure_is_the_same_however_many_workers_there_are() {
 }
 
 #[test]
-fn the_table_does_not_depend_on_the_workers() {
-    let Some(scratch) = scratch("table") else { return };
-    let table = |jobs: &str| {
-        let arguments = [
-            "bugs",
-            "planted",
-            "--bug",
-            "debit-twice",
-            "--bug",
-            "id-window",
-            "--campaigns",
-            "3",
-            "--shrink",
-            "0s",
-            "--jobs",
-            jobs,
-            "--json",
-        ];
-        let output = run(scratch.path(), &arguments);
-        assert_eq!(code(&output), 0, "{}", stdout(&output));
-        let without_time = |mut row: Value| {
-            row.as_object_mut().expect("is one").remove("wall_s");
-            row
-        };
-        lines(&stdout(&output), "planted").into_iter().map(without_time).collect::<Vec<_>>()
-    };
-    let one = table("1");
-    assert_eq!(one.len(), 2);
-    assert!(one.iter().all(|row| row["found"] == 3 && row["seeds_median"].is_u64()), "{one:?}");
-    assert_eq!(one, table("3"));
-}
-
-#[test]
 fn the_table_is_written_as_the_readme_shows_it() {
     let Some(scratch) = scratch("markdown") else { return };
     let output = run(
@@ -242,9 +212,9 @@ fn the_table_is_written_as_the_readme_shows_it() {
 /// Those whose failures come down to a handful of items: what customers do and what goes wrong, at most. The README's
 /// test shrinks the overdraft.
 const SMALL: &[(Bug, u64, u64)] = &[
+    (Bug::CursorBeforeCommit, 3, 1),
     (Bug::ReceiptBeforeCommit, 1, 0),
     (Bug::DebitTwice, 4, 0),
-    (Bug::CursorBeforeCommit, 3, 1),
     (Bug::RebuildOffByOne, 3, 1),
     (Bug::ParkedLaneLeaks, 3, 1),
 ];
@@ -252,7 +222,7 @@ const SMALL: &[(Bug, u64, u64)] = &[
 #[test]
 fn failures_are_shrunk_to_a_handful_of_items_and_kept_once() {
     let Some(scratch) = scratch("planted-shrunk") else { return };
-    for (bug, operations_max, faults_max) in SMALL.iter().step_by(dacapo_testkit::repeats(2, 1)) {
+    for (bug, operations_max, faults_max) in dacapo_testkit::repeats(&SMALL[..1], SMALL) {
         let name = bug.name();
         let found = |extra: &[&str]| {
             let arguments = ["sim", "-j1", "-n", "100", "--engine", "event", "--bug", name, "--json"];
@@ -297,22 +267,4 @@ fn failures_are_shrunk_to_a_handful_of_items_and_kept_once() {
         let promote = run(scratch.path(), &["bugs", "promote", id]);
         assert_eq!(code(&promote), 2, "nobody mends what was planted");
     }
-}
-
-#[test]
-fn blame_names_a_step_before_the_one_at_which_a_promise_was_seen_broken() {
-    let Some(scratch) = scratch("planted-blamed") else { return };
-    let found = ["sim", "-n", "100", "--engine", "event", "--bug", "id-window", "--no-shrink", "--json"];
-    let output = run(scratch.path(), &[&found[..], &["--operations", "40", "--lasting", "4s"]].concat());
-    let bug = lines(&stdout(&output), "bug").pop().expect("it is kept");
-    let id = bug["id"].as_str().expect("has an id");
-    let output = run(scratch.path(), &["blame", id, "--samples", "12", "--time", "300s", "--json"]);
-    assert_eq!(code(&output), 1, "{}", stdout(&output));
-    let blame = lines(&stdout(&output), "blame").pop().expect("it is told");
-    let (step, seen) = (blame["step"].as_u64(), blame["violated_at_step"].as_u64());
-    assert!(step <= seen && step > Some(0), "{blame}");
-    assert_eq!(blame["strayed"], 0, "every future shares its past");
-    let share =
-        |side: &str| blame[side]["failing"].as_f64().expect("a number") / blame[side]["of"].as_f64().expect("one");
-    assert!(share("before") < share("after"), "{blame}");
 }

@@ -114,10 +114,9 @@ fn a_commit_of_sqlite_is_told_by_its_rows_with_any_journal_and_size_of_pages() {
 }
 
 #[test]
-fn the_detail_of_many_bytes_and_of_many_messages_is_bounded() {
-    for (client, words, bytes_max) in
-        [("flood 40 999999", "(40,000,000 bytes)", 10_000), ("flood 90000 1", "are left out", 11_000_000)]
-    {
+fn the_detail_of_a_flood_is_bounded() {
+    let floods = [("flood 40 999999", "(40,000,000 bytes)", 10_000), ("flood 90000 1", "are left out", 11_000_000)];
+    for &(client, words, bytes_max) in dacapo_testkit::repeats(&floods[..1], &floods) {
         let Some(trial) = system("floods", client, 1) else { return };
         printed(&trial, &format!("replay 1 --trace trace.jsonl {SYSTEM}"), 0);
         let trace = fs::read_to_string(trial.scratch.path().join("trace.jsonl")).unwrap();

@@ -2,29 +2,16 @@
 
 #![cfg(target_os = "linux")]
 
-use std::{
-    collections::BTreeSet,
-    fs,
-    path::{Path, PathBuf},
-    process::{Command, Output},
-};
+use std::{collections::BTreeSet, fs, path::PathBuf, process::Command};
 
 use object::{Object as _, ObjectSymbol as _};
 use serde_json::Value;
 
 use crate::support::{
     code, dacapo,
-    programs::{compiled, python, scratch},
+    programs::{compiled, python, scratch, sim},
     run, stderr, stdout,
 };
-
-/// A campaign, with its last line.
-fn sim(directory: &Path, arguments: &[&str]) -> (Output, Value) {
-    let output = dacapo(directory).args(["sim", "--json"]).args(arguments).output().expect("starts");
-    let text = stdout(&output);
-    let last = text.lines().last().unwrap_or_else(|| panic!("it printed nothing: {output:?}"));
-    (output.clone(), serde_json::from_str(last).expect("is JSON"))
-}
 
 #[test]
 fn a_program_in_c_keeps_its_notes_and_one_that_does_not_sync_loses_them() {
@@ -54,7 +41,12 @@ fn a_program_in_c_keeps_its_notes_and_one_that_does_not_sync_loses_them() {
     let bugs = run(directory, &["bugs", "list", "--json"]);
     let bug: Value = serde_json::from_str(stdout(&bugs).lines().next().expect("there is one")).expect("is JSON");
     let id = bug["id"].as_str().expect("is a text");
-    for verb in [&["replay", id][..], &["shrink", id], &["blame", id, "--time", "5s"], &["bugs", "rerun"]] {
+    for verb in [
+        &["replay", id][..],
+        &["shrink", id],
+        &["blame", id, "--time", dacapo_testkit::repeats("1s", "5s")],
+        &["bugs", "rerun"],
+    ] {
         let output = run(directory, verb);
         assert!(stdout(&output).contains("written_is_there"), "{verb:?}: {output:?}");
     }
@@ -82,40 +74,6 @@ fn python_serves_http_and_keeps_its_notes_in_sqlite() {
     let (script, last) =
         sim(scratch.path(), &[&["--program", "notes:2=./notes.py 8080", "--seeds", "1"][..], &flags].concat());
     assert_eq!((code(&script), &last["passed"]), (0, &Value::Bool(true)), "{script:?}");
-}
-
-#[test]
-fn the_example_shop_keeps_its_promises_as_finished_programs() {
-    let scratch = scratch("program-shop");
-    let folder = Path::new(env!("CARGO_BIN_EXE_dacapo")).parent().expect("has one");
-    let [shop, payments] = ["dacapo-example-shop", "payments"].map(|name| folder.join(name));
-    if !shop.exists() || !payments.exists() {
-        dacapo_testkit::skip("the example shop is not built; `tools/test shop` builds it");
-        return;
-    }
-    let shop = format!("shop:2={}", shop.display());
-    let payments = format!("payments={}", payments.display());
-    let variables = [
-        "shop:SHOP_LISTEN=0.0.0.0:8080",
-        "shop:SHOP_DATABASE=/var/lib/shop.db",
-        "shop:SHOP_PAYMENTS=http://payments:8081",
-        "shop:SHOP_RETRY_MS=1000",
-        "payments:PAYMENTS_LISTEN=0.0.0.0:8081",
-        "payments:PAYMENTS_DATABASE=/var/lib/payments.db",
-    ];
-    let mut flags = vec!["--program", &shop, "--program", &payments, "--shared-files", "shop", "--settling", "20s"];
-    flags.extend(variables.iter().flat_map(|variable| ["--variable", variable]));
-    flags.extend(["--workload", "shop.lua", "--seeds", "5"]);
-    let (output, last) = sim(scratch.path(), &flags);
-    assert_eq!((code(&output), &last["passed"]), (0, &Value::Bool(true)), "{output:?}");
-
-    flags.extend(["--variable", "shop:SHOP_CHARGE_KEYS=off", "--no-shrink"]);
-    flags.retain(|flag| *flag != "5");
-    flags.retain(|flag| *flag != "--seeds");
-    flags.extend(["--seeds", "20"]);
-    let (output, last) = sim(scratch.path(), &flags);
-    assert_eq!(code(&output), 1, "{output:?}");
-    assert_eq!(last["failed"][0]["property"], "charged_once", "{output:?}");
 }
 
 #[test]

@@ -143,6 +143,12 @@ fn holds_everything(release: &str, reader: &mut SqliteReader) {
     assert_eq!(ended.len(), 16);
 }
 
+/// The flags for the replay of a fixed bug. With `--json`, it does not also try the plans nearby.
+#[cfg(target_os = "linux")]
+fn flags_when_fixed() -> &'static [&'static str] {
+    dacapo_testkit::repeats(&["--json"], &[])
+}
+
 #[test]
 fn a_store_of_every_release_opens_whole_and_goes_on() {
     for release in RELEASED {

@@ -179,7 +179,8 @@ fn a_run_is_stepped_through_and_its_pages_are_sound() {
             format!("{run}?step=200&node=accounts-0"),
         ];
         for (number, url) in pages.iter().enumerate() {
-            for (look, width, dark) in [("wide-light", 1_440, false), ("phone-dark", 360, true)] {
+            let looks = [("wide-light", 1_440, false), ("phone-dark", 360, true)];
+            for &(look, width, dark) in dacapo_testkit::repeats(&looks[1..], &looks) {
                 browser.look(width, 800, dark).await;
                 browser.go(url).await;
                 sound(browser, url).await;
@@ -362,7 +363,11 @@ fn a_failing_seed_leaves_a_picture_whose_command_fails_again() {
         return dacapo_testkit::skip("this build has no planted bugs");
     }
     in_browser("viewer-failing", async |scratch, browser| {
-        let output = run(scratch.path(), &["sim", "--bug", "overdraft-unguarded", "--json"]);
+        // A short plan is shrunk sooner. The manual's pictures are made of a whole one.
+        let is_whole = dacapo_testkit::repeats(std::env::var_os("DACAPO_UPDATE_README").is_some(), true);
+        let size: &[&str] =
+            if is_whole { &[] } else { &["-j1", "--profile", "calm", "--operations", "30", "--lasting", "2s"] };
+        let output = run(scratch.path(), &[&["sim", "--bug", "overdraft-unguarded", "--json"], size].concat());
         assert_eq!(code(&output), 1);
         let said: Vec<Value> = stdout(&output).lines().map(|line| serde_json::from_str(line).expect("JSON")).collect();
         let picture = said.iter().find(|line| line["kind"] == "picture").expect("it names the picture");

@@ -47,7 +47,10 @@ fn simulated_with(trial: &Trial, workload: &str, flags: &[&str]) -> Option<(i32,
 
 #[test]
 fn a_program_on_the_bus_passes_twice_alike_and_the_summary_says_what_is_judged() {
-    let Some(passed) = simulated(&Trial::of("bus-passes"), &["--seeds", "3", "--verify"]) else { return };
+    let Some(passed) = simulated(&Trial::of("bus-passes"), &["--seeds", dacapo_testkit::repeats("2", "3"), "--verify"])
+    else {
+        return;
+    };
     assert_prints(&passed, 0, &["of the bus", "completes_once", "not judged no_duplicate_processing"]);
 }
 
@@ -58,13 +61,13 @@ fn a_script_runs_beside_a_program_and_the_story_speaks_of_their_events() {
     let echo = r#"bus:register("echo")
 bus:add_event_listener("Answered", function(_, key, correlation) bus:send("Echoed", "echo", true, correlation, {}) end)"#;
     trial.write("services/echo.lua", echo);
-    let Some(found) = simulated(&trial, &["--services", "services", "--profile", "calm"]) else { return };
+    let Some(found) = simulated(&trial, &["--services", "services", "--profile", "calm", "-j1"]) else { return };
     assert_prints(&found, 1, &["VIOLATED nothing_is_echoed", "Echoed", "dacapo view"]);
 }
 
 #[test]
 fn a_handler_that_always_fails_is_a_violation() {
-    let flags = ["--variable", "answers:DIVISOR=0", "--profile", "calm"];
+    let flags = ["--variable", "answers:DIVISOR=0", "--profile", "calm", "-j1"];
     let Some(found) = simulated(&Trial::of("bus-fails"), &flags) else { return };
     assert_prints(&found, 1, &["VIOLATED handlers_succeed", "ZeroDivisionError"]);
 }

@@ -7,14 +7,12 @@ use std::{fs, process::Command, time::Duration};
 use dacapo_programs::{Faults, Operation, Simulation, executable, seed};
 use serde_json::json;
 
-use crate::{
+use crate::support::{
+    code,
     languages::built,
-    support::{
-        code,
-        programs::python_with,
-        stderr,
-        trial::{Trial, assert_prints, printed},
-    },
+    programs::python_with,
+    stderr,
+    trial::{Trial, assert_prints, printed},
 };
 
 const WORKLOAD: &str = r#"
@@ -117,7 +115,7 @@ fn a_missed_event_a_doubled_event_and_an_impure_fold_are_found_in_python() {
 }
 
 #[test]
-fn a_missed_event_a_doubled_event_and_an_impure_fold_are_found_in_typescript() {
+fn mistakes_in_folds_are_found_in_typescript() {
     let Some(built) = built() else { return };
     let [client, package, modules] =
         ["dist/src", "package.json", "node_modules"].map(|it| format!("{built}/typescript/{it}"));
@@ -126,14 +124,15 @@ fn a_missed_event_a_doubled_event_and_an_impure_fold_are_found_in_typescript() {
     subject.trial.write("counts.js", JAVASCRIPT);
     subject.passes_with_all_judged();
     let file = "src/states.js";
-    assert_prints(
-        &subject.with(file, "event.version <= entry.version", "event.version <= Math.max(entry.version, 1)"),
-        1,
-        &MISSED,
-    );
     let twice = "fold(how === 'hydrated' ? fold(entry.state, event) : entry.state,";
-    assert_prints(&subject.with(file, "fold(entry.state,", twice), 1, &DOUBLED);
-    assert_prints(&subject.with("counts.js", "count + 1", "count + Math.random()"), 1, &IMPURE);
+    let mistakes = [
+        (file, "fold(entry.state,", twice, &DOUBLED[..]),
+        (file, "event.version <= entry.version", "event.version <= Math.max(entry.version, 1)", &MISSED),
+        ("counts.js", "count + 1", "count + Math.random()", &IMPURE),
+    ];
+    for (file, right, wrong, words) in dacapo_testkit::repeats(&mistakes[..1], &mistakes) {
+        assert_prints(&subject.with(file, right, wrong), 1, words);
+    }
 }
 
 #[test]

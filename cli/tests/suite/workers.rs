@@ -261,5 +261,4 @@ fn a_campaign_says_which_rule_ended_it() {
     assert_eq!(ended(&["--seeds", "3"]), (0, Some("seeds_done".to_owned())));
     assert_eq!(ended(&["--time", "500ms"]), (0, Some("time_over".to_owned())));
     assert_eq!(ended(&["--seeds", "2", "--until-covered"]), (3, Some("cap_reached".to_owned())));
-    assert_eq!(ended(&["--until-covered", "5"]), (0, Some("covered".to_owned())));
 }

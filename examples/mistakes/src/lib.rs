@@ -109,7 +109,7 @@ fn started(name: &str, instances: usize, file: &str) -> Result<Program, SetupErr
         Some("js") => script("node", "serve.js")?.argument(format!("/srv/{file}")),
         Some("go") => {
             let mut go = Command::new(installed("go")?);
-            go.env("CGO_ENABLED", "0").env("GOCACHE", build_folder("go")?.join("cache")).current_dir(&programs);
+            go.env("CGO_ENABLED", "0").current_dir(&programs);
             build(go.args(["build", "-o"]).arg(&built).args([file, "serve.go"]))?;
             executable(name, instances, built)
         }

@@ -18,7 +18,7 @@ pub fn simulation() -> Result<Simulation, SetupError> {
 /// The program `store`, which listens at port 8000.
 pub(crate) fn store() -> Result<Program, SetupError> {
     let (mut go, folder) = (Command::new(installed("go")?), build_folder("go")?);
-    go.env("CGO_ENABLED", "0").env("GOCACHE", folder.join("cache"));
+    go.env("CGO_ENABLED", "0");
     build(go.args(["build", "-o"]).arg(folder.join("store")).arg(source("go/store.go")))?;
     Ok(executable("store", 1, folder.join("store")).directory("/srv/data"))
 }

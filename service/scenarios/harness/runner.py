@@ -41,11 +41,11 @@ def listed():
     return "\n".join(lines).replace("](#", "](../../docs/reference/protocol.md#")
 
 
-def run(dacapo, puppet, words):
+def run(dacapo, puppet, words, share):
     """Returns the exit code."""
     dacapo = os.path.abspath(shutil.which(dacapo) or dacapo)
     described = describe(puppet)
-    chosen = [it for _, scenarios in topics() for it in scenarios if not words or any(word in name_of(it) for word in words)]
+    chosen = [it for _, scenarios in topics() for it in scenarios if not words or any(word in name_of(it) for word in words)][share]
     applying, failed = [], 0
     for scenario in chosen:
         if lacking := [it for it in scenario.needs if it in described["lacks"]]:

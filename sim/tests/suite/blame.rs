@@ -27,7 +27,9 @@ fn lost_power() -> JudgedTally {
 fn profile() -> Profile {
     let strength = Strength { count_min: 1, count_max: 1 };
     let families = [Family::CrashBus, Family::CrashCustomer, Family::Delay].map(|family| (family, strength));
-    Profile { family_permille: 1_000, families: families.into(), ..short() }
+    // A search takes hundreds of runs.
+    let size = dacapo_testkit::repeats(Profile { operations: 6, duration_us: 1_000_000, ..short() }, short());
+    Profile { family_permille: 1_000, families: families.into(), ..size }
 }
 
 fn failing(scenario: &JudgedTally) -> (Plan, Outcome) {
@@ -75,7 +77,10 @@ fn what_customers_do_is_to_blame_from_the_start() {
 fn threads_change_no_estimate() {
     let scenario = lost_power();
     let (plan, _) = failing(&scenario);
-    let with = |jobs| blame(&scenario, &plan, &BlameOptions { jobs, samples: 6, ..options() }).expect("it fails");
+    let with = |jobs| {
+        blame(&scenario, &plan, &BlameOptions { jobs, samples: dacapo_testkit::repeats(2, 6), ..options() })
+            .expect("it fails")
+    };
     let (one, three) = (with(1), with(3));
     assert_eq!((one.step, one.curve), (three.step, three.curve));
 }

@@ -159,7 +159,7 @@ fn an_async_handler_does_each_step_once_under_every_fault() {
         of_type(log, "Asked").all(|asked| steps(asked, "First") == 1 && steps(asked, "Second") == 1)
             && of_type(log, "$TimerSet").count() == 2 * of_type(log, "Asked").count()
     });
-    alone(Desk(handle, None)).outside(echo()).eventually(each_once).check(seeds(30));
+    alone(Desk(handle, None)).outside(echo()).eventually(each_once).check(seeds(dacapo_testkit::repeats(10, 30)));
 }
 
 #[test]

@@ -88,7 +88,7 @@ fn a_run_is_the_same_on_every_store() {
 #[test]
 fn a_power_cut_in_the_midst_of_any_write_or_sync_loses_nothing() {
     let (mut kept, mut gone) = (0, 0);
-    for nth in 1..160 {
+    for nth in (1..160).step_by(dacapo_testkit::repeats(5, 1)) {
         for point in [points::DISK_WRITE, points::DISK_SYNC] {
             let outcome = survives(&plan(nth, vec![(on(point, nth), 200_000, power_cut(500))]));
             kept += outcome.reached.count(marks::DOUBT_PROVED);
@@ -100,7 +100,7 @@ fn a_power_cut_in_the_midst_of_any_write_or_sync_loses_nothing() {
 
 #[test]
 fn a_process_killed_in_the_midst_of_a_write_leaves_a_store_that_recovers() {
-    for nth in 1..40 {
+    for nth in (1..40).step_by(dacapo_testkit::repeats(3, 1)) {
         let killed = Harm::Crash { host: NodeName::of("bus"), silent: false };
         survives(&plan(nth, vec![(on(points::DISK_WRITE, nth * 4), 100_000, killed)]));
     }
@@ -224,7 +224,7 @@ fn a_plan_with_trouble_on_the_disk_is_the_same_twice_and_beside_others() {
     let profile = Profile { disk_permille: 1_000, ..Profile { name: "disk".to_owned(), ..short() } };
     let fingerprints = || -> Vec<_> {
         let of = |seed| carry_out(&Plan::draw(&Tally(Flaw::None), seed, &profile), Engine::Event).fingerprint;
-        (1..=12).map(of).collect()
+        (1..=dacapo_testkit::repeats(4, 12)).map(of).collect()
     };
     let alone = fingerprints();
     assert_eq!(alone, fingerprints());

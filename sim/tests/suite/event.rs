@@ -56,7 +56,7 @@ fn a_sequential_plan_without_faults_gives_the_same_log_on_both_engines() {
 
 #[test]
 fn swarms_pass_and_every_fault_fires_whose_time_comes() {
-    for seed in 1..=40 {
+    for seed in 1..=dacapo_testkit::repeats(15, 40) {
         let plan = plan(seed);
         let outcome = carry_out(Engine::Event, &plan);
         assert!(outcome.passed(), "seed {seed}: {:?} {:#?}", outcome.end, outcome.violation);

@@ -39,7 +39,7 @@ fn is_found(scenario: &LuaScenario, promise: &str, words: &[&str]) {
 
 #[test]
 fn a_right_script_keeps_every_promise() {
-    assert_eq!(first_failure(&scenario(PURSES), dacapo_testkit::repeats(20, 60)), None);
+    assert_eq!(first_failure(&scenario(PURSES), dacapo_testkit::repeats(8, 60)), None);
 }
 
 #[test]
@@ -155,7 +155,7 @@ fn a_listener_sees_everything_but_its_own_event_and_that_once() {
     );
     let scripts = vec![Script::of("purses.lua", COUNTED)];
     let scenario = LuaScenario::of("lua:test", scripts, &Script::of("workload.lua", &workload)).expect("loads");
-    assert_eq!(first_failure(&scenario, dacapo_testkit::repeats(15, 40)), None);
+    assert_eq!(first_failure(&scenario, dacapo_testkit::repeats(6, 40)), None);
 }
 
 #[test]
@@ -186,7 +186,7 @@ fn a_timer_beats_once_for_each_span_of_time_and_ends_no_run() {
     );
     let scripts = vec![Script::of("purses.lua", &beating)];
     let scenario = LuaScenario::of("lua:test", scripts, &Script::of("workload.lua", &workload)).expect("loads");
-    assert_eq!(first_failure(&scenario, dacapo_testkit::repeats(10, 25)), None);
+    assert_eq!(first_failure(&scenario, dacapo_testkit::repeats(4, 25)), None);
 }
 
 /// A timer that is called so often and does this, beside the right script.

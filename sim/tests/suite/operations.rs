@@ -70,7 +70,9 @@ fn a_backup_without_room_or_whose_sync_fails_is_none() {
 
 #[test]
 fn the_power_goes_in_the_midst_of_a_backup() {
-    for (seed, engine) in (1..=8).flat_map(|seed| ENGINES.map(|engine| (seed, engine))) {
+    for (seed, engine) in
+        (1..=8).step_by(dacapo_testkit::repeats(3, 1)).flat_map(|seed| ENGINES.map(|engine| (seed, engine)))
+    {
         let point = points::BACKUP_WRITE.to_owned();
         let midst = Trigger::On { host: NodeName::of("bus"), point, identity: None, nth: seed * 2 };
         let plan = plan(seed, vec![(at(700), 300_000, backup(None, 0)), (midst, 100_000, power_cut())]);

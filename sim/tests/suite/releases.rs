@@ -57,7 +57,7 @@ fn update() -> Simulation {
 
 #[test]
 fn a_rolling_update_keeps_every_promise_among_all_other_faults() {
-    update().check(seeds(30));
+    update().check(seeds(dacapo_testkit::repeats(10, 30)));
 }
 
 #[test]

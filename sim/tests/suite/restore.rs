@@ -44,7 +44,7 @@ fn replaced(outcome: &Outcome) -> Vec<(u64, u64)> {
 
 #[test]
 fn everyone_goes_on_from_the_restored_log() {
-    for (seed, engine) in (1..=6).flat_map(|seed| ENGINES.map(|engine| (seed, engine))) {
+    for (seed, engine) in (1..=dacapo_testkit::repeats(2, 6)).flat_map(|seed| ENGINES.map(|engine| (seed, engine))) {
         for (store, asked_us) in [(StoreKind::Memory, 0), (StoreKind::Disk, 0), (StoreKind::Disk, 200_000)] {
             let outcome = survives(&plan(seed, store, (600, 2_600), asked_us), engine);
             let replaced = replaced(&outcome);

@@ -41,7 +41,8 @@ fn acts_always(fault: &Fault) -> bool {
 
 #[test]
 fn a_fault_that_never_fired_was_not_there() {
-    let seeds = std::env::var("DACAPO_SURGERY_SEEDS").map_or(8, |count| count.parse().expect("is a number"));
+    let seeds = std::env::var("DACAPO_SURGERY_SEEDS")
+        .map_or(dacapo_testkit::repeats(4, 8), |count| count.parse().expect("is a number"));
     for engine in ENGINES {
         let mut taken_out = 0;
         for seed in 1..=seeds {
@@ -92,7 +93,7 @@ fn whatever_comes_before_a_fault_does_not_know_of_it() {
 fn whatever_comes_before_an_operation_does_not_know_of_it() {
     for engine in ENGINES {
         let mut compared = 0;
-        for seed in 1..=8 {
+        for seed in 1..=dacapo_testkit::repeats(3, 8) {
             let plan = plan(seed);
             let whole = carry_out(engine, &plan);
             for operation in plan.operations.iter().skip(seed as usize % 5).step_by(7) {

@@ -75,7 +75,7 @@ fn a_year(renewals: u32) -> Simulation {
 
 #[test]
 fn a_year_passes_under_faults_on_every_engine() {
-    for (engine, count) in [(Engine::Event, 12), (Engine::Stack, 2), (Engine::Turmoil, 1)] {
+    for (engine, count) in [(Engine::Event, dacapo_testkit::repeats(4, 12)), (Engine::Stack, 2), (Engine::Turmoil, 1)] {
         a_year(12).engine(engine).check(seeds(count));
     }
     a_year(12).faults(Faults::cluster()).check(seeds(2));

@@ -4,7 +4,7 @@
 
 use std::fs;
 
-use super::{RELEASED, open_run, put, put_bug, put_text};
+use super::{RELEASED, flags_when_fixed, open_run, put, put_bug, put_text};
 use crate::support::{
     code,
     programs::{compiled, scratch},
@@ -25,8 +25,10 @@ fn keep_their_verdicts(name: &str, releases: &[&str]) {
         put(&campaign, "plan.json", &directory.join("plan.json"));
         let Some(()) = compiled(directory, &[]) else { return };
         let bug = put_bug(&campaign, PROPERTY, directory);
-        let replays = || ["plan.json", &bug].map(|what| run(directory, &["replay", what, "--bugs", "bugs"]));
-        for replayed in replays() {
+        let replays = |flags: &[&str]| {
+            ["plan.json", &bug].map(|what| run(directory, &[&["replay", what, "--bugs", "bugs"], flags].concat()))
+        };
+        for replayed in replays(&[]) {
             assert_eq!(code(&replayed), 1, "{campaign}: {replayed:?}");
             assert!(stdout(&replayed).contains(&format!("VIOLATED {PROPERTY}")), "{campaign}: {replayed:?}");
         }
@@ -35,7 +37,7 @@ fn keep_their_verdicts(name: &str, releases: &[&str]) {
         fs::write(directory.join("notes.c"), source.replace("synced = count < 4", "synced = 1"))
             .expect("can be written");
         compiled(directory, &[]).expect("compiles");
-        for replayed in replays() {
+        for replayed in replays(flags_when_fixed()) {
             assert_eq!(code(&replayed), 0, "{campaign}, with a program that syncs: {replayed:?}");
         }
     }

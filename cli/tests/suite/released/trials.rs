@@ -4,7 +4,7 @@
 
 use std::{collections::BTreeSet, fs, path::Path};
 
-use super::{RELEASED, folder, json, put, put_text, text};
+use super::{RELEASED, flags_when_fixed, folder, json, put, put_text, text};
 use crate::support::{Scratch, code, programs::scratch, run, skip, stderr, stdout};
 
 /// A folder with the club that `released/make` has tested.
@@ -36,7 +36,7 @@ fn saved_trials_fail_as_they_did_and_a_race_passes_once_it_is_corrected() {
         let source = fs::read_to_string(club.join("club.py")).expect("can be read");
         fs::write(club.join("club.py"), source.replace("bool(os.environ.get(\"CAREFUL\"))", "True"))
             .expect("can be written");
-        let replayed = run(&club, &["replay", "as_if_in_turn.json"]);
+        let replayed = run(&club, &[&["replay", "as_if_in_turn.json"], flags_when_fixed()].concat());
         assert_eq!(code(&replayed), 0, "{release}: {replayed:?}");
     }
 }

@@ -1,7 +1,10 @@
 //! What the tests of the binary share: running it, and a directory of one's own.
 
 pub(crate) mod browser;
+pub(crate) mod clients;
 pub(crate) mod http;
+pub(crate) mod languages;
+pub(crate) mod planted;
 pub(crate) mod postgres;
 pub(crate) mod process;
 pub(crate) mod programs;

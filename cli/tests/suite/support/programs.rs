@@ -73,3 +73,11 @@ pub(crate) fn with_drivers(folder: &Path, words: &[&str], variables: &[(&str, &s
     }
     Some((code(&output), text))
 }
+
+/// A campaign, with its last line.
+pub(crate) fn sim(directory: &Path, arguments: &[&str]) -> (Output, serde_json::Value) {
+    let output = dacapo(directory).args(["sim", "--json"]).args(arguments).output().expect("starts");
+    let text = stdout(&output);
+    let last = text.lines().last().unwrap_or_else(|| panic!("it printed nothing: {output:?}"));
+    (output.clone(), serde_json::from_str(last).expect("is JSON"))
+}

@@ -87,6 +87,16 @@ fn found(simulation: &Simulation, promise: &str, items: usize) -> String {
     failure.told.join(" ")
 }
 
+/// The mistake shows. Its plan takes long to shrink, so only `tools/nightly` does that.
+fn shows(simulation: Simulation, promise: &str, items: usize) {
+    if dacapo_testkit::repeats(false, true) {
+        found(&simulation, promise, items);
+    } else {
+        let error = simulation.shrink_within(Duration::ZERO).try_check(seeds(100)).expect_err("the mistake shows");
+        assert_eq!(error.broken().expect("a promise is broken").property, promise, "{error}");
+    }
+}
+
 #[test]
 fn an_order_confirmed_before_it_is_durable_is_lost_by_a_power_cut() {
     let simulation = simulation(&[("SHOP_SYNCHRONOUS", "normal")]);
@@ -98,13 +108,13 @@ fn an_order_confirmed_before_it_is_durable_is_lost_by_a_power_cut() {
 
 #[test]
 fn an_order_whose_charge_had_no_answer_is_charged_twice() {
-    found(&simulation(&[("SHOP_CHARGE_KEYS", "off")]), "charged_once", 2);
+    shows(simulation(&[("SHOP_CHARGE_KEYS", "off")]), "charged_once", 2);
 }
 
 #[test]
 fn two_instances_sell_the_same_piece() {
     let simulation = simulation(&[("SHOP_STOCK", "read-then-write")]);
-    found(&simulation.customers(8).operations(80).lasting(Duration::from_secs(2)), "stock_adds_up", 3);
+    shows(simulation.customers(8).operations(80).lasting(Duration::from_secs(2)), "stock_adds_up", 3);
 }
 
 /// After how many seeds each mistake is found, in several campaigns: `DACAPO_CAMPAIGNS=20` for figures worth quoting.
@@ -117,7 +127,7 @@ fn each_mistake_is_found_soon() {
         ("charged twice", quick(&[("SHOP_CHARGE_KEYS", "off")])),
         ("sold twice", quick(&[("SHOP_STOCK", "read-then-write")]).customers(8).operations(80)),
     ];
-    for (mistake, simulation) in mistakes {
+    for (mistake, simulation) in mistakes.into_iter().take(dacapo_testkit::repeats(1, usize::MAX)) {
         let mut tried: Vec<u64> = (0..campaigns).map(|n| seeds_until_found(&simulation, n * 1_000)).collect();
         tried.sort_unstable();
         let median = tried[tried.len() / 2];
