@@ -57,7 +57,7 @@ impl<'a> Checkout<'a> {
         Self::around(Path::new("."), hosts)
     }
 
-    pub(super) fn around(directory: &Path, hosts: &'a [HostSpec]) -> Self {
+    pub(crate) fn around(directory: &Path, hosts: &'a [HostSpec]) -> Self {
         Self { hosts, files: OwnFiles::around(directory), origins: BTreeMap::new() }
     }
 

@@ -19,6 +19,7 @@ mod tests;
 use std::{
     collections::{BTreeMap, BTreeSet},
     hash::Hash,
+    path::Path,
 };
 
 use dacapo_core::digest::digest_of;
@@ -55,9 +56,9 @@ struct Observed<'a> {
     written_tables: BTreeSet<&'a str>,
 }
 
-/// The signature of each route of the application.
-pub(super) fn signatures(learned: &Learned, hosts: &[HostSpec]) -> BTreeMap<String, Signature> {
-    let (mut checkout, mut routes) = (Checkout::new(hosts), BTreeMap::<&str, Observed<'_>>::new());
+/// The signature of each route of the application in this folder.
+pub(super) fn signatures(learned: &Learned, hosts: &[HostSpec], project: &Path) -> BTreeMap<String, Signature> {
+    let (mut checkout, mut routes) = (Checkout::around(project, hosts), BTreeMap::<&str, Observed<'_>>::new());
     for id in learned.ids().filter(|id| !learned.providers.contains(&learned.request(*id).service)) {
         let step = learned.step(id);
         let observed = routes.entry(&step.route).or_default();

@@ -11,6 +11,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
     iter,
+    path::Path,
 };
 
 use super::{
@@ -33,7 +34,11 @@ enum Sought<'a> {
 impl Suite {
     /// Compares the routes with what an earlier campaign has [remembered](Self::remember). Returns labels and lines for people.
     pub fn recall(&self, remembered: Option<&[u8]>) -> Vec<(&'static str, String)> {
-        let signatures = signatures(&self.surveyor.learned, &self.allowed.hosts);
+        self.recall_in(Path::new("."), remembered)
+    }
+
+    fn recall_in(&self, project: &Path, remembered: Option<&[u8]>) -> Vec<(&'static str, String)> {
+        let signatures = signatures(&self.surveyor.learned, &self.allowed.hosts, project);
         let mut faults: Vec<String> = self.allowed.kinds.iter().map(ToString::to_string).collect();
         faults.extend((!self.is_narrowed).then(|| "circumstances".to_owned()));
         let earlier = remembered.and_then(Memory::read);

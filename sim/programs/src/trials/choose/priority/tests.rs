@@ -7,6 +7,7 @@ use std::{
 
 use dacapo_core::NodeName;
 use dacapo_harness::plan::Trial;
+use dacapo_testkit::Scratch;
 
 use super::*;
 use crate::{
@@ -66,12 +67,14 @@ fn ready(tried: &[u32], form: Form) -> Entry {
 /// The order after a complete campaign in which the second route had the footprint `write:b`.
 fn second_order(footprint_of_b: &str) -> Vec<u64> {
     let (mut first, second) = (suite("write:b"), suite(footprint_of_b));
-    first.recall(None);
+    // The current folder would make all of Dacapo the source of the application.
+    let project = Scratch::new("priority");
+    first.recall_in(&project, None);
     assert!(first.ordered_seeds().eq(1..=15));
     // A route whose calm run has failed would not be remembered as complete.
     first.surveys.fill_with(OnceLock::new);
     let remembered = first.remember(&(1..=15).collect(), &BTreeSet::new()).unwrap();
-    second.recall(Some(remembered.as_bytes()));
+    second.recall_in(&project, Some(remembered.as_bytes()));
     second.ordered_seeds().collect()
 }
 
