@@ -99,7 +99,7 @@ fn the_bank_as_it_is_deployed_keeps_its_promises() {
         })
         .inspect(|_| vec![Operation::get("bus", "/v1/events?limit=1000")])
         .eventually(log)
-        .check(seeds(10));
+        .check(seeds(dacapo_testkit::repeats(4, 10)));
     println!("{checked}");
     assert!(checked.succeeded > 100, "{checked}");
 }

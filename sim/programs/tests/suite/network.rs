@@ -45,7 +45,7 @@ fn asked(programs: Vec<Program>, wanted: fn(&str) -> Vec<u8>) -> Simulation {
 }
 
 fn holds(simulation: &Simulation) {
-    for (faults, seeds) in [(Faults::calm(), seeds(2)), (Faults::swarm(), seeds(10))] {
+    for (faults, seeds) in [(Faults::calm(), seeds(2)), (Faults::swarm(), seeds(dacapo_testkit::repeats(4, 10)))] {
         let checked = simulation.clone().faults(faults).twice().check(seeds);
         assert!(checked.succeeded > 0, "{checked}");
     }

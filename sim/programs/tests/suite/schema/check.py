@@ -32,6 +32,9 @@ READER = [
     "sim/harness/src/plan/date.rs",
 ]
 
+# Without it, only keys that take a list get each value in one, and only keys with a choice of names get all known words.
+IS_THOROUGH = "DACAPO_THOROUGH" in os.environ
+
 RUNNABLE = {"command": "sh"}
 FINDING = {"property": "orders_stay", "message": "order * is gone", "reason": "known"}
 
@@ -61,7 +64,7 @@ HEADINGS = {
     "acceptance": "Keys of an accepted finding",
 }
 
-# Every key gets each of these, alone and in a list.
+# Every key gets each of these.
 VALUES: list[object] = [
     *(None, True, False, "Yes", "OFF", "", " ", "*", "sh", "two words", "é"),
     *(-1, 0, 1, 1.5, "2", 63, 101, 65_535, 65_536, 999_999, 1_000_000),
@@ -129,12 +132,18 @@ def keys() -> Problems:
             yield from disagreement(place({word: None}))
 
 
+def accepts_any(place: Callable[[Map], Map], key: str, samples: list[object]) -> bool:
+    return any(not schema_error(place({key: sample})) for sample in samples)
+
+
 def values() -> Problems:
     words = known_words()
     for name, place in PLACES.items():
         for key in DEFINITIONS[name]["properties"]:
-            tried = VALUES + [[value] for value in VALUES]
-            if schema_error(place({key: "any-word"})):
+            tried = list(VALUES)
+            if IS_THOROUGH or accepts_any(place, key, [[], ["sh"]]):
+                tried += [[value] for value in VALUES]
+            if not accepts_any(place, key, ["any-word"]) and (IS_THOROUGH or accepts_any(place, key, ["pause", "set", "once"])):
                 tried += words
             for value in tried:
                 yield from disagreement(place({key: value}))
