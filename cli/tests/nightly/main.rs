@@ -3,13 +3,27 @@
 //! A module continues the module of the same name in `suite`, where each feature keeps a test that finds its bug.
 //! What both need is in `suite/support`.
 
+mod calm_runs;
+mod changed_routes;
 mod clients;
 mod compose;
+mod deployments;
+mod findings;
 mod languages;
+mod ledger;
 mod lua;
 mod own_cluster;
+mod own_servers;
 mod planted;
 mod programs;
+mod recorded_builds;
+mod recorded_databases;
+mod recorded_lenient;
+mod recorded_meetings;
+mod recorded_rivals;
+mod recorded_test;
+mod repeated_requests;
+mod scheduled_jobs;
 #[path = "../suite/support/mod.rs"]
 #[expect(dead_code, reason = "the suite uses the rest")]
 mod support;

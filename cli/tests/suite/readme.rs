@@ -97,7 +97,9 @@ fn the_campaign_that_is_shown_prints_what_it_shows() {
 #[test]
 fn the_failure_that_is_shown_names_the_promise_in_its_words() {
     let (whole, short) = (Page::of("docs/guides/failures.md"), Page::of("README.md"));
-    let printed = dacapo_core::planted::BUILT_IN.then(|| {
+    // Shrinking takes most of a minute. `commands` replays the failure as it is found.
+    let shrinks = dacapo_testkit::repeats(false, true) || std::env::var_os("DACAPO_UPDATE_README").is_some();
+    let printed = (dacapo_core::planted::BUILT_IN && shrinks).then(|| {
         let scratch = Scratch::new("readme-failure");
         let output = run_here(scratch.path(), &["sim", "--bug", "overdraft-unguarded"]);
         assert_eq!(code(&output), 1, "{output:?}");

@@ -2,7 +2,10 @@
 
 #![cfg(target_os = "linux")]
 
+use dacapo_testkit::repeats;
+
 use crate::support::{
+    apps::society::assert_society,
     programs::python,
     trial::{Trial, assert_prints, printed},
 };
@@ -37,24 +40,13 @@ fn swapped_webhooks_only_warn_until_their_route_is_named() {
     assert_prints(&sim("--test-webhook=/hooks/*"), 1, &["version is 1, expected 2", "POST /hooks/{id} (in_any_order)"]);
 }
 
-/// Runs a strict campaign without faults for each mode of the society, and checks its exit code and words.
-fn assert_society(name: &str, test: &str, modes: &[(&str, i32, &[&str])]) {
-    let Some(python) = python() else { return };
-    for (mode, code, told) in modes {
-        let trial = Trial::of(&format!("rivals-{name}-{mode}"));
-        trial.write("society.py", include_str!("programs/society.py"));
-        trial.write("compose.yaml", &format!("services: {{ app: {{ command: {python} -S society.py {mode} }} }}"));
-        let arguments = ["sim", "--profile", "calm", "--strict", "--no-shrink", "-j", "1", "--test", test];
-        assert_prints(&printed(&trial, &arguments), *code, told);
-    }
-}
-
 #[test]
 fn another_user_races_for_an_invitation_unless_it_is_personal() {
     let test = "curl -sX POST -H 'X-Guest: who=ann' app/join; \
                 for it in ann bob; do curl -sH \"X-Guest: who=$it\" app/members; done";
     let told = ["VIOLATED as_if_in_turn", "another user's POST /join", "ann bob"];
-    assert_society("users", test, &[("bug", 1, &told), ("twin", 0, &[]), ("personal", 0, &[])]);
+    let modes = [("bug", 1, &told[..]), ("twin", 0, &[]), ("personal", 0, &[])];
+    assert_society("users", test, repeats(&modes[..1], &modes));
 }
 
 #[test]
@@ -73,21 +65,14 @@ fn a_500_of_a_calm_run_is_told_with_its_exception_and_only_warns_without_an_effe
     let test = "curl -sX POST app/enrol; curl -s app/members";
     let told = ["POST /enrol (no_error_in_turn)", "sent a second time", "the copy lags"];
     let warned = ["refuses_with_error", "UNIQUE constraint"];
-    assert_society("errors", test, &[("bug", 1, &told), ("twin", 0, &[]), ("unique", 0, &warned)]);
-}
-
-#[test]
-fn the_500_of_an_early_webhook_counts_only_if_its_effect_is_lost() {
-    let test = "curl -sX POST app/hook_created app/hook_paid; curl -s app/plan";
-    let told = ["VIOLATED no_error_in_turn", "a webhook that comes early", "no such plan"];
-    assert_society("early", test, &[("bug", 1, &told), ("twin", 0, &[]), ("later", 0, &["refuses_with_error"])]);
-    let repeating = "curl -sX POST app/hook_created app/hook_paid app/hook_paid; curl -s app/plan";
-    assert_society("repeated", repeating, &[("bug", 0, &[])]);
+    let modes = [("bug", 1, &told[..]), ("twin", 0, &[]), ("unique", 0, &warned)];
+    assert_society("errors", test, repeats(&modes[..1], &modes));
 }
 
 #[test]
 fn a_session_and_its_messages_only_warn_and_hide_no_lost_update() {
     let test = "curl -sb who=k3j5h7g9f1d2s4a6 -X POST app/donate; curl -sb who=k3j5h7g9f1d2s4a6 app/jar";
     let (told, warned) = (["VIOLATED as_if_in_turn", "coins is 1, expected 2"], ["session_differs"]);
-    assert_society("sessions", test, &[("bug", 1, &told), ("twin", 0, &warned), ("lasting", 0, &warned)]);
+    let modes = [("twin", 0, &warned[..]), ("bug", 1, &told), ("lasting", 0, &warned)];
+    assert_society("sessions", test, repeats(&modes[..1], &modes));
 }

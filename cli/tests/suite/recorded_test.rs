@@ -5,33 +5,12 @@
 use std::{fs, path::Path};
 
 use dacapo_programs::{CheckError, Compose, Test, prelude::*};
+use dacapo_testkit::repeats;
 
 use crate::support::{
-    programs::python,
+    apps::club::{PASSWORD, club, sim},
     trial::{Trial, assert_prints, printed},
 };
-
-const PASSWORD: &str = "open-sesame";
-
-/// A folder with the club, and with `test.sh`, which logs in and then runs this script.
-fn club(name: &str, script: &str) -> Option<Trial> {
-    let (trial, python) = (Trial::of(name), python()?);
-    trial.write("club.py", include_str!("programs/club.py"));
-    trial.write(
-        "docker-compose.yml",
-        &format!("services: {{ app: {{ command: {python} -S club.py, ports: ['8080:80'] }} }}"),
-    );
-    let log_in = format!(
-        r#"set -e; ask() {{ path=$1; shift; curl -fsSL --compressed -b /jar -c /jar "localhost:8080$path" "$@"; }}
-        ask /login --data-urlencode "csrf=$(ask /login | cut -d'"' -f6)" -d password={PASSWORD}"#
-    );
-    trial.write("test.sh", &format!("{log_in}\n{script}\n"));
-    Some(trial)
-}
-
-fn sim(trial: &Trial, flags: &[&str]) -> (i32, String) {
-    printed(trial, &[&["sim", "--test", "sh test.sh", "--test-read", "POST /login"], flags].concat())
-}
 
 fn make_careful(trial: &Trial) {
     trial.write("club.py", &include_str!("programs/club.py").replace("bool(os.environ.get(\"CAREFUL\"))", "True"));
@@ -89,22 +68,6 @@ fn a_lost_update_is_found_shrunk_replayed_and_mended_and_no_page_has_the_passwor
 }
 
 #[test]
-fn neither_sessions_in_memory_nor_a_late_save_nor_an_expiry_hide_a_mistake() {
-    const SCRIPT: &str = r"printf '\377\000\377\000\377\000' > /logo; ask /logo -X PUT -F logo=@/logo; sleep 4
-        ask /holds -d ''; ask /club";
-    let Some(trial) = club("test-forgetful", SCRIPT) else { return };
-    trial.write("docker-compose.override.yml", "services: { app: { environment: [FORGETFUL=1] } }");
-    let told = [
-        "so POST /login is repeated",
-        "POST /holds (as_if_in_turn)",
-        "PUT /logo (confirmed_is_done)",
-        "stops: killed Left undone",
-        "no response of the test has it",
-    ];
-    assert_prints(&sim(&trial, &["--seed", "2", "-n", "2", "--no-shrink", "--test-ignore", "voets"]), 1, &told);
-}
-
-#[test]
 fn each_property_finds_its_mistake_and_none_accuses_the_corrected_twin() {
     const SCRIPT: &str = r#"ask /seats/$(ask /seats -d '' | cut -d'"' -f4) -d ''; ask /chair -d ''; ask /reports -d ''
         printf '\377\000\377\000\377\000' > /logo; ask /logo -X PUT -F logo=@/logo; sleep 1; ask /club"#;
@@ -141,16 +104,17 @@ fn what_memory_or_a_power_cut_loses_is_a_warning_unless_power_cuts_are_named() {
 fn a_test_that_shows_nothing_is_inconclusive_and_one_that_cannot_be_read_says_what_to_do() {
     let Some(trial) = club("test-unusable", "ask /pings -d ''; ask /club") else { return };
     assert_prints(&sim(&trial, &["-n", "1"]), 3, &["no request could be tested"]);
-    for (command, code, words) in [
-        ("curl -s app/login; echo 1 | curl -sm1 telnet://app:80; true", 3, "also talks to app:80 directly"),
+    let commands = [
         ("curl -s app/login", 3, "has no request that changes something"),
         ("curl -s app/login; echo; echo wrong total; exit 3", 2, "| wrong total The test has to pass"),
         ("curl -s localhost:81", 2, "No request has reached a service"),
+        ("none.har", 2, "none.har: No such file"),
+        ("curl -s app/login; echo 1 | curl -sm1 telnet://app:80; true", 3, "also talks to app:80 directly"),
         ("curl -s localhost:82", 2, "`ports` of the compose file (8080)"),
         ("true", 2, "It has printed nothing. Requests over a socket are recorded in any language"),
         ("curl -sk https://localhost:8080", 2, "speaks TLS to app:80"),
-        ("none.har", 2, "none.har: No such file"),
-    ] {
+    ];
+    for &(command, code, words) in repeats(&commands[..4], &commands) {
         assert_prints(&printed(&trial, &["sim", "--test", command]), code, &[words]);
     }
 }

@@ -1,116 +1,35 @@
 //! The circumstances that only send more requests: a change again, reads first, and a burst.
+//!
+//! `--seed` names the deciding trial. The whole campaigns are in `nightly/repeated_requests.rs`, and print its number if it moves.
 
 #![cfg(target_os = "linux")]
 
-use crate::support::{
-    programs::python,
-    trial::{Trial, assert_prints, printed},
-};
-
-const NO_FAULTS: &str = "--without=crash-instance,reset,power-cut";
-const UUID: &str = "3f2b8c1e-9d4a-4e7b-8a61-5c0d2e9f7b13";
-
-struct Guild(Trial);
-
-impl Guild {
-    fn with_test(name: &str, test: &str) -> Option<Self> {
-        let (trial, python) = (Trial::of(name), python()?);
-        trial.write("guild.py", include_str!("programs/guild.py"));
-        trial.write("test.sh", &format!("post() {{ curl -s app/$1 -d \"$2\"; }}\n{test}"));
-        let compose = format!(
-            "services:\n  app: {{ command: {python} -S guild.py wrong }}\n  \
-             provider: {{ command: {python} -S guild.py provider, x-dacapo: {{ stands_in_for: [example.com] }} }}\n"
-        );
-        trial.write("compose.yaml", &compose);
-        Some(Self(trial))
-    }
-
-    fn edit_compose(&self, edit: impl Fn(String) -> String) {
-        let text = std::fs::read_to_string(self.0.scratch.join("compose.yaml")).expect("it was written");
-        self.0.write("compose.yaml", &edit(text));
-    }
-
-    fn fix(&self) {
-        self.edit_compose(|text| text.replace("guild.py wrong", "guild.py fixed"));
-    }
-
-    fn run(&self, line: &str) -> (i32, String) {
-        printed(&self.0, &line.split(' ').chain([NO_FAULTS, "--test", "sh test.sh"]).collect::<Vec<_>>())
-    }
-
-    fn strict(&self) -> (i32, String) {
-        self.run("sim --no-shrink --strict")
-    }
-}
+use crate::support::{apps::guild::Guild, trial::assert_prints};
 
 #[test]
-fn a_copy_with_a_key_a_uuid_or_a_paid_object_must_not_have_its_effect_again() {
-    let test = format!(
-        r#"post draft '{{"id":"{UUID}"}}'; post order '{{"idempotency_key":"k1"}}'; post pay/1; post cash/2; curl -s app/till"#
-    );
-    let Some(guild) = Guild::with_test("again", &test) else { return };
-    let found = guild.strict();
-    assert_prints(
-        &found,
-        1,
-        &["Pattern: resent request", "Pattern: ignored idempotency key", "Pattern: double submit"],
-    );
-    assert_prints(&found, 1, &["two calls of POST /charges", "cash is 180, expected 90"]);
-    guild.fix();
-    assert_prints(&guild.strict(), 0, &[]);
-}
-
-#[test]
-fn a_second_comment_invitation_or_instalment_is_no_finding_and_a_second_mail_warns() {
-    let test = format!(
-        r#"post join '{{"id":"{UUID}"}}'; post comment/1; post invite/2; post part/3; post slice/4; curl -s app/notes"#
-    );
-    let Some(guild) = Guild::with_test("again-decoys", &test) else { return };
-    let passed = guild.strict();
-    assert_prints(&passed, 0, &["mailed_again", "POST /join was sent again"]);
-    assert!(!passed.1.contains("{id} was sent again"), "{}", passed.1);
-}
-
-#[test]
-fn a_copy_may_repeat_a_call_that_reads_make_too() {
+fn a_copy_must_heed_its_key_but_may_repeat_a_call_that_reads_make_too() {
     let test = r#"post order/guarded '{"idempotency_key":"k1"}'; curl -s app/notes/guarded"#;
     let Some(guild) = Guild::with_test("again-guarded", test) else { return };
+    assert_prints(&guild.strict(), 1, &["Pattern: ignored idempotency key"]);
     guild.fix();
     assert_prints(&guild.strict(), 0, &[]);
 }
 
 #[test]
-fn a_stale_read_fails_only_a_strict_campaign_and_is_replayed_accepted_and_fixed_as_any_finding() {
-    let Some(guild) = Guild::with_test("stale", "post comment; curl -s app/cached") else { return };
-    assert_prints(&guild.run("sim --no-shrink"), 0, &["reads_are_fresh"]);
-    assert_prints(&guild.run("sim --strict --profile calm"), 0, &[]);
-    let (found, told) = (guild.strict(), ["VIOLATED reads_are_fresh", "GET /cached", "Pattern: stale cache"]);
-    assert_prints(&found, 1, &told);
-    let bug = &found.1[found.1.find("bug-").expect("it is saved")..][..12];
-    assert_prints(&printed(&guild.0, &["replay", bug]), 1, &told);
-    let acceptance =
-        r#"x-dacapo: { accept: [{ property: reads_are_fresh, message: "POST /comment was **", reason: cheap }] }"#;
-    guild.edit_compose(|text| text + acceptance);
-    assert_prints(&guild.strict(), 0, &["accepted"]);
-    assert!(!guild.run("sim --no-shrink").1.contains("matches nothing"));
-    guild.edit_compose(|text| text.replace(acceptance, ""));
+fn a_stale_read_fails_a_strict_campaign_and_is_named_by_a_lenient_one_until_it_is_fixed() {
+    const TRIAL: &str = "sim --no-shrink --seed 4";
+    let Some(guild) = Guild::with_test("stale-trial", "post comment; curl -s app/cached") else { return };
+    assert_prints(&guild.run(TRIAL), 0, &["Pattern: stale cache", "would fail `sim --strict`"]);
+    let found = guild.run(&format!("{TRIAL} --strict --bugs strict"));
+    assert_prints(&found, 1, &["VIOLATED reads_are_fresh", "GET /cached"]);
     guild.fix();
-    assert_prints(&guild.strict(), 0, &["1 new trial of its route could see it"]);
+    assert_prints(&guild.run(TRIAL), 0, &["1 circumstance", "every property held"]);
 }
 
 #[test]
-fn a_read_may_count_use_something_up_or_be_stale_for_a_moment() {
-    let test = "post comment; curl -s app/views app/unread app/brief";
-    let Some(guild) = Guild::with_test("stale-decoys", test) else { return };
-    assert_prints(&guild.strict(), 0, &["mends_late", "GET /brief"]);
-}
-
-#[test]
-fn a_burst_may_be_shed_but_must_not_deadlock_drain_or_end_a_service() {
+fn a_burst_finds_the_deadlock_of_a_pool() {
     let test = "post comment; curl -s app/notes app/pool/nested app/pool/fragile app/pool/missing";
-    let Some(guild) = Guild::with_test("burst", test) else { return };
-    assert_prints(&guild.run("sim --no-shrink"), 0, &["recovers_from_burst"]);
-    assert_prints(&guild.strict(), 1, &["Pattern: pool deadlock", "Pattern: leak", "ended by itself with code 7"]);
-    guild.fix();
-    assert_prints(&guild.strict(), 0, &[]);
+    let Some(guild) = Guild::with_test("burst-trial", test) else { return };
+    let found = guild.run("sim --no-shrink --strict --seed 11");
+    assert_prints(&found, 1, &["VIOLATED recovers_from_burst", "Pattern: pool deadlock"]);
 }

@@ -3,6 +3,7 @@
 
 use std::{collections::BTreeSet, fs, process::Output};
 
+use dacapo_testkit::repeats;
 use serde_json::Value;
 
 use crate::support::{Scratch, code, dacapo, run, stderr, stdout};
@@ -49,8 +50,13 @@ impl Project {
 
     /// The id of the bug that a campaign finds.
     fn bug(&self) -> String {
-        self.objects(SIM, "bug").pop().expect("one is found")["id"].as_str().expect("has an id").to_owned()
+        self.objects(&shrinking(), "bug").pop().expect("one is found")["id"].as_str().expect("has an id").to_owned()
     }
+}
+
+/// The campaign of the tests that need a small plan. That of seed 3 is the quickest to find.
+fn shrinking() -> String {
+    format!("{SIM} --seed {} -n 100", repeats(3, 1))
 }
 
 /// The service without the mistakes of these deeds.
@@ -77,7 +83,8 @@ fn of_two_mistakes_under_one_promise_the_small_plan_shows_the_one_that_was_found
         message.as_str().and_then(|text| text.rsplit_once("sent at ")).expect("is named").1.to_owned()
     };
     let mut places = BTreeSet::new();
-    for found in project.objects(&format!("{SIM} -n 10 --keep-going --no-shrink"), "violation") {
+    let seeds = repeats("--seed 2 -n 2", "-n 10");
+    for found in project.objects(&format!("{SIM} {seeds} --keep-going --no-shrink"), "violation") {
         project.write("plan.json", found["violation"]["plan"].as_str().expect("is there"));
         let small = project.objects("shrink plan.json --engine event --jobs 2", "shrunk").pop().expect("is told");
         assert_eq!(place(&small["message"]), place(&found["violation"]["message"]), "seed {}", found["seed"]);
@@ -139,7 +146,7 @@ fn a_bug_that_has_only_lost_its_timing_is_not_mended() {
 #[test]
 fn the_story_is_the_same_everywhere_and_fits_a_terminal() {
     let project = Project::of("story", PURSES, WORKLOAD);
-    let text = project.says(SIM, 1);
+    let text = project.says(&shrinking(), 1);
     let story = text.split("\n\n").nth(2).expect("it follows the property");
     has(&story.replace("ben", "ann"), &["ann had ", "ann spent ", "decided", "demand", "Then ann had -"]);
     assert!(
@@ -154,7 +161,7 @@ fn the_story_is_the_same_everywhere_and_fits_a_terminal() {
     let page = fs::read_to_string(project.0.path().join(format!(".dacapo/runs/{id}.html"))).expect("is drawn");
     has(&page, &story.lines().map(str::trim).collect::<Vec<_>>());
 
-    let narrow = dacapo(project.0.path()).args(SIM.split(' ')).env("COLUMNS", "80").output().expect("runs");
+    let narrow = dacapo(project.0.path()).args(shrinking().split(' ')).env("COLUMNS", "80").output().expect("runs");
     // Commands and acceptances stay in one line, to be copied.
     for line in (stdout(&narrow) + &stderr(&narrow))
         .lines()
@@ -171,7 +178,8 @@ fn a_report_repeats_its_bug_where_the_scripts_never_were() {
         ["services", "workload.lua"].map(|name| project.0.path().join(name).display().to_string());
     let report = elsewhere.path().display().to_string();
     let arguments = ["sim", "--services", &services, "--workload", &workload, "--profile", "calm", "--report", &report];
-    assert_eq!(code(&run(project.0.path(), &arguments)), 1);
+    let shorter = repeats(&["--operations=24", "--lasting=2s", "--seed=3", "--seeds=100"][..], &[]);
+    assert_eq!(code(&run(project.0.path(), &[&arguments, shorter].concat())), 1);
     drop(project);
     let repeat = elsewhere.path().join("repeat");
     let how = fs::read_to_string(repeat.join("how-to-repeat.txt")).expect("is written");
@@ -311,10 +319,10 @@ fn a_bare_campaign_tests_the_project_of_its_folder_and_elsewhere_says_that_it_is
 #[test]
 fn replay_takes_the_flags_of_the_campaign_and_both_list_the_requests() {
     let project = Project::of("flags", PURSES, WORKLOAD);
-    let found = project.objects(&format!("{SIM} --no-shrink"), "seed").pop().expect("it ran");
+    let found = project.objects(&format!("{} --no-shrink", shrinking()), "seed").pop().expect("it ran");
     let replay = SIM.replacen("sim", &format!("replay {}", found["seed"]), 1);
     assert_eq!(project.objects(&replay, "summary")[0]["fingerprint"], found["fingerprint"]);
-    for report in [project.says(&replay, 1), project.says(SIM, 1)] {
+    for report in [project.says(&replay, 1), project.says(&shrinking(), 1)] {
         assert!(report.lines().any(|line| line.starts_with("  At ") && line.contains("POST /purses/")), "{report}");
         assert!(!report.contains("told above") && !report.contains("holds for"), "{report}");
     }

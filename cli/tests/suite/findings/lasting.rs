@@ -1,86 +1,6 @@
 //! A finding of trials while its application and its test change.
 
-use std::fs;
-
-use crate::support::{
-    programs::python,
-    trial::{Trial, assert_prints, printed},
-};
-
-const SIM: &str = "sim -j 1 --profile calm --no-shrink";
-const MISTAKE: &str = r#"books = ?", [left - 1]"#;
-const FIX: &str = r#"books = books - 1""#;
-
-struct Shelf(Trial);
-
-impl Shelf {
-    fn of(name: &str) -> Option<Self> {
-        let (trial, python) = (Trial::of(name), python()?);
-        trial.write("shelf.py", include_str!("../programs/shelf.py"));
-        trial.write("test.sh", "curl -fsX POST app/loans && curl -fs app/shelf");
-        let services = format!("services: {{ app: {{ command: {python} -S shelf.py }} }}");
-        trial.write("compose.yaml", &format!("{services}\nx-dacapo:\n  test: {{ command: sh test.sh }}\n"));
-        Some(Self(trial))
-    }
-
-    fn read(&self, file: &str) -> String {
-        fs::read_to_string(self.0.scratch.join(file)).expect("is there")
-    }
-
-    #[track_caller]
-    fn edit(&self, file: &str, old: &str, new: &str) {
-        assert!(self.read(file).contains(old), "{old}");
-        self.0.write(file, &self.read(file).replace(old, new));
-    }
-
-    #[track_caller]
-    fn says(&self, line: &str, code: i32, parts: &[&str]) -> String {
-        let output = printed(&self.0, &line.split(' ').collect::<Vec<_>>());
-        assert_prints(&output, code, parts);
-        output.1
-    }
-}
-
-#[test]
-fn a_bug_outlasts_edits_is_fixed_only_by_new_trials_and_is_noticed_when_it_returns() {
-    let Some(shelf) = Shelf::of("lasting-edits") else { return };
-    let found = shelf.says(&format!("{SIM} -n 1"), 1, &["(new)", "ended early after 1"]);
-    let id = &found[found.find("bug-").expect("it is saved")..][..12];
-    shelf.edit("shelf.py", "  lend(db)", "  db.execute('update shelf set coins = coins + 2'); lend(db)");
-    shelf.says("bugs rerun", 1, &["not fixed: a new trial shows it"]);
-    shelf.edit("shelf.py", "'books'", "'stock'");
-    shelf.says("bugs rerun", 1, &["still fails"]);
-    shelf.says("bugs list", 0, &["known books of table shelf, stock of GET /shelf"]);
-    shelf.edit("shelf.py", "/loans", "/rentals");
-    shelf.edit("test.sh", "/loans", "/rentals");
-    shelf.says("bugs rerun", 3, &["undecided: the test no longer sends POST /loans"]);
-    shelf.says(SIM, 1, &[&format!("{id} (known)")]);
-
-    shelf.edit("shelf.py", MISTAKE, FIX);
-    shelf.says(&format!("{SIM} --junit out.xml"), 0, &["fixed POST /rentals (as_if_in_turn)"]);
-    assert!(shelf.read("out.xml").contains("<system-out>fixed: "));
-    shelf.says("bugs list", 0, &["POST /rentals (as_if_in_turn): fixed"]);
-    shelf.says(&format!("bugs promote {id}"), 0, &[]);
-
-    shelf.edit("shelf.py", FIX, MISTAKE);
-    shelf.edit("test.sh", "/rentals", "/fees");
-    shelf.says(&format!("{SIM} -n 1 --bugs own --partition 1/1"), 1, &[]);
-    shelf.says("bugs merge .dacapo/partitions --no-shrink --bugs merged", 1, &["(known)", "the regression"]);
-}
-
-#[test]
-fn the_offered_acceptance_hides_no_other_value_and_is_named_once_it_is_idle() {
-    let Some(shelf) = Shelf::of("lasting-accepted") else { return };
-    let found = shelf.says(&format!("{SIM} -n 1"), 1, &[]);
-    let offered = &found[found.find("- { ").expect("is offered")..found.find(r#""" }"#).expect("has no reason")];
-    shelf.edit("compose.yaml", "x-dacapo:", &format!("x-dacapo:\n  accept:\n  {offered}harmless }}"));
-    shelf.says(&format!("{SIM} -n 1"), 3, &["accepted POST /loans (as_if_in_turn)"]);
-    let worse = r#"books = ?, coins = ?", [left - 1, 50 - left]"#;
-    shelf.edit("shelf.py", MISTAKE, worse);
-    shelf.says(&format!("{SIM} -n 1"), 1, &["(new)", "coins of table shelf"]);
-    shelf.edit("shelf.py", worse, FIX);
-    shelf.says(SIM, 0, &["(harmless) matches nothing"]);
-}
+use crate::support::apps::shelf::{FIX, MISTAKE, SIM, Shelf};
 
 #[test]
 fn a_password_that_is_also_a_name_is_masked_and_neither_it_nor_other_words_change_a_bug() {
@@ -102,21 +22,6 @@ fn a_password_that_is_also_a_name_is_masked_and_neither_it_nor_other_words_chang
     shelf.says("bugs rerun", 1, &["POST /loans (as_if_in_turn)", "original plan still fails"]);
     shelf.0.write("shelf.py", &shelf_py.replace(MISTAKE, FIX).replace("books", "volumes"));
     shelf.says("bugs rerun", 0, &["fixed: "]);
-}
-
-#[test]
-fn a_token_that_is_a_key_of_a_response_has_no_part_in_a_bug() {
-    let id_with = |token: &str| {
-        let shelf = Shelf::of("lasting-token")?;
-        shelf.edit("shelf.py", "'books'", &format!("'{token}'"));
-        shelf.edit("compose.yaml", "app: {", &format!("app: {{ environment: {{ API_TOKEN: {token} }},"));
-        let found = shelf.says(&format!("{SIM} -n 1"), 1, &["*** of GET /shelf"]);
-        let id = found[found.find("bug-").expect("it is saved")..][..12].to_owned();
-        let saved = shelf.read(&format!(".dacapo/bugs/as_if_in_turn-{id}.json"));
-        assert!(!saved.contains(token) && !saved.contains(r#""digest""#), "{saved}");
-        Some(id)
-    };
-    assert_eq!(id_with("made_up_token"), id_with("another_token"));
 }
 
 #[test]

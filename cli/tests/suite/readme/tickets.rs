@@ -28,7 +28,7 @@ fn a_ticket_is_sold_twice_until_the_line_is_added() {
     save("workload.lua", &page.block("tickets' workload"));
     let commands = page.commands();
     let arguments = commands.iter().filter_map(super::pages::Command::of_dacapo).find(|all| all.contains(&"--program"));
-    let arguments = [arguments.expect("the command is shown"), vec!["--no-shrink"]].concat();
+    let mut arguments = [arguments.expect("the command is shown"), vec!["--no-shrink"]].concat();
 
     let found = run(scratch.path(), &arguments);
     assert_eq!(code(&found), 1, "{found:?}");
@@ -43,6 +43,10 @@ fn a_ticket_is_sold_twice_until_the_line_is_added() {
     let connects = server.iter().position(|line| line.contains("connect")).expect("it connects");
     server.insert(connects + 1, format!("        {REMEDY}"));
     save("tickets.py", &server);
+    // The seeds up to the one that has failed decide.
+    let failed = printed.lines().find_map(|line| line.strip_prefix("failed: seed ")?.split(' ').next());
+    let seeds = arguments.iter().position(|word| *word == "--seeds").expect("they are limited") + 1;
+    arguments[seeds] = dacapo_testkit::repeats(failed.expect("it is named"), arguments[seeds]);
     let mended = run(scratch.path(), &arguments);
     assert_eq!(code(&mended), 0, "{mended:?}");
 }

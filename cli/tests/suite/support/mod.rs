@@ -1,5 +1,6 @@
 //! What the tests of the binary share: running it, and a directory of one's own.
 
+pub(crate) mod apps;
 pub(crate) mod browser;
 pub(crate) mod clients;
 pub(crate) mod http;

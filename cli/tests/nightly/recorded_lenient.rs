@@ -12,7 +12,7 @@ fn a_deadlock_and_a_lost_race_for_an_index_are_named_in_a_campaign_that_passes()
     const TEST: &str = "curl -s -X POST app/move/a/b app/move/b/a app/label/a/red app/label/b/red";
     let Some(python) = python_with(&["psycopg2"]) else { return };
     let trial = Trial::of("lenient");
-    trial.write("depot.py", include_str!("programs/depot.py"));
+    trial.write("depot.py", include_str!("../suite/programs/depot.py"));
     let db = "db: { image: postgres, environment: { POSTGRES_HOST_AUTH_METHOD: trust } }";
     trial.write("compose.yaml", &format!("services: {{ app: {{ command: {python} depot.py }}, {db} }}"));
     let found = printed(&trial, &["sim", "--profile", "calm", "--test", TEST]);
