@@ -1,6 +1,6 @@
 //! The long campaigns. CI compiles and lints them; `tools/nightly` and `tools/test --all` run them.
 //!
-//! A module continues the module of the same name in `suite`, where each feature keeps a test that finds its bug.
+//! A module continues the module of the same name in `suite`, if there is one.
 //! What both need is in `suite/support`.
 
 mod calm_runs;
