@@ -59,7 +59,7 @@ impl Ending {
             Err(Moved::Away(why)) => {
                 // By what it has open, SQLite still reaches the file, wherever it is; by names, nothing may be touched.
                 checkpoint::all(&db.connection)?;
-                tracing::warn!(%why, "the accepted events are in the file that was moved");
+                tracing::warn!(%why, "if the file was moved, it has all accepted events");
                 return Ok(());
             }
             Err(Moved::Overwritten(why)) => {

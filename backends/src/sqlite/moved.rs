@@ -103,7 +103,7 @@ impl OpenFiles {
             let help = match now {
                 _ if *path != self.path => "start the bus again; the accepted events are in the store",
                 Some(_) => "start the bus again to continue with the new file",
-                None => "put it back, and start the bus again; the accepted events are in the file that was moved",
+                None => "put it back and start the bus again; if it is gone, use `dacapo restore` with a backup",
             };
             return Err(Moved::Away(format!("{shown} {how} while a bus had it open; {help}")));
         }

@@ -125,6 +125,7 @@ fn a_store_that_was_moved_is_told_and_takes_everything_with_it() {
     fs::rename(&path, &elsewhere).expect("can be moved");
     let sentence = told(&mut store, reader, term);
     assert!(sentence.contains("bank.db was moved or deleted while a bus had it open; put it back"), "{sentence}");
+    assert!(sentence.contains("if it is gone, use `dacapo restore`"), "{sentence}");
     // Whoever starts another bus meanwhile does not get a new store.
     let refused = SqliteStore::open(&path).expect_err("the former one is open").to_string();
     assert!(refused.contains("a bus has it open: it was moved or deleted"), "{refused}");
