@@ -23,7 +23,7 @@ const LINES: [(&str, &str); 16] = [
     ("rows", "compared in "),
     (
         "bookkeeping",
-        "tables that no request reads, or that refused requests write too; a difference is only a warning in ",
+        "a difference only warns in these tables, since no request reads them or even a refusal writes them: ",
     ),
     ("unseen", "Dacapo cannot see whether requests read these tables, so a difference fails only with --strict: "),
     ("calls", "compared for "),
