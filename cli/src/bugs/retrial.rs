@@ -134,7 +134,7 @@ impl Retrial {
         let outcome = if self.failed(tally).next().is_some() { "have only other findings" } else { "passed" };
         match self.doubt(identity, tally) {
             Some(doubt) => Standing::new(State::Undecided, doubt),
-            None => Standing::new(State::Fixed, format!("{trials} of its route could see it, and {outcome}")),
+            None => Standing::new(State::Fixed, format!("{trials} of its route would have shown it, and {outcome}")),
         }
     }
 

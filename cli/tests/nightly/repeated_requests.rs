@@ -53,7 +53,7 @@ fn a_stale_read_fails_only_a_strict_campaign_and_is_replayed_accepted_and_fixed_
     assert!(!guild.run("sim --no-shrink").1.contains("matches nothing"));
     guild.edit_compose(|text| text.replace(acceptance, ""));
     guild.fix();
-    assert_prints(&guild.strict(), 0, &["1 new trial of its route could see it"]);
+    assert_prints(&guild.strict(), 0, &["1 new trial of its route would have shown it"]);
 }
 
 #[test]

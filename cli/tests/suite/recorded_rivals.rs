@@ -74,5 +74,5 @@ fn a_session_and_its_messages_only_warn_and_hide_no_lost_update() {
     let test = "curl -sb who=k3j5h7g9f1d2s4a6 -X POST app/donate; curl -sb who=k3j5h7g9f1d2s4a6 app/jar";
     let (told, warned) = (["VIOLATED as_if_in_turn", "coins is 1, expected 2"], ["session_differs"]);
     let modes = [("twin", 0, &warned[..]), ("bug", 1, &told), ("lasting", 0, &warned)];
-    assert_society("sessions", test, repeats(&modes[..1], &modes));
+    assert_society("sessions", test, repeats(&modes[..2], &modes));
 }
