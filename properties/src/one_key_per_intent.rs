@@ -7,13 +7,19 @@
 //!
 //! Only default keys are judged. Calls for different versions of a public event may share one.
 
-use std::{collections::BTreeMap, hash::Hash as _, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    hash::Hash as _,
+    sync::Arc,
+};
 
 use dacapo_core::{
     Event, EventId, EventType, Key, Timestamp,
     bookkeeping::{CALL_REQUESTED, REQUEST_ANSWERED},
     call::{CallRequest, Called},
     digest::{StableHasher, digest_of},
+    store::ServiceRecord,
+    streams::{has_version, without_version},
     trace::{Record, What},
 };
 use serde_json::Value;
@@ -35,6 +41,9 @@ pub const PROMISE: Promise = Promise {
 /// The attribute with the default key of a call, or with what the versions of a public event share.
 const FACT: &str = "dacapofact";
 
+/// The attribute that names a public event by its key. It ends with the number of versions that share it.
+const KEYED_FACT: &str = "dacapokeyedfact";
+
 /// The attribute of a call whose key its handler has derived.
 const PLACE: &str = "dacapoplace";
 
@@ -50,6 +59,8 @@ pub enum Risk {
     ByOrder,
     /// Its cause is one of several public events of one type and step, which count by their places.
     ByPlaceOfVersion,
+    /// Its cause has a version from another service, and one of the two counts by its key.
+    Unpaired,
 }
 
 impl Risk {
@@ -64,6 +75,10 @@ impl Risk {
                 "follow from versioned events of which one step emits several, so after a restore one may get the \
                  idempotency key of another; give each call its own"
             }
+            Self::Unpaired => {
+                "follow from an event whose versions come from two services, one without a version in its name, so they \
+                 may be repeated under other idempotency keys; give each call its own"
+            }
         }
     }
 }
@@ -74,15 +89,17 @@ struct Named {
     lineage: Lineage,
     /// The digest of its source and type, if it is a version of a public event.
     version: Option<u64>,
-    /// Whether it is such a version, and not the first of its type in its step.
-    is_later_version: bool,
+    /// What may go wrong with the calls for such a version.
+    risk: Option<Risk>,
+    /// The digest of its type, if it counts by its place only for services that also take another version.
+    lone_type: Option<u64>,
     /// Whether only the order tells it, or an event before it in its chain, from another event of the same step.
     is_by_order: bool,
 }
 
 impl Named {
     fn root(lineage: Lineage) -> Self {
-        Self { lineage, version: None, is_later_version: false, is_by_order: false }
+        Self { lineage, version: None, risk: None, lone_type: None, is_by_order: false }
     }
 }
 
@@ -104,6 +121,10 @@ pub struct OneKeyPerIntent {
     /// What outsides have seen first of each intent.
     seen: BTreeMap<Lineage, (Sight, Moment)>,
     intents_by_key: BTreeMap<(String, Option<u64>), Lineage>,
+    /// The first event of each fact.
+    facts: BTreeMap<String, Arc<Event>>,
+    /// Each service, with the digest of each type of which it also takes another version.
+    taken_with_others: BTreeSet<(String, u64)>,
     risks: Vec<(EventType, Risk)>,
     checks: u64,
 }
@@ -112,7 +133,12 @@ impl OneKeyPerIntent {
     /// Looks at the next record.
     pub fn follow(&mut self, record: &Record) -> Verdict {
         match &record.what {
-            What::CommitDurable { commit } => self.name(&commit.events),
+            What::CommitDurable { commit } => {
+                for service in &commit.services {
+                    self.note_versions(service);
+                }
+                self.name(&commit.events);
+            }
             What::Called { called } => return self.judge(record, called),
             _ => {}
         }
@@ -133,28 +159,56 @@ impl OneKeyPerIntent {
             let (alike, earlier) = counted(digest_of(kind, &(call_name(event), timer_name(event))));
             let is_version =
                 event.attributes.get(FACT).is_some() && !event.event_type.as_str().starts_with(CALL_REQUESTED);
+            let is_not_first =
+                is_version && counted(digest_of(cause.lineage, &(&event.source, &event.event_type))).1 > 0;
+            let is_lone = is_not_first && event.attributes.get(KEYED_FACT).is_some_and(|it| it.ends_with("/1"));
             let named = Named {
                 lineage: digest_of(alike, &earlier),
                 version: is_version.then(|| digest_of(0, &(&event.source, &event.event_type))),
-                is_later_version: is_version
-                    && counted(digest_of(cause.lineage, &(&event.source, &event.event_type))).1 > 0,
+                risk: if is_version { self.risk_of_version(event, is_not_first) } else { None },
+                lone_type: is_lone.then(|| digest_of(0, &event.event_type)),
                 is_by_order: cause.is_by_order || earlier > 0,
             };
             self.events.insert(event.id.clone(), named);
             if let Some(call) = default_call(event) {
                 let intent = digest_of(1, &counted(digest_of(kind, &call.target)));
-                self.note_risks(&event.event_type, cause);
+                self.note_risks(event, cause);
                 self.asked.insert(call, (intent, cause.version));
             }
         }
     }
 
-    fn note_risks(&mut self, call_type: &EventType, cause: Named) {
-        if cause.is_by_order {
-            self.risks.push((call_type.clone(), Risk::ByOrder));
+    fn note_versions(&mut self, service: &ServiceRecord) {
+        for taken in &service.types {
+            let own = taken.event_type.as_str();
+            let is_another = |other: &str| other != own && has_version(other);
+            let mut others = service.types.iter().map(|it| it.event_type.as_str());
+            if has_version(own)
+                && others.any(|other| is_another(other) && without_version(other) == without_version(own))
+            {
+                self.taken_with_others.insert((service.name.to_string(), digest_of(0, &taken.event_type)));
+            }
         }
-        if cause.is_later_version {
-            self.risks.push((call_type.clone(), Risk::ByPlaceOfVersion));
+    }
+
+    fn risk_of_version(&mut self, event: &Arc<Event>, is_not_first: bool) -> Option<Risk> {
+        let first = self.facts.entry(event.attributes.get(FACT)?.to_owned()).or_insert_with(|| Arc::clone(event));
+        let keyed = event.attributes.get(KEYED_FACT);
+        if first.source != event.source && first.attributes.get(KEYED_FACT) != keyed {
+            return Some(Risk::Unpaired);
+        }
+        (is_not_first && keyed.is_none()).then_some(Risk::ByPlaceOfVersion)
+    }
+
+    fn note_risks(&mut self, call: &Event, cause: Named) {
+        let mut note = |risk| self.risks.push((call.event_type.clone(), risk));
+        if cause.is_by_order {
+            note(Risk::ByOrder);
+        }
+        if let Some(risk) = cause.risk {
+            note(risk);
+        } else if cause.lone_type.is_some_and(|it| self.taken_with_others.contains(&(call.source.to_string(), it))) {
+            note(Risk::ByPlaceOfVersion);
         }
     }
 

@@ -93,6 +93,10 @@ end)
 
 if settings.outside then bus:outside("mail") end
 
+for _, version in ipairs(settings.versions or {}) do
+  bus:add_event_listener(version, function(_, key) bus:call("mail", key, { path = "/placed", answer = "Answered" }) end)
+end
+
 if settings.personal then bus:personal("Signed", { "name" }, "user") end
 
 if settings.timer then

@@ -275,6 +275,8 @@ if "personal" in SETTINGS:
     accounts.personal("Signed", ["name"], about="user")
 if "timer" in SETTINGS:
     accounts.every(SETTINGS["timer"], "sweep")(sweep)
+for version in SETTINGS.get("versions", ()):
+    accounts.on(version)(lambda event, step: step.call("mail", event.key, "/placed", answer="Answered"))
 if "forms" in SETTINGS:
     accounts.form("Deposited", "Ordered")(form)
 

@@ -69,8 +69,8 @@ def a_response_continues_the_lineage_of_its_call(world: World) -> None:
 
 @rule()
 def versions_share_their_calls_whatever_their_keys_are(world: World) -> None:
-    """Derive the fact of a public event from the lineage of its cause. Derive its calls' keys from that fact, and the lineages of the
-    events that it causes from its own."""
+    """Derive the fact of a public event from the lineage of its cause. Without a keyed fact, derive its calls' keys from that fact.
+    Derive the lineages of the events that it causes from its own."""
     outside = begin(world)
     world.publish(told("start", [told("order-7", [event("v1.Placed", "v1/7"), event("v2.Placed", "v2/user-3")])], id="start"))
     fact = wide("fact", 2, "accounts", "Placed", short_sha("start", "accounts", "Told", "order-7", 0), 0)
@@ -79,6 +79,40 @@ def versions_share_their_calls_whatever_their_keys_are(world: World) -> None:
         world.publish(told(it, [event("Made", "m")], [{"path": "/"}], id=it, attributes={"dacapofact": fact, LINEAGE: f"of {it}@{it}"}))
     same(sent_keys(outside, 2), [wide("call", REQUESTED, fact, "\n", "POST", "/", 0)] * 2)
     assert short_sha("of v1/7", "accounts", "Made", "m", 0) in lineages(world.events(2, type="Made"))
+
+
+def keys_for(world: World, outside: Server, *emitted: tuple[str, str]) -> list[str]:
+    """Has one step emit events of these types and keys in a new log, and returns the sorted keys of their calls."""
+    before = len(outside.requests)
+    world.replace_log({**told("club", [event(*it) for it in emitted]), "id": "may"})
+    world.events(len(emitted), type="Heard")
+    return sorted(sent_keys(outside, before + len(emitted))[before:])
+
+
+def key_of(*cause: str | int) -> str:
+    return str(wide("call", REQUESTED, wide(*cause), "\n", "POST", "/placed", 0))
+
+
+@rule()
+def a_versioned_event_for_each_customer_counts_by_its_key(world: World) -> None:
+    """Give public events their [keyed facts](#calls), so that one customer fewer changes no other call's key. The versions of one
+    step share that of the earliest."""
+    outside = begin(world, versions=["v9.Due", "v10.Due", "v1.Owed"])
+    ann, bob = (key_of("keyed", "accounts", "Due", "may", f"\t/{it}", 0) for it in ("ann", "bob"))
+    both = [("v10.Due", "card-1"), ("v10.Due", "card-2"), ("v9.Due", "v9/ann"), ("v9.Due", "v9/bob")]
+    same(keys_for(world, outside, *both), sorted([ann, bob] * 2))
+    owed = [key_of("keyed", "accounts", "Owed", "may", "bob", place) for place in range(2)]
+    same(keys_for(world, outside, *both[1::2], *[("v1.Owed", "bob")] * 2), sorted([bob, bob, *owed]))
+
+
+@rule()
+def a_version_that_another_service_may_pair_counts_by_its_fact(world: World) -> None:
+    """Give no keyed facts until an event is not on the handled event's key. Ignore that of a lone version if you take another too."""
+    outside = begin(world, versions=["v1.Due", "v2.Due", "v1.Placed"])
+    facts = [("Due", 0), ("Placed", 0), ("Placed", 1)]
+    keys = [key_of("fact", 2, "accounts", stream, "may", place) for stream, place in facts]
+    placed = [("v1.Placed", key) for key in ("orders.v1/club", "club", "bob")]
+    same(keys_for(world, outside, ("v2.Due", "ann"), *placed), sorted([*keys, key_of("keyed", "accounts", "Placed", "may", "bob", 0)]))
 
 
 @rule()

@@ -13,6 +13,7 @@ import type { Call, Inconsistent, NewEventOf, Outcome, Refused, SchedulingStep, 
 
 interface Settings extends Partial<Record<"describe" | "rebuild" | "numbers" | "personal" | "forms" | "says_folds" | "by_hand" | "forks", true>> {
   instance?: string;
+  versions?: "Made"[];
   port?: number;
   ca?: string;
   timeout?: number;
@@ -186,6 +187,7 @@ if (settings.timer) {
     if (settings.outside) step.call("mail", "clock", { path: "/swept", answer: "Answered" });
   });
 }
+for (const version of settings.versions ?? []) accounts.on(version, ({ key }, step) => step.call("mail", key, { path: "/placed", answer: "Answered" }));
 if (settings.forms) {
   accounts.form(["Deposited", "Ordered"], (event) => {
     const data = event.data as { amount?: number; pounds?: number };

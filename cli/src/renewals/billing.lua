@@ -6,7 +6,7 @@ bus:outside("payments")
 local PERIODS = { RenewalDue = 4, MonthEnded = 10 }
 
 -- What each kind of person in the club gets at the end of a month.
-local MONTHLY = { guest = "Greeted", partner = "FeeDue", regular = "Invoiced" }
+local MONTHLY = { guest = "Greeted", partner = "fees.v1.Invoiced", regular = "Invoiced" }
 
 for event_type, value in pairs({ Joined = "active", Left = "gone", ReceiptsWanted = "wanted" }) do
   bus:add_rebuild_handler(event_type, function(_, key) redis:set(key, value) end)
@@ -67,9 +67,6 @@ bus:add_event_listener("MonthEnded", function(_, club, _, data)
   end
   schedule("MonthEnded", club, data.period + 1, data.seconds)
 end)
-
--- If `MonthEnded` emitted these itself, they would count by their places, and their calls would need keys of their own.
-bus:add_event_listener("FeeDue", function(_, key, _, fee) bus:send("fees.v1.Invoiced", key, true, nil, fee) end)
 
 for _, event_type in ipairs({ "Invoiced", "fees.v1.Invoiced" }) do
   bus:add_event_listener(event_type, function(_, key, _, invoice)

@@ -5,19 +5,18 @@ It is written into an attribute, so the data stays as the handler gave it. But i
 path. So in a log with personal fields it is written into the request, and is forgotten with that.
 """
 
-import re
 from collections import Counter
 from dataclasses import replace
 
 from . import lineages
 from .events import Event, NewEvent
-from .ids import CALL_REQUESTED, FACT, digest
+from .ids import CALL_REQUESTED, FACT, digest, mark_version, version_in
 
 # The attribute that counts the earlier calls of the step that agree with this one.
 PLACE = "dacapoplace"
 
 
-def assigned(cause: Event | str, events: list[NewEvent], *, in_request: bool) -> list[NewEvent]:
+def assigned(cause: Event | str, events: list[NewEvent], *, in_request: bool, keyed_fact: str | None = None) -> list[NewEvent]:
     """A step's events, with a key for each call that needs one. `cause` is the handled event, or the correlation of a request."""
     if not any(map(_needs_key, events)):
         return events
@@ -25,7 +24,7 @@ def assigned(cause: Event | str, events: list[NewEvent], *, in_request: bool) ->
 
     def with_key(event: NewEvent) -> NewEvent:
         call = event.data["call"]
-        name = ("call", event.type, *_cause_and_subject(cause, event.key), call["request"]["method"], call["request"]["path"])
+        name = ("call", event.type, *_cause_and_subject(cause, event.key, keyed_fact), call["request"]["method"], call["request"]["path"])
         key, attributes = digest(*name, places[name]), {PLACE: str(places[name])}
         places[name] += 1
         if not in_request:
@@ -45,21 +44,16 @@ def _needs_key(event: NewEvent) -> bool:
     return False
 
 
-def _cause_and_subject(cause: Event | str, key: str) -> tuple[str, str]:
+def _cause_and_subject(cause: Event | str, key: str, keyed_fact: str | None) -> tuple[str, str]:
     if isinstance(cause, str):
         return cause, key
     if FACT not in cause.attributes:
         return lineages.of(cause) or cause.id, key
-    return cause.attributes[FACT], _in_any_version(key, cause)
+    return keyed_fact or cause.attributes[FACT], _in_any_version(key, cause)
 
 
 def _in_any_version(key: str, public: Event) -> str:
     """A call's key, with marks for what differs between the versions of its cause. The keys of one step stay apart."""
-    if key == public.key or _version_in(public.key):
+    if key == public.key or version_in(public.key):
         key = key.replace(public.key, "\n")
-    version = _version_in(public.type)
-    return "".join("\t" if part == version else part for part in re.split("([-._/])", key))
-
-
-def _version_in(name: str) -> str | None:
-    return next((part for part in re.split("[-._/]", name) if re.fullmatch("v[0-9]+", part)), None)
+    return mark_version(key, public.type)

@@ -64,6 +64,16 @@ def without_version(name: str) -> str:
     return ".".join(part for part in re.split("[-._/]", name) if not re.fullmatch("v[0-9]+", part))
 
 
+def version_in(name: str) -> str | None:
+    return next((part for part in re.split("[-._/]", name) if re.fullmatch("v[0-9]+", part)), None)
+
+
+def mark_version(key: str, type: str) -> str:
+    """A key with a tab in the place of the type's version."""
+    version = version_in(type)
+    return "".join("\t" if part == version else part for part in re.split("([-._/])", key))
+
+
 def _words(part: str | int) -> list[int]:
     if isinstance(part, int):
         return [part]

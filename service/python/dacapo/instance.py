@@ -2,13 +2,14 @@
 
 import asyncio
 import contextlib
+import itertools
 import os
 import secrets
 import socket
 from dataclasses import dataclass, field
 from typing import Generic
 
-from . import call_keys, fold_report, ids, lineages, schedule
+from . import call_keys, fold_report, ids, keyed_facts, lineages, schedule
 from .client import Client
 from .definition import Definition
 from .errors import BusError, Lost, Refused, Unreadable
@@ -242,8 +243,10 @@ class Instance(Client, Generic[S]):
 
     async def _complete(self, delivery: Delivery, step: Step[S], name: str) -> Frame:
         events, guards = step._demands(name)
-        events = call_keys.assigned(delivery.event, events, in_request=self.has_personal_fields)
+        keyed_fact = keyed_facts.of(delivery.event, itertools.chain(self.definition.handlers, self.definition.folds))
+        events = call_keys.assigned(delivery.event, events, in_request=self.has_personal_fields, keyed_fact=keyed_fact)
         events = ids.with_facts(self.source, lineages.parent_of(delivery.event), events)
+        events = keyed_facts.assigned(self.source, delivery.event, events)
         events = lineages.assigned(self.source, delivery.event, events, is_personal=self.has_personal_fields)
         frames = [event.to_frame(None) for event in events]
         self.link.send(delivery.frame("complete") | {"events": frames, **guards.to_frame()}, is_well_formed=step._has_valid_names())

@@ -1,4 +1,4 @@
-//! One name for all versions of a public event. The keys of its calls derive from it, and not from its lineage: only their
+//! One name for all versions of a public event. Its calls' keys derive from it, unless it has a [keyed fact](keyed_facts): only
 //! places pair versions on unrelated keys, or with those that an earlier release has emitted.
 //!
 //! A consumer sees one event, and cannot know its place among those of its cause. So the emitter says it, in an
@@ -16,7 +16,7 @@ use dacapo_core::{
 use super::{
     Instance,
     ids::{hex, wide},
-    lineages,
+    keyed_facts, lineages,
 };
 use crate::{
     outside::keys::{self, Cause, Slot},
@@ -34,10 +34,13 @@ impl<S: Service> Instance<S> {
         }
         let slot = if self.personal.book.is_empty() { Slot::Attribute } else { Slot::Request };
         if !self.config.planted.is(Bug::CallKeyByPlace) {
-            keys::assign(cause, slot, events);
+            keys::assign(cause, &self.types, slot, events);
         }
         if !self.config.planted.is(Bug::CauseByPlace) {
             lineages::assign(&self.name, cause, slot, events);
+            if let Cause::Event(handled) = cause {
+                keyed_facts::assign(&self.name, handled, events);
+            }
         }
     }
 }

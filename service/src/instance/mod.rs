@@ -41,6 +41,7 @@ mod handling;
 mod identity;
 pub(crate) mod ids;
 mod io;
+pub(crate) mod keyed_facts;
 mod lineages;
 mod narrowing;
 pub mod past;

@@ -3,7 +3,7 @@
 //! * It derives from service and outside, the [`Cause`], and the call's key, method and path. The body does not count, since
 //!   it may differ when the step runs again after a restore.
 //! * A handled event counts by its [`lineage`], so what earlier steps have emitted beside it does not count either.
-//!   A public event counts by its fact.
+//!   A public event counts by its [keyed fact](keyed_facts), or else by its fact.
 //! * The place counts only among the calls that agree in all of those, and have no keys of their own.
 //! * The versions of a public event stand on different keys, and must share the keys of their calls. So there, the handled
 //!   event's key and version do not count within the call's key. Its key counts as a part only if it has no version.
@@ -13,7 +13,7 @@
 use std::collections::BTreeMap;
 
 use dacapo_core::{
-    Attributes, CorrelationId, Data, Event, Key, NewEvent,
+    Attributes, CorrelationId, Data, Event, EventType, Key, NewEvent,
     bookkeeping::CALL_REQUESTED,
     call::{CallRequest, PLACE},
     lineage,
@@ -24,14 +24,15 @@ use super::call::Requested;
 use crate::instance::{
     facts::FACT,
     ids::{hex, wide},
+    keyed_facts,
 };
 
 /// These stand for the key and the version of the handled event. No key has such characters, so a step's keys stay apart.
 const OWN_KEY: &str = "\n";
-const OWN_VERSION: &str = "\t";
+pub(crate) const OWN_VERSION: &str = "\t";
 
 /// What stands between the parts of a type or key.
-const SEPARATORS: [char; 4] = ['.', '-', '_', '/'];
+pub(crate) const SEPARATORS: [char; 4] = ['.', '-', '_', '/'];
 
 /// What a step has run for.
 #[derive(Debug, Clone, Copy)]
@@ -49,11 +50,12 @@ pub(crate) enum Slot {
 }
 
 impl<'a> Cause<'a> {
-    fn name(self) -> &'a str {
+    fn name(self, taken: &[EventType]) -> &'a str {
         match self {
-            Self::Event(event) => {
-                event.attributes.get(FACT).or_else(|| lineage::of(event)).unwrap_or(event.id.as_str())
-            }
+            Self::Event(event) => match event.attributes.get(FACT) {
+                Some(fact) => keyed_facts::of(event, taken).unwrap_or(fact),
+                None => lineage::of(event).unwrap_or(event.id.as_str()),
+            },
             Self::Request(correlation) | Self::Tick(correlation) => correlation.as_str(),
         }
     }
@@ -71,7 +73,12 @@ impl<'a> Cause<'a> {
 fn in_any_version(key: &str, public: &Event) -> String {
     let own = public.key.as_str();
     let key = if key == own || has_version(own) { key.replace(own, OWN_KEY) } else { key.to_owned() };
-    let version = public.event_type.as_str().split(SEPARATORS).find(|part| has_version(part));
+    mark_version(&key, &public.event_type)
+}
+
+/// A key with a mark in the place of the type's version.
+pub(crate) fn mark_version(key: &str, event_type: &EventType) -> String {
+    let version = event_type.as_str().split(SEPARATORS).find(|part| has_version(part));
     let mut marked = String::new();
     for piece in key.split_inclusive(SEPARATORS) {
         let part = piece.trim_end_matches(SEPARATORS);
@@ -80,8 +87,8 @@ fn in_any_version(key: &str, public: &Event) -> String {
     marked
 }
 
-/// Gives a key to each call of a step that has none of its own.
-pub(crate) fn assign(cause: Cause<'_>, slot: Slot, events: &mut [NewEvent]) {
+/// Gives a key to each call of a step that has none of its own. `taken` has the types of the step's service.
+pub(crate) fn assign(cause: Cause<'_>, taken: &[EventType], slot: Slot, events: &mut [NewEvent]) {
     let mut places = BTreeMap::new();
     for event in events {
         let Some(requested) = requested_by(event) else { continue };
@@ -89,7 +96,7 @@ pub(crate) fn assign(cause: Cause<'_>, slot: Slot, events: &mut [NewEvent]) {
         if !idempotency_key.is_empty() {
             continue;
         }
-        let name = ("call", &event.event_type, cause.name(), cause.subject(&event.key), method, path);
+        let name = ("call", &event.event_type, cause.name(taken), cause.subject(&event.key), method, path);
         let place: &mut usize = places.entry(wide(&name)).or_default();
         let key = hex(wide(&(name, *place)));
         write(event, requested, key, *place, slot);
@@ -134,7 +141,7 @@ fn write(event: &mut NewEvent, mut requested: Requested, key: String, place: usi
 
 #[cfg(test)]
 mod tests {
-    use dacapo_core::{EventId, EventType, Position, Version, WallTime};
+    use dacapo_core::{EventId, Position, Version, WallTime};
 
     use super::*;
 

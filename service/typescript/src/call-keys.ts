@@ -8,7 +8,7 @@
 
 import type { Requested } from "./calls.js";
 import type { Event, NewEvent } from "./events.js";
-import { CALL_REQUESTED, FACT, digest } from "./ids.js";
+import { CALL_REQUESTED, FACT, digest, markVersion, versionIn } from "./ids.js";
 import { lineageOf } from "./lineages.js";
 
 /** The attribute that counts the earlier calls of the step that agree with this one. */
@@ -21,12 +21,12 @@ function needsKey({ type, data }: NewEvent): boolean {
 }
 
 /** A step's events, with a key for each call that needs one. `cause` is the handled event, or the correlation of a request. */
-export function withCallKeys(cause: Event | string, events: NewEvent[], inRequest: boolean): NewEvent[] {
+export function withCallKeys(cause: Event | string, events: NewEvent[], inRequest: boolean, keyedFact?: string): NewEvent[] {
   const places = new Map<string, number>();
   return events.map((event): NewEvent => {
     if (!needsKey(event)) return event;
     const { call, answer } = event.data as Requested;
-    const name = ["call", event.type, ...causeAndSubject(cause, event.key), call.request.method, call.request.path];
+    const name = ["call", event.type, ...causeAndSubject(cause, event.key, keyedFact), call.request.method, call.request.path];
     const place = places.get(name.join("\n")) ?? 0;
     places.set(name.join("\n"), place + 1);
     const [key, attributes] = [digest([...name, place]), { [PLACE]: String(place) }];
@@ -35,20 +35,15 @@ export function withCallKeys(cause: Event | string, events: NewEvent[], inReques
   });
 }
 
-function causeAndSubject(cause: Event | string, key: string): [string, string] {
+function causeAndSubject(cause: Event | string, key: string, keyedFact?: string): [string, string] {
   if (typeof cause === "string") return [cause, key];
   const fact = cause.attributes?.[FACT];
   if (fact === undefined) return [lineageOf(cause) ?? cause.id, key];
-  return [fact, inAnyVersion(key, cause)];
+  return [keyedFact ?? fact, inAnyVersion(key, cause)];
 }
 
 /** A call's key, with marks for what differs between the versions of its cause. The keys of one step stay apart. */
 function inAnyVersion(key: string, cause: Event): string {
   const marked = key === cause.key || versionIn(cause.key) ? key.replaceAll(cause.key, "\n") : key;
-  const version = versionIn(cause.type);
-  return marked.replace(/[^-._/]+/g, (part) => (part === version ? "\t" : part));
-}
-
-function versionIn(name: string): string | undefined {
-  return name.split(/[-._/]/).find((part) => /^v\d+$/.test(part));
+  return markVersion(marked, cause.type);
 }

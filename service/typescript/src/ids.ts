@@ -52,7 +52,17 @@ export function withFacts(service: string, parent: string, events: NewEvent[]): 
   });
 }
 
-function withoutVersion(name: string): string {
+export function versionIn(name: string): string | undefined {
+  return name.split(/[-._/]/).find((part) => /^v\d+$/.test(part));
+}
+
+/** A key with a tab in the place of the type's version. */
+export function markVersion(key: string, type: string): string {
+  const version = versionIn(type);
+  return key.replace(/[^-._/]+/g, (part) => (part === version ? "\t" : part));
+}
+
+export function withoutVersion(name: string): string {
   return name.split(/[-._/]/).filter((part) => !/^v\d+$/.test(part)).join(".");
 }
 

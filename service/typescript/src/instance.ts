@@ -14,6 +14,7 @@ import { FoldReport } from "./fold-report.js";
 import type { Ending, Frame } from "./frames.js";
 import { Handlers } from "./handlers.js";
 import { TAKEN, spareName, stepName, withFacts } from "./ids.js";
+import { keyedFactOf, withKeyedFacts } from "./keyed-facts.js";
 import { Delivery, Lanes } from "./lanes.js";
 import { parentOf, withLineages } from "./lineages.js";
 import { type Settings, refusal } from "./link.js";
@@ -257,7 +258,9 @@ export class Instance<State> extends Client {
   private complete(delivery: Delivery, step: OpenStep<State>, name: string): Promise<Ending | undefined> {
     const { events, guards } = step.demands(name);
     delivery.dropped.signal.throwIfAborted();
-    const keyed = withCallKeys(delivery.event, withFacts(this.source, parentOf(delivery.event), events), this.hasPersonalFields);
+    const keyedFact = keyedFactOf(delivery.event, () => [...this.definition.handlers.keys(), ...this.definition.folds.keys()]);
+    const paired = withKeyedFacts(this.source, delivery.event, withFacts(this.source, parentOf(delivery.event), events));
+    const keyed = withCallKeys(delivery.event, paired, this.hasPersonalFields, keyedFact);
     const named = withLineages(this.source, delivery.event, keyed, { isPersonal: this.hasPersonalFields });
     this.link.send({ ...delivery.frame("complete"), events: named, guards: guards.heads, only: guards.only });
     return delivery.answers.take();

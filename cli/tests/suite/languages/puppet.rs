@@ -27,6 +27,7 @@ struct Settings {
     timer: Option<f64>,
     personal: bool,
     forms: bool,
+    versions: Vec<String>,
     rebuild: bool,
     says_folds: bool,
 }

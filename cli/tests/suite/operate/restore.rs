@@ -150,32 +150,44 @@ bus:workload(function(customers, _, seconds)
 end)
 "#;
 
-const BILLING_TWICE: &str = r#"
-bus:register("billing")
+const CHARGING: &str = r#"
+bus:register("charging")
 bus:outside("bank")
-bus:add_event_listener("Joined", function(_, key)
-  bus:send("v1.Billed", "v1/" .. key, true, nil, {})
-  bus:send(SECOND .. key, true, nil, {})
-end)
 for _, billed in ipairs({ "v1.Billed", "v2.Billed" }) do
   bus:add_event_listener(billed, function(_, key) bus:call("bank", key, { path = "/", answer = "Charged" }) end)
 end
 "#;
 
+/// A service that bills under each of these prefixes of the key. A prefix begins with the version.
+fn emitter(name: &str, prefixes: &str) -> String {
+    format!(
+        "bus:register('{name}')
+        bus:add_event_listener('Joined', function(_, key)
+          for prefix in ('{prefixes}'):gmatch('%S+') do bus:send(prefix:sub(1, 2) .. '.Billed', prefix .. key, true, nil, {{}}) end
+        end)"
+    )
+}
+
 #[test]
-fn calls_for_alike_events_are_a_warning_and_those_for_two_versions_are_not() {
-    let scratch = Scratch::new("restore-risks");
-    fs::create_dir(scratch.join("services")).expect("is made");
-    let workload = JOINING.replace("1, 30", "1, 3") + "bus:untested('v2.Billed')";
-    fs::write(scratch.join("workload.lua"), workload).expect("is written");
-    for (second, warnings) in [
-        ("'v1.Billed', 'v1/'", [true, true]),
-        ("'v1.Billed', 'v1/of-'", [false, true]),
-        ("'v2.Billed', 'v2/of-'", [false, false]),
+fn calls_whose_keys_depend_on_places_or_on_the_versions_taken_are_a_warning() {
+    const WARNINGS: [&str; 3] = ["agree in type and key", "one step emits several", "come from two services"];
+    for (emitters, warnings) in [
+        (&[("billing", "v1/ v1/")][..], [true, true, false]),
+        (&[("billing", "v1/ v1/of-")], [false, true, false]),
+        (&[("billing-v2", "v1/ v1/of- v2/for- v2/by-")], [false, true, false]),
+        (&[("billing", "v1/ v1/of- v2/for- v2/by-")], [false, false, false]),
+        (&[("billing", "v1/of-"), ("billing-v2", "v2/for-")], [false, false, true]),
     ] {
-        fs::write(scratch.join("services/billing.lua"), BILLING_TWICE.replace("SECOND", second)).expect("is written");
+        let scratch = Scratch::new("restore-risks");
+        fs::create_dir(scratch.join("services")).expect("is made");
+        let workload = JOINING.replace("1, 30", "1, 3") + "bus:untested('v1.Billed') bus:untested('v2.Billed')";
+        fs::write(scratch.join("workload.lua"), workload).expect("is written");
+        fs::write(scratch.join("services/charging.lua"), CHARGING).expect("is written");
+        for (name, prefixes) in emitters {
+            fs::write(scratch.join(format!("services/{name}.lua")), emitter(name, prefixes)).expect("is written");
+        }
         let said = ends(0, &scratch, "sim --profile restore --strict -j1 --seed 1 --seeds 1 --no-shrink");
-        assert_eq!(["agree in type and key", "one step emits several"].map(|it| said.contains(it)), warnings, "{said}");
+        assert_eq!(WARNINGS.map(|it| said.contains(it)), warnings, "{emitters:?}: {said}");
     }
 }
 

@@ -9,7 +9,7 @@ use serde_json::Value;
 const AROUND: usize = 24;
 
 /// Fields that differ because others do; they are named only if nothing else differs.
-const DERIVED: [&str; 3] = [".id", ".digest", dacapo_core::lineage::ATTRIBUTE];
+const DERIVED: [&str; 5] = [".id", ".digest", ".dacapofact", ".dacapokeyedfact", dacapo_core::lineage::ATTRIBUTE];
 
 /// The first field in which two records of a step differ, and what stands there in each.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -48,7 +48,8 @@ impl Service for Accounts {
     }
 
     fn types(&self) -> Vec<EventType> {
-        FOLDED.into_iter().chain(["Ordered", "Echo", "Told", "Answered"]).map(EventType::of).collect()
+        let versions = self.0.versions.iter().map(String::as_str);
+        FOLDED.into_iter().chain(["Ordered", "Echo", "Told", "Answered"]).chain(versions).map(EventType::of).collect()
     }
 
     fn form(&self, event: &Event) -> Result<Data, String> {
@@ -86,6 +87,9 @@ impl Service for Accounts {
                 carry_out(order, context)?;
             }
             "Echo" => context.emit(EventType::of("Echoed"), key, &event.data),
+            version if self.0.versions.iter().any(|it| it == version) => {
+                context.call(key, Call::post("mail", "/placed"), EventType::of("Answered"))?;
+            }
             "Told" => {
                 let told: Value = event.data.to()?;
                 for it in items(&told["emit"]) {
