@@ -458,6 +458,8 @@ pub enum Harm {
         /// A 504 ends the attempt at once; else its timeout does.
         #[serde(default)]
         gateway_timeout: bool,
+        /// What repeats get in place of 409.
+        status: Option<u16>,
     },
     /// Calls to other systems are answered with 429.
     OutsideThrottles {
@@ -472,6 +474,8 @@ pub enum Harm {
         share_permille: u32,
         /// They are carried out all the same; else they are not.
         applied: bool,
+        /// What they get in place of 500.
+        status: Option<u16>,
     },
     /// Calls to other systems are answered with 504, and arrive after the next call of their key.
     OutsideLate {
@@ -576,7 +580,7 @@ impl Harm {
             Self::OutsideTwice { share_permille } => format!("{share_permille} in 1000 calls arrive twice"),
             Self::OutsideBusy { share_permille, .. } => format!("{share_permille} in 1000 calls outlast their attempt"),
             Self::OutsideThrottles { share_permille, .. } => format!("{share_permille} in 1000 calls get 429"),
-            Self::OutsideErrorStored { share_permille, .. } => format!("{share_permille} in 1000 calls store a 500"),
+            Self::OutsideErrorStored { share_permille, .. } => format!("{share_permille} in 1000 calls store errors"),
             Self::OutsideLate { share_permille } => format!("{share_permille} in 1000 calls arrive after the next"),
             Self::Cluster {} => "three buses on a replicated database".to_owned(),
             Self::WritesLate { share_permille, delay_us } => {

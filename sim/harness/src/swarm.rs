@@ -414,10 +414,11 @@ impl Drawing<'_> {
                 let (share_permille, extra_us) = (self.of_calls(), self.ms(300, 5_000));
                 // Few runs are long enough for the default timeout of a call.
                 let gateway_timeout = self.stream.chance(500);
-                (trigger, self.outage(), Harm::OutsideBusy { share_permille, extra_us, gateway_timeout })
+                let (outage, status) = (self.outage(), self.stream.chance(333).then_some(422));
+                (trigger, outage, Harm::OutsideBusy { share_permille, extra_us, gateway_timeout, status })
             }
             Family::OutsideThrottles => {
-                let (share_permille, seconds) = (self.of_calls(), *self.stream.pick(&[1, 1, 2, 60]));
+                let (share_permille, seconds) = (self.of_calls(), *self.stream.pick(&[0, 1, 2, 60]));
                 (
                     trigger,
                     self.outage(),
@@ -426,7 +427,8 @@ impl Drawing<'_> {
             }
             Family::OutsideErrorStored => {
                 let (share_permille, applied) = (self.of_calls(), self.stream.chance(500));
-                (trigger, self.outage(), Harm::OutsideErrorStored { share_permille, applied })
+                let (outage, status) = (self.outage(), self.stream.chance(333).then_some(424));
+                (trigger, outage, Harm::OutsideErrorStored { share_permille, applied, status })
             }
             Family::OutsideLate => (trigger, self.outage(), Harm::OutsideLate { share_permille: self.of_calls() }),
             Family::Cluster

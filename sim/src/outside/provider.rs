@@ -3,8 +3,8 @@
 //! The mock does the work. `docs/reference/providers.md` has the sources of these rules:
 //!
 //! * The rate limiter and the queues come first, so they also meet a repeat of what is done.
-//! * A key gets 409 while its work runs. That work ends whether its caller still waits, or lives.
-//! * A stored 500 is for good.
+//! * A key gets 409 or 422 while its work runs. That work ends whether its caller still waits, or lives.
+//! * A stored error is for good.
 //! * Only the first work under a key is slow or stores an error. Keys mean nothing in a request that only reads.
 //! * Any other repeat reaches the mock, which says whether the provider recognises it.
 //!
@@ -42,16 +42,18 @@ pub(super) struct Request {
 /// What goes wrong with a request.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum ProviderFault {
-    /// Its work takes so long. The caller gets a 504 at once, or no response.
+    /// Its work takes so long. The caller gets a 504 at once, or no response. Repeats get the status meanwhile.
     Busy {
         work: Duration,
         gateway_timeout: bool,
+        status: u16,
     },
     Throttled {
         retry_after: Duration,
     },
     ErrorStored {
         applied: bool,
+        status: u16,
     },
     /// It stays in a queue until the next call of its event key has passed. The caller gets a 504.
     Late,
@@ -62,13 +64,13 @@ pub(super) struct Handled {
     pub(super) served: Served,
     pub(super) reply: Option<Reply>,
     /// What was unusual, for the story of a run.
-    pub(super) remark: Option<&'static str>,
+    pub(super) remark: Option<String>,
 }
 
 #[derive(Clone, Copy)]
 enum KeyState {
-    Running,
-    Failed,
+    Running { status: u16 },
+    Failed { status: u16 },
     Ended,
 }
 
@@ -86,7 +88,8 @@ impl Provider {
     pub(super) fn receive(&mut self, now: Timestamp, request: &Request, fault: Option<ProviderFault>) -> Handled {
         if let Some(ProviderFault::Throttled { retry_after }) = fault {
             let reply = Reply { retry_after, ..reply(429) };
-            return Handled::without_work(Some(reply), "the caller gets a 429 with Retry-After");
+            let header = if retry_after.is_zero() { "" } else { " with Retry-After" };
+            return Handled::without_work(Some(reply), &format!("the caller gets a 429{header}"));
         }
         let is_of_lane = |it: &&mut Queued| it.request.caller == request.caller && it.request.key == request.key;
         match self.queued.iter_mut().find(is_of_lane) {
@@ -125,12 +128,15 @@ impl Provider {
         }
         let key = &request.http.idempotency_key;
         match (self.keys.get(key).copied(), fault) {
-            (Some(KeyState::Running), _) => {
-                Handled::without_work(Some(reply(409)), "an earlier attempt still runs, so the caller gets a 409")
+            (Some(KeyState::Running { status }), _) => {
+                let remark = format!("an earlier attempt still runs, so the caller gets a {status}");
+                Handled::without_work(Some(reply(status)), &remark)
             }
-            (Some(KeyState::Failed), _) => Handled::without_work(Some(reply(500)), "the caller gets the stored 500"),
-            (None, Some(ProviderFault::Busy { work, gateway_timeout })) => {
-                self.keys.insert(key.clone(), KeyState::Running);
+            (Some(KeyState::Failed { status }), _) => {
+                Handled::without_work(Some(reply(status)), &format!("the caller gets the stored {status}"))
+            }
+            (None, Some(ProviderFault::Busy { work, gateway_timeout, status })) => {
+                self.keys.insert(key.clone(), KeyState::Running { status });
                 self.running.push((now + work, request.clone()));
                 if gateway_timeout {
                     Handled::without_work(Some(reply(504)), "its work has only begun when the caller gets a 504")
@@ -138,11 +144,11 @@ impl Provider {
                     Handled::without_work(None, "its work has only begun, and takes longer than the caller waits")
                 }
             }
-            (None, Some(ProviderFault::ErrorStored { applied })) => {
-                self.keys.insert(key.clone(), KeyState::Failed);
+            (None, Some(ProviderFault::ErrorStored { applied, status })) => {
+                self.keys.insert(key.clone(), KeyState::Failed { status });
                 let served = if applied { (self.mock)(&request.http) } else { Served::Not };
-                let remark = Some("the caller gets a 500, which is stored for that key");
-                Handled { served, reply: Some(reply(500)), remark }
+                let remark = Some(format!("the caller gets a {status}, which is stored for that key"));
+                Handled { served, reply: Some(reply(status)), remark }
             }
             _ => self.work(request),
         }
@@ -164,12 +170,12 @@ impl Handled {
         Self { served, reply, remark: None }
     }
 
-    fn without_work(reply: Option<Reply>, remark: &'static str) -> Self {
-        Self { served: Served::Not, reply, remark: Some(remark) }
+    fn without_work(reply: Option<Reply>, remark: &str) -> Self {
+        Self { served: Served::Not, reply, remark: Some(remark.to_owned()) }
     }
 
-    fn unheard(self, remark: &'static str) -> Self {
-        Self { served: self.served, reply: None, remark: Some(remark) }
+    fn unheard(self, remark: &str) -> Self {
+        Self { served: self.served, reply: None, remark: Some(remark.to_owned()) }
     }
 }
 
@@ -183,7 +189,7 @@ mod tests {
     use super::*;
 
     const BUSY: Option<ProviderFault> =
-        Some(ProviderFault::Busy { work: Duration::from_micros(10), gateway_timeout: false });
+        Some(ProviderFault::Busy { work: Duration::from_micros(10), gateway_timeout: false, status: 422 });
 
     fn provider() -> Provider {
         Provider::new(Box::new(|_| Served::Answered(201, String::new())))
@@ -203,10 +209,10 @@ mod tests {
     }
 
     #[test]
-    fn a_key_gets_409_until_its_slow_work_takes_effect() {
+    fn a_key_is_refused_until_its_slow_work_takes_effect() {
         let provider = &mut provider();
         assert_eq!(send(provider, "POST", "a", BUSY), (None, false));
-        assert_eq!(send(provider, "POST", "a", None), (Some(409), false));
+        assert_eq!(send(provider, "POST", "a", None), (Some(422), false));
         assert_eq!(send(provider, "GET", "a", None), (Some(201), true));
         assert_eq!(send(provider, "POST", "b", None), (Some(201), true));
         assert_eq!([9, 10, 11].map(|at| takes_effect(provider, Some(at))), [false, true, false]);
@@ -214,12 +220,15 @@ mod tests {
     }
 
     #[test]
-    fn a_500_is_stored_and_a_429_is_not() {
-        for applied in [false, true] {
+    fn an_error_is_stored_and_a_429_is_not() {
+        for (applied, status) in [(false, 500), (true, 424)] {
             let (provider, retry_after) = (&mut provider(), Duration::from_secs(1));
             assert_eq!(send(provider, "POST", "a", Some(ProviderFault::Throttled { retry_after })), (Some(429), false));
-            assert_eq!(send(provider, "POST", "a", Some(ProviderFault::ErrorStored { applied })), (Some(500), applied));
-            assert_eq!(send(provider, "POST", "a", None), (Some(500), false));
+            assert_eq!(
+                send(provider, "POST", "a", Some(ProviderFault::ErrorStored { applied, status })),
+                (Some(status), applied)
+            );
+            assert_eq!(send(provider, "POST", "a", None), (Some(status), false));
         }
     }
 

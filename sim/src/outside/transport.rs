@@ -123,18 +123,21 @@ impl Shared {
             let meets_call = |share| self.chance.happens("provider fault", &(id, call), share);
             let meets_attempt = |share| self.chance.happens("provider fault", &(id, call, attempt.number), share);
             match *what {
-                Harm::OutsideBusy { share_permille, extra_us, gateway_timeout } if meets_call(share_permille) => {
+                Harm::OutsideBusy { share_permille, extra_us, gateway_timeout, status }
+                    if meets_call(share_permille) =>
+                {
                     let waited = if gateway_timeout { Duration::ZERO } else { attempt.timeout };
                     return Some(ProviderFault::Busy {
                         work: waited + Duration::from_micros(extra_us),
                         gateway_timeout,
+                        status: status.unwrap_or(409),
                     });
                 }
                 Harm::OutsideThrottles { share_permille, retry_after_us } if meets_attempt(share_permille) => {
                     return Some(ProviderFault::Throttled { retry_after: Duration::from_micros(retry_after_us) });
                 }
-                Harm::OutsideErrorStored { share_permille, applied } if meets_call(share_permille) => {
-                    return Some(ProviderFault::ErrorStored { applied });
+                Harm::OutsideErrorStored { share_permille, applied, status } if meets_call(share_permille) => {
+                    return Some(ProviderFault::ErrorStored { applied, status: status.unwrap_or(500) });
                 }
                 Harm::OutsideLate { share_permille } if meets_call(share_permille) => return Some(ProviderFault::Late),
                 _ => {}
@@ -227,7 +230,7 @@ impl Simulated {
     }
 
     fn called(&self, request: Request, handled: Handled, on_the_way: Option<&str>) -> Called {
-        let mishap = match (handled.remark, on_the_way) {
+        let mishap = match (handled.remark.as_deref(), on_the_way) {
             (Some(remark), Some(on_the_way)) => Some(format!("{remark}; but {on_the_way}")),
             (remark, on_the_way) => remark.or(on_the_way).map(str::to_owned),
         };

@@ -75,8 +75,14 @@ fn order_with(harm: Harm, seconds: u64, expected: &'static [&'static str]) -> Si
 
 #[test]
 fn slow_work_takes_effect_and_a_later_repeat_gets_its_response_on_every_engine() {
-    for (gateway_timeout, engine) in [(false, Engine::Event), (true, Engine::Stack), (false, Engine::Turmoil)] {
-        let busy = Harm::OutsideBusy { share_permille: 1_000, extra_us: 1_000_000, gateway_timeout };
+    let cases = [
+        (false, None, Engine::Event),
+        (true, Some(422), Engine::Event),
+        (true, None, Engine::Stack),
+        (false, None, Engine::Turmoil),
+    ];
+    for (gateway_timeout, status, engine) in cases {
+        let busy = Harm::OutsideBusy { share_permille: 1_000, extra_us: 1_000_000, gateway_timeout, status };
         let checked = order_with(busy, 2, &["/charge", "/charge"]).engine(engine).check(seed(1));
         assert_eq!(checked.checks["refusal_is_certain"], 1);
     }
@@ -91,9 +97,16 @@ fn a_retry_after_beyond_the_deadline_ends_a_call() {
 
 #[test]
 fn a_stored_error_outlasts_its_fault() {
-    let stored = |applied| Harm::OutsideErrorStored { share_permille: 1_000, applied };
+    let stored = |applied| Harm::OutsideErrorStored { share_permille: 1_000, applied, status: None };
     order_with(stored(true), 2, &["/charge", "/refund"]).check(seed(1));
     order_with(stored(false), 2, &["/refund"]).check(seed(1));
+}
+
+#[test]
+fn a_failed_dependency_is_no_certain_refusal() {
+    let failed = Harm::OutsideErrorStored { share_permille: 1_000, applied: true, status: Some(424) };
+    let checked = order_with(failed, 2, &["/charge", "/refund"]).check(seed(1));
+    assert_eq!(checked.checks["refusal_is_certain"], 2);
 }
 
 #[test]

@@ -6,7 +6,7 @@ use std::{
 };
 
 use dacapo_example_orders::Orders;
-use dacapo_sim::prelude::*;
+use dacapo_sim::{fault::Harm, prelude::*};
 use serde::Deserialize;
 
 #[derive(Deserialize)]
@@ -51,6 +51,9 @@ fn paid_is_charged() -> Eventually {
     promise("paid_is_charged", sentence).outside_at_the_end(provider(), |Ledger { charges, .. }, log| {
         let has = |order: &Key, what: &str| log.iter().any(|it| it.key == *order && it.event_type.as_str() == what);
         for order in log.iter().map(|event| &event.key) {
+            if has(order, "PaymentNeedsReview") {
+                return Err(format!("{order} is left to a person, although the provider takes every void"));
+            }
             let charged = charges.values().any(|other| other == order);
             let (paid, cancelled) = (has(order, "OrderPaid"), has(order, "OrderCancelled"));
             if charged != paid || (charged && cancelled) {
@@ -90,6 +93,32 @@ fn orders_are_paid_once_or_cancelled() {
         .check(seeds(30));
     println!("{checked}");
     assert!(checked.checks["calls_are_answered"] > 100, "{checked}");
+}
+
+fn settles_all_orders_after(harm: Harm) {
+    let outage = at(Duration::ZERO).lasting(Duration::from_secs(5)).harm(harm);
+    let is_void = |(): &mut (), event: &Event| event.data.as_str().contains("the payment failed");
+    simulation(false)
+        .operations(10)
+        .lasting(Duration::from_secs(1))
+        .faults(Faults::calm())
+        .planned([outage])
+        .eventually(paid_is_charged())
+        .sometimes(situation("cancelled_after_a_void").events((), is_void))
+        .shrink_within(Duration::ZERO)
+        .check(seeds(2));
+}
+
+#[test]
+fn a_void_outlasts_a_failed_dependency() {
+    settles_all_orders_after(Harm::OutsideErrorStored { share_permille: 1_000, applied: false, status: Some(424) });
+}
+
+#[test]
+fn a_void_outlasts_a_busy_provider() {
+    let busy =
+        Harm::OutsideBusy { share_permille: 1_000, extra_us: 3_000_000, gateway_timeout: true, status: Some(422) };
+    settles_all_orders_after(busy);
 }
 
 #[test]

@@ -183,11 +183,11 @@ families! {
     SectorNoise = "sector-noise",
     /// A power cut loses any new names whose directory was not synced, as POSIX allows and ext4 does not.
     UnorderedNames = "unordered-names",
-    /// Other systems work for longer than their callers wait, and answer repeats with 409 meanwhile.
+    /// Other systems work for longer than their callers wait, and answer repeats with 409 or 422 meanwhile.
     OutsideBusy = "outside-busy",
-    /// Other systems answer 429 with `Retry-After`.
+    /// Other systems answer 429, mostly with `Retry-After`.
     OutsideThrottles = "outside-throttles",
-    /// Other systems answer 500, before or after their work, and give that answer to every repeat.
+    /// Other systems answer 500 or 424, before or after their work, and give that answer to every repeat.
     OutsideErrorStored = "outside-error-stored",
     /// An attempt that was given up reaches another system after the next call of its key.
     OutsideLate = "outside-late",
