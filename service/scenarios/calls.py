@@ -83,7 +83,7 @@ def a_call_that_cannot_be_made_fails_its_handler(world):
 @rule()
 def attempts_are_repeated_under_one_key_until_a_status_is_final(world):
     """Repeat a call under the same `Idempotency-Key` after no response, 408, 425, 429, `retry_on` and from 500 on. Any other status
-    is final, but for 409; follow no redirect."""
+    is final, but for 409 and 422; follow no redirect."""
 
     def answer(request):
         return reply(200) if request.earlier else b"" if request.path == "/closed" else reply(request.path[1:], location="/200")

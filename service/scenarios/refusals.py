@@ -29,10 +29,11 @@ def expect(world, expected, **more):
 
 @rule()
 def a_refusal_is_in_doubt_after_an_attempt_that_may_have_acted(world):
-    """Respond with `in_doubt` if an attempt may have acted, unless the final status is a 2xx.
+    """Respond with `in_doubt` if an attempt may have acted, as with a 424, unless the final status is a 2xx.
     Log each final status that is no 2xx."""
     service, _ = begin(world, in_turn)
-    refused, unknown = ["/400", "/401", "/429/404", "/429/402"], ["/closed/401", "/500/402", "/504/429/422", "/303"]
+    shorten_pauses(service)
+    refused, unknown = ["/400", "/401", "/429/404", "/429/402"], ["/closed/401", "/500/402", "/504/429/422", "/303", "/424"]
     expect(world, dict.fromkeys(refused, "refused") | dict.fromkeys(unknown, "unknown") | {"/closed/409/409/201": "done"})
     service.logs("status 401, and is refused")
     service.logs("status 422, and may have taken effect")
@@ -49,6 +50,17 @@ def a_conflict_is_certain_only_if_it_lasts(world):
     expect(world, {"/until-the-deadline/409": "unknown"})
     outside.answer = lambda request: reply(409, retry_after=400)
     expect(world, {"/until-the-expiry/409": "unknown"}, expiry=300)
+
+
+@rule()
+def a_422_to_a_repeat_may_mean_busy(world):
+    """Retry a 422 only on a repeat or after a 409. The eighth is the response, in doubt."""
+    service, outside = begin(world, in_turn)
+    shorten_pauses(service)
+    expect(world, {"/422": "refused", "/429/422": "refused", "/504/422/409/422/201": "done", "/409/422/201": "done", "/closed/422": "unknown"})
+    same([sum(it.path == path for it in outside.requests) for path in ("/422", "/closed/422")], [1, 9])
+    world.publish(told("k", calls=[{"path": path, "idempotency_key": "same"} for path in ("/424", "/422/201")]))
+    same(heard(world, "k", 2), [(424, "unknown"), (201, "done")])
 
 
 @rule()
@@ -106,7 +118,8 @@ def a_call_that_is_asked_again_is_a_repeat(world):
 
 @rule()
 def any_later_bus_may_have_lost_calls(world):
-    """For ten minutes after you first see a `term` above 1, take 400, 401, 403, 409 and 422 as in doubt: a restore may have lost the same call."""
+    """For ten minutes after you first see a `term` above 1, take 400, 401, 403, 409 and 422 as in doubt: a restore may have lost the same call.
+    If you have noticed a restore, do so for a day."""
     world.serve()
     world.back_up()
     world.replace_log()

@@ -172,7 +172,7 @@ class Courier(Instance[None]):
             return False
         if doubt.depends_on_earlier_calls(status):
             doubt.is_asked_again = await self._is_asked_again(event)
-        if status == 409 and doubt.retries_conflict:
+        if doubt.retries_conflict(status):
             # The outside may be busy with an earlier attempt.
             longest_pause = min(PAUSE_FIRST * 2.0 ** min(progress.failures, 20), PAUSE_MAX)
             expires_first = progress.left(call.get("expiry_ms", math.inf)) <= max(longest_pause, reply.retry_after)

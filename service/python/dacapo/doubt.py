@@ -12,6 +12,10 @@ Its refusals are in doubt too, except 402: that is the result of the payment und
 Some repeats cannot be seen: a call on another key or in another log may share the idempotency key. So every 409 is retried
 a few times, and is certain only if it lasts. Any bus but a log's first may run on a restored store. So for a while after
 the courier has met it, 400, 401, 403, 409 and 422 are in doubt: an outside gives those without repeating the key's result.
+If the courier has noticed a restore, that holds for a day.
+
+Some providers say 422 for "still at work", and most for "invalid". So it is retried only on a repeat or after a 409, and
+only a few times.
 """
 
 import math
@@ -24,7 +28,9 @@ from .outside import Reply
 
 # For so many seconds after a restore, handlers are taken to ask for lost calls again.
 AFTER_RESTORE = 600.0
-# A 409 lasts if so many attempts get it, which takes 12 to 26 s.
+# Many providers remember an idempotency key for so long. Until then, a backlog or a customer may ask for a lost call again.
+KEY_LIFETIME = 86_400.0
+# A 409 or 422 lasts if so many attempts get it, which takes 12 to 26 s.
 CONFLICTS_MAX = 8
 PAYMENT_DECLINED = 402
 
@@ -41,11 +47,12 @@ class BusPast:
 
     def note_welcome(self, welcome: Frame) -> None:
         if welcome["term"] not in (1, self.term):
-            self.new_until = time.monotonic() + AFTER_RESTORE
+            self.new_until = max(self.new_until, time.monotonic() + AFTER_RESTORE)
         self.inherited, self.term = welcome["position"], welcome["term"]
 
     def note_restore(self) -> None:
         self.restored_until = time.monotonic() + AFTER_RESTORE
+        self.new_until = time.monotonic() + KEY_LIFETIME
 
 
 @dataclass(slots=True)
@@ -57,14 +64,17 @@ class Doubt:
     last_token: Frame | None = None
     follows_new_bus: bool = False
     conflicts: int = 0
+    unprocessed: int = 0
+    """Attempts that got 422."""
 
     @property
     def is_repeat(self) -> bool:
         return self.may_have_acted or self.is_asked_again is True
 
-    @property
-    def retries_conflict(self) -> bool:
-        return self.is_repeat or self.conflicts < CONFLICTS_MAX
+    def retries_conflict(self, status: int | None) -> bool:
+        if status == 422:
+            return (self.is_repeat or self.conflicts > 0) and self.unprocessed < CONFLICTS_MAX
+        return status == 409 and (self.is_repeat or self.conflicts < CONFLICTS_MAX)
 
     def note_delivery(self, delivery: Delivery, bus: BusPast) -> None:
         token, last = delivery.token, self.last_token
@@ -83,11 +93,13 @@ class Doubt:
         status = reply.outcome.status
         if status == 409:
             self.conflicts += 1
+        elif status == 422:
+            self.unprocessed += 1
         if status is None:
             self.may_have_acted |= reply.sent == "perhaps"
         elif status not in (401, 403, 425, 429):
-            # 302 and 303 often lead to the result of a POST.
-            self.may_have_acted |= status < 300 or status in (302, 303) or not is_final(call, status)
+            # 302 and 303 often lead to the result of a POST. 424 says that a system behind the outside has failed, as 502 does.
+            self.may_have_acted |= status < 300 or status in (302, 303, 424) or not is_final(call, status)
 
     def depends_on_earlier_calls(self, status: int | None) -> bool:
         return status != PAYMENT_DECLINED and not self.may_have_acted and self.is_asked_again is None
@@ -101,7 +113,7 @@ class Doubt:
             return self.may_have_acted
         if status in (400, 401, 403, 409, 422) and self.follows_new_bus:
             return True
-        return self.retries_conflict if status == 409 else self.is_repeat or self.conflicts > 0
+        return self.retries_conflict(status) if status == 409 else self.is_repeat or self.conflicts > 0
 
 
 def is_final(call: Frame, status: int | None) -> bool:

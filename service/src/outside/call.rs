@@ -133,7 +133,7 @@ impl Call {
     }
 
     /// Repeats the call after this status, too. It is repeated after 408, 425, 429 and from 500 on anyway, and
-    /// for a while after 409.
+    /// for a while after 409, or after a 422 to a repeat.
     pub fn retry_on(mut self, status: u16) -> Self {
         self.retry_on.push(status);
         self
@@ -149,10 +149,11 @@ impl Call {
     }
 
     /// Whether an attempt with this status may have taken effect. 302 and 303 often lead to the result of a POST.
+    /// 424 says that a system behind the outside has failed, as 502 does.
     pub(super) fn may_have_acted(&self, status: u16) -> bool {
         match status {
             401 | 403 | 425 | 429 => false,
-            ..300 | 302 | 303 => true,
+            ..300 | 302 | 303 | 424 => true,
             _ => !self.is_final(status),
         }
     }

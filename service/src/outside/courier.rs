@@ -319,7 +319,10 @@ impl<T: Transport> Courier<T> {
                 (open.refusal, open.due) = (Some(body), now.monotonic + READ_DEADLINE);
                 return self.instance.send_if_up(read_of_calls(&open.event, attempt, Version::ZERO));
             }
-            if retry == Retry::Never && status == Some(409) && doubts.note_conflict(&open.event) {
+            if retry == Retry::Never
+                && let Some(status @ (409 | 422)) = status
+                && doubts.note_conflict(&open.event, status)
+            {
                 retry = Retry::AfterConflict;
             }
             in_doubt = doubts.is_in_doubt(&open.event, status);

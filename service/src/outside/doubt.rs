@@ -13,6 +13,10 @@
 //! Some repeats cannot be seen: a call on another key or in another log may share the idempotency key. So every 409 is retried
 //! a few times, and is certain only if it lasts. Any bus but a log's first may run on a restored store. So for a while after
 //! the courier has met it, 400, 401, 403, 409 and 422 are in doubt: an outside gives those without repeating the key's result.
+//! If the courier has noticed a restore, that holds for a day.
+//!
+//! Some providers say 422 for "still at work", and most for "invalid". So it is retried only on a repeat or after a 409, and
+//! only a few times.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -27,7 +31,10 @@ const CALLS_MAX: usize = 16_384;
 /// For so long after a restore, handlers are taken to ask for lost calls again.
 const AFTER_RESTORE: Duration = Duration::from_secs(600);
 
-/// A 409 lasts if so many attempts get it, which takes 12 to 26 s.
+/// Many providers remember an idempotency key for so long. Until then, a backlog or a customer may ask for a lost call again.
+const KEY_LIFETIME: Duration = Duration::from_secs(86_400);
+
+/// A 409 or 422 lasts if so many attempts get it, which takes 12 to 26 s.
 const CONFLICTS_MAX: u32 = 8;
 
 const PAYMENT_DECLINED: u16 = 402;
@@ -53,6 +60,8 @@ struct Doubt {
     is_asked_again: Option<bool>,
     follows_new_bus: bool,
     conflicts: u32,
+    /// Attempts that got 422.
+    unprocessed: u32,
 }
 
 impl Doubt {
@@ -66,11 +75,12 @@ impl Doubts {
         if logs_replaced != self.logs_replaced {
             self.logs_replaced = logs_replaced;
             self.restored_until = now + AFTER_RESTORE;
+            self.new_bus_until = now + KEY_LIFETIME;
         }
         match frame {
             FromBus::Welcome(welcome) => {
                 if welcome.term != self.term && welcome.term > Term(1) {
-                    self.new_bus_until = now + AFTER_RESTORE;
+                    self.new_bus_until = self.new_bus_until.max(now + AFTER_RESTORE);
                 }
                 (self.inherited, self.term) = (welcome.position, welcome.term);
             }
@@ -93,9 +103,13 @@ impl Doubts {
         }
     }
 
-    /// Counts a 409, and returns whether it is retried.
-    pub(super) fn note_conflict(&mut self, call: &Event) -> bool {
+    /// Counts a 409 or 422, and returns whether it is retried.
+    pub(super) fn note_conflict(&mut self, call: &Event, status: u16) -> bool {
         let Some(doubt) = self.get_mut(call) else { return true };
+        if status == 422 {
+            doubt.unprocessed = doubt.unprocessed.saturating_add(1);
+            return (doubt.is_repeat() || doubt.conflicts > 0) && doubt.unprocessed < CONFLICTS_MAX;
+        }
         doubt.conflicts = doubt.conflicts.saturating_add(1);
         doubt.is_repeat() || doubt.conflicts < CONFLICTS_MAX
     }
@@ -135,6 +149,7 @@ impl Doubts {
             is_asked_again: None,
             follows_new_bus: now < self.new_bus_until,
             conflicts: 0,
+            unprocessed: 0,
         };
         if now < self.restored_until {
             doubt.is_asked_again = Some(true);

@@ -65,7 +65,7 @@ pub(super) enum Retry {
     Never,
     /// At the deadline, the response has no status.
     AfterFailure,
-    /// The outside may be busy with an earlier attempt. At the deadline, the response has the 409.
+    /// The outside may be busy with an earlier attempt. At the deadline, the response has its status.
     AfterConflict,
     /// The credentials do not work. The deadline begins anew.
     Held,

@@ -8,7 +8,7 @@ use dacapo_core::{
     wire::{Deliver, Events, FromBus, PAUSES_GRANTED, ToBus, Token, Welcome},
 };
 
-use super::{Attempt, Call, Courier, Effect, Heard, Outcome, Reply, Transport, pace::Pace};
+use super::{Attempt, Call, Courier, Effect, Heard, Outcome, Reply, Transport, doubt::Doubts, pace::Pace};
 use crate::{Input, InstanceConfig, Machine as _, Output};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -143,6 +143,22 @@ fn a_refusal_stays_certain_after_an_attempt_that_was_not_sent() {
         let mut rig = Rig::scripted(call(), true, vec![first, status::<400>]);
         rig.deliver(1);
         assert_eq!(outcome_of(rig.deliver(2)).effect(), effect);
+    }
+}
+
+#[test]
+fn a_refusal_that_ignores_the_key_is_in_doubt_for_a_day_after_a_restore() {
+    let event = Rig::new(call(), true).event;
+    let (term, position) = (Term(2), Position::ZERO);
+    for (hours, status, is_in_doubt) in [(23, 401, true), (23, 404, false), (25, 401, false)] {
+        let mut doubts = Doubts::default();
+        let welcome =
+            Welcome { term, session: 1, position, heartbeat_deadline_ms: 1, delivery_deadline_ms: 1, credit: 1 };
+        doubts.hear(Timestamp::ZERO, &welcome.into(), 1);
+        let token = Token { term, session: 1, epoch: 1, attempt: 1 };
+        let deliver = Deliver { token, previous: Version::ZERO, event: Arc::clone(&event) };
+        doubts.hear(Timestamp::ZERO + Duration::from_secs(hours * 3_600), &deliver.into(), 1);
+        assert_eq!(doubts.is_in_doubt(&event, Some(status)), is_in_doubt, "{status} after {hours} hours");
     }
 }
 

@@ -185,7 +185,7 @@ export class Courier extends Instance<null> {
     if (doubt.dependsOnEarlierCalls(status)) {
       doubt.isAskedAgain = await within(READ_MAX_MS, () => new Unanswered(), (late) => this.isAskedAgain(event, late)).catch(() => true);
     }
-    if (status !== 409 || !doubt.retriesConflict) return true;
+    if (!doubt.retriesConflict(status)) return true;
     // The outside may be busy with an earlier attempt.
     const longestPauseMs = Math.min(PAUSE_FIRST_MS * 2 ** progress.failures, PAUSE_MAX_MS);
     const expiresFirst = progress.leftMs(event.data.call.expiry_ms ?? Infinity) <= Math.max(longestPauseMs, reply.retryAfterMs);

@@ -13,6 +13,10 @@
  * Some repeats cannot be seen: a call on another key or in another log may share the idempotency key. So every 409 is retried
  * a few times, and is certain only if it lasts. Any bus but a log's first may run on a restored store. So for a while after
  * the courier has met it, 400, 401, 403, 409 and 422 are in doubt: an outside gives those without repeating the key's result.
+ * If the courier has noticed a restore, that holds for a day.
+ *
+ * Some providers say 422 for "still at work", and most for "invalid". So it is retried only on a repeat or after a 409, and
+ * only a few times.
  */
 
 import type { Requested } from "./calls.js";
@@ -23,7 +27,9 @@ import type { Reply } from "./outside.js";
 
 /** For so long after a restore, handlers are taken to ask for lost calls again. */
 const AFTER_RESTORE_MS = 600_000;
-/** A 409 lasts if so many attempts get it, which takes 12 to 26 s. */
+/** Many providers remember an idempotency key for so long. Until then, a backlog or a customer may ask for a lost call again. */
+const KEY_LIFETIME_MS = 86_400_000;
+/** A 409 or 422 lasts if so many attempts get it, which takes 12 to 26 s. */
 const CONFLICTS_MAX = 8;
 const PAYMENT_DECLINED = 402;
 
@@ -36,12 +42,13 @@ export class BusPast {
   private term = 0;
 
   noteWelcome({ term, position }: Welcome): void {
-    if (term !== this.term && term > 1) this.newUntil = performance.now() + AFTER_RESTORE_MS;
+    if (term !== this.term && term > 1) this.newUntil = Math.max(this.newUntil, performance.now() + AFTER_RESTORE_MS);
     [this.inherited, this.term] = [position, term];
   }
 
   noteRestore(): void {
     this.restoredUntil = performance.now() + AFTER_RESTORE_MS;
+    this.newUntil = performance.now() + KEY_LIFETIME_MS;
   }
 }
 
@@ -53,9 +60,12 @@ export class Doubt {
   private lastToken?: Token;
   private followsNewBus = false;
   private conflicts = 0;
+  /** Attempts that got 422. */
+  private unprocessed = 0;
 
-  get retriesConflict(): boolean {
-    return this.isRepeat || this.conflicts < CONFLICTS_MAX;
+  retriesConflict(status?: number): boolean {
+    if (status === 422) return (this.isRepeat || this.conflicts > 0) && this.unprocessed < CONFLICTS_MAX;
+    return status === 409 && (this.isRepeat || this.conflicts < CONFLICTS_MAX);
   }
 
   private get isRepeat(): boolean {
@@ -77,11 +87,12 @@ export class Doubt {
 
   noteReply(requested: Requested, { status, sent }: Reply): void {
     if (status === 409) this.conflicts++;
+    if (status === 422) this.unprocessed++;
     if (!status) {
       this.mayHaveActed ||= sent === "perhaps";
     } else if (![401, 403, 425, 429].includes(status)) {
-      // 302 and 303 often lead to the result of a POST.
-      this.mayHaveActed ||= status < 300 || [302, 303].includes(status) || !isFinal(requested, status);
+      // 302 and 303 often lead to the result of a POST. 424 says that a system behind the outside has failed, as 502 does.
+      this.mayHaveActed ||= status < 300 || [302, 303, 424].includes(status) || !isFinal(requested, status);
     }
   }
 
@@ -94,7 +105,7 @@ export class Doubt {
     if (status < 300) return false;
     if (status === PAYMENT_DECLINED) return this.mayHaveActed;
     if ([400, 401, 403, 409, 422].includes(status) && this.followsNewBus) return true;
-    return status === 409 ? this.retriesConflict : this.isRepeat || this.conflicts > 0;
+    return status === 409 ? this.retriesConflict(status) : this.isRepeat || this.conflicts > 0;
   }
 }
 
