@@ -10,7 +10,7 @@ use axum::{
 };
 use dacapo_core::{
     bus::{Admin, AdminAnswer, LaneStatus, ServiceStatus},
-    names::{EventType, Key, Position},
+    names::{EventType, Key, Position, ServiceName},
     store::{Page, Read},
     wire::{Error, ErrorCode, Start},
 };
@@ -58,9 +58,8 @@ pub(super) async fn retry(
     lane: Parts<(String, String)>,
     uri: Uri,
 ) -> Result<Response, HttpError> {
-    Fields::of(&uri, &[])?;
-    let (service, key) = path(lane)?;
-    ask(&shared, permit, Admin::Retry { service: name(service)?, key: name(key)? }, 0).await
+    let (service, key) = lane_of(lane, &uri)?;
+    ask(&shared, permit, Admin::Retry { service, key }, 0).await
 }
 
 /// Lets a service do without an event of a key that it cannot read.
@@ -70,9 +69,7 @@ pub(super) async fn skip_unreadable(
     event: Parts<(String, String, String)>,
     uri: Uri,
 ) -> Result<Response, HttpError> {
-    Fields::of(&uri, &[])?;
-    let (service, key, position) = path(event)?;
-    let (service, key, position) = (name(service)?, name(key)?, Position(of_number("position", &position)?));
+    let (service, key, position) = event_of(event, &uri)?;
     let read = Read::Log { after: Position(position.0.saturating_sub(1)), types: Vec::new(), limit: 1 };
     let Page::Log { events, .. } = shared.port.read(Arc::new(read)).await? else { return Err(other_page()) };
     if !events.iter().any(|event| event.position == position && event.key == key) {
@@ -129,6 +126,23 @@ pub(super) async fn change_types(
     let Types { types, start } =
         parse(&text, "send {\"types\": [all types from now on], \"start\": \"now\" or \"beginning\"}")?;
     ask(&shared, permit, Admin::ChangeTypes { service, types, start }, 0).await
+}
+
+/// The lane that a path names. The request may have no query.
+pub(super) fn lane_of(parts: Parts<(String, String)>, uri: &Uri) -> Result<(ServiceName, Key), HttpError> {
+    Fields::of(uri, &[])?;
+    let (service, key) = path(parts)?;
+    Ok((name(service)?, name(key)?))
+}
+
+/// The event of a lane that a path names. The request may have no query.
+pub(super) fn event_of(
+    parts: Parts<(String, String, String)>,
+    uri: &Uri,
+) -> Result<(ServiceName, Key, Position), HttpError> {
+    Fields::of(uri, &[])?;
+    let (service, key, position) = path(parts)?;
+    Ok((name(service)?, name(key)?, Position(of_number("position", &position)?)))
 }
 
 pub(super) async fn ask(

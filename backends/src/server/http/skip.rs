@@ -23,10 +23,8 @@ use dacapo_core::{
 
 use super::{
     HttpError, Permit,
-    fields::{Fields, of_number},
     keys::other_page,
-    name, path,
-    services::{Parts, ask},
+    services::{Parts, ask, event_of, lane_of},
 };
 use crate::server::shared::Shared;
 
@@ -40,9 +38,7 @@ pub(super) async fn first(
     lane: Parts<(String, String)>,
     uri: Uri,
 ) -> Result<Response, HttpError> {
-    Fields::of(&uri, &[])?;
-    let (service, key) = path(lane)?;
-    let (service, key): (ServiceName, Key) = (name(service)?, name(key)?);
+    let (service, key) = lane_of(lane, &uri)?;
     let Some(types) = types_of_courier(&shared, &permit, &service, &key).await? else {
         return ask(&shared, permit, Admin::Skip { service, key }, 0).await;
     };
@@ -67,9 +63,7 @@ pub(super) async fn named(
     call: Parts<(String, String, String)>,
     uri: Uri,
 ) -> Result<Response, HttpError> {
-    Fields::of(&uri, &[])?;
-    let (service, key, position) = path(call)?;
-    let (service, key, position) = (name(service)?, name(key)?, Position(of_number("position", &position)?));
+    let (service, key, position) = event_of(call, &uri)?;
     ask(&shared, permit, Admin::SkipCall { service, key, position }, 0).await
 }
 
