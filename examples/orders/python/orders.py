@@ -12,6 +12,8 @@ PAY_WITHIN = float(os.environ.get("PAY_WITHIN", "30"))
 CHARGE_WITHIN = 30
 # After so many calls of unknown effect, a charge is made void.
 ROUNDS_MAX = 2
+# A provider that is busy, or whose bank has failed, has not refused the void.
+NOT_YET = (409, 422, 424)
 
 
 @dataclass(frozen=True)
@@ -88,13 +90,13 @@ async def overdue(event: Event, step: Step[Order]) -> None:
 
 def void(key: str, step: Step[Order]) -> None:
     """Has the provider pay back what it has charged for the order, and decline it from then on."""
-    step.call("payments", key, "/charges", segments=[key], method="DELETE", answer="VoidAnswered", deadline=CHARGE_WITHIN)
+    step.call("payments", key, "/charges", segments=[key], method="DELETE", answer="VoidAnswered", deadline=CHARGE_WITHIN, retry_on=NOT_YET)
 
 
 @service.on("VoidAnswered")
 async def voided(answer: Event, step: Step[Order]) -> None:
     outcome = Outcome.of(answer)
-    if outcome.status in (None, 409):
+    if outcome.status is None:
         # Twice does no harm, and the new call's new idempotency key gets past a stored error.
         void(answer.key, step)
     elif outcome.effect != "done":

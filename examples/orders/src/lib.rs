@@ -76,15 +76,18 @@ impl Orders {
     /// Has the provider pay back what it has charged for the order, and decline it from then on.
     fn void(&self, order: Key, context: &mut Context<'_, Order>) -> Result<(), Interrupt> {
         let call = Call::new("payments", "DELETE", "/charges").segment(order.as_str());
+        // A provider that is busy, or whose bank has failed, has not refused the void.
+        let call = call.retry_on(409).retry_on(422).retry_on(424);
         context.call(order, call.deadline(self.charge_within), EventType::of("VoidAnswered"))
     }
 
     fn voided(&self, answer: &Event, context: &mut Context<'_, Order>) -> Result<(), Interrupt> {
         let (order, outcome) = (answer.key.clone(), answer.data.to::<Outcome>()?);
         match outcome.effect() {
+            Effect::Done if *context.state(&order)? == Order::Cancelled => {}
             Effect::Done => context.emit(EventType::of("OrderCancelled"), order, "the payment failed"),
             // Twice does no harm, and the new call's new idempotency key gets past a stored error.
-            _ if matches!(outcome.status, None | Some(409)) => self.void(order, context)?,
+            _ if outcome.status.is_none() => self.void(order, context)?,
             _ => context.emit(EventType::of("PaymentNeedsReview"), order, &outcome.status),
         }
         Ok(())
@@ -133,7 +136,9 @@ impl Service for Orders {
             "PaymentBegun" => context.cancel(order, overdue.as_str())?,
             // The timer may have fired before it was cancelled, so the state decides.
             "PaymentOverdue" if matches!(context.state(&order)?, Order::Placed(_)) => {
-                context.emit(EventType::of("OrderCancelled"), order, "not paid in time");
+                context.emit(EventType::of("OrderCancelled"), order.clone(), "not paid in time");
+                // A restored log may have lost the payment of an order that the provider has charged.
+                self.void(order, context)?;
             }
             "ChargeAnswered" => self.charged(event, context)?,
             "VoidAnswered" => self.voided(event, context)?,

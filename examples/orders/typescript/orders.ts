@@ -10,6 +10,8 @@ export const PAY_WITHIN_MS = Number(process.env.PAY_WITHIN ?? 30) * 1000;
 const CHARGE_WITHIN_MS = 30_000;
 // After so many calls of unknown effect, a charge is made void.
 const ROUNDS_MAX = 2;
+// A provider that is busy, or whose bank has failed, has not refused the void.
+const NOT_YET = [409, 422, 424];
 
 interface Order { status: string; pence: number }
 export type OrderStep = SchedulingStep<Order, Events>;
@@ -68,12 +70,13 @@ service.on("PaymentOverdue", async ({ key }, step) => {
 
 /** Has the provider pay back what it has charged for the order, and decline it from then on. */
 function voidCharge(key: string, step: OrderStep): void {
-  step.call("payments", key, { method: "DELETE", path: "/charges", segments: [key], answer: "VoidAnswered", deadlineMs: CHARGE_WITHIN_MS });
+  const request = { method: "DELETE", path: "/charges", segments: [key] };
+  step.call("payments", key, { ...request, answer: "VoidAnswered", deadlineMs: CHARGE_WITHIN_MS, retryOn: NOT_YET });
 }
 
 service.on("VoidAnswered", async ({ key, data }, step) => {
   // Twice does no harm, and the new call's new idempotency key gets past a stored error.
-  if (!data.status || data.status === 409) voidCharge(key, step);
+  if (!data.status) voidCharge(key, step);
   else if (effectOf(data) !== "done") step.emit("PaymentNeedsReview", key, data.status);
   else if ((await step.state(key)).status === "charging") step.emit("OrderCancelled", key, "the payment failed");
 });
