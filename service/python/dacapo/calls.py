@@ -3,12 +3,12 @@
 import re
 from base64 import b64decode
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any, Literal, Self
 from urllib.parse import quote, urlencode
 
 from . import exact
-from .data import plain
+from .data import ONLY_IF_SET, plain
 from .events import Event, Frame
 
 # Of an answer's body, and of what a call is about. Both fit into one event, however much has to be escaped.
@@ -34,7 +34,7 @@ class Outcome:
     error: str | None = None
     """Why there is no status, or no body."""
     about: Any = None
-    in_doubt: bool = False
+    in_doubt: bool = field(default=False, metadata={ONLY_IF_SET: True})
     """An attempt may have taken effect, although the status is no 2xx."""
 
     @classmethod
@@ -66,7 +66,7 @@ class Outcome:
 
 def answered(requested: Frame, outcome: Outcome) -> Frame:
     """The data of the answer to a call."""
-    data = plain(outcome) | {"base64": outcome.base64 or None, "in_doubt": outcome.in_doubt or None, "about": requested["call"].get("about")}
+    data = plain(outcome) | {"base64": outcome.base64 or None, "about": requested["call"].get("about")}
     return {name: value for name, value in data.items() if value is not None}
 
 

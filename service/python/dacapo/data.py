@@ -12,6 +12,9 @@ from types import NoneType, UnionType
 from typing import Any, Literal, Union, get_args, get_origin, get_type_hints, is_typeddict
 from uuid import UUID
 
+# In the metadata of a field that a released dataclass has gained: while it is false, the data stays as it was.
+ONLY_IF_SET = "dacapo.only_if_set"
+
 _SCALARS = {str, int, float, bool, NoneType, Decimal}
 
 
@@ -49,7 +52,8 @@ def plain(value: Any) -> Any:
         if hasattr(value, "model_dump"):
             return value.model_dump(mode="json", by_alias=True, round_trip=True)
         if dataclasses.is_dataclass(value):
-            return {field.name: plain(getattr(value, field.name)) for field in dataclasses.fields(value)}
+            fields = (it for it in dataclasses.fields(value) if ONLY_IF_SET not in it.metadata or getattr(value, it.name))
+            return {field.name: plain(getattr(value, field.name)) for field in fields}
     raise TypeError(f"JSON has no {type(value).__name__}; use a dataclass, a pydantic model, or plain values")
 
 

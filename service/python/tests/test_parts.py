@@ -24,7 +24,8 @@ from uuid import UUID
 import pydantic
 from websockets.sync.server import serve
 
-from dacapo import Fixture, NewEvent, Service, Unreadable, ids
+from dacapo import Fixture, NewEvent, Outcome, Service, Unreadable, ids
+from dacapo.data import plain
 from dacapo.fold_report import canonical
 from dacapo.handlers import SLICE, Handlers
 from dacapo.outside import decoded
@@ -74,6 +75,11 @@ def stored(data, numbers="native"):
 
 
 class Data(unittest.TestCase):
+    def test_an_emitted_outcome_has_its_released_fields_unless_it_is_in_doubt(self):
+        released = {"status": 409, "body": "", "base64": False, "error": None, "about": None}
+        self.assertEqual(plain(Outcome(409)), released)
+        self.assertEqual(plain(Outcome(409, in_doubt=True)), released | {"in_doubt": True})
+
     def test_typed_data_comes_back_as_it_was(self):
         for seed in range(200):
             draw = random.Random(seed)
