@@ -24,4 +24,4 @@ HEALTHCHECK --interval=10s --timeout=5s --start-period=10m CMD ["bash", "-c", "e
 # The bus is process 1: SIGTERM reaches it, and it ends by itself.
 STOPSIGNAL SIGTERM
 ENTRYPOINT ["/usr/local/bin/dacapo"]
-CMD ["serve", "--db", "/var/lib/dacapo/dacapo.db", "--listen", "0.0.0.0:7171", "--auth", "--insecure-plain-text"]
+CMD ["serve", "--db", "/var/lib/dacapo/dacapo.db", "--no-create", "--listen", "0.0.0.0:7171", "--auth", "--insecure-plain-text"]

@@ -27,7 +27,7 @@ x-image: &dacapo
 
 x-bus: &bus
   <<: *dacapo
-  command: [serve, --listen, "0.0.0.0:7171", --auth, --insecure-plain-text]
+  command: [serve, --no-create, --listen, "0.0.0.0:7171", --auth, --insecure-plain-text]
   depends_on:
     tokens: { condition: service_completed_successfully }
 

@@ -57,6 +57,8 @@ pub mod sqlite;
 pub mod threaded;
 #[cfg(feature = "tls")]
 pub mod tls;
+#[doc(hidden)]
+pub mod unfinished;
 
 pub use location::StoreReader;
 pub use memory::MemoryStore;

@@ -129,6 +129,26 @@ impl StoreReader {
         }
     }
 
+    /// Where the log ends, if that is before this position. A replica may only be behind, so its primary decides, and is
+    /// read from then on.
+    #[doc(hidden)]
+    pub fn end_before(&mut self, position: Position) -> Result<Option<Position>, StoreError> {
+        let last = Query { newest_first: true, limit: 1, ..Query::default() };
+        let shown = self.query(&last)?.read_at;
+        if shown >= position {
+            return Ok(None);
+        }
+        let end = match &mut self.0 {
+            Opened::File(_) => shown,
+            #[cfg(feature = "postgres")]
+            Opened::Postgres(reader) => {
+                *reader = reader.seeing(Sight::Shown);
+                reader.seeing(Sight::End).query(&last)?.read_at
+            }
+        };
+        Ok((end < position).then_some(end))
+    }
+
     /// As [`SqliteReader::verify_chain`].
     pub fn verify_chain(&mut self, expected: Option<ChainHead>) -> Result<ChainReport, StoreError> {
         either!(self.verify_chain(expected))

@@ -21,6 +21,7 @@ use crate::{
     settings::ClusterSettings,
     store,
     terminal::Terminal,
+    wrong_store,
 };
 
 /// How long the database may take to open a log, or to accept a loss.
@@ -43,26 +44,23 @@ pub(crate) struct AcceptLossArguments {
 pub(crate) async fn join(
     address: &Address,
     settings: &ClusterSettings,
+    no_create: bool,
     listening: SocketAddr,
     world: World,
 ) -> anyhow::Result<Member> {
-    let mut told = String::new();
-    let (database, replication) = loop {
-        let opened = in_time(async {
-            let database = Postgres::open(address).await?;
-            database.replication().await.map(|replication| (database, replication))
-        });
-        match opened.await {
-            Err(StoreError::Io(reason)) => {
-                if reason != told {
-                    tracing::warn!(reason, "the bus waits for its database");
-                    told = reason;
-                }
-                sleep(RETRY).await;
-            }
-            opened => break opened.map_err(store::told)?,
-        }
-    };
+    let shown = address.to_string();
+    if let Some(restore) = once_reachable(|| Postgres::unfinished_restore(address)).await? {
+        return Err(wrong_store::unfinished(restore, &shown));
+    }
+    let is_missing = once_reachable(|| Postgres::is_missing(address)).await?;
+    if is_missing && no_create {
+        return Err(wrong_store::missing(&shown));
+    }
+    let database = once_reachable(|| Postgres::open(address)).await?;
+    if is_missing {
+        wrong_store::announce_new(&shown);
+    }
+    let replication = once_reachable(|| database.replication()).await?;
     if let Some(risk) = replication.risk().filter(|_| !settings.allow_asynchronous) {
         return Err(Usage::error(format!(
             "{risk}; see docs/guides/cluster.md for safe settings, or add --allow-asynchronous"
@@ -103,6 +101,22 @@ pub(crate) fn accept_loss(terminal: &Terminal, arguments: &AcceptLossArguments) 
         );
     }
     Ok(Exit::Passed)
+}
+
+/// Repeats a call for as long as the database is away.
+async fn once_reachable<T, F: Future<Output = Result<T, StoreError>>>(call: impl Fn() -> F) -> anyhow::Result<T> {
+    let mut told = String::new();
+    loop {
+        let reason = match in_time(Box::pin(call())).await {
+            Err(StoreError::Io(reason)) => reason,
+            answer => return answer.map_err(store::told),
+        };
+        if reason != told {
+            tracing::warn!(reason, "the bus waits for its database");
+            told = reason;
+        }
+        sleep(RETRY).await;
+    }
 }
 
 async fn in_time<T>(work: impl Future<Output = Result<T, StoreError>>) -> Result<T, StoreError> {

@@ -48,6 +48,7 @@ struct Copied {
 
 /// Copies, and prints the head.
 pub(crate) fn run(terminal: &Terminal, CopyArguments { from, to }: &CopyArguments) -> anyhow::Result<Exit> {
+    crate::wrong_store::check_source(from)?;
     let interrupt = Interrupt::listen()?;
     let mut silent = Stopwatch::start();
     let outcome = copy::copy(from, to, &mut |reached, end| {

@@ -19,7 +19,7 @@ pub(crate) enum Exit {
     Differ = 5,
     /// Dacapo itself failed: a port, a disk, a bug in the simulator.
     Failed = 70,
-    /// The file of a bus's store is gone. A restart would begin with an empty log.
+    /// A bus's store is gone, or its restore is unfinished. A restart does not help.
     StoreGone = 72,
     /// The bus refuses a service, and only a person can help.
     Refused = 77,
@@ -37,7 +37,7 @@ Exit codes:
     4  not deterministic: two runs of one plan differ
     5  `diff` or `rehearse` found a difference, or `join` a conflict
    70  Dacapo itself failed: a port, a disk, a bug in the simulator
-   72  the store's file was moved or deleted while the bus ran
+   72  the store of a bus is missing, or its restore is unfinished
    77  the bus refuses a service: its types, name, token or protocol
   130  interrupted
 
@@ -80,7 +80,7 @@ impl fmt::Display for Usage {
 
 impl std::error::Error for Usage {}
 
-/// The file of a bus's store is gone; the sentence says what happened.
+/// A bus's store is gone, or not restored yet; the sentence says what happened.
 #[derive(Debug)]
 pub(crate) struct StoreGone(pub(crate) String);
 

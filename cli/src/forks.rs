@@ -16,6 +16,7 @@ use crate::{
     interrupt::Interrupt,
     store::told,
     terminal::{Terminal, count, good},
+    wrong_store,
 };
 
 /// `fork`
@@ -58,6 +59,7 @@ pub(crate) struct JoinArguments {
 /// Makes a fork.
 pub(crate) fn fork(terminal: &Terminal, arguments: ForkArguments) -> anyhow::Result<Exit> {
     let ForkArguments { store, to, at, redeliver, timers, keep_tokens, personal } = arguments;
+    wrong_store::check_source(&store)?;
     let how = ForkOptions { at, redeliver, timers, keep_tokens, personal };
     let Some(made) = making(&to, |target| forks::fork(&mut Source::open(&store)?, target, &how))? else {
         return Ok(Exit::Interrupted);
@@ -75,6 +77,8 @@ pub(crate) fn fork(terminal: &Terminal, arguments: ForkArguments) -> anyhow::Res
 /// Joins two stores, or lists their conflicts.
 pub(crate) fn join(terminal: &Terminal, arguments: &JoinArguments) -> anyhow::Result<Exit> {
     let JoinArguments { first, second, output } = arguments;
+    wrong_store::check_source(first)?;
+    wrong_store::check_source(second)?;
     let conflicts =
         match making(output, |target| forks::join(&mut [Source::open(first)?, Source::open(second)?], target))? {
             None => return Ok(Exit::Interrupted),

@@ -64,6 +64,7 @@ mod view;
 mod why;
 mod wording;
 mod work_directory;
+mod wrong_store;
 
 use std::{
     panic::{self, AssertUnwindSafe},

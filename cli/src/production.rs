@@ -16,8 +16,9 @@ use dacapo_backends::{
     port::StorePort,
     postgres::Address,
     server::{self, OldClients, Parts, ServerConfig, Shutdown, Tokens},
-    sqlite::Options,
+    sqlite::{self, Options},
     threaded::ThreadedStore,
+    unfinished::{RestoreMark as _, UnfinishedRestore},
 };
 use dacapo_core::{
     NodeName,
@@ -34,7 +35,7 @@ use crate::{
     cluster,
     exit::Usage,
     settings::{ClusterSettings, Settings},
-    token,
+    token, wrong_store,
 };
 
 /// Threads that read for the bus, and as many for HTTP queries: SQLite reads in parallel, and a laptop has four cores.
@@ -44,24 +45,39 @@ const READERS: usize = 2;
 pub(crate) enum Store {
     File(ThreadedStore),
     /// It is reached once the bus runs, since the database may start later.
-    Postgres(PathBuf, ClusterSettings),
+    Postgres {
+        db: PathBuf,
+        settings: ClusterSettings,
+        no_create: bool,
+    },
 }
 
-/// Opens the store, or creates it. If tokens are required, there must be one that may administer.
+/// Opens the store, or creates it if the settings allow that. If tokens are required, there must be one that may administer.
 pub(crate) fn open(db: &Path, demands_tokens: bool, settings: &Settings) -> anyhow::Result<Store> {
     Ok(if location::is_address(db) {
-        Store::Postgres(db.to_owned(), settings.cluster.clone())
+        Store::Postgres { db: db.to_owned(), settings: settings.cluster.clone(), no_create: settings.no_create }
     } else {
-        Store::File(open_file(db, demands_tokens, settings.store_cache_kib)?)
+        Store::File(open_file(db, demands_tokens, settings)?)
     })
 }
 
-fn open_file(path: &Path, demands_tokens: bool, cache_kib: u32) -> anyhow::Result<ThreadedStore> {
+fn open_file(path: &Path, demands_tokens: bool, settings: &Settings) -> anyhow::Result<ThreadedStore> {
+    let shown = location::shown(path);
+    if sqlite::is_being_replaced(path) {
+        return Err(wrong_store::unfinished(UnfinishedRestore::Backup, &shown));
+    }
+    if settings.no_create && wrong_store::is_missing(path) {
+        return Err(wrong_store::missing(&shown));
+    }
+    let cache_kib = settings.store_cache_kib;
     let options = Options { writer_cache_kib: cache_kib, reader_cache_kib: cache_kib, ..Options::default() };
     let mut store = SqliteStore::open_with(path, options).map_err(|error| match error {
         StoreError::NotAStore(sentence) => Usage::error(sentence),
         error => anyhow::Error::new(error).context(format!("cannot open the store {}", path.display())),
     })?;
+    if let Some(restore) = store.unfinished_restore()? {
+        return Err(wrong_store::unfinished(restore, &shown));
+    }
     if demands_tokens {
         check_tokens(&mut store, path)?;
     }
@@ -116,10 +132,10 @@ pub(crate) async fn serve<L: Listener<Addr = SocketAddr>>(
     let (world, listening) = (world("bus"), listener.local_addr()?);
     let port: Arc<dyn StorePort> = match store {
         Store::File(store) => Arc::new(store),
-        Store::Postgres(db, settings) => {
+        Store::Postgres { db, settings, no_create } => {
             let address = Address::parse(&db.to_string_lossy()).map_err(crate::store::told)?;
             let joining = async {
-                let member = cluster::join(&address, &settings, listening, world.clone()).await?;
+                let member = cluster::join(&address, &settings, no_create, listening, world.clone()).await?;
                 if config.tokens == Tokens::Demanded {
                     await_tokens(&db).await?;
                 }

@@ -17,6 +17,7 @@ use crate::{
     logging, production,
     settings::{self, Settings},
     terminal::{Terminal, strong},
+    wrong_store,
 };
 
 #[derive(Serialize)]
@@ -40,13 +41,19 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ServeArguments) -> anyhow::Re
     };
     let collector = settings.otlp.as_deref().map(collector).transpose()?;
     let tokens = if settings.auth { Tokens::Demanded } else { Tokens::Kept };
-    let store = production::open(&db, settings.auth, &settings)?;
     let (shown, is_file) = (location::shown(&db), !location::is_address(&db));
     logging::start();
+    let was_missing = is_file && wrong_store::is_missing(&db);
+    let store = production::open(&db, settings.auth, &settings);
+    // A new store stays if it is then refused for its lack of tokens.
+    if was_missing && !wrong_store::is_missing(&db) {
+        wrong_store::announce_new(&shown);
+    }
+    let store = store?;
     let interrupt = Interrupt::listen()?;
     // The message of the server's error contains its causes already; printing the chain would repeat them.
     let failed = |error: anyhow::Error| match db.try_exists() {
-        _ if !is_file && error.is::<Usage>() => error,
+        _ if !is_file && (error.is::<Usage>() || error.is::<StoreGone>()) => error,
         Ok(false) if is_file => anyhow::Error::new(StoreGone(error.to_string())),
         _ => anyhow::Error::msg(error.to_string()),
     };

@@ -29,7 +29,7 @@ spec:
         - name: bus
           image: dacapo
           workingDir: /
-          args: [serve, --listen, "0.0.0.0:7171", --auth, --insecure-plain-text]
+          args: [serve, --no-create, --listen, "0.0.0.0:7171", --auth, --insecure-plain-text]
           env:
             - name: POD_IP
               valueFrom: { fieldRef: { fieldPath: status.podIP } }

@@ -42,6 +42,24 @@ pub enum LogError {
     Filter(#[from] NoFilter),
 }
 
+/// A filter asks for the events after a position that the log never had.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "the log ends at position {end}, so it never had position {after}: it may be new, or restored from a backup; check \
+     that this is the right store, and keep your earlier exports"
+)]
+pub struct BeyondEnd {
+    after: Position,
+    end: Position,
+}
+
+impl BeyondEnd {
+    /// Of a log that ends at `end`.
+    pub fn new(after: Position, end: Position) -> Self {
+        Self { after, end }
+    }
+}
+
 /// Where a page of the table begins.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Anchor {
@@ -137,6 +155,15 @@ impl Log {
             filter.resolve(self.first()?);
         }
         Ok(filter)
+    }
+
+    /// Some if the filter's `after:` names a position that this log never had.
+    pub fn beyond_end(&mut self, filter: &Filter) -> Result<Option<BeyondEnd>, StoreError> {
+        let (after, _) = filter.between();
+        if after == Position::ZERO {
+            return Ok(None);
+        }
+        Ok(self.reader.end_before(after)?.map(|end| BeyondEnd::new(after, end)))
     }
 
     /// What stands beside the log.

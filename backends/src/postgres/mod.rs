@@ -13,6 +13,7 @@
 //! | `replication` | which replicas a commit waits for |
 //! | `verify`, `verify_timers` | checking a whole log |
 //! | `copying` | a log as the source or the target of a copy |
+//! | `unfinished` | the marks of a restore that was interrupted |
 //! | `inspect` | servers and plans, for operators |
 
 mod connect;
@@ -25,6 +26,7 @@ mod replication;
 mod schema;
 mod sql;
 mod timers;
+mod unfinished;
 mod verify;
 mod verify_timers;
 mod write;
@@ -85,6 +87,13 @@ impl Postgres {
     pub async fn find(address: &Address) -> Result<Option<Self>, StoreError> {
         let log = Log::new(address, false)?;
         Ok(log.in_time(log.exists()).await?.then(|| Self(Arc::new(log))))
+    }
+
+    /// Asks the primary whether [`open`](Self::open) would make a new log.
+    #[doc(hidden)]
+    pub async fn is_missing(address: &Address) -> Result<bool, StoreError> {
+        let log = Log::new(address, false)?;
+        Ok(matches!(log.in_time(log.version(Sight::End)).await?, None | Some(0)))
     }
 
     /// As [`find`](Self::find), for a log that must be there.

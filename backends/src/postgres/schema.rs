@@ -111,7 +111,7 @@ impl Log {
     }
 
     /// None if there is no schema, 0 if it holds no log. Refuses a database or a log that this build cannot use.
-    async fn version(&self, sight: Sight) -> Result<Option<usize>, StoreError> {
+    pub(super) async fn version(&self, sight: Sight) -> Result<Option<usize>, StoreError> {
         let (address, schema) = (&self.address, self.address.schema());
         let refuse = |why: String| Err(StoreError::NotAStore(format!("{address} {why}")));
         let sql = format!(

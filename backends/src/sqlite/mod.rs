@@ -17,6 +17,7 @@
 //! | `ending` | closing: everything goes into one file |
 //! | `unwritable` | reading from read-only disks |
 //! | [`restore`](restore()) | putting a backup in a store's place |
+//! | `unfinished` | the marks of a restore that was interrupted |
 //! | `wal` | the write-ahead log: checkpoints, and opening after a crash |
 //! | `files` | the file system beside SQLite |
 //! | `recover` | handing out a term |
@@ -58,6 +59,7 @@ mod schema;
 mod tests;
 pub(crate) mod timers;
 mod transaction;
+mod unfinished;
 mod unnamed;
 mod unwritable;
 mod verify;
@@ -88,9 +90,10 @@ pub use files::{Files, Held, Pace, Vfs};
 use moved::{OpenFiles, Watched};
 pub use personal::backup::{RestoreOptions, move_values_out, values_beside};
 pub use reads::standing::Standing;
-pub use restore::{After, Former, Restored, lacks_log, restore, restore_with};
+pub use restore::{After, Former, Restored, give_up_replacing, lacks_log, restore, restore_with};
 use rows::{head::Heads, ids::Ids, seen::Seen};
 use transaction::Transaction;
+pub use unfinished::is_being_replaced;
 pub(crate) use unnamed::Unnamed;
 use unwritable::Still;
 use wal::{checkpoint::LogLength, spare::Spare};

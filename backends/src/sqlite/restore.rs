@@ -3,7 +3,7 @@
 //! The backup is copied beside the store, upgraded and checked whole before anything is touched. Then the two exchange
 //! their names. A former store that was not closed has several files: its main file is moved first, since an opening that
 //! finds the others without it refuses to create a new store. If the process dies on the way, every file is still there,
-//! under one name or the other.
+//! under one name or the other. So is a [mark](crate::unfinished), which keeps a bus from starting.
 //!
 //! Tokens and the bus's own events contain the term, so no term may be used twice, not even one that was handed out
 //! after the backup was made. The restored store therefore continues with the former one's terms, or far beyond
@@ -27,6 +27,7 @@ use super::{
     page_one::{self, PageOne},
     personal::backup::{RestoreOptions, apply_lists, move_values_in},
     rows::seal,
+    unfinished::mark_beside,
     wal::spare::{BESIDE, Spare, beside, io_error},
 };
 use crate::clock::SystemClock;
@@ -106,7 +107,7 @@ pub fn restore_with(
             store.display()
         ))
     })?;
-    let restored = put_in_place(&backup, &store, how);
+    let restored = with_mark(&store, || put_in_place(&backup, &store, how));
     if restored.is_ok() {
         spare.remove(alone)?;
     } else if !was_held {
@@ -116,7 +117,33 @@ pub fn restore_with(
     restored
 }
 
-/// The same while no other process can open the store.
+/// Removes the mark and the copy that an interrupted restore has left. The store's own files stay as they are.
+#[doc(hidden)]
+pub fn give_up_replacing(store: &Path) -> Result<(), StoreError> {
+    let store = files::resolved(store);
+    let Some(_alone) = Spare::of(&store, Options::default().files()).alone()? else {
+        return Err(refusal(format!("a restore or a bus has {} open; stop it first", store.display())));
+    };
+    let (copy, mark) = (Restoring::beside(&store), mark_beside(&store));
+    copy.remove().map_err(|error| io_error(&copy.path, &error))?;
+    SystemFiles.remove(&mark).map_err(|error| io_error(&mark, &error))
+}
+
+/// Marks the store while `replace` runs. After an error the former store is in its place, marked only if it was before.
+fn with_mark(store: &Path, replace: impl FnOnce() -> Result<Restored, StoreError>) -> Result<Restored, StoreError> {
+    let mark = mark_beside(store);
+    let was_marked = mark.exists();
+    if !was_marked {
+        SystemFiles.overwrite(&mark, &[]).map_err(|error| io_error(&mark, &error))?;
+    }
+    let restored = replace();
+    if restored.is_ok() || !was_marked {
+        SystemFiles.remove(&mark).map_err(|error| io_error(&mark, &error))?;
+    }
+    restored
+}
+
+/// Restores while no other process can open the store.
 fn put_in_place(backup: &Path, store: &Path, how: &RestoreOptions) -> Result<Restored, StoreError> {
     let copy = Restoring::of(backup, store)?;
     let mut copied = copy.open(backup, how)?;
@@ -280,9 +307,13 @@ struct Restoring {
 }
 
 impl Restoring {
+    fn beside(store: &Path) -> Self {
+        Self { path: beside(store, ".restoring") }
+    }
+
     /// Copies the backup with whatever belongs to it, and gives it to the former store's owner.
     fn of(backup: &Path, store: &Path) -> Result<Self, StoreError> {
-        let copy = Self { path: beside(store, ".restoring") };
+        let copy = Self::beside(store);
         copy.remove().map_err(|error| io_error(&copy.path, &error))?;
         for ending in [""].iter().chain(BESIDE).filter(|ending| !["-shm", "-backup"].contains(ending)) {
             let (from, to) = (beside(backup, ending), beside(&copy.path, ending));

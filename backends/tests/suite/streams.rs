@@ -368,7 +368,10 @@ async fn whoever_goes_on_after_a_backup_took_the_place_of_the_log_is_told_so() {
         assert_eq!((status, &problem["type"]), (409, &json!("urn:dacapo:problem:other-log")), "{problem}");
         assert!(problem["detail"].as_str().is_some_and(|why| why.contains("restored from a backup")), "{problem}");
         assert_eq!(server.get(&format!("/v1/events?cursor={kept}")).await.0, 200, "the backup holds it");
-        assert_eq!(server.get("/v1/events?cursor=4").await.0, 200, "a number alone goes on");
+        let (status, page) = server.get("/v1/events?cursor=4").await;
+        assert_eq!(status, 200, "a number alone goes on");
+        assert_eq!(page["warning"].is_string(), publishes.is_empty(), "beyond the end it is warned of: {page}");
+        assert!(server.get("/v1/events?cursor=99&order=desc").await.1["warning"].is_null());
 
         let resumed = format!("last-event-id: {lost}\r\n");
         let mut source = Source::open(&server, "/v1/events?type=Paid&places=true", &resumed).await;

@@ -10,7 +10,7 @@ use dacapo_backends::{
 use dacapo_core::{hooks::Clock as _, store::StoreError};
 
 use super::{Finding, Health};
-use crate::{production, settings::Settings, store, terminal::count};
+use crate::{production, settings::Settings, store, terminal::count, wrong_store};
 
 /// One segment of the write-ahead log. A replica that is further behind takes a while to be promoted.
 const LAG_BYTES_MIND: u64 = 16 << 20;
@@ -35,7 +35,14 @@ pub(super) fn findings(address: &Address, settings: &Settings) -> anyhow::Result
     let lacking = runtime.block_on(Postgres::lacking_rights(address));
     let may_serve = lacking.as_ref().is_ok_and(Vec::is_empty);
     findings.push(lacking.map_or_else(|error| failed("rights", error), |lacking| rights(&lacking)));
+    if let Ok(Some(restore)) = runtime.block_on(Postgres::unfinished_restore(address)) {
+        findings.push(Finding::new("store", Health::Bad, restore.refusal(&address.to_string())));
+        return Ok(findings);
+    }
     match runtime.block_on(Postgres::find(address)) {
+        Ok(None) if settings.no_create => {
+            findings.push(Finding::new("store", Health::Bad, wrong_store::missing(&address.to_string()).to_string()));
+        }
         Ok(None) if !may_serve => {}
         Err(error) => findings.push(failed("store", error)),
         Ok(None) => {

@@ -6,11 +6,11 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use dacapo_backends::{SqliteReader, personal::list};
+use dacapo_backends::{SqliteReader, personal::list, unfinished::UnfinishedRestore};
 use rustix::fs::{Access, access};
 
 use super::{Finding, Health, disk::directory};
-use crate::settings::Settings;
+use crate::{settings::Settings, wrong_store};
 
 /// A file of at most this size is read completely; for a larger one that would take too long.
 const CHECK_MIB_MAX: u64 = 256;
@@ -27,6 +27,10 @@ pub(super) fn store(settings: &Settings) -> Finding {
         );
     };
     let shown = db.display();
+    // A store that cannot be read is told of below.
+    if let Ok(Some(restore)) = UnfinishedRestore::of(db) {
+        return Finding::new("store", Health::Bad, restore.refusal(&shown.to_string()));
+    }
     // `serve` takes an empty file for none, too.
     let Some(metadata) = fs::metadata(db).ok().filter(|file| !file.is_file() || file.len() > 0) else {
         let log = format!("{shown}-wal");
@@ -34,6 +38,9 @@ pub(super) fn store(settings: &Settings) -> Finding {
             let sentence =
                 format!("{shown} is missing or empty, but its write-ahead log {log} exists; put the file back");
             return Finding::new("store", Health::Bad, sentence);
+        }
+        if settings.no_create {
+            return Finding::new("store", Health::Bad, wrong_store::missing(&shown.to_string()).to_string());
         }
         let what = if db.exists() { "is empty" } else { "does not exist yet" };
         return Finding::new("store", Health::Good, format!("{shown} {what}; `serve` will create it"));

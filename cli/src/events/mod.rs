@@ -14,6 +14,7 @@ use dacapo_reporting::{
     calendar,
     filter::{EventOutcomes, Filter},
     graph::Graph,
+    log::BeyondEnd,
     tree,
 };
 use dacapo_service::{Client, client::Followed};
@@ -43,6 +44,9 @@ pub(crate) fn run(terminal: &Terminal, arguments: &EventsArguments) -> anyhow::R
 async fn show(terminal: &Terminal, arguments: &EventsArguments, filter: Filter) -> anyhow::Result<Exit> {
     let mut source = Source::of(arguments)?;
     let filter = source.ready(filter).await?;
+    if let Some(beyond) = source.beyond_end(&filter).await? {
+        return Err(Usage::error(beyond.to_string()));
+    }
     let query = filter.query(None).map_err(|error| Usage::error(error.to_string()))?;
     if arguments.forms {
         return forms::list(terminal, &mut source, &filter, query).await;
@@ -97,6 +101,13 @@ async fn stream(
     let mut shown = 0;
     loop {
         let page = source.wanted(&query, filter).await?;
+        if let Some(after) = query.cursor
+            && !follow
+            && page.read_at < after
+        {
+            // The log was replaced between two pages, so what was printed is not whole.
+            return Err(Usage::error(BeyondEnd::new(after, page.read_at).to_string()));
+        }
         for event in &page.events {
             one(terminal, event);
             shown += 1;

@@ -6,10 +6,11 @@ use anyhow::Context as _;
 use dacapo_core::{Event, Position, store::Query};
 use dacapo_reporting::{
     filter::{EventOutcomes, Filter},
-    log::Log,
+    log::{BeyondEnd, Log},
     run::Run,
 };
-use dacapo_service::Client;
+use dacapo_service::{Client, ClientError, Method};
+use serde_json::Value;
 
 use crate::{arguments::EventsArguments, exit::Usage, store};
 
@@ -65,6 +66,28 @@ impl Source {
             filter.resolve(first.events.first().map(|event| event.time).unwrap_or_default());
         }
         Ok(filter)
+    }
+
+    /// Some if the filter's `after:` names a position that the log never had.
+    pub(crate) async fn beyond_end(&mut self, filter: &Filter) -> anyhow::Result<Option<BeyondEnd>> {
+        let (after, _) = filter.between();
+        let bus = match self {
+            Self::Store(log) => return log.beyond_end(filter).map_err(store::told),
+            Self::Bus(_) if after == Position::ZERO => return Ok(None),
+            Self::Bus(bus) => bus,
+        };
+        // No event lies before position 1, so the bus notes no type as read.
+        let nothing = Query { newest_first: true, cursor: Some(Position(1)), ..Query::default() };
+        let end = bus.query(&nothing).await?.position;
+        if end >= after {
+            return Ok(None);
+        }
+        // A standby may only be behind. It catches up before it says that an event is missing.
+        match bus.call::<Value>(Method::Get, &["v1", "events", &after.to_string()], &Value::Null).await {
+            Err(ClientError::Answered { status: 404, .. }) => Ok(Some(BeyondEnd::new(after, end))),
+            Ok(_) | Err(ClientError::Answered { status: 403, .. }) => Ok(None),
+            Err(error) => Err(error.into()),
+        }
     }
 
     /// Asks for one page, and keeps of it what the filter wants; it must be ready.

@@ -17,6 +17,7 @@ use dacapo_backends::{
     personal::{self, list},
     postgres::Postgres,
     sqlite::{self, Options},
+    unfinished::{RestoreMark, UnfinishedRestore},
 };
 use dacapo_core::{
     Event, Position,
@@ -50,16 +51,47 @@ pub(super) fn run(terminal: &Terminal, arguments: &RestoreArguments, from: &Path
     if let Some(address) = location::address(db).map_err(told)? {
         let mut store = Blocking::open(async move { Postgres::open_existing(&address).await }).map_err(told)?;
         let recovered = store.recover_alone().map_err(told)?;
-        let exit = bring_back(terminal, arguments, from, &mut store, &recovered).map_err(told)?;
+        let exit = with_mark(terminal, arguments, from, &mut store, &recovered).map_err(told)?;
         store.show().map_err(told)?;
         return Ok(exit);
+    }
+    if sqlite::is_being_replaced(db) {
+        return Err(Usage::error(UnfinishedRestore::Backup.refusal(&location::shown(db))));
     }
     if !db.exists() {
         return Err(Usage::error(format!("there is no store {}; restore the backup first", location::shown(db))));
     }
     let mut store = SqliteStore::open_with(db, Options { alone: true, ..Options::default() }).map_err(told)?;
     let recovered = store.recover().map_err(told)?;
-    bring_back(terminal, arguments, from, &mut store, &recovered).map_err(told)
+    with_mark(terminal, arguments, from, &mut store, &recovered).map_err(told)
+}
+
+/// Brings the events back, and marks the store as unfinished meanwhile.
+fn with_mark(
+    terminal: &Terminal,
+    arguments: &RestoreArguments,
+    from: &Path,
+    store: &mut (impl Store + RestoreMark),
+    recovered: &Recovered,
+) -> Result<Exit, StoreError> {
+    let earlier = store.unfinished_restore()?;
+    if earlier == Some(UnfinishedRestore::Dump) {
+        return Err(StoreError::NotAStore(UnfinishedRestore::Dump.refusal(&location::shown(&arguments.db))));
+    }
+    store.mark_unfinished()?;
+    let outcome = bring_back(terminal, arguments, from, store, recovered);
+    let is_over = match &outcome {
+        Ok(exit) => *exit == Exit::Passed,
+        // Wrong input that has changed nothing leaves the store as it was.
+        Err(StoreError::NotAStore(_)) if earlier.is_none() => {
+            store.query(&Query { limit: 1, ..Query::default() })?.read_at == recovered.position
+        }
+        Err(_) => false,
+    };
+    if is_over {
+        store.mark_finished()?;
+    }
+    outcome
 }
 
 fn bring_back(
@@ -82,7 +114,7 @@ fn bring_back(
     let interrupt = Interrupt::listen().map_err(|error| StoreError::Io(error.to_string()))?;
     let how = (scope, personal::salts());
     let Some(summary) = lost::bring_back(store, recovered, &mut former, how, &mut |_| !interrupt.asked())? else {
-        terminal.aside("interrupted; run it again before you start a bus, and nothing is doubled");
+        terminal.aside("interrupted; no bus starts on the store until you run this again, and nothing is doubled");
         return Ok(Exit::Interrupted);
     };
     let last = store.query(&Query { newest_first: true, limit: 1, ..Query::default() })?.events.pop();

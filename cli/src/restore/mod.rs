@@ -1,6 +1,7 @@
 //! `dacapo restore`: replaces a store, which no bus may be using, by a backup. With `--lost`, it brings back what came
 //! after the backup.
 
+mod give_up;
 mod lost;
 
 use std::path::{Path, PathBuf};
@@ -29,7 +30,7 @@ Nothing is deleted: the existing store is renamed, and the new name printed. Eve
   dacapo restore monday.db --db bus.db
   dacapo restore --lost bus.db.before-restore --db bus.db
 
-The second command can be interrupted and repeated. It also works on a database that was restored with its own tools.";
+The second command also works on a database that was restored with its own tools. If either is interrupted, repeat it: until then, no bus starts on the store.";
 
 const KEYS_BY_PLACE: &str = "if Dacapo 0.4.0 or before has made a call that this log lacks, or an event that led to it, \
     upgraded services make it again under another idempotency key, so it may take effect twice; bring the lost calls \
@@ -41,7 +42,7 @@ const KEYS_BY_PLACE: &str = "if Dacapo 0.4.0 or before has made a call that this
 #[expect(clippy::struct_excessive_bools, reason = "each is a flag")]
 pub(crate) struct RestoreArguments {
     /// A file made by `dacapo backup`; it is not changed
-    #[arg(value_name = "BACKUP", required_unless_present = "lost")]
+    #[arg(value_name = "BACKUP", required_unless_present_any = ["lost", "give_up"])]
     backup: Option<PathBuf>,
     /// The store to replace or create; with --lost the restored one, also a postgres:// address. No bus may be using it
     #[arg(long, alias = "store", value_name = "FILE")]
@@ -53,6 +54,10 @@ pub(crate) struct RestoreArguments {
     /// With --lost: leave out what handlers produced, so that services handle the events again
     #[arg(long, requires = "lost", conflicts_with = "backup")]
     redeliver: bool,
+    /// Give up a restore that was interrupted, so that a bus may start on the store as it is
+    #[arg(long, conflicts_with_all = ["backup", "lost", "redeliver", "without_log"])]
+    #[arg(conflicts_with_all = ["personal", "without_personal", "forgotten", "without_forgotten"])]
+    give_up: bool,
     /// Accept a file that was copied while in use, without its -wal file; the last events may be missing
     #[arg(long)]
     without_log: bool,
@@ -97,6 +102,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &RestoreArguments) -> anyhow::
     match (&arguments.backup, &arguments.lost) {
         (Some(backup), _) => put_in_place(terminal, arguments, backup),
         (None, Some(from)) => lost::run(terminal, arguments, from),
+        (None, None) if arguments.give_up => give_up::run(terminal, &arguments.db),
         (None, None) => unreachable!("the command line demands one of them"),
     }
 }

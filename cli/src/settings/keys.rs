@@ -58,6 +58,7 @@ pub(super) struct Key {
 pub(super) const KEYS: &[Key] = &[
     Key { name: "db", kind: Kind::Text(None) },
     Key { name: "store", kind: Kind::Text(None) },
+    Key { name: "no_create", kind: Kind::Flag },
     Key { name: "listen", kind: Kind::Text(Some("127.0.0.1:7171")) },
     Key { name: "auth", kind: Kind::Flag },
     Key { name: "tls_cert", kind: Kind::Text(None) },

@@ -37,6 +37,7 @@ const SEND_QUEUE_BYTES_LEAST: usize = 64 << 10;
 
 /// The flags that set them.
 #[derive(Debug, Clone, Default, Args)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a flag")]
 pub(crate) struct SettingArguments {
     /// The configuration file, in TOML; see docs/reference/configuration.md
     #[arg(long, value_name = "FILE")]
@@ -44,6 +45,9 @@ pub(crate) struct SettingArguments {
     /// The store: a SQLite file, or a postgres:// address; it is created if it does not exist
     #[arg(long, visible_alias = "store", value_name = "STORE")]
     pub(crate) db: Option<PathBuf>,
+    /// Refuse to start if the store does not exist, as on a new or unmounted disk
+    #[arg(long)]
+    pub(crate) no_create: bool,
     /// The address to listen at [default: 127.0.0.1:7171]
     #[arg(long, value_name = "ADDR", value_parser = address)]
     pub(crate) listen: Option<SocketAddr>,
@@ -125,6 +129,8 @@ pub(crate) struct SettingValue {
 pub(crate) struct Settings {
     /// The store, if one is named.
     pub(crate) db: Option<PathBuf>,
+    /// Whether a missing store is an error.
+    pub(crate) no_create: bool,
     /// Where to listen.
     pub(crate) listen: SocketAddr,
     /// Whether tokens are required.
@@ -305,9 +311,12 @@ impl Values {
                 self.put(name, Value::String(text), Origin::Flag(format!("--{}", name.replace('_', "-"))))?;
             }
         }
-        for (name, given) in
-            [("auth", auth), ("insecure_plain_text", insecure_plain_text), ("old_clients", old_clients)]
-        {
+        for (name, given) in [
+            ("no_create", &arguments.no_create),
+            ("auth", auth),
+            ("insecure_plain_text", insecure_plain_text),
+            ("old_clients", old_clients),
+        ] {
             if *given {
                 self.put(name, Value::Boolean(true), Origin::Flag(format!("--{}", name.replace('_', "-"))))?;
             }
@@ -388,6 +397,7 @@ impl Values {
         limits.send_queue_bytes_max = limits.send_queue_bytes_max.max(SEND_QUEUE_BYTES_LEAST);
         Ok(Settings {
             db,
+            no_create: flag("no_create"),
             listen,
             auth,
             tls,

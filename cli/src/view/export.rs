@@ -149,6 +149,9 @@ fn of_run(run: &Run, arguments: &ExportArguments, format: Format) -> anyhow::Res
 /// The matching events of a store, or of a run's log.
 fn of_log(terminal: &Terminal, mut log: Log, arguments: &ExportArguments, format: Format) -> anyhow::Result<String> {
     let filter = Filter::parse(&arguments.filter).map_err(|error| Usage::error(error.to_string()))?;
+    if let Some(beyond) = log.beyond_end(&filter)? {
+        return Err(Usage::error(beyond.to_string()));
+    }
     let mut events: Vec<Arc<Event>> = Vec::new();
     let mut anchor = Anchor::Oldest;
     loop {

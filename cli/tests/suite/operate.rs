@@ -1,6 +1,7 @@
 //! Operating a bus that is at work: restarting it, backing it up, asking why a lane stands still.
 
 mod restore;
+mod wrong_store;
 
 use std::{path::Path, time::Duration};
 

@@ -29,6 +29,9 @@ pub fn show(context: &mut PageContext<'_>, ask: &Ask) -> Result<Markup, PageErro
             Err(LogError::Filter(error)) => return Ok(refused(context, text, &error.to_string())),
             Err(error) => return Err(error.into()),
         };
+    if let Some(beyond) = context.log.beyond_end(&filter)? {
+        return Ok(refused(context, text, &beyond.to_string()));
+    }
     let link = |anchor: &str| format!("{}?q={}{anchor}", context.link(&["events"]), encoded(text));
     let pages = html! {
         nav.pages aria-label="Pages of the table" {

@@ -228,8 +228,17 @@ impl Client {
     }
 
     /// A page of the events that match the query. For the next page, set its `cursor` to [`Page::next`].
+    ///
+    /// After a cursor beyond the end of the log, the page is empty, and a warning is logged.
     pub async fn query(&self, query: &Query) -> Result<Page, ClientError> {
-        self.page(targets::events(query), |page: &Page| page.position).await
+        let page = self.page(targets::events(query), |page: &Page| page.position).await?;
+        if let Some(cursor) = query.cursor
+            && !query.newest_first
+            && page.position < cursor
+        {
+            tracing::warn!(%cursor, end = %page.position, "the log ends before the cursor; it may have been restored or replaced");
+        }
+        Ok(page)
     }
 
     /// A page of the events of one key after this version, oldest first.

@@ -21,7 +21,7 @@ use crate::server::config::ServerConfig;
 
 /// What a page may send and see besides what every page may.
 const METHODS: &str = "GET, POST, PUT, DELETE";
-const EXPOSED: &str = "etag, link, retry-after, dacapo-backup";
+const EXPOSED: &str = "etag, link, retry-after, dacapo-backup, dacapo-warning";
 
 /// The names that a configuration gives, as browsers say them.
 pub(super) struct Named {

@@ -24,7 +24,8 @@ use super::{
     event_source,
     fields::{Fields, of_number},
     json, path,
-    place::{event_at, place_at, place_of},
+    place::{OtherLog, event_at, place_at, place_of},
+    role::catch_up,
 };
 use crate::server::{read_filter::ReadFilter, shared::Shared};
 
@@ -58,6 +59,8 @@ pub(super) async fn list(
         position_place: String,
         next: Option<Position>,
         position: Position,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        warning: Option<String>,
     }
     let fields = Fields::of(&uri, FIELDS)?;
     let query = query(&fields)?;
@@ -72,7 +75,13 @@ pub(super) async fn list(
     let (newest_first, is_one) = (query.newest_first, query.limit == 1);
     let filter = ReadFilter::of(&shared, &permit.speaker);
     filter.admit(&query.types)?;
+    let after = match query.cursor {
+        // A standby that cannot catch up does not know whether the log has that position.
+        Some(after) if !newest_first && catch_up(&shared, after).await.is_ok() => after,
+        _ => Position::ZERO,
+    };
     let mut answer = filter.query(&shared, query.clone()).await?;
+    let other_log = OtherLog::of_page(after, answer.read_at);
     if answer.events.is_empty()
         && let (Some(source), Some(id)) = (fields.text("source")?, fields.text("id")?)
         && let Some(id) = cloudevents::id_beside_another(source, id)
@@ -98,11 +107,25 @@ pub(super) async fn list(
         (Some(_), events) => ([(header::CONTENT_TYPE, cloudevents::BATCH)], cloudevents::batch(events)).into_response(),
         (None, _) => {
             let position_place = end_of(&shared, &events, answer.read_at).await?;
-            let tag = Tag::of(&(places(&shown), answer.next));
-            let page = Page { events: shown, next: answer.next, next_place, position: answer.read_at, position_place };
+            let warning = other_log.as_ref().map(OtherLog::reason);
+            let tag = match &warning {
+                Some(warning) => Tag::of(warning),
+                None => Tag::of(&(places(&shown), answer.next)),
+            };
+            let page = Page {
+                events: shown,
+                next: answer.next,
+                next_place,
+                position: answer.read_at,
+                position_place,
+                warning,
+            };
             tag.on(json(StatusCode::OK, &page))
         }
     };
+    if let Some(other_log) = other_log {
+        other_log.warn(&mut response);
+    }
     if let Some(link) = link {
         response.headers_mut().insert(header::LINK, link);
     }

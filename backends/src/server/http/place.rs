@@ -6,7 +6,10 @@
 
 use std::sync::Arc;
 
-use axum::http::StatusCode;
+use axum::{
+    http::{HeaderValue, StatusCode},
+    response::Response,
+};
 use dacapo_core::{digest::checksum, event::Event, names::Position, personal::stored, store::Query};
 
 use super::HttpError;
@@ -53,7 +56,7 @@ impl Place {
         }
         let (event, end) = event_at(shared, position).await?;
         Ok(match event {
-            None => Some(OtherLog(format!("the log ends at {end}, before the position {position}"))),
+            None => Some(OtherLog::ending_at(end, position)),
             Some(event) if mark.is_some_and(|mark| mark != checksum(&stored(&event))) => {
                 Some(OtherLog(format!("the event at position {position} is not the same as before")))
             }
@@ -69,6 +72,22 @@ fn mark_of(text: &str) -> Option<u64> {
 }
 
 impl OtherLog {
+    fn ending_at(end: Position, position: Position) -> Self {
+        Self(format!("the log ends at {end}, before the position {position}"))
+    }
+
+    /// Some if a page was asked for after a position beyond the log's end.
+    pub(super) fn of_page(after: Position, end: Position) -> Option<Self> {
+        (end < after).then(|| Self::ending_at(end, after))
+    }
+
+    /// Tells it in a header. Released clients expect the status 200 for a page after any plain position.
+    pub(super) fn warn(&self, response: &mut Response) {
+        if let Ok(reason) = HeaderValue::try_from(self.reason()) {
+            response.headers_mut().insert("dacapo-warning", reason);
+        }
+    }
+
     /// In a sentence.
     pub(super) fn reason(&self) -> String {
         format!("{}: the log was restored from a backup, or replaced", self.0)

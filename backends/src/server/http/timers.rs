@@ -12,7 +12,7 @@ use axum::{
 use dacapo_core::{Event, EventType, Position, store::Query, timer::Change};
 use serde::{Deserialize, Serialize};
 
-use super::{HttpError, body, fields::Fields, json, parse};
+use super::{HttpError, body, fields::Fields, json, parse, place::OtherLog};
 use crate::server::shared::Shared;
 
 #[derive(Deserialize)]
@@ -42,5 +42,9 @@ pub(super) async fn history(
     page.events.retain(|event| Change::of(event).is_some());
     let history =
         History { events: page.events, through: page.next.unwrap_or(page.read_at), more: page.next.is_some() };
-    Ok(json(StatusCode::OK, &history))
+    let mut response = json(StatusCode::OK, &history);
+    if let Some(other_log) = OtherLog::of_page(cursor, page.read_at) {
+        other_log.warn(&mut response);
+    }
+    Ok(response)
 }

@@ -13,13 +13,13 @@ use crate::support::{
 
 /// What a command prints, without its line breaks.
 #[track_caller]
-fn ends(expected: i32, directory: &Path, line: &str) -> String {
+pub(super) fn ends(expected: i32, directory: &Path, line: &str) -> String {
     let output = run(directory, &line.split(' ').collect::<Vec<_>>());
     assert_eq!(code(&output), expected, "{line}: {output:?}");
     (stdout(&output) + &stderr(&output)).split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
-fn serve(directory: &Path, store: &str) -> Bus {
+pub(super) fn serve(directory: &Path, store: &str) -> Bus {
     process::ready(Running::start(directory, &["serve", "--db", store, "--listen", "127.0.0.1:0"]))
 }
 

@@ -1,0 +1,47 @@
+//! Keeps a bus from starting on the wrong store by accident.
+//!
+//! * A missing store may be a first start, or a lost disk. With `no_create` it is refused; otherwise the new one is announced.
+//! * A store whose restore is unfinished is always refused. So is a copy or a fork of it, which would lose the mark.
+//! * A bus exits with the code after which the systemd unit does not restart. So it does not start between two steps of a restore.
+
+use std::{fs, path::Path};
+
+use dacapo_backends::{location, unfinished::UnfinishedRestore};
+
+use crate::exit::{StoreGone, Usage};
+
+/// Whether opening this file would create a store.
+pub(crate) fn is_missing(file: &Path) -> bool {
+    match fs::metadata(file) {
+        Ok(metadata) => metadata.is_file() && metadata.len() == 0,
+        Err(error) => error.kind() == std::io::ErrorKind::NotFound,
+    }
+}
+
+/// The error of a bus that may not create its store.
+pub(crate) fn missing(store: &str) -> anyhow::Error {
+    anyhow::Error::new(StoreGone(format!(
+        "there is no store {store}, and no_create forbids a new one; check its name and its disk, or restore a backup \
+         (docs/guides/backups.md). Before the very first start, create it with `dacapo token new ops --administer --db STORE`"
+    )))
+}
+
+/// The error of a bus whose store is not restored yet.
+pub(crate) fn unfinished(restore: UnfinishedRestore, store: &str) -> anyhow::Error {
+    anyhow::Error::new(StoreGone(restore.refusal(store)))
+}
+
+pub(crate) fn announce_new(store: &str) {
+    tracing::warn!(
+        "created a new, empty store {store}; if it should have events, stop the bus and restore a backup. \
+         --no-create prevents this"
+    );
+}
+
+/// Refuses to make another store from one that is not restored yet. Other errors are left to the verb that opens it.
+pub(crate) fn check_source(store: &Path) -> anyhow::Result<()> {
+    match UnfinishedRestore::of(store) {
+        Ok(None) | Err(_) => Ok(()),
+        Ok(Some(restore)) => Err(Usage::error(restore.refusal(&location::shown(store)))),
+    }
+}

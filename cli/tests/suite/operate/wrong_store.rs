@@ -1,0 +1,137 @@
+//! A bus does not start on a missing or half restored store, and no export succeeds beyond the end of a log.
+
+use std::{fs, path::Path, process::Command};
+
+use serde_json::json;
+
+use super::restore::{ends, serve};
+use crate::support::{
+    Running, Scratch, dacapo, free_port,
+    postgres::{self, Replicates, Server},
+    process,
+};
+
+/// Leaves `monday.db` with one event, and `former.db` with two.
+fn two_stores(test: &str) -> Scratch {
+    let scratch = Scratch::new(test);
+    let bus = serve(&scratch, "former.db");
+    bus.publish("Opened", &["shop"], &json!({}));
+    ends(0, &scratch, "backup --db former.db -o monday.db");
+    bus.publish("Paid", &["shop"], &json!({}));
+    assert!(Command::new("mkfifo").arg(scratch.join("pipe")).status().expect("starts").success());
+    scratch
+}
+
+/// Kills a command while it reads the file `pipe`.
+fn kill_at_the_pipe(directory: &Path, line: &str) {
+    let mut running = Running::start(directory, &line.split(' ').collect::<Vec<_>>());
+    let _pipe = fs::File::options().write(true).open(directory.join("pipe")).expect("opens once it has a reader");
+    running.kill();
+}
+
+#[track_caller]
+fn is_refused(directory: &Path, store: &str, why: &str) {
+    let said = ends(72, directory, &format!("serve --no-create --listen 127.0.0.1:0 --db {store}"));
+    assert!(said.contains(why), "{said}");
+}
+
+/// Starts a bus, and returns what it has logged.
+fn log_of_a_start(directory: &Path, store: &str, more: &[&str]) -> String {
+    let log = fs::File::create(directory.join("log")).expect("is made");
+    let arguments = [&["serve", "--db", store, "--listen", "127.0.0.1:0"], more].concat();
+    let bus = process::ready(Running::of(dacapo(directory).args(arguments).stderr(log)));
+    assert_eq!(bus.ask("GET", "/readyz", "").0, 200);
+    fs::read_to_string(directory.join("log")).expect("can be read")
+}
+
+fn is_created_only_if_allowed(directory: &Path, store: &str) {
+    is_refused(directory, store, "there is no store");
+    assert!(log_of_a_start(directory, store, &[]).contains("created a new, empty store"));
+    assert!(!log_of_a_start(directory, store, &["--no-create"]).contains("created"));
+}
+
+fn lost_events_are_finished_or_given_up(directory: &Path, store: &str) {
+    let give_up = format!("restore --give-up --db {store}");
+    for ending in [&give_up, &format!("restore --lost former.db --db {store}")] {
+        kill_at_the_pipe(directory, &format!("restore --lost pipe --db {store}"));
+        ends(2, directory, &format!("restore --lost none --db {store}"));
+        is_refused(directory, store, "`dacapo restore --lost` was interrupted");
+        assert!(ends(2, directory, &format!("copy --from {store} --to copy.db")).contains("is unfinished"));
+        ends(0, directory, &format!("verify --db {store}"));
+        ends(0, directory, ending);
+        assert!(ends(0, directory, &give_up).contains("no unfinished restore"));
+    }
+    assert_eq!(serve(directory, store).events("shop").len(), 2);
+}
+
+#[test]
+fn a_new_file_is_refused_or_announced() {
+    let scratch = Scratch::new("no-create");
+    is_refused(&scratch, "unmounted/bus.db", "there is no store");
+    fs::write(scratch.join("empty.db"), "").expect("is written");
+    is_refused(&scratch, "empty.db", "there is no store");
+    is_created_only_if_allowed(&scratch, "bus.db");
+}
+
+#[test]
+fn a_file_is_refused_until_its_restore_is_finished_or_given_up() {
+    let scratch = two_stores("unfinished-restore");
+    // First on an empty disk, then over a store.
+    for ending in ["restore monday.db --db bus.db", "restore --give-up --db bus.db"] {
+        kill_at_the_pipe(&scratch, "restore monday.db --db bus.db --forgotten pipe");
+        ends(2, &scratch, "restore monday.db --db bus.db --forgotten none");
+        assert!(ends(2, &scratch, "restore --lost former.db --db bus.db").contains("is unfinished"));
+        is_refused(&scratch, "bus.db", "`dacapo restore BACKUP` was interrupted");
+        ends(0, &scratch, ending);
+        assert!(!scratch.join("bus.db.restoring").exists());
+        assert_eq!(serve(&scratch, "bus.db").events("shop").len(), 1);
+    }
+    lost_events_are_finished_or_given_up(&scratch, "bus.db");
+}
+
+#[test]
+fn a_missing_or_half_restored_log_on_postgres_is_refused() {
+    let Some(server) = Server::start() else { return };
+    let (scratch, store) = (two_stores("unfinished-postgres"), server.url());
+    is_created_only_if_allowed(&scratch, &format!("{store}?log=new"));
+    ends(0, &scratch, &format!("copy --from monday.db --to {store}"));
+    lost_events_are_finished_or_given_up(&scratch, &store);
+
+    server.sql("ALTER TABLE dacapo_main.completions DROP CONSTRAINT completions_pkey");
+    ends(2, &scratch, &format!("restore --give-up --db {store}"));
+    is_refused(&scratch, &store, "pg_restore");
+}
+
+#[test]
+fn an_export_after_a_position_that_the_log_never_had_fails() {
+    let scratch = Scratch::new("beyond-the-end");
+    let bus = serve(&scratch, "bus.db");
+    bus.publish("Opened", &["one", "two"], &json!({}));
+    let of_bus = format!("events --bus {}", bus.url);
+    for reader in [&of_bus, "events --db bus.db", "export bus.db -o export.jsonl"] {
+        let said = ends(2, &scratch, &format!("{reader} after:3"));
+        assert!(said.contains("ends at position 2, so it never had position 3"), "{said}");
+        assert!(!scratch.join("export.jsonl").exists());
+        ends(0, &scratch, &format!("{reader} after:2 before:9"));
+    }
+    ends(2, &scratch, &format!("{of_bus} --follow after:3"));
+}
+
+#[test]
+fn a_replica_that_is_behind_does_not_fail_an_export() {
+    let Some(primary) = Server::start() else { return };
+    let scratch = two_stores("replica-behind");
+    ends(0, &scratch, &format!("copy --from monday.db --to {}", primary.url()));
+    let replica = primary.replica(free_port(), Replicates::Synchronously);
+    replica.sql("SELECT pg_wal_replay_pause()");
+    replica.wait_for("SELECT pg_get_wal_replay_pause_state() = 'paused'");
+    let both = postgres::url(&[replica.port(), primary.port()]);
+    let leader = serve(&scratch, &both);
+    let mut standby = Running::start(&scratch, &["serve", "--db", &both, "--listen", "127.0.0.1:0"]);
+    let url = standby.line()["bus"].as_str().expect("says where").to_owned();
+    leader.publish("Paid", &["one", "two"], &json!({}));
+    for source in [format!("--bus {url}"), format!("--db {both}")] {
+        assert!(ends(0, &scratch, &format!("events {source} after:2")).contains("two@1"));
+        assert!(ends(2, &scratch, &format!("events {source} after:4")).contains("never had"));
+    }
+}
