@@ -14,7 +14,7 @@ pub(crate) use self::{
     group::{Group, Rebalance},
     producer::{Outcome, Producer},
     reader::Reader,
-    record::{Fetched, Header, Record},
+    record::{Fetched, Header, Record, digest},
     topic::Topic,
 };
 

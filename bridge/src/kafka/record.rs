@@ -1,5 +1,8 @@
 //! Records as plain data.
 
+use std::hash::Hasher as _;
+
+use dacapo_core::digest::StableHasher;
 use rdkafka::{Message as _, message::BorrowedMessage};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -62,4 +65,14 @@ impl Fetched {
             },
         }
     }
+}
+
+/// A digest of parts of a record. Kafka keeps the results, so they must never change.
+pub(crate) fn digest<'a>(parts: impl IntoIterator<Item = &'a [u8]>) -> String {
+    let mut hasher = StableHasher::new(0);
+    for part in parts {
+        hasher.write_u64(part.len() as u64);
+        hasher.write(part);
+    }
+    format!("{:016x}", hasher.finish())
 }

@@ -2,6 +2,9 @@
 //!
 //! A CloudEvent stays one, since only the bus can tell whether its id is free and its cause is there. Any other record gets
 //! an id from its place. The result for a record must never change: read again, it would be doubled or refused.
+//!
+//! A derived record with a source or id of its own is a CloudEvent like any other. One that has inherited both from an event of
+//! this bus cannot enter the log under them, so it is a plain record.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +15,10 @@ use dacapo_core::{
 };
 use serde_json::{Value, json};
 
-use super::{CONTENT_TYPE, DATA_CONTENT_TYPE, PREFIX, RECORD, TRACE, VIA, is_internal, original};
+use super::{
+    CONTENT_TYPE, DATA_CONTENT_TYPE, PREFIX, RECORD, TRACE, VIA, is_internal, original,
+    seal::{self, Change, Sealed},
+};
 use crate::kafka::{Fetched, Header};
 
 /// The source of records that name none.
@@ -22,6 +28,9 @@ const SOURCE: &str = "kafka";
 const HEADERS: &str = "kafkaheaders";
 const KEY: &str = "kafkakey";
 const TOMBSTONE: &str = "kafkatombstone";
+
+/// How the attributes begin that hold for only one event, such as the one from which idempotency keys derive.
+const OF_ONE_EVENT: &str = "dacapo";
 
 /// The reading bus, and the topic.
 #[derive(Clone, Copy)]
@@ -117,7 +126,7 @@ fn binary(fetched: &Fetched, route: &Route<'_>, mode: Mode) -> Incoming {
     }
     let mut members = Members(attributes.into_iter().map(|(name, text)| (name, Data::of(&text))).collect());
     members.0.extend(data.map(|(name, data)| (name.to_owned(), data)));
-    members.finish(fetched, route)
+    members.finish(fetched, route, mode)
 }
 
 /// Whether the bus takes data of this type for JSON.
@@ -135,7 +144,7 @@ fn structured(fetched: &Fetched, route: &Route<'_>) -> Result<Incoming, String> 
             members.set(&name, &text);
         }
     }
-    Ok(members.finish(fetched, route))
+    Ok(members.finish(fetched, route, Mode::Structured))
 }
 
 /// A CloudEvent in structured mode.
@@ -150,13 +159,36 @@ impl Members {
         self.0.insert(name.to_owned(), Data::of(text));
     }
 
-    fn finish(mut self, fetched: &Fetched, route: &Route<'_>) -> Incoming {
+    /// What has become of the record since the last of the buses in `via` sent it.
+    fn change(&self, fetched: &Fetched, via: &str, names_this_bus: bool) -> Change {
+        let [seal, source, id, event_type] =
+            [seal::ATTRIBUTE, "source", "id", "type"].map(|name| self.text(name).unwrap_or_default());
+        let value = fetched.record.value.as_deref().unwrap_or_default();
+        let sealed = Sealed { via, source: &source, id: &id, event_type: &event_type, value };
+        if let Some(change) = sealed.change_since(&seal) {
+            return change;
+        }
+        // Without a seal only the id tells. Such a record of another bus may be in the log already, so its result stays.
+        match self.text("dacapoid") {
+            Some(logged) if names_this_bus && !binding::is_logged_as(&source, &id, &logged) => Change::Renamed,
+            _ => Change::Unchanged,
+        }
+    }
+
+    fn finish(mut self, fetched: &Fetched, route: &Route<'_>, mode: Mode) -> Incoming {
         if let Some(via) = self.text(VIA) {
-            if via.split(' ').any(|bus| bus == route.bus) {
-                return Incoming::Skipped("its dacapovia says that this bus has sent it");
-            }
             if self.text("type").and_then(|name| EventType::new(name).ok()).as_ref().is_some_and(is_internal) {
-                return Incoming::Skipped("it is internal to another bus");
+                return Incoming::Skipped("it is internal to a bus");
+            }
+            let names_this_bus = via.split(' ').any(|bus| bus == route.bus);
+            match self.change(fetched, &via, names_this_bus) {
+                Change::Renamed => self.0.retain(|name, _| !name.starts_with(OF_ONE_EVENT)),
+                _ if !names_this_bus => {}
+                // In structured mode, the same event has another value.
+                Change::Rewritten if mode != Mode::Structured => {
+                    return plain(fetched, route).unwrap_or_else(Incoming::Unreadable);
+                }
+                Change::Unchanged | Change::Rewritten => return Incoming::Skipped("this bus has sent it"),
             }
             // Only a bus may use an id that begins with `$`, as it does for the event of a timer.
             let first_bus = via.split(' ').next().unwrap_or_default();
@@ -166,6 +198,8 @@ impl Members {
                 }
             }
         }
+        // The digest of a personal value would outlast its forgetting.
+        self.0.remove(seal::ATTRIBUTE);
         match (key(fetched), self.text("partitionkey")) {
             (Some(key), None) => self.set("partitionkey", &key),
             (Some(key), Some(own)) if key != own => self.set(KEY, &key),
@@ -199,7 +233,10 @@ fn attributes(fetched: &Fetched, route: &Route<'_>, mode: Mode) -> BTreeMap<Stri
     for (index, header) in prefixed.into_iter().chain(bare) {
         let is_taken = match (attribute_name(&header.name, mode), header.text()) {
             (Some(name), Some(text)) => attributes.entry(name.to_owned()).or_insert_with(|| text.to_owned()) == text,
-            _ => header.name == original::HEADER || (mode == Mode::Structured && header.name == CONTENT_TYPE),
+            _ => {
+                [original::HEADER, seal::HEADER].contains(&header.name.as_str())
+                    || (mode == Mode::Structured && header.name == CONTENT_TYPE)
+            }
         };
         if !is_taken {
             others.push(index);

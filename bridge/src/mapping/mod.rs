@@ -2,11 +2,13 @@
 //! maps them over HTTP.
 //!
 //! Two rules prevent loops. A record names each bus that has sent it, and does not enter one of them again. An event names
-//! the record that it came from, and is not sent to that topic.
+//! the record that it came from, and is not sent to that topic. A record that was derived from one of ours is a new event,
+//! which no bus has sent (`seal`).
 
 pub(crate) mod incoming;
 pub(crate) mod original;
 pub(crate) mod outgoing;
+mod seal;
 #[cfg(test)]
 mod tests;
 
@@ -16,6 +18,7 @@ use dacapo_core::{
     bookkeeping::{CALL_REQUESTED, is_bookkeeping},
 };
 
+use self::seal::{Change, Sealed};
 use crate::kafka::Record;
 
 /// How the header of an attribute begins.
@@ -41,5 +44,8 @@ pub(crate) fn is_internal(event_type: &EventType) -> bool {
 
 /// The name of the bus whose bridge has written this record.
 pub(crate) fn sender(record: &Record) -> Option<&str> {
-    record.header(&[PREFIX, VIA].concat())?.rsplit(' ').next()
+    match record.header(seal::HEADER).and_then(|seal| Sealed::of(record).change_since(seal)) {
+        Some(Change::Renamed | Change::Rewritten) => None,
+        Some(Change::Unchanged) | None => record.header(&[PREFIX, VIA].concat())?.rsplit(' ').next(),
+    }
 }

@@ -3,7 +3,10 @@
 use dacapo_backends::server::binding;
 use dacapo_core::Event;
 
-use super::{CONTENT_TYPE, DATA_CONTENT_TYPE, PREFIX, RECORD, TRACE, VIA};
+use super::{
+    CONTENT_TYPE, DATA_CONTENT_TYPE, PREFIX, RECORD, TRACE, VIA,
+    seal::{self, Sealed},
+};
 use crate::kafka::Record;
 
 /// The record that the bus of this name sends.
@@ -11,7 +14,8 @@ pub(crate) fn record(event: &Event, bus: &str) -> Record {
     let (mut attributes, value) = binding::binary(event);
     let via = attributes.remove(VIA).map_or_else(|| bus.to_owned(), |before| format!("{before} {bus}"));
     attributes.insert(VIA.to_owned(), via);
-    let headers = Vec::with_capacity(attributes.len());
+    attributes.remove(seal::ATTRIBUTE);
+    let headers = Vec::with_capacity(attributes.len() + 1);
     let mut record = Record { key: Some(event.key.as_str().into()), value, headers };
     for (name, text) in attributes {
         if TRACE.contains(&name.as_str()) {
@@ -20,6 +24,8 @@ pub(crate) fn record(event: &Event, bus: &str) -> Record {
         let header = if name == DATA_CONTENT_TYPE { CONTENT_TYPE.to_owned() } else { [PREFIX, &name].concat() };
         record.add_header(header, text);
     }
+    let seal = Sealed::of(&record).seal();
+    record.add_header(seal::HEADER, seal);
     record
 }
 

@@ -119,3 +119,55 @@ fn no_record_gets_the_correlation_of_a_stranger_in_its_batch() {
     record.headers.retain(|header| header.name != "ce_causationid");
     assert_eq!(cloud_event(record)["correlationid"], "e");
 }
+
+/// The record with these headers in the place of those that it has inherited.
+fn derived(mut record: Record, headers: &[(&str, &str)]) -> Record {
+    for (name, text) in headers {
+        record.headers.retain(|header| header.name != *name);
+        record.add_header(*name, *text);
+    }
+    record
+}
+
+#[test]
+fn the_seal_of_a_record_never_changes() {
+    let record = outgoing::record(&event("e", "Paid", &json!({ "dacaposeal": "of an earlier bus" })), "west");
+    assert_eq!(record.header("ce_dacaposeal"), Some("1-479c35b11dbbe77d-7fb6a2c78690171d"));
+}
+
+#[test]
+fn a_derived_record_with_its_own_name_is_the_same_new_event_for_every_bus() {
+    let parent = event("e", "Paid", &json!({ "dacapofact": "f", "dacapolineage": "l@e" }));
+    for name in [("ce_id", "verdict-e"), ("ce_source", "/fraud")] {
+        let [ours, theirs] = ["west", "east"].map(|bus| derived(outgoing::record(&parent, bus), &[name]));
+        assert_eq!(super::sender(&ours), None);
+        let read = cloud_event(ours);
+        assert!(!read.to_string().contains("dacapo"), "{read}");
+        assert_eq!(read, cloud_event(theirs));
+    }
+}
+
+#[test]
+fn a_record_of_ours_with_another_value_or_type_is_plain_and_with_another_key_still_ours() {
+    let sent = outgoing::record(&event("e", "Paid", &json!({})), "west");
+    let mapped = Record { value: Some(b"13".into()), ..sent.clone() };
+    for record in [mapped, derived(sent.clone(), &[("ce_type", "Judged")])] {
+        assert_eq!(super::sender(&record), None);
+        assert!(!logged(record).attributes.get("kafkaheaders").unwrap().contains("seal"));
+    }
+    assert!(matches!(incoming(Record { key: None, ..sent }), Incoming::Skipped(_)));
+}
+
+#[test]
+fn a_record_that_a_released_bridge_has_passed_on_is_known_by_its_id() {
+    let sent = outgoing::record(&event("$timer/1", "Due", &json!({})), "west");
+    let passed_on = derived(sent, &[("ce_dacapovia", "west east"), ("ce_source", "/sensors/b")]);
+    for (id, id_in_log, is_ours) in [
+        ("west/$timer/1", "west/$timer/1", true),
+        ("1", "1~1fa5f5b0ec5293a85c07f21ff2a946ba", true),
+        ("1-verdict", "1~1fa5f5b0ec5293a85c07f21ff2a946ba", false),
+    ] {
+        let record = derived(passed_on.clone(), &[("ce_id", id), ("ce_dacapoid", id_in_log)]);
+        assert_eq!(matches!(incoming(record), Incoming::Skipped(_)), is_ours, "{id}");
+    }
+}

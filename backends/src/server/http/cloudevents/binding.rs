@@ -35,3 +35,8 @@ pub fn extension(event: &Event, name: &str) -> Option<String> {
     let plain = event.attributes.get(name).map(str::to_owned);
     plain.or_else(|| Kept::of(&event.attributes).0.get(name).map(str::to_owned))
 }
+
+/// Whether a log can have the CloudEvent of this source and id under the id `logged`.
+pub fn is_logged_as(source: &str, id: &str, logged: &str) -> bool {
+    id == logged || super::ids::derived(source, id).is_ok_and(|derived| derived.as_str() == logged)
+}
