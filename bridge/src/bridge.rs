@@ -18,6 +18,7 @@ use crate::{
     Error, Settings,
     kafka::Topic,
     status::{self, Direction, Part, Status},
+    watch,
 };
 
 /// How often anything that waits looks whether the bridge was asked to end.
@@ -85,7 +86,7 @@ impl Bridge {
 
     /// Begins to watch the topic, and to serve health and metrics.
     pub(crate) fn monitor(&self, direction: Direction, http: Option<SocketAddr>) -> Result<(), Error> {
-        status::watch(&self.status, &self.topic);
+        watch::start(&self.status, &self.topic, direction);
         http.map_or(Ok(()), |address| status::serve(&self.status, address, direction, &self.topic.name))
     }
 
@@ -108,8 +109,12 @@ impl Bridge {
 
     /// The time of the first event that the token may read.
     pub(crate) fn log_began(&self) -> Result<Option<WallTime>, Error> {
-        let page = self.ask(self.bus.client.query(&Query { limit: 1, ..Query::default() }))??;
-        Ok(page.events.first().map(|event| event.time))
+        Ok(self.first_event()?.map(|event| event.time))
+    }
+
+    /// The first event that the token may read. The bus searches only the beginning of the log for it.
+    pub(crate) fn first_event(&self) -> Result<Option<Event>, Error> {
+        Ok(self.ask(self.bus.client.query(&Query { limit: 1, ..Query::default() }))??.events.pop())
     }
 
     /// The log's event of this id.

@@ -9,6 +9,7 @@
 //! | `mapping` | events as records, and records as events |
 //! | `kafka` | librdkafka's settings and clients |
 //! | `status` | health and metrics |
+//! | `watch` | a thread that asks the brokers for leaders, ends and losses |
 
 #![cfg(feature = "kafka")]
 #![doc(hidden)]
@@ -21,6 +22,7 @@ mod kafka;
 mod mapping;
 mod outbound;
 mod status;
+mod watch;
 
 /// For the tests of the binary, since a development dependency cannot be optional.
 pub use rdkafka;
@@ -29,7 +31,7 @@ pub use self::{
     bridge::{Bridge, Bus},
     error::Error,
     history::{Filled, fill},
-    inbound::bring_in,
+    inbound::{NewLog, bring_in},
     kafka::Settings,
     outbound::{Selection, send_out},
 };

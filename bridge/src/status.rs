@@ -5,6 +5,7 @@ use std::{
     fmt::Write as _,
     future::pending,
     net::SocketAddr,
+    ops::Range,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     thread,
     time::Duration,
@@ -16,16 +17,15 @@ use dacapo_http::Deadlines;
 use hyper_util::service::TowerToHyperService;
 use serde_json::{Value, json};
 
-use crate::{Error, kafka::Topic};
-
-/// How often the brokers are asked for the topic and its ends.
-const WATCH_EVERY: Duration = Duration::from_secs(2);
+use crate::{Error, watch::Ends};
 
 const DEADLINES: Deadlines = Deadlines { headers: Duration::from_secs(10), reading: Some(Duration::from_secs(30)) };
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Direction {
     Out,
+    /// Out, to a permanent copy.
+    Copy,
     In,
 }
 
@@ -34,6 +34,7 @@ pub(crate) enum Direction {
 pub(crate) enum Part {
     Bus,
     Topic,
+    Leaders,
     Producer,
     Consumer,
     Partition(i32),
@@ -47,8 +48,10 @@ pub(crate) struct Figures {
     pub(crate) refused: u64,
     pub(crate) duplicates: u64,
     pub(crate) missed: u64,
+    pub(crate) truncated: u64,
     pub(crate) reused_versions: u64,
     pub(crate) oldest_delivery: Duration,
+    pub(crate) ends: Ends,
     lags: BTreeMap<i32, Lag>,
 }
 
@@ -105,7 +108,24 @@ impl Status {
         self.figures().lags.retain(|partition, _| is_kept(*partition));
     }
 
-    fn note_ends(&self, ends: &BTreeMap<i32, i64>) {
+    /// The partitions that this instance reads, each with its next offset.
+    pub(crate) fn read_partitions(&self) -> BTreeMap<i32, i64> {
+        self.figures().lags.iter().map(|(partition, lag)| (*partition, lag.next)).collect()
+    }
+
+    /// Counts and logs offsets that a partition has had, and has lost from its end.
+    pub(crate) fn report_truncated(&self, topic: &str, partition: i32, lost: Range<i64>, consequence: &str) {
+        if !lost.is_empty() {
+            let (first, last) = (lost.start, lost.end - 1);
+            tracing::error!(
+                "partition {partition} of {topic} was truncated, and has lost at least the offsets {first} to {last}; \
+                 {consequence}"
+            );
+            self.figures().truncated += (lost.end - first) as u64;
+        }
+    }
+
+    pub(crate) fn note_ends(&self, ends: &BTreeMap<i32, i64>) {
         for (partition, lag) in &mut self.figures().lags {
             lag.end = ends.get(partition).copied().unwrap_or(lag.end);
             lag.since = (lag.next < lag.end).then_some(lag.since.unwrap_or(self.now().monotonic));
@@ -128,7 +148,7 @@ impl Status {
         let lag = behind_since.map_or(figures.oldest_delivery, |since| self.now().monotonic.since(since));
 
         let mut text = String::new();
-        let way = if direction == Direction::Out { "out" } else { "in" };
+        let way = if direction == Direction::In { "in" } else { "out" };
         let mut add = |name: &str, help: &str, value: u64| {
             let kind = if name.ends_with("_total") { "counter" } else { "gauge" };
             let name = format!("dacapo_bridge_{name}");
@@ -140,39 +160,20 @@ impl Status {
         add("records_total", "Records that the other side has taken.", figures.records);
         add("skipped_total", "Records that would loop, or are internal to a bus.", figures.skipped);
         add("refused_total", "Refusals of records by the other side.", figures.refused);
-        if direction == Direction::Out {
-            add("reused_versions_total", "Versions in the topic that a restore took back.", figures.reused_versions);
-        } else {
+        add("missed_total", "Offsets that Kafka deleted while the log or a copy needed them.", figures.missed);
+        add("truncated_total", "Offsets that partitions have lost from their ends.", figures.truncated);
+        if direction == Direction::In {
             let behind = figures.lags.values().map(|lag| (lag.end - lag.next).max(0) as u64).sum();
             let stopped = problems.iter().filter(|part| matches!(part, Part::Partition(_))).count();
             add("lag_records", "Offsets up to the ends of this instance's partitions.", behind);
             add("partitions", "Partitions that this instance reads.", figures.lags.len() as u64);
             add("partitions_stopped", "Partitions that stand at a refused record.", stopped as u64);
             add("duplicates_total", "Records that the log had already.", figures.duplicates);
-            add("missed_total", "Offsets that Kafka deleted before they were read.", figures.missed);
+        } else {
+            add("reused_versions_total", "Versions in the topic that a restore took back.", figures.reused_versions);
         }
         text
     }
-}
-
-/// Watches the topic on a thread, so that health and lag stay true while the bridge is idle or waits for the bus.
-#[expect(clippy::disallowed_methods, reason = "the bridge is never simulated")]
-pub(crate) fn watch(status: &Arc<Status>, topic: &Arc<Topic>) {
-    let (status, topic) = (Arc::downgrade(status), Arc::downgrade(topic));
-    thread::spawn(move || {
-        loop {
-            thread::sleep(WATCH_EVERY);
-            let (Some(status), Some(topic)) = (status.upgrade(), topic.upgrade()) else { return };
-            let read: Vec<i32> = status.figures().lags.keys().copied().collect();
-            match topic.partitions().and_then(|_| topic.ends(&read)) {
-                Ok(ends) => {
-                    status.note_ends(&ends);
-                    status.recover(Part::Topic);
-                }
-                Err(error) => status.fail(Part::Topic, &error.to_string()),
-            }
-        }
-    });
 }
 
 /// Serves `/health_check` and `/metrics` on a thread.

@@ -26,12 +26,17 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Records of {{ $labels.topic }} were refused. The bridge's log has the reasons."
-      # These two counters mostly grow before the first scrape, where `increase` would not see it.
+      # These three counters mostly grow before the first scrape, where `increase` would not see it.
       - alert: DacapoBridgeMissedRecords
         expr: dacapo_bridge_missed_total > 0 unless dacapo_bridge_missed_total == dacapo_bridge_missed_total offset 1h
         labels: { severity: critical }
         annotations:
-          summary: "Kafka has deleted records of {{ $labels.topic }} before they were read. The bridge's log has the offsets."
+          summary: "Kafka has deleted records of {{ $labels.topic }} that the log or its copy needs. The bridge's log has the offsets."
+      - alert: DacapoBridgePartitionTruncated
+        expr: dacapo_bridge_truncated_total > 0 unless dacapo_bridge_truncated_total == dacapo_bridge_truncated_total offset 1h
+        labels: { severity: critical }
+        annotations:
+          summary: "A partition of {{ $labels.topic }} has lost its newest records. The bridge's log has the offsets."
       - alert: DacapoBridgeVersionsTwice
         expr: >-
           dacapo_bridge_reused_versions_total > 0

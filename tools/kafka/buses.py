@@ -10,7 +10,7 @@ import time
 import urllib.request
 from collections.abc import Callable, Iterable
 from pathlib import Path
-from typing import Any
+from typing import IO, Any
 
 PATIENCE_S = 300
 DIRECT = urllib.request.build_opener(urllib.request.ProxyHandler({}))
@@ -53,14 +53,15 @@ class Bus(contextlib.ExitStack[None]):
         self.server = self.start(f"serve --db bus.db --listen {self.address}")
         until(lambda: ask(self.address, "/readyz"))
 
-    def start(self, words: str) -> Process:
+    def start(self, words: str, log: IO[bytes] | None = None) -> Process:
         variables = {"RUST_LOG": "warn"} | os.environ | {"DACAPO_BUS": f"http://{self.address}"}
-        process = subprocess.Popen([self.dacapo, "--json", *words.split()], cwd=self.folder, env=variables, stdout=subprocess.DEVNULL)
+        command = [self.dacapo, "--json", *words.split()]
+        process = subprocess.Popen(command, cwd=self.folder, env=variables, stdout=subprocess.DEVNULL, stderr=log)
         self.callback(kill, process)
         return process
 
-    def bridge(self, words: str) -> Process:
-        return self.start(f"bridge {words} --bus-name {self.name} --kafka-config kafka.conf")
+    def bridge(self, words: str, log: IO[bytes] | None = None) -> Process:
+        return self.start(f"bridge {words} --bus-name {self.name} --kafka-config kafka.conf", log)
 
     def publish(self, events: Iterable[Event]) -> None:
         with (self.folder / "events.jsonl").open("w") as file:

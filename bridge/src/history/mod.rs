@@ -6,6 +6,7 @@
 //! * Each service of the log is registered without types. Those that it declares later count from then on, so it folds the
 //!   history, and does not handle it again.
 
+pub(crate) mod retention;
 mod spool;
 
 use dacapo_core::{Event, InstanceName, Position, ServiceName, store::Query};
@@ -38,6 +39,8 @@ pub struct Filled {
     pub taken_back: u64,
     /// Positions that were skipped, since the topic lacks them.
     pub missing: u64,
+    /// Offsets that Kafka has deleted from the beginnings of the partitions.
+    pub deleted: u64,
     /// The services that were registered.
     pub services: Vec<ServiceName>,
 }
@@ -62,9 +65,13 @@ pub fn fill(
         let (Some(first), Some(last)) = (batch.first(), batch.last()) else { return Ok(filled) };
         filled.missing += first.position.0 - position.0 - 1;
         if filled.missing > 0 && !skips_gaps {
+            let help = match filled.deleted {
+                0 => "let `bridge out` catch up and run this again".to_owned(),
+                deleted => format!("Kafka has deleted {deleted} of its offsets, so restore a backup"),
+            };
             return Err(Error::Failed(format!(
-                "the topic lacks position {} of the log, so the bus has only the events and forgettings before it; let \
-                 `bridge out` catch up and run this again, or go on without the missing events with --skip-gaps",
+                "the topic lacks position {} of the log, so the bus has only the events and forgettings before it; \
+                 {help}, or go on without the missing events with --skip-gaps",
                 position.next()
             )));
         }
@@ -87,7 +94,18 @@ pub fn fill(
 /// Reads the topic up to its present end.
 fn read(bridge: &Bridge, filled: &mut Filled) -> Result<Spool, Error> {
     let (reader, spool, bus) = (Reader::new(bridge)?, Spool::new()?, bridge.bus.name.as_str());
-    for (partition, offsets) in reader.partitions()? {
+    let partitions = bridge.topic.partitions()?;
+    if let Some(problem) = partitions.problem(&bridge.topic.name) {
+        return Err(Error::Unavailable(format!("{problem}, and a log needs all of them; check the brokers")));
+    }
+    if let Some(warning) = retention::warning(&bridge.topic) {
+        tracing::warn!("{warning}");
+    }
+    for (partition, offsets) in bridge.topic.ranges(&partitions.all())? {
+        filled.deleted += retention::report_deleted(&bridge.topic, partition, 0..offsets.start);
+        if offsets.is_empty() {
+            continue;
+        }
         tracing::info!("reading partition {partition}, offsets {} to {}", offsets.start, offsets.end - 1);
         // A fetch tells where the partition ends. Asked for that, Tansu leaves out most of its last batch.
         reader.read(partition, offsets.start..i64::MAX, |fetched| {

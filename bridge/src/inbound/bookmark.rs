@@ -1,71 +1,55 @@
-//! Where a partition goes on. An offset holds only for one topic and one log, so each commit names both.
-
-use std::ops::Range;
+//! What is committed beside an offset. An offset holds only for one topic, one history of its partition, and one log, so each
+//! commit names all three.
 
 use serde::{Deserialize, Serialize};
 
-use super::log::{Log, Receipt};
-use crate::{Bridge, Error};
+use super::log::Receipt;
+use crate::kafka::{Fetched, digest};
 
 /// The text that is committed beside an offset.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Bookmark {
     pub(super) topic_id: Option<String>,
     /// Where the group began to read.
     pub(super) first: i64,
     /// If the log has this event, it has all records before the offset.
     pub(super) receipt: Option<Receipt>,
+    /// The oldest known event of that log. A restored log has it, and a new one does not.
+    pub(super) oldest: Option<Receipt>,
+    pub(super) last: Option<LastRecord>,
 }
 
-/// A partition that this instance reads.
-#[derive(Debug)]
-pub(super) struct Progress {
-    pub(super) first: i64,
+/// The last record before an offset. A partition that was truncated, and has grown again, has another in its place.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct LastRecord {
+    pub(super) offset: i64,
+    digest: String,
+}
+
+/// What the group has committed for a partition.
+pub(super) struct Committed {
     pub(super) next: i64,
-    pub(super) is_stopped: bool,
+    pub(super) bookmark: Bookmark,
 }
 
-/// What the brokers say of a partition.
-pub(super) struct Assigned<'a> {
-    pub(super) partition: i32,
-    pub(super) topic_id: Option<&'a str>,
-    pub(super) offsets: Range<i64>,
-    pub(super) committed: Option<(i64, String)>,
+impl LastRecord {
+    pub(super) fn of(Fetched { offset, timestamp, record, .. }: &Fetched) -> Self {
+        let time = timestamp.unwrap_or_default().to_le_bytes();
+        let [key, value] = [&record.key, &record.value].map(|bytes| bytes.as_deref().unwrap_or_default());
+        let id = record.header("ce_id").unwrap_or_default();
+        Self { offset: *offset, digest: digest([&time[..], key, value, id.as_bytes()]) }
+    }
 }
 
-impl Assigned<'_> {
-    pub(super) fn start(self, bridge: &Bridge, log: &mut Log<'_>) -> Result<Progress, Error> {
-        let at = |first, next| Ok(Progress { first, next, is_stopped: false });
-        let oldest = self.offsets.start;
-        let Some((next, text)) = self.committed else { return at(oldest, oldest) };
-        // Kafka's tools commit offsets without a text.
-        let bookmark = serde_json::from_str(&text).unwrap_or(Bookmark { topic_id: None, first: next, receipt: None });
-        let name = format!("partition {} of {}", self.partition, bridge.topic.name);
-
-        if bookmark.topic_id.as_deref().zip(self.topic_id).is_some_and(|(then, now)| then != now) {
-            tracing::warn!("{name} is read from its beginning, since the topic was made anew");
-            return at(oldest, oldest);
-        }
-        // An open transaction holds the end back, and Kafka's tools can set an offset beyond that.
-        if next > self.offsets.end && next > bridge.topic.uncommitted_end(self.partition)? {
-            let again = match self.topic_id {
-                Some(_) => bookmark.first.min(self.offsets.end).max(oldest),
-                None => oldest,
-            };
-            tracing::warn!("{name} is read again from offset {again}, since it ends before the group's offset {next}");
-            return at(again, again);
-        }
-        if next < oldest {
-            tracing::error!("Kafka has deleted the offsets {next} to {} of {name} before they were read", oldest - 1);
-            bridge.status.figures().missed += (oldest - next) as u64;
-        }
-        if let Some(receipt) = bookmark.receipt
-            && !log.adopt(receipt)?
-        {
-            let again = bookmark.first.max(oldest);
-            tracing::warn!("{name} is read again from offset {again}, since the log was restored or replaced");
-            return at(bookmark.first, again);
-        }
-        at(bookmark.first, next.max(oldest))
+impl Committed {
+    /// `remembered` is the last bookmark that this process has stored. Some brokers keep no text beside an offset.
+    pub(super) fn read(next: i64, text: &str, remembered: Option<&Bookmark>) -> Self {
+        let bookmark = match remembered {
+            // It may be that of another offset.
+            Some(remembered) if text.is_empty() => Bookmark { last: None, ..remembered.clone() },
+            // Kafka's tools commit offsets without a text.
+            _ => serde_json::from_str(text).unwrap_or_else(|_| Bookmark { first: next, ..Bookmark::default() }),
+        };
+        Self { next, bookmark }
     }
 }

@@ -37,12 +37,12 @@ impl DeadLetters {
     }
 
     fn attempt(&mut self, bridge: &Bridge, record: &Record) -> Result<Outcome, Error> {
-        self.producer.send(record, ());
+        self.producer.send_unordered(record, ());
         loop {
             let report = bridge.runtime.block_on(async { timeout(TICK, self.producer.report()).await });
             match (report, self.producer.renew_if_broken()?) {
                 (_, Some(why)) => return Ok(Outcome::Failed(why)),
-                (Ok(((), outcome)), None) => return Ok(outcome),
+                (Ok(report), None) => return Ok(report.outcome),
                 (Err(_), None) => bridge.go_on()?,
             }
         }

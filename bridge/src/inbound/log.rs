@@ -5,13 +5,13 @@ use dacapo_service::{ClientError, Method, client::Published};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::patiently;
+use super::{bookmark::Bookmark, patiently};
 use crate::{Bridge, Error, status::Part};
 
 /// Names an event of one log: after a restore, its position is empty or has another time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) struct Receipt {
-    position: Position,
+    pub(super) position: Position,
     time: WallTime,
 }
 
@@ -26,11 +26,13 @@ pub(super) enum Verdict {
 pub(super) struct Log<'a> {
     bridge: &'a Bridge,
     pub(super) newest: Option<Receipt>,
+    oldest: Option<Receipt>,
+    has_asked_for_first: bool,
 }
 
 impl<'a> Log<'a> {
     pub(super) fn new(bridge: &'a Bridge) -> Self {
-        Self { bridge, newest: None }
+        Self { bridge, newest: None, oldest: None, has_asked_for_first: false }
     }
 
     /// Fails if the log was replaced.
@@ -38,11 +40,41 @@ impl<'a> Log<'a> {
         if patiently(self.bridge, Part::Bus, || self.is_same())? { Ok(()) } else { Err(replaced()) }
     }
 
+    /// The oldest known event of the log, once that has taken a record. A token may not be allowed to read the first.
+    pub(super) fn oldest(&mut self) -> Result<Option<Receipt>, Error> {
+        if self.newest.is_some() && !self.has_asked_for_first {
+            let first = patiently(self.bridge, Part::Bus, || self.bridge.first_event())?;
+            self.check()?;
+            self.has_asked_for_first = true;
+            if let Some(event) = first {
+                self.note(Receipt { position: event.position, time: event.time });
+            }
+        }
+        Ok(self.oldest)
+    }
+
+    /// Says whether a bookmark is of this log, which may have been restored since. If so, its oldest event is kept.
+    pub(super) fn recognise(&mut self, bookmark: &Bookmark) -> Result<bool, Error> {
+        let Some(receipt) = bookmark.receipt else { return Ok(true) };
+        if self.adopt(receipt)? {
+            self.note(bookmark.oldest.unwrap_or(receipt));
+            return Ok(true);
+        }
+        if let Some(oldest) = bookmark.oldest {
+            return self.adopt(oldest);
+        }
+        // The bookmarks of 0.4.0 have only the receipt.
+        let began = patiently(self.bridge, Part::Bus, || self.bridge.log_began())?;
+        Ok(began.is_some_and(|began| began <= receipt.time))
+    }
+
     /// Says whether the log has the event of another instance's receipt. If so, it must keep it from now on.
     pub(super) fn adopt(&mut self, receipt: Receipt) -> Result<bool, Error> {
         let is_there = patiently(self.bridge, Part::Bus, || self.has(receipt))?;
         self.check()?;
-        self.newest = self.newest.max(is_there.then_some(receipt));
+        if is_there {
+            self.note(receipt);
+        }
         Ok(is_there)
     }
 
@@ -61,7 +93,7 @@ impl<'a> Log<'a> {
                 let mut figures = self.bridge.status.figures();
                 for Published { position, time, is_duplicate, .. } in receipts {
                     *if is_duplicate { &mut figures.duplicates } else { &mut figures.records } += 1;
-                    self.newest = self.newest.max(Some(Receipt { position, time }));
+                    self.note(Receipt { position, time });
                 }
                 Ok(Verdict::Accepted)
             }
@@ -73,6 +105,12 @@ impl<'a> Log<'a> {
             }
             Err(error) => Err(error.into()),
         }
+    }
+
+    /// Notes an event that the log has.
+    fn note(&mut self, receipt: Receipt) {
+        self.newest = self.newest.max(Some(receipt));
+        self.oldest = Some(self.oldest.unwrap_or(receipt).min(receipt));
     }
 
     fn is_same(&self) -> Result<bool, Error> {
@@ -97,5 +135,5 @@ impl<'a> Log<'a> {
 }
 
 fn replaced() -> Error {
-    Error::Unavailable("the log has lost records that it had taken; they are read again".to_owned())
+    Error::Unavailable("the log has lost records that it had taken, so the bridge joins its group again".to_owned())
 }

@@ -1,15 +1,22 @@
 //! One membership in the consumer group, for one topic and one log.
 
-use std::{collections::BTreeMap, convert::Infallible, thread, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    convert::Infallible,
+    thread,
+    time::Duration,
+};
 
 use dacapo_core::Data;
 
 use super::{
+    NewLog,
     batch::{Batch, Entry},
-    bookmark::{Assigned, Bookmark, Progress},
+    bookmark::{Bookmark, Committed, LastRecord},
     dead_letters::DeadLetters,
     log::{Log, Verdict},
     patiently,
+    start::{Progress, Starts},
 };
 use crate::{
     Bridge, Error,
@@ -31,9 +38,12 @@ pub(super) struct Member<'a> {
     group: &'a Group,
     route: Route<'a>,
     log: Log<'a>,
+    new_log: NewLog,
     partitions: BTreeMap<i32, Progress>,
-    /// The last that this process has stored for each partition. Some brokers keep no text beside an offset.
-    bookmarks: &'a mut BTreeMap<i32, String>,
+    /// The partitions that have had no leader since they were assigned.
+    waiting: BTreeSet<i32>,
+    /// The last that this process has stored for each partition.
+    bookmarks: &'a mut BTreeMap<i32, Bookmark>,
 }
 
 impl Member<'_> {
@@ -41,15 +51,25 @@ impl Member<'_> {
     pub(super) fn run(
         bridge: &Bridge,
         dead_letters: Option<&mut DeadLetters>,
-        bookmarks: &mut BTreeMap<i32, String>,
+        new_log: NewLog,
+        bookmarks: &mut BTreeMap<i32, Bookmark>,
     ) -> Result<Infallible, Error> {
         let (log, topic) = (Log::new(bridge), &bridge.topic);
         log.check()?;
         let (topic_id, group) = (topic.id()?, Group::join(bridge)?);
         let route =
             Route { bus: &bridge.bus.name, topic: &topic.name, topic_id: topic_id.as_deref(), address: &topic.address };
-        let mut member =
-            Member { bridge, dead_letters, group: &group, route, log, partitions: BTreeMap::new(), bookmarks };
+        let mut member = Member {
+            bridge,
+            dead_letters,
+            group: &group,
+            route,
+            log,
+            new_log,
+            partitions: BTreeMap::new(),
+            waiting: BTreeSet::new(),
+            bookmarks,
+        };
         let ended = member.consume();
         for partition in member.partitions.into_keys() {
             bridge.status.recover(Part::Partition(partition));
@@ -76,6 +96,7 @@ impl Member<'_> {
                     (checked, was_assigned) = (self.bridge.now(), true);
                 }
                 Some(Rebalance::Revoke(partitions)) => self.revoke(&partitions)?,
+                None if self.has_leader_returned() => self.resume()?,
                 None => {}
             }
         }
@@ -84,7 +105,11 @@ impl Member<'_> {
     /// Takes a batch, and those that wait behind it.
     fn take_backlog(&mut self, mut batch: Batch) -> Result<(), Error> {
         let (group, route) = (self.group, self.route);
-        while batch.entries.len() >= WORTH_A_THREAD && batch.positions.is_ok() && group.rebalance().is_none() {
+        while batch.entries.len() >= WORTH_A_THREAD
+            && batch.positions.is_ok()
+            && group.rebalance().is_none()
+            && !self.has_leader_returned()
+        {
             batch = thread::scope(|scope| {
                 let next = scope.spawn(|| Batch::poll(group, &route, Duration::ZERO));
                 self.take(batch).map(|()| next.join().expect("polling does not panic"))
@@ -114,9 +139,15 @@ impl Member<'_> {
         for alike in wanted.chunk_by(|one, next| next.incoming.may_follow(&one.incoming)) {
             self.publish(alike)?;
         }
-        let ends: BTreeMap<i32, i64> = entries.iter().map(|it| (it.fetched.partition, it.fetched.offset + 1)).collect();
-        self.advance(ends)?;
-        self.advance(positions?)
+        let lasts: BTreeMap<i32, &Fetched> = entries.iter().map(|it| (it.fetched.partition, &it.fetched)).collect();
+        for (partition, last) in lasts {
+            self.advance(partition, last.offset + 1, Some(LastRecord::of(last)))?;
+        }
+        for (partition, next) in positions? {
+            let last = self.partitions.get(&partition).and_then(|progress| progress.last.clone());
+            self.advance(partition, next, last)?;
+        }
+        Ok(())
     }
 
     fn skip(&self, Fetched { partition, offset, .. }: &Fetched, why: &str) {
@@ -174,56 +205,116 @@ impl Member<'_> {
                 }
             },
         };
-        self.advance([(partition, offset)])?;
+        self.advance(partition, offset, None)?;
         self.partitions.entry(partition).and_modify(|progress| progress.is_stopped = true);
         bridge.status.fail(Part::Partition(partition), &format!("{refusal}; the partition is stopped; {help}"));
         self.group.pause(partition)
     }
 
-    /// Notes that partitions are done up to these offsets, unless they are stopped.
-    fn advance(&mut self, offsets: impl IntoIterator<Item = (i32, i64)>) -> Result<(), Error> {
-        for (partition, next) in offsets {
-            if let Some(progress) = self.partitions.get_mut(&partition).filter(|it| !it.is_stopped && it.next < next) {
-                progress.next = next;
-                self.store(partition)?;
-            }
+    /// Notes that a partition is done up to this offset, unless it is stopped.
+    fn advance(&mut self, partition: i32, next: i64, last: Option<LastRecord>) -> Result<(), Error> {
+        if let Some(progress) = self.partitions.get_mut(&partition).filter(|it| !it.is_stopped && it.next < next) {
+            (progress.next, progress.last) = (next, last);
+            self.store(partition)?;
         }
         Ok(())
     }
 
     fn store(&mut self, partition: i32) -> Result<(), Error> {
-        let Progress { first, next, .. } = self.partitions[&partition];
-        let bookmark = Bookmark { topic_id: self.route.topic_id.map(str::to_owned), first, receipt: self.log.newest };
-        self.bridge.status.advance(partition, next);
-        self.bookmarks.insert(partition, Data::of(&bookmark).as_str().to_owned());
-        self.group.store(partition, next, &self.bookmarks[&partition])
+        let progress = &self.partitions[&partition];
+        let bookmark = Bookmark {
+            topic_id: self.route.topic_id.map(str::to_owned),
+            first: progress.first,
+            receipt: self.log.newest,
+            oldest: self.log.oldest()?,
+            last: progress.last.clone(),
+        };
+        let text = Data::of(&bookmark);
+        self.bridge.status.advance(partition, progress.next);
+        self.bookmarks.insert(partition, bookmark);
+        self.group.store(partition, progress.next, text.as_str())
     }
 
     fn assign(&mut self, partitions: &[i32]) -> Result<(), Error> {
-        let Bridge { topic, status, .. } = self.bridge;
-        let mut committed = self.group.committed(partitions)?;
-        for (partition, (_, text)) in committed.iter_mut().filter(|(_, (_, text))| text.is_empty()) {
-            *text = self.bookmarks.get(partition).cloned().unwrap_or_default();
-        }
-        let (beginnings, ends) = (topic.beginnings(partitions)?, topic.ends(partitions)?);
+        let started = self.start(partitions)?;
+        let next = |partition: i32| self.partitions.get(&partition).map_or(0, |progress| progress.next);
+        self.group.assign(partitions.iter().map(|partition| (*partition, next(*partition))))?;
         for &partition in partitions {
-            let assigned = Assigned {
-                partition,
-                topic_id: self.route.topic_id,
-                offsets: beginnings[&partition]..ends[&partition],
-                committed: committed.remove(&partition),
-            };
-            self.partitions.insert(partition, assigned.start(self.bridge, &mut self.log)?);
+            if started.contains(&partition) {
+                self.store(partition)?;
+            } else {
+                self.waiting.insert(partition);
+                self.group.pause(partition)?;
+            }
         }
-        self.group.assign(partitions.iter().map(|partition| (*partition, self.partitions[partition].next)))?;
-        status.keep_partitions(|partition| self.partitions.contains_key(&partition));
+        self.bridge.status.keep_partitions(|partition| self.partitions.contains_key(&partition));
+        Ok(())
+    }
+
+    fn has_leader_returned(&self) -> bool {
+        !self.waiting.is_subset(&self.bridge.topic.known_partitions().leaderless)
+    }
+
+    fn resume(&mut self) -> Result<(), Error> {
+        let waiting: Vec<i32> = self.waiting.iter().copied().collect();
+        for partition in self.start(&waiting)? {
+            self.waiting.remove(&partition);
+            self.group.resume(partition, self.partitions[&partition].next)?;
+            self.store(partition)?;
+        }
+        Ok(())
+    }
+
+    /// Finds where those of the partitions go on that have a leader, and returns them.
+    fn start(&mut self, partitions: &[i32]) -> Result<Vec<i32>, Error> {
+        let topic = &self.bridge.topic;
+        let known = topic.partitions()?;
+        let usable: Vec<i32> = partitions.iter().copied().filter(|it| !known.leaderless.contains(it)).collect();
+        let mut asked = usable.clone();
+        if self.new_log == NewLog::Refuse {
+            // An instance must refuse also if its own partitions have had no record yet.
+            asked.extend(known.all().into_iter().filter(|partition| !usable.contains(partition)));
+        }
+        let mut committed = BTreeMap::new();
+        for (partition, (next, text)) in self.group.committed(&asked)? {
+            committed.insert(partition, Committed::read(next, &text, self.bookmarks.get(&partition)));
+        }
+        let mut is_same_log = true;
+        for Committed { bookmark, .. } in committed.values() {
+            is_same_log &= self.log.recognise(bookmark)?;
+        }
+        if !is_same_log {
+            self.announce_new_log()?;
+        }
+        let mut starts = Starts::new(self.bridge, self.route.topic_id)?;
+        for (partition, offsets) in topic.ranges(&usable)? {
+            let progress = starts.find(partition, offsets, committed.remove(&partition), &mut self.log)?;
+            self.partitions.insert(partition, progress);
+        }
         tracing::info!("this instance reads the partitions {:?}", self.partitions.keys());
-        partitions.iter().try_for_each(|partition| self.store(*partition))
+        Ok(usable)
+    }
+
+    fn announce_new_log(&self) -> Result<(), Error> {
+        let (topic, group) = (self.route.topic, self.bridge.group());
+        let why = format!("the bus does not have the log that the group {group} has written to");
+        if self.new_log == NewLog::Refuse {
+            return Err(Error::Usage(format!(
+                "the topic {topic} is not replayed into a new log: {why}; restore its backup, or run this once without \
+                 --refuse-new-log"
+            )));
+        }
+        tracing::warn!(
+            "about to replay the topic {topic} into a new log: {why}; services will handle again each record that it lacks; \
+             --refuse-new-log prevents that"
+        );
+        Ok(())
     }
 
     fn revoke(&mut self, partitions: &[i32]) -> Result<(), Error> {
         for partition in partitions {
             self.partitions.remove(partition);
+            self.waiting.remove(partition);
             self.bridge.status.recover(Part::Partition(*partition));
         }
         self.group.revoke(partitions)

@@ -5,6 +5,7 @@
 //!   an instance that has lost the partition can only add the record that is next.
 //! * **Before each batch** it makes sure that topic and log are still the same. Otherwise, and after any error that lasts, it
 //!   leaves the group, and begins again from what was committed.
+//! * **A partition without a leader** is assigned but paused, until the brokers can tell where it goes on.
 //! * **Memory** is two batches, and what librdkafka fetches ahead.
 
 mod batch;
@@ -12,6 +13,7 @@ mod bookmark;
 mod dead_letters;
 mod log;
 mod member;
+mod start;
 
 use std::{collections::BTreeMap, convert::Infallible, net::SocketAddr, time::Duration};
 
@@ -27,16 +29,31 @@ const PATIENCE: Duration = Duration::from_secs(60);
 /// Each join rebalances the whole group. So while it keeps failing, the pauses before it double up to so many.
 const PAUSES_MAX: u32 = 64;
 
+/// What a bridge does if the bus has another log than its group has written to.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum NewLog {
+    /// It says so, and reads the topic again.
+    Replay,
+    /// It ends, and leaves the log and the group's offsets as they are.
+    Refuse,
+}
+
 /// Runs until it is interrupted, or the bus refuses its token. Refused records go to the topic `dead_letters`, or else stop
 /// their partition. `http` is for health and metrics.
-pub fn bring_in(bridge: &Bridge, dead_letters: Option<&str>, http: Option<SocketAddr>) -> Result<Infallible, Error> {
+pub fn bring_in(
+    bridge: &Bridge,
+    dead_letters: Option<&str>,
+    new_log: NewLog,
+    http: Option<SocketAddr>,
+) -> Result<Infallible, Error> {
     let mut dead_letters = dead_letters.map(|topic| DeadLetters::open(bridge, topic)).transpose()?;
     bridge.monitor(Direction::In, http)?;
     tracing::info!("reading the topic {} in the group {}", bridge.topic.name, bridge.group());
     let (started, mut pauses, mut bookmarks) = (bridge.now(), 1, BTreeMap::new());
     loop {
         let joined = bridge.now();
-        match Member::run(bridge, dead_letters.as_mut(), &mut bookmarks) {
+        match Member::run(bridge, dead_letters.as_mut(), new_log, &mut bookmarks) {
             Err(denied @ Error::Denied(_)) if bridge.now().since(started) < PATIENCE => return Err(denied),
             Err(Error::Unavailable(why) | Error::Denied(why)) => bridge.status.fail(Part::Consumer, &why),
             Err(error) => return Err(error),

@@ -87,6 +87,12 @@ impl Group {
         self.checked(self.client.pause(&self.list(&[partition])))
     }
 
+    /// Lets a paused partition go on at this offset.
+    pub(crate) fn resume(&self, partition: i32, next: i64) -> Result<(), Error> {
+        self.checked(self.client.seek(&self.topic.name, partition, Offset::Offset(next), TIMEOUT))?;
+        self.checked(self.client.resume(&self.list(&[partition])))
+    }
+
     /// The group's offsets, each with the text that was committed beside it.
     pub(crate) fn committed(&self, partitions: &[i32]) -> Result<BTreeMap<i32, (i64, String)>, Error> {
         let mut committed = BTreeMap::new();

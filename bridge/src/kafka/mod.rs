@@ -3,6 +3,7 @@
 mod context;
 mod group;
 mod native;
+mod partitions;
 mod producer;
 mod reader;
 mod record;
@@ -12,7 +13,8 @@ mod topic;
 pub use self::settings::Settings;
 pub(crate) use self::{
     group::{Group, Rebalance},
-    producer::{Outcome, Producer},
+    partitions::Partitions,
+    producer::{Outcome, Producer, Report},
     reader::Reader,
     record::{Fetched, Header, Record, digest},
     topic::Topic,

@@ -1,8 +1,9 @@
-//! Two things that librdkafka can do, and the crate `rdkafka` cannot.
+//! What librdkafka can do, and the crate `rdkafka` cannot.
 
 #![expect(unsafe_code, reason = "the crate `rdkafka` has no safe form of these calls")]
 
 use std::{
+    collections::BTreeMap,
     ffi::{CStr, CString},
     ptr, slice,
 };
@@ -71,6 +72,66 @@ pub(super) fn topic_id<C: ClientContext>(
         [c::rd_kafka_Uuid_most_significant_bits(id), c::rd_kafka_Uuid_least_significant_bits(id)]
     };
     Ok((halves != [0, 0]).then(|| URL_SAFE_NO_PAD.encode(halves.map(i64::to_be_bytes).concat())))
+}
+
+/// Asks a broker for the settings of a topic. The safe function takes a denied right for a topic without settings.
+pub(super) fn topic_settings<C: ClientContext>(
+    client: &Client<C>,
+    broker: i32,
+    topic: &str,
+) -> Result<BTreeMap<String, String>, RDKafkaErrorCode> {
+    let name = CString::new(topic).map_err(|_| RDKafkaErrorCode::InvalidTopic)?;
+    let (client, millis) = (client.native_ptr(), TIMEOUT.as_millis() as i32);
+    let (mut settings, mut why) = (BTreeMap::new(), [0; 256]);
+    // SAFETY: the client is borrowed for the whole call, and each array goes with its length. The request copies its
+    // arguments. The entries and their texts, which end with a zero, belong to the event, which lives to the end of the block.
+    unsafe {
+        let queue = Owned(c::rd_kafka_queue_new(client), c::rd_kafka_queue_destroy);
+        let asked = c::rd_kafka_ConfigResource_new(c::rd_kafka_ResourceType_t::RD_KAFKA_RESOURCE_TOPIC, name.as_ptr());
+        if asked.is_null() {
+            return Err(RDKafkaErrorCode::InvalidTopic);
+        }
+        let mut asked = Owned(asked, c::rd_kafka_ConfigResource_destroy);
+        let options = c::rd_kafka_AdminOptions_new(client, c::rd_kafka_admin_op_t::RD_KAFKA_ADMIN_OP_DESCRIBECONFIGS);
+        let options = Owned(options, c::rd_kafka_AdminOptions_destroy);
+        checked(c::rd_kafka_AdminOptions_set_request_timeout(options.0, millis, why.as_mut_ptr(), why.len()))?;
+        checked(c::rd_kafka_AdminOptions_set_broker(options.0, broker, why.as_mut_ptr(), why.len()))?;
+        c::rd_kafka_DescribeConfigs(client, &raw mut asked.0, 1, options.0, queue.0);
+
+        let event = Owned(c::rd_kafka_queue_poll(queue.0, 2 * millis), c::rd_kafka_event_destroy);
+        let result = c::rd_kafka_event_DescribeConfigs_result(event.0);
+        if result.is_null() {
+            return Err(RDKafkaErrorCode::OperationTimedOut);
+        }
+        checked(c::rd_kafka_event_error(event.0))?;
+        let mut count = 0;
+        let resources = c::rd_kafka_DescribeConfigs_result_resources(result, &raw mut count);
+        if count == 0 {
+            return Err(RDKafkaErrorCode::UnknownTopicOrPartition);
+        }
+        checked(c::rd_kafka_ConfigResource_error(*resources))?;
+        let entries = c::rd_kafka_ConfigResource_configs(*resources, &raw mut count);
+        for index in 0..count {
+            let entry = *entries.add(index);
+            let (name, value) = (c::rd_kafka_ConfigEntry_name(entry), c::rd_kafka_ConfigEntry_value(entry));
+            if !value.is_null() {
+                let [name, value] = [name, value].map(|text| CStr::from_ptr(text).to_string_lossy().into_owned());
+                settings.insert(name, value);
+            }
+        }
+    }
+    Ok(settings)
+}
+
+/// The partition that librdkafka's partitioner of this name chooses for a key that is not empty.
+pub(super) fn partition_of(key: &[u8], partitioner: &str, partitions: i32) -> i32 {
+    let choose = match partitioner.trim_end_matches("_random") {
+        "consistent" => c::rd_kafka_msg_partitioner_consistent,
+        "fnv1a" => c::rd_kafka_msg_partitioner_fnv1a,
+        _ => c::rd_kafka_msg_partitioner_murmur2,
+    };
+    // SAFETY: these three read only the key, which goes with its length, and divide by a count that is positive.
+    unsafe { choose(ptr::null(), key.as_ptr().cast(), key.len(), partitions.max(1), ptr::null_mut(), ptr::null_mut()) }
 }
 
 /// The headers of a record. The safe function panics at a name that is not UTF-8, which any producer can write.

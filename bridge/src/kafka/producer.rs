@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use rdkafka::{
     error::{KafkaError, RDKafkaErrorCode as Code},
-    message::{DeliveryResult, Header, OwnedHeaders},
+    message::{DeliveryResult, Header, Message as _, OwnedHeaders},
     producer::{BaseRecord, Producer as _, ProducerContext, ThreadedProducer},
 };
 use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
 
-use super::{Record, context::Context};
+use super::{Partitions, Record, TIMEOUT, context::Context};
 use crate::{Error, Settings};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -21,13 +21,20 @@ pub(crate) enum Outcome {
     Failed(String),
 }
 
+pub(crate) struct Report<Tag> {
+    pub(crate) tag: Tag,
+    pub(crate) outcome: Outcome,
+    /// The record's partition and offset, if the broker has told them.
+    pub(crate) place: Option<(i32, i64)>,
+}
+
 /// The callers bound how many records are under way, and so how many reports wait.
-type Reports<Tag> = UnboundedSender<(Tag, Outcome)>;
+type Reports<Tag> = UnboundedSender<Report<Tag>>;
 
 pub(crate) struct Producer<Tag: Send + Sync + 'static> {
     topic: String,
     client: ThreadedProducer<Context<Reports<Tag>>>,
-    reports: UnboundedReceiver<(Tag, Outcome)>,
+    reports: UnboundedReceiver<Report<Tag>>,
 }
 
 impl<Tag: Send + Sync + 'static> Producer<Tag> {
@@ -38,22 +45,38 @@ impl<Tag: Send + Sync + 'static> Producer<Tag> {
     }
 
     pub(crate) fn send(&self, record: &Record, tag: Tag) {
+        self.send_to(None, record, tag);
+    }
+
+    /// Sends a record whose order does not matter. If its key's partition has no leader, it goes to another.
+    pub(crate) fn send_unordered(&self, record: &Record, tag: Tag) {
+        let metadata = self.client.client().fetch_metadata(Some(&self.topic), TIMEOUT);
+        let partitions = metadata.as_ref().map(Partitions::of).unwrap_or_default();
+        let settings = &self.client.context().settings;
+        let would_wait = record.key.as_ref().is_some_and(|key| partitions.leaderless_for(key, settings).is_some());
+        let partition = if would_wait { partitions.with_leader().pop() } else { None };
+        self.send_to(partition, record, tag);
+    }
+
+    fn send_to(&self, partition: Option<i32>, record: &Record, tag: Tag) {
         let mut headers = OwnedHeaders::new_with_capacity(record.headers.len());
         for header in &record.headers {
             headers = headers.insert(Header { key: &header.name, value: header.value.as_deref() });
         }
         let mut sent = BaseRecord::with_opaque_to(&self.topic, Box::new(tag)).headers(headers);
         (sent.key, sent.payload) = (record.key.as_deref(), record.value.as_deref());
+        sent.partition = partition;
         if let Err((error, sent)) = self.client.send(sent) {
-            let _ = self.client.context().own.send((*sent.delivery_opaque, Outcome::of(&error)));
+            let report = Report { tag: *sent.delivery_opaque, outcome: Outcome::of(&error), place: None };
+            let _ = self.client.context().own.send(report);
         }
     }
 
-    pub(crate) async fn report(&mut self) -> (Tag, Outcome) {
+    pub(crate) async fn report(&mut self) -> Report<Tag> {
         self.reports.recv().await.expect("the client has the sender")
     }
 
-    pub(crate) fn try_report(&mut self) -> Option<(Tag, Outcome)> {
+    pub(crate) fn try_report(&mut self) -> Option<Report<Tag>> {
         self.reports.try_recv().ok()
     }
 
@@ -84,10 +107,10 @@ impl<Tag: Send + Sync> ProducerContext for Context<Reports<Tag>> {
     type DeliveryOpaque = Box<Tag>;
 
     fn delivery(&self, result: &DeliveryResult<'_>, tag: Box<Tag>) {
-        let outcome = match result {
-            Ok(_) => Outcome::Acknowledged,
-            Err((error, _)) => Outcome::of(error),
+        let (outcome, place) = match result {
+            Ok(sent) => (Outcome::Acknowledged, (sent.offset() >= 0).then(|| (sent.partition(), sent.offset()))),
+            Err((error, _)) => (Outcome::of(error), None),
         };
-        let _ = self.own.send((*tag, outcome));
+        let _ = self.own.send(Report { tag: *tag, outcome, place });
     }
 }

@@ -31,15 +31,6 @@ impl<'a> Reader<'a> {
         Ok(Self { bridge, client: client.map_err(|error| settings.unusable(&error))? })
     }
 
-    /// Each partition that has records, with their offsets.
-    pub(crate) fn partitions(&self) -> Result<Vec<(i32, Range<i64>)>, Error> {
-        let topic = &self.bridge.topic;
-        let partitions = topic.partitions()?;
-        let (beginnings, ends) = (topic.beginnings(&partitions)?, topic.ends(&partitions)?);
-        let ranges = partitions.into_iter().map(|partition| (partition, beginnings[&partition]..ends[&partition]));
-        Ok(ranges.filter(|(_, offsets)| !offsets.is_empty()).collect())
-    }
-
     /// Not every offset has a record: compaction and transactions leave gaps, also at the end.
     pub(crate) fn read(
         &self,

@@ -10,6 +10,12 @@ use crate::Error;
 
 const BROKERS: &str = "bootstrap.servers";
 
+/// It chooses the same partition for a key as Java's producer.
+const PARTITIONER: &str = "murmur2_random";
+
+/// A comment is not cut off, since a password or the name of a group may look like one.
+const COMMENT: &str = "the # and what follows it are part of the value; put a comment on a line of its own";
+
 /// Settings with two names, and the one that is used here.
 const ALIASES: &[(&str, &str)] = &[
     ("metadata.broker.list", BROKERS),
@@ -31,8 +37,7 @@ const DEFAULTS: &[(&str, &str)] = &[
     // Room for the largest event, so that the topic's own limit decides.
     ("message.max.bytes", "4194304"),
     ("enable.idempotence", "true"),
-    // The same partition for a key as Java's producer chooses.
-    ("partitioner", "murmur2_random"),
+    ("partitioner", PARTITIONER),
     ("linger.ms", "1"),
     // These bound what a consumer fetches ahead.
     ("queued.min.messages", "10000"),
@@ -84,10 +89,17 @@ impl Settings {
     pub fn parse(text: &str, file: &str) -> Result<Self, Error> {
         let mut settings = Self::default();
         for (line, number) in text.lines().flat_map(|line| line.split('\r')).map(str::trim).zip(1..) {
-            if !line.is_empty() && !line.starts_with(['#', '!']) {
-                settings
-                    .add(line)
-                    .map_err(|why| Error::Usage(format!("{file}:{number}: {}", settings.masked(&why))))?;
+            if line.is_empty() || line.starts_with(['#', '!']) {
+                continue;
+            }
+            let value = line.split_once('=').map_or("", |(_, value)| value);
+            if let Err(why) = settings.add(line) {
+                let is_for_comment = line.split_once('#').is_some_and(|(bare, _)| Self::default().add(bare).is_ok());
+                let why = if is_for_comment { COMMENT.to_owned() } else { settings.masked(&why) };
+                return Err(Error::Usage(format!("{file}:{number}: {why}")));
+            }
+            if value.contains(" #") || value.contains("\t#") {
+                tracing::warn!("{file}:{number}: {COMMENT}");
             }
         }
         Ok(settings)
@@ -164,6 +176,10 @@ impl Settings {
         self.given.get("group.id").map(String::as_str)
     }
 
+    pub(super) fn partitioner(&self) -> &str {
+        self.given.get("partitioner").map_or(PARTITIONER, String::as_str)
+    }
+
     pub(super) fn brokers(&self) -> String {
         self.config().get(BROKERS).unwrap_or_default().to_owned()
     }
@@ -234,6 +250,8 @@ mod tests {
             ("topic.request.required.acks=0", "acks cannot be changed"),
             ("isolation.level=read_uncommitted", "aborted"),
             ("partitioner=random", "hashes the key"),
+            ("acks=all # hunter2", "put a comment on a line of its own"),
+            ("security.protocol=ssl# hunter2", "put a comment on a line of its own"),
         ] {
             let why = Settings::parse(&format!("\n{line}"), "file").err().unwrap().to_string();
             assert!(why.starts_with("file:2: ") && why.contains(cause) && !why.contains("hunter2"), "{why}");

@@ -3,6 +3,7 @@
 use std::{
     collections::BTreeMap,
     fmt::Display,
+    ops::Range,
     sync::{Arc, Mutex},
     time::Duration,
 };
@@ -11,10 +12,10 @@ use rdkafka::{
     Offset, TopicPartitionList,
     consumer::{BaseConsumer, Consumer as _},
     error::RDKafkaErrorCode as Code,
-    metadata::{Metadata, MetadataBroker, MetadataPartition},
+    metadata::{Metadata, MetadataBroker},
 };
 
-use super::{TIMEOUT, context::Context, native};
+use super::{Partitions, TIMEOUT, context::Context, native};
 use crate::{Error, Settings, status::lock};
 
 pub(crate) struct Topic {
@@ -24,6 +25,7 @@ pub(crate) struct Topic {
     client: BaseConsumer<Context>,
     /// The one that has told the topic's id last.
     broker: Mutex<Option<i32>>,
+    known_partitions: Mutex<Partitions>,
 }
 
 impl Topic {
@@ -31,7 +33,13 @@ impl Topic {
     pub(crate) fn open(settings: &Arc<Settings>, name: &str) -> Result<Self, Error> {
         let client = settings.config().create_with_context(Context::new(settings, ()));
         let client = client.map_err(|error| settings.unusable(&error))?;
-        let mut topic = Self { name: name.to_owned(), address: String::new(), client, broker: Mutex::default() };
+        let mut topic = Self {
+            name: name.to_owned(),
+            address: String::new(),
+            client,
+            broker: Mutex::default(),
+            known_partitions: Mutex::default(),
+        };
         topic.partitions()?;
         let cluster = topic.client.client().fetch_cluster_id(TIMEOUT).unwrap_or_default();
         if cluster.is_empty() {
@@ -43,15 +51,30 @@ impl Topic {
         Ok(topic)
     }
 
-    pub(crate) fn partitions(&self) -> Result<Vec<i32>, Error> {
+    pub(crate) fn partitions(&self) -> Result<Partitions, Error> {
         let metadata = self.metadata()?;
         self.take_complaints();
         self.client.context().forget_complaint();
         let topic = metadata.topics().first().ok_or_else(|| self.error(Code::UnknownTopicOrPartition))?;
-        match topic.error() {
-            Some(code) => Err(self.error(code.into())),
-            None => Ok(topic.partitions().iter().map(MetadataPartition::id).collect()),
+        if let Some(code) = topic.error() {
+            return Err(self.error(code.into()));
         }
+        let partitions = Partitions::of(&metadata);
+        lock(&self.known_partitions).clone_from(&partitions);
+        Ok(partitions)
+    }
+
+    /// What the brokers have last said of the partitions. The watch keeps that current.
+    pub(crate) fn known_partitions(&self) -> Partitions {
+        lock(&self.known_partitions).clone()
+    }
+
+    /// The topic's settings in Kafka, such as `retention.ms`.
+    pub(crate) fn settings(&self) -> Result<BTreeMap<String, String>, Error> {
+        native::topic_settings(self.client.client(), self.live_broker()?, &self.name).map_err(|code| match code {
+            Code::TopicAuthorizationFailed => Error::Denied("the ACLs do not allow DescribeConfigs".to_owned()),
+            _ => Error::Unavailable(code.to_string()),
+        })
     }
 
     /// The id that the topic has now. One that is made anew gets another.
@@ -61,6 +84,12 @@ impl Topic {
         let id = native::topic_id(self.client.client(), broker, &self.name).map_err(|code| self.error(code))?;
         *lock(&self.broker) = Some(broker);
         Ok(id)
+    }
+
+    /// The offsets that each of these partitions has.
+    pub(crate) fn ranges(&self, partitions: &[i32]) -> Result<BTreeMap<i32, Range<i64>>, Error> {
+        let (beginnings, ends) = (self.beginnings(partitions)?, self.ends(partitions)?);
+        Ok(partitions.iter().map(|partition| (*partition, beginnings[partition]..ends[partition])).collect())
     }
 
     /// The offsets of the oldest records.

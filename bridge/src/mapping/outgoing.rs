@@ -29,8 +29,14 @@ pub(crate) fn record(event: &Event, bus: &str) -> Record {
     record
 }
 
+/// The partition and offset from which an event came in, if that was from the topic at this address.
+pub(crate) fn place_in(event: &Event, address: &str) -> Option<(i32, i64)> {
+    let place = binding::extension(event, RECORD)?;
+    let (partition, offset) = place.strip_prefix(address)?.strip_prefix('/')?.split_once('/')?;
+    Some((partition.parse().ok()?, offset.parse().ok()?))
+}
+
 /// Whether an event came in from the topic at this address.
 pub(crate) fn came_from(event: &Event, address: &str) -> bool {
-    let place = binding::extension(event, RECORD);
-    place.is_some_and(|place| place.strip_prefix(address).is_some_and(|rest| rest.starts_with('/')))
+    place_in(event, address).is_some()
 }

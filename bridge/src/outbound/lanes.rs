@@ -10,6 +10,7 @@
 use std::{
     collections::{BTreeMap, VecDeque},
     sync::Arc,
+    time::Duration,
 };
 
 use dacapo_core::{
@@ -84,7 +85,7 @@ impl Lanes {
         self.open.retain(|_, lane| lane.iter().all(|open| (open.event.position, open.token) != void));
     }
 
-    /// An event to send now. Its outcome must be [reported](Self::reported).
+    /// An event to send now. Its outcome must be [reported](Self::reported), unless it is [held](Self::hold).
     pub(super) fn take_due(&mut self, now: Timestamp) -> Option<Arc<Event>> {
         while now >= self.paused_until && !self.is_testing && self.under_way.len() < self.credit() as usize {
             let is_suspect = !self.suspects.is_empty();
@@ -137,6 +138,18 @@ impl Lanes {
             }
         }
         None
+    }
+
+    /// The due event of this key cannot be sent in this session. With a pause it goes back to the bus, and else it stays open.
+    pub(super) fn hold(&mut self, key: &Key, reason: String, pause: Option<Duration>) {
+        self.under_way.remove(key);
+        self.is_testing = false;
+        if let Some(pause) = pause
+            && let Some(lane) = self.open.remove(key)
+        {
+            let nack = Nack { position: lane[0].event.position, token: lane[0].token, reason };
+            self.frames.push(nack.pausing(pause).into());
+        }
     }
 
     /// The producer was replaced, so the records under way get no report.

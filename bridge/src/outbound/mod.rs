@@ -1,5 +1,9 @@
 //! Out: a service that sends its deliveries to the topic, and completes each once the broker has acknowledged it.
 //!
+//! The keys of a partition without a leader pause at the bus, or they would use up the credit of all others. An instance that
+//! may pause gets only one delivery of a key at a time. So it asks for that only during such an outage, and connects anew
+//! whenever the usable partitions change.
+//!
 //! | module | what lives there |
 //! |---|---|
 //! | `lanes` | which event is sent next, and what the bus is told |
@@ -14,7 +18,7 @@ mod session;
 
 use std::{convert::Infallible, net::SocketAddr};
 
-use dacapo_core::{Key, ServiceName, WallTime, personal::Book, wire::Hello};
+use dacapo_core::{Key, ServiceName, Timestamp, WallTime, personal::Book, wire::Hello};
 use dacapo_service::{
     driver::{BusConnect, link::Link},
     runner::names::Claimed,
@@ -24,7 +28,7 @@ pub use self::selection::Selection;
 use self::{lanes::Lanes, restore::RestoreCheck};
 use crate::{
     Bridge, Error,
-    kafka::Producer,
+    kafka::{Partitions, Producer},
     status::{Direction, Part},
 };
 
@@ -41,6 +45,10 @@ struct Outbound<'a> {
     /// Why the producer has failed since its last acknowledgement.
     failure: Option<String>,
     restore: RestoreCheck,
+    /// The partitions as they were when this connection began.
+    partitions: Partitions,
+    /// When the bus granted pauses to this connection.
+    pauses_since: Option<Timestamp>,
 }
 
 /// Runs until it is interrupted, or the bus refuses it. `http` is for health and metrics.
@@ -53,15 +61,27 @@ pub fn send_out(
     let service = service.unwrap_or_else(|| bridge.service());
     let instance = Claimed::of(&service);
     let producer = Producer::new(&bridge.settings, &bridge.topic.name)?;
-    bridge.monitor(Direction::Out, http)?;
+    bridge.monitor(if selection.is_copy() { Direction::Copy } else { Direction::Out }, http)?;
     tracing::info!("sending to the topic {} as the service {service}", bridge.topic.name);
 
     let hello = bridge.bus.hello(service, instance.name.clone(), selection.types()).with_early_deliveries(true);
     let mut link = Link::new(bridge.bus.connectors.clone());
-    let (book, log_began, lanes, restore) = Default::default();
-    let mut outbound = Outbound { bridge, selection, book, log_began, lanes, producer, failure: None, restore };
+    let (book, log_began, lanes, restore, partitions) = Default::default();
+    let mut outbound = Outbound {
+        bridge,
+        selection,
+        book,
+        log_began,
+        lanes,
+        producer,
+        failure: None,
+        restore,
+        partitions,
+        pauses_since: None,
+    };
     loop {
         match outbound.connect(&mut link, &hello) {
+            Ok(()) => {}
             Err(Error::Unavailable(why)) => bridge.status.fail(Part::Bus, &why),
             Err(error) => return Err(error),
         }
@@ -70,10 +90,19 @@ pub fn send_out(
 }
 
 impl Outbound<'_> {
-    fn connect(&mut self, link: &mut Link<BusConnect>, hello: &Hello) -> Result<Infallible, Error> {
+    /// Serves one connection, until the usable partitions change.
+    fn connect(&mut self, link: &mut Link<BusConnect>, hello: &Hello) -> Result<(), Error> {
         let bridge = self.bridge;
-        self.restore.run(bridge, self.selection.is_copy())?;
-        let joined = bridge.ask(link.join(hello.clone(), bridge.now()))?;
+        let partitions = bridge.topic.known_partitions();
+        if !partitions.leaderless.is_subset(&self.partitions.leaderless) {
+            // The records that wait in the producer for a leader would leave no room for others.
+            self.producer = Producer::new(&bridge.settings, &bridge.topic.name)?;
+            self.lanes.send_again(bridge.now());
+        }
+        (self.partitions, self.pauses_since) = (partitions, None);
+        self.restore.run(bridge, &self.partitions, self.selection.is_copy())?;
+        let hello = hello.clone().with_pauses(!self.partitions.leaderless.is_empty());
+        let joined = bridge.ask(link.join(hello, bridge.now()))?;
         let (session, welcome) = joined.map_err(|failure| match failure.refusal {
             Some(refusal) => Error::Refused(refusal.to_string()),
             None => Error::Unavailable(format!("cannot connect to the bus: {}", failure.why)),

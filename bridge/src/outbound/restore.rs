@@ -2,7 +2,7 @@
 //!
 //! The topic is the only memory of what was sent. So before a bridge sends anything, it compares the end of each partition
 //! with the log, and reads backwards for as long as it finds lost events. After a reconnect it does so only if the newest
-//! event that it has sent is gone.
+//! event that it has sent is gone. A partition without a leader is compared when it has one again, and gets nothing until then.
 //!
 //! A permanent copy takes nothing from another log, such as that of a bus that has come up on an empty disk.
 
@@ -15,7 +15,7 @@ use dacapo_core::{Event, EventId, Key, Position, WallTime, calendar};
 
 use crate::{
     Bridge, Error,
-    kafka::{Fetched, Reader, Record},
+    kafka::{Fetched, Partitions, Reader, Record},
     mapping::{self, original},
 };
 
@@ -29,6 +29,8 @@ const KEYS_MAX: usize = 100_000;
 pub(super) struct RestoreCheck {
     /// The newest event that is known to be sent.
     newest: Option<Sent>,
+    /// The partitions that had no leader when they were to be compared.
+    postponed: Vec<i32>,
 }
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -50,15 +52,18 @@ impl RestoreCheck {
         }
     }
 
-    pub(super) fn run(&mut self, bridge: &Bridge, is_copy: bool) -> Result<(), Error> {
-        if let Some(newest) = &self.newest
-            && newest.is_in_log(bridge)?
-        {
+    pub(super) fn run(&mut self, bridge: &Bridge, partitions: &Partitions, is_copy: bool) -> Result<(), Error> {
+        let (mut newest, unchecked) = match &self.newest {
+            Some(newest) if newest.is_in_log(bridge)? => (Some(newest.clone()), self.postponed.clone()),
+            _ => (None, partitions.all()),
+        };
+        if unchecked.is_empty() {
             return Ok(());
         }
+        let usable = partitions.with_leader();
+        let (due, postponed): (Vec<i32>, Vec<i32>) = unchecked.into_iter().partition(|it| usable.contains(it));
         let comparison = Comparison { bridge, is_copy, log_began: bridge.log_began()?, reader: Reader::new(bridge)? };
-        let mut newest = None;
-        for (partition, offsets) in comparison.reader.partitions()? {
+        for (partition, offsets) in bridge.topic.ranges(&due)? {
             match comparison.report_lost(partition, offsets) {
                 Ok(kept) => newest = newest.max(kept),
                 Err(Error::Failed(why)) if !is_copy => {
@@ -67,7 +72,7 @@ impl RestoreCheck {
                 Err(error) => return Err(error),
             }
         }
-        self.newest = newest;
+        *self = Self { newest, postponed };
         Ok(())
     }
 }

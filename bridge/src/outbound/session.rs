@@ -1,17 +1,23 @@
 //! One connection to the bus: it carries frames and reports to the lanes, and does what they want.
 
-use std::{convert::Infallible, time::Duration};
+use std::time::Duration;
 
 use dacapo_core::{
     Key, personal,
-    wire::{Credit, FromBus, Ping, Ready, Welcome},
+    wire::{Credit, FromBus, PAUSES_GRANTED, Ping, Ready, Welcome},
 };
 use dacapo_service::driver::{BusConnect, link::Session};
 use futures_util::FutureExt as _;
 use tokio::time::{MissedTickBehavior, interval};
 
 use super::Outbound;
-use crate::{Error, bridge::TICK, kafka::Outcome, status::Part};
+use crate::{
+    Error,
+    bridge::TICK,
+    kafka::{Outcome, Report},
+    status::Part,
+    watch::NOT_SENT_AGAIN,
+};
 
 /// Frames that are taken before anything is sent.
 const FRAMES_AT_ONCE: usize = 512;
@@ -22,12 +28,13 @@ const DRAIN: Duration = Duration::from_secs(5);
 /// A record that waits longer for its acknowledgement makes the bridge unhealthy.
 const BROKER_IS_SLOW: Duration = Duration::from_secs(10);
 
+/// Within these bounds, a key pauses for as long as its partition has had no leader.
+const PAUSE_MIN: Duration = Duration::from_secs(1);
+const PAUSE_MAX: Duration = Duration::from_secs(30);
+
 impl Outbound<'_> {
-    pub(super) async fn serve(
-        &mut self,
-        mut session: Session<BusConnect>,
-        welcome: &Welcome,
-    ) -> Result<Infallible, Error> {
+    /// Returns when the usable partitions have changed.
+    pub(super) async fn serve(&mut self, mut session: Session<BusConnect>, welcome: &Welcome) -> Result<(), Error> {
         let bridge = self.bridge;
         let heartbeat = Duration::from_millis(welcome.heartbeat_deadline_ms);
         let periods = [TICK, heartbeat / 3, Duration::from_millis(welcome.delivery_deadline_ms) / 3];
@@ -55,11 +62,14 @@ impl Outbound<'_> {
                     self.check_producer()?;
                     if bridge.go_on().is_err() {
                         ends_at.get_or_insert(bridge.now() + DRAIN);
+                    } else if bridge.topic.known_partitions() != self.partitions {
+                        session.leave().await;
+                        return Ok(());
                     }
                 }
                 _ = pings.tick() => self.lanes.frames.push(Ping { nonce: 0 }.into()),
                 _ = extensions.tick() => self.lanes.extend(),
-                (key, outcome) = self.producer.report() => self.take_report(key, &outcome),
+                report = self.producer.report() => self.take_report(report),
                 frame = session.hear() => {
                     self.take_frame(frame)?;
                     heard = bridge.now();
@@ -69,8 +79,8 @@ impl Outbound<'_> {
                 self.take_frame(frame)?;
                 heard = bridge.now();
             }
-            while let Some((key, outcome)) = self.producer.try_report() {
-                self.take_report(key, &outcome);
+            while let Some(report) = self.producer.try_report() {
+                self.take_report(report);
             }
             if bridge.now().since(heard) > heartbeat {
                 return Err(disconnected("it is silent"));
@@ -86,6 +96,7 @@ impl Outbound<'_> {
                 self.book = personal::Book::default();
                 self.book.extend(&notice.events);
             }
+            FromBus::Events(grant) if grant.request == PAUSES_GRANTED => self.pauses_since = Some(self.bridge.now()),
             FromBus::Error(error) => return Err(disconnected(&error.message)),
             FromBus::Closing(closing) => return Err(disconnected(&closing.reason)),
             _ => {}
@@ -99,6 +110,12 @@ impl Outbound<'_> {
             if self.selection.skips(&event, &bridge.topic.address) {
                 bridge.status.figures().skipped += 1;
                 self.lanes.reported(event.key.clone(), &Outcome::Acknowledged, now);
+            } else if let Some(partition) =
+                self.partitions.leaderless_for(event.key.as_str().as_bytes(), &bridge.settings)
+            {
+                let reason = format!("no leader for partition {partition} of {}", bridge.topic.name);
+                let pause = self.pauses_since.map(|since| now.since(since).clamp(PAUSE_MIN, PAUSE_MAX));
+                self.lanes.hold(&event.key, reason, pause);
             } else {
                 self.restore.note(&event);
                 self.producer.send(
@@ -109,9 +126,15 @@ impl Outbound<'_> {
         }
     }
 
-    fn take_report(&mut self, key: Key, outcome: &Outcome) {
+    fn take_report(&mut self, Report { tag: key, outcome, place }: Report<Key>) {
         let status = &self.bridge.status;
-        match outcome {
+        if let Some((partition, offset)) = place {
+            let lost = status.figures().ends.acknowledged(partition, offset);
+            if let Some(lost) = lost {
+                status.report_truncated(&self.bridge.topic.name, partition, lost, NOT_SENT_AGAIN);
+            }
+        }
+        match &outcome {
             Outcome::Acknowledged => {
                 status.figures().records += 1;
                 self.failure = None;
@@ -119,7 +142,7 @@ impl Outbound<'_> {
             Outcome::Failed(why) => self.failure = Some(why.clone()),
             Outcome::Refused(_) => {}
         }
-        if let Some(reason) = self.lanes.reported(key, outcome, self.bridge.now()) {
+        if let Some(reason) = self.lanes.reported(key, &outcome, self.bridge.now()) {
             status.figures().refused += 1;
             tracing::error!("{reason}; the key's later events wait");
         }

@@ -48,6 +48,9 @@ enum Direction {
         /// Send records that the bus refuses to this topic [default: stop their partition]
         #[arg(long, value_name = "TOPIC", value_parser = name)]
         dead_letters: Option<String>,
+        /// Exit rather than replay the topic into another log than the group has written to
+        #[arg(long)]
+        refuse_new_log: bool,
         #[command(flatten)]
         sides: Sides,
         #[command(flatten)]

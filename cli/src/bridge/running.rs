@@ -1,6 +1,6 @@
 //! Runs a bridge, and gives its end an exit code.
 
-use dacapo_bridge::{Bridge, Bus, Error, Filled, Selection, Settings};
+use dacapo_bridge::{Bridge, Bus, Error, Filled, NewLog, Selection, Settings};
 use dacapo_core::{Data, Event, ServiceName};
 
 use super::{BridgeArguments, Direction, Sides};
@@ -42,8 +42,9 @@ fn carry_out(terminal: &Terminal, direction: &Direction) -> anyhow::Result<()> {
             let selection = Selection::new((!all).then(|| types.clone()), *personal);
             dacapo_bridge::send_out(&sides.open()?, selection, service.clone(), monitoring.listen)
         }
-        Direction::In { dead_letters, sides, monitoring } => {
-            dacapo_bridge::bring_in(&sides.open()?, dead_letters.as_deref(), monitoring.listen)
+        Direction::In { dead_letters, refuse_new_log, sides, monitoring } => {
+            let new_log = if *refuse_new_log { NewLog::Refuse } else { NewLog::Replay };
+            dacapo_bridge::bring_in(&sides.open()?, dead_letters.as_deref(), new_log, monitoring.listen)
         }
         Direction::Fill { skip_gaps, sides } => return fill(terminal, sides, *skip_gaps),
     };

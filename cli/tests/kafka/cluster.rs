@@ -6,12 +6,13 @@ use std::{collections::BTreeMap, ffi::CString};
 
 use dacapo_bridge::rdkafka::{
     ClientConfig, Message as _, Offset, TopicPartitionList, bindings as c,
-    consumer::{BaseConsumer, Consumer as _},
+    consumer::{BaseConsumer, CommitMode, Consumer as _},
     error::KafkaError,
     message::{Header, Headers as _, OwnedHeaders},
     mocking::MockCluster,
     producer::{BaseProducer, BaseRecord, DefaultProducerContext, Producer as _},
 };
+use serde_json::Value;
 
 use crate::processes::PATIENCE;
 
@@ -115,6 +116,21 @@ impl Cluster {
     pub(crate) fn committed(&self, bus: &str, topic: &str) -> i64 {
         let offsets = self.consumer(&format!("dacapo-{bus}-{topic}")).committed_offsets(partitions(topic), PATIENCE);
         offsets.unwrap().elements().iter().map(|entry| entry.offset().to_raw().unwrap().max(0)).sum()
+    }
+
+    /// The offset that the bridges of a bus have committed for partition 0, and the text beside it.
+    pub(crate) fn bookmark(&self, bus: &str, topic: &str) -> (Offset, Value) {
+        let consumer = self.consumer(&format!("dacapo-{bus}-{topic}"));
+        let offsets = consumer.committed_offsets(partitions(topic), PATIENCE).unwrap();
+        let entry = offsets.find_partition(topic, 0).unwrap();
+        (entry.offset(), serde_json::from_str(entry.metadata()).unwrap())
+    }
+
+    pub(crate) fn set_bookmark(&self, bus: &str, topic: &str, offset: Offset, bookmark: &Value) {
+        let mut list = TopicPartitionList::new();
+        list.add_partition_offset(topic, 0, offset).unwrap();
+        list.elements()[0].set_metadata(bookmark.to_string());
+        self.consumer(&format!("dacapo-{bus}-{topic}")).commit(&list, CommitMode::Sync).unwrap();
     }
 
     pub(crate) fn make_anew(&self, topic: &str) {

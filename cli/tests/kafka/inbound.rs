@@ -14,7 +14,7 @@ use crate::{
     processes::{Bus, PATIENCE, until},
 };
 
-fn cloud_event(record: Record, source: &str, id: &str) -> Record {
+pub(crate) fn cloud_event(record: Record, source: &str, id: &str) -> Record {
     record.with(&[("ce_specversion", "1.0"), ("ce_type", "Paid"), ("ce_source", source), ("ce_id", id)])
 }
 
@@ -220,4 +220,19 @@ fn two_buses_on_one_topic_get_each_others_events_and_none_returns() {
         let events = bus.events();
         assert!(events.len() == 4 && events[3]["causation"] == other && events[3]["version"] == 2, "{events:?}");
     }
+}
+
+#[test]
+fn derived_records_enter_and_a_mirrored_one_does_not() {
+    let cluster = Cluster::with(&["orders", "verdicts"]);
+    let bus = Bus::new("shop", &cluster);
+    bus.publish([json!({ "type": "Placed", "key": "k", "data": 1 })]);
+    let _bridges = [bus.bridge("out orders --types Placed"), bus.bridge("in verdicts")];
+    bus.settle();
+    let sent = cluster.read("orders").remove(0);
+    let mapped = Record { value: Some("2".into()), ..sent.clone() };
+    cluster.write("verdicts", &[sent, cloud_event(mapped.clone(), "/fraud", "1"), mapped]);
+    until(|| cluster.committed("shop", "verdicts") == 3);
+    let types: Value = bus.events().iter().map(|event| event["type"].clone()).collect();
+    assert_eq!(types, json!(["Placed", "Paid", "verdicts"]));
 }

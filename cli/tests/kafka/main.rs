@@ -5,7 +5,9 @@
 mod cluster;
 mod history;
 mod inbound;
+mod leaders;
 mod ledger;
+mod losses;
 mod operations;
 mod outbound;
 mod processes;

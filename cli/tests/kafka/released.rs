@@ -1,10 +1,11 @@
 //! The records that a released bridge wrote. `suite/released/make` has kept them.
 
-use serde_json::Value;
+use dacapo_bridge::rdkafka::Offset;
+use serde_json::{Value, json};
 
 use crate::{
     cluster::{Cluster, Record},
-    processes::Bus,
+    processes::{Bus, until},
 };
 
 fn kept(list: &str) -> Vec<Value> {
@@ -52,4 +53,26 @@ fn the_same_events_become_the_records_that_a_release_wrote() {
             assert!(now.headers.get(name).is_some_and(|own| own == value || is_of_this_log), "{name}: {now:?}");
         }
     }
+}
+
+#[test]
+fn the_records_of_a_release_are_ours_and_one_derived_from_them_is_not() {
+    let cluster = Cluster::with(&["notes"]);
+    let mut written = records("notes");
+    written.push(written[0].clone().with(&[("ce_id", "verdict")]));
+    cluster.write("notes", &written);
+    let bus = Bus::new("shop", &cluster);
+    let _bridge = bus.bridge("in notes");
+    until(|| cluster.committed("shop", "notes") == 4);
+    assert_eq!(bus.events().iter().map(|event| event["id"].clone()).collect::<Value>(), json!(["verdict"]));
+}
+
+#[test]
+fn the_bookmark_of_a_release_tells_a_new_log() {
+    let cluster = Cluster::with(&["notes"]);
+    let bookmark = json!({ "topic_id": null, "first": 0, "receipt": { "position": 1, "time": 5 } });
+    cluster.set_bookmark("shop", "notes", Offset::Offset(0), &bookmark);
+    let bus = Bus::new("shop", &cluster);
+    bus.publish(kept("published"));
+    assert!(bus.bridge("in notes --refuse-new-log").ends_with(2).contains("is not replayed into a new log"));
 }

@@ -1,0 +1,168 @@
+//! Where an assigned partition goes on, and what was lost before that.
+//!
+//! * It goes on at the group's offset only if its bookmark holds. Otherwise it is read again from where the group began, which
+//!   doubles nothing.
+//! * Offsets that retention took are *missed* if the log lacks them: they were never read, or a restore took them back.
+//! * A truncated partition gives its offsets to other records. Nothing tells where it was cut once it has grown again, so that
+//!   loss is a lower bound.
+
+use std::{collections::BTreeMap, ops::Range, time::Duration};
+
+use dacapo_core::{Position, Timestamp, limits::PAGE_EVENTS_MAX, store::Query};
+
+use super::{
+    bookmark::{Committed, LastRecord},
+    log::{Log, Receipt},
+};
+use crate::{Bridge, Error, kafka::Reader, mapping::outgoing};
+
+/// How long the log is searched for the records that a restore has left. The whole group waits meanwhile.
+const SEARCH_MAX: Duration = Duration::from_secs(30);
+
+/// A partition that this instance reads.
+#[derive(Debug)]
+pub(super) struct Progress {
+    pub(super) first: i64,
+    pub(super) next: i64,
+    pub(super) last: Option<LastRecord>,
+    pub(super) is_stopped: bool,
+}
+
+/// Finds the starts of the partitions of one assignment.
+pub(super) struct Starts<'a> {
+    bridge: &'a Bridge,
+    topic_id: Option<&'a str>,
+    reader: Reader<'a>,
+    search: Option<Search>,
+}
+
+/// A search backwards through the log, for the newest record of each partition.
+struct Search {
+    cursor: Option<Position>,
+    deadline: Timestamp,
+    newest: BTreeMap<i32, i64>,
+}
+
+impl<'a> Starts<'a> {
+    pub(super) fn new(bridge: &'a Bridge, topic_id: Option<&'a str>) -> Result<Self, Error> {
+        Ok(Self { bridge, topic_id, reader: Reader::new(bridge)?, search: None })
+    }
+
+    /// `offsets` are those that the partition has now.
+    pub(super) fn find(
+        &mut self,
+        partition: i32,
+        offsets: Range<i64>,
+        committed: Option<Committed>,
+        log: &mut Log<'_>,
+    ) -> Result<Progress, Error> {
+        let Bridge { topic, status, .. } = self.bridge;
+        let at = |first, next| Progress { first, next, last: None, is_stopped: false };
+        let (oldest, former_end) = (offsets.start, status.figures().ends.take(partition));
+        let Some(Committed { next, bookmark }) = committed else { return Ok(at(oldest, oldest)) };
+        let name = format!("partition {partition} of {}", topic.name);
+
+        if bookmark.topic_id.as_deref().zip(self.topic_id).is_some_and(|(then, now)| then != now) {
+            tracing::warn!("{name} is read from its beginning, since the topic was made anew");
+            return Ok(at(oldest, oldest));
+        }
+        let cut = self.truncated_at(partition, &offsets, next, bookmark.last.as_ref())?;
+        let mut is_in_log = true;
+        if let Some(receipt) = bookmark.receipt
+            && !log.adopt(receipt)?
+        {
+            is_in_log = false;
+            self.report_lost_by_both(partition, bookmark.first..oldest.min(next), receipt)?;
+        }
+        if next < oldest {
+            tracing::error!("Kafka has deleted the offsets {next} to {} of {name} before they were read", oldest - 1);
+            status.figures().missed += (oldest - next) as u64;
+        }
+        if let Some(cut) = cut {
+            // Without ids, a topic that was made anew looks the same.
+            let again = if self.topic_id.is_some() { bookmark.first.min(cut).max(oldest) } else { oldest };
+            let kept = if is_in_log { "the log keeps those that were read" } else { "the log may have lost them too" };
+            let consequence = format!("{kept}, and the partition is read again from offset {again}");
+            let end = if offsets.end < former_end { next.max(former_end) } else { next };
+            status.report_truncated(&topic.name, partition, cut..end, &consequence);
+            return Ok(at(bookmark.first.min(again), again));
+        }
+        if !is_in_log {
+            let again = bookmark.first.max(oldest);
+            tracing::warn!("{name} is read again from offset {again}, since the log was restored or replaced");
+            return Ok(at(bookmark.first, again));
+        }
+        Ok(Progress { last: bookmark.last, ..at(bookmark.first, next.max(oldest)) })
+    }
+
+    /// The first offset before `next` that is known to have lost what the group has read there.
+    fn truncated_at(
+        &self,
+        partition: i32,
+        offsets: &Range<i64>,
+        next: i64,
+        last: Option<&LastRecord>,
+    ) -> Result<Option<i64>, Error> {
+        if next > offsets.end {
+            // An open transaction holds the end back, and Kafka's tools can set an offset beyond that.
+            let end = self.bridge.topic.uncommitted_end(partition)?;
+            if next > end {
+                return Ok(Some(end));
+            }
+        }
+        let Some(last) = last.filter(|last| offsets.contains(&last.offset)) else { return Ok(None) };
+        // Only another record is evidence, since compaction may have taken this one.
+        let mut cut = None;
+        let read = self.reader.read(partition, last.offset..next, |fetched| {
+            if cut.is_none() && LastRecord::of(&fetched) != *last {
+                cut = Some(fetched.offset);
+            }
+            Ok(())
+        });
+        match read {
+            Ok(()) => Ok(cut),
+            // Retention may just have taken the record.
+            Err(Error::Failed(why)) => Err(Error::Unavailable(why)),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Reports those of the offsets that were read and then `deleted` which the log has lost as well.
+    fn report_lost_by_both(&mut self, partition: i32, deleted: Range<i64>, lost: Receipt) -> Result<(), Error> {
+        if deleted.is_empty() {
+            return Ok(());
+        }
+        let bridge = self.bridge;
+        // All that a restore has left is before a lost event.
+        let begin =
+            || Search { cursor: Some(lost.position), deadline: bridge.now() + SEARCH_MAX, newest: BTreeMap::new() };
+        let kept = self.search.get_or_insert_with(begin).newest_of(partition, bridge)?;
+        let first = kept.map_or(deleted.start, |kept| deleted.start.max(kept.saturating_add(1)));
+        if first < deleted.end {
+            tracing::error!(
+                "Kafka has deleted the offsets {first} to {} of partition {partition} of {}, and they were not found in the \
+                 restored or replaced log; they cannot be read again, so ask their producers",
+                deleted.end - 1,
+                bridge.topic.name
+            );
+            bridge.status.figures().missed += (deleted.end - first) as u64;
+        }
+        Ok(())
+    }
+}
+
+impl Search {
+    fn newest_of(&mut self, partition: i32, bridge: &Bridge) -> Result<Option<i64>, Error> {
+        while !self.newest.contains_key(&partition) && self.cursor.is_some() && bridge.now() < self.deadline {
+            let query = Query { cursor: self.cursor, newest_first: true, limit: PAGE_EVENTS_MAX, ..Query::default() };
+            let page = bridge.ask(bridge.bus.client.query(&query))??;
+            for event in &page.events {
+                if let Some((partition, offset)) = outgoing::place_in(event, &bridge.topic.address) {
+                    self.newest.entry(partition).or_insert(offset);
+                }
+            }
+            self.cursor = page.next;
+        }
+        Ok(self.newest.get(&partition).copied())
+    }
+}

@@ -1,0 +1,179 @@
+//! Watches the topic on a thread, so that health, lag and losses show also while the bridge is idle or waits for the bus.
+//!
+//! * A partition without a leader makes the bridge unhealthy, and is left out of all questions.
+//! * A partition was truncated if its end goes back, or if it gives an offset to a second record.
+//! * A permanent copy has lost all offsets before the beginning of a partition.
+
+use std::{collections::BTreeMap, ops::Range, sync::Arc, thread, time::Duration};
+
+use dacapo_core::Timestamp;
+
+use crate::{
+    Error,
+    history::retention,
+    kafka::Topic,
+    status::{Direction, Part, Status},
+};
+
+/// How often the brokers are asked for the topic and its ends.
+const WATCH_EVERY: Duration = Duration::from_secs(2);
+
+/// How often they are asked for the settings of a permanent copy.
+const SETTINGS_EVERY: Duration = Duration::from_secs(60);
+
+/// What a truncation means for `out`.
+pub(crate) const NOT_SENT_AGAIN: &str =
+    "their events count as sent; check min.insync.replicas, and send all events again with another --service";
+
+/// How far each partition is known to have come.
+#[derive(Debug, Default)]
+pub(crate) struct Ends(BTreeMap<i32, End>);
+
+/// Each is compared only with its like, since an open transaction holds the told end back.
+#[derive(Debug, Default)]
+struct End {
+    told: i64,
+    acknowledged: i64,
+}
+
+impl Ends {
+    /// Notes the end that a broker has told. Returns the offsets that are lost.
+    fn told(&mut self, partition: i32, end: i64) -> Option<Range<i64>> {
+        let known = self.0.entry(partition).or_default();
+        let lost = (end < known.told).then(|| known.cut(end));
+        known.told = end;
+        lost
+    }
+
+    /// Notes the offset that a record has got. Returns the offsets that are lost.
+    pub(crate) fn acknowledged(&mut self, partition: i32, offset: i64) -> Option<Range<i64>> {
+        let known = self.0.entry(partition).or_default();
+        let lost = (offset < known.acknowledged).then(|| known.cut(offset));
+        known.acknowledged = offset + 1;
+        lost
+    }
+
+    /// Forgets a partition, and returns its told end.
+    pub(crate) fn take(&mut self, partition: i32) -> i64 {
+        self.0.remove(&partition).unwrap_or_default().told
+    }
+}
+
+impl End {
+    /// Forgets both ends, so that a loss counts once.
+    fn cut(&mut self, offset: i64) -> Range<i64> {
+        let former = std::mem::take(self);
+        offset..former.told.max(former.acknowledged)
+    }
+}
+
+#[expect(clippy::disallowed_methods, reason = "the bridge is never simulated")]
+pub(crate) fn start(status: &Arc<Status>, topic: &Arc<Topic>, direction: Direction) {
+    let (status, topic) = (Arc::downgrade(status), Arc::downgrade(topic));
+    let mut watch = Watch { direction, beginnings: BTreeMap::new(), settings_due: Timestamp::ZERO, warning: None };
+    thread::spawn(move || {
+        while let (Some(status), Some(topic)) = (status.upgrade(), topic.upgrade()) {
+            match watch.look(&status, &topic) {
+                Ok(()) => status.recover(Part::Topic),
+                Err(error) => status.fail(Part::Topic, &error.to_string()),
+            }
+            drop((status, topic));
+            thread::sleep(WATCH_EVERY);
+        }
+    });
+}
+
+struct Watch {
+    direction: Direction,
+    /// The offsets of a copy up to which its losses are counted.
+    beginnings: BTreeMap<i32, i64>,
+    settings_due: Timestamp,
+    /// What was last said of a copy's settings.
+    warning: Option<String>,
+}
+
+impl Watch {
+    fn look(&mut self, status: &Status, topic: &Topic) -> Result<(), Error> {
+        let partitions = topic.partitions()?;
+        match partitions.problem(&topic.name) {
+            Some(problem) => {
+                status.fail(Part::Leaders, &format!("{problem}; only the others go on; check the brokers"))
+            }
+            None => status.recover(Part::Leaders),
+        }
+        let usable = partitions.with_leader();
+        match self.direction {
+            Direction::In => check_read_ends(status, topic, usable),
+            Direction::Out => check_written_ends(status, topic, &usable),
+            Direction::Copy => {
+                self.check_settings(status.now().monotonic, topic);
+                self.check_beginnings(status, topic, &usable)?;
+                check_written_ends(status, topic, &usable)
+            }
+        }
+    }
+
+    fn check_settings(&mut self, now: Timestamp, topic: &Topic) {
+        if now < self.settings_due {
+            return;
+        }
+        let warning = retention::warning(topic);
+        if let Some(text) = &warning
+            && warning != self.warning
+        {
+            tracing::warn!("{text}");
+        }
+        (self.warning, self.settings_due) = (warning, now + SETTINGS_EVERY);
+    }
+
+    fn check_beginnings(&mut self, status: &Status, topic: &Topic, partitions: &[i32]) -> Result<(), Error> {
+        for (partition, beginning) in topic.beginnings(partitions)? {
+            let counted = self.beginnings.entry(partition).or_default();
+            let deleted = retention::report_deleted(topic, partition, *counted..beginning);
+            status.figures().missed += deleted;
+            *counted = beginning.max(*counted);
+        }
+        Ok(())
+    }
+}
+
+fn check_written_ends(status: &Status, topic: &Topic, partitions: &[i32]) -> Result<(), Error> {
+    for (partition, end) in topic.ends(partitions)? {
+        let lost = status.figures().ends.told(partition, end);
+        if let Some(lost) = lost {
+            status.report_truncated(&topic.name, partition, lost, NOT_SENT_AGAIN);
+        }
+    }
+    Ok(())
+}
+
+fn check_read_ends(status: &Status, topic: &Topic, mut partitions: Vec<i32>) -> Result<(), Error> {
+    let read = status.read_partitions();
+    partitions.retain(|partition| read.contains_key(partition));
+    let ends = topic.ends(&partitions)?;
+    status.note_ends(&ends);
+    for (partition, end) in ends {
+        // If it has lost offsets that were read, the consumer fails, and counts the whole loss when it begins again.
+        if end < read[&partition] {
+            continue;
+        }
+        let lost = status.figures().ends.told(partition, end);
+        if let Some(lost) = lost {
+            status.report_truncated(&topic.name, partition, lost, "they were not read, so ask their producers");
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_truncation_counts_once_however_it_shows() {
+        let mut ends = Ends::default();
+        assert_eq!([ends.acknowledged(0, 9), ends.told(0, 8), ends.told(1, 0)], [None, None, None]);
+        assert_eq!([ends.told(0, 5), ends.acknowledged(0, 5), ends.told(0, 7)], [Some(5..10), None, None]);
+        assert_eq!([ends.acknowledged(0, 2), ends.told(0, 3)], [Some(2..7), None]);
+    }
+}
