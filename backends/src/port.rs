@@ -52,6 +52,17 @@ pub trait StorePort: Send + Sync + 'static {
     fn completions(&self, positions: Vec<Position>) -> Pending<Vec<Completion>>;
     /// The newest term that was handed out.
     fn current_term(&self) -> Pending<Term>;
+    /// Answers the request of a following backup.
+    #[doc(hidden)]
+    fn changes(&self, request: String) -> Pending<Vec<u8>> {
+        drop(request);
+        Box::pin(std::future::ready(Err(StoreError::cannot_be_followed())))
+    }
+    /// Notes from now on what each commit changes.
+    #[doc(hidden)]
+    fn note_changes(&self) -> Pending<()> {
+        Box::pin(std::future::ready(Err(StoreError::cannot_be_followed())))
+    }
     /// Removes what is left of forgotten values.
     fn clean(&self) -> Pending<Cleaning> {
         Box::pin(std::future::ready(Err(Cleaning::unsupported())))

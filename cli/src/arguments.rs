@@ -375,6 +375,9 @@ pub(crate) struct BackupArguments {
     /// The new backup file; an existing file is not overwritten
     #[arg(short, long, value_name = "FILE")]
     pub(crate) output: PathBuf,
+    /// Keep the backup current until stopped, or go on with it; needs --bus
+    #[arg(long, conflicts_with = "db")]
+    pub(crate) follow: bool,
     /// Write at most this many MiB per second, to leave the disk to the bus; 0 is no limit
     #[arg(long, value_name = "MIB", default_value_t = 64, value_parser = clap::value_parser!(u64).range(0..=1 << 20))]
     pub(crate) rate: u64,

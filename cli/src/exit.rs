@@ -21,7 +21,7 @@ pub(crate) enum Exit {
     Failed = 70,
     /// A bus's store is gone, or its restore is unfinished. A restart does not help.
     StoreGone = 72,
-    /// The bus refuses a service, and only a person can help.
+    /// The bus refuses a service or a following backup, and only a person can help.
     Refused = 77,
     /// Ctrl-C.
     Interrupted = 130,
@@ -38,7 +38,7 @@ Exit codes:
     5  `diff` or `rehearse` found a difference, or `join` a conflict
    70  Dacapo itself failed: a port, a disk, a bug in the simulator
    72  the store of a bus is missing, or its restore is unfinished
-   77  the bus refuses a service: its types, name, token or protocol
+   77  the bus refuses a service (types, name, token, protocol) or a follower
   130  interrupted
 
 `dacapo help COMMAND` explains a command.";

@@ -78,6 +78,7 @@ bugs! {
     CallKeyByPlace = "call-key-by-place": "the idempotency key of a call follows from its place in the step";
     ConflictIsFinal = "conflict-is-final": "a courier takes the 409 to a repeated call as a refusal, while the first attempt still runs";
     CauseByPlace = "cause-by-place": "the idempotency key of a call follows from the place of its cause in an earlier step";
+    FollowerSkipsLateCompletions = "follower-skips-late-completions": "a following backup takes no completions of events that it already has";
 }
 
 impl std::fmt::Display for Bug {

@@ -480,6 +480,14 @@ pub enum StoreError {
     NotAStore(String),
 }
 
+impl StoreError {
+    /// The error of a store that no backup can follow.
+    #[doc(hidden)]
+    pub fn cannot_be_followed() -> Self {
+        Self::NotAStore("a backup can follow only a bus whose store is a SQLite file".to_owned())
+    }
+}
+
 /// Whether what may take long is still wanted. It is asked often, by the thread that does it.
 pub type GoOn = Arc<dyn Fn() -> bool + Send + Sync>;
 
@@ -518,6 +526,12 @@ pub trait Reader: Send {
         let _ = go_on;
         self.back_up(to, bytes_per_second)
     }
+    /// Answers the request of a following backup. Request and reply have formats of the store's own.
+    #[doc(hidden)]
+    fn changes(&mut self, request: &str) -> Result<Vec<u8>, StoreError> {
+        let _ = request;
+        Err(StoreError::cannot_be_followed())
+    }
 }
 
 /// A store: what a bus writes to.
@@ -532,6 +546,12 @@ pub trait Store: Reader {
     /// store keeps personal values inside of its events.
     fn clean(&mut self) -> Result<Cleaning, StoreError> {
         Err(Cleaning::unsupported())
+    }
+
+    /// Notes from now on what each commit changes, which [`Reader::changes`] needs.
+    #[doc(hidden)]
+    fn note_changes(&mut self) -> Result<(), StoreError> {
+        Err(StoreError::cannot_be_followed())
     }
 
     /// Answers look-ups without reading the disk; none if the store cannot.

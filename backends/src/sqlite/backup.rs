@@ -24,7 +24,7 @@ use dacapo_core::{
     Position,
     store::{BackedUp, GoOn, Reader as _, StoreError},
 };
-use rusqlite::Connection;
+use rusqlite::{Connection, OpenFlags};
 
 use super::{
     Db, Options, Snapshot, SqliteReader, error,
@@ -86,6 +86,13 @@ fn make(
     same_end(from, &mut copied, copy_counts.end)?;
     drop(copied);
     if apart {
+        // The original may be a backup itself, such as a following one.
+        if let Some(original) = from.connection.path().map(Path::new)
+            && files.exists(&super::values_beside(original))
+        {
+            let copy = super::open::connect(&partial.path, options, OpenFlags::SQLITE_OPEN_READ_WRITE)?;
+            super::personal::backup::move_values_in(&copy, original, &super::RestoreOptions::default())?;
+        }
         super::move_values_out(&partial.path, to, options)?;
     }
     files.sync(&partial.path).map_err(|error| io_error(to, &error))?;

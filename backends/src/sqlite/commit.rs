@@ -58,6 +58,7 @@ impl Db {
         for change in &commit.lanes {
             writer.change_lane(change)?;
         }
+        super::following::notes::note_commit(writer.connection, commit)?;
         #[cfg(target_os = "linux")]
         let _gathering = self.log.as_ref().filter(|log| log.is_synced()).map(|_| super::fdatasync::Gathering::begin());
         transaction.commit().inspect_err(|error| {

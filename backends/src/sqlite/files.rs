@@ -53,6 +53,23 @@ pub trait Files: fmt::Debug + Send + Sync {
     /// Gives a file another name besides, unless some file has that one. Neither need be durable.
     fn link(&self, path: &Path, name: &Path) -> io::Result<()>;
 
+    /// Moves a file to another name in one step, in the place of a file that has it. Only a follower needs it.
+    fn rename(&self, path: &Path, name: &Path) -> io::Result<()> {
+        let _ = (path, name);
+        Err(ErrorKind::Unsupported.into())
+    }
+
+    /// Copies a file to a name that no file has.
+    fn copy(&self, path: &Path, name: &Path) -> io::Result<()> {
+        self.overwrite(name, &self.read(path)?.ok_or(ErrorKind::NotFound)?)
+    }
+
+    /// Whether another process is known to read a file that this one does not have open.
+    fn has_readers(&self, path: &Path) -> bool {
+        let _ = path;
+        false
+    }
+
     /// What is done between two pieces of this copy while it is written; nothing if it need not stop.
     fn pace(&self, copy: &Path, bytes_per_second: Option<u64>) -> Option<Pace>;
 
@@ -151,6 +168,21 @@ impl Files for SystemFiles {
     fn link(&self, path: &Path, name: &Path) -> io::Result<()> {
         // Where a renaming would overwrite, this fails.
         fs::hard_link(path, name)
+    }
+
+    fn rename(&self, path: &Path, name: &Path) -> io::Result<()> {
+        fs::rename(path, name)?;
+        sync_directory(name)
+    }
+
+    fn copy(&self, path: &Path, name: &Path) -> io::Result<()> {
+        fs::copy(path, name)?;
+        self.sync(name)?;
+        sync_directory(name)
+    }
+
+    fn has_readers(&self, path: &Path) -> bool {
+        super::following::readers::exist(path)
     }
 
     fn pace(&self, copy: &Path, bytes_per_second: Option<u64>) -> Option<Pace> {

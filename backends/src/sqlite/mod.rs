@@ -7,6 +7,7 @@
 //! | module | what lives there |
 //! |---|---|
 //! | `backup` | a copy of a store that is in use |
+//! | `following` | a backup that is kept current |
 //! | `unnamed` | a new store that is being filled |
 //! | `copying` | a file as the source or the target of a copy between stores |
 //! | `former` | files of former schemas, for tests of what becomes of them |
@@ -42,6 +43,8 @@ mod error;
 #[cfg(target_os = "linux")]
 mod fdatasync;
 mod files;
+#[doc(hidden)]
+pub mod following;
 #[cfg(any(test, feature = "testing"))]
 pub mod former;
 mod moved;
@@ -401,6 +404,13 @@ impl Store for SqliteStore {
         }
     }
 
+    fn note_changes(&mut self) -> Result<(), StoreError> {
+        if let Some(files) = &self.files {
+            files.are_there()?;
+        }
+        self.db.lock().begin_notes()
+    }
+
     fn reader(&self) -> Result<Box<dyn Reader>, StoreError> {
         let db = match &self.place {
             Place::Memory => self.db.clone(),
@@ -484,6 +494,10 @@ macro_rules! reads {
                 let Some(mut reading) = self.ids.as_ref().and_then(|ids| ids.reading()) else { return Ok(()) };
                 while go_on() && self.db.lock().snapshot(|snapshot| reading.go_on(snapshot))? {}
                 Ok(())
+            }
+
+            fn changes(&mut self, request: &str) -> Result<Vec<u8>, StoreError> {
+                self.db.lock().snapshot(|snapshot| snapshot.changes(request))
             }
 
             fn back_up(&mut self, to: Option<&Path>, bytes_per_second: Option<u64>) -> Result<BackedUp, StoreError> {

@@ -29,6 +29,7 @@ impl Db {
             Transaction::new_unchecked(&self.connection, TransactionBehavior::Immediate).map_err(error::map)?;
         let snapshot = Snapshot { connection: &transaction, seen: &mut self.seen };
         let term = snapshot.current_term()?.0 as i64 + 1;
+        super::following::notes::note_term(&transaction, term)?;
         transaction
             .execute("UPDATE meta SET term = ?1, checksum = ?2", (term, seal::term(term).close()))
             .map_err(error::map)?;

@@ -162,7 +162,7 @@ fn put_in_place(backup: &Path, store: &Path, how: &RestoreOptions) -> Result<Res
         (Position(log.end), Term(term), after)
     };
     copied.db.lock().go_on_after(term)?;
-    let forgotten = apply_lists(&mut copied, store, how)?;
+    let forgotten = apply_lists(&mut copied, backup, store, how)?;
     let has_timers = super::timers::any_waits(&copied.db.lock().connection)?;
     copied.close_in_order()?;
     SystemFiles.sync(&copy.path).map_err(|error| io_error(&copy.path, &error))?;
@@ -294,6 +294,7 @@ impl Db {
     /// The next term is later than this one.
     pub(super) fn go_on_after(&mut self, term: Term) -> Result<(), StoreError> {
         let term = term.0 as i64;
+        super::following::notes::note_term(&self.connection, term)?;
         self.connection
             .execute("UPDATE meta SET term = ?1, checksum = ?2", (term, seal::term(term).close()))
             .map(drop)
@@ -315,6 +316,7 @@ impl Restoring {
     fn of(backup: &Path, store: &Path) -> Result<Self, StoreError> {
         let copy = Self::beside(store);
         copy.remove().map_err(|error| io_error(&copy.path, &error))?;
+        let _held = super::following::readers::hold(backup);
         for ending in [""].iter().chain(BESIDE).filter(|ending| !["-shm", "-backup"].contains(ending)) {
             let (from, to) = (beside(backup, ending), beside(&copy.path, ending));
             match fs::copy(&from, &to) {

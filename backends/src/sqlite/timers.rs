@@ -14,7 +14,7 @@ use rusqlite::{Connection, OptionalExtension as _};
 use super::{Snapshot, error, schema};
 use crate::page::Room;
 
-const TABLE: &str = "
+pub(super) const TABLE: &str = "
 CREATE TABLE timers (
     position INTEGER PRIMARY KEY,
     due INTEGER NOT NULL,
@@ -122,7 +122,7 @@ impl Rebuilt {
     }
 }
 
-fn columns(timer: &TimerId) -> [&str; 3] {
+pub(super) fn columns(timer: &TimerId) -> [&str; 3] {
     [timer.key.as_str(), timer.source.as_str(), &timer.name]
 }
 

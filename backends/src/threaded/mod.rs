@@ -124,6 +124,14 @@ impl StorePort for ThreadedStore {
         self.inside.ask(Reader::current_term)
     }
 
+    fn changes(&self, request: String) -> Pending<Vec<u8>> {
+        self.outside.ask(move |reader| reader.changes(&request))
+    }
+
+    fn note_changes(&self) -> Pending<()> {
+        self.writer.ask(Store::note_changes)
+    }
+
     fn clean(&self) -> Pending<Cleaning> {
         self.writer.ask(Store::clean)
     }

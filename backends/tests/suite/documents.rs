@@ -167,6 +167,7 @@ async fn every_answer_fits_what_is_said_of_it() {
         asked("DELETE", "/v1/forgotten/p", "/v1/forgotten/{person}", 200),
         asked("DELETE", "/v1/forgotten/q", "/v1/forgotten/{person}", 400),
         asked("GET", "/v1/backup", "/v1/backup", 501),
+        Asked { body: "{}".to_owned(), ..asked("POST", "/v1/backup/changes", "/v1/backup/changes", 501) },
         asked("GET", "/v1/bus", "/v1/bus", 426),
         asked("GET", "/v1/cloudevents", "/v1/cloudevents", 426),
     ];

@@ -297,6 +297,22 @@ impl Client {
         Ok(told)
     }
 
+    /// Sends the request of a following backup, once, and returns the reply.
+    #[doc(hidden)]
+    pub async fn backup_changes(&self, request: String) -> Result<Vec<u8>, ClientError> {
+        let ask = Ask { method: hyper::Method::POST, ..Ask::get(targets::path(&["v1", "backup", "changes"])) };
+        let unreachable = |why| ClientError::Unreachable { server: self.http.server().to_owned(), why };
+        let deadline = self.http.deadlines.altogether;
+        let reply = match tokio::time::timeout(deadline, self.http.reply(&ask.with_body(request))).await {
+            Ok(replied) => replied.map_err(|failure| unreachable(failure.why))?,
+            Err(_) => return Err(unreachable(format!("no complete response within {} s", deadline.as_secs()))),
+        };
+        if reply.status != StatusCode::OK {
+            return Err(self.answered(reply.status, &reply.body));
+        }
+        Ok(reply.body.into())
+    }
+
     /// Calls any other route of the bus. The path is given as segments, which are percent-encoded here; a body of
     /// `null` is not sent.
     ///

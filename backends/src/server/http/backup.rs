@@ -2,6 +2,9 @@
 //!
 //! The file is unlinked before its first byte is sent, so that nothing is left behind if either side dies. It takes its
 //! room on the disk until the last one is read, so the next backup may begin only then.
+//!
+//! `POST /v1/backup/changes`: what a following backup lacks. The reply is read whole before it is sent, so a follower
+//! that stalls holds nothing of the store.
 
 use std::{convert::Infallible, sync::Arc};
 
@@ -15,7 +18,10 @@ use dacapo_core::store::StoreError;
 use futures_util::stream::{self, StreamExt as _};
 
 use super::{HttpError, fields::Fields};
-use crate::server::shared::Shared;
+use crate::{
+    server::shared::Shared,
+    sqlite::following::{Outcome, Request},
+};
 
 /// The header that tells what is in the backup, as JSON.
 const HEADER: &str = "dacapo-backup";
@@ -66,4 +72,21 @@ pub(super) async fn send(State(shared): State<Arc<Shared>>, method: Method, uri:
         (header::HeaderName::from_static(HEADER), told),
     ];
     Ok((headers, Body::from_stream(pieces)).into_response())
+}
+
+pub(super) async fn changes(State(shared): State<Arc<Shared>>, body: Bytes) -> Result<Response, HttpError> {
+    let request: Request = super::parse(&body, "this route is for `dacapo backup --follow`")?;
+    let reply = shared.port.changes(request.to_json()).await.map_err(|error| match error {
+        StoreError::NotAStore(sentence) => HttpError::new(
+            StatusCode::NOT_IMPLEMENTED,
+            sentence,
+            "on PostgreSQL, use a replica, or pg_basebackup with archived write-ahead logs",
+        ),
+        error => HttpError::from(error),
+    })?;
+    let outcome = Outcome::of(&reply)?;
+    if outcome == Outcome::NoNotes {
+        shared.port.note_changes().await?;
+    }
+    Ok(([(header::CONTENT_TYPE, "application/octet-stream")], reply).into_response())
 }

@@ -33,7 +33,7 @@ pub struct RestoreOptions {
     pub values: Option<PathBuf>,
     /// Does without them: they are all forgotten.
     pub without_values: bool,
-    /// Lists of the forgotten, besides the one beside the store.
+    /// Lists of the forgotten, besides those beside the store and beside a following backup.
     pub lists: Vec<PathBuf>,
     /// Goes on if no list is about this log.
     pub without_list: bool,
@@ -142,6 +142,7 @@ pub(in crate::sqlite) fn move_values_in(
 /// Returns how many persons that forgot.
 pub(in crate::sqlite) fn apply_lists(
     copy: &mut SqliteStore,
+    backup: &Path,
     store: &Path,
     how: &RestoreOptions,
 ) -> Result<usize, StoreError> {
@@ -151,6 +152,11 @@ pub(in crate::sqlite) fn apply_lists(
     for path in [&usual].into_iter().chain(&how.lists).filter(|path| !is_missing || **path != usual) {
         listed.extend(list::read_file(path)?);
     }
+    // A following backup has a list of its own. That beside a plain copy of a store may be as old as the copy.
+    let is_following = values_beside(backup).exists() && list::beside(backup).exists();
+    if is_following {
+        listed.extend(list::read_file(&list::beside(backup))?);
+    }
     listed.retain(|entry| Some(entry.log) == log);
     if listed.is_empty() && !own.is_empty() && !how.without_list {
         return Err(StoreError::NotAStore(format!(
@@ -159,7 +165,7 @@ pub(in crate::sqlite) fn apply_lists(
             usual.display()
         )));
     }
-    if !how.lists.is_empty() {
+    if is_following || !how.lists.is_empty() {
         listed.sort_by_key(|entry| entry.time);
     }
     if how.without_values

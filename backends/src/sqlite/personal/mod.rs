@@ -15,7 +15,7 @@ use rusqlite::Connection;
 
 use super::{error, schema};
 
-const TABLES: &str = "
+pub(super) const TABLES: &str = "
 -- The id is 65536 times the event's position, plus the number of the value in it. Zeros fill up salt and value.
 CREATE TABLE personal_values (id INTEGER PRIMARY KEY, salted BLOB NOT NULL) STRICT;
 
@@ -84,10 +84,10 @@ fn write_rows(connection: &Connection, event: &Event, change: Option<&Change>) -
 }
 
 /// From now on SQLite overwrites what it frees, such as a table's first page when the table outgrows it.
-fn delete_securely(connection: &Connection) -> rusqlite::Result<()> {
+pub(super) fn delete_securely(connection: &Connection) -> rusqlite::Result<()> {
     connection.pragma_update(None, "secure_delete", true)
 }
 
-fn id(position: Position, part: u16) -> i64 {
+pub(super) fn id(position: Position, part: u16) -> i64 {
     (position.0 << 16 | u64::from(part)) as i64
 }

@@ -1,5 +1,7 @@
 //! `dacapo backup`: a checked copy of a store, also while a bus is using it.
 
+mod follow;
+
 use std::{
     fs::{self, File},
     os::unix::fs::OpenOptionsExt as _,
@@ -27,6 +29,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &BackupArguments) -> anyhow::R
     arguments.db.iter().chain([to]).try_for_each(|path| store::must_be_file(path))?;
     let rate = Some(arguments.rate << 20).filter(|rate| *rate > 0);
     let backed_up = match (&arguments.bus, &arguments.db) {
+        (Some(url), _) if arguments.follow => return follow::run(terminal, &arguments.client.bus(url)?, to, rate),
         (Some(url), _) => of_bus(&arguments.client.bus(url)?, to, rate)?,
         (None, Some(db)) => {
             let mut reader = SqliteReader::open_read_only(db).map_err(store::told)?;

@@ -1,0 +1,128 @@
+//! Writing the rows of a reply into a copy, within the caller's transactions.
+
+use dacapo_core::{
+    planted::{Bug, Planted},
+    store::StoreError,
+};
+use rusqlite::{
+    CachedStatement, Connection, params_from_iter,
+    types::{ToSqlOutput, ValueRef},
+};
+
+use super::{
+    values,
+    wire::{Cursor, Kind, Outcome, RowReader, Summary, unreadable},
+};
+use crate::{
+    personal::ALL_VALUES,
+    sqlite::{error, personal, rows::row, schema, timers},
+};
+
+/// Applies a reply to the copy that it was read for. Personal values go to `values`, and never into the copy.
+pub(super) fn reply(
+    reply: &[u8],
+    copy: &Connection,
+    values: Option<&Connection>,
+    planted: Planted,
+) -> Result<(), StoreError> {
+    let Outcome::Rows(summary) = Outcome::of(reply)? else { return Err(unreadable()) };
+    let end = row::end(copy)?.0 as i64;
+    add_tables(copy, &summary)?;
+    set_read_at(copy, &summary).map_err(error::map)?;
+    let (mut rows, mut columns) = (RowReader::of(reply)?, Vec::new());
+    // Most rows are of the same kind as the one before.
+    let mut prepared: Option<(Kind, CachedStatement<'_>)> = None;
+    while !rows.is_empty() {
+        let kind = rows.read(&mut columns)?;
+        match (kind, columns.as_slice()) {
+            (Kind::Value, [ValueRef::Integer(id), ValueRef::Blob(salted)]) => {
+                if let Some(values) = values {
+                    values::add(values, *id, salted).map_err(error::map)?;
+                }
+            }
+            (Kind::Forgotten, [person]) => {
+                forget(person.as_str().map_err(|_| unreadable())?, copy, values).map_err(error::map)?;
+            }
+            (Kind::TimerGone, _) if !summary.has_timers => {}
+            (Kind::Completion, [ValueRef::Integer(position), ..])
+                if planted.is(Bug::FollowerSkipsLateCompletions) && *position <= end => {}
+            _ => {
+                let statement = match &mut prepared {
+                    Some((former, statement)) if *former == kind => statement,
+                    other => &mut other.insert((kind, copy.prepare_cached(sql(kind)?).map_err(error::map)?)).1,
+                };
+                let parameters = columns.iter().copied().map(ToSqlOutput::Borrowed);
+                statement.execute(params_from_iter(parameters)).map_err(error::map)?;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Returns where the store was at the last reply; the default if that reply has made the copy whole.
+pub(super) fn read_at(copy: &Connection) -> Result<Cursor, StoreError> {
+    if !copy.table_exists(Some("main"), "read_at").map_err(error::map)? {
+        return Ok(Cursor::default());
+    }
+    let cursor: String = copy.query_row("SELECT cursor FROM read_at", [], |row| row.get(0)).map_err(error::map)?;
+    serde_json::from_str(&cursor)
+        .map_err(|error| StoreError::Damaged(format!("its cursor cannot be decoded ({error})")))
+}
+
+fn set_read_at(copy: &Connection, summary: &Summary) -> rusqlite::Result<()> {
+    if summary.is_whole {
+        return copy.execute_batch("DROP TABLE IF EXISTS read_at");
+    }
+    copy.execute_batch("CREATE TABLE IF NOT EXISTS read_at (cursor TEXT NOT NULL) STRICT; DELETE FROM read_at")?;
+    let cursor = serde_json::to_string(&summary.store).expect("texts and numbers are always JSON");
+    copy.execute("INSERT INTO read_at VALUES (?1)", [cursor]).map(drop)
+}
+
+fn sql(kind: Kind) -> Result<&'static str, StoreError> {
+    Ok(match kind {
+        Kind::Name => "INSERT INTO names VALUES (?, ?, ?)",
+        Kind::Correlation => "INSERT INTO correlations VALUES (?, ?)",
+        // An update leaves the index of keys alone.
+        Kind::Key => {
+            "INSERT INTO keys VALUES (?1, ?2, ?3, ?4, ?5, ?6)
+             ON CONFLICT (id) DO UPDATE SET version = ?3, head = ?4, by_type = ?5, checksum = ?6"
+        }
+        Kind::Event => "INSERT INTO events VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)",
+        Kind::Completion => "INSERT OR IGNORE INTO completions VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)",
+        Kind::Note => "INSERT INTO notes VALUES (?, ?, ?, ?, ?)",
+        Kind::Service => "INSERT OR REPLACE INTO services VALUES (?, ?, ?, ?, ?)",
+        Kind::Meta => "INSERT OR REPLACE INTO meta VALUES (?, ?, ?, ?)",
+        Kind::Chain => "INSERT OR REPLACE INTO chain VALUES (?, ?, ?)",
+        Kind::Lane => "INSERT OR REPLACE INTO lanes VALUES (?, ?, ?, ?, ?, ?)",
+        Kind::LaneGone => "DELETE FROM lanes WHERE service = ? AND key = ?",
+        Kind::AllLanesGone => "DELETE FROM lanes",
+        Kind::Timer => "INSERT OR REPLACE INTO timers VALUES (?, ?, ?, ?, ?)",
+        Kind::TimerGone => "DELETE FROM timers WHERE key = ? AND source = ? AND name = ?",
+        Kind::About => "INSERT INTO personal_about VALUES (?, ?)",
+        Kind::Value | Kind::Forgotten => return Err(unreadable()),
+    })
+}
+
+fn add_tables(copy: &Connection, summary: &Summary) -> Result<(), StoreError> {
+    if summary.has_personal && !personal::has_tables(copy)? {
+        copy.execute_batch(personal::TABLES).map_err(error::map)?;
+        // The bus of a restored store then brings its list of the forgotten up to date.
+        copy.execute_batch("INSERT INTO personal_cleaning VALUES (1)").map_err(error::map)?;
+    }
+    if summary.has_timers && !timers::has_table(copy)? {
+        copy.execute_batch(timers::TABLE).map_err(error::map)?;
+    }
+    schema::raise_to(copy, summary.schema)
+}
+
+fn forget(person: &str, copy: &Connection, values: Option<&Connection>) -> rusqlite::Result<()> {
+    // A restore without personal values forgets those of everybody.
+    let whose = if person == ALL_VALUES { "?1 IS NOT NULL" } else { "person = ?1" };
+    if let Some(values) = values {
+        let mut ids = copy.prepare_cached(&format!("SELECT id FROM personal_about WHERE {whose}"))?;
+        for id in ids.query_map([person], |row| row.get(0))? {
+            values::erase(values, id?)?;
+        }
+    }
+    copy.execute(&format!("DELETE FROM personal_about WHERE {whose}"), [person]).map(drop)
+}

@@ -1,0 +1,35 @@
+//! A backup that follows a bus: it asks for the rows that have changed, again and again.
+//!
+//! * **The file is the cursor.** What a follower asks for follows from its files alone, so it goes on after any crash.
+//!   The bus keeps nothing for a follower between two requests, and reads a reply whole before it sends it.
+//! * **The work follows the changes.** Events are found by position, and the rest through the store's `notes`.
+//! * **Only a whole state gets the backup's name.** A reply is limited in size, so catching up may take many, each read
+//!   at another moment. A row that changes meanwhile has a later note. So after the reply that reaches the end of both
+//!   log and notes, the copy is the store as that reply saw it. The first copy is made in the same way.
+//! * **A file is never written while it has that name.** Its twin is, and then the two swap names.
+//! * **The bus must hold all that the backup holds.** Hashes over the log and over the notes show that.
+//!
+//! | module | what lives there |
+//! |---|---|
+//! | `wire` | requests and replies |
+//! | `notes` | what each commit has changed beside the log |
+//! | `source` | reading a reply from a store |
+//! | `follower` | the steps of a follower; it has no network and no clock |
+//! | `apply` | writing a reply's rows |
+//! | `values` | the file of personal values |
+//! | `twins` | two copies of a file that take turns |
+//! | `readers` | whether another process still reads a copy |
+
+mod apply;
+mod follower;
+pub(super) mod notes;
+pub(super) mod readers;
+pub(super) mod source;
+#[cfg(test)]
+mod tests;
+mod twins;
+mod values;
+mod wire;
+
+pub use follower::{Follower, Step};
+pub use wire::{Outcome, Request};

@@ -1,0 +1,186 @@
+//! Notes: which completions and lanes each commit has changed. No index of the store tells that.
+//!
+//! * A store gets the table when it is first followed. Its first notes name all that is there.
+//! * A commit that only appends events needs no note.
+//! * Each new term gets a note. An older release ignores the table, so the term then shows that notes are missing, and
+//!   all that is there is named again. That is why the table needs no new version of the schema.
+//! * A note's digest covers its commit and all notes before it. So it shows a store that was set back, also by
+//!   completions alone.
+//! * Notes stay, as the log does: a follower may be away for any time.
+
+use dacapo_core::{
+    Key, ServiceName,
+    digest::digest_of,
+    store::{Commit, LaneChange, StoreError},
+};
+use rusqlite::{Connection, OptionalExtension as _, Row};
+use serde::{Deserialize, Serialize};
+
+use crate::sqlite::{
+    Db, error, recover,
+    rows::{row, seal::Seal},
+    transaction::Transaction,
+};
+
+pub(super) const TABLE: &str = "
+CREATE TABLE IF NOT EXISTS notes (
+    number INTEGER PRIMARY KEY,
+    term INTEGER NOT NULL,
+    changed TEXT NOT NULL,
+    digest INTEGER NOT NULL,
+    checksum INTEGER NOT NULL
+) STRICT;
+";
+
+/// Positions or lanes in one of the notes that name everything. A reply cannot end within a note.
+const NAMED_AT_ONCE: usize = 1_024;
+
+/// What a note says.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Changed {
+    /// The first and the last of each run of positions that got completions.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) done: Vec<(i64, i64)>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) lanes: Vec<(ServiceName, Key)>,
+    /// Only the lanes of later notes exist.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(super) anew: bool,
+}
+
+impl Changed {
+    fn of(commit: &Commit) -> Self {
+        let mut changed = Self::default();
+        let mut positions: Vec<i64> = commit.completions.iter().map(|done| done.position.0 as i64).collect();
+        positions.sort_unstable();
+        for run in positions.chunk_by(|one, next| next - one <= 1) {
+            changed.done.push((run[0], run[run.len() - 1]));
+        }
+        for change in &commit.lanes {
+            changed.lanes.push(match change {
+                LaneChange::Put(lane) => (lane.service.clone(), lane.key.clone()),
+                LaneChange::Remove { service, key } => (service.clone(), key.clone()),
+            });
+        }
+        changed
+    }
+
+    /// Reads and checks a row of the table.
+    pub(super) fn read(row: &Row<'_>) -> Result<Self, StoreError> {
+        let (number, term, changed, digest, checksum): (i64, i64, String, i64, i64) =
+            row.try_into().map_err(error::map)?;
+        Note { number, term, digest }.seal(&changed).check(Some(checksum), || format!("the note {number}"))?;
+        serde_json::from_str(&changed)
+            .map_err(|error| StoreError::Damaged(format!("the note {number} cannot be decoded ({error})")))
+    }
+}
+
+/// A note without what it says.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Note {
+    pub(super) number: i64,
+    pub(super) term: i64,
+    pub(super) digest: i64,
+}
+
+impl Note {
+    /// Returns the last note up to a number; the default if there is none.
+    pub(super) fn up_to(connection: &Connection, number: i64) -> Result<Self, StoreError> {
+        if !has_table(connection)? {
+            return Ok(Self::default());
+        }
+        let sql = "SELECT number, term, digest FROM notes WHERE number <= ?1 ORDER BY number DESC LIMIT 1";
+        let mut statement = connection.prepare_cached(sql).map_err(error::map)?;
+        let found = statement.query_row([number], |row| row.try_into()).optional().map_err(error::map)?;
+        let (number, term, digest): (i64, i64, i64) = found.unwrap_or_default();
+        Ok(Self { number, term, digest })
+    }
+
+    pub(super) fn last(connection: &Connection) -> Result<Self, StoreError> {
+        Self::up_to(connection, i64::MAX)
+    }
+
+    fn seal(self, changed: &str) -> Seal {
+        Seal::of("notes").number(self.number).number(self.term).text(changed).number(self.digest)
+    }
+}
+
+impl Db {
+    /// Gives the store the table, unless it has it.
+    pub(in crate::sqlite) fn begin_notes(&mut self) -> Result<(), StoreError> {
+        if let Some(why) = &self.unknown_ground {
+            return Err(StoreError::Io(why.clone()));
+        }
+        let transaction = Transaction::to_write(&self.connection)?;
+        let term = stored_term(&self.connection)?;
+        if has_table(&self.connection)? {
+            return Ok(());
+        }
+        self.connection.execute_batch(TABLE).map_err(error::map)?;
+        name_everything(&self.connection, term)?;
+        transaction.commit().inspect_err(|error| self.unknown_ground = Some(error.to_string()))
+    }
+}
+
+/// Notes a commit, within its transaction.
+pub(in crate::sqlite) fn note_commit(connection: &Connection, commit: &Commit) -> Result<(), StoreError> {
+    let Commit { term, completions, services, frontiers, lanes, .. } = commit;
+    let only_appends = completions.is_empty() && services.is_empty() && frontiers.is_empty() && lanes.is_empty();
+    if only_appends || !has_table(connection)? {
+        return Ok(());
+    }
+    let content = digest_of(0, &(completions, services, frontiers, lanes));
+    append(connection, term.0 as i64, &Changed::of(commit), content)
+}
+
+/// Notes a term, before it is stored.
+pub(in crate::sqlite) fn note_term(connection: &Connection, term: i64) -> Result<(), StoreError> {
+    if !has_table(connection)? {
+        return Ok(());
+    }
+    if are_complete(connection)? {
+        append(connection, term, &Changed::default(), 0)
+    } else {
+        name_everything(connection, term)
+    }
+}
+
+/// Whether the writer of the present term keeps notes.
+pub(super) fn are_complete(connection: &Connection) -> Result<bool, StoreError> {
+    Ok(stored_term(connection)? == Note::last(connection)?.term)
+}
+
+/// SQLite knows it without reading, once the connection has read anything in this transaction.
+pub(super) fn has_table(connection: &Connection) -> Result<bool, StoreError> {
+    connection.table_exists(Some("main"), "notes").map_err(error::map)
+}
+
+fn stored_term(connection: &Connection) -> Result<i64, StoreError> {
+    connection.query_row("SELECT term FROM meta", [], |row| row.get(0)).map_err(error::map)
+}
+
+fn name_everything(connection: &Connection, term: i64) -> Result<(), StoreError> {
+    let services = digest_of(0, &recover::services(connection)?);
+    append(connection, term, &Changed { anew: true, ..Changed::default() }, services)?;
+    let end = row::end(connection)?.0 as i64;
+    for first in (1..=end).step_by(NAMED_AT_ONCE) {
+        let done = vec![(first, end.min(first + NAMED_AT_ONCE as i64 - 1))];
+        append(connection, term, &Changed { done, ..Changed::default() }, 0)?;
+    }
+    for records in recover::lanes(connection)?.chunks(NAMED_AT_ONCE) {
+        let lanes = records.iter().map(|lane| (lane.service.clone(), lane.key.clone())).collect();
+        append(connection, term, &Changed { lanes, ..Changed::default() }, digest_of(0, records))?;
+    }
+    Ok(())
+}
+
+/// `content` is a digest of the rows that have changed.
+fn append(connection: &Connection, term: i64, changed: &Changed, content: u64) -> Result<(), StoreError> {
+    let last = Note::last(connection)?;
+    let digest = digest_of(last.digest as u64, &(term, row::end(connection)?, content)) as i64;
+    let note = Note { number: last.number + 1, term, digest };
+    let changed = serde_json::to_string(changed).expect("names and numbers are always JSON");
+    let mut insert = connection.prepare_cached("INSERT INTO notes VALUES (?1, ?2, ?3, ?4, ?5)").map_err(error::map)?;
+    insert.execute((note.number, term, &changed, digest, note.seal(&changed).close())).map(drop).map_err(error::map)
+}

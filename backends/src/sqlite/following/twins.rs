@@ -1,0 +1,159 @@
+//! Two copies of a SQLite file that take turns: one has the name, and the other, its twin, is written.
+//!
+//! A file that SQLite writes is whole only together with its journal. The named copy never has one, so it can be
+//! copied or restored alone, after any crash. A process that opened it may still be reading when it has become the
+//! twin. The follower then waits for about as long as a new twin would take, and makes one if that was in vain.
+
+use std::{
+    fs::File,
+    io,
+    os::unix::fs::OpenOptionsExt as _,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+
+use dacapo_core::store::StoreError;
+use rusqlite::{Connection, OpenFlags};
+
+use crate::sqlite::{
+    Files, Options, error, open,
+    wal::spare::{beside, io_error},
+};
+
+/// The twin.
+const NEXT: &str = ".next";
+/// The twin, as long as no copy has the name.
+const FIRST: &str = ".partial";
+/// A new twin, until it is complete.
+const COPYING: &str = ".copying";
+/// The named copy, on its way to become the twin.
+const FORMER: &str = ".former";
+
+/// A reader is waited for during so many steps, and one more for each [`BYTES_PER_WAIT`] of the file.
+const WAITS_MIN: u64 = 3;
+const BYTES_PER_WAIT: u64 = 32 << 20;
+
+#[derive(Debug)]
+pub(super) struct Twins {
+    pub(super) path: PathBuf,
+    /// Whether a copy has the name yet.
+    pub(super) is_named: bool,
+    /// For how many steps the twin has had a reader.
+    waits: u64,
+    options: Options,
+    files: Arc<dyn Files>,
+}
+
+impl Twins {
+    /// Finishes what a crash has interrupted. All names are durable afterwards.
+    pub(super) fn recover(path: PathBuf, options: &Options) -> Result<Self, StoreError> {
+        let files = options.files();
+        let twins = Self { is_named: files.exists(&path), path, waits: 0, options: options.clone(), files };
+        twins.remove(&beside(&twins.path, COPYING))?;
+        let (former, next) = (beside(&twins.path, FORMER), beside(&twins.path, NEXT));
+        if twins.files.exists(&former) {
+            if twins.files.exists(&next) {
+                twins.remove(&former)?;
+            } else {
+                twins.told(twins.files.rename(&former, &next))?;
+            }
+        }
+        Ok(twins)
+    }
+
+    /// Returns the names that exist only once a copy was named.
+    pub(super) fn lasting_names(&self) -> [PathBuf; 2] {
+        [self.path.clone(), beside(&self.path, NEXT)]
+    }
+
+    pub(super) fn has_twin(&self) -> bool {
+        self.files.exists(&self.twin())
+    }
+
+    /// Whether a reader keeps the twin from being written in this step.
+    pub(super) fn must_wait(&mut self) -> Result<bool, StoreError> {
+        if self.is_named && self.files.has_readers(&self.twin()) {
+            self.waits += 1;
+            if self.waits <= WAITS_MIN + self.told(self.files.size(&self.path))? / BYTES_PER_WAIT {
+                return Ok(true);
+            }
+            self.discard_twin()?;
+        }
+        self.waits = 0;
+        Ok(false)
+    }
+
+    pub(super) fn open_named(&self) -> Result<Connection, StoreError> {
+        open::reader(&self.path, &self.options)
+    }
+
+    /// Opens the twin for writing. One that is missing is made: as a copy of the named file, or empty.
+    pub(super) fn open_twin(&self) -> Result<Connection, StoreError> {
+        let twin = self.twin();
+        if !self.has_twin() {
+            self.remove(&beside(&twin, "-journal"))?;
+            if self.is_named {
+                let copying = beside(&self.path, COPYING);
+                self.told(self.files.copy(&self.path, &copying))?;
+                self.told(self.files.rename(&copying, &twin))?;
+            } else {
+                create_private(&twin, &self.options)?;
+            }
+        }
+        let flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_CREATE;
+        let connection = open::connect(&twin, &self.options, flags)?;
+        open::configure(&connection, self.options.writer_cache_kib, &self.options)?;
+        // A journal that came back after a power cut would be played into the other copy.
+        connection.pragma_update(None, "synchronous", "extra").map_err(error::map)?;
+        Ok(connection)
+    }
+
+    /// Gives the name to the twin, which must be closed. At any moment the name leads to one of the two.
+    pub(super) fn swap(&mut self) -> Result<(), StoreError> {
+        if !self.is_named {
+            return self.replace();
+        }
+        let former = beside(&self.path, FORMER);
+        self.told(self.files.link(&self.path, &former))?;
+        self.replace()?;
+        self.told(self.files.rename(&former, &self.twin()))
+    }
+
+    /// Gives the name to the twin, and drops the copy that had it.
+    pub(super) fn replace(&mut self) -> Result<(), StoreError> {
+        self.told(self.files.rename(&self.twin(), &self.path))?;
+        self.is_named = true;
+        Ok(())
+    }
+
+    pub(super) fn discard_twin(&self) -> Result<(), StoreError> {
+        self.remove(&self.twin())?;
+        self.remove(&beside(&self.twin(), "-journal"))
+    }
+
+    pub(super) fn discard_both(&mut self) -> Result<(), StoreError> {
+        self.discard_twin()?;
+        self.is_named = false;
+        self.remove(&self.path)
+    }
+
+    fn twin(&self) -> PathBuf {
+        beside(&self.path, if self.is_named { NEXT } else { FIRST })
+    }
+
+    fn remove(&self, path: &Path) -> Result<(), StoreError> {
+        self.told(self.files.remove(path))
+    }
+
+    fn told<T>(&self, result: io::Result<T>) -> Result<T, StoreError> {
+        result.map_err(|error| io_error(&self.path, &error))
+    }
+}
+
+/// Creates a file that only its owner may read: who may read the store is not known here.
+pub(super) fn create_private(path: &Path, options: &Options) -> Result<(), StoreError> {
+    if options.vfs.is_none() {
+        File::options().write(true).create_new(true).mode(0o600).open(path).map_err(|error| io_error(path, &error))?;
+    }
+    Ok(())
+}

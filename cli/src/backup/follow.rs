@@ -1,0 +1,161 @@
+//! `dacapo backup --follow`: gives a follower its network and its clock.
+//!
+//! A bus that is away is waited for, also at the start. What only a person can mend ends the command.
+
+use std::{path::Path, time::Duration};
+
+use dacapo_backends::{
+    clock::SystemClock,
+    sqlite::{
+        Options,
+        following::{Follower, Step},
+    },
+};
+use dacapo_core::{Timestamp, hooks::Clock as _, store::StoreError};
+use dacapo_service::{Client, ClientError};
+use serde_json::json;
+
+use crate::{
+    exit::{Exit, Usage},
+    interrupt::Interrupt,
+    terminal::{Terminal, strong},
+};
+
+/// From the start of one step to that of the next. Shorter steps would write the same pages more often.
+const STEP: Duration = Duration::from_millis(300);
+
+/// How often the progress of catching up is printed. A shorter delay is not mentioned.
+const PROGRESS_EVERY: Duration = Duration::from_secs(5);
+
+/// Follows until it is interrupted, or must stop.
+pub(super) fn run(terminal: &Terminal, bus: &Client, to: &Path, rate: Option<u64>) -> anyhow::Result<Exit> {
+    let interrupt = Interrupt::listen()?;
+    let follower = Follower::open(to, &Options::default()).map_err(|error| told(to, error))?;
+    let clock = SystemClock::new();
+    let quiet_since = clock.now().monotonic;
+    let mut driver = Driver { terminal, bus, to, rate, follower, clock, current_at: None, state: None, quiet_since };
+    tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {
+        tokio::select! {
+            biased;
+            () = interrupt.wait() => Ok(Exit::Passed),
+            refusal = driver.follow() => {
+                terminal.error(&anyhow::anyhow!(refusal?));
+                Ok(Exit::Refused)
+            }
+        }
+    })
+}
+
+/// What was printed last.
+#[derive(Clone, Copy, PartialEq, Eq, serde::Serialize)]
+#[serde(rename_all = "snake_case")]
+enum State {
+    Current,
+    Behind,
+    Waiting,
+}
+
+struct Driver<'a> {
+    terminal: &'a Terminal,
+    bus: &'a Client,
+    to: &'a Path,
+    /// In bytes a second.
+    rate: Option<u64>,
+    follower: Follower,
+    clock: SystemClock,
+    /// The backup holds all that was committed before this time.
+    current_at: Option<Timestamp>,
+    state: Option<State>,
+    /// When the backup was last current, or progress was last printed.
+    quiet_since: Timestamp,
+}
+
+impl Driver<'_> {
+    /// Returns why the bus cannot be followed.
+    async fn follow(&mut self) -> anyhow::Result<String> {
+        let name = std::path::absolute(self.to)?.display().to_string();
+        let mut due = self.now();
+        loop {
+            tokio::time::sleep(due.since(self.now())).await;
+            due = self.now() + STEP;
+            let Some(mut request) = self.follower.request().map_err(|error| told(self.to, error))? else {
+                self.progress("waits for a program that reads an earlier state of it");
+                continue;
+            };
+            let asked = self.now();
+            request.name.clone_from(&name);
+            request.lag_ms = self.current_at.map(|at| asked.since(at).as_millis() as u64);
+            let reply = match self.bus.backup_changes(request.to_json()).await {
+                Ok(reply) => reply,
+                Err(error @ ClientError::Answered { status: 401 | 403, .. }) => return Ok(error.to_string()),
+                Err(error) => {
+                    self.wait_for_bus(&error)?;
+                    continue;
+                }
+            };
+            let paced = asked + Duration::from_millis(self.rate.map_or(0, |rate| reply.len() as u64 * 1_000 / rate));
+            match self.follower.receive(&request, reply).map_err(|error| told(self.to, error))? {
+                Step::Current(position) => {
+                    (self.current_at, self.quiet_since) = (Some(asked), self.now());
+                    if self.state != Some(State::Current) {
+                        self.print(State::Current, &format!("current at position {position}, and following"));
+                    }
+                    due = due.max(paced);
+                }
+                Step::Behind { position, end } => {
+                    self.progress(&format!("catching up, at position {position} of {end}"));
+                    due = paced;
+                }
+                Step::Stopped(why) => return Ok(why),
+            }
+        }
+    }
+
+    /// Fails if waiting cannot help.
+    fn wait_for_bus(&mut self, error: &ClientError) -> anyhow::Result<()> {
+        match error {
+            // A proxy may answer 404 while the bus is away, but it does not list the routes of a bus.
+            ClientError::Answered { server, status: 404, help, .. } if help.contains("/v1/events") => {
+                return Err(Usage::error(format!(
+                    "the bus at {server} cannot be followed, since it is of release 0.4.0 or before; upgrade it, or \
+                     back it up without --follow"
+                )));
+            }
+            ClientError::Answered { status: 400 | 421 | 501, .. } => return Err(Usage::error(error.to_string())),
+            _ if self.state == Some(State::Waiting) => {}
+            _ => self.print(State::Waiting, &format!("waiting for the bus: {error}")),
+        }
+        Ok(())
+    }
+
+    fn progress(&mut self, message: &str) {
+        if self.now().since(self.quiet_since) >= PROGRESS_EVERY {
+            self.quiet_since = self.now();
+            self.print(State::Behind, message);
+        }
+    }
+
+    fn print(&mut self, state: State, message: &str) {
+        self.state = Some(state);
+        let path = self.to.display().to_string();
+        self.terminal.object("following", &json!({ "path": path, "state": state, "message": message }));
+        self.terminal.line(format_args!("{} {path}: {message}", strong("backup")));
+    }
+
+    fn now(&self) -> Timestamp {
+        self.clock.now().monotonic
+    }
+}
+
+/// The store's own sentences would speak of a bus.
+fn told(to: &Path, error: StoreError) -> anyhow::Error {
+    let why = match error {
+        StoreError::NotAStore(sentence) => return Usage::error(sentence),
+        StoreError::Io(why) => why,
+        StoreError::Damaged(why) | StoreError::Violation(why) => {
+            format!("one of its copies is damaged ({why}); check the disks, and follow into a new file")
+        }
+        error => error.to_string(),
+    };
+    anyhow::anyhow!("the backup {} cannot be kept current: {why}", to.display())
+}
