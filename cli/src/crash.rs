@@ -15,7 +15,9 @@ use std::{
 };
 
 use dacapo_core::digest::digest_of;
-use dacapo_sim::disk::crash::{CrashOutcome, Medium, Verdict, crash_run, forgetting_run, fork_run};
+use dacapo_sim::disk::crash::{
+    CrashOutcome, Medium, Verdict, crash_run, followed_forgetting_run, forgetting_run, fork_run,
+};
 use serde::Serialize;
 
 use crate::{
@@ -51,6 +53,9 @@ pub(crate) struct CrashArguments {
     /// Run a bus that forgets persons, and search the disk for their values
     #[arg(long)]
     forget: bool,
+    /// With --forget: also crash and search a following backup
+    #[arg(long, requires = "forget", conflicts_with = "fork")]
+    follow: bool,
     /// Fork a store, and check what each crash leaves of the fork
     #[arg(long, conflicts_with = "forget")]
     fork: bool,
@@ -168,6 +173,8 @@ pub(crate) fn run(terminal: &Terminal, arguments: &CrashArguments) -> anyhow::Re
     }
     let carry_out = if arguments.fork {
         fork_run
+    } else if arguments.follow {
+        followed_forgetting_run
     } else if arguments.forget {
         forgetting_run
     } else {
@@ -314,6 +321,8 @@ fn report(terminal: &Terminal, arguments: &CrashArguments, first: Seed, sums: &S
         terminal.line(format_args!("{} seed {seed}: {how}", bad("FAILED")));
         let kind = if arguments.fork {
             " --fork"
+        } else if arguments.follow {
+            " --forget --follow"
         } else if arguments.forget {
             " --forget"
         } else {

@@ -80,6 +80,9 @@ fn words(what: &What) -> String {
         What::Restored { recovered, .. } => {
             format!("a backup is restored, whose log ends at position {}", recovered.position)
         }
+        What::Followed { recovered, completions, .. } => {
+            format!("the following backup holds {} events and {} completions", recovered.position, completions.len())
+        }
         What::Stored { term, position, completions } => {
             format!("opens a store with {position} events and {completions} completions, and gets term {term}")
         }

@@ -393,6 +393,30 @@ pub enum What {
     Cluster(InCluster),
     /// Something that only happens to finished programs.
     Program(InProgram),
+    /// The file of a following backup was restored elsewhere, alone, after a step or a crash of its follower.
+    Followed {
+        /// What the follower has said last.
+        state: FollowerState,
+        /// What a bus would begin with.
+        recovered: Box<Recovered>,
+        /// Its log.
+        events: Vec<Arc<Event>>,
+        /// How services ended them.
+        completions: Vec<Completion>,
+    },
+}
+
+/// What a follower says of its backup.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum FollowerState {
+    /// The backup holds all that the store holds.
+    Current,
+    /// The follower is catching up, or has crashed.
+    Behind,
+    /// The follower refuses to follow this store.
+    Stopped,
 }
 
 /// The chained hash of a run's records.

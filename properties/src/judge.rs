@@ -109,6 +109,14 @@ impl Judge {
         Self { lookers: Lookers::of(&self.observers, &self.properties), ..self }
     }
 
+    /// Also judges [a following backup](crate::follower_holds_a_commit).
+    #[doc(hidden)]
+    #[must_use]
+    pub fn judging_follower(mut self) -> Self {
+        self.observers.push(Box::<crate::follower_holds_a_commit::FollowerHoldsACommit>::default());
+        Self { lookers: Lookers::of(&self.observers, &self.properties), ..self }
+    }
+
     /// Looks at the next record. The first violation is told here, and afterwards only by
     /// [`violation`](Self::violation) and [`finish`](Self::finish).
     pub fn observe(&mut self, record: &Record) -> Verdict {

@@ -118,7 +118,7 @@ kinds! {
     SHOWED,
     /// [`What::Full`]
     FULL,
-    /// [`What::Restored`]
+    /// [`What::Restored`] and [`What::Followed`]
     RESTORED,
     /// [`What::Found`]
     FOUND,
@@ -180,7 +180,7 @@ impl Kinds {
             What::Draining {} => Self::DRAINING,
             What::Full {} => Self::FULL,
             What::Found { .. } => Self::FOUND,
-            What::Restored { .. } => Self::RESTORED,
+            What::Restored { .. } | What::Followed { .. } => Self::RESTORED,
             What::LogReplaced { .. } => Self::LOG_REPLACED,
             What::OperationSent { .. } => Self::OPERATION_SENT,
             What::OperationAnswered { .. } => Self::OPERATION_ANSWERED,

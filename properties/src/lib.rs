@@ -18,6 +18,7 @@ pub mod conformance;
 pub mod connections;
 mod cursors;
 pub mod eventually;
+pub mod follower_holds_a_commit;
 pub mod handlers;
 pub mod judge;
 pub mod kinds;

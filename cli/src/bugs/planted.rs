@@ -177,7 +177,11 @@ fn hunt(arguments: &PlantedArguments, bug: Bug, interrupt: &Interrupt) -> anyhow
         }
         (_, named) => named,
     };
-    let needed = dacapo_harness::cluster::profile_for(bug).filter(|_| arguments.profile == "swarm");
+    let needed = match bug {
+        Bug::FollowerSkipsLateCompletions => dacapo_sim::Profile::named("follower"),
+        _ => dacapo_harness::cluster::profile_for(bug),
+    };
+    let needed = needed.filter(|_| arguments.profile == "swarm");
     let profile = needed.as_ref().map_or(&arguments.profile, |needed| &needed.name);
     let config = CampaignConfig {
         engines: arguments.engine.engines(),

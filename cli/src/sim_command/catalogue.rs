@@ -18,7 +18,7 @@ pub(crate) fn profiles() -> Vec<Item> {
 pub(crate) fn properties() -> Vec<Item> {
     let mut items: Vec<Item> = Vec::new();
     for scenario in crate::subject::listed() {
-        for judged in Judge::of_cluster(&Limits::default(), scenario.properties()).summary() {
+        for judged in Judge::of_cluster(&Limits::default(), scenario.properties()).judging_follower().summary() {
             if items.iter().all(|item| item.name != judged.name) {
                 items.push(Item::new(judged.name, judged.sentence));
             }

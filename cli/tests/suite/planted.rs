@@ -84,6 +84,7 @@ const IN_SCENARIOS: &[(Bug, &str, &str)] = &[
 fn every_planted_bug_is_looked_for_here() {
     let of_bank = FOUND.iter().map(|(bug, _)| *bug);
     let mut listed: Vec<Bug> = of_bank.chain(IN_SCENARIOS.iter().chain(OF_CLUSTER).map(|(bug, ..)| *bug)).collect();
+    listed.push(Bug::FollowerSkipsLateCompletions);
     listed.sort();
     assert_eq!(listed, Bug::ALL);
 }
@@ -172,6 +173,18 @@ fn the_bugs_of_a_cluster_are_found_in_seeds_that_pass_without_them() {
         let seed = lines(&found, "summary").pop().expect("the last line")["failed"][0]["seed"].to_string();
         assert_eq!(code(&dacapo(&["replay", &seed])), 0, "seed {seed} without {name}");
     }
+}
+
+#[test]
+fn the_bug_of_a_follower_is_found_in_a_seed_that_passes_without_it() {
+    let Some(scratch) = scratch("planted-follower") else { return };
+    let dacapo =
+        |first: &[&str]| run(scratch.path(), &[first, &["--profile", "follower:operations=24", "--json"]].concat());
+    let name = Bug::FollowerSkipsLateCompletions.name();
+    let found = stdout(&dacapo(&["sim", "-j1", "--seeds", "20", "--bug", name, "--no-shrink"]));
+    assert_eq!(violation(&found).0, "follower_holds_a_commit");
+    let seed = lines(&found, "summary").pop().expect("the last line")["failed"][0]["seed"].to_string();
+    assert_eq!(code(&dacapo(&["replay", &seed])), 0, "seed {seed} without {name}");
 }
 
 #[test]

@@ -67,14 +67,14 @@ impl Observer for BackupsHoldTheLog {
 
 /// What stands beside the log after some commits.
 #[derive(Default)]
-struct Beside {
+pub(crate) struct Beside {
     completions: BTreeMap<(Position, ServiceName), Completion>,
     services: BTreeMap<ServiceName, ServiceRecord>,
     lanes: BTreeMap<(ServiceName, Key), LaneRecord>,
 }
 
 impl Beside {
-    fn apply(&mut self, commit: &Commit) {
+    pub(crate) fn apply(&mut self, commit: &Commit) {
         for record in &commit.services {
             self.services.insert(record.name.clone(), record.clone());
         }
@@ -99,7 +99,7 @@ impl Beside {
     }
 
     /// What is not as in the backup; none if all is.
-    fn differs(&self, recovered: &Recovered, completions: &[Completion]) -> Option<&'static str> {
+    pub(crate) fn differs(&self, recovered: &Recovered, completions: &[Completion]) -> Option<&'static str> {
         let found = |found: &Completion| ((found.position, found.service.clone()), found.clone());
         if self.completions != completions.iter().map(found).collect() {
             Some("completions")
@@ -114,7 +114,7 @@ impl Beside {
 }
 
 /// How the backup is no moment of the log that these commits made; none if it is one.
-fn differs(
+pub(crate) fn differs(
     commits: &[&Commit],
     recovered: &Recovered,
     events: &[Arc<Event>],

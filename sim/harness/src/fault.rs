@@ -5,34 +5,13 @@
 
 mod family;
 pub mod points;
+mod trigger;
 
-use dacapo_core::{NodeName, ServiceName, hooks::Identity};
+use dacapo_core::{NodeName, ServiceName};
 use serde::{Deserialize, Serialize};
 
 pub use family::Family;
-
-/// When a fault begins.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Trigger {
-    /// At this time of the run.
-    At {
-        /// Microseconds since the run's start.
-        us: u64,
-    },
-    /// When a host reaches a point for the n-th time, such as "before sending the receipts of request 17".
-    On {
-        /// The host.
-        host: NodeName,
-        /// The point's name.
-        point: String,
-        /// Only where the point is about this; none: whatever it is about.
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        identity: Option<Identity>,
-        /// From 1.
-        nth: u64,
-    },
-}
+pub use trigger::Trigger;
 
 /// Something bad that happens.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -482,9 +461,18 @@ pub enum Harm {
         /// Which share of the calls, in thousandths.
         share_permille: u32,
     },
+    /// A backup follows the bus, on a disk of its own. Between two such faults its follower is away.
+    Follower {
+        /// In which share of its steps the follower is killed or loses power, in thousandths.
+        crashes_permille: u32,
+    },
 }
 
 impl Harm {
+    pub(crate) fn follower_crashes(&self) -> Option<u32> {
+        if let Self::Follower { crashes_permille } = self { Some(*crashes_permille) } else { None }
+    }
+
     /// In words, without times.
     pub fn describe(&self) -> String {
         let list = |hosts: &[NodeName]| hosts.iter().map(NodeName::as_str).collect::<Vec<_>>().join(", ");
@@ -598,6 +586,7 @@ impl Harm {
             Self::AsynchronousReplica {} => "asynchronous replica".to_owned(),
             Self::LossyFailover { .. } => "failover to a replica that is behind".to_owned(),
             Self::Hostile {} => "hostile client".to_owned(),
+            Self::Follower { crashes_permille } => format!("follower that crashes in {crashes_permille} of 1000 steps"),
             Self::Backup { room_bytes, syncs_fail_permille, reads_fail_permille } => {
                 let room = room_bytes.map_or_else(String::new, |bytes| format!(" with {bytes} bytes of free space"));
                 format!(
@@ -694,6 +683,7 @@ impl Harm {
             | Self::LossyFailover { .. }
             | Self::Hostile {}
             | Self::Backup { .. }
+            | Self::Follower { .. }
             | Self::Restore { .. } => Vec::new(),
         }
     }

@@ -120,6 +120,8 @@ pub const SLOW_READER_CUT: &str = "slow reader cut off";
 
 /// Recorded by the engine when a backup was made of a store that a bus had open.
 pub const BACKUP_MADE: &str = "backup made";
+/// Recorded by the engine when a follower has made its backup current after a crash.
+pub const FOLLOWER_WENT_ON: &str = "follower went on";
 /// Recorded by the engine when a backup met trouble, and was none.
 pub const BACKUP_FAILED: &str = "backup failed";
 /// Recorded by the engine when the machine died in the midst of a backup.
@@ -191,6 +193,11 @@ const ENGINE: &[Mark] = &[
         name: BACKUP_MADE,
         risk: "no backup was made while the bus was in use",
         needs: Needs::OneOf(&[Family::Backup]),
+    },
+    Mark {
+        name: FOLLOWER_WENT_ON,
+        risk: "a following backup might never catch up after a crash",
+        needs: Needs::OneOf(&[Family::Follower]),
     },
     Mark {
         name: BACKUP_FAILED,

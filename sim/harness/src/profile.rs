@@ -80,7 +80,7 @@ impl Profile {
             families: Family::ALL
                 .iter()
                 .filter(|family| !family.is_destructive() && !family.is_of_programs() && !family.is_of_cluster())
-                .filter(|family| !family.is_new())
+                .filter(|family| !family.is_new() && **family != Family::Follower)
                 .map(|family| (*family, Strength { count_min: 1, count_max: 2 }))
                 .collect(),
         }
@@ -226,7 +226,19 @@ impl Profile {
             Self::soak(),
             Self::cluster(),
             Self::cluster_loss(),
+            Self::follower(),
         ]
+    }
+
+    /// Failing handlers and late services make completions and lanes change long after their events.
+    fn follower() -> Self {
+        use Family as F;
+        let of_store =
+            [F::Follower, F::CrashBus, F::GracefulRestart, F::PowerCut, F::FsyncFails, F::DiskFull, F::Restore];
+        let of_services = [F::CrashInstance, F::FailingHandler, F::PoisonEvent, F::LateService];
+        let description = "a backup follows the bus, with crashes and power cuts of both, and restores";
+        let families = [&of_store[..], &of_services].concat();
+        Self { disk_permille: 1_000, family_permille: 650, ..Self::only("follower", description, &families) }
     }
 
     /// Families that are all on, one of which takes away what no store can do without.

@@ -28,8 +28,8 @@ pub fn mask(seed: u64, profile: &Profile) -> BTreeMap<Family, u32> {
         if *family == Family::Restore {
             on = on && stream.chance(profile.family_permille) && stream.chance(profile.family_permille);
         }
-        // A profile has it only to see it.
-        on |= *family == Family::LossyFailover;
+        // A profile has these only to see them.
+        on |= matches!(family, Family::LossyFailover | Family::Follower);
         if on && count > 0 {
             mask.insert(*family, count);
         }
@@ -447,6 +447,12 @@ impl Drawing<'_> {
                 cluster::draw(family, self.seed, &mut self.stream, self.cast, self.settings.duration_us)
             }
             Family::HostileClient => (trigger, self.ms(1_000, 6_000), Harm::Hostile {}),
+            Family::Follower => {
+                let run_ms = self.settings.duration_us / MS;
+                let trigger = Trigger::At { us: self.ms(0, run_ms / 2) };
+                let crashes_permille = *self.stream.pick(&[0, 200, 500]);
+                (trigger, self.ms(run_ms / 10, run_ms / 2), Harm::Follower { crashes_permille })
+            }
             Family::BackupCutShort => {
                 let (point, nth) = (points::BACKUP_WRITE.to_owned(), self.stream.between(1, 24));
                 let trigger = Trigger::On { host: cast::bus(), point, identity: None, nth };

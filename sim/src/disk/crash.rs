@@ -28,7 +28,7 @@ mod older;
 #[cfg(test)]
 mod planned;
 
-pub use forgetting::forgetting_run;
+pub use forgetting::{followed_forgetting_run, forgetting_run};
 pub use fork::fork_run;
 
 use super::{

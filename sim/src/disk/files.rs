@@ -84,6 +84,11 @@ impl Files for Beside {
         self.0.model().link(&name, &other).map_err(told)
     }
 
+    fn rename(&self, path: &Path, other: &Path) -> io::Result<()> {
+        let (name, other) = (name(path)?, name(other)?);
+        self.0.model().rename(&name, &other).map_err(told)
+    }
+
     /// There is no rate to keep here: time passes between calls.
     fn pace(&self, _: &Path, _: Option<u64>) -> Option<Pace> {
         self.0.meanwhile().take()

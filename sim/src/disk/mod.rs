@@ -14,6 +14,7 @@
 //! | `expected` | the expected content of a store |
 //! | `older` | stores with older schemas |
 //! | `restored` | restoring a backup |
+//! | `follower` | a following backup, on a disk of its own |
 //! | [`crash`] | crash runs of the store |
 //!
 //! SQLite has one random number generator for the whole process. Its numbers are used as salts of write-ahead logs,
@@ -25,6 +26,7 @@ pub mod crash;
 pub(crate) mod expected;
 mod ffi;
 mod files;
+pub(crate) mod follower;
 mod locks;
 mod model;
 pub(crate) mod older;

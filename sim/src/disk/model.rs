@@ -365,6 +365,20 @@ impl Model {
         Ok(())
     }
 
+    /// Moves a file to another name, and syncs the directory. The process may die between the two.
+    pub(super) fn rename(&mut self, name: &str, other: &str) -> Result<(), Refused> {
+        if self.is_frozen {
+            return Err(Refused::Dead);
+        }
+        let inode = self.directory.find(name).ok_or(Refused::Missing)?;
+        self.directory.create(other, inode);
+        self.directory.delete(name);
+        self.directory.join();
+        self.met.syncs += 1;
+        self.is_frozen = self.trouble.dies_at_sync == Some(self.met.syncs);
+        self.sync_directory()
+    }
+
     /// Whether a file has this name, be it empty.
     pub(super) fn has(&self, name: &str) -> bool {
         self.directory.find(name).is_some()

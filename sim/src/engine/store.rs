@@ -25,9 +25,11 @@ use crate::{
     disk::{
         BACKUP, Cut, Disk, Omissions, Trouble, UNFINISHED,
         expected::{Difference, Expected},
+        follower::FollowerHost,
         older, restored,
     },
     engine::{chance::Chance, disk_faults::DiskFaults, lost},
+    fault::Harm,
     plan::{BringsBack, Expects, Plan, StoreKind},
 };
 
@@ -64,6 +66,8 @@ pub(crate) struct Passed {
     pub(crate) proved: Vec<Arc<Commit>>,
     /// The record of a store that was read whole.
     pub(crate) stored: Option<What>,
+    /// The record of a following backup.
+    pub(crate) followed: Option<What>,
     /// Marks that were reached.
     pub(crate) marks: Vec<&'static str>,
     /// How often it has reached [`BACKUP_WRITE`](crate::fault::points::BACKUP_WRITE).
@@ -145,6 +149,10 @@ pub(crate) struct RunStore {
     older: Option<Expected>,
     /// What was made durable, as long as nothing of it was seen to be gone; only where the disk may lose something.
     expected: Option<Expected>,
+    follower: Option<FollowerHost>,
+    /// How often the follower crashes, in thousandths of its steps; none while it is away.
+    pub(crate) follower_crashes: Option<u32>,
+    followed: Option<What>,
 }
 
 impl RunStore {
@@ -178,6 +186,7 @@ impl RunStore {
             Expects::Detection => Options::default().check_kib_max,
             Expects::Survival => 0,
         };
+        let has_follower = plan.faults.iter().any(|fault| matches!(fault.what, Harm::Follower { .. }));
         Self {
             kind: plan.settings.store,
             brings_back: plan.details().brings_back,
@@ -208,6 +217,9 @@ impl RunStore {
             broken: None,
             older,
             expected: (plan.expects() == Expects::Detection).then(|| began.unwrap_or_default()),
+            follower: has_follower.then(|| FollowerHost::new(chance, planted)),
+            follower_crashes: None,
+            followed: None,
         }
     }
 
@@ -279,6 +291,7 @@ impl RunStore {
             extra_us: met.extra_us,
             proved: std::mem::take(&mut self.proved),
             stored: self.stored.take(),
+            followed: self.followed.take(),
             marks: std::mem::take(&mut self.marks),
             backup_writes: if std::mem::take(&mut self.backing_up) { met.writes } else { 0 },
             broken: self.broken.take(),
@@ -499,7 +512,29 @@ impl RunStore {
             }
             Err(error) => self.hear(error),
         }
+        if durable {
+            self.let_follow(digest_of(commit.term.0, &commit.sequence));
+        }
         Committed { durable, told: if durable && fails.is_some() { failure() } else { made } }
+    }
+
+    /// After some commits the follower takes a turn, and its file is restored.
+    fn let_follow(&mut self, identity: u64) {
+        let (Some(follower), Some(store)) = (&mut self.follower, &mut self.store) else { return };
+        let Some(crashes_permille) = self.follower_crashes else { return };
+        if !follower.is_due(identity) {
+            return;
+        }
+        match follower.turn(&mut **store, identity, crashes_permille).and_then(|state| follower.record(state)) {
+            Ok(record) => self.followed = record,
+            Err(message) => {
+                let promise = &dacapo_properties::follower_holds_a_commit::PROMISE;
+                self.broken = Some(Accusation { property: promise.name, sentence: promise.sentence, message });
+            }
+        }
+        if std::mem::take(&mut follower.went_on) {
+            self.marks.push(crate::marks::FOLLOWER_WENT_ON);
+        }
     }
 
     /// Asks the store.

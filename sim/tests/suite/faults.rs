@@ -407,6 +407,7 @@ fn the_swarm_draws_every_family_and_only_plans_that_can_be_carried_out() {
         !family.is_destructive() && !family.is_of_programs() && !family.is_of_outsides() && !family.is_of_cluster()
     };
     assert!(drawn.insert(Family::RollingUpdate), "without a former release there is no update");
+    assert!(drawn.insert(Family::Follower), "it has a profile of its own");
     assert_eq!(drawn, Family::ALL.iter().copied().filter(can_be).collect());
 }
 

@@ -4,6 +4,7 @@ mod backups;
 mod copies;
 mod customers;
 mod events;
+mod following;
 mod postgres;
 mod simulated;
 

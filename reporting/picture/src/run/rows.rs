@@ -414,6 +414,7 @@ fn kind(what: &What) -> RowKind {
         | What::Draining {}
         | What::Full {}
         | What::Restored { .. }
+        | What::Followed { .. }
         | What::Stored { .. }
         | What::LogReplaced { .. }
         | What::Cluster(_)

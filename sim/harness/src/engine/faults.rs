@@ -481,6 +481,11 @@ impl FaultTable {
         })
     }
 
+    /// How often the follower crashes, in thousandths of its steps; none while there is no follower.
+    pub fn follower(&self) -> Option<u32> {
+        self.active().find_map(|(fault, _)| fault.what.follower_crashes())
+    }
+
     /// Whether somebody wants a backup.
     pub fn wants_backup(&self) -> bool {
         self.active().any(|(fault, _)| matches!(fault.what, Harm::Backup { .. }))

@@ -24,6 +24,8 @@ pub fn judge(scenario: &dyn Scenario, plan: &Plan) -> Judge {
     }
     let spares = (0..plan.restores()).map(|_| scenario.properties()).collect();
     let (judge, details) = (Judge::new(&plan.settings.limits, scenario.properties()).renewing(spares), plan.details());
+    let has_follower = plan.faults.iter().any(|fault| fault.what.follower_crashes().is_some());
+    let judge = if has_follower { judge.judging_follower() } else { judge };
     if details.strict_keys || details.brings_back.is_some() { judge.judging_keys() } else { judge }
 }
 

@@ -332,6 +332,7 @@ impl<'a> Course<'a> {
             What::Started { .. }
             | What::Stopped { .. }
             | What::Stored { .. }
+            | What::Followed { .. }
             | What::Cluster(_)
             | What::OperationUnknown { .. } => as_recorded(),
             _ => return None,

@@ -191,6 +191,8 @@ families! {
     OutsideErrorStored = "outside-error-stored",
     /// An attempt that was given up reaches another system after the next call of its key.
     OutsideLate = "outside-late",
+    /// A backup follows the bus. Its follower is killed, loses power, and is away for a while.
+    Follower = "follower",
 }
 
 impl Family {
@@ -208,6 +210,7 @@ impl Family {
                 | Self::BitRot
                 | Self::Backup
                 | Self::BackupCutShort
+                | Self::Follower
                 | Self::MigrationCutShort
         )
     }

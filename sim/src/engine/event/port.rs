@@ -84,6 +84,7 @@ impl RunState {
         if self.plan.settings.store == StoreKind::Disk {
             let disk = self.faults.disk(&self.names[BUS]);
             self.store.prepare(&disk, self.now_us);
+            self.store.follower_crashes = self.faults.follower();
         }
         let answer = call(&mut self.store);
         (answer, self.store.passed())
@@ -176,8 +177,8 @@ impl RunState {
             self.progressed = true;
             self.record(host, What::CommitDurable { commit });
         }
-        if let Some(stored) = passed.stored {
-            self.record(host, stored);
+        for record in passed.stored.into_iter().chain(passed.followed) {
+            self.record(host, record);
         }
         if let Some(Accusation { property, sentence, message }) = passed.broken {
             self.accuse(property, sentence, message);

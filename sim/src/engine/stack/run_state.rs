@@ -359,10 +359,12 @@ impl RunState {
     pub(crate) fn call_store<T>(&self, call: impl FnOnce(&mut RunStore) -> T) -> (T, Passed) {
         let has_disk = self.plan.settings.store == StoreKind::Disk;
         let disk = has_disk.then(|| self.faults().disk(&cast::bus()));
+        let follower_crashes = if has_disk { self.faults().follower() } else { None };
         let now_us = self.now().0;
         let mut store = self.store();
         if let Some(disk) = disk {
             store.prepare(&disk, now_us);
+            store.follower_crashes = follower_crashes;
         }
         let answer = call(&mut store);
         (answer, store.passed())
@@ -433,8 +435,8 @@ impl RunState {
             self.observe(&commit);
             self.record(&life.host, What::CommitDurable { commit });
         }
-        if let Some(stored) = passed.stored {
-            self.record(&life.host, stored);
+        for record in passed.stored.into_iter().chain(passed.followed) {
+            self.record(&life.host, record);
         }
         if let Some(accusation) = passed.broken {
             self.accuse(accusation);

@@ -12,7 +12,9 @@ use dacapo_core::{
     EventId, EventType, InstanceName, Key, NewEvent, Now, Receipt, ServiceName, Source, Version,
     bus::{Admin, AdminAnswer, Bus, Config, ConnId, Input, Output},
     personal::{Change, KEY, Rule},
+    planted::Planted,
     store::{Cleaning, Commit, Query, Reader as _, Store as _, StoreError},
+    trace::FollowerState,
     wire::{Complete, Deliver, FromBus, Hello, Publish, Read, ReadWhat, Ready, Start, ToBus},
 };
 use dacapo_properties::scenario::Draw as _;
@@ -21,18 +23,29 @@ use serde_json::json;
 use self::promise::{Promise, name};
 use super::{CUTS, CrashOutcome, Medium, Verdict};
 use crate::{
-    disk::{Cut, Disk, FILE, Omissions, Trouble, expected::Difference},
+    disk::{Cut, Disk, FILE, Omissions, Trouble, expected::Difference, follower::FollowerHost},
     draw::Stream,
     engine::chance::Chance,
 };
 
 const PERSONS: u64 = 6;
 const STEPS_OF_A_LIFE: u32 = 60;
+const FOLLOWER_CRASHES_PERMILLE: u32 = 300;
 const CLIENT: ConnId = ConnId(1);
 const INSTANCE: ConnId = ConnId(2);
 
 /// Carries a run out. Any medium but [`Medium::Failing`] counts as an honest one.
 pub fn forgetting_run(seed: u64, medium: Medium) -> CrashOutcome {
+    run(seed, medium, None)
+}
+
+/// Carries a run out with a following backup, whose follower crashes too. Its files are searched as well.
+#[doc(hidden)]
+pub fn followed_forgetting_run(seed: u64, medium: Medium) -> CrashOutcome {
+    run(seed, medium, Some(FollowerHost::new(&Chance::new(seed, None), Planted::NONE)))
+}
+
+fn run(seed: u64, medium: Medium, follower: Option<FollowerHost>) -> CrashOutcome {
     let mut draw = Stream::new(seed, "forgetting run");
     let (checkpoint_pages, writer_cache_kib) = (*draw.pick(&[8, 64, 4_096]), *draw.pick(&[65_536, 32]));
     let mut run = Run {
@@ -43,6 +56,7 @@ pub fn forgetting_run(seed: u64, medium: Medium) -> CrashOutcome {
         promise: Promise::default(),
         published: Vec::new(),
         doubtful: None,
+        follower,
         outcome: CrashOutcome::of(seed),
     };
     let verdict = match run.go(medium) {
@@ -63,6 +77,7 @@ struct Run {
     promise: Promise,
     published: Vec<NewEvent>,
     doubtful: Option<Arc<Commit>>,
+    follower: Option<FollowerHost>,
     outcome: CrashOutcome,
 }
 
@@ -240,7 +255,17 @@ impl Run {
         self.outcome.commits += 1;
         self.outcome.events += commit.events.len() as u64;
         life.input(Input::Committed { sequence: commit.sequence });
-        Ok(())
+        self.let_follow(life.store).map_err(Difference::Wrong)
+    }
+
+    fn let_follow(&mut self, store: &mut SqliteStore) -> Result<(), String> {
+        let Some(follower) = &mut self.follower else { return Ok(()) };
+        let state = follower.turn(store, self.outcome.commits, FOLLOWER_CRASHES_PERMILLE)?;
+        if state == FollowerState::Stopped {
+            return Err("the follower has stopped, though the store has lost nothing".to_owned());
+        }
+        self.outcome.backups += u32::from(state == FollowerState::Current);
+        self.promise.check_follower(&follower.files(), state == FollowerState::Current)
     }
 
     fn back_up(&mut self, store: &mut SqliteStore) -> Result<(), Difference> {

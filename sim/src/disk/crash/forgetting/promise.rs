@@ -9,6 +9,8 @@ use dacapo_backends::sqlite::{ChainHead, chained};
 use dacapo_core::{Event, Position, store::Commit};
 use serde_json::Value;
 
+use crate::disk::follower::FILE;
+
 /// The name of this number. Many copies of it fill pages.
 pub(super) fn name(number: u64) -> String {
     format!("<Name {number:04}>")
@@ -77,6 +79,27 @@ impl Promise {
     pub(super) fn check_backup(&self, backup: &[u8], values: &[u8]) -> Result<(), String> {
         absent(backup, "a new backup", |_| true)?;
         absent(values, "the values of a new backup", |number| self.gone.contains_key(number))
+    }
+
+    /// Only the files of values ever hold a name. A current backup has all that are kept, and lists the forgotten.
+    pub(super) fn check_follower(&self, files: &BTreeMap<String, Vec<u8>>, is_current: bool) -> Result<(), String> {
+        for (file, bytes) in files {
+            absent(bytes, file, |number| {
+                !file.contains(".personal") || (is_current && self.gone.contains_key(number))
+            })?;
+        }
+        if !is_current {
+            return Ok(());
+        }
+        let beside = |ending: &str| files.get(&format!("{FILE}{ending}")).map_or(&[][..], Vec::as_slice);
+        let (values, list) = (names_in(beside(".personal")), String::from_utf8_lossy(beside(".forgotten")));
+        if let Some(number) = self.kept.keys().find(|number| !values.contains(number)) {
+            return Err(format!("{} is missing from the following backup", name(*number)));
+        }
+        match self.forgotten.iter().find(|person| !list.contains(*person)) {
+            Some(person) => Err(format!("{person} is not in the list of the following backup")),
+            None => Ok(()),
+        }
     }
 
     pub(super) fn check_read(&self, event: &Event) -> Result<(), String> {

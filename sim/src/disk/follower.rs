@@ -1,0 +1,159 @@
+//! The follower of production on a simulated disk of its own. It asks the store directly, between two commits.
+//!
+//! It is killed or loses power within its writes, syncs and renames, or after a step. Some replies are lost. They are
+//! small in most runs, so that catching up takes many, with commits between them.
+
+use std::{collections::BTreeMap, path::Path};
+
+use dacapo_backends::sqlite::{
+    Options,
+    following::{Follower, Outcome, Step},
+};
+use dacapo_core::{
+    digest::digest_of,
+    planted::Planted,
+    store::{Store, StoreError},
+    trace::{FollowerState, What},
+};
+
+use super::{
+    Cut, Disk, Omissions, Trouble,
+    restored::{self, Restored},
+};
+use crate::engine::chance::Chance;
+
+/// The name of the backup.
+pub(crate) const FILE: &str = "follower.db";
+
+/// After which share of the commits the follower takes a turn, in thousandths. Each turn costs a restore.
+const TURNS_PERMILLE: u32 = 200;
+const STEPS_OF_A_TURN: (u64, u64) = (1, 8);
+const REPLIES_LOST_PERMILLE: u32 = 50;
+const REPLY_BYTES: [usize; 3] = [2 << 10, 16 << 10, 1 << 20];
+
+/// The machine of a follower.
+pub(crate) struct FollowerHost {
+    /// None after a crash. It stands before the disk, so that it is dropped first.
+    process: Option<Follower>,
+    disk: Disk,
+    chance: Chance,
+    planted: Planted,
+    /// The state and the digest of the file in the last record.
+    recorded: Option<(FollowerState, u64)>,
+    has_crashed: bool,
+    /// The backup has become current after a crash.
+    pub(crate) went_on: bool,
+}
+
+impl FollowerHost {
+    pub(crate) fn new(chance: &Chance, planted: Planted) -> Self {
+        let disk = Disk::new(chance, Omissions::default());
+        Self {
+            process: None,
+            disk,
+            chance: chance.clone(),
+            planted,
+            recorded: None,
+            has_crashed: false,
+            went_on: false,
+        }
+    }
+
+    /// Whether the follower takes a turn after the commit with this identity.
+    pub(crate) fn is_due(&self, identity: u64) -> bool {
+        self.chance.happens("follower's turn", &identity, TURNS_PERMILLE)
+    }
+
+    /// Takes a few steps. An error is one that the follower had without a crash.
+    pub(crate) fn turn(
+        &mut self,
+        store: &mut dyn Store,
+        identity: u64,
+        crashes_permille: u32,
+    ) -> Result<FollowerState, String> {
+        for step in 0..self.chance.between("follower's steps", &identity, STEPS_OF_A_TURN) {
+            let identity = digest_of(identity, &step);
+            let crashes = self.chance.happens("follower crashes", &identity, crashes_permille);
+            self.disk.take_met();
+            self.disk.set_trouble(if crashes { self.death(identity) } else { Trouble::default() }, 0);
+            self.disk.begin(identity);
+            let state = match self.step(store, identity) {
+                _ if self.disk.is_frozen() => FollowerState::Behind,
+                stepped => stepped.map_err(|error| format!("the follower fails on a healthy disk: {error}"))?,
+            };
+            self.went_on |= state == FollowerState::Current && std::mem::take(&mut self.has_crashed);
+            if crashes {
+                self.crash(identity);
+            }
+            if crashes || state != FollowerState::Behind {
+                return Ok(state);
+            }
+        }
+        Ok(FollowerState::Behind)
+    }
+
+    /// Restores the file alone. Returns nothing if there is nothing new to judge.
+    pub(crate) fn record(&mut self, state: FollowerState) -> Result<Option<What>, String> {
+        let Some(copy) = self.disk.file(FILE) else {
+            let is_first_copy = self.recorded.is_none() && state == FollowerState::Behind;
+            return if is_first_copy { Ok(None) } else { Err("the following backup is missing".to_owned()) };
+        };
+        let now = (state, digest_of(0, &copy));
+        if self.recorded.replace(now) == Some(now) && state != FollowerState::Current {
+            return Ok(None);
+        }
+        let Restored { recovered, events, completions } =
+            restored::restore(&copy).map_err(|error| format!("the following backup cannot be restored: {error}"))?;
+        Ok(Some(What::Followed { state, recovered: Box::new(recovered), events, completions }))
+    }
+
+    /// Returns all files of the follower's disk.
+    pub(super) fn files(&self) -> BTreeMap<String, Vec<u8>> {
+        self.disk.model().files().into_iter().collect()
+    }
+
+    fn step(&mut self, store: &mut dyn Store, identity: u64) -> Result<FollowerState, StoreError> {
+        let follower = match &mut self.process {
+            Some(follower) => follower,
+            none => {
+                let bytes = REPLY_BYTES[self.chance.between("follower's replies", &identity, (0, 2)) as usize];
+                let follower = Follower::open(Path::new(FILE), &self.disk.told(&Options::default()))?;
+                none.insert(follower.simulated(bytes, self.planted))
+            }
+        };
+        let Some(request) = follower.request()? else { return Ok(FollowerState::Behind) };
+        // The bus has faults of its own.
+        let Ok(reply) = store.changes(&request.to_json()) else { return Ok(FollowerState::Behind) };
+        let has_failed = Outcome::of(&reply)? == Outcome::NoNotes && store.note_changes().is_err();
+        if has_failed || self.chance.happens("reply is lost", &identity, REPLIES_LOST_PERMILLE) {
+            return Ok(FollowerState::Behind);
+        }
+        Ok(match follower.receive(&request, reply)? {
+            Step::Current(_) => {
+                // A forgetting reaches the twin when the next step begins.
+                follower.request()?;
+                FollowerState::Current
+            }
+            Step::Behind { .. } => FollowerState::Behind,
+            Step::Stopped(_) => FollowerState::Stopped,
+        })
+    }
+
+    fn death(&self, identity: u64) -> Trouble {
+        let nth = |most| Some(self.chance.between("follower's death", &identity, (1, most)));
+        if self.chance.happens("follower dies in a write", &identity, 300) {
+            Trouble { dies_at_write: nth(100), ..Trouble::default() }
+        } else {
+            Trouble { dies_at_sync: nth(16), ..Trouble::default() }
+        }
+    }
+
+    fn crash(&mut self, identity: u64) {
+        if self.chance.happens("follower loses power", &identity, 600) {
+            self.disk.cut(Cut { entries_lost_permille: 500, ..Cut::default() });
+        } else {
+            self.disk.kill();
+        }
+        (self.process, self.has_crashed) = (None, true);
+    }
+}
