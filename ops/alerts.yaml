@@ -14,6 +14,19 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The bus stopped and recovered. Its log says why."
+      - alert: DacapoBackupBehind
+        expr: dacapo_backup_lag_seconds > 60
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "The backup is {{ $value | humanizeDuration }} behind. See the log of `dacapo backup --follow`."
+      - alert: DacapoBackupMissing
+        # Only a store on SQLite has a size. Remove this rule if you do without a following backup.
+        expr: dacapo_store_bytes{file="store"} unless ignoring (file) dacapo_backup_lag_seconds
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "No following backup has caught up with this store. Run `dacapo backup --follow`, or see its log."
       - alert: DacapoBacklogOld
         expr: max without (instance) (dacapo_service_backlog_age_seconds) > 300
         for: 1m

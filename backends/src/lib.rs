@@ -36,6 +36,8 @@
 //! records what it did, and `sqlite::former`, which writes files of older versions. The feature `postgres` brings
 //! the store on PostgreSQL.
 
+#[doc(hidden)]
+pub mod backup_lag;
 pub mod clock;
 pub mod cluster;
 pub mod copy;

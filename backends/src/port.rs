@@ -18,7 +18,7 @@ use dacapo_core::{
 };
 use futures_util::stream::BoxStream;
 
-use crate::cluster::Member;
+use crate::{backup_lag::LatestBackup, cluster::Member};
 
 /// An answer of the store that is still to come.
 pub type Pending<T> = Pin<Box<dyn Future<Output = Result<T, StoreError>> + Send + 'static>>;
@@ -72,6 +72,14 @@ pub trait StorePort: Send + Sync + 'static {
     fn size(&self) -> Option<Size> {
         None
     }
+    /// When a following backup last held everything, also before this process began. Told at once.
+    #[doc(hidden)]
+    fn latest_backup(&self) -> Option<LatestBackup> {
+        None
+    }
+    /// Replaces what [`latest_backup`](Self::latest_backup) tells. It does not wait for a disk.
+    #[doc(hidden)]
+    fn note_backup(&self, _latest: LatestBackup) {}
     /// The member of a cluster that this port is, if it is one. Then the server stands by while it recovers.
     fn member(&self) -> Option<&Member> {
         None

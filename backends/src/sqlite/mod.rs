@@ -93,7 +93,9 @@ pub use files::{Files, Held, Pace, Vfs};
 use moved::{OpenFiles, Watched};
 pub use personal::backup::{RestoreOptions, move_values_out, values_beside};
 pub use reads::standing::Standing;
-pub use restore::{After, Former, Restored, give_up_replacing, lacks_log, restore, restore_with};
+pub use restore::{
+    After, Former, Restored, give_up_replacing, lacks_log, refuse_following_backup, restore, restore_with,
+};
 use rows::{head::Heads, ids::Ids, seen::Seen};
 use transaction::Transaction;
 pub use unfinished::is_being_replaced;

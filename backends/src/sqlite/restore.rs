@@ -178,6 +178,19 @@ fn refusal(sentence: String) -> StoreError {
     StoreError::NotAStore(sentence)
 }
 
+/// Refuses the file of a following backup as a store. Its follower would replace it, with all that a bus wrote there.
+#[doc(hidden)]
+pub fn refuse_following_backup(store: &Path) -> Result<(), StoreError> {
+    let lock = beside(&files::resolved(store), ".following");
+    if !lock.exists() {
+        return Ok(());
+    }
+    let (shown, lock) = (store.display(), lock.display());
+    Err(refusal(format!(
+        "{shown} is a following backup, as {lock} shows; make a store of it with `dacapo restore {shown} --db FILE`"
+    )))
+}
+
 /// Refuses what cannot be a backup of this store.
 fn check_names(backup: &Path, store: &Path) -> Result<(), StoreError> {
     let shown = backup.display();
@@ -189,6 +202,7 @@ fn check_names(backup: &Path, store: &Path) -> Result<(), StoreError> {
         return Err(refusal(format!("{shown} is empty; give the path of a backup")));
     }
     open::refuse_directory_of(store)?;
+    refuse_following_backup(store)?;
     if store.is_dir() {
         return Err(refusal(format!("{} is a directory; give the path of a file in it", store.display())));
     }

@@ -31,7 +31,10 @@ use dacapo_core::{
 use futures_util::stream::{self, StreamExt as _};
 
 use self::queue::Queue;
-use crate::port::{Pending, Pieces, Size, StorePort};
+use crate::{
+    backup_lag::{BackupNote, LatestBackup},
+    port::{Pending, Pieces, Size, StorePort},
+};
 
 /// What is read at once of a backup that is sent.
 const PIECE_BYTES: usize = 256 << 10;
@@ -47,6 +50,8 @@ pub struct ThreadedStore {
     threads: Vec<JoinHandle<()>>,
     /// Where the store is, if that was told.
     path: Option<PathBuf>,
+    /// Beside the store, if its place was told.
+    backup_note: Option<Arc<BackupNote>>,
     /// What can be told without asking a thread.
     quick: Option<Arc<dyn QuickLookUp>>,
     /// The port is being dropped.
@@ -70,13 +75,25 @@ impl ThreadedStore {
         let quick = store.glance();
         let writer = Queue::<dyn Store>::default();
         threads.push(writer.add_thread("dacapo-store-writer".to_owned(), Box::new(store))?);
-        Ok(Self { writer, inside, outside, keeper, threads, path: None, quick, ending: Arc::default() })
+        Ok(Self {
+            writer,
+            inside,
+            outside,
+            keeper,
+            threads,
+            path: None,
+            backup_note: None,
+            quick,
+            ending: Arc::default(),
+        })
     }
 
-    /// Tells where the store is, so that its size can be told.
+    /// Tells where the store is, so that its size and the lag of its backup can be told.
     #[must_use]
     pub fn at(mut self, path: impl Into<PathBuf>) -> Self {
-        self.path = Some(path.into());
+        let path = path.into();
+        self.backup_note = Some(Arc::new(BackupNote::open(&path)));
+        self.path = Some(path);
         self
     }
 }
@@ -143,6 +160,21 @@ impl StorePort for ThreadedStore {
         // The length alone: a file that is opened here and closed again would take SQLite's locks with it.
         let bytes = |path: &Path| std::fs::metadata(path).map_or(0, |file| file.len());
         Some(Size { store_bytes: bytes(path), wal_bytes: bytes(Path::new(&wal)) })
+    }
+
+    fn latest_backup(&self) -> Option<LatestBackup> {
+        self.backup_note.as_ref()?.latest()
+    }
+
+    fn note_backup(&self, latest: LatestBackup) {
+        if let Some(note) = self.backup_note.clone()
+            && note.update(latest)
+        {
+            drop(self.outside.ask(move |_| {
+                note.save();
+                Ok(())
+            }));
+        }
     }
 
     fn back_up(&self, bytes_per_second: Option<u64>) -> Pending<BackedUp> {

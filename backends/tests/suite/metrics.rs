@@ -125,6 +125,8 @@ async fn the_manual_names_every_metric_and_the_dashboard_no_other() {
     // A store in memory has no size on disk, and other systems than Linux do not tell the memory.
     exist.insert("dacapo_store_bytes".to_owned());
     exist.insert("process_resident_memory_bytes".to_owned());
+    // No backup follows.
+    exist.insert("dacapo_backup_lag_seconds".to_owned());
     // No tick has failed.
     exist.insert("dacapo_tick_failed_timestamp_seconds".to_owned());
     // No call has failed.

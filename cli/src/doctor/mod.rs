@@ -93,6 +93,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &DoctorArguments) -> anyhow::R
     ];
     let mut findings = vec![build(&settings)];
     findings.extend(of_store);
+    findings.extend(store::backup(&settings));
     findings.extend(checks.iter().map(|check| check(&settings)));
     for finding in &findings {
         terminal.object("finding", finding);

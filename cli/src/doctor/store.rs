@@ -1,4 +1,4 @@
-//! The store: whether it is undamaged, and whether only its owner may use it.
+//! The store: whether it is undamaged and backed up, and whether only its owner may use it.
 
 use std::{
     fs,
@@ -6,7 +6,10 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use dacapo_backends::{SqliteReader, personal::list, unfinished::UnfinishedRestore};
+use dacapo_backends::{
+    SqliteReader, backup_lag::LatestBackup, clock::SystemClock, personal::list, unfinished::UnfinishedRestore,
+};
+use dacapo_core::{duration, hooks::Clock as _};
 use rustix::fs::{Access, access};
 
 use super::{Finding, Health, disk::directory};
@@ -62,6 +65,28 @@ pub(super) fn store(settings: &Settings) -> Finding {
             Finding::new("store", Health::Bad, sentence)
         }
     }
+}
+
+/// None unless the store is a file that exists.
+pub(super) fn backup(settings: &Settings) -> Option<Finding> {
+    let db = settings.db.as_deref().filter(|db| db.is_file())?;
+    let Some(backup) = LatestBackup::of_store(db) else {
+        let sentence =
+            "no following backup has caught up with this store; run `dacapo backup --follow` on another disk";
+        return Some(Finding::new("backup", Health::Mind, sentence));
+    };
+    let now = SystemClock::new().now().wall;
+    let (name, lag, position) = (&backup.name, duration::show(backup.lag(now)), backup.position);
+    let sentence = format!("{name} last held everything {lag} ago, up to position {position}");
+    Some(if backup.is_behind(now) {
+        Finding::new(
+            "backup",
+            Health::Mind,
+            format!("{sentence}; if the bus runs, see the log of `dacapo backup --follow`"),
+        )
+    } else {
+        Finding::new("backup", Health::Good, sentence)
+    })
 }
 
 pub(super) fn permissions(settings: &Settings) -> Finding {

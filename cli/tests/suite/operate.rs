@@ -1,5 +1,6 @@
 //! Operating a bus that is at work: restarting it, backing it up, asking why a lane stands still.
 
+mod backup_lag;
 mod restore;
 mod wrong_store;
 

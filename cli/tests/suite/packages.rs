@@ -145,6 +145,9 @@ fn the_debian_package_installs_a_binary_a_unit_and_a_user() {
     let command = unit.lines().find_map(|line| line.strip_prefix("ExecStart=")).expect("starts something");
     assert!(command.starts_with("/usr/bin/dacapo serve --db /var/lib/dacapo/"), "{command}");
     assert!(unit.contains("\nUser=dacapo\n") && !unit.contains("DynamicUser"), "{unit}");
+    assert!(command.contains(" --no-create "), "{command}");
+    let unit = fs::read_to_string(root.join("usr/lib/systemd/system/dacapo-backup.service")).expect("is there");
+    assert!(unit.contains("\nExecStart=/usr/bin/dacapo backup --follow "), "{unit}");
 
     let store = root.join("var/lib/dacapo/dacapo.db");
     fs::create_dir_all(store.parent().expect("is in a directory")).expect("can be made");

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use dacapo_backends::{backup_lag::LatestBackup, clock::SystemClock};
+use dacapo_core::{duration, hooks::Clock as _};
 use maud::{Markup, html};
 
 use super::{
@@ -67,6 +69,7 @@ fn attention(context: &PageContext<'_>, survey: &Survey) -> Markup {
         (super::forged::card(context))
         div.cards {
             @if quiet { div.card.good { h3 { "No lane is parked or failing" } p { "No service is stuck on an event that it fails to handle." } } }
+            (backup_card(context))
             @if !parked.is_empty() {
                 div.card.bad {
                     h3 { (count(parked.len() as u64, "lane is parked", "lanes are parked")) }
@@ -117,6 +120,23 @@ fn attention(context: &PageContext<'_>, survey: &Survey) -> Markup {
                     p.faint { (of_window(survey)) }
                 }
             }
+        }
+    }
+}
+
+/// Nothing for a store that no backup has followed: it may be a copy, or a recorded run's.
+fn backup_card(context: &PageContext<'_>) -> Markup {
+    let Some(backup) = LatestBackup::of_store(context.log.path()) else { return html! {} };
+    let now = SystemClock::new().now().wall;
+    let is_behind = backup.is_behind(now);
+    html! {
+        div.card.bad[is_behind].good[!is_behind] {
+            h3 { @if is_behind { "The backup is behind" } @else { "The backup is current" } }
+            p {
+                code { (backup.name) } " last held everything " (duration::show(backup.lag(now))) " ago, up to position "
+                (grouped(backup.position.0)) "."
+            }
+            @if is_behind { p { "If the bus runs, see the log of " code { "dacapo backup --follow" } "." } }
         }
     }
 }

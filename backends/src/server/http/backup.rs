@@ -14,11 +14,12 @@ use axum::{
     http::{Method, StatusCode, Uri, header},
     response::{IntoResponse, Response},
 };
-use dacapo_core::store::StoreError;
+use dacapo_core::{WallTime, store::StoreError};
 use futures_util::stream::{self, StreamExt as _};
 
 use super::{HttpError, fields::Fields};
 use crate::{
+    backup_lag::LatestBackup,
     server::shared::Shared,
     sqlite::following::{Outcome, Request},
 };
@@ -76,6 +77,7 @@ pub(super) async fn send(State(shared): State<Arc<Shared>>, method: Method, uri:
 
 pub(super) async fn changes(State(shared): State<Arc<Shared>>, body: Bytes) -> Result<Response, HttpError> {
     let request: Request = super::parse(&body, "this route is for `dacapo backup --follow`")?;
+    let asked_at = shared.world.clock.now().wall;
     let reply = shared.port.changes(request.to_json()).await.map_err(|error| match error {
         StoreError::NotAStore(sentence) => HttpError::new(
             StatusCode::NOT_IMPLEMENTED,
@@ -85,8 +87,22 @@ pub(super) async fn changes(State(shared): State<Arc<Shared>>, body: Bytes) -> R
         error => HttpError::from(error),
     })?;
     let outcome = Outcome::of(&reply)?;
+    if matches!(outcome, Outcome::Rows(_)) {
+        note_lag(&shared, &request, asked_at);
+    }
     if outcome == Outcome::NoNotes {
         shared.port.note_changes().await?;
     }
     Ok(([(header::CONTENT_TYPE, "application/octet-stream")], reply).into_response())
+}
+
+/// Notes when this follower last held everything, unless another one is more current.
+fn note_lag(shared: &Shared, request: &Request, asked_at: WallTime) {
+    let Some(lag_ms) = request.lag_ms else { return };
+    let complete_at = WallTime(asked_at.0.saturating_sub(lag_ms.saturating_mul(1_000)));
+    let backup = LatestBackup { name: request.name.clone(), position: request.position(), complete_at };
+    let now = shared.world.clock.now().wall;
+    if shared.port.latest_backup().is_none_or(|known| backup.lag(now) <= known.lag(now)) {
+        shared.port.note_backup(backup);
+    }
 }

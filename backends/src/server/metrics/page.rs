@@ -1,6 +1,6 @@
 //! Prometheus's text format.
 
-use std::fmt::Write as _;
+use std::{fmt::Write as _, time::Duration};
 
 use super::histogram::Histogram;
 
@@ -43,6 +43,12 @@ impl MetricsPage {
     pub(super) fn gauge(&mut self, name: &str, help: &str, value: u64) {
         self.header(name, help, "gauge");
         self.line(name, value);
+    }
+
+    /// A gauge in seconds, with their fractions.
+    pub(super) fn duration(&mut self, name: &str, help: &str, value: Duration) {
+        self.header(name, help, "gauge");
+        let _ = writeln!(self.0, "{name} {:.3}", value.as_secs_f64());
     }
 
     pub(super) fn counter(&mut self, name: &str, help: &str, value: u64) {

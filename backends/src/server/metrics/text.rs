@@ -59,6 +59,10 @@ fn of_process(shared: &Shared, page: &mut MetricsPage) {
     if let Some(bytes) = resident_bytes() {
         page.gauge("process_resident_memory_bytes", "Memory of the process.", bytes);
     }
+    if let Some(backup) = shared.port.latest_backup() {
+        let lag = backup.lag(shared.world.clock.now().wall);
+        page.duration("dacapo_backup_lag_seconds", "Time since a following backup last held everything.", lag);
+    }
     if let Some(size) = shared.port.size() {
         page.header("dacapo_store_bytes", "The store's size on disk.", "gauge");
         page.labelled("dacapo_store_bytes", "file", "store", size.store_bytes);

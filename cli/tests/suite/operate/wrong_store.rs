@@ -74,6 +74,15 @@ fn a_new_file_is_refused_or_announced() {
 }
 
 #[test]
+fn a_following_backup_is_not_taken_for_the_store() {
+    let scratch = two_stores("served-backup");
+    fs::write(scratch.join("monday.db.following"), "").expect("is written");
+    for verb in ["restore former.db", "restore --lost former.db", "serve --listen 127.0.0.1:0"] {
+        assert!(ends(2, &scratch, &format!("{verb} --db monday.db")).contains("is a following backup"));
+    }
+}
+
+#[test]
 fn a_file_is_refused_until_its_restore_is_finished_or_given_up() {
     let scratch = two_stores("unfinished-restore");
     // First on an empty disk, then over a store.
