@@ -64,7 +64,12 @@ groups:
           summary: "Calls of {{ $labels.service }} keep failing. `dacapo why` has their last status."
       - alert: DacapoCallsFailed
         # A declined payment is no trouble. Leave out the other statuses that your handlers expect, too.
-        expr: time() - max without (instance) (dacapo_call_failed_timestamp_seconds{status!="402"}) < 900
+        # An unknown effect always counts. The rule looks back, since a bus forgets these calls when it restarts.
+        expr: >
+          time() - max without (instance) (
+            max_over_time(dacapo_call_failed_timestamp_seconds{status!="402"}[15m])
+            or max_over_time(dacapo_call_failed_timestamp_seconds{effect="unknown"}[15m])
+          ) < 900
         labels: { severity: warning }
         annotations:
           summary: "Calls of {{ $labels.service }} ended as {{ $labels.effect }}, with status {{ $labels.status }}. `dacapo why` names their keys."
