@@ -121,12 +121,15 @@ fn bring_back(
     let last = store.query(&Query { newest_first: true, limit: 1, ..Query::default() })?.events.pop();
     print(terminal, &summary, last.as_deref());
     forget_again(terminal, store, listed)?;
+    let mut keys_may_change = summary.keys_by_place > 0 || (summary.causes_by_place > 0 && summary.calls_left_out > 0);
     if source.is_none() {
         terminal.aside("note: an export may end before the former log did; what came after its last line stays lost");
         let services = store.recover()?.services;
-        if lost::may_have_keys_by_place(store, &services)? || lost::may_have_causes_by_place(store, &services)? {
-            terminal.aside(format_args!("warning: {KEYS_BY_PLACE}"));
-        }
+        keys_may_change |=
+            lost::may_have_keys_by_place(store, &services)? || lost::may_have_causes_by_place(store, &services)?;
+    }
+    if keys_may_change {
+        terminal.aside(format_args!("warning: {KEYS_BY_PLACE}"));
     }
     Ok(Exit::Passed)
 }
@@ -242,8 +245,5 @@ fn print(terminal: &Terminal, summary: &Summary, last: Option<&Event>) {
              the outside",
             count(summary.calls_left_out, "call", "calls")
         ));
-    }
-    if summary.keys_by_place > 0 || (summary.causes_by_place > 0 && summary.calls_left_out > 0) {
-        terminal.aside(format_args!("warning: {KEYS_BY_PLACE}"));
     }
 }
