@@ -364,7 +364,7 @@ pub(crate) struct EventsArguments {
 #[derive(Debug, Args)]
 pub(crate) struct BackupArguments {
     /// Back up this store; a bus may be using it
-    #[arg(long, alias = "store", value_name = "FILE", conflicts_with = "bus", required_unless_present = "bus")]
+    #[arg(long, alias = "store", value_name = "FILE", conflicts_with = "bus", required_unless_present_any = ["bus", "follow"])]
     pub(crate) db: Option<PathBuf>,
     /// Back up the store of this running bus, such as `http://127.0.0.1:7171`, over the network
     #[arg(long, value_name = "URL")]
@@ -376,7 +376,7 @@ pub(crate) struct BackupArguments {
     #[arg(short, long, value_name = "FILE")]
     pub(crate) output: PathBuf,
     /// Keep the backup current until stopped, or go on with it; needs --bus
-    #[arg(long, conflicts_with = "db")]
+    #[arg(long, conflicts_with = "db", requires = "bus")]
     pub(crate) follow: bool,
     /// Write at most this many MiB per second, to leave the disk to the bus; 0 is no limit
     #[arg(long, value_name = "MIB", default_value_t = 64, value_parser = clap::value_parser!(u64).range(0..=1 << 20))]

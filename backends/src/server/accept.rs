@@ -76,7 +76,7 @@ pub(super) async fn run<L: Listener>(
         if let Ok(permit) = Arc::clone(&permits).try_acquire_owned() {
             let permit = Permit::new(permit, peer_of(peer));
             let service = Admitted { router: TowerToHyperService::new(router.clone()), permit };
-            connections.spawn(serve(io, service, Arc::clone(&shared)));
+            connections.spawn(serve_admitted(io, service, Arc::clone(&shared)));
         } else {
             shared.metrics.connections_refused.add(1);
             if refused.len() >= refusals_max
@@ -88,6 +88,22 @@ pub(super) async fn run<L: Listener>(
         }
     };
     dacapo_http::accept_from(listener, shared.closing(), spawn).await;
+}
+
+async fn serve_admitted<I>(io: I, service: Admitted, shared: Arc<Shared>)
+where
+    I: AsyncRead + AsyncWrite + Unpin + Send + 'static,
+{
+    let of_follower = Arc::clone(&service.permit.of_follower);
+    let cut_off = async {
+        of_follower.notified().await;
+        shared.closing().await;
+    };
+    tokio::select! {
+        biased;
+        () = serve(io, service, Arc::clone(&shared)) => {}
+        () = cut_off => {}
+    }
 }
 
 async fn serve<I, S>(io: I, service: S, shared: Arc<Shared>)

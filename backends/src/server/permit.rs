@@ -3,7 +3,7 @@
 use std::{net::SocketAddr, sync::Arc};
 
 use dacapo_core::access::Speaker;
-use tokio::sync::OwnedSemaphorePermit;
+use tokio::sync::{Notify, OwnedSemaphorePermit};
 
 use super::rate::TokenShare;
 
@@ -16,11 +16,13 @@ pub(super) struct Permit {
     pub(super) of_token: Option<Arc<TokenShare>>,
     /// Where it comes from, if rights may depend on that, or the hooks want to know.
     pub(super) peer: Option<SocketAddr>,
+    /// Notified once a follower uses the connection. A shutdown does not wait until a follower has read its response.
+    pub(super) of_follower: Arc<Notify>,
 }
 
 impl Permit {
     /// Of one that has not shown a token yet.
     pub(super) fn new(share: OwnedSemaphorePermit, peer: Option<SocketAddr>) -> Self {
-        Self { _share: Arc::new(share), speaker: Speaker::Nobody, of_token: None, peer }
+        Self { _share: Arc::new(share), speaker: Speaker::Nobody, of_token: None, peer, of_follower: Arc::default() }
     }
 }

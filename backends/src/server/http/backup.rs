@@ -9,6 +9,7 @@
 use std::{convert::Infallible, sync::Arc};
 
 use axum::{
+    Extension,
     body::{Body, Bytes},
     extract::State,
     http::{Method, StatusCode, Uri, header},
@@ -20,7 +21,7 @@ use futures_util::stream::{self, StreamExt as _};
 use super::{HttpError, fields::Fields};
 use crate::{
     backup_lag::LatestBackup,
-    server::shared::Shared,
+    server::{permit::Permit, shared::Shared},
     sqlite::following::{Outcome, Request},
 };
 
@@ -75,7 +76,12 @@ pub(super) async fn send(State(shared): State<Arc<Shared>>, method: Method, uri:
     Ok((headers, Body::from_stream(pieces)).into_response())
 }
 
-pub(super) async fn changes(State(shared): State<Arc<Shared>>, body: Bytes) -> Result<Response, HttpError> {
+pub(super) async fn changes(
+    State(shared): State<Arc<Shared>>,
+    Extension(permit): Extension<Permit>,
+    body: Bytes,
+) -> Result<Response, HttpError> {
+    permit.of_follower.notify_one();
     let request: Request = super::parse(&body, "this route is for `dacapo backup --follow`")?;
     let asked_at = shared.world.clock.now().wall;
     let reply = shared.port.changes(request.to_json()).await.map_err(|error| match error {
