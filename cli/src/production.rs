@@ -63,7 +63,6 @@ pub(crate) fn open(db: &Path, demands_tokens: bool, settings: &Settings) -> anyh
 
 fn open_file(path: &Path, demands_tokens: bool, settings: &Settings) -> anyhow::Result<ThreadedStore> {
     let shown = location::shown(path);
-    sqlite::refuse_following_backup(path).map_err(crate::store::told)?;
     if sqlite::is_being_replaced(path) {
         return Err(wrong_store::unfinished(UnfinishedRestore::Backup, &shown));
     }

@@ -18,6 +18,7 @@
 //! | `ending` | closing: everything goes into one file |
 //! | `unwritable` | reading from read-only disks |
 //! | [`restore`](restore()) | putting a backup in a store's place |
+//! | `aside` | where a restore puts the former store |
 //! | `unfinished` | the marks of a restore that was interrupted |
 //! | `wal` | the write-ahead log: checkpoints, and opening after a crash |
 //! | `files` | the file system beside SQLite |
@@ -33,6 +34,7 @@
 //! This module answers with no event that it has not read from the file, never retries a commit whose outcome is unknown,
 //! and accepts none after it without a recovery.
 
+mod aside;
 mod backup;
 mod chain;
 mod commit;
@@ -93,9 +95,7 @@ pub use files::{Files, Held, Pace, Vfs};
 use moved::{OpenFiles, Watched};
 pub use personal::backup::{RestoreOptions, move_values_out, values_beside};
 pub use reads::standing::Standing;
-pub use restore::{
-    After, Former, Restored, give_up_replacing, lacks_log, refuse_following_backup, restore, restore_with,
-};
+pub use restore::{After, Former, Restored, give_up_replacing, lacks_log, restore, restore_with};
 use rows::{head::Heads, ids::Ids, seen::Seen};
 use transaction::Transaction;
 pub use unfinished::is_being_replaced;

@@ -56,6 +56,7 @@ fn open_writer(path: &Path, options: &Options, spare: &Spare, takes_backup: bool
     if on_files {
         refuse_other_files(path)?;
         refuse_directory_of(path)?;
+        refuse_following_backup(path)?;
     }
     let alone = spare.make()?;
     if options.alone && alone.is_none() {
@@ -162,6 +163,18 @@ pub(super) fn refuse_directory_of(path: &Path) -> Result<(), StoreError> {
         "{} cannot be opened: there is no directory {}; make it, or give another path",
         path.display(),
         directory.display()
+    ))
+}
+
+/// Refuses the file of a following backup as a store. Its follower would replace it, with all that was written there.
+pub(super) fn refuse_following_backup(store: &Path) -> Result<(), StoreError> {
+    let lock = beside(store, ".following");
+    if !lock.exists() {
+        return Ok(());
+    }
+    let (shown, lock) = (store.display(), lock.display());
+    not_a_store(format!(
+        "{shown} is a following backup, as {lock} shows; make a store of it with `dacapo restore {shown} --db FILE`"
     ))
 }
 

@@ -3,7 +3,8 @@
 //! The backup is copied beside the store, upgraded and checked whole before anything is touched. Then the two exchange
 //! their names. A former store that was not closed has several files: its main file is moved first, since an opening that
 //! finds the others without it refuses to create a new store. If the process dies on the way, every file is still there,
-//! under one name or the other. So is a [mark](crate::unfinished), which keeps a bus from starting.
+//! under one name or the other. So is a [mark](crate::unfinished), which keeps a bus from starting, and from which the
+//! next restore learns both names.
 //!
 //! Tokens and the bus's own events contain the term, so no term may be used twice, not even one that was handed out
 //! after the backup was made. The restored store therefore continues with the former one's terms, or far beyond
@@ -20,9 +21,8 @@ use dacapo_core::{Position, Term, WallTime, hooks::Clock as _, store::StoreError
 use rusqlite::{Connection, OptionalExtension as _};
 
 use super::{
-    Db, Options, SqliteStore, error,
+    Db, Options, SqliteStore, aside, error,
     files::{self, Files as _, SystemFiles},
-    moved::free_name,
     open,
     page_one::{self, PageOne},
     personal::backup::{RestoreOptions, apply_lists, move_values_in},
@@ -117,13 +117,15 @@ pub fn restore_with(
     restored
 }
 
-/// Removes the mark and the copy that an interrupted restore has left. The store's own files stay as they are.
+/// Removes the mark and the copy that an interrupted restore has left. A former store that was not replaced yet is
+/// back in its place.
 #[doc(hidden)]
 pub fn give_up_replacing(store: &Path) -> Result<(), StoreError> {
     let store = files::resolved(store);
     let Some(_alone) = Spare::of(&store, Options::default().files()).alone()? else {
         return Err(refusal(format!("a restore or a bus has {} open; stop it first", store.display())));
     };
+    aside::move_back(&store).map_err(|error| io_error(&store, &error))?;
     let (copy, mark) = (Restoring::beside(&store), mark_beside(&store));
     copy.remove().map_err(|error| io_error(&copy.path, &error))?;
     SystemFiles.remove(&mark).map_err(|error| io_error(&mark, &error))
@@ -145,21 +147,28 @@ fn with_mark(store: &Path, replace: impl FnOnce() -> Result<Restored, StoreError
 
 /// Restores while no other process can open the store.
 fn put_in_place(backup: &Path, store: &Path, how: &RestoreOptions) -> Result<Restored, StoreError> {
+    let earlier =
+        aside::move_back(store).and_then(|()| aside::earliest(store)).map_err(|error| io_error(store, &error))?;
     let copy = Restoring::of(backup, store)?;
     let mut copied = copy.open(backup, how)?;
     let former = LogEnd::of_file(store);
-    let (position, term, after) = {
+    let (position, term, after, earlier) = {
         let db = copied.db.lock();
         let log = LogEnd::of(&db.connection).map_err(error::map)?;
-        let after = former.as_ref().map(|former| match former {
-            Ok(former) => log.compared_with(former, &db.connection, store).map_err(|error| error.to_string()),
+        let compare = |former: &Result<LogEnd, StoreError>, path: &Path| match former {
+            Ok(former) => log.compared_with(former, &db.connection, path).map_err(|error| error.to_string()),
             Err(error) => Err(error.to_string()),
-        });
+        };
+        let after = former.as_ref().map(|former| compare(former, store));
+        // The store may be only the result of an interrupted restore. The later events are then in what that put aside.
+        let earlier = earlier
+            .filter(|_| matches!(after, Some(Ok(After { events: 0, .. }))))
+            .and_then(|path| Some(Former { after: compare(&LogEnd::of_file(&path)?, &path), path }));
         let known = former.iter().flatten().fold(log.term, |term, former| term.max(former.term));
         // A bus that found no store has made a new one, which knows nothing of the lost one's terms.
         let is_same_log = matches!(&after, Some(Ok(after)) if log.end > 0 && after.common.0 == log.end);
         let term = if is_same_log { known } else { beyond_lost_terms(known) };
-        (Position(log.end), Term(term), after)
+        (Position(log.end), Term(term), after, earlier)
     };
     copied.db.lock().go_on_after(term)?;
     let forgotten = apply_lists(&mut copied, backup, store, how)?;
@@ -171,24 +180,11 @@ fn put_in_place(backup: &Path, store: &Path, how: &RestoreOptions) -> Result<Res
         path,
         after: after.unwrap_or_else(|| Err("its file was missing, and only its write-ahead log was left".to_owned())),
     });
-    Ok(Restored { path: store.to_owned(), position, term, former, forgotten, has_timers })
+    Ok(Restored { path: store.to_owned(), position, term, former: earlier.or(former), forgotten, has_timers })
 }
 
 fn refusal(sentence: String) -> StoreError {
     StoreError::NotAStore(sentence)
-}
-
-/// Refuses the file of a following backup as a store. Its follower would replace it, with all that a bus wrote there.
-#[doc(hidden)]
-pub fn refuse_following_backup(store: &Path) -> Result<(), StoreError> {
-    let lock = beside(&files::resolved(store), ".following");
-    if !lock.exists() {
-        return Ok(());
-    }
-    let (shown, lock) = (store.display(), lock.display());
-    Err(refusal(format!(
-        "{shown} is a following backup, as {lock} shows; make a store of it with `dacapo restore {shown} --db FILE`"
-    )))
 }
 
 /// Refuses what cannot be a backup of this store.
@@ -202,11 +198,11 @@ fn check_names(backup: &Path, store: &Path) -> Result<(), StoreError> {
         return Err(refusal(format!("{shown} is empty; give the path of a backup")));
     }
     open::refuse_directory_of(store)?;
-    refuse_following_backup(store)?;
+    open::refuse_following_backup(store)?;
     if store.is_dir() {
         return Err(refusal(format!("{} is a directory; give the path of a file in it", store.display())));
     }
-    if fs::metadata(store).is_ok_and(|store| (store.dev(), store.ino()) == (backed_up.dev(), backed_up.ino())) {
+    if aside::is_same_file(store, backup) {
         return Err(refusal(format!("{shown} is the store itself; give the path of a backup")));
     }
     if files::is_held(&beside(backup, "-spare")) {
@@ -381,7 +377,7 @@ impl Restoring {
 
     /// Puts the former store aside, and this in its place. Where the former one is.
     fn replace(self, store: &Path) -> Result<Option<PathBuf>, StoreError> {
-        let aside = free_name(&beside(store, ".before-restore"));
+        let aside = aside::reserve(store).map_err(|error| io_error(store, &error))?;
         let has_others = BESIDE.iter().any(|ending| *ending != "-spare" && beside(store, ending).exists());
         if store.exists() && !has_others {
             return self.exchange(store, &aside).map_err(|error| io_error(store, &error)).map(|()| Some(aside));
@@ -402,6 +398,7 @@ impl Restoring {
                     Err(error) => return Err(error),
                 }
             }
+            files::sync_directory(store)?;
             SystemFiles.link(&self.path, store)?;
             files::sync_directory(store)?;
             Ok(!moved.is_empty() || copied > 0)

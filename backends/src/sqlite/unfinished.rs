@@ -13,7 +13,7 @@ pub fn is_being_replaced(store: &Path) -> bool {
     mark_beside(&files::resolved(store)).exists()
 }
 
-/// The empty file that marks [`UnfinishedRestore::Backup`].
+/// The file that marks [`UnfinishedRestore::Backup`].
 pub(super) fn mark_beside(store: &Path) -> PathBuf {
     beside(store, ".unfinished-restore")
 }

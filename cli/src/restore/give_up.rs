@@ -29,8 +29,7 @@ pub(super) fn run(terminal: &Terminal, db: &Path) -> anyhow::Result<Exit> {
             sqlite::give_up_replacing(db).map_err(told)?;
             terminal.line(format_args!("gave up putting a backup in the place of {shown}"));
             if wrong_store::is_missing(db) {
-                terminal
-                    .aside(format_args!("warning: there is no store now; a former one may be {shown}.before-restore"));
+                terminal.aside("warning: there is no store now; restore a backup before you start a bus");
             } else if let Ok(Some(earlier)) = UnfinishedRestore::of(db) {
                 terminal.aside(format_args!("warning: {}", earlier.refusal(&shown)));
             }

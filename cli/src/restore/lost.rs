@@ -55,7 +55,6 @@ pub(super) fn run(terminal: &Terminal, arguments: &RestoreArguments, from: &Path
         store.show().map_err(told)?;
         return Ok(exit);
     }
-    sqlite::refuse_following_backup(db).map_err(told)?;
     if sqlite::is_being_replaced(db) {
         return Err(Usage::error(UnfinishedRestore::Backup.refusal(&location::shown(db))));
     }

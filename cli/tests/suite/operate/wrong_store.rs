@@ -77,7 +77,13 @@ fn a_new_file_is_refused_or_announced() {
 fn a_following_backup_is_not_taken_for_the_store() {
     let scratch = two_stores("served-backup");
     fs::write(scratch.join("monday.db.following"), "").expect("is written");
-    for verb in ["restore former.db", "restore --lost former.db", "serve --listen 127.0.0.1:0"] {
+    for verb in [
+        "restore former.db",
+        "restore --lost former.db",
+        "serve --listen 127.0.0.1:0",
+        "token new x --read",
+        "personal Paid name",
+    ] {
         assert!(ends(2, &scratch, &format!("{verb} --db monday.db")).contains("is a following backup"));
     }
 }
@@ -96,6 +102,34 @@ fn a_file_is_refused_until_its_restore_is_finished_or_given_up() {
         assert_eq!(serve(&scratch, "bus.db").events("shop").len(), 1);
     }
     lost_events_are_finished_or_given_up(&scratch, "bus.db");
+}
+
+#[test]
+fn a_kill_between_the_renames_of_a_restore_loses_nothing_of_a_crashed_store() {
+    let scratch = two_stores("restore-renames");
+    let mut bus = Running::start(&scratch, &["serve", "--db", "former.db", "--listen", "127.0.0.1:0"]);
+    let url = bus.line()["bus"].as_str().expect("says where").to_owned();
+    ends(0, &scratch, &format!("publish --type Refunded --key shop --bus {url}"));
+    bus.kill();
+    let copy = |from: &str, to: &str| fs::copy(scratch.join(from), scratch.join(to)).expect("is copied");
+    let interrupt = |store: &str, log: &str| {
+        fs::write(scratch.join(format!("{store}.unfinished-restore")), ".before-restore\n").expect("is written");
+        copy("former.db", &format!("{store}.before-restore"));
+        copy("former.db-wal", &format!("{store}{log}"));
+    };
+    interrupt("given-up", "-wal");
+    ends(0, &scratch, "restore --give-up --db given-up");
+    assert!(ends(0, &scratch, "events --db given-up").contains("Refunded"));
+
+    interrupt("separated", "-wal");
+    interrupt("moved", ".before-restore-wal");
+    interrupt("replaced", ".before-restore-wal");
+    copy("monday.db", "replaced");
+    for store in ["separated", "moved", "replaced"] {
+        let said = ends(0, &scratch, &format!("restore monday.db --db {store}"));
+        let bring_back = format!("restore --lost {store}.before-restore --db {store}");
+        assert!(said.contains("2 events are not in the backup") && said.contains(&bring_back), "{said}");
+    }
 }
 
 #[test]
