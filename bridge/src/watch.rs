@@ -97,7 +97,7 @@ impl Watch {
         let partitions = topic.partitions()?;
         match partitions.problem(&topic.name) {
             Some(problem) => {
-                status.fail(Part::Leaders, &format!("{problem}; only the others go on; check the brokers"))
+                status.fail(Part::Leaders, &format!("{problem}; only the others go on; check the brokers"));
             }
             None => status.recover(Part::Leaders),
         }

@@ -13,6 +13,7 @@ use super::{
 };
 use crate::{
     page::size_of_event,
+    personal::ALL_VALUES,
     sqlite::{self, Snapshot, error, rows::row, schema},
 };
 
@@ -206,10 +207,20 @@ impl Reply<'_> {
         }
         if let Some(personal::Change::Forgotten(persons)) = personal::Change::of(event) {
             for person in &persons {
+                // That name itself erases nothing. A restore with values repeats it from the list of the forgotten.
+                if person.as_str() == ALL_VALUES && self.has_values_before(event.position)? {
+                    continue;
+                }
                 self.rows.push(Kind::Forgotten, [ValueRef::from(person.as_str())]);
             }
         }
         Ok(())
+    }
+
+    /// Asks whom values are about, since a backup has only that table.
+    fn has_values_before(&self, position: Position) -> Result<bool, StoreError> {
+        let sql = "SELECT EXISTS (SELECT 1 FROM personal_about WHERE id < ?1)";
+        self.connection.query_row(sql, [sqlite::personal::id(position, 0)], |row| row.get(0)).map_err(error::map)
     }
 
     /// Adds notes, and the rows that they name as those are now. Returns whether all had room.

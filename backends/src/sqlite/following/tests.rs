@@ -236,6 +236,26 @@ fn values_that_were_ahead_of_a_restored_backup_make_room_for_those_of_the_new_lo
 }
 
 #[test]
+fn values_that_the_store_keeps_at_a_forgetting_of_all_stay_in_both_copies() {
+    let mut site = Site::new("follow-all-values");
+    let declared = Change::Declared(Rule::new(EventType::of("Named"), ["name"]));
+    personal::write(&mut site.store, [(WallTime(1), declared)], "test").unwrap();
+    site.publish(1, "Hopper");
+    site.catches_up();
+    let of_all = Change::Forgotten(vec![Key::of(personal::ALL_VALUES)]);
+    personal::write(&mut site.store, [(WallTime(3), of_all)], "test").unwrap();
+    for store in ["second.db", "third.db"] {
+        site.catches_up();
+        site.restore("copy.db", store, &RestoreOptions::default());
+        assert!(String::from_utf8_lossy(&site.read(store)).contains("Hopper"), "{store}");
+    }
+
+    // The backup's list is found without its values, too.
+    fs::remove_file(site.scratch.join("copy.db.personal")).unwrap();
+    site.restore("copy.db", "fourth.db", &RestoreOptions { without_values: true, ..RestoreOptions::default() });
+}
+
+#[test]
 fn a_follower_overwrites_no_files_of_others() {
     let mut site = Site::new("follow-others");
     site.catches_up();

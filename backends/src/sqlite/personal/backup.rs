@@ -153,7 +153,8 @@ pub(in crate::sqlite) fn apply_lists(
         listed.extend(list::read_file(path)?);
     }
     // A following backup has a list of its own. That beside a plain copy of a store may be as old as the copy.
-    let is_following = values_beside(backup).exists() && list::beside(backup).exists();
+    let is_backup = values_beside(backup).exists() || beside(backup, ".following").exists();
+    let is_following = is_backup && list::beside(backup).exists();
     if is_following {
         listed.extend(list::read_file(&list::beside(backup))?);
     }
