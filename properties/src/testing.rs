@@ -481,6 +481,13 @@ impl Run {
         observer.sometimes()
     }
 
+    /// How often a promise that holds was checked.
+    #[track_caller]
+    pub(crate) fn checks(&self, mut observer: impl Observer) -> u64 {
+        assert!(self.judged(&mut observer).is_ok(), "{} is broken", observer.promise().name);
+        observer.checks()
+    }
+
     /// The promise holds, and was in a position to fail.
     #[track_caller]
     pub(crate) fn holds(&self, mut observer: impl Observer) -> Vec<(&'static str, u64)> {

@@ -31,6 +31,8 @@ pub struct EndingIsOrderly {
     /// Nodes that are about to end, with what was delivered and not completed when they were asked to.
     ending: BTreeMap<NodeName, BTreeSet<(ServiceName, Position)>>,
     answered_before_end: u64,
+    /// Deliveries are always judged, but count as checks only once a bus was asked to end.
+    has_drained: bool,
     checks: u64,
 }
 
@@ -46,6 +48,7 @@ impl Observer for EndingIsOrderly {
     fn observe(&mut self, known: &Known, record: &Record) -> Verdict {
         match &record.what {
             What::Draining {} => {
+                self.has_drained = true;
                 let of = |(name, position): (&ServiceName, Position)| (name.clone(), position);
                 let services = known.log().services();
                 let open = services.flat_map(|(name, service)| service.delivered.keys().map(move |at| (name, *at)));
@@ -83,7 +86,7 @@ impl Observer for EndingIsOrderly {
 
 impl EndingIsOrderly {
     fn delivered(&mut self, known: &Known, record: &Record, connection: u64, position: Position) -> Verdict {
-        self.checks += 1;
+        self.checks += u64::from(self.has_drained);
         let Some(owner) = known.connections().introduced(&record.node, connection) else { return Ok(()) };
         let done = known.log().service(&owner.service).and_then(|service| service.done(position));
         let Some(done) = done else { return Ok(()) };

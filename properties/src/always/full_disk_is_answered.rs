@@ -63,7 +63,7 @@ impl Observer for FullDiskIsAnswered {
                 Ok(())
             }
             What::Recovered { .. } => {
-                self.checks += 1;
+                self.checks += u64::from(self.full.contains_key(node));
                 self.recovered += u64::from(self.full.contains_key(node));
                 self.begins_anew(node);
                 Ok(())
@@ -196,6 +196,13 @@ mod tests {
             .fails(FullDiskIsAnswered::default(), "as if there were room");
         let parted = What::Disconnected { connection: 1 };
         run([heard(1), parted]).fails(FullDiskIsAnswered::default(), "got no answer");
+    }
+
+    #[test]
+    fn a_start_with_room_on_the_disk_is_no_check() {
+        let mut run = Run::new();
+        run.node("bus", What::Recovered { recovered: Box::default() });
+        assert_eq!(run.checks(FullDiskIsAnswered::default()), 0);
     }
 
     #[test]

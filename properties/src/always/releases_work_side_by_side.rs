@@ -2,6 +2,8 @@
 //!
 //! Other promises say that what a service takes is completed once and in order. This one says that it takes the types
 //! of all its releases, and that each event goes to a release that knows what to do with it.
+//!
+//! Every service is judged. It counts as a check only where an instance's types differ from those of its service, or those change.
 
 use std::collections::BTreeMap;
 
@@ -74,7 +76,7 @@ impl ReleasesWorkSideBySide {
     fn sent(&mut self, known: &Known, who: &Introduced, frame: &FromBus) -> Option<String> {
         let (Introduced { service, instance, .. }, log) = (who, known.log());
         let declared = known.declared.by(service, instance, who.incarnation)?;
-        self.checks += 1;
+        self.checks += u64::from(lacks_a_type(log, service, declared));
         match frame {
             FromBus::Deliver(deliver) => delivered(log, who, declared, deliver),
             FromBus::Welcome(_) => {
@@ -95,7 +97,7 @@ impl ReleasesWorkSideBySide {
     fn committed(&mut self, commit: &Commit) -> Option<String> {
         commit.services.iter().find_map(|record| {
             let before = self.types.insert(record.name.clone(), record.types.clone())?;
-            self.checks += 1;
+            self.checks += u64::from(!before.is_empty() && before != record.types);
             let lost = before.iter().find(|taken| !record.types.contains(taken))?;
             let key = service_key(&record.name);
             let asked = commit.events.iter().any(|event| event.key == key && administered(event).is_some());
@@ -103,6 +105,12 @@ impl ReleasesWorkSideBySide {
                 .then(|| format!("changed which {} {} takes, and no administrator asked", lost.event_type, record.name))
         })
     }
+}
+
+/// Whether the service takes a type that only another release has declared. A client without types is no release.
+fn lacks_a_type(log: &Log, service: &ServiceName, declared: &[EventType]) -> bool {
+    let Some(service) = log.service(service) else { return false };
+    !declared.is_empty() && service.types().iter().any(|taken| !declared.contains(&taken.event_type))
 }
 
 fn delivered(log: &Log, who: &Introduced, declared: &[EventType], deliver: &Deliver) -> Option<String> {
@@ -160,6 +168,14 @@ mod tests {
         run("Debit", 1).holds(ReleasesWorkSideBySide::default());
         run("Credit", 1).fails(ReleasesWorkSideBySide::default(), "does not take that type");
         run("Debit", 0).fails(ReleasesWorkSideBySide::default(), "also takes version 1");
+    }
+
+    #[test]
+    fn one_release_is_no_check() {
+        let mut run = Run::new();
+        run.register("bank", &["Debit"]);
+        run.hello(1, "bank", "bank-0", 1);
+        assert_eq!(run.checks(ReleasesWorkSideBySide::default()), 0);
     }
 
     #[test]
