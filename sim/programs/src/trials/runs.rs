@@ -120,7 +120,8 @@ impl Runs {
                 Ok(())
             }
             line => recording.take(line, &hosts, &self.progress),
-        })?;
+        });
+        let failure = failure.map_err(|why| masked(&recording.with_logs(why), &given_secrets(&self.hosts, plan)))?;
         Ok((recording, failure))
     }
 

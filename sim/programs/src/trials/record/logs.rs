@@ -1,6 +1,6 @@
 //! What the services print while a test is recorded. If the test fails, the cause is mostly there and not in its own output.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use dacapo_core::ServiceName;
 use dacapo_picture::words::clipped;
@@ -19,6 +19,9 @@ const KEPT_CHARS_MAX: usize = 4_000;
 const SHOWN_MAX: usize = 30;
 const SHOWN_CHARS_MAX: usize = 300;
 
+/// So many different lines of each service are shown if no request points at one.
+const LAST_OF_SERVICE_MAX: usize = 8;
+
 /// Some servers log an error only after their response.
 const LATE_US: u64 = 100_000;
 
@@ -34,6 +37,22 @@ impl Logs {
         self.0.push_back((at_us, service.clone(), clipped(line, KEPT_CHARS_MAX)));
     }
 
+    /// The last lines of each service, if any has printed something. A service that waits repeats itself, so lines that differ
+    /// only in their numbers are shown once.
+    pub(super) fn last_lines(&self, exchanges: &[Exchange]) -> Option<String> {
+        let secrets = secrets_in(exchanges);
+        let mut by_service: BTreeMap<&ServiceName, VecDeque<String>> = BTreeMap::new();
+        let mut shapes = BTreeSet::new();
+        for (_, service, line) in self.0.iter().rev() {
+            let lines = by_service.entry(service).or_default();
+            if lines.len() < LAST_OF_SERVICE_MAX && shapes.insert((service, line.replace(char::is_numeric, ""))) {
+                lines.push_front(format!("\n  {service} | {}", clipped(&masked(line, &secrets), SHOWN_CHARS_MAX)));
+            }
+        }
+        let lines: String = by_service.into_values().flatten().collect();
+        (!lines.is_empty()).then(|| format!("The services printed:{lines}"))
+    }
+
     /// Names the last request that got a 5xx or no response. It is followed by what its service had printed by then, and by what
     /// the others printed meanwhile.
     pub(super) fn explain(&self, exchanges: &[Exchange]) -> Option<String> {
@@ -46,9 +65,7 @@ impl Logs {
         let lines = self.0.iter().filter(|(at_us, service, _)| {
             *at_us <= until_us && (*service == failed.service || *at_us >= failed.sent_us)
         });
-        let requests = exchanges.iter().map(|it| &it.request);
-        let secrets =
-            requests.flat_map(|it| secrets_of(&it.target, &String::from_utf8_lossy(&it.body), &it.headers)).collect();
+        let secrets = secrets_in(exchanges);
         let shown = |text: &str| clipped(&masked(text, &secrets), SHOWN_CHARS_MAX);
         let mut lines: Vec<String> =
             lines.rev().take(SHOWN_MAX).map(|(_, service, line)| format!("\n  {service} | {}", shown(line))).collect();
@@ -56,5 +73,27 @@ impl Logs {
         let (method, path) = (&failed.request.method, shown(request::path(&failed.request)));
         let printed = if lines.is_empty() { ", which printed nothing." } else { ". The services printed:" };
         Some(format!("{method} {path} got {outcome} from {}{printed}{}", failed.service, lines.concat()))
+    }
+}
+
+fn secrets_in(exchanges: &[Exchange]) -> BTreeSet<String> {
+    let requests = exchanges.iter().map(|it| &it.request);
+    requests.flat_map(|it| secrets_of(&it.target, &String::from_utf8_lossy(&it.body), &it.headers)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_service_that_retries_hides_neither_its_reason_nor_another_service() {
+        let mut logs = Logs::default();
+        logs.hear(0, &ServiceName::of("db"), "ready");
+        logs.hear(0, &ServiceName::of("app"), "not yet valid");
+        for attempt in 1..=50 {
+            logs.hear(attempt, &ServiceName::of("app"), &format!("attempt {attempt}"));
+        }
+        let expected = "The services printed:\n  app | not yet valid\n  app | attempt 50\n  db | ready";
+        assert_eq!(logs.last_lines(&[]).unwrap(), expected);
     }
 }

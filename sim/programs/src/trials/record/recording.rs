@@ -225,8 +225,22 @@ impl Recording {
                     .to_owned()
             }
         };
-        let cause = self.logs.explain(&self.exchanges).map(|cause| cause + "\n").unwrap_or_default();
+        let cause = self.logs.explain(&self.exchanges).or_else(|| self.logs.last_lines(&self.exchanges));
+        let cause = cause.map(|cause| cause + "\n").unwrap_or_default();
         format!("{}\n{cause}{advice}", self.lines)
+    }
+
+    /// Adds what the services have printed to the error of a run that has ended before its test, between the fact and the
+    /// advice. An error of several lines quotes its program already.
+    pub(crate) fn with_logs(&self, error: String) -> String {
+        let Some(logs) = self.logs.last_lines(&self.exchanges) else { return error };
+        if error.contains('\n') {
+            return error;
+        }
+        match error.split_once("; ") {
+            Some((fact, advice)) => format!("{fact}\n{logs}\n{advice}"),
+            None => format!("{error}\n{logs}"),
+        }
     }
 
     /// The exchanges of a test that has passed, and notes about what else it did.
@@ -265,6 +279,7 @@ impl Recording {
             let requests = count(self.static_files.len() as u64, "request", "requests");
             notes.push(format!("left out: {requests} for static files"));
         }
+        let logs = self.logs.last_lines(&self.exchanges).map(|logs| logs + "\n").unwrap_or_default();
         let (mut kept, mut fixture) = (Vec::new(), None);
         for (place, mut exchange) in self.exchanges.into_iter().enumerate() {
             // A request that is left out passes its fixture on.
@@ -297,8 +312,10 @@ impl Recording {
         let output = self.lines.to_string();
         let output =
             if output.is_empty() { "It has printed nothing.".to_owned() } else { format!("Its last lines:{output}") };
-        let lines =
-            [format!("the test has passed, but has sent no request of HTTP/1 that got a response. {output}"), why];
+        let lines = [
+            format!("the test has passed, but has sent no request of HTTP/1 that got a response. {output}"),
+            logs + &why,
+        ];
         Err([&lines[..], &notes[..of_cases], omitted.first_gap().as_slice()].concat().join("\n"))
     }
 }
