@@ -32,7 +32,7 @@ fn a_session_in_redis_repeats_under_another_number_and_one_in_memory_is_named() 
     if found.1.contains("is not installed") {
         return skip(&found.1);
     }
-    assert_prints(&found, 1, &["reach 4 of the 4 routes", "VIOLATED as_if_in_turn"]);
+    assert_prints(&found, 1, &["and reach 4 routes", "VIOLATED as_if_in_turn"]);
     // The second campaign is left to `tools/nightly`.
     if dacapo_testkit::repeats(false, true) {
         assert_prints(&with_cache(""), 2, &["has put its session or token into Django's LocMemCache"]);

@@ -2,6 +2,7 @@
 
 mod clients;
 mod conflicts;
+mod exposure;
 mod keys;
 #[doc(hidden)]
 pub mod ledger;
@@ -11,6 +12,7 @@ mod routes;
 mod seen_in_log;
 mod traffic;
 mod warned;
+mod warning;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -20,6 +22,7 @@ use std::{
 use dacapo_core::{
     EventType, NodeName, ServiceName,
     details::is_safe,
+    finding::Severity,
     readable::readable,
     trace::{
         Frame, InProgram, Record, What,
@@ -27,22 +30,30 @@ use dacapo_core::{
     },
     wire::{FromBus, ToBus},
 };
-use dacapo_properties::{Judged, Scenario, ServiceSpec, one_key_per_intent::OneKeyPerIntent};
+use dacapo_properties::{
+    Judged, Scenario, ServiceSpec,
+    one_key_per_intent::{self, OneKeyPerIntent},
+};
 use dacapo_service::{
     Method, Route,
     driver::routing::{method_name, resolve},
 };
 use serde::{Deserialize, Serialize};
 
-pub use self::routes::{RouteRow, Routes, TrialKind};
 use self::{
     clients::{Clients, Judges},
     conflicts::{Losers, OpenEvents},
+    exposure::ExposureFinder,
     keys::ChangedKeys,
     parked::{Finder, Parked},
     seen_in_log::SeenInLog,
     traffic::{Counter, Traffic},
     warned::Warned,
+};
+pub use self::{
+    exposure::Exposure,
+    routes::{RouteRow, Routes, TrialKind},
+    warning::Warning,
 };
 use crate::{campaign::new_faults, cast::Cast, report::Printer, run::RunOptions, simulation::INSPECTIONS_FROM};
 
@@ -102,6 +113,10 @@ pub struct Tested {
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Routes::is_empty")]
     pub routes: Routes,
+    /// What faults have met, if that is known.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub exposure: Option<Exposure>,
     /// The first two runs of a plan that had equal traces and different system calls, in words.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) calls_differ: Option<String>,
@@ -125,6 +140,9 @@ impl Tested {
         for (program, reports) in &other.reports_folds {
             *self.reports_folds.entry(program.clone()).or_default() |= reports;
         }
+        if let Some(more) = other.exposure {
+            self.exposure.get_or_insert_default().add(more);
+        }
         self.losers.add(&other.losers);
         self.parked.add(&other.parked);
         self.changed_keys.add(&other.changed_keys);
@@ -147,15 +165,28 @@ impl Tested {
     /// What programs and services did that is probably a mistake: a text of some lines for each kind.
     #[doc(hidden)]
     pub fn suspicious(&self) -> Vec<String> {
-        self.warned
-            .texts()
-            .into_iter()
-            .chain(self.clients.doubts())
-            .chain(self.losers.sentences())
-            .chain(self.seen_in_log.sentences())
-            .chain(self.changed_keys.sentence())
-            .chain(self.new_faults.texts())
-            .collect()
+        self.probable_mistakes().into_iter().map(|warning| warning.text).collect()
+    }
+
+    /// All that was found and is no violation, but for [parked keys](Self::parked).
+    #[doc(hidden)]
+    pub fn warnings(&self) -> Vec<Warning> {
+        [self.routes.findings(), self.probable_mistakes()].concat()
+    }
+
+    fn probable_mistakes(&self) -> Vec<Warning> {
+        let named = |name: &'static str| move |text: String| Warning::new(name, Severity::Warning, text);
+        let mut all = self.warned.warnings();
+        all.extend(self.clients.doubts().map(named("unjudged_clients")));
+        all.extend(self.losers.sentences().map(named("repeated_conflicts")));
+        all.extend(self.seen_in_log.sentences().map(named("ticks_and_calls")));
+        if let Some(text) = self.changed_keys.sentence() {
+            all.push(Warning::new(one_key_per_intent::PROMISE.name, Severity::IfStrict, text));
+        }
+        for (property, text) in self.new_faults.properties().zip(self.new_faults.texts()) {
+            all.push(Warning::new(property, Severity::IfStrict, text));
+        }
+        all
     }
 
     /// Says what was found that would have failed a strict campaign, if anything.
@@ -279,6 +310,9 @@ struct Watched {
     asked: BTreeSet<(ServiceName, &'static str, &'static str)>,
     /// Method and path by operation, and whether it changes something; until such an operation has succeeded.
     open: BTreeMap<u64, (String, bool)>,
+    /// The hosts that run clients.
+    clients: BTreeSet<NodeName>,
+    exposure: ExposureFinder,
     counter: Counter,
     open_events: OpenEvents,
     /// Only where there are clients.
@@ -299,7 +333,10 @@ impl Tester {
         cast.services.retain(|(name, _)| scenario.has_programs_on_bus() && !routes.contains_key(name));
         let programs = cast.instances().into_iter().collect();
         let parked = scenario.has_programs_on_bus().then(Finder::default);
+        let mut clients = Cast::of(scenario, 0);
+        clients.services.retain(|(name, _)| scenario.clients().contains(name));
         let watched = Watched {
+            clients: clients.instances().into_iter().collect(),
             routes,
             exempt: scenario.untested(),
             judges: Judges::of(scenario),
@@ -330,10 +367,23 @@ impl Tester {
     pub fn take(&self) -> Tested {
         let mut watched = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let keys = watched.keys.is_some().then(OneKeyPerIntent::default);
-        let Watched { routes, exempt, judges, programs, types, asked, mut tested, counter, mut parked, .. } =
-            std::mem::take(&mut *watched);
+        let Watched {
+            routes,
+            exempt,
+            judges,
+            programs,
+            types,
+            asked,
+            mut tested,
+            counter,
+            mut parked,
+            clients,
+            exposure,
+            ..
+        } = std::mem::take(&mut *watched);
         tested.uses_bus = tested.uses_bus.or((!programs.is_empty()).then_some(false));
         tested.parked = parked.as_mut().map(std::mem::take).unwrap_or_default().found;
+        tested.exposure = Some(exposure.found);
         tested.traffic = counter.into_traffic();
         for (service, types) in types {
             let types =
@@ -349,7 +399,7 @@ impl Tester {
                 tested.called.insert(format!("the route {method} {} of {service}", route.path), called);
             }
         }
-        *watched = Watched { routes, exempt, programs, judges, parked, keys, ..Watched::default() };
+        *watched = Watched { routes, exempt, programs, clients, judges, parked, keys, ..Watched::default() };
         tested
     }
 }
@@ -365,6 +415,7 @@ impl Watched {
             return;
         }
         self.counter.observe(record);
+        self.exposure.observe(record, &self.clients, self.counter.is_busy() || !self.open_events.is_empty());
         self.tested.routes.observe(record);
         if let Some(keys) = &mut self.keys {
             if let Err(violation) = keys.follow(record) {

@@ -136,6 +136,10 @@ impl Warnings {
         }
     }
 
+    pub(crate) fn properties(&self) -> impl Iterator<Item = &str> {
+        self.0.keys().map(String::as_str)
+    }
+
     pub(crate) fn texts(&self) -> impl Iterator<Item = String> {
         self.0.values().map(|Warning { runs, seed, report }| {
             format!("{HEADING} ({}, first in seed {seed}):\n{report}", count(*runs, "run", "runs"))
@@ -144,7 +148,7 @@ impl Warnings {
 
     /// Names the properties, if there are any.
     pub(crate) fn sentence(&self) -> Option<String> {
-        let properties: Vec<&str> = self.0.keys().map(String::as_str).collect();
+        let properties: Vec<&str> = self.properties().collect();
         (!self.is_empty()).then(|| format!("{HEADING}: {}", properties.join(", ")))
     }
 }

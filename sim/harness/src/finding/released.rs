@@ -129,5 +129,5 @@ pub(super) fn quoted_field(summary: &str) -> Option<&str> {
 
 /// The verdict in the heading of a mere warning.
 pub(crate) fn warned_of(heading: &str) -> Option<Verdict> {
-    Verdict::named(heading.split_once(':')?.0)
+    Verdict::named(heading.split_once([':', ' '])?.0)
 }

@@ -29,6 +29,10 @@ struct Losses {
 pub(super) struct OpenEvents(BTreeMap<(Position, ServiceName), (Arc<Event>, u32)>);
 
 impl OpenEvents {
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     pub(super) fn delivered(&mut self, service: &ServiceName, Deliver { event, .. }: &Deliver) {
         self.0.insert((event.position, service.clone()), (Arc::clone(event), 0));
     }

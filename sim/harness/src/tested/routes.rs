@@ -11,6 +11,7 @@ use dacapo_picture::words::{count, shortened};
 use serde::{Deserialize, Serialize};
 
 use super::{
+    Warning,
     ledger::{Claims, Ledger, Reason, State, Weight, some_names},
     races::{Gaps, Races},
 };
@@ -147,6 +148,11 @@ impl<'a> RouteRow<'a> {
 /// The first trial with a warning.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct Instance {
+    /// The journals of 0.4.0 and before have the property and the severity only in the heading.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    property: Option<Verdict>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    severity: Option<Severity>,
     seed: Option<u64>,
     text: String,
     /// The lines that a strict campaign would print of it.
@@ -159,6 +165,18 @@ struct Instance {
 impl Instance {
     fn has_lines_of(&self, other: &Self) -> bool {
         self.diagnosis.as_ref().zip(other.diagnosis.as_ref()).is_some_and(|(own, other)| own.has_lines_of(other))
+    }
+
+    fn as_warning(&self, heading: &str, about: &str) -> Warning {
+        let property = self.property.or_else(|| released::warned_of(heading)).map_or("trial", Verdict::name);
+        let severity = match self.severity {
+            Some(severity) => severity,
+            None if heading.contains(Routes::ONLY_IF_STRICT) => Severity::IfStrict,
+            None => Severity::Warning,
+        };
+        let text = format!("{heading}\n  {}", self.told().replace('\n', "\n  "));
+        let (about, diagnosis) = (Some(about.to_owned()), self.diagnosis.clone());
+        Warning { about, trial: self.seed, diagnosis, ..Warning::new(property, severity, text) }
     }
 
     /// Its story, or else one sentence.
@@ -274,6 +292,15 @@ impl Routes {
     /// The heading of each warning, and its lines for each route or host that has it.
     pub fn warnings(&self) -> impl Iterator<Item = (&str, Vec<String>)> {
         self.warnings.iter().map(|(heading, all)| (heading.as_str(), all.values().map(Instance::told).collect()))
+    }
+
+    /// A warning for each heading and each route or host that has it.
+    pub(super) fn findings(&self) -> Vec<Warning> {
+        let mut all = Vec::new();
+        for (heading, instances) in &self.warnings {
+            all.extend(instances.iter().map(|(about, instance)| instance.as_warning(heading, about)));
+        }
+        all
     }
 
     /// The findings that would fail a strict campaign: the heading of each, its diagnosis, and its text.
@@ -418,10 +445,11 @@ impl Routes {
         self.missed_hosts.extend(finding.host.clone().filter(|_| finding.verdict == Verdict::StepIsMissed));
         let (heading, about) = Self::warning_of(finding);
         let text = with_expected(&finding.to_string(), &finding.story);
+        let (property, severity) = (Some(finding.verdict), Some(finding.severity));
         self.warnings
             .entry(heading)
             .or_default()
-            .insert(about, Instance { seed: None, text, story: Vec::new(), diagnosis: None });
+            .insert(about, Instance { property, severity, seed: None, text, story: Vec::new(), diagnosis: None });
     }
 
     /// The heading of a finding that is no violation, and the route or host that it is about.
@@ -510,8 +538,7 @@ impl Routes {
     /// Says how many findings would have failed a strict campaign, if any.
     pub fn lenient_findings(&self) -> Option<String> {
         let all: usize = self.routes.values().map(|route| route.findings.len()).sum();
-        (all > 0)
-            .then(|| format!("{} in the table would fail `sim --strict`", count(all as u64, "finding", "findings")))
+        (all > 0).then(|| format!("{} would fail `sim --strict`", count(all as u64, "finding", "findings")))
     }
 
     /// How many trials were sent to race, and how many were struck.
@@ -545,9 +572,11 @@ impl Routes {
 
     /// Says so if only some routes were, and what else a strict campaign lacks.
     pub(super) fn gaps(&self) -> Vec<String> {
-        let (untested, all, mut gaps) = (self.untested(), self.routes.len(), Vec::new());
-        if 0 < untested && untested < all {
-            gaps.push(format!("{} of {all} untested; the table says why", count(untested as u64, "route", "routes")));
+        let untested: Vec<&str> = self.rows().filter(|row| row.untested().is_some()).map(|row| row.name).collect();
+        let (all, mut gaps) = (self.routes.len(), Vec::new());
+        if !untested.is_empty() && self.untested() < all {
+            let routes = count(untested.len() as u64, "route", "routes");
+            gaps.push(format!("{routes} of {all} untested: {}", some_names(untested)));
         }
         let mut names: Vec<&str> = self.left_out(Weight::Gap).flat_map(|(_, names)| names).collect();
         names.retain(|name| self.routes.get(*name).is_none_or(|route| route.untested.is_none()));
@@ -581,6 +610,16 @@ mod tests {
             all.settle(&Claims { requests: Vec::new(), rivals: vec![pair] }, 1..=3);
             assert_eq!((all.ledger().unwrap().rivals.tried, all.gaps().len()), (tried, gaps));
         }
+    }
+
+    #[test]
+    fn a_warning_of_an_older_journal_gets_its_property_and_severity_from_its_heading() {
+        let instances = serde_json::json!({ "POST /a": { "seed": 3, "text": "was sent" } });
+        let strict = format!("again_as_once{}once", Routes::ONLY_IF_STRICT);
+        let journal = serde_json::json!({ "warnings": { strict: instances, "call_in_doubt: lost": instances } });
+        let warnings = serde_json::from_value::<Routes>(journal).unwrap().findings();
+        let typed: Vec<_> = warnings.iter().map(|it| (it.property.as_str(), it.severity)).collect();
+        assert_eq!(typed, [("again_as_once", Severity::IfStrict), ("call_in_doubt", Severity::Warning)]);
     }
 
     #[test]

@@ -302,6 +302,11 @@ impl Counter {
         }
     }
 
+    /// Whether a request waits for its response.
+    pub(super) fn is_busy(&self) -> bool {
+        !self.under_way.is_empty()
+    }
+
     fn begun(&mut self, operation: u64) {
         self.under_way.insert(operation);
         if self.under_way.len() > 1 {

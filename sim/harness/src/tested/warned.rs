@@ -3,9 +3,11 @@
 
 use std::collections::BTreeMap;
 
-use dacapo_core::{readable::readable, trace::Record};
+use dacapo_core::{finding::Severity, readable::readable, trace::Record};
 use dacapo_picture::words::{clipped, count};
 use serde::{Deserialize, Serialize};
+
+use super::Warning;
 
 /// Instances of a warning that are named: the first ones that differ in more than numbers.
 const NAMED_MAX: usize = 3;
@@ -63,17 +65,18 @@ impl Warned {
         })
     }
 
-    /// One text a warning: its property, and a further line for each instance.
-    pub(super) fn texts(&self) -> Vec<String> {
-        let text = |(property, Instances { runs, first }): (&String, &Instances)| {
+    /// A warning for each property, with a line for each instance.
+    pub(super) fn warnings(&self) -> Vec<Warning> {
+        let warning = |(property, Instances { runs, first }): (&String, &Instances)| {
             let lines = first.iter().map(|(seed, _, sentence)| {
                 format!("  {}{}", seed.map(|seed| format!("seed {seed}: ")).unwrap_or_default(), readable(sentence))
             });
             let heading = format!("{property} would fail in {}", count(*runs, "run", "runs"));
             let advice = stand_in(first.iter().map(|it| it.2.as_str())).filter(|_| property == "no_unknown_host");
-            [heading].into_iter().chain(lines).chain(advice).collect::<Vec<_>>().join("\n")
+            let text = [heading].into_iter().chain(lines).chain(advice).collect::<Vec<_>>().join("\n");
+            Warning::new(property, Severity::Warning, text)
         };
-        self.0.iter().map(text).collect()
+        self.0.iter().map(warning).collect()
     }
 }
 

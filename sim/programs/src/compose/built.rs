@@ -117,9 +117,7 @@ impl Image<'_> {
             _ if is_mounted => {
                 Err(format!("its {key} {shown}, where its command may miss files; `working_dir` moves it"))
             }
-            _ => Err(format!(
-                "its {key} {shown}, which has its files only in the image; if that matters, mount them there"
-            )),
+            _ => Err(format!("{key} {shown}; if that matters, mount its files there")),
         }
     }
 

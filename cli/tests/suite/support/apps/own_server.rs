@@ -5,7 +5,7 @@ use crate::support::{
     trial::{Trial, printed},
 };
 
-pub(crate) const ALL_REPEAT: &str = "4 repeat at shop:8000, and reach 2 of the 2 routes";
+pub(crate) const ALL_REPEAT: &str = "4 repeat at shop:8000, and reach 2 routes";
 
 pub(crate) fn sim(name: &str, arguments: &str) -> Option<(i32, String)> {
     let (trial, command) = (Trial::of(name), format!("{} -S shop.py", python()?));

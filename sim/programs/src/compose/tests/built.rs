@@ -59,6 +59,10 @@ fn a_working_directory_is_obeyed_where_the_command_finds_its_files_and_else_name
         ("volumes: []", "sh src/run", "CONTEXT"),
     ] {
         let [_, directory, notes] = read(&folder, &format!("build: ., {keys}"), command);
-        assert_eq!((&*directory, notes.contains("not in its")), (expected, expected == "CONTEXT"), "{keys}: {command}");
+        assert_eq!(
+            (&*directory, notes.contains("context, not in")),
+            (expected, expected == "CONTEXT"),
+            "{keys}: {command}"
+        );
     }
 }

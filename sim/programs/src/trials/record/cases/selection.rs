@@ -201,9 +201,12 @@ impl Selection {
         let misses = || self.misses.iter().filter(|(at, _)| !self.repeated.contains(at));
         let (repeated, checked) = (self.repeated.len(), requests(self.repeated.len() + misses().count()));
         let reached = self.writing_routes(self.repeated.iter().copied()).len();
+        // Only the report says how many routes there are, since it also counts those that write no rows.
+        let writing = dacapo_picture::words::count(reached as u64, "route that writes rows", "routes that write rows");
         let routes = match self.writing_routes(0..self.all.len()).len() {
             0 => String::new(),
-            all => format!(", and reach {reached} of the {all} routes that write rows"),
+            all if all == reached => format!(", and reach {writing}"),
+            all => format!(", reach {writing}, and miss {}", all - reached),
         };
         let mut lines = vec![("checked", format!("{checked} chosen; {repeated} repeat at {service}:{port}{routes}"))];
         let reasons = lines_on_misses(misses().map(|(at, miss)| (&self.routes[*at], miss)));
