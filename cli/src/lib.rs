@@ -27,6 +27,7 @@ mod exit;
 mod files;
 mod forget;
 mod forks;
+#[path = "report/github/mod.rs"]
 mod github;
 mod help;
 mod inputs;
@@ -62,6 +63,7 @@ mod token;
 mod verify;
 mod view;
 mod why;
+#[path = "report/shown.rs"]
 mod wording;
 mod work_directory;
 mod wrong_store;

@@ -7,6 +7,7 @@
 pub(crate) mod accepted;
 mod alarm;
 pub(crate) mod arguments;
+#[path = "../report/page/mod.rs"]
 mod campaign_page;
 pub(crate) mod catalogue;
 mod earlier;
@@ -14,11 +15,15 @@ mod engine;
 pub(crate) mod explore;
 mod extent;
 pub(crate) mod failed_seeds;
+#[path = "../report/build/failures.rs"]
 mod failure;
+#[path = "../report/text.rs"]
 mod findings_text;
+#[path = "../report/groups.rs"]
 mod groups;
 mod host_logs;
 mod job;
+#[path = "../report/junit.rs"]
 mod junit;
 mod learned;
 pub(crate) mod partition;
@@ -34,7 +39,9 @@ mod review;
 mod route_memory;
 mod saved_run;
 mod stale_report;
+#[path = "../report/json.rs"]
 mod summary;
+#[path = "../report/terminal.rs"]
 mod summary_text;
 mod trials;
 pub(crate) mod worker;
