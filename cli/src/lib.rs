@@ -27,8 +27,6 @@ mod exit;
 mod files;
 mod forget;
 mod forks;
-#[path = "report/github/mod.rs"]
-mod github;
 mod help;
 mod inputs;
 mod interrupt;
@@ -42,6 +40,7 @@ mod programs;
 mod provenance;
 mod publish;
 mod renewals;
+mod report;
 mod repository;
 mod restore;
 mod rolling_update;
@@ -63,8 +62,6 @@ mod token;
 mod verify;
 mod view;
 mod why;
-#[path = "report/shown.rs"]
-mod wording;
 mod work_directory;
 mod wrong_store;
 
@@ -81,7 +78,7 @@ use terminal::Terminal;
 pub fn run() -> ExitCode {
     let Arguments { json, verb } = Arguments::read();
     let simulates = matches!(verb, Verb::Sim(_) | Verb::Replay(_) | Verb::Shrink(_) | Verb::Blame(_) | Verb::Bugs(_));
-    let terminal = Terminal::new(json).in_github_if(simulates && github::is_job());
+    let terminal = Terminal::new(json).in_github_if(simulates && report::github::is_job());
     // The panic hook has printed where it happened. Scripts must be able to distinguish the exit code from a verdict.
     let exit = panic::catch_unwind(AssertUnwindSafe(|| run_verb(&terminal, verb))).unwrap_or(Exit::Failed);
     // Who keeps the output in a file must not take a part of it for all.

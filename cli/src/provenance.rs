@@ -31,10 +31,6 @@ impl Provenance {
         }
     }
 
-    pub(crate) fn is_known(&self) -> bool {
-        self.commit != UNKNOWN
-    }
-
     /// The same with as much of the commit's hash as people use.
     pub(crate) fn short(&self) -> Self {
         Self { commit: self.commit.chars().take(12).collect(), clean: self.clean }

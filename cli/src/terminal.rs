@@ -19,10 +19,10 @@ use std::{
 
 use anstyle::{AnsiColor, Style};
 use dacapo_core::{duration, json, readable::readable};
-pub(crate) use progress::{Activity, Progress, ProgressState, roughly};
+pub(crate) use progress::{Activity, Log, Progress, ProgressState, roughly};
 use serde::Serialize;
 
-use crate::github::commands;
+use crate::report::github::commands;
 
 /// The version of the JSON Lines.
 const JSON_VERSION: u32 = 1;
@@ -122,7 +122,7 @@ impl Terminal {
 
     /// The same as an item of a list, or a record: where it goes on in another line, it is set in further.
     pub(crate) fn item(&self, text: impl Display) {
-        self.line(width::wrapped(&text.to_string(), ITEM_INDENT, width::columns()));
+        self.line(width::wrapped_from(0, &text.to_string(), ITEM_INDENT, width::columns()));
     }
 
     /// The same, after a label in a column of its own. An empty label continues the line above.

@@ -15,7 +15,6 @@ use dacapo_harness::{
     },
     campaign::verdict::Conclusion,
     partition::{JournalError, Merged, journals_below, merge},
-    report::{warn, warn_of_parked, warn_of_suspicious},
     simulation::MergedCheck,
 };
 use dacapo_sim::BugBase;
@@ -23,12 +22,13 @@ use dacapo_sim::BugBase;
 use crate::{
     exit::{Exit, Usage},
     interrupt::SearchTime,
+    report::{self, build, github},
     sim_command::{
         arguments::Jobs,
         partition,
         report_files::{Beginning, PARTITIONS},
     },
-    terminal::{Terminal, bad, count, good},
+    terminal::Terminal,
 };
 
 /// `bugs merge`
@@ -65,7 +65,7 @@ pub(super) fn run(terminal: &Terminal, bugs: &Path, arguments: &MergeArguments) 
     merge_all(terminal, bugs, arguments)
         .inspect_err(|error| {
             beginning.write_error(error);
-            crate::github::publish_error(terminal, error);
+            github::publish_error(terminal, error);
         })
         .map_err(|error| if error.is::<JournalError>() { Usage::error(error.to_string()) } else { error })
 }
@@ -147,22 +147,9 @@ fn conclude_check(terminal: &Terminal, merged: &Merged, strict: bool) -> anyhow:
     let check = MergedCheck::judged(merged, strict)?;
     terminal.object("check", &check);
     terminal.status("test", &check.test);
-    if let Some(failure) = &check.failure {
-        terminal.line(format_args!("{}: {failure}", bad("failed")));
-    } else if let Some(seed) = merged.differing.first() {
-        terminal.sentence(format_args!("{}: seed {seed} has different fingerprints in two reports", bad("failed")));
-    } else {
-        check.accepted.iter().for_each(|sentence| terminal.status("accepted", sentence));
-        terminal.status("fingerprint", check.fingerprint);
-        let seeds = count(check.seeds as u64, "seed", "seeds");
-        warn(terminal, &seeds, &check.warnings, ".untested([…])", "--strict, the check");
-        warn_of_parked(terminal, &seeds, &check.parked);
-        warn_of_suspicious(terminal, &seeds, &check.suspicious, "`.always(Warning::…)`");
-        let held = format!("every property held in {seeds}");
-        terminal.sentence(match check.conclusion {
-            Conclusion::Passed => format!("{}: {held}", good("passed")),
-            _ => format!("{}: {held}, but {}", bad("inconclusive"), check.untested.join("; ")),
-        });
-    }
+    let report = build::of_check(&check, merged.differing.first().copied());
+    report::terminal::write(terminal, &report, None);
+    github::publish(terminal, &report);
+    report::terminal::write_verdict(terminal, &report);
     Ok(check.conclusion)
 }

@@ -20,9 +20,9 @@ use super::{
 };
 use crate::{
     exit::{Exit, Usage},
+    report::Shown,
     subject::Subject,
     terminal::{Terminal, good},
-    wording,
 };
 
 /// A file of regressions.
@@ -124,7 +124,7 @@ fn is_found_anew(terminal: &Terminal, base: &BugBase, bug: &KnownBug) -> anyhow:
             terminal.aside(format_args!(
                 "a new trial still shows {}: {}",
                 bug.id,
-                wording::shown(&now.identity.property, &readable(&now.seen()))
+                Shown::about(&now.identity.property, &readable(&now.seen()))
             ));
             Ok(true)
         }

@@ -23,10 +23,10 @@ use super::{
 };
 use crate::{
     exit::{Exit, Usage},
+    report::{Outcome, Shown},
     sim_command::accepted,
     subject::Subject,
     terminal::{Terminal, bad, count, good, strong},
-    wording,
 };
 
 /// The result of a plan that is run again.
@@ -79,16 +79,16 @@ impl RerunResult {
     fn words(&self) -> String {
         match self {
             Self::StillFails { now, .. } => {
-                format!("{}: {}", bad("still fails"), wording::shown(&now.identity.property, &now.seen()))
+                format!("{}: {}", bad("still fails"), Shown::about(&now.identity.property, &now.seen()))
             }
             Self::FailsOtherwise { property, message, .. } if property == BEYOND_LIMITS => {
                 format!("{}: {message}", bad("undecided"))
             }
             Self::FailsOtherwise { property, now, .. } if now.finding.is_some() => {
-                format!("shows another finding ({property}): {}", wording::shown(&now.identity.property, &now.seen()))
+                format!("shows another finding ({property}): {}", Shown::about(&now.identity.property, &now.seen()))
             }
             Self::FailsOtherwise { property, now, .. } => {
-                format!("{} {property}: {}", bad("now violates"), wording::shown(&now.identity.property, &now.seen()))
+                format!("{} {property}: {}", bad("now violates"), Shown::about(&now.identity.property, &now.seen()))
             }
             Self::FailsNearby { .. } => "passes with this timing".to_owned(),
             Self::PassesNow => good("passes now"),
@@ -158,8 +158,7 @@ pub(super) fn run(terminal: &Terminal, base: &BugBase, arguments: &RerunArgument
         return Err(Usage::error(unreadable.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n")));
     }
     let (exit, word, why) = verdict(&endings, report.tell_of_new(terminal, base, rechecker.violations()));
-    report.publish(terminal, format!("{word}: {why}"));
-    terminal.line(format_args!("{}: {why}", if exit == Exit::Passed { good(word) } else { bad(word) }));
+    report.publish(terminal, Outcome { exit, word, why });
     Ok(exit)
 }
 
@@ -225,7 +224,7 @@ fn one(
         _ if is_trial && !changes.is_other_setting() => match rechecker.check(terminal, bug, &saved.identity)? {
             Rechecked::Fails(now, plan) => {
                 save::renew(base, bug.clone(), &subject, &plan, &now);
-                let seen = wording::shown(&now.identity.property, &readable(&now.seen()));
+                let seen = Shown::about(&now.identity.property, &readable(&now.seen()));
                 let words = format!("{}: a new trial shows it, and is its plan now: {seen}", bad("not fixed"));
                 Decision::failing(&plan, Some(now.message), words)
             }
@@ -245,11 +244,13 @@ fn one(
         *small.as_mut().unwrap_or(&mut found) = RerunResult::FailsNearby { message };
     }
     standing.save_in(&base.path(bug));
-    let diagnosis =
-        plan.filter(|_| is_trial || terminal.is_in_github()).and_then(|plan| report.explain(&*runner, bug, &plan));
-    let state = if ending == Ending::Fails { "still fails" } else { standing.state.word() };
-    let reason = if standing.reason.is_empty() { String::new() } else { format!(": {}", standing.reason) };
-    report.notes.push(format!("{} {}: {state}{reason}", bug.id, saved.identity));
+    let diagnosis = if ending == Ending::Fails {
+        let to_explain = if is_trial || terminal.is_in_github() { plan.as_ref() } else { None };
+        report.add_failing(&*runner, bug, &saved.identity, to_explain)
+    } else {
+        report.add_settled(bug, &saved.identity, &standing);
+        None
+    };
     let (changes, differences) = (changes.summary, changes.inputs.all());
     let (id, property) = (&bug.id, &bug.property);
     let line = RerunLine { id, property, found, small, changes, differences, accepted, standing, warning, diagnosis };

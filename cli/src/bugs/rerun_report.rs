@@ -1,26 +1,24 @@
-//! What `bugs rerun` tells beside the state of each bug: today's lines of those that fail, new findings, and all that for GitHub.
+//! What `bugs rerun` tells beside the state of each bug: today's lines of those that fail, and new findings. It collects the entries of the report.
 
 use dacapo_core::{finding::Diagnosis, readable::readable};
 use dacapo_harness::{
     BugBase, Plan, RunOptions, Runner,
-    bugbase::KnownBug,
+    bugbase::{KnownBug, standing::Standing},
     campaign::result::run_plan,
-    finding::Occurrence,
+    finding::{Identity, Occurrence},
     recorder::Keep,
-    report::{FailureReport, Plain, Telling},
+    report::Telling,
 };
 
+use super::state::QuietFinding;
 use crate::{
-    github::{Entry, JobReport, Level},
+    report::{self, Entry, Outcome, Shown, build, github},
     terminal::{Terminal, bad},
-    wording,
 };
 
 #[derive(Default)]
 pub(super) struct RerunReport {
     entries: Vec<Entry>,
-    /// A sentence for each bug.
-    pub(super) notes: Vec<String>,
     /// What the saved plans of these bugs have violated besides, unless that is accepted.
     pub(super) others: Vec<Occurrence>,
 }
@@ -34,16 +32,25 @@ pub(super) struct NewFindings {
 }
 
 impl RerunReport {
-    /// Runs the plan that shows a bug once more, in detail, since its lines may have moved.
-    pub(super) fn explain(&mut self, runner: &dyn Runner, bug: &KnownBug, plan: &Plan) -> Option<Diagnosis> {
+    /// Adds a bug that still fails. A plan that shows it is run once more, in detail, since its lines may have moved.
+    pub(super) fn add_failing(
+        &mut self,
+        runner: &dyn Runner,
+        bug: &KnownBug,
+        identity: &Identity,
+        plan: Option<&Plan>,
+    ) -> Option<Diagnosis> {
         let options = RunOptions { engine: bug.engine, keep: Keep::All, ..RunOptions::default() };
-        let result = run_plan(runner, plan, false, Telling::Story, &options).ok()?.result;
-        let (violated, diagnosis, story) = (result.violated()?, result.diagnosis(), Plain::default());
-        FailureReport::of(violated, plan).print_briefly_with(&story, result.finding().as_ref(), &diagnosis, "");
-        let (statement, notes) = (Entry::statement_of(violated), vec![format!("{} still fails", bug.id)]);
-        let entry = Entry { level: Level::Error, diagnosis: diagnosis.clone(), statement, notes, story: story.text() };
-        entry.add_to(&mut self.entries);
-        Some(diagnosis)
+        let run = plan.and_then(|plan| run_plan(runner, plan, false, Telling::Story, &options).ok());
+        let result = run.map(|run| run.result).filter(|result| result.violated().is_some());
+        self.entries.push(build::still_failing(&bug.id, identity, result.as_ref()));
+        Some(result?.diagnosis())
+    }
+
+    /// Adds a bug that does not fail.
+    pub(super) fn add_settled(&mut self, bug: &KnownBug, identity: &Identity, standing: &Standing) {
+        let (identity, bug, reason) = (identity.clone(), Some(bug.id.clone()), standing.reason.clone());
+        self.entries.push(build::settled(&QuietFinding { identity, state: standing.state, bug, reason }));
     }
 
     /// Prints the other findings that are no saved bugs. A fix that trades one bug for another must not pass.
@@ -60,19 +67,12 @@ impl RerunReport {
             if known.iter().any(|known| *known == other.identity || known.is_like(&other.identity)) {
                 continue;
             }
-            let (identity, seen) =
-                (&other.identity, wording::shown(&other.identity.property, &readable(&other.seen())));
+            let (identity, seen) = (&other.identity, Shown::about(&other.identity.property, &readable(&other.seen())));
             terminal.item(format_args!("{}  {identity}: {seen}", bad("new finding")));
             let line =
                 serde_json::json!({ "property": identity.property, "route": identity.route, "message": other.message });
             terminal.object("new_finding", &line);
-            self.entries.push(Entry {
-                level: Level::Error,
-                diagnosis: other.finding.as_ref().map(Diagnosis::of).unwrap_or_default(),
-                statement: format!("{} is violated: {seen}", identity.property),
-                notes: vec!["It is new; a campaign explains and saves it".to_owned()],
-                story: other.message,
-            });
+            self.entries.push(build::new_finding(&other));
             known.push(other.identity);
             new.all += 1;
             new.is_in_saved_plan |= nth < of_saved_plans;
@@ -80,9 +80,10 @@ impl RerunReport {
         new
     }
 
-    pub(super) fn publish(self, terminal: &Terminal, verdict: String) {
-        if terminal.is_in_github() {
-            JobReport { verdict, entries: self.entries, notes: self.notes, routes: String::new() }.publish(terminal);
-        }
+    /// The terminal has had each bug as soon as it was run, and lacks only the verdict.
+    pub(super) fn publish(self, terminal: &Terminal, outcome: Outcome) {
+        let report = build::of_entries(outcome, self.entries);
+        github::publish(terminal, &report);
+        report::terminal::write_verdict(terminal, &report);
     }
 }

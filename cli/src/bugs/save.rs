@@ -1,6 +1,9 @@
 //! Saving a failure from the command line: where it comes from, and its lines of `--json`.
 
-use std::{path::Path, sync::Once};
+use std::{
+    path::Path,
+    sync::{Mutex, Once, PoisonError},
+};
 
 use dacapo_harness::{
     Plan,
@@ -18,8 +21,9 @@ use crate::{
     inputs,
     provenance::Provenance,
     sim_command::{accepted, word as typed},
+    stopwatch::Stopwatch,
     subject::Subject,
-    terminal::Terminal,
+    terminal::{Log, Terminal},
 };
 
 /// Saves the violation of a result.
@@ -38,7 +42,14 @@ pub(crate) fn keep(
     let (runner, finding) = (subject.runner()?, result.finding());
     // The first note says that shrinking begins. The story of a trial is clear without that, so nobody has to wait for it.
     let story = Once::new();
+    let (log, watch) = (Mutex::new(Log::default()), Stopwatch::start());
     let note = |note: String| {
+        // A note of progress begins with the size of the plan.
+        if let Some((size, _)) = note.split_once(" left after ")
+            && !log.lock().unwrap_or_else(PoisonError::into_inner).takes(size, watch.elapsed())
+        {
+            return;
+        }
         if plan.has_trial() {
             story.call_once(|| FailureReport::of(violated, &plan).print_story_with(terminal, finding.as_ref()));
         }

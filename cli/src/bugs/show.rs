@@ -7,10 +7,10 @@ use super::{ShowArguments, list::BugLine, mended, named};
 use crate::{
     diagnose::plan_text,
     exit::Exit,
+    report::Shown,
     sim_command::{program, tell},
     subject::Subject,
     terminal::{Terminal, bad, count, strong},
-    wording,
 };
 
 /// Prints everything that is known about a bug. The flag is that of its base, for commands.
@@ -94,7 +94,7 @@ fn as_it_was(terminal: &Terminal, bug: &KnownBug) {
         "{} {}: {}",
         bad("VIOLATED"),
         strong(&bug.property),
-        wording::shown(&bug.property, &bug.sentence)
+        Shown::about(&bug.property, &bug.sentence)
     ));
-    terminal.sentence(format_args!("when it was found: {}", wording::shown(&bug.property, &bug.message)));
+    terminal.sentence(format_args!("when it was found: {}", Shown::about(&bug.property, &bug.message)));
 }

@@ -29,6 +29,8 @@ pub(crate) struct PlanArguments {
     #[arg(long, value_name = "NAME")]
     pub(crate) bug: Option<String>,
     /// Run the seed or trial as `sim --strict` does
+    ///
+    /// `replay` then exits with 3 if a saved failure passes in a run that differs from the saved one.
     #[arg(long)]
     pub(crate) strict: bool,
     /// The directory in which failures are saved

@@ -25,7 +25,8 @@ impl Programs {
     /// What each service runs, and what differs from containers.
     pub(crate) fn first_lines(&self) -> anyhow::Result<Vec<String>> {
         let Some(compose) = self.compose()? else { return Ok(Vec::new()) };
-        Ok(compose.runs().iter().cloned().chain(compose.notes().iter().map(|note| format!("note: {note}"))).collect())
+        let runs = Some(compose.runs().join("; ")).filter(|runs| !runs.is_empty());
+        Ok(runs.into_iter().chain(compose.notes().iter().map(|note| format!("note: {note}"))).collect())
     }
 
     /// What runs in the place of images that failed to come, in sentences.

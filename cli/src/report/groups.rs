@@ -1,77 +1,63 @@
 //! Findings that the same lines decide are shown as one. Each keeps its id, its state and its acceptance.
 
-use dacapo_core::{
-    finding::{Diagnosis, reworded},
-    readable::readable,
-};
+use dacapo_core::{finding::Diagnosis, readable::readable};
 
-use super::{failure::smallest, report::Found, some_of};
+use super::{Entry, Labelled, some_of};
 
-/// How a story introduces the output of a program, such as the exception behind a 500.
-const OUTPUT: &str = "prints: ";
-
-/// A finding whose story is told, and those that only are named with it.
-pub(super) struct Group<'a> {
-    pub(super) first: &'a Found<'a>,
-    pub(super) others: Vec<&'a Found<'a>>,
-}
-
-/// In the order of their first findings.
-pub(super) fn of<'a>(found: &'a [Found<'a>]) -> Vec<Group<'a>> {
-    let mut groups: Vec<(Diagnosis, Group<'a>)> = Vec::new();
-    for one in found {
-        let own = diagnosis(one);
-        let same = groups.iter_mut().find(|(first, group)| route(group.first).is_some() && first.has_lines_of(&own));
-        match same.filter(|_| route(one).is_some()) {
-            Some((_, group)) => group.others.push(one),
-            None => groups.push((own, Group::alone(one))),
+/// Puts each entry below the first one that has its level and its lines.
+pub(super) fn of(entries: Vec<Entry>) -> Vec<Entry> {
+    let mut groups: Vec<Entry> = Vec::new();
+    for entry in entries {
+        match groups.iter_mut().find(|first| first.has_lines_of(&entry)) {
+            Some(first) => first.same_lines.push(entry),
+            None => groups.push(entry),
         }
     }
-    groups.into_iter().map(|(_, group)| group).collect()
+    groups
 }
 
-/// That of its smallest plan.
-pub(super) fn diagnosis((result, saved): &Found<'_>) -> Diagnosis {
-    smallest(result, saved.as_ref()).diagnosis()
-}
-
-impl<'a> Group<'a> {
-    pub(super) const fn alone(first: &'a Found<'a>) -> Self {
-        Self { first, others: Vec::new() }
+impl Entry {
+    /// This entry, and those with the same lines.
+    pub(super) fn group(&self) -> impl Iterator<Item = &Self> {
+        std::iter::once(self).chain(&self.same_lines)
     }
 
-    /// That of the first finding, with the routes and the suspects of all.
-    pub(super) fn diagnosis(&self) -> Diagnosis {
-        let (mut whole, mut routes) = (diagnosis(self.first), Vec::new());
-        for other in &self.others {
-            let mut suspects = diagnosis(other).suspects;
-            suspects.retain(|suspect| !whole.suspects.contains(suspect));
-            whole.suspects.extend(suspects);
-            let new = route(other).filter(|own| Some(*own) != route(self.first) && !routes.contains(own));
-            routes.extend(new);
+    /// Its diagnosis, with the routes and the suspects of its whole group.
+    pub(super) fn diagnosis_of_group(&self) -> Diagnosis {
+        let (mut whole, mut routes) = (self.diagnosis.clone(), Vec::new());
+        for other in &self.same_lines {
+            for suspect in &other.diagnosis.suspects {
+                if !whole.suspects.contains(suspect) {
+                    whole.suspects.push(suspect.clone());
+                }
+            }
+            let route = readable(other.about.as_deref().unwrap_or_default()).into_owned();
+            if other.about != self.about && !routes.contains(&route) {
+                routes.push(route);
+            }
         }
-        if let Some(title) = whole.title.as_mut().filter(|_| !routes.is_empty()) {
-            title.extend([", also in ", &some_of(routes.into_iter().map(|route| readable(route).into_owned()))]);
+        if let Some(title) = &mut whole.title
+            && !routes.is_empty()
+        {
+            title.extend([", also in ", &some_of(routes.into_iter())]);
         }
         whole
     }
 
-    /// Names the other findings behind a label, each with its first difference, its last output and any further remedy.
-    pub(super) fn facts(&self) -> Vec<(&'static str, String)> {
-        let (mut lines, mut patterns) = (Vec::new(), vec![diagnosis(self.first).pattern]);
-        for other in &self.others {
-            let (Diagnosis { title: Some(title), pattern, .. }, Some(saved)) = (diagnosis(other), &other.1) else {
-                continue;
-            };
-            let (property, id, state) = (&saved.identity.property, &saved.added.bug.id, saved.state.word());
-            lines.push(format!("{title} ({property}): {id} ({state})"));
-            let story = smallest(other.0, Some(saved)).finding().map(|finding| finding.story).unwrap_or_default();
-            lines.extend(story.iter().find(|line| line.comparison.is_some()).map(|line| reworded(&line.to_string())));
-            let output = story.iter().rev().find_map(|line| line.text.split_once(OUTPUT));
-            lines.extend(output.map(|(_, text)| format!("  {OUTPUT}{text}")));
-            lines.extend(
-                saved.regression.as_ref().map(|file| format!("  the regression {} fails again", file.display())),
-            );
+    /// Names the others of its group, each with its gist and any further remedy.
+    pub(super) fn others_of_group(&self) -> Labelled {
+        let (mut lines, mut patterns) = (Vec::new(), vec![&self.diagnosis.pattern]);
+        for other in &self.same_lines {
+            let saved = other.saved_as().map(|saved| format!(": {saved}")).unwrap_or_default();
+            let title = other.diagnosis.title.as_deref().unwrap_or(&other.summary);
+            lines.push(format!("{title} ({}){saved}", other.property));
+            if let Some(violation) = &other.violation {
+                lines.extend(violation.gist.iter().map(ToString::to_string));
+                if let Some(file) = &violation.regression {
+                    lines.push(format!("  the regression {} fails again", file.display()));
+                }
+            }
+            let pattern = &other.diagnosis.pattern;
             if !patterns.contains(&pattern) {
                 lines.extend(pattern.as_ref().map(|pattern| format!("  {pattern}")));
                 patterns.push(pattern);
@@ -79,8 +65,9 @@ impl<'a> Group<'a> {
         }
         std::iter::once("same lines").chain(std::iter::repeat("")).zip(lines).collect()
     }
-}
 
-fn route<'a>((_, saved): &'a Found<'_>) -> Option<&'a str> {
-    saved.as_ref()?.identity.route.as_deref()
+    fn has_lines_of(&self, other: &Self) -> bool {
+        let are_of_routes = self.about.is_some() && other.about.is_some();
+        are_of_routes && self.level == other.level && self.diagnosis.has_lines_of(&other.diagnosis)
+    }
 }

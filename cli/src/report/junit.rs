@@ -8,20 +8,13 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use dacapo_harness::{
-    campaign::{tally::Tally, verdict::Conclusion},
-    finding::{Identity, State},
-    report::{Plain, Violated},
-};
+use dacapo_harness::finding::State;
 
-use super::{
-    failure,
-    groups::{self, Group},
-    report::Found,
-    summary::CampaignInfo,
-    summary_text,
+use super::{Entry, Level, Outcome, Report, campaign::Property, text::Form};
+use crate::{
+    exit::{Exit, Usage},
+    repository,
 };
-use crate::{bugs::state::QuietFinding, exit::Usage, repository};
 
 /// The case that stands for all that is no property: errors, and whether enough was tested.
 const CAMPAIGN: &str = "campaign";
@@ -48,14 +41,16 @@ impl Flaw {
     }
 
     /// At the line of a finding, if that is known.
-    fn at(self, found: &Found<'_>) -> Self {
-        let diagnosis = groups::diagnosis(found);
+    fn at(self, Entry { diagnosis, .. }: &Entry) -> Self {
         Self { place: diagnosis.place().and_then(|it| Some((repository::path_of(&it.path)?, it.line))), ..self }
     }
 }
 
+/// By their names.
+type Cases = BTreeMap<String, Option<Flaw>>;
+
 /// The file.
-pub(super) struct Junit {
+pub(crate) struct Junit {
     path: PathBuf,
     /// The first violation of each property so far.
     seen: RefCell<BTreeMap<String, Flaw>>,
@@ -63,66 +58,30 @@ pub(super) struct Junit {
 
 impl Junit {
     /// Writes that the campaign has not ended, so that no former result is taken for that of a campaign that dies.
-    pub(super) fn begin(path: &Path) -> anyhow::Result<Self> {
+    pub(crate) fn begin(path: &Path) -> anyhow::Result<Self> {
         let junit = Self { path: path.to_owned(), seen: RefCell::default() };
         junit.write_error(UNFINISHED)?;
         Ok(junit)
     }
 
     /// Adds a violation while the campaign still runs.
-    pub(super) fn write_seen(
-        &self,
-        run: &str,
-        seed: u64,
-        Violated { property, message, .. }: &Violated,
-    ) -> anyhow::Result<()> {
+    pub(crate) fn write_seen(&self, run: &str, seed: u64, property: &str, message: &str) -> anyhow::Result<()> {
         let flaw = Flaw::new("failure", message, format!("{run} {seed}: {message}"));
-        self.seen.borrow_mut().entry(property.clone()).or_insert(flaw);
+        self.seen.borrow_mut().entry(property.to_owned()).or_insert(flaw);
         self.write_error(UNFINISHED)
     }
 
     /// Writes why there is no result, and the violations so far.
-    pub(super) fn write_error(&self, why: &str) -> anyhow::Result<()> {
+    pub(crate) fn write_error(&self, why: &str) -> anyhow::Result<()> {
         let flaw = Flaw::new("error", why.lines().next().unwrap_or_default(), why);
         let seen = self.seen.borrow();
-        let cases = seen.iter().map(|(name, flaw)| (name.as_str(), Some(flaw.clone())));
-        self.save(&document("dacapo sim", 0.0, &cases.chain([(CAMPAIGN, Some(flaw))]).collect()))
+        let cases = seen.iter().map(|(name, flaw)| (name.clone(), Some(flaw.clone())));
+        self.save(&document("dacapo sim", 0.0, &cases.chain([(CAMPAIGN.to_owned(), Some(flaw))]).collect()))
     }
 
     /// Writes the result.
-    pub(super) fn write(&self, tally: &Tally, found: &[Found<'_>], info: &CampaignInfo<'_>) -> anyhow::Result<()> {
-        let findings = cases_of_findings(found, info)?;
-        let never = || Flaw::new("skipped", "it was never checked", "");
-        let checked = tally.checks.iter().map(|(name, checks)| (name.as_str(), (*checks == 0).then(never)));
-        let built_in = info.subject.built_in_properties().iter();
-        let mut cases: BTreeMap<&str, Option<Flaw>> = checked.chain(built_in.map(|(name, _)| (*name, None))).collect();
-        let verdict =
-            summary_text::without_failure(tally, info).filter(|_| info.verdict.conclusion != Conclusion::Passed);
-        let unproved =
-            verdict.map(|(word, why)| Flaw::new("error", format!("{word}: {why}"), info.verdict.untested.join("\n")));
-        cases.insert(CAMPAIGN, unproved);
-        for (finding, sentence) in
-            tally.cut_short.by_finding().into_keys().zip(tally.cut_short.sentences_about(info.subject.run_noun()))
-        {
-            let flaw = cases.entry(&finding.property).or_default().get_or_insert_with(never);
-            flaw.message = format!("accepted: {}", finding.reason);
-            flaw.text.extend([sentence.as_str(), "\n"]);
-        }
-        cases.extend(findings.iter().map(|(name, flaw)| (name.as_str(), Some(flaw.clone()))));
-        for one @ (result, saved) in found {
-            let plain = Plain::default();
-            failure::write(&plain, &Group::alone(one), info)?;
-            let (text, violated) = (plain.text(), failure::smallest(result, saved.as_ref()).violated());
-            let (name, element, message) = match violated {
-                Some(violated) => (result.failed().unwrap_or(CAMPAIGN), "failure", violated.message.as_str()),
-                None => (CAMPAIGN, "error", text.lines().next().unwrap_or_default()),
-            };
-            match cases.entry(name).or_default() {
-                Some(first) if first.element == element => first.text.extend(["\n\n", &text]),
-                case => *case = Some(Flaw::new(element, message, &text).at(one)),
-            }
-        }
-        self.save(&document(&dacapo_harness::secrets::masked_flags(&info.subject.to_string()), info.wall_s, &cases))
+    pub(crate) fn write(&self, report: &Report) -> anyhow::Result<()> {
+        self.save(&xml(report))
     }
 
     fn save(&self, document: &str) -> anyhow::Result<()> {
@@ -139,32 +98,89 @@ impl Junit {
     }
 }
 
-/// A case for each finding of trials, and for each saved bug that does not fail. Its message begins with its state.
-fn cases_of_findings(found: &[Found<'_>], info: &CampaignInfo<'_>) -> anyhow::Result<BTreeMap<String, Flaw>> {
-    let mut cases = BTreeMap::new();
-    let mut add = |identity: &Identity, bug: Option<&String>, flaw| {
-        let mut name = identity.to_string();
-        if identity.route.is_none() || cases.contains_key(&name) {
-            name.extend([" ", &bug.cloned().unwrap_or_else(|| identity.differs().join(", "))]);
-        }
-        cases.insert(name, flaw);
-    };
-    for one @ (result, saved) in found {
-        if let Some((finding, saved)) = result.finding().zip(saved.as_ref()) {
-            let title = groups::diagnosis(one).title.unwrap_or_default();
-            let (plain, message) = (Plain::default(), format!("{}: {title}. {finding}", saved.state.word()));
-            failure::write(&plain, &Group::alone(one), info)?;
-            add(&saved.identity, Some(&saved.added.bug.id), Flaw::new("failure", message, plain.text()).at(one));
+pub(super) fn xml(report: &Report) -> String {
+    let mut cases = Cases::new();
+    for property in &report.campaign.properties {
+        cases.insert(property.name.clone(), flaw_of_property(property));
+    }
+    cases.insert(CAMPAIGN.to_owned(), flaw_of_verdict(report));
+    for entry in report.all_entries() {
+        let text = entry.text(Form::Full);
+        match entry.level {
+            Level::Violation => add_violation(&mut cases, entry, &text),
+            Level::Error | Level::Undecided => {
+                add_to_case(&mut cases, CAMPAIGN, Flaw::new("error", &*entry.summary, text))
+            }
+            Level::IfStrict | Level::Warning | Level::Gap => add_skipped(&mut cases, "warning", entry, text),
+            Level::NotTested => add_skipped(&mut cases, "not tested", entry, text),
+            Level::Settled => {
+                let element = if entry.state == Some(State::Fixed) { NOTE } else { "skipped" };
+                add_finding(
+                    &mut cases,
+                    entry,
+                    Flaw::new(element, format!("{}: {}", entry.state_word(), entry.summary), ""),
+                );
+            }
         }
     }
-    for QuietFinding { identity, state, bug, reason } in &info.review.quiet {
-        let element = if *state == State::Fixed { NOTE } else { "skipped" };
-        add(identity, bug.as_ref(), Flaw::new(element, format!("{}: {reason}", state.word()), ""));
-    }
-    Ok(cases)
+    document(&report.campaign.subject, report.campaign.wall_s, &cases)
 }
 
-fn document(suite: &str, wall_s: f64, cases: &BTreeMap<&str, Option<Flaw>>) -> String {
+fn flaw_of_property(property: &Property) -> Option<Flaw> {
+    if let Some((reason, _)) = property.accepted.last() {
+        let text: String = property.accepted.iter().flat_map(|(_, sentence)| [sentence.as_str(), "\n"]).collect();
+        return Some(Flaw::new("skipped", format!("accepted: {reason}"), text));
+    }
+    (property.checks == Some(0)).then(|| Flaw::new("skipped", "it was never checked", ""))
+}
+
+/// The error of a campaign that has not passed, although no run has failed.
+fn flaw_of_verdict(report: &Report) -> Option<Flaw> {
+    let Outcome { exit, word, why } = &report.outcome;
+    if *exit == Exit::Passed || report.entries.iter().any(|entry| entry.level <= Level::Undecided) {
+        return None;
+    }
+    let untested = report.entries.iter().filter(|entry| entry.level == Level::NotTested);
+    Some(Flaw::new("error", format!("{word}: {why}"), untested.map(Entry::message).collect::<Vec<_>>().join("\n")))
+}
+
+/// Fails the case of its property. A finding of trials also has its own, whose message begins with its state.
+fn add_violation(cases: &mut Cases, entry: &Entry, text: &str) {
+    add_to_case(cases, &entry.property, Flaw::new("failure", entry.message(), text).at(entry));
+    if entry.violation.as_ref().is_some_and(|violation| violation.finding.is_some()) {
+        let title = entry.diagnosis.title.as_deref().unwrap_or_default();
+        let message = format!("{}: {title}. {}", entry.state_word(), entry.summary);
+        add_finding(cases, entry, Flaw::new("failure", message, text).at(entry));
+    }
+}
+
+fn add_to_case(cases: &mut Cases, name: &str, flaw: Flaw) {
+    match cases.entry(name.to_owned()).or_default() {
+        Some(first) if first.element == flaw.element => first.text.extend(["\n\n", &flaw.text]),
+        case => *case = Some(flaw),
+    }
+}
+
+/// Adds the case of a finding. One without an identity is told only by the case of its property.
+fn add_finding(cases: &mut Cases, entry: &Entry, flaw: Flaw) {
+    let Some(identity) = &entry.identity else { return };
+    let mut name = identity.to_string();
+    if identity.route.is_none() || cases.contains_key(&name) {
+        name.extend([" ", &entry.id.clone().unwrap_or_else(|| identity.differs().join(", "))]);
+    }
+    cases.insert(name, Some(flaw));
+}
+
+/// A skipped case fails nothing, and CI servers show its message.
+fn add_skipped(cases: &mut Cases, prefix: &str, entry: &Entry, text: String) {
+    let name = match &entry.about {
+        Some(about) => format!("{prefix}: {about} ({})", entry.property),
+        None => format!("{prefix}: {}", entry.property),
+    };
+    add_to_case(cases, &name, Flaw::new("skipped", &*entry.summary, text).at(entry));
+}
+
+fn document(suite: &str, wall_s: f64, cases: &Cases) -> String {
     let count = |element| cases.values().flatten().filter(|flaw| flaw.element == element).count();
     let (tests, failures, errors, skipped) = (cases.len(), count("failure"), count("error"), count("skipped"));
     let counts = format!(r#"tests="{tests}" failures="{failures}" errors="{errors}""#);

@@ -1,120 +1,149 @@
-//! The findings of a campaign on the terminal.
-//!
-//! A campaign of a test is brief, and so is one of programs with several findings: each finding has its story and one
-//! command, and the rest stands once below them. That command prints the whole report, as `--stats` does.
+//! An entry as lines of text. The terminal prints them, and the other outputs quote them.
 
-use dacapo_core::{
-    finding::{Line, LineKind},
-    readable::readable,
-};
-use dacapo_harness::{Plan, campaign::tally::Tally, report::Printer};
+use dacapo_core::{finding::LineKind, readable::readable};
+use dacapo_harness::report::{FailureReport, Layout, Plain, Printer, Style};
 
-use super::{
-    failure::{self, SavedFailure, program},
-    groups::{self, Group},
-    report::Found,
-    summary::CampaignInfo,
-    summary_text::{self, some_of},
-};
-use crate::{
-    bugs::state::QuietFinding,
-    terminal::{Terminal, strong},
-};
+use super::{Entry, Labelled, Level, Violation};
 
-/// From so many findings of a test on, the terminal leaves more to the page.
-const MANY: usize = 4;
+/// A timeline with more requests and faults is left to the replay, if a story tells what matters.
+const TIMELINE_MAX: usize = 6;
 
-/// Prints all that stands between the counts and the verdict.
-pub(super) fn write(terminal: &Terminal, tally: &Tally, found: &[Found<'_>], info: &CampaignInfo<'_>) {
-    let saved: Vec<&SavedFailure> = found.iter().filter_map(|(_, saved)| saved.as_ref()).collect();
-    let is_long = info.subject.has_test() || (info.subject.is_programs() && saved.len() > 1);
-    let is_brief = is_long && !info.is_replay && !info.verbose;
-    let has_many = info.subject.has_test() && saved.len() >= MANY;
-    for group in groups::of(found) {
-        terminal.line("");
-        let written = if is_brief {
-            write_briefly(terminal, &group, info, has_many)
-        } else {
-            failure::write(terminal, &group, info)
+/// How much is told of a violation.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Form {
+    /// The story without repeated differences, and one command.
+    OneOfMany,
+    /// The story, and one command.
+    Story,
+    /// Also its faults and its files, for a campaign that has no page.
+    WithFiles,
+    /// Also its whole timeline, and every command.
+    Full,
+    /// Also its records.
+    WithRecords,
+}
+
+impl Entry {
+    pub(super) fn text(&self, form: Form) -> String {
+        let plain = Plain::default();
+        self.write(&plain, form);
+        plain.text()
+    }
+
+    pub(super) fn write(&self, out: &dyn Printer, form: Form) {
+        if let Some(violation) = &self.violation {
+            return self.write_violation(out, violation, form);
+        }
+        let (sentence, kind) = (self.sentence(), self.property.replace('_', " "));
+        let (first, further) = match self.level {
+            Level::Violation | Level::Error | Level::Undecided | Level::IfStrict | Level::Warning => {
+                (Layout::Sentence, Layout::Item)
+            }
+            Level::Settled => (Layout::Status(self.state_word()), Layout::Status("")),
+            Level::NotTested => (Layout::Status(&kind), Layout::Status("")),
+            Level::Gap => (Layout::Status("WARNING"), Layout::Status("")),
         };
-        if let Err(error) = written {
-            terminal.error(&error);
+        if matches!(self.level, Level::IfStrict | Level::Warning) {
+            out.print(first, &format!("{} {sentence}", out.styled(Style::Strong, &"WARNING")));
+        } else {
+            out.print(first, &sentence);
+        }
+        for line in &self.details {
+            out.print(further, line);
+        }
+        for (label, line) in self.others_of_group() {
+            out.print(Layout::Status(label), &line);
+        }
+        if let Some(advice) = self.advice {
+            out.print(Layout::Status("to do"), advice);
+        }
+        if let Some(command) = &self.repeat {
+            out.print(Layout::Command("repeat"), command);
         }
     }
-    if !found.is_empty() {
-        tally.tested.print_incidents(terminal);
-        if tally.tested.routes.is_empty() {
-            terminal.line("");
+
+    /// Its summary. That of a settled finding is only a reason, so the finding is named before it.
+    pub(super) fn sentence(&self) -> String {
+        match &self.identity {
+            Some(identity) if self.level == Level::Settled => {
+                let id = self.id.as_ref().map(|id| format!(", {id}")).unwrap_or_default();
+                format!("{}{id}: {}", readable(&identity.to_string()), self.summary)
+            }
+            _ => self.summary.to_string(),
         }
     }
-    summary_text::write_routes(terminal, tally, info);
-    write_review(terminal, info);
-    if is_brief {
-        write_saved(terminal, &saved, info);
-        let mut acceptances = failure::acceptances(found.iter().filter(|(_, saved)| saved.is_some()), info);
-        if let [(_, how), _, _, ..] = &mut acceptances[..]
-            && has_many
+
+    /// Its summary and its details.
+    pub(super) fn message(&self) -> String {
+        let mut message = self.summary.to_string();
+        for line in &self.details {
+            message.extend(["\n", line]);
+        }
+        message
+    }
+
+    pub(super) fn state_word(&self) -> &'static str {
+        self.state.map_or("", dacapo_harness::finding::State::word)
+    }
+
+    /// Such as `bug-c5a89819 (new)`.
+    pub(super) fn saved_as(&self) -> Option<String> {
+        Some(format!("{} ({})", self.id.as_ref()?, self.state_word()))
+    }
+
+    fn write_violation(&self, out: &dyn Printer, violation: &Violation, form: Form) {
+        let (mut violated, mut finding) = (violation.violated.clone(), violation.finding.clone());
+        let hides_timeline =
+            form == Form::WithFiles && violated.timeline.len() > TIMELINE_MAX && !violated.told.is_empty();
+        if hides_timeline {
+            violated.timeline.clear();
+        }
+        if let Some(finding) = &mut finding
+            && form == Form::OneOfMany
         {
-            how.insert_str(0, "the page has a line for each finding; for the first, ");
-            acceptances.truncate(2);
+            finding.story.retain(|line| !matches!(line.kind, LineKind::DifferencesHeading | LineKind::FurtherRow));
         }
-        for (label, line) in &acceptances {
-            terminal.command(label, line);
+
+        let mut report = FailureReport::of(&violated, &violation.plan);
+        report.regression = violation.regression.as_deref();
+        report.shrunk =
+            violation.bug.as_ref().zip(violation.unshrunk.as_ref()).map(|(bug, (_, how_far))| (&bug.plan, *how_far));
+        report.shrink_further = &["`dacapo shrink` with a longer --time may find a smaller one"];
+        report.facts = self.others_of_group();
+        report.commands.extend(self.repeat.clone().map(|command| ("repeat", command)));
+        if matches!(form, Form::OneOfMany | Form::Story) {
+            let state = self.state.map(|state| format!(" ({})", state.word())).unwrap_or_default();
+            return report.print_briefly_with(out, finding.as_ref(), &self.diagnosis_of_group(), &state);
         }
+
+        report.with_records = form == Form::WithRecords;
+        report.faults_of = match &violation.unshrunk {
+            None => Some(&violated),
+            Some((as_found, _)) if report.with_records => Some(as_found),
+            Some(_) if hides_timeline && !violated.faults.is_empty() => Some(&violated),
+            Some(_) => None,
+        };
+        report.otherwise = violation.otherwise.as_ref().map(|(message, id)| (message.as_str(), id.clone()));
+        report.picture = violation.picture.as_ref().map(|(page, _)| Ok(page.as_path()));
+        report.facts.extend_from_slice(&violation.facts);
+        if form != Form::WithFiles {
+            report.facts.extend_from_slice(&violation.further_facts);
+            report.commands.clone_from(&violation.commands);
+        }
+        report.commands.extend(acceptances(self.group()));
+        report.print_with(out, finding.as_ref(), &self.diagnosis_of_group());
     }
 }
 
-/// Prints the story and the command of a finding.
-pub(super) fn write_briefly(
-    out: &dyn Printer,
-    group: &Group<'_>,
-    info: &CampaignInfo<'_>,
-    has_many: bool,
-) -> anyhow::Result<()> {
-    let (result, saved) = group.first;
-    let (Some(violated), Some(saved)) = (result.violated(), saved) else {
-        return failure::write(out, group, info);
-    };
-    let plan = Plan::from_json(&violated.plan)?;
-    let mut report = failure::report_of(violated, &plan, Some(saved), info);
-    let mut finding = failure::smallest(result, Some(saved)).finding();
-    if let Some(finding) = finding.as_mut().filter(|_| has_many) {
-        finding.story.retain(is_essential);
-    }
-    let replay = failure::replay_of(result, Some(saved), info);
-    report.commands.extend(replay.map(|replay| ("repeat", format!("{} {replay}", program()))));
-    report.facts = group.facts();
-    report.print_briefly_with(out, finding.as_ref(), &group.diagnosis(), &format!(" ({})", saved.state.word()));
-    Ok(())
-}
-
-/// Whether a line is printed also beside many other findings.
-fn is_essential(line: &Line) -> bool {
-    !matches!(line.kind, LineKind::DifferencesHeading | LineKind::FurtherRow)
-}
-
-/// Prints the findings that do not fail the campaign.
-fn write_review(terminal: &Terminal, info: &CampaignInfo<'_>) {
-    for warning in &info.review.warnings {
-        terminal.item(format_args!("{}: {}", strong("WARNING"), readable(warning)));
-    }
-    for QuietFinding { identity, state, bug, reason } in &info.review.quiet {
-        let bug = bug.as_ref().map(|bug| format!(", {bug}")).unwrap_or_default();
-        terminal.status(state.word(), readable(&format!("{identity}{bug}: {reason}")));
-    }
-}
-
-fn write_saved(terminal: &Terminal, saved: &[&SavedFailure], info: &CampaignInfo<'_>) {
-    let Some(directory) = saved.first().and_then(|first| first.added.path.parent()) else { return };
-    let bugs = some_of(saved.iter().map(|it| format!("{} ({})", it.added.bug.id, it.state.word())));
-    let has_code = info.provenance.is_known() || !info.subject.has_test();
-    let code = if has_code { format!(", at {}", summary_text::code(info)) } else { String::new() };
-    terminal.status("saved", format_args!("{bugs} in {}{code}", directory.display()));
-    // The page of a test's campaign leads to all pictures.
-    if saved.len() == 1 || !info.subject.has_test() {
-        let pages = saved.iter().filter_map(|it| it.picture.as_ref());
-        for (index, (page, _)) in pages.enumerate() {
-            terminal.status(if index == 0 { "picture" } else { "" }, page.display());
+/// The lines that say how to accept these findings, each once.
+pub(super) fn acceptances<'a>(entries: impl Iterator<Item = &'a Entry>) -> Labelled {
+    let mut lines = Vec::new();
+    for violation in entries.filter_map(|entry| entry.violation.as_ref()) {
+        for line in &violation.acceptance {
+            if !lines.contains(line) {
+                lines.push(line.clone());
+            }
         }
     }
+    lines
 }

@@ -42,7 +42,7 @@ pub(crate) fn advice(
 }
 
 /// The lines that say where this acceptance belongs, and how it is written there.
-pub(super) fn lines(subject: &Subject, finding: &Acceptance) -> Vec<(&'static str, String)> {
+pub(crate) fn lines(subject: &Subject, finding: &Acceptance) -> Vec<(&'static str, String)> {
     let json = finding.to_json();
     let (place, line) = match (subject, subject.workload()) {
         (Subject::Programs(programs), _) if !programs.arguments.compose.is_empty() => {

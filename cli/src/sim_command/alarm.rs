@@ -1,16 +1,14 @@
 //! What happens the moment that a violation is seen, before any run that explains it.
 
-use dacapo_core::{finding::with_expected, readable::readable};
 use dacapo_harness::{bugbase::saver::FailureSaver, campaign::result::SeedResult};
 use dacapo_properties::Scenario;
 
-use super::junit::Junit;
 use crate::{
     bugs::save,
     provenance::Provenance,
+    report::{Shown, junit::Junit},
     subject::Subject,
     terminal::{Terminal, bad},
-    wording,
 };
 
 /// Where a violation goes at once.
@@ -33,16 +31,12 @@ impl Alarm<'_> {
             saver.keep_provisionally_with(self.scenario, result.engine, (violated, finding.as_ref()), &origin).ok()?;
             Some(format!("; saved in {}", saver.directory().display()))
         });
-        let _ = self.junit.map(|junit| junit.write_seen(self.subject.run_noun(), result.seed, violated));
-        let (story, saved) = (finding.map(|finding| finding.story).unwrap_or_default(), saved.unwrap_or_default());
-        let message = with_expected(violated.message.lines().next().unwrap_or_default(), &story);
-        self.terminal.aside(format_args!(
-            "{} {} {}: {}: {}{saved}",
-            bad("failed"),
-            self.subject.run_noun(),
-            result.seed,
-            violated.property,
-            wording::shown(&violated.property, &readable(&message))
-        ));
+        // The differences of a trial are told only with its story, so that they have one wording.
+        let seen = finding.map_or_else(|| violated.message.clone(), |finding| format!("found in {}", finding.route));
+        let (run, property) = (self.subject.run_noun(), &violated.property);
+        let seen = Shown::about(property, &seen);
+        let _ = self.junit.map(|junit| junit.write_seen(run, result.seed, property, &seen));
+        let (seen, saved) = (seen.lines().next().unwrap_or_default(), saved.unwrap_or_default());
+        self.terminal.aside(format_args!("{} {run} {}: {property}: {seen}{saved}", bad("failed"), result.seed));
     }
 }

@@ -180,7 +180,7 @@ pub(crate) struct SimArguments {
     /// Continue after the first failure. The trials of a test always do
     #[arg(long)]
     pub(super) keep_going: bool,
-    /// Also fail for what could not be tested, and for findings that are marked "if strict".
+    /// Also fail for what could not be tested, and for findings whose warnings say so.
     ///
     /// With a test, those findings become violations (exit code 1). Examples are a 500 that only a race causes, a call
     /// without a time-out, and a scheduled job that does its work twice. The campaign is inconclusive (exit code 3) if

@@ -17,7 +17,7 @@ use dacapo_sim::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::{Answer, failed_seeds::SeedRun, failure::program, profile, trials};
+use super::{Answer, commands::program, failed_seeds::SeedRun, profile, trials};
 use crate::{exit::Usage, programs::Pins, seed::Seed, subject::Subject};
 
 /// A run says in this interval how far it is.

@@ -24,27 +24,25 @@ use dacapo_sim::{
 use serde::Serialize;
 
 use super::{
-    Answer, CampaignConfig, accepted,
+    Answer, CampaignConfig, CampaignInfo, accepted,
     alarm::Alarm,
     arguments::SimArguments,
+    conclusion::{Files, report},
     earlier::{self, Earlier},
     extent::Extent,
-    junit::Junit,
-    partition,
+    missed_faults, partition,
     pool::Pool,
     profile,
-    report::{Files, report},
     report_files::Beginning,
     review::Review,
-    route_memory, some_of,
-    summary::CampaignInfo,
-    trials,
+    route_memory, some_of, trials,
 };
 use crate::{
     exit::Exit,
     interrupt::{Interrupt, SearchTime},
     programs::Suite,
     provenance::Provenance,
+    report::junit::Junit,
     seed::Seed,
     stopwatch::Stopwatch,
     subject::Subject,
@@ -155,7 +153,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &SimArguments) -> anyhow::Resu
     let junit = arguments.junit.as_deref().map(Junit::begin).transpose()?;
     campaign(terminal, arguments, &beginning, junit.as_ref()).inspect_err(|error| {
         beginning.write_error(error);
-        crate::github::publish_error(terminal, error);
+        crate::report::github::publish_error(terminal, error);
         // If this fails too, the first error is the one to tell.
         let _ = junit.as_ref().map(|junit| junit.write_error(&crate::secrets::masked_error(error)));
     })
@@ -349,11 +347,10 @@ fn conclude(
             earlier,
         })?;
     }
-    trials::tell_of_snapshots(terminal, suite, arguments.verbose);
-    trials::tell_of_the_rest(terminal, suite, &tally, ended);
+    trials::tell_of_the_rest(terminal, suite, arguments.verbose);
     tally.gaps.extend(suite.filter(|suite| suite.is_empty()).map(|_| Suite::EMPTY.to_owned()));
     let never = profile::never_began(&config.profile, config.engines, &tally);
-    let info = CampaignInfo {
+    let mut info = CampaignInfo {
         subject: &config.subject,
         profile: &config.profile,
         engines: config.engines,
@@ -362,6 +359,8 @@ fn conclude(
         expected: &expected,
         review: &review,
         cut: extent.cut(&tally, ended),
+        incomplete: trials::incomplete(suite, &tally, ended),
+        missed_faults: Vec::new(),
         as_drawn: true,
         verbose: arguments.verbose,
         is_replay: false,
@@ -371,6 +370,7 @@ fn conclude(
         runs: work_directory::runs(files.directory),
         verdict: extent.judge(Verdict::of_campaign(&tally, ended, &expected, never, arguments.strict), &tally, ended),
     };
+    missed_faults::judge(&mut info, &tally)?;
     let carrier =
         files.directory.filter(|_| arguments.report_images && tally.failed.iter().any(|it| it.violated().is_some()));
     let carried = carrier.map(|report| super::repeat::carry_images(terminal, &report.join("repeat"), &config.subject));
@@ -481,7 +481,7 @@ impl Processes<'_> {
         }
         let seeds: Vec<String> = self.pool.in_flight().iter().map(ToString::to_string).collect();
         if ended == CampaignEnd::Interrupted && !seeds.is_empty() {
-            let noun = super::summary_text::noun_for(seeds.len(), run);
+            let noun = crate::report::noun_for(seeds.len(), run);
             self.terminal.note(format_args!("interrupted while running {noun} {}", seeds.join(", ")));
         }
     }
@@ -505,18 +505,22 @@ fn announce(terminal: &Terminal, arguments: &SimArguments, config: &CampaignConf
         Some((partition, report)) => format!("partition {partition} of {what}, reported in {}", report.display()),
         None => what,
     };
-    let bug = config.bug.map(|bug| format!(", with the planted bug {} ({})", bug.name(), bug.story()));
+    let bug = config.bug.map(|bug| {
+        let story = if arguments.verbose { format!(" ({})", bug.story()) } else { String::new() };
+        format!(", with the planted bug {}{story}", bug.name())
+    });
+    let engines =
+        if arguments.verbose { format!(", {}", engines_words(&config.subject, config.engines)) } else { String::new() };
     terminal.aside(format_args!(
-        "{} {}, profile {}, {}: {what}{}{}",
+        "{} {}, profile {}{engines}: {what}{}{}",
         strong("sim"),
         dacapo_harness::secrets::masked_flags(&config.subject.to_string()),
         config.profile,
-        engines_words(&config.subject, config.engines),
         if config.verify { ", each run twice" } else { "" },
         bug.unwrap_or_default(),
     ));
     if let crate::subject::Subject::Programs(programs) = &config.subject
-        && !programs.has_test()
+        && arguments.verbose
     {
         terminal.aside(programs.date_line());
     }

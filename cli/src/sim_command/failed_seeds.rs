@@ -15,8 +15,8 @@ use dacapo_harness::{Engine, Engines, Plan, campaign::result::SeedResult};
 use serde::{Deserialize, Serialize};
 
 use super::{
-    failure::{engine_flag, program, run_flags, word},
-    summary::CampaignInfo,
+    CampaignInfo,
+    commands::{engine_flag, program, run_flags, word},
 };
 use crate::{
     exit::Usage,
@@ -59,7 +59,7 @@ impl<'a> SeedRun<'a> {
     }
 
     /// The flags that are not the default, each with a space before it.
-    pub(super) fn flags(&self) -> Vec<String> {
+    pub(crate) fn flags(&self) -> Vec<String> {
         let mut flags = vec![engine_flag(self.subject, self.engine, Engines::Both.of(self.seed))];
         flags.extend(run_flags(self.subject, self.profile));
         flags.extend(self.is_strict.then(|| " --strict".to_owned()));

@@ -15,6 +15,6 @@ pub(super) fn beside(page: &Path) -> Vec<PathBuf> {
 }
 
 /// A pattern for the shell that names those logs, if there are any.
-pub(super) fn pattern(page: &Path) -> Option<String> {
+pub(crate) fn pattern(page: &Path) -> Option<String> {
     (!beside(page).is_empty()).then(|| page.with_extension("*.log").display().to_string())
 }

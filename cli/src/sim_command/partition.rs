@@ -23,22 +23,21 @@ use dacapo_harness::{
 use serde::{Deserialize, Serialize};
 
 use super::{
-    CampaignConfig,
+    CampaignConfig, CampaignInfo,
     arguments::SimArguments,
+    conclusion::{Files, report},
     earlier::Earlier,
     explore::SeedLine,
     extent::Extent,
-    junit::Junit,
-    profile,
-    report::{Files, report},
+    missed_faults, profile,
     review::Review,
-    summary::CampaignInfo,
 };
 use crate::{
     bugs::merge::MergeArguments,
     exit::Usage,
     programs::{CARRIED_IMAGES, ImageChoice, Pins},
     provenance::Provenance,
+    report::junit::Junit,
     scenario_files,
     seed::Seed,
     subject::Subject,
@@ -198,7 +197,7 @@ pub(crate) fn conclude(
     }
     let is_strict = arguments.strict || ends.iter().any(|end| end.strict);
     let never = profile::never_began(&config.profile, config.engines, &tally);
-    let info = CampaignInfo {
+    let mut info = CampaignInfo {
         subject: &config.subject,
         profile: &config.profile,
         engines: config.engines,
@@ -207,6 +206,8 @@ pub(crate) fn conclude(
         expected: &expected,
         review: &review,
         cut: extent.cut(&tally, ended),
+        incomplete: None,
+        missed_faults: Vec::new(),
         began: review.began.as_deref(),
         runs: crate::work_directory::runs(directory),
         as_drawn: true,
@@ -216,6 +217,7 @@ pub(crate) fn conclude(
         provenance: &Provenance { commit: whole.commit, clean: ends.iter().map(|end| end.clean).min().flatten() },
         verdict: extent.judge(Verdict::of_campaign(&tally, ended, &expected, never, is_strict), &tally, ended),
     };
+    missed_faults::judge(&mut info, &tally)?;
     let carrier = directory.filter(|_| !carried.is_empty());
     let written = carrier.map(|report| super::repeat::carry_images(terminal, &report.join("repeat"), &config.subject));
     report(terminal, Some(saver), &tally, &info, Files { directory, junit: junit.as_ref() })?;

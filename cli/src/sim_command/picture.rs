@@ -13,9 +13,9 @@ use dacapo_sim::{
 };
 
 use super::{
-    failure::{program, replay_of_seed, word},
+    CampaignInfo,
+    commands::{program, replay_of_seed, word},
     repeat,
-    summary::CampaignInfo,
 };
 use crate::{
     terminal::Terminal,

@@ -86,12 +86,16 @@ pub(crate) fn named(name: &str) -> anyhow::Result<Profile> {
     Ok(profile)
 }
 
+/// The kinds of faults that this name of a profile asks for.
+pub(super) fn named_kinds(name: &str) -> Vec<Family> {
+    let kinds = name.rsplit(':').find_map(|part| part.strip_prefix("faults=")).into_iter().flat_map(|it| it.split('+'));
+    kinds.filter_map(|kind| family(kind).ok()).collect()
+}
+
 /// Says which of the kinds of faults that this name of a profile asks for never began in a campaign.
 pub(super) fn never_began(name: &str, engines: Engines, tally: &Tally) -> Vec<String> {
-    let kinds = name.rsplit(':').find_map(|part| part.strip_prefix("faults=")).into_iter().flat_map(|it| it.split('+'));
-    let named: Vec<Family> = kinds.filter_map(|kind| family(kind).ok()).collect();
     // A request that reaches one host has no connection to reset.
-    let named = if tally.tested.routes.is_empty() { named } else { Vec::new() };
+    let named = if tally.tested.routes.is_empty() { named_kinds(name) } else { Vec::new() };
     verdict::never_began(&named, |kind| engines.can_do(kind) && tally.faults.get(kind.name()).is_some_and(|n| *n > 0))
 }
 

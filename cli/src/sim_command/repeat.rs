@@ -19,7 +19,7 @@ use dacapo_harness::{
 use dacapo_properties::Scenario;
 use serde::{Deserialize, Serialize};
 
-use super::{engine_flag, report::Found, saved_run, some_of, summary::CampaignInfo};
+use super::{CampaignInfo, Found, engine_flag, saved_run, some_of};
 use crate::{
     exit::Usage,
     inputs::{self, Differences},
@@ -129,7 +129,7 @@ pub(super) fn contents(folder: &Path) -> Option<Contents> {
 }
 
 /// A command for the smallest plan of a bug, which works in the report's directory on any machine.
-pub(super) fn command(verb: &str, bug: &KnownBug, subject: &Subject) -> String {
+pub(crate) fn command(verb: &str, bug: &KnownBug, subject: &Subject) -> String {
     let name = if bug.small.is_some() { "small" } else { "as-found" };
     let engine = engine_flag(subject, bug.engine, Engines::Both.of(bug.seed));
     format!("cd {FOLDER} && dacapo {verb} ./{}-{name}.json{engine}", bug.id)

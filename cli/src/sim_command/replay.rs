@@ -28,16 +28,16 @@ use dacapo_sim::{
 };
 
 use super::{
+    CampaignInfo,
     alarm::Alarm,
     arguments::ReplayArguments,
+    commands::{program, run_flags, word},
+    conclusion::{Files, report},
     explore::{Begun, is_attribution_off},
-    failure::{program, run_flags, word},
     picture,
     repeat::Elsewhere,
-    report::{Files, report},
     review::Review,
     saved_run::SavedRun,
-    summary::CampaignInfo,
 };
 use crate::{
     bugs::{self, mended},
@@ -161,6 +161,8 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ReplayArguments) -> anyhow::R
         expected: &[],
         review: &Review::default(),
         cut: None,
+        incomplete: None,
+        missed_faults: Vec::new(),
         began: None,
         runs: Path::new(record::DIRECTORY),
         as_drawn,

@@ -10,11 +10,17 @@ use std::{
 use dacapo_core::{calendar, hooks::Clock as _, system::SystemClock};
 use dacapo_harness::{partition::merge, secrets};
 
-use super::{
-    campaign_page::{self, CampaignPage, no_result},
-    partition, picture, repeat, stale_report,
+use super::{partition, picture, repeat, stale_report};
+use crate::{
+    exit::Usage,
+    provenance::Provenance,
+    report::{
+        Report,
+        build::Sources,
+        page::{self, no_result},
+    },
+    view::record,
 };
-use crate::{exit::Usage, provenance::Provenance, view::record};
 
 /// The results of the failed seeds. It also marks its directory as a report.
 pub(super) const FAILURES: &str = "failures.jsonl";
@@ -83,7 +89,7 @@ impl Beginning {
             return write(directory.as_path());
         }
         let runs = Path::new(record::DIRECTORY);
-        if runs.join(campaign_page::FILE).exists() {
+        if runs.join(page::FILE).exists() {
             // Nobody has asked for this page.
             let _ = write(runs);
         }
@@ -99,14 +105,14 @@ impl Beginning {
 
 /// Whether its `index.html` is that of no report. Only a campaign's result may replace that, and no mistyped command.
 fn has_foreign_page(directory: &Path) -> bool {
-    directory.join(campaign_page::FILE).is_file()
+    directory.join(page::FILE).is_file()
         && !directory.join(FAILURES).exists()
         && !directory.ends_with(record::DIRECTORY)
 }
 
 /// The index; all counters; of each failed seed its plan, its recording and its picture; and of each bug what repeats it elsewhere.
-pub(super) fn write(directory: &Path, index: &CampaignPage<'_>) -> anyhow::Result<()> {
-    let CampaignPage { tally, found, info, .. } = *index;
+pub(super) fn write(directory: &Path, sources: &Sources<'_>, report: &Report) -> anyhow::Result<()> {
+    let Sources { tally, found, info, .. } = *sources;
     fs::create_dir_all(directory)?;
     let mut failures = String::new();
     for result in &tally.failed {
@@ -134,7 +140,7 @@ pub(super) fn write(directory: &Path, index: &CampaignPage<'_>) -> anyhow::Resul
             picture::of_bug_in_report(directory, &saved.added.bug, run, info)?;
         }
     }
-    index.write(directory)?;
+    page::write(directory, report)?;
     let sums = serde_json::json!({
         "seeds": tally.seeds, "fingerprint": tally.fingerprint, "events": tally.events, "records": tally.records,
         "operations": tally.operations, "faults": tally.faults, "checks": tally.checks, "marks": tally.marks,
@@ -150,8 +156,7 @@ mod tests {
     #[test]
     fn a_campaign_that_cannot_run_leaves_a_page_of_the_user() {
         let scratch = dacapo_testkit::Scratch::new("foreign-page");
-        let (page, beginning) =
-            (scratch.path().join(campaign_page::FILE), Beginning::now(Some(scratch.path().to_owned())));
+        let (page, beginning) = (scratch.path().join(page::FILE), Beginning::now(Some(scratch.path().to_owned())));
         fs::write(&page, "mine").unwrap();
         beginning.write_error(&anyhow::anyhow!("there is no such file"));
         beginning.remove_earlier_report().unwrap();
@@ -165,7 +170,7 @@ mod tests {
             let beginning = Beginning { date: date.to_owned(), ..Beginning::now(Some(scratch.path().to_owned())) };
             beginning.remove_earlier_report().unwrap();
             beginning.write_undated().unwrap();
-            fs::read_to_string(scratch.path().join(campaign_page::FILE)).unwrap()
+            fs::read_to_string(scratch.path().join(page::FILE)).unwrap()
         });
         assert!(pages[0] == pages[1] && pages[0].contains("Campaign unfinished"));
     }

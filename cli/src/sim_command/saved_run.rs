@@ -13,7 +13,7 @@ use dacapo_harness::{
 };
 use serde::Serialize;
 
-use super::{failure::SavedFailure, repeat};
+use super::{SavedFailure, repeat};
 use crate::{bugs::mended::Changes, inputs::Differences, subject::Subject};
 
 /// Notes the fingerprints of those results that are violations.

@@ -11,10 +11,10 @@ use std::{
 use serde::Deserialize;
 
 use super::{
-    campaign_page, host_logs, partition, repeat,
+    host_logs, partition, repeat,
     report_files::{COVERED, FAILURES, PARTITIONS},
 };
-use crate::programs::CARRIED_IMAGES;
+use crate::{programs::CARRIED_IMAGES, report::page};
 
 /// What lies beside the page of a run, besides its logs.
 const ENDINGS: [&str; 3] = ["html", "history.json", "history-of-key.json"];
@@ -41,7 +41,7 @@ pub(super) fn remove(directory: &Path) -> io::Result<()> {
             remove_copies(&folder, contents.paths)?;
         }
     }
-    [campaign_page::FILE, COVERED, PARTITIONS, FAILURES].iter().try_for_each(|name| remove_file(&directory.join(name)))
+    [page::FILE, COVERED, PARTITIONS, FAILURES].iter().try_for_each(|name| remove_file(&directory.join(name)))
 }
 
 /// Removes a file or a link, if there is one.

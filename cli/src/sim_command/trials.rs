@@ -23,6 +23,9 @@ use crate::{
     terminal::{Activity, Terminal, count, roughly, strong},
 };
 
+/// From this time of all trials on, a user may rather limit the campaign, and is told its estimate.
+const LONG_CAMPAIGN: Duration = Duration::from_secs(120);
+
 /// Records the test and prints what was learned; none if the subject has no test.
 pub(super) fn learn<'a>(
     terminal: &Terminal,
@@ -30,12 +33,10 @@ pub(super) fn learn<'a>(
     config: &'a CampaignConfig,
 ) -> anyhow::Result<Option<&'a Suite>> {
     let (Subject::Programs(programs), true) = (&config.subject, config.subject.has_test()) else { return Ok(None) };
-    terminal.aside(format_args!(
-        "{} {}: learning from baseline runs of the test",
-        strong("sim"),
-        masked_flags(programs.flags())
-    ));
-    terminal.aside(programs.date_line());
+    terminal.aside(format_args!("{} {}: learning", strong("sim"), masked_flags(programs.flags())));
+    if arguments.verbose {
+        terminal.aside(programs.date_line());
+    }
     if arguments.verify {
         programs::verify_branches(programs)?;
     }
@@ -43,7 +44,13 @@ pub(super) fn learn<'a>(
     let suite = Activity::show(terminal, &how_far, |activity| {
         let tell = |label: &str, line: &str| activity.aside(|| learned::tell(terminal, arguments.verbose, label, line));
         programs::suite(programs, &profile::named(&config.profile)?, &tell)
-    })?;
+    });
+    if suite.is_err() && !arguments.verbose {
+        // The date explains a certificate or a token that is not valid.
+        terminal.aside(programs.date_line());
+        learned::tell_held_back(terminal);
+    }
+    let suite = suite?;
     let is_ordered = route_memory::is_used(arguments) && route_memory::recall(terminal, suite);
     // An estimate takes calm runs of a route that may not have changed.
     let is_hurried = is_ordered && arguments.time.is_some();
@@ -52,7 +59,11 @@ pub(super) fn learn<'a>(
         && arguments.seeds.is_none()
         && let Some((trials, time)) = Activity::show(terminal, &how_far, |_| suite.estimate())
     {
-        terminal.learned("estimate", &estimate(trials, time, arguments.jobs.count(), arguments.verify));
+        let estimate = estimate(trials, time, arguments.jobs.count(), arguments.verify);
+        if arguments.verbose || time >= LONG_CAMPAIGN {
+            terminal.status("estimate", &estimate);
+        }
+        terminal.keep_learned("estimate", &estimate);
     }
     if let Some(Seed(first)) = arguments.first_seed(true).filter(|first| !suite.has(first.0)) {
         let Some(next) = suite.seeds_from(first).next() else {
@@ -79,24 +90,24 @@ fn estimate(trials: u64, time: Duration, jobs: usize, is_verified: bool) -> Stri
     )
 }
 
-/// Says which runs have used snapshots, and why others could not.
-pub(super) fn tell_of_snapshots(terminal: &Terminal, suite: Option<&Suite>, with_details: bool) {
+/// Says what is known only at the end: which runs have used snapshots, and which trials lie beyond a limit.
+pub(super) fn tell_of_the_rest(terminal: &Terminal, suite: Option<&Suite>, with_details: bool) {
     for (label, line) in suite.into_iter().flat_map(Suite::use_of_snapshots) {
         learned::tell(terminal, with_details, label, &line);
     }
+    for line in suite.into_iter().flat_map(Suite::left_out) {
+        terminal.keep_learned("left out", &line);
+    }
 }
 
-/// Says so if trials lie beyond a limit, or not all were run.
-pub(super) fn tell_of_the_rest(terminal: &Terminal, suite: Option<&Suite>, tally: &Tally, ended: CampaignEnd) {
-    for line in suite.into_iter().flat_map(Suite::left_out) {
-        terminal.learned("left out", &line);
-    }
+/// Says so if not all trials were run.
+pub(super) fn incomplete(suite: Option<&Suite>, tally: &Tally, ended: CampaignEnd) -> Option<String> {
     let done = match suite.filter(|_| !tally.is_part && ended != CampaignEnd::Interrupted).map(Suite::count) {
         Some(Some(all)) if all > tally.seeds => format!("only {} of {all} trials", tally.seeds),
         Some(None) => format!("only {} of an unknown total", count(tally.seeds, "trial", "trials")),
-        _ => return,
+        _ => return None,
     };
-    terminal.status("incomplete", format_args!("{done}; to run all trials, leave out --seed, --seeds and --time"));
+    Some(format!("{done}; to run all trials, leave out --seed, --seeds and --time"))
 }
 
 /// The routes of a test, each with why it would have had no trial.
@@ -112,7 +123,7 @@ pub(super) fn complete(tally: &mut Tally, routes: &BTreeMap<String, String>) {
 }
 
 /// `POST /orders (all_or_nothing)`, if this is a trial with a violation.
-pub(super) fn finding(result: &SeedResult) -> Option<String> {
+pub(crate) fn finding(result: &SeedResult) -> Option<String> {
     let violated = result.violated()?;
     let route = Plan::from_json(&violated.plan).ok()?.trial_outline()?.route;
     Some(format!("{} ({})", readable(&route), violated.property))

@@ -13,7 +13,7 @@ use super::{Terminal, grouped, span};
 use crate::stopwatch::Stopwatch;
 
 /// The least and the most time between two plain lines. It doubles with each, so that a long campaign leaves a short log.
-const PLAIN_EVERY: [Duration; 2] = [Duration::from_secs(10), Duration::from_secs(300)];
+const PLAIN_EVERY: [Duration; 2] = [Duration::from_secs(60), Duration::from_secs(300)];
 
 /// How often an activity is asked how far it is.
 const ASK_EVERY: Duration = Duration::from_millis(200);
@@ -41,7 +41,25 @@ pub(crate) struct ProgressState {
 pub(crate) struct Progress {
     bar: Option<ProgressBar>,
     watch: Stopwatch,
+    log: Log,
+}
+
+/// Decides which plain lines are printed.
+#[derive(Default)]
+pub(crate) struct Log {
     said_at: Duration,
+    said: String,
+}
+
+impl Log {
+    /// Whether a line is due, and says another state than the last one.
+    pub(crate) fn takes(&mut self, state: &str, now: Duration) -> bool {
+        if now < self.said_at + self.said_at.clamp(PLAIN_EVERY[0], PLAIN_EVERY[1]) || state == self.said {
+            return false;
+        }
+        *self = Self { said_at: now, said: state.to_owned() };
+        true
+    }
 }
 
 impl Progress {
@@ -52,7 +70,7 @@ impl Progress {
             bar.set_style(style(of.is_some()));
             bar
         });
-        Self { bar, watch: Stopwatch::start(), said_at: Duration::ZERO }
+        Self { bar, watch: Stopwatch::start(), log: Log::default() }
     }
 
     /// Shows how it stands.
@@ -66,8 +84,7 @@ impl Progress {
             }
             bar.set_position(standing.done);
             bar.set_message(text);
-        } else if is_line_due(self.said_at, elapsed) {
-            self.said_at = elapsed;
+        } else if self.log.takes(&describe_without_time(standing), elapsed) {
             let of = standing.of.map(|of| format!("/{}", grouped(of))).unwrap_or_default();
             terminal.note(format_args!("{}{of} {text}", grouped(standing.done)));
         }
@@ -103,14 +120,13 @@ impl Activity {
         std::thread::scope(|scope| {
             let (_at_work, end) = mpsc::channel::<()>();
             scope.spawn(move || {
-                let (watch, mut said_at) = (Stopwatch::start(), Duration::ZERO);
+                let (watch, mut log) = (Stopwatch::start(), Log::default());
                 while end.recv_timeout(ASK_EVERY) == Err(RecvTimeoutError::Timeout) {
                     let Some(text) = how_far() else { continue };
                     if !activity.0.is_hidden() {
                         activity.0.set_message(text);
                         activity.0.tick();
-                    } else if is_line_due(said_at, watch.elapsed()) {
-                        said_at = watch.elapsed();
+                    } else if log.takes(&text, watch.elapsed()) {
                         terminal.note(text);
                     }
                 }
@@ -135,8 +151,9 @@ pub(crate) fn roughly(time: Duration) -> String {
     }
 }
 
-fn is_line_due(said_at: Duration, now: Duration) -> bool {
-    now >= said_at + said_at.clamp(PLAIN_EVERY[0], PLAIN_EVERY[1])
+/// The rate changes even while nothing happens, so lines are compared at a fixed time.
+fn describe_without_time(standing: &ProgressState) -> String {
+    describe(standing, Duration::ZERO)
 }
 
 fn style(has_end: bool) -> ProgressStyle {
@@ -167,6 +184,14 @@ fn describe(standing: &ProgressState, elapsed: Duration) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_log_gets_no_line_twice() {
+        let mut log = Log::default();
+        let lines = [("a", 1), ("a", 60), ("b", 61), ("a", 900), ("b", 901)];
+        let taken = lines.map(|(state, seconds)| log.takes(state, Duration::from_secs(seconds)));
+        assert_eq!(taken, [false, true, false, false, true]);
+    }
 
     #[test]
     fn expected_times_are_rounded() {

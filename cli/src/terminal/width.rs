@@ -15,9 +15,14 @@ pub(super) fn columns() -> Option<usize> {
 
 /// The text in lines of this width, broken between words. What begins a line is counted as `indent`.
 pub(super) fn wrapped(text: &str, indent: usize, columns: Option<usize>) -> String {
+    wrapped_from(indent, text, indent, columns)
+}
+
+/// Breaks a text whose first line begins at the column `start`.
+pub(super) fn wrapped_from(start: usize, text: &str, indent: usize, columns: Option<usize>) -> String {
     let Some(columns) = columns else { return text.to_owned() };
     let mut out = String::with_capacity(text.len());
-    let mut at = indent;
+    let mut at = start;
     for (index, word) in text.split(' ').enumerate() {
         let width = shown(word);
         if index > 0 && at + 1 + width > columns {

@@ -319,7 +319,7 @@ fn a_new_program_passes_and_fails_with_its_mistake() {
     let passed = run(&folder, &["sim", "--strict", "--seeds", "3"]);
     assert!(code(&passed) == 0 && stdout(&passed).contains("confirmed_note_is_there"), "{passed:?}");
     trial.write("notes/app.py", &trial.read("notes/app.py").replace("SYNC = True", "SYNC = False"));
-    let failed = run(&folder, &["sim", "-j1", "--no-shrink", "--settling", "6s"]);
+    let failed = run(&folder, &["sim", "-j1", "--no-shrink", "--stats", "--settling", "6s"]);
     assert!(stdout(&failed).contains("--settling 6s --workload workload.lua"), "{failed:?}");
     assert!(code(&failed) == 1 && stdout(&failed).contains("VIOLATED confirmed_note_is_there"), "{failed:?}");
 }

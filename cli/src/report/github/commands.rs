@@ -6,7 +6,7 @@
 use dacapo_core::finding::{Comparison, Source};
 use dacapo_reporting::words::clipped;
 
-use super::{Entry, Level};
+use super::{Entry, Level, notes, statement, title};
 use crate::repository;
 
 /// GitHub shows so many errors of a step, and as many warnings.
@@ -19,20 +19,21 @@ const OLDER_FORM: &str = "##[";
 /// Each finding gets one annotation before any gets a second.
 pub(super) fn annotations(entries: &[Entry]) -> Vec<String> {
     let mut commands = Vec::new();
-    for level in [Level::Error, Level::Warning] {
+    for word in ["error", "warning"] {
         let (mut firsts, mut further) = (Vec::new(), Vec::new());
-        for entry in entries.iter().filter(|entry| entry.level == level) {
-            let mut places = Vec::from_iter(entry.diagnosis.place());
-            firsts.push(annotation(entry, entry.diagnosis.place()));
-            for suspect in &entry.diagnosis.suspects {
+        for entry in entries.iter().filter(|entry| command_of(entry.level) == Some(word)) {
+            let diagnosis = entry.diagnosis_of_group();
+            let mut places = Vec::from_iter(diagnosis.place());
+            firsts.push(annotation(word, entry, diagnosis.place()));
+            for suspect in &diagnosis.suspects {
                 if !places.contains(&&suspect.source) {
                     places.push(&suspect.source);
-                    further.push(annotation(entry, Some(&suspect.source)));
+                    further.push(annotation(word, entry, Some(&suspect.source)));
                 }
             }
         }
         if firsts.len() > ANNOTATIONS_MAX {
-            let (all, word) = (firsts.len(), level.word());
+            let all = firsts.len();
             commands
                 .push(format!("::notice::Only {ANNOTATIONS_MAX} of {all} {word}s are annotated. See the job summary."));
         }
@@ -56,21 +57,30 @@ pub(crate) fn defused_json(line: &str) -> String {
     line.replace(OLDER_FORM, r"##\u005b")
 }
 
-fn annotation(entry: &Entry, place: Option<&Source>) -> String {
-    let position = place
-        .and_then(|place| Some(format!("file={},line={},", property(&repository::path_of(&place.path)?), place.line)));
-    let title = property(&clipped(entry.title(), TITLE_CHARS_MAX));
-    let message = data(&clipped(&message(entry), MESSAGE_CHARS_MAX));
-    format!("::{} {}title={title}::{message}", entry.level.word(), position.unwrap_or_default())
+/// The command that annotates an entry. The summary alone has those without one.
+const fn command_of(level: Level) -> Option<&'static str> {
+    match level {
+        Level::Violation | Level::Error => Some("error"),
+        Level::Undecided | Level::IfStrict | Level::Warning | Level::Gap => Some("warning"),
+        Level::Settled | Level::NotTested => None,
+    }
 }
 
-fn message(Entry { diagnosis, statement, notes, .. }: &Entry) -> String {
-    let mut lines = vec![statement.clone()];
+fn annotation(word: &str, entry: &Entry, place: Option<&Source>) -> String {
+    let position = place
+        .and_then(|place| Some(format!("file={},line={},", property(&repository::path_of(&place.path)?), place.line)));
+    let title = property(&clipped(&title(entry), TITLE_CHARS_MAX));
+    let message = data(&clipped(&message(entry), MESSAGE_CHARS_MAX));
+    format!("::{word} {}title={title}::{message}", position.unwrap_or_default())
+}
+
+fn message(entry: &Entry) -> String {
+    let (diagnosis, mut lines) = (entry.diagnosis_of_group(), vec![statement(entry)]);
     for Comparison { subject, expected, actual, condition, .. } in &diagnosis.comparisons {
         lines.push(format!("{subject}: actual {actual}, expected {expected} {condition}"));
     }
     lines.extend(diagnosis.suspects.iter().map(|suspect| format!("Look at {suspect}.")));
-    lines.extend(diagnosis.pattern.iter().chain(notes).cloned());
+    lines.extend(diagnosis.pattern.into_iter().chain(notes(entry)));
     lines.join("\n")
 }
 
@@ -93,13 +103,15 @@ mod tests {
 
     #[test]
     fn text_of_users_ends_neither_a_property_nor_a_command() {
-        let commands = annotations(&[Entry::saying("5%0A, a::b\r\nc")]);
-        assert_eq!(commands, ["::error title=5%250A%2C a%3A%3Ab%0D%0Ac::5%250A, a::b%0D%0Ac"]);
+        let mut entry = Entry::saying(Level::Error, "5%0A, a::b");
+        (entry.diagnosis.title, entry.diagnosis.pattern) = (Some("5%0A, a::b\r\nc".to_owned()), Some("\rc".to_owned()));
+        assert_eq!(annotations(&[entry]), ["::error title=5%250A%2C a%3A%3Ab%0D%0Ac::5%250A, a::b%0A%0Dc"]);
     }
 
     #[test]
     fn what_github_would_drop_is_counted() {
-        let commands = annotations(&(0..12).map(|_| Entry::saying(&"é".repeat(5_000))).collect::<Vec<_>>());
+        let commands =
+            annotations(&(0..12).map(|_| Entry::saying(Level::Error, &"é".repeat(5_000))).collect::<Vec<_>>());
         assert!(commands.len() == 11 && commands[0].starts_with("::notice::Only 10 of 12 errors"));
         assert_eq!(commands[1].rsplit_once("::").unwrap().1.chars().count(), MESSAGE_CHARS_MAX);
     }

@@ -3,44 +3,12 @@
 //! Neither changes a verdict or an exit code.
 
 pub(crate) mod commands;
-mod summary;
+pub(super) mod summary;
 
 use std::{env, path::Path};
 
-use dacapo_core::finding::Diagnosis;
-use dacapo_harness::report::Violated;
-
-use crate::{secrets::masked_error, terminal::Terminal, wording};
-
-/// What a job is told.
-pub(crate) struct JobReport {
-    /// Such as `failed: 2 findings`.
-    pub(crate) verdict: String,
-    /// The worst first.
-    pub(crate) entries: Vec<Entry>,
-    /// Sentences on all else, such as a bug that is fixed.
-    pub(crate) notes: Vec<String>,
-    /// The table of routes as the terminal has it, or nothing.
-    pub(crate) routes: String,
-}
-
-/// One finding, or several with the same lines.
-pub(crate) struct Entry {
-    pub(crate) level: Level,
-    pub(crate) diagnosis: Diagnosis,
-    /// The property, and what has violated it.
-    pub(crate) statement: String,
-    /// Its id, and the findings that are shown with it.
-    pub(crate) notes: Vec<String>,
-    /// Its report as the terminal has it.
-    pub(crate) story: String,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Level {
-    Error,
-    Warning,
-}
+use super::{Entry, Level, Report, build};
+use crate::terminal::Terminal;
 
 /// Whether this process is part of such a job.
 pub(crate) fn is_job() -> bool {
@@ -49,64 +17,47 @@ pub(crate) fn is_job() -> bool {
 
 /// Tells the job, if there is one, why a campaign has no verdict.
 pub(crate) fn publish_error(terminal: &Terminal, error: &anyhow::Error) {
+    publish(terminal, &build::of_error(error));
+}
+
+/// Prints the annotations and adds to the summary, if this is a job.
+pub(crate) fn publish(terminal: &Terminal, report: &Report) {
     if !terminal.is_in_github() {
         return;
     }
-    let story = masked_error(error);
-    let statement = story.lines().next().unwrap_or_default().to_owned();
-    let entry = Entry { level: Level::Error, diagnosis: Diagnosis::default(), statement, notes: Vec::new(), story };
-    let verdict = "ended with an error".to_owned();
-    JobReport { verdict, entries: vec![entry], notes: Vec::new(), routes: String::new() }.publish(terminal);
-}
-
-impl JobReport {
-    /// Prints the annotations, and adds to the summary.
-    pub(crate) fn publish(&self, terminal: &Terminal) {
-        for command in commands::annotations(&self.entries) {
-            terminal.workflow_command(&command);
-        }
-        if let Some(file) = env::var_os("GITHUB_STEP_SUMMARY").filter(|file| !file.is_empty())
-            && let Err(error) = summary::append(Path::new(&file), self)
-        {
-            terminal.note(format_args!("warning: cannot write the job summary to {}: {error}", file.display()));
-        }
+    for command in commands::annotations(&report.entries) {
+        terminal.workflow_command(&command);
+    }
+    if let Some(file) = env::var_os("GITHUB_STEP_SUMMARY").filter(|file| !file.is_empty())
+        && let Err(error) = summary::append(Path::new(&file), report)
+    {
+        terminal.note(format_args!("warning: cannot write the job summary to {}: {error}", file.display()));
     }
 }
 
-impl Entry {
-    pub(crate) fn statement_of(violated: &Violated) -> String {
-        let message = violated.message.lines().next().unwrap_or_default();
-        format!("{} is violated: {}", violated.property, wording::shown(&violated.property, message))
-    }
+fn title(entry: &Entry) -> String {
+    entry.diagnosis_of_group().title.unwrap_or_else(|| statement(entry))
+}
 
-    /// If one of these has the same lines, it becomes a note of that.
-    pub(crate) fn add_to(self, entries: &mut Vec<Self>) {
-        match entries.iter_mut().find(|it| it.level == self.level && it.diagnosis.has_lines_of(&self.diagnosis)) {
-            Some(same) => {
-                same.notes.push(format!("The same lines decide: {}", self.title()));
-                same.notes.extend(self.notes);
-            }
-            None => entries.push(self),
-        }
-    }
-
-    fn title(&self) -> &str {
-        self.diagnosis.title.as_deref().unwrap_or(&self.statement)
-    }
-
-    /// One whose texts are all this one.
-    #[cfg(test)]
-    fn saying(text: &str) -> Self {
-        let [statement, story] = [text, text].map(str::to_owned);
-        Self { level: Level::Error, diagnosis: Diagnosis::default(), statement, notes: Vec::new(), story }
+/// The property, and what has violated it.
+fn statement(entry: &Entry) -> String {
+    if entry.level == Level::Violation {
+        format!("{} is violated: {}", entry.property, entry.summary)
+    } else {
+        entry.sentence()
     }
 }
 
-impl Level {
-    const fn word(self) -> &'static str {
-        match self {
-            Self::Error => "error",
-            Self::Warning => "warning",
-        }
+/// Its id, the findings that are shown with it, and what to do.
+fn notes(entry: &Entry) -> Vec<String> {
+    let mut notes = Vec::from_iter(entry.saved_as().map(|saved| format!("Saved as {saved}")));
+    if entry.level.is_warning() && entry.diagnosis.title.is_none() {
+        notes.extend(entry.details.first().map(|line| line.trim().to_owned()));
     }
+    notes.extend(entry.others_of_group().into_iter().map(|(_, line)| line));
+    notes.extend(entry.advice.map(|advice| format!("To do: {advice}")));
+    if let Some(command) = entry.violation.as_ref().and_then(|violation| violation.repeat_elsewhere.as_ref()) {
+        notes.push(format!("To repeat it on your machine, download this job's report, and run in it: {command}"));
+    }
+    notes
 }

@@ -8,7 +8,8 @@ use std::{
 
 use dacapo_core::{finding::Comparison, readable::readable};
 
-use super::{Entry, JobReport, Level};
+use super::{notes, statement, title};
+use crate::report::{Entry, Level, Outcome, Report, text::Form};
 
 /// GitHub drops the whole summary of a step that has written more.
 const BYTES_MAX: usize = 1 << 20;
@@ -16,17 +17,36 @@ const BYTES_MAX: usize = 1 << 20;
 const CUT: &str = "The rest does not fit here. The log of the step has it.\n\n";
 
 /// Other commands of the step may have written to the file before.
-pub(super) fn append(file: &Path, report: &JobReport) -> io::Result<()> {
+pub(super) fn append(file: &Path, report: &Report) -> io::Result<()> {
     let mut file = File::options().create(true).append(true).open(file)?;
     let room = BYTES_MAX.saturating_sub(usize::try_from(file.metadata()?.len()).unwrap_or(BYTES_MAX));
     file.write_all(markdown(report, room).as_bytes())
 }
 
 /// As many whole sections as fit into so many bytes.
-fn markdown(JobReport { verdict, entries, notes, routes }: &JobReport, room: usize) -> String {
-    let mut sections = vec![format!("\n## Dacapo {}\n\n", escaped(verdict)), list(notes)];
-    sections.extend(entries.iter().map(section));
-    sections.extend((!routes.is_empty()).then(|| folded("Routes", routes)));
+pub(in crate::report) fn markdown(report: &Report, room: usize) -> String {
+    let Outcome { word, why, .. } = &report.outcome;
+    let verdict = if why.is_empty() { (*word).to_owned() } else { format!("{word}: {why}") };
+    let mut sections = vec![format!("\n## Dacapo {}\n\n", escaped(&verdict))];
+    let (mut settled, mut untested) = (Vec::new(), Vec::new());
+    for entry in &report.entries {
+        let advice = entry.advice.map(|advice| format!("; {advice}")).unwrap_or_default();
+        match entry.level {
+            Level::Violation | Level::Error => sections.push(section("", entry)),
+            Level::Undecided | Level::IfStrict | Level::Warning => sections.push(section("Warning: ", entry)),
+            Level::Settled => settled.push(format!("{}: {}", entry.state_word(), entry.sentence())),
+            Level::NotTested => untested.push(entry.message() + &advice),
+            Level::Gap => untested.push(format!("Warning: {}{advice}", entry.message())),
+        }
+    }
+    for (heading, items) in [("Findings that do not fail", settled), ("Not tested", untested)] {
+        if !items.is_empty() {
+            sections.push(format!("### {heading}\n\n{}", list(&items)));
+        }
+    }
+    if !report.campaign.routes.is_empty() {
+        sections.push(folded("Routes", &report.campaign.table_of_routes.text()));
+    }
     let mut text = String::new();
     for section in sections {
         if text.len() + section.len() + CUT.len() > room {
@@ -37,17 +57,16 @@ fn markdown(JobReport { verdict, entries, notes, routes }: &JobReport, room: usi
     text
 }
 
-fn section(entry: &Entry) -> String {
-    let Entry { level, diagnosis, statement, notes, story } = entry;
-    let warning = if *level == Level::Warning { "Warning: " } else { "" };
-    let mut parts = vec![format!("### {warning}{}\n\n", escaped(entry.title()))];
-    parts.extend(diagnosis.title.is_some().then(|| paragraph(statement)));
+fn section(prefix: &str, entry: &Entry) -> String {
+    let diagnosis = entry.diagnosis_of_group();
+    let mut parts = vec![format!("### {prefix}{}\n\n", escaped(&title(entry)))];
+    parts.extend(diagnosis.title.is_some().then(|| paragraph(&statement(entry))));
     parts.push(table(&diagnosis.comparisons));
     for suspect in &diagnosis.suspects {
         parts.extend([paragraph(&format!("Look at {suspect}:")), fenced(suspect.source.text.trim())]);
     }
     parts.extend(diagnosis.pattern.as_deref().map(paragraph));
-    parts.extend([list(notes), folded("What happened", story)]);
+    parts.extend([list(&notes(entry)), folded("What happened", &entry.text(Form::Story))]);
     parts.concat()
 }
 
@@ -106,8 +125,7 @@ mod tests {
 
     #[test]
     fn a_summary_keeps_to_its_room_with_whole_sections() {
-        let entries = (0..20).map(|_| Entry::saying("lost")).collect();
-        let report = JobReport { verdict: "failed".to_owned(), entries, notes: Vec::new(), routes: String::new() };
+        let report = Report::failing_with((0..20).map(|_| Entry::saying(Level::Error, "lost")).collect());
         for room in (0..1_000).step_by(37) {
             let text = markdown(&report, room);
             assert!(text.len() <= room && (text.is_empty() || text.ends_with(CUT)), "{text}");

@@ -4,7 +4,7 @@
 
 mod counters;
 mod findings;
-pub(super) mod no_result;
+pub(crate) mod no_result;
 mod routes;
 
 use std::{
@@ -13,145 +13,103 @@ use std::{
 };
 
 use anyhow::Context as _;
-use dacapo_core::finding::reworded;
-use dacapo_harness::{
-    campaign::{tally::Tally, verdict::Conclusion},
-    secrets,
-};
+use dacapo_core::readable::readable;
+use dacapo_harness::secrets;
 use dacapo_reporting::{export, page::parts::figure, story::with_code};
 use maud::{Markup, html};
 
-use super::{report::Found, summary::CampaignInfo, summary_text};
-use crate::{
-    provenance::Provenance,
-    terminal::{count, grouped, span},
-    view::record,
-};
+use super::{Entry, Level, Outcome, Report, campaign::Campaign, text::Form};
+use crate::provenance::Provenance;
 
 /// Its name in the report's directory.
-pub(super) const FILE: &str = "index.html";
+pub(crate) const FILE: &str = "index.html";
 
-/// What the page is made of.
-pub(super) struct CampaignPage<'a> {
-    pub(super) tally: &'a Tally,
-    pub(super) found: &'a [Found<'a>],
-    pub(super) info: &'a CampaignInfo<'a>,
-    /// What was learned of the test, each line behind its label.
-    pub(super) learned: &'a [(String, String)],
-    /// Whether each failed seed has a page beside it, as with `--report`.
-    pub(super) has_pages_of_seeds: bool,
+/// Writes it into a directory that has the pages of its bugs.
+pub(crate) fn write(directory: &Path, report: &Report) -> anyhow::Result<PathBuf> {
+    write_page(directory, &document(report))
 }
 
-impl CampaignPage<'_> {
-    /// Writes it into a directory that has the pages of its bugs.
-    pub(super) fn write(&self, directory: &Path) -> anyhow::Result<PathBuf> {
-        write_page(directory, &self.page()?)
-    }
-
-    /// Writes it where runs are recorded.
-    pub(super) fn write_beside_runs(&self) -> anyhow::Result<PathBuf> {
-        self.write(Path::new(record::DIRECTORY))
-    }
-
-    fn page(&self) -> anyhow::Result<String> {
-        let Self { tally, info, .. } = *self;
-        let (has_test, (word, why)) = (info.subject.has_test(), self.verdict());
-        let findings = findings::section(self)?;
-        let parts = [
-            ("failures", "Findings", findings.is_some()),
-            ("routes", "Routes", has_test),
-            ("untested", "Not tested", has_test),
-            ("properties", "Properties", true),
-            ("faults", "Faults", !has_test),
-            ("unreached", "Never reached", !has_test),
-        ];
-        let parts =
-            parts.into_iter().filter_map(|(id, name, is_there)| is_there.then_some((id, name))).collect::<Vec<_>>();
-        let body = html! { div.campaign {
-            p.crumbs {
-                @let subject = info.subject.to_string();
-                "Campaign of " (secrets::masked_flags(&subject))
-                @if !has_test { ", profile " (info.profile) }
-                @if let Some(bug) = info.bug { ", planted bug " (bug) }
-            }
-            h1 { (word) ": " span.faint { (with_code(&why)) } }
-            @if let Some(cut) = &info.cut { p { "The campaign " (cut) "." } }
-            (origin(info.began, info.provenance))
-            (self.figures(has_test))
-            @if has_test || findings.is_some() { (findings::search(self)) }
-            @if let Some(findings) = &findings { (findings) }
-            @if has_test { (routes::table(self)) (routes::untested(self)) }
-            (self.warnings())
-            h2 #properties { "Properties" }
-            (counters::properties(tally, info))
-            @if !has_test { section.columns {
-                div { h2 #faults { "Injected faults" } (counters::faults(tally)) }
-                div { h2 #unreached { "Never reached" } (counters::unreached(tally, info)) }
-            } }
-            p.faint.small { (info.provenance) ", fingerprint " (tally.fingerprint) }
-        } };
-        Ok(export::html::alone(&format!("Campaign {word}"), &parts, &body))
-    }
-
-    /// The verdict in a word, and its reason.
-    pub(super) fn verdict(&self) -> (&'static str, String) {
-        let Self { tally, found, info, .. } = *self;
-        if let Some(verdict) = summary_text::without_failure(tally, info) {
-            return verdict;
-        }
-        let word = if info.verdict.conclusion == Conclusion::Inconclusive { "inconclusive" } else { "failed" };
-        let seeds = info.subject.runs(tally.seeds);
-        match super::groups::of(found).iter().filter(|group| group.first.0.violated().is_some()).count() {
-            0 => (word, format!("{} of {seeds} did not pass", grouped(tally.seeds - tally.passed()))),
-            findings => (word, count(findings as u64, "finding", "findings")),
+pub(super) fn document(report: &Report) -> String {
+    let Report { outcome: Outcome { word, why, .. }, campaign, entries } = report;
+    let (mut found, mut warned, mut gaps) = (Vec::new(), Vec::new(), Vec::new());
+    for entry in entries {
+        match entry.level {
+            Level::Violation | Level::Error | Level::Undecided | Level::Settled => found.push(entry),
+            Level::IfStrict | Level::Warning => warned.extend(entry.group()),
+            Level::NotTested | Level::Gap => gaps.push(entry),
         }
     }
+    let has_test = campaign.has_test();
+    let has_gaps = has_test || !gaps.is_empty();
+    let parts = [
+        ("failures", "Findings", !found.is_empty()),
+        ("warnings", "Warnings", !warned.is_empty()),
+        ("routes", "Routes", has_test),
+        ("untested", "Not tested", has_gaps),
+        ("properties", "Properties", true),
+        ("faults", "Faults", !has_test),
+        ("unreached", "Never reached", !has_test),
+    ];
+    let parts: Vec<_> = parts.into_iter().filter_map(|(id, name, is_there)| is_there.then_some((id, name))).collect();
+    let body = html! { div.campaign {
+        p.crumbs {
+            "Campaign of " (campaign.subject)
+            @if !has_test { ", profile " (campaign.profile) }
+            @if let Some(bug) = &campaign.planted_bug { ", planted bug " (bug) }
+        }
+        h1 { (word) ": " span.faint { (with_code(why)) } }
+        @if let Some(code) = &campaign.provenance { (origin(campaign.began.as_deref(), code)) }
+        dl.figures { @for (name, value) in &campaign.figures { (figure(name, value)) } }
+        @if has_test || !found.is_empty() { (findings::search(&found)) }
+        @if !found.is_empty() { (findings::section(&found, campaign)) }
+        @if !warned.is_empty() { (warnings(&warned)) }
+        @if has_test { (routes::table(report)) }
+        @if has_gaps { (untested(&gaps, campaign)) }
+        h2 #properties { "Properties" }
+        (counters::properties(campaign))
+        @if !has_test { section.columns {
+            div { h2 #faults { "Injected faults" } (counters::faults(campaign)) }
+            div { h2 #unreached { "Never reached" } (counters::unreached(campaign)) }
+        } }
+        @let responses = campaign.responses.text();
+        @if !responses.is_empty() { details.twin { summary { "Responses by route and status" } pre.payload { (responses) } } }
+        @if let Some(code) = &campaign.provenance { p.faint.small { (code) ", fingerprint " (campaign.fingerprint) } }
+    } };
+    export::html::alone(&format!("Campaign {word}"), &parts, &body)
+}
 
-    fn figures(&self, has_test: bool) -> Markup {
-        let tally = self.tally;
-        html! { dl.figures {
-            (figure(if has_test { "Trials" } else { "Seeds" }, &grouped(tally.seeds)))
-            (figure("Passed", &grouped(tally.passed())))
-            @if has_test {
-                @let routes = &tally.tested.routes;
-                @let tested = routes.rows().filter(|row| row.untested().is_none()).count();
-                (figure("Routes tested", &format!("{tested} of {}", routes.rows().count())))
-            } @else {
-                (figure("Operations", &grouped(tally.operations)))
-                (figure("Faults", &grouped(tally.faults.values().sum())))
-                (figure("Simulated", &span(tally.simulated_us as f64 / 1e6)))
+fn warnings(entries: &[&Entry]) -> Markup {
+    html! { section data-searched-part {
+        h2 #warnings { "Warnings" }
+        @for entry in entries { details.card.warn.warning data-searched {
+            summary { @if let Some(about) = &entry.about { b.mono { (readable(about)) } " " } (with_code(&entry.summary)) }
+            pre.payload data-line { (entry.text(Form::Full)) }
+        } }
+    } }
+}
+
+fn untested(entries: &[&Entry], campaign: &Campaign) -> Markup {
+    html! {
+        h2 #untested { "Not tested, and why" }
+        @if entries.is_empty() && campaign.left_aside.is_empty() { p.empty { "Every route had its trials." } }
+        dl.reasons {
+            @for entry in entries {
+                dt { @if entry.level == Level::Gap { "Warning" } @else { "Not tested" } }
+                dd { (with_evidence(&entry.message())) @if let Some(advice) = entry.advice { p.faint { "To do: " (with_code(advice)) } } }
             }
-            (figure("Took", &span(self.info.wall_s)))
+            @for (heading, text) in &campaign.left_aside { dt { (heading) } dd { (with_evidence(text)) } }
+        }
+        @if !campaign.learned.is_empty() { details.twin {
+            summary { "What else was learned from the test" }
+            dl.reasons { @for (label, text) in &campaign.learned { dt { (label) } dd { (with_evidence(text)) } } }
         } }
     }
+}
 
-    fn warnings(&self) -> Markup {
-        let (tested, of_review) = (&self.tally.tested, &self.info.review.warnings);
-        let (of_trials, parked, suspicious) =
-            (tested.routes.warnings().collect::<Vec<_>>(), tested.parked(), tested.suspicious());
-        html! {
-            @if !of_trials.is_empty() || !of_review.is_empty() { section data-searched-part {
-                h2 #warnings { "Warnings" }
-                @for sentence in of_review { p.card.warn data-searched { (with_code(sentence)) } }
-                @for (heading, sentences) in &of_trials { details.card.warn.warning data-searched {
-                    summary { (reworded(heading)) }
-                    @for sentence in sentences {
-                        @let (first, story) = sentence.split_once('\n').unwrap_or((sentence, ""));
-                        p data-line { (with_code(first)) }
-                        @if !story.is_empty() { pre data-line { (story) } }
-                    }
-                } }
-            } }
-            @if !parked.is_empty() {
-                h2 #parked { "Keys that production would have left parked" }
-                ul { @for sentence in &parked { li { (sentence) } } }
-            }
-            @if !suspicious.is_empty() {
-                h2 #suspicious { "Probable mistakes" }
-                @for text in &suspicious { pre { (text) } }
-            }
-        }
-    }
+/// A sentence, and the lines after it as they were printed.
+fn with_evidence(text: &str) -> Markup {
+    let Some((sentence, evidence)) = text.split_once('\n') else { return with_code(text) };
+    html! { (with_code(sentence)) pre.payload { (evidence) } }
 }
 
 /// When a campaign began, and on which code. The date is in RFC 3339.

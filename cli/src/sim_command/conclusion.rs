@@ -1,10 +1,11 @@
-//! What a campaign or a replay ends with: its counts, each bug once, and the verdict.
+//! What a campaign or a replay ends with: each bug is saved, shrunk and drawn once, and then each output gets the report.
 
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
 use dacapo_harness::{
     bugbase::{
+        Added,
         saver::{FailureSaver, Kept},
         standing::Standing,
     },
@@ -16,26 +17,50 @@ use dacapo_harness::{
     finding::Identity,
     report::Violated,
 };
+use dacapo_reporting::run::Blamed;
 
-use super::{
-    campaign_page::{self, CampaignPage},
-    failed_seeds,
-    failure::{SavedFailure, smallest},
-    findings_text, job,
-    junit::Junit,
-    picture, report_files, saved_run,
-    summary::{self, CampaignInfo},
-    summary_text,
-};
+use super::{CampaignInfo, failed_seeds, picture, report_files, saved_run};
 use crate::{
     bugs::{self, save, state::State},
     diagnose::blame,
     exit::Usage,
+    report::{
+        self,
+        build::{self, Sources},
+        github, json,
+        junit::Junit,
+        page,
+    },
     terminal::Terminal,
+    view::record,
 };
 
 /// The first seed of a bug, or a failure that was not saved.
-pub(super) type Found<'a> = (&'a SeedResult, Option<SavedFailure>);
+pub(crate) type Found<'a> = (&'a SeedResult, Option<SavedFailure>);
+
+/// What was saved of a failure.
+pub(crate) struct SavedFailure {
+    /// The bug.
+    pub(crate) added: Added,
+    /// With all that differs in any of its seeds.
+    pub(crate) identity: Identity,
+    /// New or known.
+    pub(crate) state: State,
+    /// The file of the promoted bug that has come back.
+    pub(crate) regression: Option<PathBuf>,
+    /// Other seeds of the campaign that found it.
+    pub(crate) again: Vec<u64>,
+    /// The result of its smallest plan, which violates something.
+    pub(crate) small: Option<SeedResult>,
+    /// A smaller plan breaks the same property in another way.
+    pub(crate) otherwise: Option<Added>,
+    /// The flag `--bugs` for commands, with a space before it; empty for the default directory.
+    pub(crate) bugs: String,
+    /// The HTML page of the run, and the directory of its recording.
+    pub(crate) picture: Option<(PathBuf, PathBuf)>,
+    /// The step that decided it.
+    pub(crate) blamed: Option<Blamed>,
+}
 
 /// Where the result is written, besides the terminal.
 #[derive(Clone, Copy, Default)]
@@ -61,38 +86,43 @@ pub(super) fn report(
     if !info.is_replay {
         failed_seeds::note(&tally.failed, info);
     }
-    summary_text::write_counts(terminal, tally, info);
     let found = by_bug(terminal, saver, tally, info);
-    findings_text::write(terminal, tally, &found, info);
     let learned = terminal.learned_lines();
-    let page = CampaignPage { tally, found: &found, info, learned: &learned, has_pages_of_seeds: directory.is_some() };
-    let seen = match found.iter().filter(|(result, _)| result.ends_campaign()).collect::<Vec<_>>()[..] {
-        [(result, saved)] => smallest(result, saved.as_ref()).violated(),
-        _ => None,
-    };
-    if let Some(directory) = directory {
-        terminal.status("report", directory.join(campaign_page::FILE).display());
-        if info.subject.has_test() && found.iter().any(|(_, saved)| saved.is_some()) && is_in_sight(directory) {
-            terminal.aside(format_args!(
-                "note: your test runner may collect the copies of tests in {}; remove them after use, or use \
-                 --report .dacapo/report",
-                directory.join("repeat").display()
-            ));
+    let sources = Sources { tally, found: &found, info, learned: &learned, has_directory: directory.is_some() };
+    let report = build::of_campaign(&sources);
+
+    let page = match directory {
+        Some(directory) => Some(directory.join(page::FILE)),
+        None if info.subject.has_test() && !info.is_replay => {
+            told(terminal, page::write(Path::new(record::DIRECTORY), &report))
         }
-    } else if info.subject.has_test()
-        && !info.is_replay
-        && let Some(file) = told(terminal, page.write_beside_runs())
+        None => None,
+    };
+    report::terminal::write(terminal, &report, page.as_deref());
+    let has_copies_of_tests = info.subject.has_test() && found.iter().any(|(_, saved)| saved.is_some());
+    if let Some(directory) = directory
+        && has_copies_of_tests
+        && is_in_sight(directory)
     {
-        terminal.status("report", file.display());
+        terminal.aside(format_args!(
+            "note: your test runner may collect the copies of tests in {}; remove them after use, or use \
+             --report .dacapo/report",
+            directory.join("repeat").display()
+        ));
     }
-    told(terminal, job::publish(terminal, &page));
-    summary_text::write_verdict(terminal, tally, seen.map(|violated| violated.message.as_str()), info);
-    junit.map(|junit| junit.write(tally, &found, info)).transpose()?;
+    // A partition leaves this to the merge, so that no line is annotated twice.
+    if !info.is_replay && !tally.is_part {
+        github::publish(terminal, &report);
+    }
+    report::terminal::write_verdict(terminal, &report);
+    if let Some(junit) = junit {
+        junit.write(&report)?;
+    }
     if let Some(directory) = directory {
-        report_files::write(directory, &page)
+        report_files::write(directory, &sources, &report)
             .with_context(|| format!("cannot write the report to {}", directory.display()))?;
     }
-    summary::write(terminal, tally, &found, info);
+    terminal.object("summary", &json::summary(&report));
     Ok(())
 }
 

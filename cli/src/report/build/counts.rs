@@ -1,0 +1,216 @@
+//! The lines that say what was run and checked. A campaign has a few of them, a replay more, and `--stats` all.
+
+use dacapo_harness::{
+    campaign::{end::CampaignEnd, result::SeedResult, tally::Tally, verdict::Conclusion},
+    tested::TrialKind,
+};
+use dacapo_properties::of_programs;
+
+use super::Sources;
+use crate::{
+    report::{campaign::Detail, passage::Passage, some_of},
+    sim_command::CampaignInfo,
+    terminal::{count, grouped, span},
+};
+
+pub(super) fn of(sources: &Sources<'_>, detail: Detail) -> Passage {
+    let (Sources { tally, info, .. }, out) = (sources, Passage::default());
+    if detail == Detail::Stats {
+        every_counter(&out, tally);
+    }
+    let mut runs = format!("{} in {}, {}", grouped(tally.seeds), span(info.wall_s), results_of_runs(tally, info));
+    if detail == Detail::Brief && tally.failed.is_empty() && !info.subject.has_test() {
+        runs.extend(["; fingerprint ", &tally.fingerprint.to_string()]);
+    }
+    out.status(&format!("{}s", info.subject.run_noun()), runs);
+    if detail == Detail::Stats {
+        simulated(&out, tally, info);
+    }
+    // After a failure, coverage does not matter.
+    if tally.failed.is_empty() {
+        tested(&out, sources, detail);
+    }
+    tally.tested.print_incidents(&out);
+    out
+}
+
+/// How many routes were tested, and how many there are.
+pub(super) fn routes_tested(tally: &Tally) -> (u64, u64) {
+    let rows = || tally.tested.routes.rows();
+    (rows().filter(|row| row.untested().is_none()).count() as u64, rows().count() as u64)
+}
+
+fn results_of_runs(tally: &Tally, info: &CampaignInfo<'_>) -> String {
+    let failed = tally.failed.len() as u64;
+    match (tally.seeds - tally.passed(), tally.seeds) {
+        (0, _) if info.ended == CampaignEnd::StepReached => "not to its end".to_owned(),
+        (0, _) if info.ended == CampaignEnd::Interrupted => "then interrupted".to_owned(),
+        (0, _) if info.verdict.conclusion != Conclusion::Passed => "none failed".to_owned(),
+        (0, 1) => "passed".to_owned(),
+        (0, _) => "all passed".to_owned(),
+        _ => {
+            let undecided = tally.failed.iter().filter_map(SeedResult::undecided).count() as u64;
+            let others = [
+                (failed - undecided - tally.saved_failing, "failed"),
+                (undecided, "undecided"),
+                (tally.cut_short.seeds(), "stopped at an accepted finding"),
+            ];
+            let others = others.into_iter().filter(|(seeds, _)| *seeds > 0);
+            let all = [(tally.passed(), "passed")].into_iter().chain(others);
+            all.map(|(seeds, how)| format!("{} {how}", grouped(seeds))).collect::<Vec<_>>().join(", ")
+        }
+    }
+}
+
+fn tested(out: &Passage, sources: &Sources<'_>, detail: Detail) {
+    let Sources { tally, info, .. } = *sources;
+    if info.subject.has_test() && detail == Detail::Brief {
+        totals_of_trials(out, tally);
+    } else {
+        totals(out, sources);
+        checked_properties(out, sources, detail);
+    }
+    if detail == Detail::Stats {
+        let reached = info.expected.iter().filter(|mark| tally.reached(mark.name)).count();
+        out.status("coverage", format_args!("{reached} of {} marks reached", info.expected.len()));
+    }
+    match info.ended {
+        CampaignEnd::SeedsDone | CampaignEnd::FirstFailure | CampaignEnd::Interrupted | CampaignEnd::Incomplete => {}
+        ended => out.status("stopped", ended.words()),
+    }
+    if is_unoptimised() {
+        out.status("build", "unoptimised, and slow; the fast one is `cargo run --release -- sim`");
+    }
+    if detail != Detail::Brief {
+        tally.tested.print_answers(out);
+        let profile = if info.subject.has_test() { String::new() } else { format!(", profile {}", info.profile) };
+        out.status("code", format_args!("{}{profile}", info.provenance.short()));
+        out.status("fingerprint", tally.fingerprint);
+    }
+}
+
+fn totals_of_trials(out: &Passage, tally: &Tally) {
+    let (routes, (tested, all)) = (&tally.tested.routes, routes_tested(tally));
+    let raced = routes.rows().filter(|row| row.untested().is_none() && row.was_raced()).count();
+    let [_, faults] = routes.totals();
+    let circumstances = routes.rows().filter_map(|row| Some(row.trials(TrialKind::Circumstance)?.0)).sum();
+    out.status(
+        "tested",
+        format_args!(
+            "{tested} of {} ({raced} in races), {}, {}",
+            count(all, "route", "routes"),
+            count(faults, "fault", "faults"),
+            count(circumstances, "circumstance", "circumstances"),
+        ),
+    );
+}
+
+fn totals(out: &Passage, sources: &Sources<'_>) {
+    let (tally, checks) = (sources.tally, sources.checks());
+    let kinds = tally.faults.values().filter(|begun| **begun > 0).count() as u64;
+    let checked = checks.values().filter(|checks| **checks > 0).count();
+    out.status(
+        "tested",
+        format_args!(
+            "{}, {} of {}, {checked} of {} properties",
+            count(tally.operations, "operation", "operations"),
+            count(tally.faults.values().sum(), "fault", "faults"),
+            count(kinds, "kind", "kinds"),
+            checks.len(),
+        ),
+    );
+}
+
+/// Names the properties whose situations arose. Authors look for their own first.
+fn checked_properties(out: &Passage, &Sources { tally, info, .. }: &Sources<'_>, detail: Detail) {
+    let declared = info.subject.scenario().map(|scenario| scenario.properties()).unwrap_or_default();
+    let mut own: Vec<&str> = declared.iter().map(|property| property.name()).collect();
+    let mut of_bus: Vec<&str> = Vec::new();
+    if info.subject.is_programs_on_bus() {
+        // Those about states come first, since they judge the user's code.
+        of_bus.extend(of_programs::UNSEEN.iter().chain(of_programs::PROMISES).map(|promise| promise.name));
+    }
+    if info.subject.is_programs() {
+        // Programs name their assertions only while they run.
+        for name in tally.checks.keys().map(String::as_str) {
+            if !own.contains(&name) && !of_bus.contains(&name) {
+                own.push(name);
+            }
+        }
+    }
+    for (label, mut names) in [("among them", own), ("of the bus", of_bus)] {
+        names.retain(|name| tally.checks.get(*name).is_some_and(|checks| *checks > 0));
+        let names = names.into_iter().map(str::to_owned);
+        if detail != Detail::Brief {
+            listed(out, label, names);
+        } else if names.len() > 0 {
+            out.status(label, some_of(names));
+        }
+    }
+}
+
+fn simulated(out: &Passage, tally: &Tally, info: &CampaignInfo<'_>) {
+    let simulated_s = tally.simulated_us as f64 / 1e6;
+    let has_log = !info.subject.is_programs() || info.subject.is_programs_on_bus();
+    let events = has_log.then(|| count(tally.events, "event", "events"));
+    out.status(
+        "simulated",
+        format_args!(
+            "{} ({}x real time){}",
+            span(simulated_s),
+            grouped((simulated_s / info.wall_s.max(0.001)).round() as u64),
+            events.map_or_else(String::new, |events| format!(": {events}")),
+        ),
+    );
+}
+
+/// Cargo names the folder of a binary after its profile. Only a build script could learn more.
+fn is_unoptimised() -> bool {
+    let binary = std::env::current_exe().unwrap_or_default();
+    binary.parent().is_some_and(|folder| folder.ends_with("debug") || folder.ends_with("quick"))
+}
+
+fn every_counter(out: &Passage, tally: &Tally) {
+    for (label, counts) in [("faults", &tally.faults), ("checks", &tally.checks)] {
+        pairs(out, label, counts.iter().map(|(name, n)| (name.as_str(), *n)));
+    }
+    pairs(out, "marks", tally.marks.counts());
+    pairs(out, "engines", tally.engines.iter().map(|(name, seeds)| (*name, *seeds)));
+    out.status(
+        "trace",
+        format_args!(
+            "{}, {}",
+            count(tally.records, "record", "records"),
+            count(tally.shapes.len() as u64, "distinct state shape", "distinct state shapes")
+        ),
+    );
+}
+
+/// `name count` pairs, several on a line; what never happened is left out.
+fn pairs<'a>(out: &Passage, label: &str, items: impl Iterator<Item = (&'a str, u64)>) {
+    listed(out, label, items.filter(|(_, n)| *n > 0).map(|(name, n)| format!("{name} {}", grouped(n))));
+}
+
+/// Items, several on a line.
+fn listed(out: &Passage, label: &str, items: impl Iterator<Item = String>) {
+    const WIDTH: usize = 65;
+    let mut label = label;
+    let mut line = String::new();
+    let mut flush = |line: &mut String| {
+        if !line.is_empty() {
+            out.status(label, &line);
+            label = "";
+            line.clear();
+        }
+    };
+    for item in items {
+        if line.len() + item.len() > WIDTH {
+            flush(&mut line);
+        }
+        if !line.is_empty() {
+            line.push_str(" · ");
+        }
+        line.push_str(&item);
+    }
+    flush(&mut line);
+}

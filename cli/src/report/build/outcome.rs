@@ -1,0 +1,144 @@
+//! The last line, which is also the heading of the page and of GitHub's summary.
+//!
+//! It says that every property held only if there is no warning. A pass names what was not tested, and counts its warnings.
+
+use dacapo_harness::campaign::{end::CampaignEnd, result::SeedResult, verdict::Conclusion};
+
+use super::Sources;
+use crate::{
+    report::{Entry, Level, Outcome, noun_for, some_of},
+    sim_command::trials,
+    terminal::{count, grouped},
+};
+
+pub(super) fn of(sources: &Sources<'_>, entries: &[Entry]) -> Outcome {
+    let Sources { tally, info, .. } = *sources;
+    let has_passed = info.verdict.conclusion == Conclusion::Passed;
+    let (word, mut why) =
+        if tally.failed.is_empty() { without_failure(sources, entries) } else { with_failure(sources, entries) };
+    let mut untested = info.missed_faults.clone();
+    if has_passed && !tally.is_part {
+        untested.extend(tally.tested.routes.not_tested());
+    }
+    if !untested.is_empty() {
+        why.extend(["; not tested: ", &untested.join(", ")]);
+    }
+    if let Some(cut) = &info.cut {
+        why.extend(["; ", cut]);
+    }
+    if has_passed {
+        why.push_str(&count_of_warnings(entries));
+    }
+    Outcome { exit: info.verdict.conclusion.into(), word, why }
+}
+
+/// What can be said of the properties if none is violated.
+pub(super) fn held(entries: &[Entry]) -> &'static str {
+    if entries.iter().any(|entry| entry.level.is_warning()) { "no violation" } else { "every property held" }
+}
+
+/// Such as `; 2 warnings`, or nothing.
+pub(super) fn count_of_warnings(entries: &[Entry]) -> String {
+    match entries.iter().filter(|entry| entry.level.is_warning()).count() {
+        0 => String::new(),
+        warnings => format!("; {}", count(warnings as u64, "warning", "warnings")),
+    }
+}
+
+fn with_failure(&Sources { tally, info, .. }: &Sources<'_>, entries: &[Entry]) -> (&'static str, String) {
+    let run = info.subject.run_noun();
+    if info.verdict.conclusion == Conclusion::Inconclusive {
+        let noun = noun_for(tally.failed.len(), run);
+        let seeds = some_of(tally.failed.iter().map(|result| result.seed.to_string()));
+        return ("inconclusive", format!("{noun} {seeds} met a limit of the simulator or of a check"));
+    }
+    let failed: Vec<&SeedResult> = tally.failed.iter().filter(|result| result.ends_campaign()).collect();
+    if let Some(mut findings) = failed.iter().map(|result| trials::finding(result)).collect::<Option<Vec<_>>>() {
+        findings.sort();
+        findings.dedup();
+        return ("failed", some_of(findings.into_iter()));
+    }
+    let failures: Vec<&Entry> = entries.iter().filter(|entry| entry.level <= Level::Error).collect();
+    match failures[..] {
+        [only] if only.level == Level::Violation => {
+            ("failed", format!("{}: {}", failed_plans(&failed, run), only.summary))
+        }
+        _ => ("failed", failed_plans(&failed, run)),
+    }
+}
+
+/// Names the seeds and the saved plans that have failed. The seed of a saved plan may pass today.
+fn failed_plans(failed: &[&SeedResult], run: &str) -> String {
+    let (mut seeds, mut saved, mut parts) = (Vec::new(), Vec::new(), Vec::new());
+    for result in failed {
+        let property = result.failed().unwrap_or_default();
+        if result.is_saved {
+            saved.push(property.to_owned());
+        } else {
+            seeds.push(format!("{} ({property})", result.seed));
+        }
+    }
+    if !seeds.is_empty() {
+        let noun = noun_for(seeds.len(), run);
+        parts.push(format!("{noun} {}", some_of(seeds.into_iter())));
+    }
+    if !saved.is_empty() {
+        let plans = count(saved.len() as u64, "saved plan", "saved plans");
+        parts.push(format!("{plans} ({})", some_of(saved.into_iter())));
+    }
+    parts.join(" and ")
+}
+
+fn without_failure(&Sources { tally, info, .. }: &Sources<'_>, entries: &[Entry]) -> (&'static str, String) {
+    let (seeds, clean) = (info.subject.runs(tally.passed()), held(entries));
+    let (held, cut_short) = match tally.cut_short.seeds() {
+        0 => (clean, String::new()),
+        more => ("nothing new was found", format!("; {} more stopped at an accepted finding", grouped(more))),
+    };
+    match info.verdict.conclusion {
+        // The rest of the run may fail.
+        Conclusion::Passed if info.ended == CampaignEnd::StepReached => ("stopped", format!("{clean} until then")),
+        Conclusion::Passed if tally.is_part => (
+            "passed",
+            format!("{clean} in the {seeds} of this partition{cut_short}; `dacapo bugs merge` judges the campaign"),
+        ),
+        Conclusion::Passed => {
+            let but = tally.tested.lenient_findings().map(|it| format!(", but {it}")).unwrap_or_default();
+            ("passed", format!("{clean} in {seeds}{but}{cut_short}"))
+        }
+        Conclusion::Interrupted => ("interrupted", format!("{held} until then")),
+        _ if tally.seeds == 0 && tally.gaps.is_empty() => {
+            ("inconclusive", format!("no {} was completed; run it for longer", info.subject.run_noun()))
+        }
+        _ => match &info.verdict.untested[..] {
+            [] => ("inconclusive", "not everything that can happen did happen; run more seeds".to_owned()),
+            [first, others @ ..] => {
+                let others = if others.is_empty() { String::new() } else { format!(" ({} more)", others.len()) };
+                let first = first.lines().next().unwrap_or_default();
+                ("inconclusive", format!("{held}, but {first}{others}"))
+            }
+        },
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use dacapo_harness::Engine;
+
+    use super::*;
+
+    #[test]
+    fn a_warning_is_counted_and_no_claim_is_made_beside_it() {
+        let entries = [Level::NotTested, Level::Warning, Level::Gap].map(|level| Entry::saying(level, ""));
+        let line = |entries: &[Entry]| held(entries).to_owned() + &count_of_warnings(entries);
+        assert_eq!([line(&entries[..1]), line(&entries)], ["every property held", "no violation; 2 warnings"]);
+    }
+
+    #[test]
+    fn a_saved_plan_is_not_named_by_its_seed() {
+        let [drawn, mut saved] = [3, 7].map(|seed| SeedResult::harness(seed, Engine::Event, String::new()));
+        saved.is_saved = true;
+        assert_eq!(failed_plans(&[&drawn], "seed"), "seed 3 (harness)");
+        assert_eq!(failed_plans(&[&saved, &drawn], "seed"), "seed 3 (harness) and 1 saved plan (harness)");
+    }
+}

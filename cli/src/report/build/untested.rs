@@ -1,0 +1,116 @@
+//! The entries of what a campaign has not tested.
+//!
+//! A campaign of seeds stops at its failure, so its coverage says nothing then. That of a test goes on, and has them all the same.
+
+use std::collections::BTreeMap;
+
+use dacapo_harness::tested::Routes;
+use dacapo_properties::of_programs;
+
+use super::Sources;
+use crate::{
+    report::{Entry, Level, Shown, campaign::KINDS, some_of},
+    sim_command::learned,
+};
+
+/// The kind of most entries here. A kind is also the label on the terminal.
+const NOT_TESTED: &str = "not_tested";
+
+const EXTEND_WORKLOAD: &str = "run more seeds, or extend the workload. If that is meant, name it in `bus:untested(…)`";
+pub(super) const EXTEND_CHECK: &str =
+    "run more seeds, or extend the workload. If that is meant, name it in `.untested([…])`";
+const ADD_A_READ: &str =
+    "let the test read what the route writes; if that does not matter, list it under `reads` in `x-dacapo.test`";
+
+pub(super) fn entries(sources: &Sources<'_>) -> Vec<Entry> {
+    let Sources { tally, info, .. } = *sources;
+    let has_test = info.subject.has_test();
+    if !has_test && !tally.failed.is_empty() {
+        return Vec::new();
+    }
+    let mut entries = of_routes(&tally.tested.routes);
+    for (label, line) in sources.learned {
+        if let Some(lead) = learned::lead_of_untested(label) {
+            entries.push(Entry::new(Level::NotTested, NOT_TESTED, &Shown::of_trials(&format!("{lead}{line}"))));
+        }
+    }
+    entries.extend(info.incomplete.iter().map(|sentence| entry("incomplete", sentence)));
+    entries.extend(info.verdict.untested.iter().map(|sentence| entry(NOT_TESTED, sentence)));
+    // A trial checks only the properties of its kind.
+    if !has_test {
+        entries.extend(of_properties(sources));
+    }
+    entries.extend(gaps(info.verdict.warnings(), if has_test { None } else { Some(EXTEND_WORKLOAD) }));
+    entries
+}
+
+/// The warnings of a verdict. The advice follows the last one that has none of its own, behind a semicolon.
+pub(super) fn gaps(sentences: &[String], advice: Option<&'static str>) -> Vec<Entry> {
+    let mut entries: Vec<Entry> =
+        sentences.iter().map(|text| Entry::new(Level::Gap, NOT_TESTED, &Shown::verbatim(text))).collect();
+    if let Some(last) = sentences.iter().rposition(|sentence| !sentence.contains("; ")) {
+        entries[last].advice = advice;
+    }
+    entries
+}
+
+fn entry(kind: &str, sentence: &str) -> Entry {
+    Entry::new(Level::NotTested, kind, &Shown::verbatim(sentence))
+}
+
+/// An entry for each reason, with the routes that it has kept from being tested.
+fn of_routes(routes: &Routes) -> Vec<Entry> {
+    let mut by_reason: BTreeMap<(String, Option<&'static str>), Vec<String>> = BTreeMap::new();
+    for row in routes.rows() {
+        if let Some(why) = row.untested() {
+            // A route that has had trials is untested only if none could see its effect.
+            let had_trials = KINDS.iter().any(|(kind, ..)| row.trials(*kind).is_some());
+            by_reason.entry((why.to_owned(), had_trials.then_some(ADD_A_READ))).or_default().push(row.name.to_owned());
+        } else if let Some(why) = row.not_raced() {
+            by_reason.entry((why, None)).or_default().push(row.name.to_owned());
+        }
+    }
+    for (names, why) in routes.omissions() {
+        // The pairs of a route are mostly left out for the route's own reason.
+        let told = by_reason.keys().find(|(told, _)| told.contains(why)).cloned();
+        let all = by_reason.entry(told.unwrap_or_else(|| (why.to_owned(), None))).or_default();
+        for name in names.split(", ").map(str::to_owned) {
+            if !all.contains(&name) {
+                all.push(name);
+            }
+        }
+    }
+    let mut entries = Vec::new();
+    for ((why, advice), names) in by_reason {
+        let names = some_of(names.into_iter());
+        let text = Shown::of_trials(&format!("{names}: {why}"));
+        entries.push(Entry { about: Some(names), advice, ..Entry::new(Level::NotTested, NOT_TESTED, &text) });
+    }
+    entries
+}
+
+/// The properties whose situations never arose.
+fn of_properties(sources: &Sources<'_>) -> Vec<Entry> {
+    let (checks, mut entries) = (sources.checks(), Vec::new());
+    let of_states = if sources.info.subject.is_programs_on_bus() { of_programs::UNSEEN } else { &[] };
+    let of_states: Vec<&str> = of_states.iter().map(|promise| promise.name).collect();
+    let is_unchecked = |name: &&str| checks.get(name).is_none_or(|checks| *checks == 0);
+
+    let mut never: Vec<&str> = checks.keys().copied().filter(is_unchecked).collect();
+    never.retain(|name| !of_states.contains(name));
+    if !never.is_empty() {
+        entries.push(entry("unchecked", &format!("nothing to check for {}", never.join(", "))));
+    }
+
+    let (both, silent) = (of_states.join(" and "), sources.tally.tested.without_folds().join(", "));
+    let unchecked: Vec<&str> = of_states.into_iter().filter(is_unchecked).collect();
+    if unchecked.len() > 1 {
+        entries.push(entry("not_judged", &format!("{both}, since no program has reported a fold")));
+    } else if !silent.is_empty() {
+        entries.push(entry("not_judged", &format!("{both} for {silent}, which reported no fold")));
+    }
+    if let [name] = unchecked[..] {
+        entries.push(entry("not_judged", &format!("{name}, since no state was folded twice")));
+    }
+    entries
+}

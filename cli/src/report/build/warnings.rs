@@ -1,0 +1,104 @@
+//! The entries of findings that fail nothing: warnings, and findings that are accepted, fixed or undecided.
+//!
+//! A warning with a story has an entry for each route. Any other is told once, and then only names its further routes.
+
+use dacapo_core::finding::{Severity, Verdict};
+use dacapo_harness::{Engine, finding::State, secrets::masked_flags, tested::Warning};
+
+use super::Sources;
+use crate::{
+    bugs::state::QuietFinding,
+    programs,
+    report::{Entry, Level, Shown},
+    sim_command::{CampaignInfo, failed_seeds::SeedRun, program},
+};
+
+pub(super) fn entries(&Sources { tally, info, .. }: &Sources<'_>) -> Vec<Entry> {
+    let mut entries = Vec::new();
+    for alike in tally.tested.warnings().chunk_by(are_told_together) {
+        entries.push(of_warning(&alike[0], &alike[1..], info));
+    }
+    entries.extend(of_parked(&tally.tested.parked(), &info.subject.runs(tally.seeds)));
+    for sentence in &info.review.warnings {
+        entries.push(Entry::new(Level::Warning, "earlier_findings", &Shown::verbatim(sentence)));
+    }
+    entries.extend(info.review.quiet.iter().map(settled));
+    // The accepted findings of a test are among those of the review.
+    if !info.subject.has_test() {
+        for (finding, sentence) in tally.cut_short.by_finding().into_keys().zip(tally.cut_short.sentences()) {
+            entries.push(accepted(&finding.property, &sentence));
+        }
+    }
+    entries
+}
+
+pub(crate) fn settled(QuietFinding { identity, state, bug, reason }: &QuietFinding) -> Entry {
+    Entry {
+        about: identity.route.clone(),
+        identity: Some(identity.clone()),
+        state: Some(*state),
+        id: bug.clone(),
+        ..Entry::new(Level::Settled, &identity.property, &Shown::verbatim(reason))
+    }
+}
+
+pub(super) fn accepted(property: &str, sentence: &str) -> Entry {
+    Entry { state: Some(State::Accepted), ..Entry::new(Level::Settled, property, &Shown::verbatim(sentence)) }
+}
+
+pub(super) fn of_parked(keys: &[String], runs: &str) -> Option<Entry> {
+    const ADVICE: &str = "if a handler fails while another system is down, ask that system with a call. The simulator \
+                          retries a parked key; in production it waits for `dacapo retry`";
+    if keys.is_empty() {
+        return None;
+    }
+    let text = format!("production would have left keys parked in {runs}\n  {}", keys.join("\n  "));
+    Some(Entry { advice: Some(ADVICE), ..Entry::new(Level::Warning, "parked_keys", &Shown::verbatim(&text)) })
+}
+
+fn are_told_together(one: &Warning, next: &Warning) -> bool {
+    let is_plain = |warning: &Warning| warning.about.is_some() && warning.severity == Severity::Warning;
+    one.property == next.property && is_plain(one) && is_plain(next)
+}
+
+fn of_warning(warning: &Warning, others: &[Warning], info: &CampaignInfo<'_>) -> Entry {
+    let is_strict = warning.severity == Severity::IfStrict;
+    let level = if is_strict { Level::IfStrict } else { Level::Warning };
+    let mut entry = Entry::new(level, &warning.property, &Shown::about(&warning.property, &warning.text));
+    entry.about.clone_from(&warning.about);
+    entry.diagnosis = warning.diagnosis.clone().unwrap_or_default();
+    entry.advice = advice(&warning.property);
+    if !others.is_empty() {
+        let places: Vec<String> = others.iter().map(place).collect();
+        entry.details.push(Shown::verbatim(&format!("  also {}", places.join(", "))));
+    }
+    if let Some(seed) = warning.trial
+        && !info.is_replay
+    {
+        let CampaignInfo { subject, profile, bug, .. } = *info;
+        let flags = SeedRun { seed, subject, profile, engine: Engine::Event, is_strict, bug }.flags().concat();
+        entry.repeat = Some(format!("{} replay {seed}{}", program(), masked_flags(&flags)));
+    }
+    entry
+}
+
+/// Such as `POST /orders in trial 3`.
+fn place(warning: &Warning) -> String {
+    let trial = warning.trial.map(|trial| format!(" in trial {trial}")).unwrap_or_default();
+    format!("{}{trial}", warning.about.as_deref().unwrap_or_default())
+}
+
+/// What to do about a warning whose own text does not say that.
+fn advice(property: &str) -> Option<&'static str> {
+    if programs::warnings().iter().any(|(name, _)| *name == property) {
+        return Some("to fail there and get a report, demand the property with --check NAME");
+    }
+    Some(match Verdict::named(property)? {
+        Verdict::CallInDoubt => "for a payment, treat this as a bug: repeat the call with the same idempotency key",
+        Verdict::ForgetsAtRestart => "if that data must outlast a restart, keep it in a database",
+        Verdict::MendedByRetry => "if clients may not retry, make the request's writes in one transaction",
+        Verdict::ReplicasDiffer => "before you run a second replica, move that state into a shared store",
+        Verdict::RefusesWithError => "if the request is to be refused, respond with a 4xx",
+        _ => return None,
+    })
+}

@@ -1,0 +1,67 @@
+//! What is known of a campaign besides the results of its runs.
+
+use dacapo_harness::{
+    campaign::{
+        end::CampaignEnd,
+        verdict::{Conclusion, Verdict},
+    },
+    marks::Mark,
+};
+use dacapo_sim::Engines;
+
+use super::review::Review;
+use crate::{exit::Exit, provenance::Provenance, subject::Subject};
+
+/// How a campaign was started and how it ended.
+pub(crate) struct CampaignInfo<'a> {
+    /// What is simulated.
+    pub(crate) subject: &'a Subject,
+    /// The profile.
+    pub(crate) profile: &'a str,
+    /// The engines.
+    pub(crate) engines: Engines,
+    /// Why it ended.
+    pub(crate) ended: CampaignEnd,
+    /// The planted bug, if any.
+    pub(crate) bug: Option<&'a str>,
+    /// The marks that could have been reached.
+    pub(crate) expected: &'a [Mark],
+    /// Whether the plan is the one generated from the seed, so that the seed repeats it.
+    pub(crate) as_drawn: bool,
+    /// Whether to print every counter.
+    pub(crate) verbose: bool,
+    /// Whether it is the one run of `replay`.
+    pub(crate) is_replay: bool,
+    /// The wall-clock time.
+    pub(crate) wall_s: f64,
+    /// The code that was run.
+    pub(crate) provenance: &'a Provenance,
+    /// The date of its beginning, if it is a campaign and that is known.
+    pub(crate) began: Option<&'a str>,
+    /// Where the runs of its failures are recorded.
+    pub(crate) runs: &'a std::path::Path,
+    /// What it comes to.
+    pub(crate) verdict: Verdict,
+    /// What has become of the project's earlier findings.
+    pub(crate) review: &'a Review,
+    /// What was left untried, if the campaign was cut short.
+    pub(crate) cut: Option<String>,
+    /// How to run the rest, if a flag has left trials out.
+    pub(crate) incomplete: Option<String>,
+    /// The names of the profile or the faults that were asked for, and have tested nothing.
+    pub(crate) missed_faults: Vec<String>,
+}
+
+impl From<Conclusion> for Exit {
+    fn from(conclusion: Conclusion) -> Self {
+        match conclusion {
+            Conclusion::Passed => Self::Passed,
+            Conclusion::Inconclusive => Self::Inconclusive,
+            Conclusion::Interrupted => Self::Interrupted,
+            Conclusion::Unusable => Self::Usage,
+            Conclusion::SimulatorFailed => Self::Failed,
+            Conclusion::NotDeterministic => Self::NotDeterministic,
+            Conclusion::Violated => Self::Violated,
+        }
+    }
+}

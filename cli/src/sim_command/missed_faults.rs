@@ -1,0 +1,146 @@
+//! The faults that a campaign was asked for, and that have tested nothing. Each is a gap, which the last line names.
+//!
+//! * A **profile** is missed if the kind of fault that it exists for never began, or if trials have none of its kinds.
+//! * A **named kind** is missed if trials do not have it, or none of a whole test had it. Without a test, a named kind that never
+//!   began makes any campaign inconclusive (`profile::never_began`).
+//! * **All faults** are missed if none was active while a client ran, a request waited or an event was handled.
+
+use dacapo_harness::{
+    campaign::{end::CampaignEnd, tally::Tally},
+    tested::TrialKind,
+};
+use dacapo_sim::{Family, Profile};
+
+use super::{CampaignInfo, profile};
+
+/// The kinds of faults that trials have.
+const OF_TRIALS: [Family; 3] = [Family::CrashInstance, Family::Reset, Family::PowerCut];
+const ONLY_THOSE: &str =
+    "trials have only crash-instance, reset and power-cut; for other faults use --workload or --client";
+
+/// The profiles that exist for one kind of fault. Their other kinds only accompany it.
+const MAIN_KINDS: [(&str, Family); 3] =
+    [("restore", Family::Restore), ("lying-disk", Family::FsyncLies), ("rot", Family::BitRot)];
+
+struct Missed {
+    name: String,
+    /// Why, and what to do.
+    sentence: String,
+}
+
+/// Adds them to the verdict of a whole campaign that has run to its end.
+pub(super) fn judge(info: &mut CampaignInfo<'_>, tally: &Tally) -> anyhow::Result<()> {
+    let has_test = info.subject.has_test();
+    let has_stopped = info.ended == CampaignEnd::Interrupted || (!has_test && !tally.failed.is_empty());
+    if has_stopped || tally.is_part || tally.seeds == 0 || !tally.gaps.is_empty() {
+        return Ok(());
+    }
+    let profile = profile::named(info.profile)?;
+    let mut all = Vec::new();
+    if has_test {
+        all.extend(in_trials(&profile, tally, info.cut.is_none()));
+    } else {
+        all.extend(idle_faults(&profile, tally));
+    }
+    all.extend(of_profile(&profile, tally, info.subject.is_programs(), has_test));
+    for Missed { name, sentence } in all {
+        info.verdict.add_gap(sentence);
+        info.missed_faults.push(name);
+    }
+    Ok(())
+}
+
+fn has_begun(kind: Family, tally: &Tally) -> bool {
+    tally.faults.get(kind.name()).is_some_and(|begun| *begun > 0)
+}
+
+fn of_profile(profile: &Profile, tally: &Tally, is_of_programs: bool, has_test: bool) -> Option<Missed> {
+    let name = profile.name.split(':').next()?;
+    let has = |kind: &Family| profile.families.contains_key(kind);
+    let main_kind = MAIN_KINDS.into_iter().find(|(own, _)| *own == name).map(|(_, kind)| kind);
+    let why = if profile.is_of_cluster() && is_of_programs {
+        "programs get no cluster of buses; use another profile".to_owned()
+    } else if profile.families.is_empty() || !profile::named_kinds(&profile.name).is_empty() {
+        return None;
+    } else if has_test && (main_kind.is_some() || !OF_TRIALS.iter().any(has)) {
+        ONLY_THOSE.to_owned()
+    } else {
+        let kind = main_kind.filter(|kind| !has_begun(*kind, tally))?;
+        format!("no fault of the kind `{kind}` ever began; `dacapo list faults` says what can meet it")
+    };
+    Some(Missed {
+        name: format!("the profile {name}"),
+        sentence: format!("the profile {name} was asked for, but {why}"),
+    })
+}
+
+/// `is_whole` says whether all trials have run.
+fn in_trials(profile: &Profile, tally: &Tally, is_whole: bool) -> Vec<Missed> {
+    // `reset` also lets external services fail, which is no fault of a plan.
+    let has_failed_calls = tally.tested.routes.rows().any(|row| row.trials(TrialKind::Provider).is_some());
+    let mut all = Vec::new();
+    for kind in profile::named_kinds(&profile.name) {
+        let has_happened = has_begun(kind, tally) || (kind == Family::Reset && has_failed_calls);
+        let why = if !OF_TRIALS.contains(&kind) {
+            ONLY_THOSE
+        } else if is_whole && !has_happened {
+            "no request has a step that it could interrupt; leave it out of --faults"
+        } else {
+            continue;
+        };
+        all.push(Missed {
+            name: format!("the fault {kind}"),
+            sentence: format!("the fault {kind} was asked for, but {why}"),
+        });
+    }
+    all
+}
+
+fn idle_faults(profile: &Profile, tally: &Tally) -> Option<Missed> {
+    const SENTENCE: &str = "no fault met a running client or request; let clients work for DACAPO_SECONDS, send more \
+                            requests, or run more seeds";
+    let exposure = tally.tested.exposure?;
+    let has_faults = !profile.families.is_empty() || !tally.faults.is_empty();
+    let were_idle = has_faults && exposure.runs_with_work > 0 && exposure.runs_with_fault_at_work == 0;
+    were_idle.then(|| Missed { name: "requests under faults".to_owned(), sentence: SENTENCE.to_owned() })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn named(name: &str) -> Profile {
+        profile::named(name).unwrap()
+    }
+
+    fn tally_with(kind: Family) -> Tally {
+        let mut tally = Tally::default();
+        tally.faults.insert(kind.to_string(), 1);
+        tally
+    }
+
+    #[test]
+    fn a_profile_is_missed_without_the_fault_that_it_exists_for() {
+        let is_missed = |name, begun| of_profile(&named(name), &tally_with(begun), true, false).is_some();
+        assert!(is_missed("restore", Family::Partition) && is_missed("cluster", Family::Partition));
+        assert!(!is_missed("restore", Family::Restore) && !is_missed("swarm", Family::Partition));
+    }
+
+    #[test]
+    fn a_kind_that_trials_have_is_missed_only_when_all_have_run() {
+        let (profile, tally) = (named("swarm:faults=pause+reset+power-cut"), tally_with(Family::PowerCut));
+        let missed = |is_whole| in_trials(&profile, &tally, is_whole).into_iter().map(|it| it.name).collect::<Vec<_>>();
+        assert_eq!(missed(false), ["the fault pause"]);
+        assert_eq!(missed(true), ["the fault pause", "the fault reset"]);
+    }
+
+    #[test]
+    fn faults_that_met_no_work_are_missed_unless_there_were_none_or_a_journal_does_not_tell() {
+        let mut tally = Tally::default();
+        assert!(idle_faults(&named("swarm"), &tally).is_none());
+        tally.tested.exposure.get_or_insert_default().runs_with_work = 1;
+        assert!(idle_faults(&named("swarm"), &tally).is_some() && idle_faults(&named("calm"), &tally).is_none());
+        tally.tested.exposure.get_or_insert_default().runs_with_fault_at_work = 1;
+        assert!(idle_faults(&named("swarm"), &tally).is_none());
+    }
+}
