@@ -35,8 +35,9 @@ const FAINT: Style = Style::new().dimmed();
 /// The column of labels in [`Terminal::status`].
 const STATUS_WIDTH: usize = 11;
 
-/// How far further lines of an item are set in.
+/// How far further lines of an item are set in, at least and at most.
 const ITEM_INDENT: usize = 4;
+const ITEM_INDENT_MAX: usize = 16;
 
 /// Where verbs print.
 #[derive(Debug)]
@@ -122,7 +123,14 @@ impl Terminal {
 
     /// The same as an item of a list, or a record: where it goes on in another line, it is set in further.
     pub(crate) fn item(&self, text: impl Display) {
-        self.line(width::wrapped_from(0, &text.to_string(), ITEM_INDENT, width::columns()));
+        let text = text.to_string();
+        let own_indent = text.len() - text.trim_start_matches(' ').len();
+        self.line(width::wrapped_from(
+            0,
+            &text,
+            (own_indent + 2).clamp(ITEM_INDENT, ITEM_INDENT_MAX),
+            width::columns(),
+        ));
     }
 
     /// The same, after a label in a column of its own. An empty label continues the line above.

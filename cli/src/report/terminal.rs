@@ -7,7 +7,7 @@ use std::{fmt::Display, path::Path};
 use dacapo_harness::report::{Layout, Printer, Style};
 
 use super::{
-    Entry, Level, Outcome, Report,
+    Level, Outcome, Report,
     campaign::{Detail, Kind},
     text::{self, Form},
 };
@@ -30,14 +30,23 @@ pub(crate) fn write(out: &dyn Printer, report: &Report, page: Option<&Path>) {
             Level::Settled | Level::NotTested | Level::Gap => remarks.push(entry),
         }
     }
-    write_apart(out, &failures, form);
+    for (index, entry) in failures.iter().enumerate() {
+        // A brief report begins with the title of its first finding.
+        if index > 0 || report.campaign.detail != Detail::Brief {
+            out.blank();
+        }
+        entry.write(out, form);
+    }
     if matches!(form, Form::OneOfMany | Form::Story) {
         if failures.len() > 1 {
             out.blank();
         }
         write_pictures_and_acceptances(out, report, form);
     }
-    write_apart(out, &warnings, form);
+    for entry in &warnings {
+        out.blank();
+        entry.write(out, form);
+    }
     // The labels below a lone story go on with those of the campaign.
     let is_lone_story = form == Form::Story && report.entries.len() == 1;
     if report.campaign.detail != Detail::Brief && !report.campaign.routes.is_empty() {
@@ -77,13 +86,6 @@ fn form_of(report: &Report) -> Form {
         (Detail::Brief, Kind::Trials) => Form::Story,
         (Detail::Brief, Kind::Programs) if violations > 1 => Form::Story,
         (Detail::Brief, Kind::Programs | Kind::Services) => Form::WithFiles,
-    }
-}
-
-fn write_apart(out: &dyn Printer, entries: &[&Entry], form: Form) {
-    for entry in entries {
-        out.blank();
-        entry.write(out, form);
     }
 }
 

@@ -76,11 +76,14 @@ fn of_profile(profile: &Profile, tally: &Tally, is_of_programs: bool, has_test: 
 
 /// `is_whole` says whether all trials have run.
 fn in_trials(profile: &Profile, tally: &Tally, is_whole: bool) -> Vec<Missed> {
-    // `reset` also lets external services fail, which is no fault of a plan.
+    // A failed call of an external service and the restart of an idle program are no faults of a plan.
+    let has_restarts = tally.tested.exposure.is_some_and(|exposure| exposure.runs_with_restart > 0);
     let has_failed_calls = tally.tested.routes.rows().any(|row| row.trials(TrialKind::Provider).is_some());
     let mut all = Vec::new();
     for kind in profile::named_kinds(&profile.name) {
-        let has_happened = has_begun(kind, tally) || (kind == Family::Reset && has_failed_calls);
+        let has_happened = has_begun(kind, tally)
+            || (kind == Family::Reset && has_failed_calls)
+            || (kind == Family::CrashInstance && has_restarts);
         let why = if !OF_TRIALS.contains(&kind) {
             ONLY_THOSE
         } else if is_whole && !has_happened {

@@ -46,7 +46,7 @@ fn a_bug_outlasts_edits_is_fixed_only_by_new_trials_and_is_noticed_when_it_retur
     shelf.edit("shelf.py", "/loans", "/rentals");
     shelf.edit("test.sh", "/loans", "/rentals");
     shelf.says("bugs rerun", 3, &["undecided: the test no longer sends POST /loans"]);
-    shelf.says(SIM, 1, &[&format!("{id} (known)")]);
+    shelf.says(SIM, 1, &["(known)", &format!("replay {id}")]);
 
     shelf.edit("shelf.py", MISTAKE, FIX);
     shelf.says(&format!("{SIM} --junit out.xml"), 0, &["fixed POST /rentals (as_if_in_turn)"]);

@@ -18,8 +18,10 @@ fn a_bug_is_told_in_folders_with_spaces_and_where_nothing_can_be_saved() {
 
     // Each command that is printed works as it stands, also for folders with spaces.
     fs::rename(shop.join("services"), shop.join("my services")).expect("can be renamed");
-    let found =
-        run(&shop, &["sim", "-j1", "--services", "my services", "--workload", "workload.lua", "--bugs", "my bugs"]);
+    let found = run(
+        &shop,
+        &["sim", "-j1", "--stats", "--services", "my services", "--workload", "workload.lua", "--bugs", "my bugs"],
+    );
     let said = stdout(&found);
     assert!(said.contains("--scenario 'lua:my services:workload.lua'"), "{said}");
     assert!(said.contains(" --bugs 'my bugs' --trace"), "{said}");

@@ -14,8 +14,9 @@ fn over_tls_two_routes_race_for_their_table_and_an_update_alone_is_no_read() {
     assert_prints(
         &found,
         1,
-        &["VIOLATED as_if_in_turn", "`seats`", "message to db", "a refusal writes them: `visits` estimate"],
+        &["VIOLATED as_if_in_turn", "`seats`", "message to db", "a refusal writes them: `visits`"],
     );
+    assert!(!found.1.contains("`visits` ·"), "no other table is bookkeeping: {}", found.1);
     assert_eq!(found.1.matches("VIOLATED").count(), 1, "{}", found.1);
 }
 

@@ -20,5 +20,9 @@ fn neither_sessions_in_memory_nor_a_late_save_nor_an_expiry_hide_a_mistake() {
         "stops: killed Left undone",
         "no response of the test has it",
     ];
-    assert_prints(&sim(&trial, &["--seed", "2", "-n", "2", "--no-shrink", "--test-ignore", "voets"]), 1, &told);
+    assert_prints(
+        &sim(&trial, &["--seed", "2", "-n", "2", "--no-shrink", "--stats", "--test-ignore", "voets"]),
+        1,
+        &told,
+    );
 }

@@ -51,7 +51,7 @@ async fn five_findings_take_a_hundred_lines_at_most_and_two_clicks_lead_to_a_dec
     let text = stdout(&output);
     assert_eq!(code(&output), 1, "{output:?}");
     let lines = |label: &str| text.lines().filter(|line| line.starts_with(label)).count();
-    assert_eq!(["VIOLATED", "repeat", "saved", "accept", "report"].map(lines), [1; 5], "{text}");
+    assert_eq!(["VIOLATED", "repeat", "accept", "report"].map(lines), [1; 4], "{text}");
     assert_eq!(text.matches("Lost update of ").count(), 5, "the same lines decide all five: {text}");
     assert!(text.lines().count() <= 100 && !text.contains("swarm"), "{text}");
 

@@ -26,7 +26,7 @@ fn a_lost_write_is_found_and_its_history_is_saved() {
 #[test]
 fn a_correct_store_passes_all_faults_twice_alike_with_no_workload() {
     let Some(passed) =
-        with_store(&Trial::of("client-passes"), &["sim", "--seeds", "8", "--verify", "--strict"], "{}", &[])
+        with_store(&Trial::of("client-passes"), &["sim", "--seeds", "8", "--verify", "--strict", "--stats"], "{}", &[])
     else {
         return;
     };

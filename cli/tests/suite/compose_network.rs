@@ -117,7 +117,8 @@ fn runs_and_preparations_have_the_date_that_is_set_and_a_saved_failure_keeps_it(
         );
     };
     set("2031-05-06");
-    let campaign = ["sim", "-j1", "--seeds", "1", "--profile", "calm", "--no-shrink", "--compose", "compose.yaml"];
+    let campaign =
+        ["sim", "--stats", "-j1", "--seeds", "1", "--profile", "calm", "--no-shrink", "--compose", "compose.yaml"];
     let found = printed(&trial, &campaign);
     assert_prints(&found, 1, &["runs begin at 2031-05-06T00:00:00Z"]);
     set("2040-02-03");

@@ -41,7 +41,7 @@ impl Calm {
 
     fn workload(&self, flags: &str, script: &str) -> (i32, String) {
         self.0.write("w.lua", script);
-        self.run(&format!("sim -j 1 --no-shrink --workload w.lua {flags}"), &[])
+        self.run(&format!("sim -j 1 --no-shrink --stats --workload w.lua {flags}"), &[])
     }
 
     fn client(&self, line: &str, script: &str) -> (i32, String) {

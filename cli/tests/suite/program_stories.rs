@@ -63,7 +63,7 @@ fn races_are_named_by_their_steps_and_a_500_has_its_exception() {
 #[test]
 fn a_duplicate_is_told_before_the_rows_that_refer_to_it() {
     let Some(trial) = system("duplicate", "") else { return };
-    assert_prints(&sim(&trial, "join", "-n 1"), 1, &["at once; `members` has two rows with this `email`"]);
+    assert_prints(&sim(&trial, "join", "-n 1"), 1, &["no baseline run: `members` has two rows with this `email`"]);
 }
 
 #[test]

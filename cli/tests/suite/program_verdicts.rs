@@ -101,9 +101,14 @@ impl Trial {
 fn requests_that_never_overlap_are_warned_of_and_no_strict_pass() {
     let Some(trial) = Trial::of("overlap", &[&WRITES.replace("customer = n % customers,", "")]) else { return };
     trial.sim("well", CALM, 0, &["WARNING", "no two requests ever overlapped", "customer = n % customers"]);
-    trial.sim("well", &format!("{CALM} --strict"), 3, &["inconclusive", "0 of 8 requests met another"]);
+    trial.sim("well", &format!("{CALM} --strict --stats"), 3, &["inconclusive", "0 of 8 requests met another"]);
     trial.write("w.lua", WRITES);
-    trial.sim("well", &format!("{CALM} --strict"), 0, &["responses app PUT /notes/* 200: 8", "6 of 8 requests met"]);
+    trial.sim(
+        "well",
+        &format!("{CALM} --strict --stats"),
+        0,
+        &["responses app PUT /notes/* 200: 8", "6 of 8 requests met"],
+    );
 }
 
 #[test]
@@ -136,7 +141,8 @@ fn an_exit_without_a_fault_is_a_violation_unless_it_is_meant() {
 fn a_campaign_whose_writes_all_fail_is_inconclusive() {
     let health = WRITES.replace("return requests", "requests[1].method = 'GET' return requests");
     let Some(trial) = Trial::of("locked", &[&health]) else { return };
-    let text = trial.sim("locked", CALM, 3, &["no request that changes something succeeded", "401: 7"]);
+    let text =
+        trial.sim("locked", &format!("{CALM} --stats"), 3, &["no request that changes something succeeded", "401: 7"]);
     assert!(!text.contains("passed"), "{text}");
 }
 
@@ -241,7 +247,12 @@ fn a_workload_sends_headers_texts_forms_and_cookies_and_sees_times_and_attempts(
       end
     end)"#;
     let Some(trial) = Trial::of("headers", &[workload]) else { return };
-    trial.sim("busy", CALM, 0, &["POST /text 200: 1", "POST /other 200: 1", "among them as_it_was_sent"]);
+    trial.sim(
+        "busy",
+        &format!("{CALM} --stats"),
+        0,
+        &["POST /text 200: 1", "POST /other 200: 1", "among them as_it_was_sent"],
+    );
 }
 
 #[test]
@@ -255,7 +266,7 @@ fn a_lost_note_is_told_first_and_can_be_examined_as_any_failure() {
         "/notes-",
         "1 operation, 1 fault",
     ];
-    let text = trial.sim("keeps", &format!("{flags} --junit ci/junit.xml"), 1, &words);
+    let text = trial.sim("keeps", &format!("{flags} --stats --junit ci/junit.xml"), 1, &words);
     assert!(!text.contains("error:") && !text.contains("told above"), "{text}");
 
     let after = |label: &str| text.split(label).nth(1).unwrap().split(' ').next().unwrap().to_owned();

@@ -26,7 +26,7 @@ fn a_session_in_redis_repeats_under_another_number_and_one_in_memory_is_named() 
     trial.write("compose.yaml", &COMPOSE.replace("PYTHON", &python));
     let with_cache = |url: &str| {
         let test = format!("CACHE={url} {python} -m unittest tenant_jars");
-        printed(&trial, &["sim", "--no-shrink", "--profile", "calm", "-n", "1", "--test", &test])
+        printed(&trial, &["sim", "--stats", "--no-shrink", "--profile", "calm", "-n", "1", "--test", &test])
     };
     let found = with_cache("redis://cache/7");
     if found.1.contains("is not installed") {

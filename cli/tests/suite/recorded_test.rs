@@ -45,7 +45,7 @@ fn a_lost_update_is_found_shrunk_replayed_and_mended_and_no_page_has_the_passwor
     assert_eq!(found.1.matches("VIOLATED").count(), 2, "the story comes before shrinking too");
     assert!(found.1.contains("runs from snapshots") && !found.1.contains("could not use a snapshot"), "{}", found.1);
     assert!(assert_no_page_has_the_password(trial.scratch.path()) >= 3);
-    assert!(fs::read_to_string(trial.scratch.join("junit.xml")).expect("is there").contains("votes is 1, but 2"));
+    assert!(fs::read_to_string(trial.scratch.join("junit.xml")).expect("is there").contains("votes is 1, expected 2"));
     let bug = &found.1[found.1.find("bug-").expect("it is saved")..][..12];
     let trace =
         fs::read_to_string(trial.scratch.path().join(format!(".dacapo/runs/{bug}/trace.jsonl"))).expect("is saved");
@@ -87,14 +87,14 @@ fn each_property_finds_its_mistake_and_none_accuses_the_corrected_twin() {
     // Otherwise the routes that have changed most would take all 20 trials.
     fs::remove_file(trial.scratch.join(".dacapo/routes.json")).expect("is written");
     let from_har = [&["sim", "--test", ".dacapo/test.har", "--test-read", "/login"], &flags[..]].concat();
-    assert_prints(&printed(&trial, &from_har), 0, &["1 route of 5 untested", "every property held in 20 trials"]);
+    assert_prints(&printed(&trial, &from_har), 0, &["1 route of 5 untested", "no violation in 20 trials"]);
 }
 
 #[test]
 fn what_memory_or_a_power_cut_loses_is_a_warning_unless_power_cuts_are_named() {
     let Some(trial) = club("test-warnings", "ask /online -d ''; ask /votes -d ''; ask /club") else { return };
     make_careful(&trial);
-    let told = ["POST /online 0 1 only warnings", "WARNING forgets_at_restart", "WARNING lost_at_power_cut"];
+    let told = ["no violation in 3 trials", "POST /online", "WARNING forgets_at_restart", "WARNING lost_at_power_cut"];
     assert_prints(&sim(&trial, &["--without", "crash-instance", "--seed", "2", "-n", "3"]), 0, &told);
     let in_full = sim(&trial, &["--faults", "power-cut", "--seed", "4", "--stats"]);
     assert_prints(&in_full, 1, &["app lost its power", "shrink bug-"]);
@@ -128,7 +128,7 @@ fn a_compose_file_names_the_test_for_partitions_and_for_rust() {
     for (part, code) in [("1/2", 1), ("2/2", 0)] {
         assert_prints(&printed(&trial, &["sim", "-n", "2", "--no-shrink", "--partition", part]), code, &[]);
     }
-    let merged = printed(&trial, &["bugs", "merge", ".dacapo/partitions", "--no-shrink"]);
+    let merged = printed(&trial, &["bugs", "merge", ".dacapo/partitions", "--no-shrink", "--stats"]);
     assert_prints(&merged, 1, &["POST /chair 1 0 created_twice (accepted) POST /votes 1 0 as_if_in_turn"]);
 
     let files = ["docker-compose.yml", "docker-compose.override.yml"].map(|name| trial.scratch.join(name));

@@ -218,7 +218,7 @@ fn what_is_never_called_is_a_warning_and_fails_only_a_strict_campaign() {
     let ends = |line: &str, exit, [full, empty]: [&str; 2]| {
         let text = project.says(line, exit);
         has(&text, &named);
-        assert_eq!(text.contains("WARNING: not everything was tested in 4 seeds"), exit == 0, "{text}");
+        assert_eq!(text.contains("passed: no violation in 4 seeds; "), exit == 0, "{text}");
         let summary = project.objects(line, "summary").pop().expect("is the last line");
         assert_eq!((&summary[full][0], &summary[empty]), (&named[0].into(), &serde_json::json!([])), "{line}");
     };

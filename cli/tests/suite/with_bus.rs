@@ -61,7 +61,9 @@ fn a_script_runs_beside_a_program_and_the_story_speaks_of_their_events() {
     let echo = r#"bus:register("echo")
 bus:add_event_listener("Answered", function(_, key, correlation) bus:send("Echoed", "echo", true, correlation, {}) end)"#;
     trial.write("services/echo.lua", echo);
-    let Some(found) = simulated(&trial, &["--services", "services", "--profile", "calm", "-j1"]) else { return };
+    let Some(found) = simulated(&trial, &["--services", "services", "--profile", "calm", "-j1", "--stats"]) else {
+        return;
+    };
     assert_prints(&found, 1, &["VIOLATED nothing_is_echoed", "Echoed", "dacapo view"]);
 }
 

@@ -181,7 +181,7 @@ fn an_interrupted_campaign_tells_its_failures_without_shrinking_them_first() {
     let output = campaign.wait_with_output().expect("ends");
     assert_eq!(code(&output), 1, "{output:?}");
     assert!(stdout(&output).contains("VIOLATED no_shelf_is_below_zero"), "{output:?}");
-    assert!(stdout(&output).contains("\nshrink  "), "{output:?}");
+    assert!(stdout(&output).contains("\nrepeat  "), "{output:?}");
     assert!(!stdout(&output).contains("shrunk from"), "{output:?}");
 }
 

@@ -41,7 +41,23 @@ pub(super) fn entries(sources: &Sources<'_>) -> Vec<Entry> {
         entries.extend(of_properties(sources));
     }
     entries.extend(gaps(info.verdict.warnings(), if has_test { None } else { Some(EXTEND_WORKLOAD) }));
-    entries
+    each_cause_once(entries)
+}
+
+/// The verdict counts the routes that a cause has kept from racing. The entry that names them takes its level and its remedy.
+fn each_cause_once(entries: Vec<Entry>) -> Vec<Entry> {
+    let mut told: Vec<Entry> = Vec::new();
+    for entry in entries {
+        if entry.about.is_none()
+            && let Some((_, cause)) = entry.summary.split_once(", since ")
+            && let Some(of_routes) = told.iter_mut().find(|it| it.about.is_some() && it.summary.ends_with(cause))
+        {
+            (of_routes.level, of_routes.details) = (entry.level, entry.details);
+        } else {
+            told.push(entry);
+        }
+    }
+    told
 }
 
 /// The warnings of a verdict. The advice follows the last one that has none of its own, behind a semicolon.

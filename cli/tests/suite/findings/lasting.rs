@@ -10,7 +10,7 @@ fn a_password_that_is_also_a_name_is_masked_and_neither_it_nor_other_words_chang
     let found = shelf.says(&format!("{SIM} -n 1 --bugs control"), 1, &["volumes of table shelf"]);
     let id = &found[found.find("bug-").expect("it is saved")..][..12];
     shelf.edit("compose.yaml", "app: {", "app: { environment: { DB_PASSWORD: volumes },");
-    let masked = shelf.says(&format!("{SIM} -n 1"), 1, &[&format!("{id} (new)"), "*** of table shelf"]);
+    let masked = shelf.says(&format!("{SIM} -n 1"), 1, &["(new)", &format!("replay {id}"), "*** of table shelf"]);
     let file = format!(".dacapo/bugs/as_if_in_turn-{id}.json");
     let trace = shelf.read(&format!(".dacapo/runs/{id}/trace.jsonl"));
     assert!(trace.contains(r#""compared":"#) && trace.contains(r#""found":"#), "{trace}");

@@ -92,7 +92,7 @@ fn a_finding_is_accepted_or_fixed_whatever_else_its_route_shows() {
     let compose = gallery.read("compose.yaml");
     let acceptance = "{ property: no_error_in_race, message: 'POST /sign was **', reason: rare }";
     gallery.write("compose.yaml", &format!("{compose}  accept: [{acceptance}]"));
-    let [text, _] = gallery.says(&format!("{SIM} --bugs other"), 1, &["no_error_in_race (accepted)"]);
+    let [text, _] = gallery.says(&format!("{SIM} --bugs other"), 1, &["accepted POST /sign (no_error_in_race)"]);
     assert!(!text.contains("strict") && !text.contains("matches nothing"), "{text}");
 
     gallery.write("compose.yaml", &compose);

@@ -212,7 +212,8 @@ fn a_test_can_be_a_service_with_an_image() {
   mock: { image: tiny, command: httpd -f -h /, profiles: [test] }
   e2e: { image: tiny, command: sh -c 'wget -qO- $$URL; exit 5', environment: [URL=http://mock/version], depends_on: [mock], profiles: [test] }";
     let Some(project) = Project::of("test", &json!({}), compose) else { return };
-    let run = |words: &str| project.run(&format!("sim --images-from . --test 'docker compose run --rm {words}'"));
+    let run =
+        |words: &str| project.run(&format!("sim --stats --images-from . --test 'docker compose run --rm {words}'"));
     assert_prints(&run("e2e"), 2, &["e2e runs the image tiny", "it ended with code 5 | first"]);
     assert!(run("app wget -qO- http://app/version").1.contains("1 read,"));
     assert_prints(&run("nobody"), 2, &["use one of: app, mock, e2e"]);

@@ -56,6 +56,7 @@ fn the_readme_has_no_command_without_a_test() {
 #[test]
 fn the_first_campaign_ends_as_it_is_said_to() {
     let passed = run(&Scratch::new("readme-campaign"), &arguments(CAMPAIGN));
+    assert!(stdout(&passed).lines().count() <= 7, "a plain pass is short: {passed:?}");
     let last = stdout(&passed).lines().last().expect("it prints something").to_owned();
     assert!(code(&passed) == 0 && readme().text().contains(&format!("ends with `{last}`")), "{passed:?}");
 }
@@ -66,6 +67,7 @@ fn the_planted_overdraft_is_told_as_it_is_shown() {
         return dacapo_testkit::skip("this build has no planted bugs");
     }
     let printed = stdout(&run_here(&Scratch::new("readme-overdraft"), &arguments(FAILURE)));
+    assert!(printed.lines().count() <= 30, "a finding is short: {printed}");
     let parts: Vec<&str> =
         printed.split("\n\n").skip_while(|part| !part.starts_with(super::VIOLATED)).take(2).collect();
     let property_and_story = parts.join("\n\n") + "\n…";

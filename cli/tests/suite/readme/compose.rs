@@ -36,7 +36,7 @@ fn an_update_is_lost_until_the_rows_are_locked() {
 
 fn assert_first_trial_passes(directory: &Path) {
     let passed = with_drivers(directory, &["sim", "--test", "pytest", "--seed", "1"], &[]).expect("it is installed");
-    assert_prints(&passed, 0, &["POST /transfers 1 0 none"]);
+    assert_prints(&passed, 0, &["1 of 1 route (1 in races)", "every property held"]);
 }
 
 /// One run stands for the tutorial's first campaign, for the nightly command of the recipe for CI, and for the README's command.

@@ -29,6 +29,8 @@ fn same_as_one_run(at: &Path, campaign: &str) -> i32 {
         (code, objects)
     };
     let whole = outcome(campaign);
+    // Its bugs would be known to the partitions.
+    let _ = fs::remove_dir_all(at.join(".dacapo/bugs"));
     for number in 1..=3 {
         assert_ne!(said(at, &format!("{campaign} --partition {number}/3")).0, 3, "a partition is not judged");
     }
@@ -210,5 +212,5 @@ fn a_merged_check_warns_of_what_was_never_called_unless_it_is_strict() {
     assert_eq!(judged("bugs merge plans"), (3, vec![(true, false), (false, true)]));
     assert_eq!(judged("bugs merge plans --strict"), (3, vec![(false, true), (false, true)]));
     let text = stdout(&run(scratch.path(), &["bugs", "merge", "plans"]));
-    assert!(text.contains("WARNING: ") && text.contains("1 of 2 campaigns passed"), "{text}");
+    assert!(text.contains("WARNING ") && text.contains("1 of 2 campaigns passed"), "{text}");
 }

@@ -16,5 +16,5 @@ pub(crate) fn jar(name: &str) -> Option<Trial> {
 }
 
 pub(crate) fn sim(trial: &Trial, test: &str, flags: &[&str]) -> (i32, String) {
-    printed(trial, &[&["sim", "--profile", "calm", "--no-shrink", "--test", test], flags].concat())
+    printed(trial, &[&["sim", "--stats", "--profile", "calm", "--no-shrink", "--test", test], flags].concat())
 }

@@ -11,5 +11,5 @@ pub(crate) fn race(name: &str, script: &str, seeds: &str) -> Option<(i32, String
     trial.write("kiosk.py", include_str!("../../programs/kiosk.py"));
     trial.write("compose.yaml", &format!("services: {{ app: {{ command: {python} -S kiosk.py }} }}"));
     trial.write("test.sh", &format!("set -e; post() {{ curl -fsS -X POST app/$1; }}; {script}"));
-    Some(printed(&trial, &["sim", "--test", "sh test.sh", "--profile", "calm", "--no-shrink", "-n", seeds]))
+    Some(printed(&trial, &["sim", "--stats", "--test", "sh test.sh", "--profile", "calm", "--no-shrink", "-n", seeds]))
 }

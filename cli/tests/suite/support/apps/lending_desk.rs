@@ -17,5 +17,5 @@ pub(crate) fn library(name: &str) -> Option<Trial> {
 }
 
 pub(crate) fn sim(trial: &Trial, flags: &[&str]) -> (i32, String) {
-    printed(trial, &[&SIM, flags].concat())
+    printed(trial, &[&SIM, flags, &["--stats"]].concat())
 }

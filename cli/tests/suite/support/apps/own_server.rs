@@ -15,5 +15,5 @@ pub(crate) fn sim(name: &str, arguments: &str) -> Option<(i32, String)> {
         &format!("services: {{ shop: {{ command: {command} service, ports: ['8000:8000'] }} }}"),
     );
     let test = format!("{command} {arguments}");
-    Some(printed(&trial, &["sim", "--profile", "calm", "--no-shrink", "-n", "1", "--test", &test]))
+    Some(printed(&trial, &["sim", "--stats", "--profile", "calm", "--no-shrink", "-n", "1", "--test", &test]))
 }

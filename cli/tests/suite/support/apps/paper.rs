@@ -11,7 +11,7 @@ pub(crate) const TWO: &str = ", deploy: { replicas: 2 }";
 pub(crate) const NO_FAULTS: [&str; 2] = ["--without", "crash-instance,reset,power-cut"];
 
 /// A strict campaign. `app` and `store` follow the commands of those services in the compose file.
-pub(crate) fn campaign(app: &str, store: &str, test: &str, flags: [&str; 2]) -> Option<(i32, String)> {
+pub(crate) fn campaign<const N: usize>(app: &str, store: &str, test: &str, flags: [&str; N]) -> Option<(i32, String)> {
     let name = format!("paper-{:x}", dacapo_core::digest::digest_of(0, &(app, store, test)));
     let (trial, python) = (Trial::of(&name), python()?);
     trial.write("paper.py", include_str!("../../programs/paper.py"));
@@ -20,7 +20,7 @@ pub(crate) fn campaign(app: &str, store: &str, test: &str, flags: [&str; 2]) -> 
     let services =
         services.map(|(name, rest)| format!("  {name}: {{ command: {python} -S paper.py {name} {rest} }}\n"));
     trial.write("compose.yaml", &format!("services:\n{}", services.concat()));
-    Some(printed(&trial, &["sim", "--no-shrink", "--strict", "--test", "sh test.sh", flags[0], flags[1]]))
+    Some(printed(&trial, &[&["sim", "--no-shrink", "--strict", "--test", "sh test.sh"], &flags[..]].concat()))
 }
 
 #[track_caller]

@@ -16,7 +16,8 @@ pub(crate) fn races(name: &str, setup: &str, requests: &str, flags: &[&str]) -> 
     let db = format!("image: postgres, environment: [POSTGRES_HOST_AUTH_METHOD=trust], volumes: {volumes}");
     trial.write("compose.yaml", &format!("services: {{ app: {{ command: {python} tallies.py }}, db: {{ {db} }} }}"));
     let test = format!("curl -fsS {requests}");
-    let found = printed(&trial, &[&["sim", "--no-shrink", "--profile", "calm", "--test", &test], flags].concat());
+    let found =
+        printed(&trial, &[&["sim", "--stats", "--no-shrink", "--profile", "calm", "--test", &test], flags].concat());
     if found.1.contains("is not installed") {
         skip(&found.1);
         return None;
