@@ -7,7 +7,11 @@ use std::{collections::BTreeMap, fs};
 
 use anyhow::Context as _;
 use dacapo_core::{finding::Finding, readable::readable};
-use dacapo_harness::{bugbase::KnownBug, finding::State, neighbours::Nearby};
+use dacapo_harness::{
+    bugbase::KnownBug,
+    finding::{Occurrence, State},
+    neighbours::Nearby,
+};
 use dacapo_sim::{
     BugBase, Engine, Outcome, Plan, RunOptions,
     marks::{Needs, marks},
@@ -57,9 +61,10 @@ pub(super) fn run(terminal: &Terminal, base: &BugBase, arguments: &PromoteArgume
     let runner = subject.runner()?;
     let options = RunOptions { engine: bug.engine, ..RunOptions::default() };
     let plan = bug.smallest();
-    let outcome = runner.run(plan, &options).map_err(|error| Usage::error(format!("{}: {error}", bug.id)))?;
-    if let Some(violation) = &outcome.violation {
-        terminal.note(format_args!("{} still breaks {}: {}", bug.id, violation.property, violation.message));
+    let (outcome, now) =
+        Occurrence::in_run(&*runner, plan, &options).map_err(|error| Usage::error(format!("{}: {error}", bug.id)))?;
+    if let Some(now) = &now {
+        terminal.note(format_args!("{} still breaks {}: {}", bug.id, now.identity.property, Shown::of_occurrence(now)));
         terminal.note("only a fixed bug can be promoted: fix it first");
         return Ok(Exit::Violated);
     }
@@ -121,11 +126,7 @@ pub(super) fn run(terminal: &Terminal, base: &BugBase, arguments: &PromoteArgume
 fn is_found_anew(terminal: &Terminal, base: &BugBase, bug: &KnownBug) -> anyhow::Result<bool> {
     match Rechecker::default().check(terminal, bug, &base.occurrence(bug).identity)? {
         Rechecked::Fails(now, _) => {
-            terminal.aside(format_args!(
-                "a new trial still shows {}: {}",
-                bug.id,
-                Shown::about(&now.identity.property, &readable(&now.seen()))
-            ));
+            terminal.aside(format_args!("a new trial still shows {}: {}", bug.id, Shown::of_occurrence(&now)));
             Ok(true)
         }
         Rechecked::Quiet(standing) => {

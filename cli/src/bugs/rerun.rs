@@ -79,16 +79,16 @@ impl RerunResult {
     fn words(&self) -> String {
         match self {
             Self::StillFails { now, .. } => {
-                format!("{}: {}", bad("still fails"), Shown::about(&now.identity.property, &now.seen()))
+                format!("{}: {}", bad("still fails"), Shown::of_occurrence(now))
             }
             Self::FailsOtherwise { property, message, .. } if property == BEYOND_LIMITS => {
                 format!("{}: {message}", bad("undecided"))
             }
             Self::FailsOtherwise { property, now, .. } if now.finding.is_some() => {
-                format!("shows another finding ({property}): {}", Shown::about(&now.identity.property, &now.seen()))
+                format!("shows another finding ({property}): {}", Shown::of_occurrence(now))
             }
             Self::FailsOtherwise { property, now, .. } => {
-                format!("{} {property}: {}", bad("now violates"), Shown::about(&now.identity.property, &now.seen()))
+                format!("{} {property}: {}", bad("now violates"), Shown::of_occurrence(now))
             }
             Self::FailsNearby { .. } => "passes with this timing".to_owned(),
             Self::PassesNow => good("passes now"),
@@ -224,7 +224,7 @@ fn one(
         _ if is_trial && !changes.is_other_setting() => match rechecker.check(terminal, bug, &saved.identity)? {
             Rechecked::Fails(now, plan) => {
                 save::renew(base, bug.clone(), &subject, &plan, &now);
-                let seen = Shown::about(&now.identity.property, &readable(&now.seen()));
+                let seen = Shown::of_occurrence(&now);
                 let words = format!("{}: a new trial shows it, and is its plan now: {seen}", bad("not fixed"));
                 Decision::failing(&plan, Some(now.message), words)
             }

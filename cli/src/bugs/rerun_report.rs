@@ -67,7 +67,7 @@ impl RerunReport {
             if known.iter().any(|known| *known == other.identity || known.is_like(&other.identity)) {
                 continue;
             }
-            let (identity, seen) = (&other.identity, Shown::about(&other.identity.property, &readable(&other.seen())));
+            let (identity, seen) = (&other.identity, readable(&Shown::of_occurrence(&other)).into_owned());
             terminal.item(format_args!("{}  {identity}: {seen}", bad("new finding")));
             let line =
                 serde_json::json!({ "property": identity.property, "route": identity.route, "message": other.message });

@@ -17,7 +17,7 @@ use crate::{
 pub(super) fn run(terminal: &Terminal, base: &BugBase, arguments: &ShowArguments, flag: &str) -> anyhow::Result<Exit> {
     let bug = named(base, &arguments.id)?;
     if let Err(error) = as_it_is_now(terminal, base, &bug) {
-        as_it_was(terminal, &bug);
+        as_it_was(terminal, base, &bug);
         terminal.sentence(format_args!("its plan cannot be run here: {error}"));
         terminal.line("");
     }
@@ -76,25 +76,25 @@ fn as_it_is_now(terminal: &Terminal, base: &BugBase, bug: &KnownBug) -> anyhow::
     let Some(now) = result.occurrence() else {
         let changes = mended::Changes::of(&subject, bug, &base.path(bug));
         let verdict = mended::verdict(&subject, &mended::nearby(&*runner, bug, plan, &changes), bug, &changes)?;
-        as_it_was(terminal, bug);
+        as_it_was(terminal, base, bug);
         terminal.sentence(format_args!("its plan passes now; {verdict}"));
         terminal.line("");
         return Ok(());
     };
     if !bug.recurs(&base.occurrence(bug), runner.scenario(), plan, &now) {
-        as_it_was(terminal, bug);
+        as_it_was(terminal, base, bug);
         terminal.line("its plan fails in another way or place now:\n");
     }
     tell(terminal, &result, plan);
     Ok(())
 }
 
-fn as_it_was(terminal: &Terminal, bug: &KnownBug) {
+fn as_it_was(terminal: &Terminal, base: &BugBase, bug: &KnownBug) {
     terminal.sentence(format_args!(
         "{} {}: {}",
         bad("VIOLATED"),
         strong(&bug.property),
         Shown::about(&bug.property, &bug.sentence)
     ));
-    terminal.sentence(format_args!("when it was found: {}", Shown::about(&bug.property, &bug.message)));
+    terminal.sentence(format_args!("when it was found: {}", Shown::of_occurrence(&base.occurrence(bug))));
 }

@@ -109,7 +109,7 @@ pub(super) fn xml(report: &Report) -> String {
         match entry.level {
             Level::Violation => add_violation(&mut cases, entry, &text),
             Level::Error | Level::Undecided => {
-                add_to_case(&mut cases, CAMPAIGN, Flaw::new("error", &*entry.summary, text))
+                add_to_case(&mut cases, CAMPAIGN, Flaw::new("error", &*entry.summary, text));
             }
             Level::IfStrict | Level::Warning | Level::Gap => add_skipped(&mut cases, "warning", entry, text),
             Level::NotTested => add_skipped(&mut cases, "not tested", entry, text),

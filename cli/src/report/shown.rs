@@ -6,6 +6,7 @@ use dacapo_core::{
     finding::{Finding, Verdict, reworded, with_expected},
     readable::readable,
 };
+use dacapo_harness::finding::Occurrence;
 
 /// Text in the words of the manual. Its only control characters are line breaks.
 #[derive(Debug, Clone)]
@@ -18,8 +19,20 @@ impl Shown {
     }
 
     /// The summary of a finding, with its differences as its story tells them.
-    pub(super) fn of_finding(finding: &Finding) -> Self {
+    pub(crate) fn of_finding(finding: &Finding) -> Self {
+        // A finding that is saved or rerun has no story.
+        if finding.story.is_empty() && !finding.differs.is_empty() {
+            return Self::of_trials(&with_expected_values(&finding.to_string()));
+        }
         Self::of_trials(&with_expected(&finding.to_string(), &finding.story))
+    }
+
+    /// What a run has shown, in the words of a campaign's report.
+    pub(crate) fn of_occurrence(occurrence: &Occurrence) -> Self {
+        match &occurrence.finding {
+            Some(finding) => Self::of_finding(finding),
+            None => Self::about(&occurrence.identity.property, &occurrence.message),
+        }
     }
 
     pub(super) fn of_trials(recorded: &str) -> Self {
@@ -35,6 +48,34 @@ impl Shown {
         let mut lines = self.0.lines().map(|line| Self(line.to_owned()));
         (lines.next().unwrap_or(Self(String::new())), lines.collect())
     }
+}
+
+/// Turns `is 1, but 2` into `is 1, expected 2`. A summary has its differences behind the first semicolon. Quoted data stays.
+fn with_expected_values(summary: &str) -> String {
+    const BUT: &str = ", but ";
+    let Some((done, differences)) = summary.split_once("; ") else { return summary.to_owned() };
+    let mut parts = differences.split(BUT);
+    let mut told = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        let is_value = !ends_in_quotation(&told) && !part.starts_with("never ") && !part.starts_with("not ");
+        told.push_str(if is_value { ", expected " } else { BUT });
+        told.push_str(part);
+    }
+    format!("{done}; {told}")
+}
+
+fn ends_in_quotation(text: &str) -> bool {
+    let mut open: Option<char> = None;
+    let mut characters = text.chars();
+    while let Some(character) = characters.next() {
+        match (open, character) {
+            (None, '"' | '`') => open = Some(character),
+            (Some('"'), '\\') => _ = characters.next(),
+            (Some(quote), _) if quote == character => open = None,
+            _ => {}
+        }
+    }
+    open.is_some()
 }
 
 impl Deref for Shown {
@@ -54,6 +95,18 @@ impl fmt::Display for Shown {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_summary_without_a_story_says_expected_only_before_values() {
+        for shown in [
+            "was sent, but lost; a is 10, expected 20 if it is sent once; `t`: b is 1, expected 2",
+            r#"was sent; a is "5\", but thin", expected "old, but good""#,
+            "was sent; GET / shows `old, but good`, expected `new`",
+            "was sent; GET / fails, but never if they are sent in turn",
+        ] {
+            assert_eq!(with_expected_values(&shown.replace("expected", "but")), shown);
+        }
+    }
 
     #[test]
     fn the_message_of_a_users_property_keeps_its_words() {

@@ -31,11 +31,13 @@ impl Alarm<'_> {
             saver.keep_provisionally_with(self.scenario, result.engine, (violated, finding.as_ref()), &origin).ok()?;
             Some(format!("; saved in {}", saver.directory().display()))
         });
-        // The differences of a trial are told only with its story, so that they have one wording.
+        // The terminal leaves the differences of a trial to its story. The file may be all that is left of a killed job.
+        let summary = finding.as_ref().map(Shown::of_finding);
         let seen = finding.map_or_else(|| violated.message.clone(), |finding| format!("found in {}", finding.route));
         let (run, property) = (self.subject.run_noun(), &violated.property);
         let seen = Shown::about(property, &seen);
-        let _ = self.junit.map(|junit| junit.write_seen(run, result.seed, property, &seen));
+        let message: &Shown = summary.as_ref().unwrap_or(&seen);
+        let _ = self.junit.map(|junit| junit.write_seen(run, result.seed, property, message));
         let (seen, saved) = (seen.lines().next().unwrap_or_default(), saved.unwrap_or_default());
         self.terminal.aside(format_args!("{} {run} {}: {property}: {seen}{saved}", bad("failed"), result.seed));
     }

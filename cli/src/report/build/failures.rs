@@ -38,7 +38,7 @@ pub(crate) fn new_finding(occurrence: &Occurrence) -> Entry {
     Entry {
         diagnosis: occurrence.finding.as_ref().map(Diagnosis::of).unwrap_or_default(),
         advice: Some("it is new; run `dacapo sim`, which explains and saves it"),
-        ..Entry::new(Level::Violation, property, &Shown::about(property, &occurrence.seen()))
+        ..Entry::new(Level::Violation, property, &Shown::of_occurrence(occurrence))
     }
 }
 
