@@ -138,14 +138,30 @@ fn checked_properties(out: &Passage, &Sources { tally, info, .. }: &Sources<'_>,
             }
         }
     }
-    for (label, mut names) in [("among them", own), ("of the bus", of_bus)] {
+    for names in [&mut own, &mut of_bus] {
         names.retain(|name| tally.checks.get(*name).is_some_and(|checks| *checks > 0));
-        let names = names.into_iter().map(str::to_owned);
-        if detail != Detail::Brief {
-            listed(out, label, names);
-        } else if names.len() > 0 {
-            out.status(label, some_of(names));
-        }
+    }
+    let own = own.into_iter().map(str::to_owned);
+    if detail != Detail::Brief {
+        listed(out, "among them", own);
+        return listed(out, "of the bus", of_bus.into_iter().map(str::to_owned));
+    }
+    if own.len() > 0 {
+        out.status("among them", some_of(own));
+    }
+    if !of_bus.is_empty() {
+        out.status("of the bus", promises_in_one_line(&of_bus));
+    }
+}
+
+/// Names the promises that handlers rely on, and counts the others.
+fn promises_in_one_line(names: &[&str]) -> String {
+    const OF_HANDLERS: [&str; 4] = ["no_duplicate_processing", "rebuild_equals_live", "lane_order", "completes_once"];
+    let named: Vec<&str> = OF_HANDLERS.into_iter().filter(|name| names.contains(name)).collect();
+    match names.len() - named.len() {
+        0 => named.join(", "),
+        all if named.is_empty() => count(all as u64, "promise", "promises"),
+        more => format!("{} and {more} more", named.join(", ")),
     }
 }
 
