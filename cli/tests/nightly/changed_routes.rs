@@ -70,3 +70,11 @@ fn a_report_repeats_elsewhere_and_tells_of_the_last_campaign_only() {
         assert!(page().contains(text), "{text}");
     }
 }
+
+#[test]
+fn the_shortest_campaign_tests_something_although_its_first_route_is_untestable() {
+    let Some(trial) = library("changed-untestable") else { return };
+    trial.write("library.py", &LIBRARY.replace(r#"ask("update shelf set n = n + 1")"#, "pass"));
+    assert_prints(&sim(&trial, &["-n", "1"]), 0, &["POST /returns 1 0"]);
+    assert_prints(&sim(&trial, &["--seed", "1"]), 3, &["no request could be tested so far"]);
+}

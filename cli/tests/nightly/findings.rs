@@ -2,7 +2,12 @@
 
 #![cfg(target_os = "linux")]
 
-use crate::support::apps::shelf::{FIX, MISTAKE, SIM, Shelf};
+use crate::support::apps::{
+    gallery::Gallery,
+    shelf::{FIX, MISTAKE, Shelf},
+};
+
+const SIM: &str = "sim -j 1 --profile calm --no-shrink";
 
 #[test]
 fn the_offered_acceptance_hides_no_other_value_and_is_named_once_it_is_idle() {
@@ -58,4 +63,50 @@ fn a_bug_outlasts_edits_is_fixed_only_by_new_trials_and_is_noticed_when_it_retur
     shelf.edit("test.sh", "/rentals", "/fees");
     shelf.says(&format!("{SIM} -n 1 --bugs own --partition 1/1"), 1, &[]);
     shelf.says("bugs merge .dacapo/partitions --no-shrink --bugs merged", 1, &["(known)", "the regression"]);
+}
+
+#[test]
+fn a_password_that_is_also_a_name_is_masked_and_neither_it_nor_other_words_change_a_bug() {
+    let Some(shelf) = Shelf::of("lasting-password") else { return };
+    let shelf_py = shelf.read("shelf.py");
+    shelf.edit("shelf.py", "books", "volumes");
+    let found = shelf.says(&format!("{SIM} -n 1 --bugs control"), 1, &["volumes of table shelf"]);
+    let id = &found[found.find("bug-").expect("it is saved")..][..12];
+    shelf.edit("compose.yaml", "app: {", "app: { environment: { DB_PASSWORD: volumes },");
+    let masked = shelf.says(&format!("{SIM} -n 1"), 1, &["(new)", &format!("replay {id}"), "*** of table shelf"]);
+    let file = format!(".dacapo/bugs/as_if_in_turn-{id}.json");
+    let trace = shelf.read(&format!(".dacapo/runs/{id}/trace.jsonl"));
+    assert!(trace.contains(r#""compared":"#) && trace.contains(r#""found":"#), "{trace}");
+    for text in [masked, trace, shelf.read(&file), shelf.read(&format!(".dacapo/runs/{id}/story.json"))] {
+        assert!(!text.contains("volumes"), "{text}");
+    }
+    shelf.edit(&file, "POST /loans was sent", "Somebody sent it");
+    shelf.edit(&file, "Differs: ", "Wrong: ");
+    shelf.says("bugs rerun", 1, &["POST /loans (as_if_in_turn)", "original plan still fails"]);
+    shelf.0.write("shelf.py", &shelf_py.replace(MISTAKE, FIX).replace("books", "volumes"));
+    shelf.says("bugs rerun", 0, &["fixed: "]);
+}
+
+#[test]
+fn a_finding_is_accepted_or_fixed_whatever_else_its_route_shows() {
+    let Some(gallery) = Gallery::of("lines-apart", "app/sign") else { return };
+    gallery.says(
+        &format!("{SIM} --strict"),
+        1,
+        &[
+            "Server error after a race in POST /sign VIOLATED no_error_in_race",
+            "look at app.py:16",
+            "VIOLATED as_if_in_turn",
+        ],
+    );
+
+    let compose = gallery.read("compose.yaml");
+    let acceptance = "{ property: no_error_in_race, message: 'POST /sign was **', reason: rare }";
+    gallery.write("compose.yaml", &format!("{compose}  accept: [{acceptance}]"));
+    let [text, _] = gallery.says(&format!("{SIM} --bugs other"), 1, &["accepted POST /sign (no_error_in_race)"]);
+    assert!(!text.contains("strict") && !text.contains("matches nothing"), "{text}");
+
+    gallery.write("compose.yaml", &compose);
+    gallery.write("app.py", &gallery.read("app.py").replace("insert into", "insert or ignore into"));
+    gallery.says("bugs rerun", 1, &["shows another finding", "fixed: ", "1 of 2 bugs still fails"]);
 }

@@ -39,3 +39,10 @@ fn gets_that_change_a_table_are_no_housekeeping_however_many_they_are() {
     let test = "curl -f app:8000/fill app:8000/take app:8000/fill app:8000/jar";
     assert_prints(&sim(&trial, test, &["-n", "2"]), 0, &["4 in all: 2 tried, 1 like a tried one, 1 only reads"]);
 }
+
+#[test]
+fn a_request_that_needs_an_earlier_one_meets_its_repetition() {
+    let Some(trial) = jar("ledger-repetition") else { return };
+    let test = "curl -fd '' app:8000/fill app:8000/take && curl app:8000/jar";
+    assert_prints(&sim(&trial, test, &[]), 1, &["POST /take (as_if_in_turn)", "3 in all: 2 tried, 1 only reads"]);
+}

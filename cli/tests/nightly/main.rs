@@ -18,6 +18,7 @@ mod planted;
 mod programs;
 mod recorded_builds;
 mod recorded_databases;
+mod recorded_fixtures;
 mod recorded_lenient;
 mod recorded_meetings;
 mod recorded_rivals;

@@ -4,12 +4,7 @@
 
 use std::fs;
 
-use crate::support::{
-    code, dacapo,
-    programs::with_drivers,
-    stderr,
-    trial::{Trial, assert_prints, printed},
-};
+use crate::support::trial::{Trial, assert_prints, printed};
 
 const ONE_CLIENT: &str = "\nx-dacapo: { clients: { client: 'true' }, lasting: 3s }";
 
@@ -97,57 +92,4 @@ fn no_drawn_fault_names_a_spared_service() {
     let trace = |seed: u32| printed(&trial, &["replay", &seed.to_string(), "--compose", "compose.yaml", "--trace"]).1;
     let traces: String = (1..9).map(trace).collect();
     assert!(traces.contains("struck-0 stops") && !traces.contains("kept-0 stops"), "{traces}");
-}
-
-#[test]
-fn a_file_of_the_usual_kind_says_what_to_add_and_then_runs() {
-    const USUAL: &str = r#"version: "3.9"
-services:
-  app:
-    build: .
-    command: python3 app.py
-    ports: ["8000:8000"]
-    env_file: .env
-    depends_on:
-      db: { condition: service_healthy }
-      cache: { condition: service_started }
-  db:
-    image: postgres:9-alpine
-    environment: { POSTGRES_USER: shop, POSTGRES_PASSWORD: "${PASSWORD}", POSTGRES_DB: my shop }
-    volumes: ["data:/var/lib/postgresql/data", "./init:/docker-entrypoint-initdb.d:ro"]
-    healthcheck: { test: [CMD-SHELL, "pg_isready -U $$POSTGRES_USER"], interval: 10s }
-  cache:
-    image: redis
-volumes:
-  data:
-"#;
-    const APP: &str = r#"
-import os, psycopg2, redis, time
-def connect(password): return psycopg2.connect(host="db", user="shop", password=password, dbname="my shop")
-try: connect("wrong")
-except psycopg2.OperationalError: print("needs its password", flush=True)
-rows = connect(os.environ["PASSWORD"]).cursor()
-rows.execute("select word from words order by 1")
-print("finds", rows.fetchall(), redis.Redis("cache").incr("visits"), flush=True)
-time.sleep(999)"#;
-    let trial = Trial::of("compose-usual");
-    fs::create_dir(trial.scratch.join("init")).expect("can be made");
-    trial.write("init/1.sql", "create table words (word text); insert into words values ('a');");
-    trial.write("init/2.sh", "psql -U \"$POSTGRES_USER\" -d \"$POSTGRES_DB\" -c \"insert into words values ('b')\"");
-    for (file, text) in [("compose.yaml", USUAL), ("app.py", APP), (".env", "PASSWORD='it is $ecret'\r\n")] {
-        trial.write(file, text);
-    }
-    let mut words =
-        vec!["replay", "1", "--trace", "--profile", "calm", "--client", "c=/bin/true", "--compose", "compose.yaml"];
-    let output = dacapo(trial.scratch.path()).args(&words).output().expect("starts");
-    let error = stderr(&output);
-    if error.contains("is not installed") {
-        return dacapo_testkit::skip(&error);
-    }
-    assert!(code(&output) == 2 && error.contains("compose.yaml:3: `services.app` is built as the image"), "{error}");
-    trial.write("more.yaml", error.split("\n\n").nth(1).expect("it shows the lines to add"));
-    words.extend(["--compose", "more.yaml"]);
-    let Some(trace) = with_drivers(trial.scratch.path(), &words, &[]) else { return };
-    let notes = ["runs in place of the image postgres:9-alpine"];
-    assert_prints(&trace, 0, &[&notes[..], &["needs its password", "finds [('a',), ('b',)] 1"]].concat());
 }

@@ -45,7 +45,7 @@ fn log(outcome: &Outcome) -> Vec<String> {
 
 #[test]
 fn sequential_plans_without_faults_give_equal_logs() {
-    for seed in 1..=4 {
+    for seed in 1..=dacapo_testkit::repeats(2, 4) {
         let plan = sequential(seed);
         let event = log(&carry_out(Engine::Event, &plan));
         assert!(event.len() > 20, "seed {seed} says something: {} events", event.len());
@@ -60,7 +60,7 @@ fn sequential_plans_without_faults_give_equal_logs() {
 #[test]
 fn all_engines_keep_the_promises_and_fire_every_fault_whose_time_comes() {
     let profile = Profile { operations: 40, duration_us: 6_000_000, ..Profile::swarm() };
-    for seed in 1..=dacapo_testkit::repeats(3, 20) {
+    for seed in 1..=dacapo_testkit::repeats(2, 20) {
         let plan = Plan::draw(&dacapo_bank::bank(), seed, &profile);
         for engine in [Engine::Stack, Engine::Turmoil, Engine::Event] {
             let outcome = carry_out(engine, &plan);
@@ -76,7 +76,7 @@ fn all_engines_keep_the_promises_and_fire_every_fault_whose_time_comes() {
 proptest! {
     // The seed says all; `dacapo shrink` makes a plan smaller.
     #![proptest_config(ProptestConfig {
-        cases: dacapo_testkit::repeats(4, 12),
+        cases: dacapo_testkit::repeats(2, 12),
         max_shrink_iters: 0,
         failure_persistence: None,
         ..Default::default()

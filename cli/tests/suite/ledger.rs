@@ -12,13 +12,6 @@ use crate::support::{
 };
 
 #[test]
-fn a_request_that_needs_an_earlier_one_meets_its_repetition() {
-    let Some(trial) = jar("ledger-repetition") else { return };
-    let test = "curl -fd '' app:8000/fill app:8000/take && curl app:8000/jar";
-    assert_prints(&sim(&trial, test, &[]), 1, &["POST /take (as_if_in_turn)", "3 in all: 2 tried, 1 only reads"]);
-}
-
-#[test]
 fn terminal_page_and_json_count_alike_and_an_upload_without_its_body_is_a_gap() {
     let Some(trial) = jar("ledger-counts") else { return };
     let entry = |(method, path, length): (&str, &str, &str)| {

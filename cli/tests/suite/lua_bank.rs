@@ -68,6 +68,9 @@ fn the_services_in_lua_do_what_those_in_rust_do() {
         }
         assert_eq!(expected.events.len(), found.events.len(), "seed {seed}");
         events += expected.events.values().map(Vec::len).sum::<usize>();
+        if seed >= dacapo_testkit::repeats(4, 12) && events > 300 {
+            break;
+        }
     }
     assert!(events > 300, "only {events} events were compared");
 }
@@ -92,6 +95,9 @@ fn points_are_earned_and_spent_by_those_who_pay() {
             earned += log.iter().filter(|said| said.starts_with("PointsEarned")).count();
             spent += log.iter().filter(|said| said.starts_with("PointsSpent")).count();
             paid_back += log.iter().filter(|said| said.contains("cashback")).count();
+        }
+        if seed >= dacapo_testkit::repeats(3, 12) && spent > 0 {
+            break;
         }
     }
     assert!(earned > 0 && spent > 0, "earned {earned}, spent {spent}");

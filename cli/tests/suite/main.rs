@@ -58,7 +58,6 @@ mod publish;
 mod readme;
 mod recorded_builds;
 mod recorded_databases;
-mod recorded_fixtures;
 mod recorded_meetings;
 mod recorded_rivals;
 mod recorded_test;

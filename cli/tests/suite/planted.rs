@@ -52,7 +52,25 @@ const LEFT_TO_THE_MODEL: &[Bug] = &[
     Bug::StickyLost,
     Bug::CursorBeforeCommit,
     Bug::EarlyDeliveryOvertakes,
+    Bug::OldReleaseGetsNewType,
 ];
+
+/// CI looks for another bug of the same kind as each of these. Their own campaigns run in `tools/nightly`.
+const LEFT_TO_THEIR_KIND: &[Bug] = &[
+    Bug::DirectoryUnsynced,
+    Bug::ForeignLogBelieved,
+    Bug::LanesReadAhead,
+    Bug::TimerFiresEarly,
+    Bug::WarningIgnored,
+    Bug::PrimaryBelieved,
+    Bug::RecoveryInOneStatement,
+    Bug::LeaseByDatabaseClock,
+    Bug::BeatApart,
+];
+
+fn is_left_out(bug: Bug) -> bool {
+    dacapo_testkit::repeats(LEFT_TO_THE_MODEL.contains(&bug) || LEFT_TO_THEIR_KIND.contains(&bug), false)
+}
 
 /// The first seed of a bug's campaign.
 ///
@@ -113,7 +131,7 @@ fn the_other_planted_bugs_are_found_and_replayed_in_the_same_step() {
 fn find_and_replay(bugs: &[(Bug, u32)]) {
     let Some(scratch) = scratch("planted") else { return };
     for (bug, seeds) in bugs {
-        if dacapo_testkit::repeats(LEFT_TO_THE_MODEL, &[]).contains(bug) {
+        if is_left_out(*bug) {
             continue;
         }
         let name = bug.name();
@@ -140,6 +158,9 @@ fn find_and_replay(bugs: &[(Bug, u32)]) {
 fn the_bugs_that_need_a_scenario_of_their_own_are_found_in_it() {
     let Some(scratch) = scratch("planted-scenarios") else { return };
     for (bug, scenario, property) in IN_SCENARIOS {
+        if is_left_out(*bug) {
+            continue;
+        }
         let arguments = ["sim", scenario, "-j1", "--seeds", "20", "--bug", bug.name(), "--no-shrink", "--json"];
         let output = run(scratch.path(), &arguments);
         assert_eq!(code(&output), 1, "{bug}: {}", stdout(&output));
@@ -166,6 +187,9 @@ const OF_CLUSTER: &[(Bug, &str, &str)] = &[
 fn the_bugs_of_a_cluster_are_found_in_seeds_that_pass_without_them() {
     let Some(scratch) = scratch("planted-cluster") else { return };
     for (bug, faults, promise) in OF_CLUSTER {
+        if is_left_out(*bug) {
+            continue;
+        }
         let (name, profile) = (bug.name(), format!("cluster:operations=24:lasting=6s:faults={faults}"));
         let dacapo = |first: &[&str]| run(scratch.path(), &[first, &["--profile", &profile, "--json"]].concat());
         let found = stdout(&dacapo(&["sim", "-j1", "--seeds", "60", "--bug", name, "--no-shrink"]));

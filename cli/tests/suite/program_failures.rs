@@ -64,12 +64,13 @@ fn a_client_without_a_history_is_accused_only_if_none_of_its_exchanges_has_faile
 #[test]
 fn a_warning_names_its_first_instance_and_fails_only_on_demand() {
     let Some(system) = System::of("warns") else { return };
-    for (server, faults, property, instance) in [
+    let warnings = [
         ("errs", CALM, "no_server_error", "app-0 answered GET /next with 500 So"),
         ("looks-up", CALM, "no_unknown_host", "app-0 looked up pay.example"),
         ("garbles", CALM, "no_unreadable_assertion", "app-0 wrote an assertion that is no JSON"),
         ("stumbles", KILLED, "no_uncaught_exception", "after a fault: ValueError: the log is torn"),
-    ] {
+    ];
+    for &(server, faults, property, instance) in dacapo_testkit::repeats(&warnings[..2], &warnings) {
         system.sim([server, "well"], &format!("{faults} --strict"), 0, &["WARNING", property, instance]);
         system.sim(
             [server, "well"],

@@ -60,7 +60,8 @@ fn cut(trial: &Trial, how: &str, more: &[&str]) -> Vec<String> {
 #[test]
 fn under_the_default_faults_names_survive_as_on_ext4() {
     let trial = trial("ext4");
-    for text in ["sync", "rename", "wait"].into_iter().flat_map(|how| cut(&trial, how, &[])) {
+    let ways = ["rename", "sync", "wait"];
+    for text in dacapo_testkit::repeats(&ways[..1], &ways).iter().flat_map(|how| cut(&trial, how, &[])) {
         assert!(text.contains("VIOLATED goes_on"), "{text}");
     }
 }
@@ -68,7 +69,8 @@ fn under_the_default_faults_names_survive_as_on_ext4() {
 #[test]
 fn a_power_cut_that_is_named_loses_more_and_the_report_says_that_ext4_would_not() {
     let trial = trial("posix");
-    for (how, kind) in [("sync", "unordered-names"), ("rename", "unordered-names"), ("wait", "power-cut")] {
+    let cuts = [("sync", "unordered-names"), ("rename", "unordered-names"), ("wait", "power-cut")];
+    for &(how, kind) in dacapo_testkit::repeats(&cuts[1..], &cuts) {
         let is_told = |text: &String| {
             text.split_once("VIOLATED is_kept").is_some_and(|(_, report)| report.contains("ext4 would not"))
         };

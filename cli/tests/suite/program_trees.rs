@@ -29,7 +29,8 @@ int main(int count, char **arguments) {
 #[test]
 fn processes_do_what_they_do_on_linux_however_they_are_linked() {
     let trial = Trial::of("linkage");
-    for compiler in ["cc", "cc -no-pie", "cc -static", "cc -static-pie", "musl-gcc", "musl-gcc -static"] {
+    let compilers = ["cc", "cc -static", "musl-gcc", "cc -no-pie", "cc -static-pie", "musl-gcc -static"];
+    for &compiler in dacapo_testkit::repeats(&compilers[..3], &compilers) {
         let Some(()) = trial.compile(compiler, "tree", include_str!("programs/tree.c")) else { return };
         trial.prints_as_on_linux("./tree");
     }

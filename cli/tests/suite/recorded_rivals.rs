@@ -53,11 +53,8 @@ fn another_user_races_for_an_invitation_unless_it_is_personal() {
 fn two_reads_get_their_own_responses_but_may_be_counted_or_turned_away() {
     let test = "curl -sb who=ann app/greeting; curl -sb who=bob app/greeting";
     let told = ["VIOLATED as_if_in_turn", "Pattern: two reads share state"];
-    assert_society(
-        "reads",
-        test,
-        &[("bug", 1, &told), ("twin", 0, &[]), ("gauge", 0, &["answers_only"]), ("busy", 0, &[])],
-    );
+    let modes = [("bug", 1, &told[..]), ("twin", 0, &[]), ("gauge", 0, &["answers_only"]), ("busy", 0, &[])];
+    assert_society("reads", test, repeats(&modes[..2], &modes));
 }
 
 #[test]
@@ -67,12 +64,4 @@ fn a_500_of_a_calm_run_is_told_with_its_exception_and_only_warns_without_an_effe
     let warned = ["refuses_with_error", "UNIQUE constraint"];
     let modes = [("bug", 1, &told[..]), ("twin", 0, &[]), ("unique", 0, &warned)];
     assert_society("errors", test, repeats(&modes[..1], &modes));
-}
-
-#[test]
-fn a_session_and_its_messages_only_warn_and_hide_no_lost_update() {
-    let test = "curl -sb who=k3j5h7g9f1d2s4a6 -X POST app/donate; curl -sb who=k3j5h7g9f1d2s4a6 app/jar";
-    let (told, warned) = (["VIOLATED as_if_in_turn", "coins is 1, expected 2"], ["session_differs"]);
-    let modes = [("twin", 0, &warned[..]), ("bug", 1, &told), ("lasting", 0, &warned)];
-    assert_society("sessions", test, repeats(&modes[..2], &modes));
 }

@@ -4,7 +4,6 @@
 
 use std::{fs, path::Path};
 
-use dacapo_programs::{CheckError, Compose, Test, prelude::*};
 use dacapo_testkit::repeats;
 
 use crate::support::{
@@ -117,32 +116,6 @@ fn a_test_that_shows_nothing_is_inconclusive_and_one_that_cannot_be_read_says_wh
     for &(command, code, words) in repeats(&commands[..4], &commands) {
         assert_prints(&printed(&trial, &["sim", "--test", command]), code, &[words]);
     }
-}
-
-#[test]
-fn a_compose_file_names_the_test_for_partitions_and_for_rust() {
-    let Some(trial) = club("test-composed", "ask /votes -d ''; ask /chair -d ''; ask /report -d ''") else { return };
-    let ours = "x-dacapo: { test: { command: sh test.sh, reads: [POST /login, POST /rep*] },
-        accept: [{ property: created_twice, message: 'POST /chair **', reason: known }] }";
-    trial.write("docker-compose.override.yml", ours);
-    for (part, code) in [("1/2", 1), ("2/2", 0)] {
-        assert_prints(&printed(&trial, &["sim", "-n", "2", "--no-shrink", "--partition", part]), code, &[]);
-    }
-    let merged = printed(&trial, &["bugs", "merge", ".dacapo/partitions", "--no-shrink", "--stats"]);
-    assert_prints(&merged, 1, &["POST /chair 1 0 created_twice (accepted) POST /votes 1 0 as_if_in_turn"]);
-
-    let files = ["docker-compose.yml", "docker-compose.override.yml"].map(|name| trial.scratch.join(name));
-    let simulation =
-        Simulation::of_compose(&Compose::read(files).expect("is read")).save_plans_in(trial.scratch.path());
-    let simulation = simulation.shrink_within(std::time::Duration::ZERO);
-    let Err(CheckError::Broken(failure)) = simulation.try_check(seeds(1)) else { panic!("an update is lost") };
-    assert_eq!(failure.property, "as_if_in_turn");
-    assert!(failure.to_string().contains("A and B used /club at the same time"), "{failure}");
-    assert!(
-        fs::read_to_string(failure.picture.as_ref().expect("is saved")).expect("is text").contains("id=\"requests\"")
-    );
-    let har = Test::new(&trial.scratch.join(".dacapo/test.har").to_string_lossy()).ignore("votes");
-    assert!(matches!(simulation.test(har).try_check(seeds(1)), Err(CheckError::Inconclusive { .. })));
 }
 
 #[test]

@@ -104,14 +104,15 @@ fn a_missed_event_a_doubled_event_and_an_impure_fold_are_found_in_python() {
     let Some(subject) = Subject::in_python("python") else { return };
     subject.passes_with_all_judged();
     let file = "dacapo/states.py";
-    assert_prints(
-        &subject.with(file, "event.version <= entry.version", "event.version <= max(entry.version, 1)"),
-        1,
-        &MISSED,
-    );
     let twice = "fold(fold(entry.state, event) if how == 'hydrated' else entry.state,";
-    assert_prints(&subject.with(file, "fold(entry.state,", twice), 1, &DOUBLED);
-    assert_prints(&subject.with("counts.py", "count + 1", "count + random.random()"), 1, &IMPURE);
+    let mistakes = [
+        (file, "event.version <= entry.version", "event.version <= max(entry.version, 1)", &MISSED[..]),
+        ("counts.py", "count + 1", "count + random.random()", &IMPURE),
+        (file, "fold(entry.state,", twice, &DOUBLED),
+    ];
+    for (file, right, wrong, words) in dacapo_testkit::repeats(&mistakes[..2], &mistakes) {
+        assert_prints(&subject.with(file, right, wrong), 1, words);
+    }
 }
 
 #[test]

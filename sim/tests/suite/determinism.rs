@@ -33,7 +33,7 @@ fn a_plan_gives_the_same_trace_every_time() {
 
 #[test]
 fn threads_change_nothing() {
-    let seeds: Vec<u64> = (1..=8).collect();
+    let seeds: Vec<u64> = (1..=dacapo_testkit::repeats(4, 8)).collect();
     let explored = |jobs| {
         let campaign = Campaign { profile: short(), jobs, keep_going: true, ..Campaign::default() };
         let mut told = 0;
@@ -78,6 +78,9 @@ fn a_fault_that_never_fired_leaves_no_trace_but_its_name() {
         };
         assert_eq!(rest(&whole.records), rest(&without.records), "seed {seed}, fault {}", never.id);
         taken_out += 1;
+        if seed >= dacapo_testkit::repeats(4, 20) && taken_out > 0 {
+            break;
+        }
     }
     assert!(taken_out > 0, "no seed had a fault that never fired");
 }

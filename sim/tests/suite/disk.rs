@@ -108,7 +108,7 @@ fn a_process_killed_in_the_midst_of_a_write_leaves_a_store_that_recovers() {
 
 #[test]
 fn a_power_cut_that_takes_every_unsynced_directory_entry_loses_nothing() {
-    for seed in 1..20 {
+    for seed in (1..20).step_by(dacapo_testkit::repeats(3, 1)) {
         let faults =
             vec![(at(seed * 150), 100_000, power_cut(1_000)), (at(seed * 150 + 600), 50_000, power_cut(1_000))];
         assert!(recoveries(&survives(&plan(seed, faults))) >= 2);
@@ -124,6 +124,9 @@ fn a_sync_that_fails_stops_the_bus_which_recovers_and_loses_nothing() {
         let outcome = survives(&plan(seed, faults));
         failed += outcome.reached.count(marks::SYNC_FAILED);
         assert!(!goes_on_after_a_failed_commit(&outcome), "seed {seed}");
+        if seed >= dacapo_testkit::repeats(6, 19) && failed > 20 {
+            break;
+        }
     }
     assert!(failed > 20, "{failed}");
 }
@@ -135,6 +138,9 @@ fn what_cannot_be_read_is_never_taken_for_what_is_not_there() {
         let crash = Harm::Crash { host: NodeName::of("bus"), silent: false };
         let faults = vec![(at(300), 2_000_000, Harm::ReadError { share_permille: 200 }), (at(600), 10_000, crash)];
         failed += survives(&plan(seed, faults)).reached.count(marks::READ_FAILED);
+        if seed >= dacapo_testkit::repeats(6, 19) && failed > 20 {
+            break;
+        }
     }
     assert!(failed > 20, "{failed}");
 }
@@ -145,6 +151,9 @@ fn a_bus_on_a_full_disk_serves_again_once_there_is_room() {
     for seed in 1..20 {
         let faults = vec![(at(400), 1_500_000, Harm::DiskFull { room_bytes: 4_096 * (seed % 4) })];
         full += survives(&plan(seed, faults)).reached.count(marks::DISK_WAS_FULL);
+        if seed >= dacapo_testkit::repeats(6, 19) && full > 20 {
+            break;
+        }
     }
     assert!(full > 20, "{full}");
 }
@@ -215,6 +224,9 @@ fn bits_that_rot_are_refused_and_never_served() {
         let outcome = carry_out(&plan(seed, faults), Engine::Event);
         assert_eq!(outcome.end, End::Passed, "seed {seed}: {:#?}", outcome.violation);
         refused += usize::from(outcome.noticed.is_some());
+        if seed >= dacapo_testkit::repeats(12, 29) && refused > 10 {
+            break;
+        }
     }
     assert!(refused > 10, "{refused}");
 }

@@ -45,7 +45,7 @@ fn sequential(seed: u64) -> Plan {
 
 #[test]
 fn a_sequential_plan_without_faults_gives_the_same_log_on_both_engines() {
-    for seed in 1..=6 {
+    for seed in 1..=dacapo_testkit::repeats(2, 6) {
         let plan = sequential(seed);
         let (full, event) = (carry_out(Engine::Stack, &plan), carry_out(Engine::Event, &plan));
         assert!(full.passed() && event.passed(), "seed {seed}: {:?} {:?}", full.violation, event.violation);
@@ -129,6 +129,9 @@ fn taking_a_fault_out_leaves_what_came_before_it() {
         };
         assert_eq!(before(&whole), before(&without), "seed {seed}, fault {}", late.id);
         taken_out += 1;
+        if seed >= dacapo_testkit::repeats(11, 20) && taken_out > 10 {
+            break;
+        }
     }
     assert!(taken_out > 10, "{taken_out}");
 }

@@ -84,6 +84,9 @@ fn whatever_comes_before_a_fault_does_not_know_of_it() {
                 taken_out += 1;
                 compared += before.len();
             }
+            if seed >= dacapo_testkit::repeats(4, 16) && taken_out >= 12 && compared > 5_000 {
+                break;
+            }
         }
         assert!(taken_out >= 12 && compared > 5_000, "{engine:?}: {taken_out} faults, {compared} records");
     }

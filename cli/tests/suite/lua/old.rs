@@ -208,7 +208,7 @@ fn the_simulator_passes_the_old_bank_and_names_the_line_of_each_mistake() {
     };
     let right = simulated("6", "", "");
     assert_eq!(code(&right), 0, "{right:?}");
-    for (right, wrong, promise, line) in [
+    let mistakes = [
         ("from, false", "from, true", "no_overdraft", "sent at accounts.lua:31"),
         ("data.points, \"past\"", "-data.points, \"past\"", "rebuild_equals_live", "points.lua:9"),
         (
@@ -218,7 +218,8 @@ fn the_simulator_passes_the_old_bank_and_names_the_line_of_each_mistake() {
             "transfers.lua:7",
         ),
         (" or { points = 0 }", "", "handlers_do_not_fail", "points.lua:9"),
-    ] {
+    ];
+    for &(right, wrong, promise, line) in dacapo_testkit::repeats(&mistakes[..2], &mistakes) {
         let said = stdout(&simulated("30", right, wrong));
         assert!(said.contains(&format!("VIOLATED {promise}")) && said.contains(line), "{wrong}: {said}");
     }

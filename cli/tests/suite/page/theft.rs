@@ -15,7 +15,8 @@ fn two_clicks_lead_to_the_forger_and_to_who_has_the_money() {
             }
         };
         tokio::time::timeout(Duration::from_secs(60), is_over).await.expect("the last accomplice withdraws");
-        for (width, dark) in WIDTHS.into_iter().flat_map(|width| [(width, false), (width, true)]) {
+        let looks = WIDTHS.into_iter().flat_map(|width| [(width, false), (width, true)]);
+        for (width, dark) in looks.step_by(dacapo_testkit::repeats(3, 1)) {
             let look = format!("{width}-{}", if dark { "dark" } else { "light" });
             browser.look(width, 900, dark).await;
             browser.go(&demo.viewer).await;

@@ -78,7 +78,8 @@ fn simulate(directory: &Path) {
     // Before any cashback, which the bank in Rust does not know.
     let early = "SELECT min(position) FROM log WHERE type = 'PointsEarned' OR (key = 'acc-3' AND version = 4)";
     let at = sql(&directory.join("demo.db"), early)[0];
-    for (services, broken) in [("bank", "no_overdraft"), ("--services lua", "no_balance_is_below_zero")] {
+    let banks = [("bank", "no_overdraft"), ("--services lua", "no_balance_is_below_zero")];
+    for &(services, broken) in dacapo_testkit::repeats(&banks[1..], &banks) {
         let line = format!("sim {services} --from demo.db --at {at} --requests 60");
         has(&said(directory, &format!("{line} --seed 9 --seeds 2"), 0), "send 60 recorded requests");
         if dacapo_core::planted::BUILT_IN {

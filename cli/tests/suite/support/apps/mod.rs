@@ -4,6 +4,7 @@
 
 pub(crate) mod club;
 pub(crate) mod compiled;
+pub(crate) mod gallery;
 pub(crate) mod guild;
 pub(crate) mod jar;
 pub(crate) mod kiosk;

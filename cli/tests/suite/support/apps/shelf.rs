@@ -7,7 +7,6 @@ use crate::support::{
     trial::{Trial, assert_prints, printed},
 };
 
-pub(crate) const SIM: &str = "sim -j 1 --profile calm --no-shrink";
 pub(crate) const MISTAKE: &str = r#"books = ?", [left - 1]"#;
 pub(crate) const FIX: &str = r#"books = books - 1""#;
 

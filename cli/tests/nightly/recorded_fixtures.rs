@@ -21,8 +21,8 @@ services:
 fn a_session_in_redis_repeats_under_another_number_and_one_in_memory_is_named() {
     let Some(python) = python_with(&["django", "psycopg2", "redis"]) else { return };
     let trial = Trial::of("fixtures");
-    trial.write("tenant_jars.py", include_str!("programs/tenant_jars.py"));
-    trial.write("a.sql", include_str!("programs/tenant_jars.sql"));
+    trial.write("tenant_jars.py", include_str!("../suite/programs/tenant_jars.py"));
+    trial.write("a.sql", include_str!("../suite/programs/tenant_jars.sql"));
     trial.write("compose.yaml", &COMPOSE.replace("PYTHON", &python));
     let with_cache = |url: &str| {
         let test = format!("CACHE={url} {python} -m unittest tenant_jars");
@@ -33,7 +33,6 @@ fn a_session_in_redis_repeats_under_another_number_and_one_in_memory_is_named() 
         return skip(&found.1);
     }
     assert_prints(&found, 1, &["and reach 4 routes", "VIOLATED as_if_in_turn"]);
-    // The second campaign is left to `tools/nightly`.
     if dacapo_testkit::repeats(false, true) {
         assert_prints(&with_cache(""), 2, &["has put its session or token into Django's LocMemCache"]);
     }
