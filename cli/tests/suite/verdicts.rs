@@ -147,7 +147,8 @@ fn a_bug_that_has_only_lost_its_timing_is_not_mended() {
 fn the_story_is_the_same_everywhere_and_fits_a_terminal() {
     let project = Project::of("story", PURSES, WORKLOAD);
     let text = project.says(&shrinking(), 1);
-    let story = text.split("\n\n").nth(2).expect("it follows the property");
+    let story =
+        text.split("\n\n").skip_while(|part| !part.contains("VIOLATED")).nth(1).expect("it follows the property");
     has(&story.replace("ben", "ann"), &["ann had ", "ann spent ", "decided", "demand", "Then ann had -"]);
     assert!(
         text.lines().last().is_some_and(|last| last.starts_with("failed: ") && last.contains(" holds -")),
