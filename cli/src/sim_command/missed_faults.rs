@@ -19,8 +19,12 @@ const ONLY_THOSE: &str =
     "trials have only crash-instance, reset and power-cut; for other faults use --workload or --client";
 
 /// The profiles that exist for one kind of fault. Their other kinds only accompany it.
-const MAIN_KINDS: [(&str, Family); 3] =
-    [("restore", Family::Restore), ("lying-disk", Family::FsyncLies), ("rot", Family::BitRot)];
+const MAIN_KINDS: [(&str, Family); 4] = [
+    ("restore", Family::Restore),
+    ("lying-disk", Family::FsyncLies),
+    ("rot", Family::BitRot),
+    ("follower", Family::Follower),
+];
 
 struct Missed {
     name: String,
@@ -126,6 +130,7 @@ mod tests {
     fn a_profile_is_missed_without_the_fault_that_it_exists_for() {
         let is_missed = |name, begun| of_profile(&named(name), &tally_with(begun), true, false).is_some();
         assert!(is_missed("restore", Family::Partition) && is_missed("cluster", Family::Partition));
+        assert!(is_missed("follower", Family::Partition) && !is_missed("follower", Family::Follower));
         assert!(!is_missed("restore", Family::Restore) && !is_missed("swarm", Family::Partition));
     }
 
