@@ -29,6 +29,10 @@
 //! | [`wire`] | the frames between an instance and the bus, and their JSON |
 //! | [`store`] | what the bus asks of a store, and what it commits |
 //! | [`bus`] | the machine itself |
+//! | [`timer`], [`tick`] | timers for keys, and timers at intervals |
+//! | [`call`] | calls to external services |
+//! | [`bookkeeping`], [`notice`] | events that an instance writes for itself; system events as lines of a log |
+//! | [`digest`] | hashes that are the same in every version |
 //! | [`access`] | tokens, what they allow, and judging frames by them |
 //! | [`personal`] | personal values, and forgetting them |
 //! | [`streams`] | public streams: moves of consumers, retirements, last reads |
