@@ -102,6 +102,8 @@ pub mod unordered;
 pub mod uri;
 pub mod why;
 pub mod wire;
+#[doc(hidden)]
+pub mod workflow;
 
 pub use attributes::Attributes;
 pub use event::{Data, Event, Expectation, Guard, NewEvent, Receipt, Refusal};

@@ -1,0 +1,151 @@
+//! Which steps are one workflow. Only causes, correlations and whole keys are evidence; no name is interpreted.
+//!
+//! * A key is *shared*, as an account or a product is, if three correlations write one type on it, or two that began on
+//!   different keys. If that happens on many keys of a type, every key with that type is shared.
+//! * Any other key belongs to the workflow that wrote it first, with all its later steps. So a cancellation joins its order, and
+//!   a job that expires many orders gives each its own step.
+//! * A step on a shared or new key belongs to its cause, or else to its correlation.
+//! * A workflow that writes on the keys of exactly one other is part of that one, as a payment is of its order.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{StepKind, Steps, Variant};
+use crate::{EventType, Key, unordered::Unordered};
+
+/// Two correlations with one type on a key may be a request and its repetition.
+const SHARING_WRITERS_MIN: usize = 3;
+
+/// A type is one of shared keys if one in so many of its keys shows that. Fewer are mishaps.
+const SHARED_ONE_IN: usize = 10;
+
+/// The requests of one order or sign-up, and all that they caused.
+#[derive(Debug, Clone, Default)]
+#[non_exhaustive]
+pub struct Workflow {
+    /// Indices into [`Steps::all`], ascending. There is at least one, and the first has the workflow's key.
+    pub steps: Vec<usize>,
+    /// The types of its waiting timers, and of its calls without a response.
+    pub waits_for: BTreeSet<EventType>,
+    /// It began before the stretch that was read, so its variant lacks steps.
+    pub is_partial: bool,
+}
+
+/// Disjoint sets of the numbers below a bound. Each set is known by its lowest member.
+#[derive(Debug)]
+pub struct Partition(Vec<usize>);
+
+impl Partition {
+    /// Each number is alone.
+    pub fn new(bound: usize) -> Self {
+        Self((0..bound).collect())
+    }
+
+    /// The lowest member of a number's set.
+    pub fn find(&mut self, mut member: usize) -> usize {
+        while self.0[member] != member {
+            self.0[member] = self.0[self.0[member]];
+            member = self.0[member];
+        }
+        member
+    }
+
+    /// Unites the sets of two numbers.
+    pub fn join(&mut self, one: usize, other: usize) {
+        let (one, other) = (self.find(one), self.find(other));
+        self.0[one.max(other)] = one.min(other);
+    }
+}
+
+/// The correlations that wrote one type on one key, by their first steps.
+#[derive(Default)]
+struct Writers {
+    roots: Vec<usize>,
+    share_it: bool,
+}
+
+impl Steps {
+    /// The workflows, in the order of their beginnings. Each step is in exactly one.
+    pub fn workflows(&self) -> Vec<Workflow> {
+        let shared = self.shared_keys();
+        let (mut sets, owners) = self.partition(&shared);
+        let mut is_answered = vec![false; self.all().len()];
+        for step in self.all() {
+            if let (StepKind::Response(_), Some(call)) = (step.kind, step.cause) {
+                is_answered[call] = true;
+            }
+        }
+        let mut workflows: BTreeMap<usize, Workflow> = BTreeMap::new();
+        for (index, step) in self.all().iter().enumerate() {
+            let workflow = workflows.entry(sets.find(index)).or_default();
+            let continues_key = !shared.contains_key(&&step.key) && self.whole_keys.get(&step.key) == Some(&false);
+            workflow.is_partial |= step.lacks_cause || (continues_key && workflow.steps.is_empty());
+            workflow.steps.push(index);
+            if step.kind == StepKind::Call && !is_answered[index] {
+                workflow.waits_for.insert(step.event_type.clone());
+            }
+        }
+        for (id, timer) in self.timers.sorted() {
+            if let Some(step) = owners.get(&&id.key).copied().or(timer.cause) {
+                workflows.entry(sets.find(step)).or_default().waits_for.insert(timer.event_type.clone());
+            }
+        }
+        workflows.into_values().collect()
+    }
+
+    /// The variant of one of its workflows.
+    pub fn variant(&self, workflow: &Workflow) -> Variant {
+        Variant::of(self.all(), workflow)
+    }
+
+    /// The steps of each workflow, and the first step of each key that is not shared.
+    fn partition(&self, shared: &Unordered<&Key, ()>) -> (Partition, Unordered<&Key, usize>) {
+        let mut sets = Partition::new(self.all().len());
+        let mut owners: Unordered<&Key, usize> = Unordered::default();
+        let mut written_to: BTreeMap<usize, BTreeSet<usize>> = BTreeMap::new();
+        for (index, step) in self.all().iter().enumerate() {
+            let origin = step.cause.unwrap_or(step.root);
+            let owner = if shared.contains_key(&&step.key) { index } else { *owners.entry(&step.key).or_insert(index) };
+            sets.join(index, if owner == index { origin } else { owner });
+            let (writer, written) = (sets.find(origin), sets.find(index));
+            // A batch that begins on an older key may be a job, whose keys have nothing to do with each other.
+            if writer != written && (step.cause.is_some() || writer == step.root) {
+                written_to.entry(writer).or_default().insert(written);
+            }
+        }
+        for (writer, others) in written_to {
+            if let (1, Some(other)) = (others.len(), others.first()) {
+                sets.join(writer, *other);
+            }
+        }
+        (sets, owners)
+    }
+
+    fn shared_keys(&self) -> Unordered<&Key, ()> {
+        let steps = self.all();
+        let mut all_writers: Unordered<(&Key, &EventType), Writers> = Unordered::default();
+        // For each type: the keys that have it, and those of them whose writers share it.
+        let mut keys_of_type: Unordered<&EventType, (usize, usize)> = Unordered::default();
+        let mut shared = Unordered::default();
+        // All calls to one external service have one type, so it says nothing.
+        for step in steps.iter().filter(|step| step.kind != StepKind::Call) {
+            let writers = all_writers.entry((&step.key, &step.event_type)).or_default();
+            if writers.share_it || writers.roots.contains(&step.root) {
+                continue;
+            }
+            let (keys, sharing) = keys_of_type.entry(&step.event_type).or_default();
+            *keys += usize::from(writers.roots.is_empty());
+            writers.roots.push(step.root);
+            if writers.roots.len() >= SHARING_WRITERS_MIN || steps[writers.roots[0]].key != steps[step.root].key {
+                writers.share_it = true;
+                *sharing += 1;
+                shared.insert(&step.key, ());
+            }
+        }
+        for step in steps {
+            if keys_of_type.get(&&step.event_type).is_some_and(|(keys, sharing)| sharing * SHARED_ONE_IN >= *keys) {
+                shared.insert(&step.key, ());
+            }
+        }
+        shared
+    }
+}

@@ -1,0 +1,74 @@
+use super::*;
+use crate::{Event, EventId, EventType, Key, NewEvent, Position, Source, Version, WallTime};
+
+/// Events such as `Paid order-1 0`: a type, a key, and perhaps the index of the cause.
+fn log(text: &str) -> Vec<Event> {
+    let (mut events, mut versions) = (Vec::<Event>::new(), std::collections::BTreeMap::new());
+    for (position, line) in (1..).zip(text.split(", ")) {
+        let words: Vec<&str> = line.split(' ').collect();
+        let data = serde_json::json!({ "name": "due", "type": "Due", "after_ms": 1 });
+        let id = EventId::of(format!("e{position}"));
+        let mut event =
+            NewEvent::new(id, EventType::of(words[0]), Key::of(words[1]), &data).with_source(Source::of("shop"));
+        if let Some(cause) = words.get(2) {
+            let cause = &events[cause.parse::<usize>().unwrap()];
+            event = event.with_causation(cause.id.clone()).with_correlation(cause.correlation.clone());
+        }
+        let version = versions.entry(words[1]).or_insert(0);
+        *version += 1;
+        events.push(event.accepted(Position(position), Version(*version), WallTime(0)));
+    }
+    events
+}
+
+fn workflows(events: &[Event]) -> Vec<(Workflow, Variant)> {
+    let mut steps = Steps::default();
+    for event in events {
+        steps.push(event);
+    }
+    steps.workflows().iter().map(|it| (it.clone(), steps.variant(it))).collect()
+}
+
+fn groups(text: &str) -> Vec<Vec<usize>> {
+    workflows(&log(text)).into_iter().map(|(workflow, _)| workflow.steps).collect()
+}
+
+#[test]
+fn later_requests_join_their_order() {
+    assert_eq!(groups("Placed a, Placed b, Cancelled a, Asked payment, Paid b 3"), [vec![0, 2], vec![1, 3, 4]]);
+}
+
+#[test]
+fn orders_that_share_products_stay_apart_and_are_alike() {
+    let all = workflows(&log("Added cap, Placed a, Placed b, Held mug 1, Held mug 2, Held cap 2"));
+    assert_eq!((all.len(), &all[2].0.steps[..]), (3, &[2, 4, 5][..]));
+    assert_eq!(all[1].1, all[2].1);
+}
+
+#[test]
+fn a_job_gives_each_order_its_own_step() {
+    assert_eq!(groups("Placed a, Placed b, Swept job, Expired a 2, Expired b 2"), [vec![0, 3], vec![1, 4], vec![2]]);
+}
+
+#[test]
+fn a_workflow_waits_for_its_timer_and_its_call() {
+    let all = workflows(&log("Placed a, $TimerSet a 0, CallRequested.x b, CallRequested.x c, Answered c 3"));
+    assert_eq!(all.iter().map(|(_, it)| it.waits).collect::<Vec<_>>(), [true, true, false]);
+    assert_eq!(all[2].1.ends, "Answered (failed)");
+}
+
+#[test]
+fn what_began_before_the_stretch_is_partial() {
+    let all = workflows(&log("Placed a, Mailed m 0, Cancelled a, Placed b")[1..]);
+    assert_eq!(all.iter().map(|(it, _)| it.is_partial).collect::<Vec<_>>(), [true, true, false]);
+}
+
+#[test]
+fn a_long_chain_has_the_variant_of_a_short_one() {
+    let chain = |length: usize| {
+        let renewals: Vec<String> = (0..length).map(|cause| format!("Renewed a {cause}")).collect();
+        workflows(&log(&format!("Begun a, {}", renewals.join(", ")))).remove(0).1
+    };
+    assert_eq!(chain(20_000), chain(2));
+    assert_ne!(chain(2), chain(1));
+}
