@@ -1,12 +1,13 @@
 //! The decisions of a service in a log, and where each was committed.
 //!
 //! A decision is a completion or a kept answer. One that wrote events was committed just before them. A completion
-//! without events has only a time, by the clock that gives events theirs.
+//! without events has only a time, by the clock that gives events theirs. A client's `decide` may keep no answer; its first
+//! event then stands for it.
 
 use std::collections::BTreeSet;
 
 use dacapo_core::{
-    Position, ServiceName, WallTime,
+    Event, Position, ServiceName, WallTime,
     bookkeeping::REQUEST_ANSWERED,
     recorded::Answered,
     store::{Ended, Query, Reader},
@@ -21,7 +22,7 @@ const DECISIONS_MAX: usize = 10_000_000;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Decision {
     pub(super) view: Position,
-    /// The handled event, or the kept answer.
+    /// The handled event, the kept answer, or the first event of a request that has none.
     pub(super) event: Position,
     pub(super) is_request: bool,
     /// Where the log ended when it was committed: between these two.
@@ -35,6 +36,10 @@ impl Decision {
     fn handled(event: Position, earliest: Position, latest: Position, written: u64) -> Self {
         Self { view: latest, event, is_request: false, earliest: earliest.max(event), latest, written }
     }
+
+    fn unanswered(event: Position) -> Self {
+        Self { view: event, event, is_request: true, earliest: event, latest: event, written: 0 }
+    }
 }
 
 /// Those about events after a position, in order, and where the log ended.
@@ -46,6 +51,7 @@ pub(super) fn of(
     let end = log.query(&Query { limit: 1, ..Query::default() })?.read_at;
     let (mut decisions, mut clock) = (Vec::new(), Clock::default());
     let mut cursor = after;
+    let mut unanswered: Vec<Position> = Vec::new();
     loop {
         let page = log.query(&Query { cursor: Some(cursor), ..Query::default() })?;
         let positions: Vec<Position> = page.events.iter().map(|event| event.position).filter(|at| *at <= end).collect();
@@ -62,11 +68,12 @@ pub(super) fn of(
                     None => _ = clock.waiting.insert((completion.time, event.position)),
                 }
             }
-            let is_own = event.event_type.as_str() == REQUEST_ANSWERED && event.source.as_str() == service.as_str();
-            if is_own && event.position <= end {
+            let is_own = event.source.as_str() == service.as_str() && event.position <= end;
+            if is_own && event.event_type.as_str() == REQUEST_ANSWERED {
                 let request = Answered::of(event).and_then(|answered| answered.request).unwrap_or_default();
                 let written = request.emitted.min(cursor.0);
                 let at = Position(cursor.0 - written);
+                unanswered.pop_if(|first| *first > at);
                 let view = request.viewed.map_or(at, |viewed| viewed.min(at));
                 decisions.push(Decision {
                     view,
@@ -76,10 +83,12 @@ pub(super) fn of(
                     latest: at,
                     written,
                 });
+            } else if is_own && begins_decision_of_client(event) {
+                unanswered.push(event.position);
             }
             cursor = event.position;
         }
-        if decisions.len() + clock.waiting.len() > DECISIONS_MAX {
+        if decisions.len() + unanswered.len() + clock.waiting.len() > DECISIONS_MAX {
             let why =
                 format!("{service} has taken more than {DECISIONS_MAX} decisions; rehearse those since a later moment");
             return Err(PastError::Asked(why));
@@ -90,8 +99,14 @@ pub(super) fn of(
         }
     }
     clock.reach(WallTime(u64::MAX), cursor, &mut decisions);
+    decisions.extend(unanswered.into_iter().map(Decision::unanswered));
     decisions.sort_unstable();
     Ok((decisions, end))
+}
+
+/// Whether an event is the first that a `decide` in Python or TypeScript has written.
+fn begins_decision_of_client(event: &Event) -> bool {
+    event.causation.is_none() && event.id.as_str().ends_with("/0") && event.correlation.as_str() == event.id.as_str()
 }
 
 /// Finds the places of completions that have only a time.

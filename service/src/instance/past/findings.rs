@@ -163,6 +163,18 @@ impl<'a> Tally<'a> {
         }
     }
 
+    /// Nobody can tell of any decision, unless something was found.
+    pub(super) fn doubt_all(&mut self, why: Difference) {
+        if !self.kinds.is_empty() {
+            return;
+        }
+        if self.note(Verdict::CannotTell, why) == Verdict::Same {
+            self.sum.accepted = self.sum.decisions;
+        } else {
+            self.sum.cannot_tell = self.sum.decisions;
+        }
+    }
+
     fn note(&mut self, verdict: Verdict, Difference { kind, exact, position }: Difference) -> Verdict {
         let is_wanted = self.accepted.0.contains(&kind) || self.accepted.0.contains(&exact);
         let verdict = if is_wanted { Verdict::Same } else { verdict };

@@ -2,6 +2,8 @@
 //!
 //! What a rehearsed decision emits is compared and dropped: states are folded from the log alone. A difference counts only
 //! where the log says what the decision has read. Where another past is possible and would explain it, nobody can tell.
+//!
+//! Nor can anybody if nothing was compared. Handlings that emit nothing count only for code that takes their events and has no routes.
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -44,6 +46,8 @@ pub(super) fn rehearse<S: Service>(
 ) -> Result<Rehearsed, PastError> {
     let (decisions, end) = decisions::of(&service.name(), log, after)?;
     let mut tally = Tally::new(service.name(), service.code(), end, accepted);
+    let (has_routes, mut has_compared) = (!service.routes().is_empty(), false);
+    let first = decisions.first().map(|decision| decision.event);
     let mut replay = Replay::new(service, log)?;
     for decision in decisions {
         replay.make_room();
@@ -59,6 +63,7 @@ pub(super) fn rehearse<S: Service>(
             Some((_, asked)) => asked.route.clone(),
             None => event.event_type.to_string(),
         };
+        has_compared |= decision.is_request || !written.is_empty() || (!has_routes && replay.takes(&event));
         let case = Case { decision, subject, event, written };
         let outcome = match asked {
             _ if case.written.iter().chain([&case.event]).any(|event| is_forgotten(event)) => case.untold(FORGOTTEN),
@@ -67,6 +72,9 @@ pub(super) fn rehearse<S: Service>(
             None => replay.handler(&case)?,
         };
         tally.add(decision.is_request, outcome);
+    }
+    if !has_compared && let Some(first) = first {
+        tally.doubt_all(Difference::plain("the log", "it has no request and no emitted event to compare", first));
     }
     Ok(tally.finish())
 }
