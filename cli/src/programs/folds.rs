@@ -3,7 +3,7 @@
 use std::{collections::VecDeque, fs::File, io::Write as _, sync::Arc};
 
 use dacapo_core::{
-    Now, Position, ServiceName, Timestamp,
+    Attributes, Now, Position, ServiceName, Timestamp,
     personal::{Change, NOTICE},
     trace::{How, What},
     underway,
@@ -117,6 +117,10 @@ impl Machine for Reporting {
 
     fn undeclared(&self) -> Option<&str> {
         self.machine.undeclared()
+    }
+
+    fn trace_request(&mut self, id: u64, trace: Attributes) {
+        self.machine.trace_request(id, trace);
     }
 
     fn allow_narrow_guards(&mut self) {

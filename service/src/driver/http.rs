@@ -18,7 +18,11 @@ use axum::{
     http::{HeaderMap, HeaderValue, StatusCode, header},
     response::Response as HttpResponse,
 };
-use dacapo_core::{Position, limits, text_file};
+use dacapo_core::{
+    Attributes, Position,
+    attributes::{TRACEPARENT, TRACESTATE, is_traceparent},
+    limits, text_file,
+};
 use serde_json::{Value, json};
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
@@ -37,11 +41,14 @@ pub const POSITION_HEADER: &str = "Dacapo-Position";
 /// Longer idempotency keys and callers are mistakes.
 const HEADER_BYTES_MAX: usize = limits::NAME_BYTES_MAX;
 
+/// What W3C Trace Context asks to be passed on. Each event of the request stores it.
+const TRACE_BYTES_MAX: usize = 512;
+
 /// What axum's tasks tell the loop.
 #[derive(Debug)]
 pub(super) enum FromHttp {
     /// A request for the machine.
-    Request { id: u64, request: Request, answer: oneshot::Sender<Response> },
+    Request { id: u64, request: Request, trace: Attributes, answer: oneshot::Sender<Response> },
     /// Who asked went away.
     Gone { id: u64 },
 }
@@ -136,6 +143,7 @@ async fn handle(State(http_state): State<Arc<HttpState>>, http: axum::http::Requ
     let Ok(_permit) = http_state.permits.try_acquire() else {
         return to_http(Response::error(503, "too many requests are in hand; repeat the request later"));
     };
+    let trace = trace_of(http.headers());
     let request = match translate(&http_state.routes, http).await {
         Ok(request) => request,
         Err(response) => return *response,
@@ -143,7 +151,7 @@ async fn handle(State(http_state): State<Arc<HttpState>>, http: axum::http::Requ
     let id = http_state.last_id.fetch_add(1, Ordering::Relaxed) + 1;
     let mut waiting = Waiting { http_state: &http_state, id, answered: false };
     let (answer, answered) = oneshot::channel();
-    let told = http_state.inbox.send(FromHttp::Request { id, request, answer });
+    let told = http_state.inbox.send(FromHttp::Request { id, request, trace, answer });
     if let (Ok(()), Ok(response)) = (told, answered.await) {
         waiting.answered = true;
         to_http(response)
@@ -186,6 +194,19 @@ async fn translate(routes: &[Route], http: axum::http::Request<Body>) -> Result<
         return Err(refuse(400, "the body is not UTF-8; send JSON, encoded as UTF-8"));
     };
     Ok(Request { method: route.method, route: route.path, parameters, idempotency_key, caller, at_least, body })
+}
+
+/// The trace that a request names. A malformed one is ignored, and so is `baggage`, which may hold personal values.
+fn trace_of(headers: &HeaderMap) -> Attributes {
+    let mut trace = Attributes::default();
+    for name in [TRACEPARENT, TRACESTATE] {
+        let values: Vec<&str> = headers.get_all(name).iter().filter_map(|value| value.to_str().ok()).collect();
+        let text = values.join(",");
+        if (1..=TRACE_BYTES_MAX).contains(&text.len()) {
+            trace = trace.clone().with(name, &text).unwrap_or(trace);
+        }
+    }
+    if trace.get(TRACEPARENT).is_some_and(is_traceparent) { trace } else { Attributes::default() }
 }
 
 fn header_of(headers: &HeaderMap, name: &str) -> Result<Option<String>, String> {

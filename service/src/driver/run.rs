@@ -343,7 +343,8 @@ impl<C: Connect> Driver<'_, C> {
                 self.meet(obstacle).await?;
                 self.tell(Input::Disconnected).await
             }
-            Happened::Http(FromHttp::Request { id, request, answer }) => {
+            Happened::Http(FromHttp::Request { id, request, trace, answer }) => {
+                self.machine.trace_request(id, trace);
                 self.asked.insert(id, Asked { answer, identity: identity_of_request(&request) });
                 self.tell(Input::Request { id, request }).await
             }

@@ -1,7 +1,7 @@
 //! What goes into an instance and what comes out of it, and the trait by which drivers and engines hold one.
 
 use dacapo_core::{
-    Now, ServiceName, Timestamp,
+    Attributes, Now, ServiceName, Timestamp,
     trace::What,
     wire::{FromBus, ToBus},
 };
@@ -100,6 +100,8 @@ pub trait Machine: Send {
     /// Lets it limit what reading a state demands to the types that it folds, by [`Only`](dacapo_core::wire::Only).
     /// Drivers call this before [`Input::Started`].
     fn allow_narrow_guards(&mut self) {}
+    /// Names the trace that the events of a request belong to. Drivers call this just before its [`Input::Request`].
+    fn trace_request(&mut self, _id: u64, _trace: Attributes) {}
     /// Panics if the machine has broken one of its own rules.
     fn check_invariants(&self);
     /// A digest of the state, without absolute time.

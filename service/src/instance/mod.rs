@@ -64,7 +64,7 @@ mod views;
 use std::collections::{BTreeSet, VecDeque};
 
 use dacapo_core::{
-    Event, EventType, Key, Now, Receipt, ServiceName, Timestamp,
+    Attributes, Event, EventType, Key, Now, Receipt, ServiceName, Timestamp,
     digest::{StableHasher, digest_of},
     marks::Mark,
     sizes::SizesTold,
@@ -467,6 +467,10 @@ impl<S: Service> Machine for Instance<S> {
 
     fn allow_early_deliveries(&mut self) {
         self.connection.is_early = true;
+    }
+
+    fn trace_request(&mut self, id: u64, trace: Attributes) {
+        self.requests.next_trace = Some((id, trace));
     }
 
     fn allow_narrow_guards(&mut self) {

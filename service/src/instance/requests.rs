@@ -20,7 +20,7 @@ use std::{
 
 pub use dacapo_core::bookkeeping::REQUEST_ANSWERED;
 use dacapo_core::{
-    Event, EventType, Key, NewEvent, Position, Receipt, Refusal, Timestamp, Version,
+    Attributes, Event, EventType, Key, NewEvent, Position, Receipt, Refusal, Timestamp, Version,
     marks::instance as marks,
     planted::Bug,
     recorded::Recorded,
@@ -89,6 +89,8 @@ struct Open {
     request: Arc<Request>,
     /// None without an idempotency key, and for a GET until it emits something.
     identity: Option<RequestIdentity>,
+    /// The trace that its events belong to.
+    trace: Attributes,
     came: Moment,
     deadline: Timestamp,
     phase: Phase,
@@ -127,6 +129,8 @@ pub(super) struct Requests {
     queue: BTreeSet<(u64, u64)>,
     /// Those that have ended or begun anew since the last run: their keys are free for others.
     pub(super) released: Vec<Waiter>,
+    /// The id and the trace of the request that comes next.
+    pub(super) next_trace: Option<(u64, Attributes)>,
 }
 
 impl Requests {
@@ -235,11 +239,13 @@ impl<S: Service> Instance<S> {
         let came = Moment { input: self.input, at: self.now.monotonic };
         let deadline = self.now.monotonic + self.config.request_deadline;
         let (heads, needs) = (Vec::new(), BTreeSet::new());
+        let trace = self.requests.next_trace.take_if(|(of, _)| *of == id).map(|(_, trace)| trace).unwrap_or_default();
         self.requests.open.insert(
             id,
             Open {
                 request,
                 identity,
+                trace,
                 came,
                 deadline,
                 phase,
@@ -460,10 +466,11 @@ impl<S: Service> Instance<S> {
         };
         let cause = if is_tick { keys::Cause::Tick } else { keys::Cause::Request };
         self.name_emitted(cause(&identity.correlation), &mut batch.events);
+        let Some(open) = self.requests.open.get_mut(&id) else { return };
         for event in &mut batch.events {
             event.correlation.get_or_insert_with(|| identity.correlation.clone());
+            event.attributes = std::mem::take(&mut event.attributes).caused_by(&open.trace);
         }
-        let Some(open) = self.requests.open.get_mut(&id) else { return };
         // No run reads the key of the last one, which is the answer's.
         let emitted = &batch.events[..batch.events.len() - 1];
         self.queues.write(Waiter::Request(id), &open.handler(), emitted, self.now.monotonic);

@@ -2,7 +2,7 @@
 //!
 //! Requests without an idempotency key get a new one, so repeating such a request repeats its effect.
 
-use dacapo_core::{Now, ServiceName, Timestamp};
+use dacapo_core::{Attributes, Now, ServiceName, Timestamp};
 
 use super::{LuaService, old::Beginning};
 use crate::{
@@ -67,6 +67,10 @@ impl Machine for LuaMachine {
 
     fn incarnation(&self) -> u64 {
         self.instance.incarnation()
+    }
+
+    fn trace_request(&mut self, id: u64, trace: Attributes) {
+        self.instance.trace_request(id, trace);
     }
 
     fn allow_narrow_guards(&mut self) {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use dacapo_core::{
-    EventId, EventType, Key, Now, Position, ServiceName, Timestamp,
+    Attributes, EventId, EventType, Key, Now, Position, ServiceName, Timestamp,
     wire::{FromBus, Nack, ToBus},
 };
 
@@ -148,6 +148,10 @@ impl Machine for Logged {
 
     fn incarnation(&self) -> u64 {
         self.machine.incarnation()
+    }
+
+    fn trace_request(&mut self, id: u64, trace: Attributes) {
+        self.machine.trace_request(id, trace);
     }
 
     fn allow_narrow_guards(&mut self) {
