@@ -85,6 +85,7 @@ pub mod notice;
 pub mod origin;
 pub mod personal;
 pub mod planted;
+pub mod read_model;
 pub mod readable;
 pub mod recorded;
 pub mod sizes;

@@ -6,6 +6,7 @@
 mod backlog;
 mod failed_calls;
 mod log;
+mod read_models;
 mod sightings;
 mod timers;
 mod untaken;
@@ -24,6 +25,7 @@ use serde::{Deserialize, Serialize};
 use self::{backlog::Backlog, log::at_once};
 pub use self::{
     failed_calls::FailedCalls,
+    read_models::StaleReadModel,
     timers::{FailedTick, FailedTimer, WaitingTimer},
     untaken::UntakenTimer,
 };
@@ -56,6 +58,9 @@ pub struct Overview {
     /// A service has more reports than that, so a failure from before the bus's start may be missing.
     #[serde(default)]
     pub failed_ticks_capped: bool,
+    /// Read models that fail or are behind, the latest report first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub stale_read_models: Vec<StaleReadModel>,
     /// Timers that fired in the last two days, and whose events no service takes: at most a page of a type, the latest first.
     #[serde(default)]
     pub untaken_timers: Vec<UntakenTimer>,
@@ -183,6 +188,7 @@ impl Overview {
         self.failed_timers.retain(|timer| timer.source.as_str() == service.as_str());
         self.untaken_timers.retain(|timer| timer.source.as_str() == service.as_str());
         self.failed_ticks.retain(|tick| tick.service == *service);
+        self.stale_read_models.retain(|model| model.service == *service);
     }
 
     /// Adds what no metric needs.
@@ -213,6 +219,7 @@ impl Overview {
         let (failed_timers, more_failed) = timers::failed(log, now).await?;
         let (failed_ticks, failed_ticks_capped) = timers::failed_ticks(log, facts, sightings, now).await?;
         let (untaken_timers, more_untaken) = untaken::fired(log, facts, sightings, now).await?;
+        let stale_read_models = read_models::stale(log, facts, now).await?;
         let services =
             facts.iter().cloned().zip(backlogs).map(|(facts, backlog)| ServiceOverview::of(facts, backlog, sightings));
         Ok(Self {
@@ -225,6 +232,7 @@ impl Overview {
             failed_timers,
             failed_ticks,
             failed_ticks_capped,
+            stale_read_models,
             untaken_timers,
             past_timers_capped: more_failed || more_untaken,
             untaken_types: BTreeSet::new(),

@@ -24,6 +24,7 @@ const TYPES_OF_THE_BUS: &[&str] = &[
     "$OwnerLeft",
     "$Parked",
     "$PersonalDeclared",
+    "$ReadModelReported",
     "$ReadingsNoted",
     "$Retired",
     "$RetirementCancelled",

@@ -51,6 +51,10 @@ fn print_service(terminal: &Terminal, overview: &Overview, service: &ServiceOver
         terminal.status("why", readable(&why.why));
         terminal.status("to do", &why.help);
     }
+    for model in overview.stale_read_models.iter().filter(|model| model.service == service.name) {
+        let age = duration::show(overview.age(model.time));
+        terminal.status("stale", format_args!("the read model {model} (reported {age} ago)"));
+    }
 }
 
 fn print_keys(terminal: &Terminal, overview: &Overview, service: &ServiceOverview) {

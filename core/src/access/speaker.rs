@@ -7,6 +7,7 @@ use crate::{
     event::{NewEvent, Receipt, Refusal},
     names::{EventType, ServiceName, TokenName},
     personal::Rule,
+    read_model,
     tick::TickFailed,
     time::WallTime,
     timer::SetTimer,
@@ -228,7 +229,7 @@ fn forbidden_type(rights: &Rights, event: &NewEvent) -> Option<EventType> {
     let is_allowed = if let Some(rule) = Rule::published(event) {
         // Who may publish a type may say which of its fields are personal.
         rights.publish.iter().any(|right| right.types.matches(rule.event_type.as_str()))
-    } else if let Some(reporter) = TickFailed::reporter(event) {
+    } else if let Some(reporter) = TickFailed::reporter(event).or_else(|| read_model::reporter(event)) {
         rights.may_be(&reporter)
     } else {
         rights.may_publish(&event.event_type, &event.key)

@@ -13,6 +13,7 @@ use crate::{
     limits::{BATCH_EVENTS_MAX, BATCH_GUARDS_MAX, DATA_BYTES_MAX, TYPES_PER_KEY_MAX},
     names::{CorrelationId, EventId, Key, ServiceName, Source, Version},
     planted::Bug,
+    read_model,
     store::KeyHead,
     tick::TickFailed,
     timer,
@@ -310,7 +311,7 @@ impl Bus {
         if timer::is_request(&event.event_type) && !event.id.is_reserved() && !event.key.is_reserved() {
             return self.check_timer_request(event).map(|()| true);
         }
-        if let Some(reporter) = TickFailed::reporter(event) {
+        if let Some(reporter) = TickFailed::reporter(event).or_else(|| read_model::reporter(event)) {
             return Ok(origin.service == Some(&reporter));
         }
         let is_service = origin.service.is_some() && origin.cause.is_none();

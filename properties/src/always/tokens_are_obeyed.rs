@@ -212,8 +212,10 @@ fn may_publish(rights: &Rights, event: &NewEvent) -> bool {
     let fits = |pattern: &dyn ToString, name: &str| fits(&pattern.to_string(), name);
     let key = event.key.as_str();
     let allows = |of: &str| rights.publish.iter().any(|right| fits(&right.types, of) && fits(&right.keys, key));
-    match (event.event_type.as_str(), key.strip_prefix("$ticks/")) {
-        ("$TickFailed", Some(service)) => rights.services.iter().any(|pattern| fits(pattern, service)),
+    match (event.event_type.as_str(), key.split_once('/')) {
+        ("$TickFailed", Some(("$ticks", service))) | ("$ReadModelReported", Some(("$read-models", service))) => {
+            rights.services.iter().any(|pattern| fits(pattern, service))
+        }
         ("$TimerSet", _) => {
             let data: serde_json::Value = event.data.to().unwrap_or_default();
             allows("$TimerSet") && data["type"].as_str().is_none_or(allows)

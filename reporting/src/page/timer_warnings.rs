@@ -1,4 +1,4 @@
-//! The part of `/waiting` that warns of timers which no service takes, and of clocks that hold timers up.
+//! The part of `/waiting` that warns of timers which no service takes, of clocks that hold timers up, and of stale read models.
 
 use dacapo_backends::overview::Overview;
 use maud::{Markup, html};
@@ -10,6 +10,9 @@ pub(super) fn show(context: &PageContext<'_>, overview: &Overview) -> Markup {
         @if overview.failed_ticks_capped { p.faint { "Only the latest reports of failed ticks were read." } }
         @if overview.past_timers_capped { p.faint { "Only the latest failed and untaken timers were read." } }
         @if let Some(skew) = overview.clock_skew { p.alert role="alert" { "The clocks differ: " (skew) "." } }
+        @for model in &overview.stale_read_models {
+            p.alert role="alert" { (parts::service(context, model.service.as_str())) ": the read model " (model) "." }
+        }
         @for event_type in &overview.untaken_types {
             p.alert role="alert" { "Timers will fire " code { (event_type) } ", which no service takes." }
         }

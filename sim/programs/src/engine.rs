@@ -233,6 +233,7 @@ impl<S: Scenario> Engine<S> {
                 }
                 Line::Probed(probed) => run.played.take(probed),
                 Line::Hosts(reports) => run.played.hosts = reports,
+                Line::ReadModelBegun => run.read_models += 1,
                 Line::Struck => run.played.struck = Some(recorder.step()),
                 Line::Heard(mut heard) => {
                     if let Some(trial) = beyond_trunk {
@@ -308,6 +309,8 @@ pub(crate) struct Run {
     pub(crate) refusals: Refusals,
     assertions: Assertions,
     folds: Folds,
+    /// How many read models have begun.
+    read_models: u64,
     pub(crate) played: Played,
     raw_readings: Vec<RawReading>,
     fixtures: Option<Dump>,

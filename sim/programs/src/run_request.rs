@@ -229,6 +229,8 @@ pub(crate) enum Line {
     Call(u64, NodeName, String),
     /// A [`fold_report`]: its time in microseconds, its host's place, and its line.
     Fold(u64, usize, String),
+    /// A program has begun to report on a read model.
+    ReadModelBegun,
     /// The simulator has refused something that may be the cause of a later failure: a sentence, with what to do.
     Refused(String),
     /// The Python of this program has found no bytecode for many modules, one of them at this path.
@@ -340,6 +342,8 @@ fn read_plan<'de, D: Deserializer<'de>>(deserializer: D) -> Result<ParsedPlan, D
 pub(crate) const KEEPS_RUNNING: (&str, &str) =
     ("keeps_running", "a program ends with an error only because of a fault, or if it is meant to");
 pub(crate) const STARTS_AGAIN: (&str, &str) = Verdict::StartsAgain.words();
+pub(crate) const READ_MODELS_KEEP_UP: (&str, &str) =
+    ("read_models_keep_up", "once the faults have stopped, every read model reaches the end of the log");
 pub(crate) const EVERYTHING_ENDS: (&str, &str) = ("everything_ends", "once faults stop, every request gets a response");
 
 /// How a run ended.
@@ -359,6 +363,8 @@ pub(crate) enum Ending {
     TestFailed(String),
     /// A program that was ready once cannot start again: which, and how.
     DoesNotRestart(String),
+    /// A read model keeps failing, or stays behind: which, and how.
+    StaleReadModel(String),
     /// The programs cannot be tested like this: why, and what to do.
     Unusable(String),
     /// The run has met a limit of the simulator: which, and what to do.

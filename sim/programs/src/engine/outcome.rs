@@ -8,14 +8,14 @@ use dacapo_harness::{
     verify::Calls,
 };
 use dacapo_properties::{
-    Judge, Scenario, Violation,
+    Judge, Judged, Scenario, Violation,
     of_programs::{folds::Folds, ticks},
 };
 
 use super::{Engine, Receivers, Run, masking};
 use crate::{
     hold,
-    run_request::{Audit, EVERYTHING_ENDS, Ending, Exit, KEEPS_RUNNING, RunRequest, STARTS_AGAIN},
+    run_request::{Audit, EVERYTHING_ENDS, Ending, Exit, KEEPS_RUNNING, READ_MODELS_KEEP_UP, RunRequest, STARTS_AGAIN},
     script::ParsedPlan,
 };
 
@@ -89,6 +89,7 @@ impl Run {
             }
             Some(Ending::Asserted(how)) => recorder.accuse(violation(KEEPS_RUNNING, step, how.clone())),
             Some(Ending::DoesNotRestart(how)) => recorder.accuse(violation(STARTS_AGAIN, step, how.clone())),
+            Some(Ending::StaleReadModel(how)) => recorder.accuse(violation(READ_MODELS_KEEP_UP, step, how.clone())),
             Some(Ending::Stuck(locks)) => {
                 recorder.finish();
                 stuck = true;
@@ -113,6 +114,10 @@ impl Run {
             *undecided = violation(EVERYTHING_ENDS, 0, self.stuck(request, locks));
         }
         recorded.judged.extend(std::mem::take(&mut self.assertions).into_judged().chain(self.folds.judged()));
+        if self.read_models > 0 {
+            let ((name, sentence), source) = (READ_MODELS_KEEP_UP, "docs/reference/python-and-typescript.md");
+            recorded.judged.push(Judged { name, sentence, source, checks: self.read_models, sometimes: Vec::new() });
+        }
         let operations = (self.succeeded, self.refused, self.skipped);
         Ok(Carried { recorded, simulated_us: self.now_us, events: self.events, operations, panicked, stuck })
     }

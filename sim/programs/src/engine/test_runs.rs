@@ -43,6 +43,7 @@ impl<S: Scenario> Engine<S> {
                 Ending::Stuck(why)
                 | Ending::Asserted(why)
                 | Ending::DoesNotRestart(why)
+                | Ending::StaleReadModel(why)
                 | Ending::Unusable(why)
                 | Ending::BeyondLimits(why)
                 | Ending::Broken(why),

@@ -10,14 +10,14 @@ use std::{
 };
 
 use dacapo_core::{
-    Timestamp,
+    Position, Timestamp,
     trace::{self, Frame, Record, What},
 };
 use dacapo_harness::engine::waiting_timers::WaitingTimers;
 use dacapo_preload::output::ASSERTIONS;
 use dacapo_properties::{Known, of_programs::oldest_work};
 
-use super::{Run, US_NS, host};
+use super::{Run, US_NS, host, read_models::ReadModels};
 use crate::{
     hosted::OfBus,
     program::ProgramSpec,
@@ -47,6 +47,7 @@ pub(super) struct Bus {
     timers: WaitingTimers,
     /// The caches of states that programs have reported, each with its host.
     pub(super) caches: BTreeSet<(usize, u64)>,
+    pub(super) read_models: ReadModels,
     /// Since when the run waits without a break for services to handle everything.
     busy_since_us: Option<u64>,
 }
@@ -69,6 +70,10 @@ impl Bus {
     pub(super) fn of(request: &RunRequest) -> Option<Self> {
         let host = request.system.hosts.iter().position(|spec| spec.is_bus).filter(|_| !request.prepares())?;
         Some(Self { host, ..Self::default() })
+    }
+
+    pub(super) fn end_of_log(&self) -> Position {
+        self.known.log().end()
     }
 }
 
@@ -192,6 +197,7 @@ impl Run<'_> {
         // What is doubtful may hold more work.
         let oldest = oldest_work(bus.known.log()).or(bus.doubtful.as_ref().map(|_| Timestamp(now_us)));
         let oldest = oldest.or_else(|| bus.timers.owed().next().map(|_| Timestamp(healed_us)));
+        let oldest = oldest.or_else(|| bus.read_models.awaited_since());
         let Some(oldest) = oldest.filter(|oldest| now_us < oldest.0.max(healed_us) + within_us) else {
             bus.busy_since_us = None;
             return false;

@@ -5,7 +5,7 @@ use std::io;
 use dacapo_core::trace::{InProgram, Record, What};
 use dacapo_preload::message::Message;
 
-use super::{Run, folds, inbox::Heard};
+use super::{Run, folds, inbox::Heard, read_models};
 use crate::{
     hosted::{Hosted, Note},
     refusals,
@@ -92,6 +92,7 @@ impl Run<'_> {
                 self.dump_for_hook(&line)?;
                 self.tell(&Line::Hook(self.plan_us(), line))
             }
+            Heard::Report(line) if line.starts_with(read_models::BEGIN) => self.take_read_model(n, &line),
             Heard::Report(line) if line.starts_with(STACK_LINE) => self.tell_seen(Seen::Announced(n, line)),
             Heard::Report(line) => self.take_report(n, &line),
             Heard::Line(line) => self.take_line(n, &line),

@@ -69,6 +69,7 @@ mod probing;
     reason = "it splits processes in two, and shares memory with them; each block says why it is right"
 )]
 pub(crate) mod process;
+mod read_models;
 mod readiness;
 mod recovery;
 mod relapses;

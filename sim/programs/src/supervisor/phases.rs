@@ -137,6 +137,9 @@ impl Run<'_> {
         if let Some(why) = self.endless_client() {
             self.end(self.relapsed().unwrap_or(Ending::Unusable(why)));
         }
+        if matches!(self.phase, Phase::Healed | Phase::Settling | Phase::Inspecting) {
+            self.judge_read_models();
+        }
         let could_go_on = match self.phase {
             Phase::Healed | Phase::Inspecting => are_done && self.are_clients_done(),
             Phase::Settling => is_late,

@@ -1,0 +1,120 @@
+//! The read models of programs on a bus, which report how far they have come.
+//!
+//! While faults last, a read model may fail or lag. After them it has a limited time to reach each end of the log, and the
+//! run waits for it, so that inspections see current rows. Only the read models of running hosts count.
+
+use std::{collections::BTreeMap, io};
+
+use dacapo_core::{Position, ServiceName, Timestamp, readable::readable};
+use serde::Deserialize;
+
+use super::{Run, US_NS};
+use crate::run_request::{Ending, Line};
+
+/// How a line with such a report begins.
+pub(super) const BEGIN: &str = "{\"dacapo_read_model\"";
+
+/// A handler's database has 20 seconds to recover. A read model gets these, and two of its longest pauses between attempts.
+const REACHES_WITHIN_US: u64 = 30_000_000;
+
+/// The read models that run, by the place of their host, their service and their name.
+#[derive(Debug, Default)]
+pub(super) struct ReadModels(BTreeMap<(usize, ServiceName, String), ReadModel>);
+
+#[derive(Debug)]
+struct ReadModel {
+    /// The life of its host.
+    life: u64,
+    report: Report,
+    goal: Option<Goal>,
+}
+
+/// An end of the log that a read model has yet to reach.
+#[derive(Debug, Clone, Copy)]
+struct Goal {
+    position: Position,
+    since_us: u64,
+}
+
+#[derive(Debug, Deserialize)]
+struct Report {
+    service: ServiceName,
+    name: String,
+    position: Position,
+    /// What it fails at, and the error.
+    failure: Option<String>,
+    stopped: bool,
+}
+
+#[derive(Deserialize)]
+struct ReportLine {
+    dacapo_read_model: Report,
+}
+
+impl ReadModels {
+    /// Since when the run waits for one of them.
+    pub(super) fn awaited_since(&self) -> Option<Timestamp> {
+        self.0.values().filter_map(|model| model.goal).map(|goal| Timestamp(goal.since_us)).min()
+    }
+}
+
+impl ReadModel {
+    /// Sets the next goal if the last is reached. A position beyond the end is of the log before a restore.
+    fn aim_at(&mut self, end: Position, now_us: u64) {
+        let reached = self.report.position;
+        if self.report.failure.is_none() && reached <= end {
+            self.goal.take_if(|goal| reached >= goal.position.min(end));
+            if reached == end {
+                return;
+            }
+        }
+        self.goal.get_or_insert(Goal { position: end, since_us: now_us });
+    }
+
+    fn trouble(&self, end: Position) -> String {
+        match &self.report.failure {
+            Some(failure) => format!("keeps failing at {}", readable(failure)),
+            None => format!("stays behind at position {}, and the log ends at {end}", self.report.position),
+        }
+    }
+}
+
+impl Run<'_> {
+    /// Takes a report of a host.
+    pub(super) fn take_read_model(&mut self, n: usize, line: &str) -> io::Result<()> {
+        let Ok(ReportLine { dacapo_read_model: report }) = serde_json::from_str(line) else {
+            return self.take_report(n, line);
+        };
+        let Some(bus) = &mut self.bus else { return Ok(()) };
+        let (id, life) = ((n, report.service.clone(), report.name.clone()), self.hosts[n].life);
+        let former = bus.read_models.0.remove(&id).filter(|former| former.life == life);
+        if report.stopped {
+            return Ok(());
+        }
+        let goal = former.as_ref().and_then(|former| former.goal);
+        bus.read_models.0.insert(id, ReadModel { life, report, goal });
+        if former.is_none() { self.tell(&Line::ReadModelBegun) } else { Ok(()) }
+    }
+
+    /// Ends the run if a read model is late. It is called once the faults are over.
+    pub(super) fn judge_read_models(&mut self) {
+        if self.bus.as_ref().is_none_or(|bus| bus.read_models.0.is_empty()) {
+            return;
+        }
+        let (now_us, within_us) = (self.plan_us(), self.allowed_ns(REACHES_WITHIN_US * US_NS) / US_NS);
+        let Some(bus) = &mut self.bus else { return };
+        let (end, hosts) = (bus.end_of_log(), &self.hosts);
+        bus.read_models.0.retain(|(n, ..), model| hosts[*n].life == model.life && hosts[*n].process.is_some());
+        let mut late = None;
+        for ((n, _, name), model) in &mut bus.read_models.0 {
+            model.aim_at(end, now_us);
+            if model.goal.is_some_and(|goal| now_us > goal.since_us + within_us) {
+                late = Some(format!("the read model {} of {} {}", readable(name), hosts[*n].name, model.trouble(end)));
+                break;
+            }
+        }
+        if let Some(how) = late {
+            self.end(Ending::StaleReadModel(how));
+        }
+    }
+}
