@@ -21,6 +21,9 @@ const SCHEDULES: [(u32, u32, u32, i32); Trial::SCHEDULES] = [
     (0, 0, 300, -2_000),
 ];
 
+/// The name of a table of events begins with this. The tables of databases are named without their schemas.
+const LOG_PREFIX: &str = "log.";
+
 /// The longest pause before a request.
 const PAUSE_MAX_US: u64 = 3_600_000_000;
 
@@ -166,7 +169,7 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 
 impl Trial {
     /// The revision of new trials.
-    pub const REVISION: u32 = 2;
+    pub const REVISION: u32 = 3;
 
     /// In how many ways a race is timed.
     pub const SCHEDULES: usize = 6;
@@ -179,6 +182,21 @@ impl Trial {
         let (switch_every, switch_us, file_call_us, gap_us) = SCHEDULES[nth];
         self.gap_us = gap_us;
         Linux { switch_every, switch_us, file_call_us, ..Linux::default() }
+    }
+
+    /// The name of the table as which the events of a type are compared.
+    pub fn table_of_events(event_type: &str) -> String {
+        format!("{LOG_PREFIX}{event_type}")
+    }
+
+    /// The type of the events in a table, unless the table is of a database.
+    pub fn event_type_in(table: &str) -> Option<&str> {
+        table.strip_prefix(LOG_PREFIX)
+    }
+
+    /// Whether a difference in this table counts. Any service may read an event later, so all events do.
+    pub fn is_state(&self, table: &str) -> bool {
+        self.state_tables.contains(table) || Self::event_type_in(table).is_some()
     }
 
     pub fn request(&self, id: u32) -> Option<&TrialRequest> {

@@ -72,6 +72,11 @@ impl Bus {
         Some(Self { host, ..Self::default() })
     }
 
+    /// The durable events.
+    pub(super) fn events(&self) -> impl Iterator<Item = &dacapo_core::Event> {
+        self.known.log().entries().iter().map(|entry| &*entry.event)
+    }
+
     pub(super) fn end_of_log(&self) -> Position {
         self.known.log().end()
     }

@@ -16,11 +16,13 @@
 //! | `asking` | the names that hide tables, and the counters of their use |
 //! | `fixtures` | what a run has read of a server, less the fixtures |
 //! | `copying` | the rows that a recorded request carries: how they are dumped and loaded |
+//! | `log` | the events of the bus |
 //! | `redis` | the keys that a recorded request carries |
 
 mod asking;
 pub(crate) mod copying;
 pub(crate) mod fixtures;
+pub(crate) mod log;
 pub(crate) mod logins;
 pub(crate) mod mysql;
 mod postgres;

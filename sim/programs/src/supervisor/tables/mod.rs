@@ -32,6 +32,7 @@ use crate::{
     tables::{
         copying::{Access, DatabaseName, SQLITE},
         fixtures::{RawReading, Wanted},
+        log,
         logins::Accounts,
         server::{Product, Server, Visit},
         sqlite,
@@ -99,6 +100,11 @@ impl<'a> Run<'a> {
             for (path, store) in files.stores() {
                 self.read_store(&files, &path, &store, &mut raw)?;
             }
+        }
+        if let Some(bus) = &self.bus
+            && self.details.trial.as_ref().is_some_and(|trial| trial.revision >= 3)
+        {
+            log::read(bus.events(), &mut raw.reading);
         }
         self.tell(&Line::Tables(raw))
     }

@@ -121,7 +121,7 @@ impl Surveyor {
         let state_tables = self.learned.state_tables(trial);
         Ok(differences.iter().any(|difference| match &difference.origin {
             Origin::Response { is_read, .. } => *is_read,
-            Origin::Table { name, .. } => state_tables.contains(name),
+            Origin::Table { name, .. } => state_tables.contains(name) || trial.is_state(name),
             Origin::Call { .. } => true,
         }))
     }

@@ -134,7 +134,7 @@ fn damage(judge: &Judge<'_>, run: &Played, calm: &Played) -> Vec<Difference> {
     let mut all = only(judge.rules.between(run, calm), |it| match &it.origin {
         _ if may_be_half_done => it.is_breakdown(),
         Origin::Response { .. } => true,
-        Origin::Table { name, .. } => judge.trial.state_tables.contains(name),
+        Origin::Table { name, .. } => judge.trial.is_state(name),
         Origin::Call { excess, .. } => *excess == CallExcess::Missing,
     });
     all.sort_by_key(|it| (it.part != Part::After, it.part != Part::Retry));

@@ -159,7 +159,7 @@ impl Pair<'_> {
         let Judge { rules, trial, .. } = self.judge;
         let usual_name = self.replicas[0].name.as_str();
         let mut all = only(rules.between(run, other), |it| {
-            let counts = is_of_response(it) || table_of(it).is_some_and(|table| trial.state_tables.contains(table));
+            let counts = is_of_response(it) || table_of(it).is_some_and(|table| trial.is_state(table));
             counts && !self.replicas[1..].iter().any(|host| it.is_only_of_name(host.name.as_str(), usual_name))
         });
         let is_day_sound = !run.waited.is_disturbed && !other.waited.is_disturbed;

@@ -193,7 +193,7 @@ impl Effects<'_> {
 
 /// The differences of the look, without bookkeeping.
 fn state<'a>(judge: &Judge<'_>, all: &'a [Difference]) -> Vec<&'a Difference> {
-    let is_state = |it: &&Difference| table_of(it).is_none_or(|table| judge.trial.state_tables.contains(table));
+    let is_state = |it: &&Difference| table_of(it).is_none_or(|table| judge.trial.is_state(table));
     all.iter().filter(|it| it.part == Part::Look).filter(is_state).collect()
 }
 

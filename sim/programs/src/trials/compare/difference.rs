@@ -1,7 +1,7 @@
 //! One way in which a trial differs from a calm run.
 
 use dacapo_core::ServiceName;
-use dacapo_harness::plan::{FieldPath, PathStep};
+use dacapo_harness::plan::{FieldPath, PathStep, Trial};
 use dacapo_picture::detail::meaning::{Differing, Store};
 use serde_json::Value;
 
@@ -123,6 +123,11 @@ impl Difference {
             _ => {}
         }
         differing
+    }
+
+    /// The type of its events, if it is in the log of the bus.
+    pub(in crate::trials) fn event_type(&self) -> Option<&str> {
+        if let Origin::Table { name, .. } = &self.origin { Trial::event_type_in(name) } else { None }
     }
 
     /// Its table, if the trial has a row of it twice.

@@ -18,6 +18,9 @@ pub(in crate::trials) fn worst_harm<'a>(
     let mut place = place_of(trial, worst);
     place.mask_data(&|name| masked(name, &trial.secrets));
     let adjective = adjective(worst);
+    if let Some(event_type) = worst.event_type() {
+        return Some(format!("{adjective} event {}", masked(event_type, &trial.secrets)));
+    }
     Some(match (&place, &worst.change) {
         (Location::Calls { route, .. }, _) if route.as_str() == MAIL => format!("{adjective} mail"),
         (Location::Calls { provider, .. }, _) => format!("{adjective} call to {provider}"),

@@ -44,7 +44,7 @@ impl Rules {
         }
         for table in calm.readings.iter().flat_map(|reading| &reading.tables) {
             let scope = FieldScope::Table(table.name.clone());
-            if trial.state_tables.contains(&table.name) && self.compares(&scope, &[]) {
+            if trial.is_state(&table.name) && self.compares(&scope, &[]) {
                 let columns = table.columns.iter().filter(|it| self.compares(&scope, &rows::path_of(&it.name)));
                 visible.extend(columns.map(|column| Location::in_table(Some(&column.name), &table.name)));
                 visible.insert(Location::in_table(None, &table.name));

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dacapo_harness::plan::{FieldPath, FieldScope, PathStep};
+use dacapo_harness::plan::{FieldClass, FieldPath, FieldScope, PathStep, Trial};
 use serde_json::Value;
 
 use super::{
@@ -208,7 +208,9 @@ impl Comparison<'_> {
         for (side, left) in [extra, missing].into_iter().enumerate() {
             for at in left.into_iter().filter(|at| told.insert(digests[side][*at])) {
                 let digest = digests[side][at];
-                let duplicate = if side == 0 { pair.duplicate(at, rows) } else { None };
+                // Many events share a key by design.
+                let may_be_duplicate = side == 0 && Trial::event_type_in(&pair.table.name).is_none();
+                let duplicate = if may_be_duplicate { pair.duplicate(at, rows) } else { None };
                 found.push(duplicate.unwrap_or_else(|| {
                     let twins = digests.each_ref().map(|all| all.iter().rposition(|other| *other == digest));
                     let change =
@@ -227,6 +229,11 @@ impl Comparison<'_> {
 }
 
 impl Rules {
+    /// Leaves a table out of all further comparisons.
+    pub(in crate::trials) fn leave_out_table(&mut self, name: &str) {
+        self.add(&FieldScope::Table(name.to_owned()), &[], FieldClass::Unstable);
+    }
+
     /// Whether the rows of a difference at a look were not repaired, but deleted with their object, as in the calm run.
     #[expect(clippy::unused_self, reason = "the judge asks its rules all that concerns a difference")]
     pub(in crate::trials) fn is_deleted_later(&self, run: &Played, calm: &Played, difference: &Difference) -> bool {

@@ -48,7 +48,7 @@ impl Difference {
             Change::Copies { counts, .. } => match &self.origin {
                 Origin::Call { route, .. } if route == MAIL => counting(format!("mails like {here}"), counts),
                 Origin::Call { .. } => counting(format!("calls of {here}"), counts),
-                _ => counting(format!("rows like {here}"), counts),
+                _ => counting(format!("{}s like {here}", self.row_in_words()), counts),
             },
             _ => [field, here, calm],
         };
@@ -94,6 +94,10 @@ impl Difference {
         format!("{subject}{} {what} {here}, {before_calm} {calm}", if names_field { ":" } else { "" })
     }
 
+    fn row_in_words(&self) -> &'static str {
+        if self.event_type().is_some() { "event" } else { "row" }
+    }
+
     fn field(&self) -> String {
         match (path_in_words(&self.path), &self.origin) {
             (field, _) if !field.is_empty() => field,
@@ -132,7 +136,7 @@ impl Difference {
                     let call = format!("{route} {like}").trim_end().to_owned();
                     [format!("got {} of", counted(*here, "call")), call, spelled(*calm)]
                 }
-                _ => [format!("has {} like", counted(*here, "row")), like.clone(), spelled(*calm)],
+                _ => [format!("has {} like", counted(*here, self.row_in_words())), like.clone(), spelled(*calm)],
             },
         }
     }

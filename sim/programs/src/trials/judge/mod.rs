@@ -1,6 +1,6 @@
 //! The verdict on a trial. This is the whole policy.
 //!
-//! **Evidence** is what a run leaves behind: the responses from the look on, the rows of databases, and the calls that
+//! **Evidence** is what a run leaves behind: the responses from the look on, the rows of databases, the events of the bus, and the calls that
 //! providers receive. `compare` finds how that differs from a calm run, apart from noise, ids and what the user ignores.
 //!
 //! **A trial passes if one calm run explains all of it.** These baselines are made only when they are needed:
@@ -41,6 +41,7 @@ mod leases;
 mod providers;
 mod race;
 mod reads;
+mod recurring;
 mod restarted;
 pub(super) mod scheduled;
 mod server_errors;
@@ -362,6 +363,9 @@ impl Judge<'_> {
             varied.push(way);
             let (one, other) = (self.calm(way)?, (self.play)(Conditions::Varied, way, self.rest_us)?);
             self.rules.learn([&one, &other]);
+            if let Some(ruling) = &ruling {
+                self.leave_out_recurring_events(ruling)?;
+            }
         }
     }
 

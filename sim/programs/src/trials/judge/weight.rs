@@ -145,7 +145,7 @@ impl Judge<'_> {
     fn excuse(&self, difference: &Difference, repaired: &BTreeSet<&str>) -> Option<Verdict> {
         match (table_of(difference), excess_of(difference)) {
             (Some(table), _) if self.trial.session_tables.contains(table) => Some(Verdict::SessionDiffers),
-            (Some(table), _) if !self.trial.state_tables.contains(table) => Some(Verdict::BookkeepingDiffers),
+            (Some(table), _) if !self.trial.is_state(table) => Some(Verdict::BookkeepingDiffers),
             (Some(table), _) if repaired.contains(table) => Some(Verdict::RepairedLater),
             (_, Some(CallExcess::RepeatInDoubt | CallExcess::MissingInDoubt)) => {
                 (self.trial.kind() != TrialKind::Unavailable).then_some(Verdict::CallInDoubt)

@@ -65,6 +65,8 @@ pub(super) struct Learned {
     pub(super) targets: Vec<u32>,
     /// What the hosts are in a replay of the whole test.
     pub(super) hosts: Vec<HostReport>,
+    /// The bus, if the programs run on one.
+    pub(super) bus: Option<ServiceName>,
     /// What was on the stacks of each request in that replay.
     pub(super) frames: Vec<RequestFrames>,
     /// The services that stand in for the outside.
@@ -164,6 +166,7 @@ impl Learned {
             return Ok(Self::default());
         }
         let (mut learned, exchanges) = Self::with_polls_as_waits(exchanges, &runs.test.reads)?;
+        learned.bus = runs.hosts.iter().find(|host| host.is_bus).map(|host| host.service.clone());
         learned.read_elsewhere = read_elsewhere;
         let has_cookies =
             exchanges.iter().any(|it| it.request.header("cookie").or(it.answer.header("set-cookie")).is_some());

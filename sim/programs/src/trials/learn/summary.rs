@@ -80,7 +80,8 @@ impl Learned {
         for reading in &run.readings {
             let unseen = reading.tables.iter().filter(|table| doubtful.contains(&table.name));
             self.remarks.extend(unseen.map(|table| ("unseen", format!("`{}`", table.name))));
-            let others = reading.tables.iter().filter(|table| !state.contains(&table.name));
+            let others =
+                reading.tables.iter().filter(|table| !state.contains(&table.name) && !self.whole.is_state(&table.name));
             self.remarks.extend(others.map(|table| ("bookkeeping", format!("`{}`", table.name))));
             self.remarks.extend(reading.tables.iter().map(|table| ("rows", table.store.clone())));
             self.remarks.extend(reading.unread.iter().map(|(store, why)| ("stores", format!("{store} ({why})"))));
@@ -120,8 +121,10 @@ impl Learned {
             match resource {
                 Resource::Key(_) => remarks.push(("stores", "Redis".to_owned())),
                 Resource::File(_) => remarks.push(("stores", "files".to_owned())),
-                Resource::Opaque(service) => remarks.push(("stores", service.to_string())),
-                Resource::Table(_) | Resource::Provider(_) => {}
+                Resource::Opaque(service) if self.bus.as_ref() != Some(service) => {
+                    remarks.push(("stores", service.to_string()))
+                }
+                Resource::Opaque(_) | Resource::Table(_) | Resource::Provider(_) => {}
             }
         }
         remarks

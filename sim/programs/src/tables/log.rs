@@ -1,0 +1,42 @@
+//! The log of the bus as tables: one for each type of event, with a row of key and data for each event.
+//!
+//! Positions, ids, times and the order of events are left out, since correct runs differ in them. So are the events that the bus
+//! and its client libraries write for themselves, which tell of connections and retries.
+
+use std::collections::BTreeMap;
+
+use dacapo_core::{Event, bookkeeping::REQUEST_ANSWERED};
+use dacapo_harness::plan::Trial;
+use serde_json::Value;
+
+use super::{ROWS_MAX, too_many_rows};
+use crate::script::{Column, Reading, Role, Table};
+
+const STORE: &str = "the log of the bus";
+
+/// Adds the events of a log to a reading.
+pub(crate) fn read<'a>(events: impl Iterator<Item = &'a Event>, reading: &mut Reading) {
+    let mut by_type: BTreeMap<&str, Vec<Vec<Value>>> = BTreeMap::new();
+    for event in events {
+        if event.event_type.is_reserved() || event.event_type.as_str() == REQUEST_ANSWERED {
+            continue;
+        }
+        let data = event.data.to::<Value>().unwrap_or_else(|_| event.data.as_str().into());
+        by_type.entry(event.event_type.as_str()).or_default().push(vec![event.key.as_str().into(), data]);
+    }
+    for (event_type, added) in by_type {
+        let name = Trial::table_of_events(event_type);
+        if added.len() > ROWS_MAX {
+            reading.unread.push((format!("{STORE}/{name}"), too_many_rows()));
+            continue;
+        }
+        let columns = ["key", "data"].map(|name| Column { name: name.to_owned(), role: Role::Plain, is_key: false });
+        reading.tables.push(Table {
+            store: STORE.to_owned(),
+            name,
+            columns: columns.into(),
+            added,
+            removed: Vec::new(),
+        });
+    }
+}
