@@ -1,7 +1,6 @@
 //! One request over HTTP/1.1, on a connection of its own.
 
 use std::{
-    collections::BTreeSet,
     fmt,
     net::{Ipv4Addr, SocketAddr, SocketAddrV4},
 };
@@ -12,7 +11,7 @@ use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
 use tokio::net::TcpSocket;
 
-use super::spelling::Respelling;
+use super::spelling::{Respelling, Spelling};
 use crate::{entry::AnyError, observe::protocols::http::Message, supervisor::host};
 
 /// The largest answer that a customer reads.
@@ -69,24 +68,20 @@ fn address(host: usize, port: u16) -> SocketAddr {
 
 /// Asks at a port that is found where the call arrives.
 pub(super) async fn ask(attempt: Attempt<'_>) -> Result<Response, NoResponse> {
-    let Message { status, headers, body, .. } = exchange(attempt, 0, &BTreeSet::new()).await?;
+    let Message { status, headers, body, .. } = exchange(attempt, 0, Spelling::default()).await?;
     Ok(Response { status, headers, body: String::from_utf8_lossy(&body).into_owned() })
 }
 
-/// Names of headers are sent in small letters, unless they are among the `spellings`.
-pub(super) async fn exchange(
-    attempt: Attempt<'_>,
-    port: u16,
-    spellings: &BTreeSet<String>,
-) -> Result<Message, NoResponse> {
+/// Names of headers are sent in small letters, unless the `spelling` has them.
+pub(super) async fn exchange(attempt: Attempt<'_>, port: u16, spelling: Spelling) -> Result<Message, NoResponse> {
     let Attempt { from, to, method, path, headers, body } = attempt;
-    let head = hyper::Request::builder().method(method).uri(path);
+    let head = hyper::Request::builder().method(method).uri(spelling.placeholder().as_deref().unwrap_or(path));
     let head = headers.iter().fold(head, |head, (name, value)| head.header(name, value.as_bytes()));
     let request = head.body(Full::new(Bytes::copy_from_slice(body)));
     let request = request.map_err(|error| NoResponse::Unsendable(error.into()))?;
     let socket = TcpSocket::new_v4().map_err(other)?;
     socket.bind(address(from, 0)).map_err(other)?;
-    let stream = Respelling::new(socket.connect(address(to, port)).await.map_err(other)?, spellings.clone());
+    let stream = Respelling::new(socket.connect(address(to, port)).await.map_err(other)?, spelling);
     let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(other)?;
     let _driving = Ends(tokio::task::spawn_local(async move {
         // What becomes of the connection is told to whoever waits for the answer.

@@ -21,6 +21,7 @@ use super::{
     cookies::{Cookies, Visit},
     http::{self, Attempt, BODY_BYTES_MAX},
     meeting, note, now, record, run_all,
+    spelling::Spelling,
 };
 use crate::{
     hosted::Note,
@@ -247,7 +248,7 @@ impl Player {
         let ask = async |to| loop {
             let (from, headers) = (self.hosts.len(), vec![("host".to_owned(), "localhost".to_owned())]);
             let attempt = Attempt { from, to, method: "GET", path: "/favicon.ico", headers, body: &[] };
-            let has_started = match http::exchange(attempt, port, &BTreeSet::new()).await {
+            let has_started = match http::exchange(attempt, port, Spelling::default()).await {
                 Ok(response) => !matches!(response.status, 502..=504),
                 Err(failure) => !matches!(failure, http::NoResponse::Other(_)),
             };
@@ -297,7 +298,7 @@ impl Player {
             let asked = http::exchange(
                 Attempt { from, to, method, path: &path, headers: headers.clone(), body: &body },
                 *port,
-                &request.spellings,
+                self.spelling(request, &path),
             );
             let answered = timeout(if is_patient { PATIENCE } else { IMPATIENCE }, asked).await;
             note(Note::Answered(part, id));
@@ -336,6 +337,14 @@ impl Player {
         let sent = clipped(&shown_body.split_whitespace().collect::<Vec<_>>().join(" "), TOLD_CHARS_MAX);
         let line = format!("{method} {}{}", clipped(&shown_path, TOLD_CHARS_MAX), called_in(body));
         Heard { part, id, operation, line, sent, is_read: *is_read, is_guessed, fixed_ids: fixed_ids(request), answer }
+    }
+
+    fn spelling(&self, request: &TrialRequest, path: &str) -> Spelling {
+        let mut spelling = Spelling { names: request.spellings.clone(), target: None };
+        if self.trial.revision >= 3 {
+            spelling.keep_target(path);
+        }
+        spelling
     }
 
     fn fill(&self, request: &TrialRequest, part: Part) -> Filled {

@@ -1,4 +1,7 @@
 //! Sends the names of headers as a test has spelled them. `hyper` writes small letters, and some applications tell the difference.
+//!
+//! `hyper` also refuses or cuts targets that servers accept, such as a query with `"`. It gets a placeholder of the same length,
+//! which is replaced here.
 
 use std::{
     collections::BTreeSet,
@@ -9,23 +12,57 @@ use std::{
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
+/// How a recorded request differs from what `hyper` would write.
+#[derive(Default)]
+pub(super) struct Spelling {
+    /// The names of headers that have capitals.
+    pub(super) names: BTreeSet<String>,
+    /// The path and query, if they are sent without any check.
+    pub(super) target: Option<String>,
+}
+
+impl Spelling {
+    /// Sends this target as it is. Only what would end it on the wire is encoded, since a test client needs no wire.
+    pub(super) fn keep_target(&mut self, target: &str) {
+        let mut sent = String::new();
+        for sign in target.chars() {
+            if sign == ' ' || sign.is_ascii_control() {
+                sent.push_str(percent_encoding::percent_encode_byte(sign as u8));
+            } else {
+                sent.push(sign);
+            }
+        }
+        self.target = Some(sent);
+    }
+
+    /// What `hyper` gets in the place of the target.
+    pub(super) fn placeholder(&self) -> Option<String> {
+        self.target.as_ref().map(|target| "/".repeat(target.len()))
+    }
+}
+
 /// A stream for one request, whose first write offers the whole head.
 pub(super) struct Respelling<S> {
     stream: S,
-    names: BTreeSet<String>,
+    spelling: Spelling,
     /// What is left to send of the first write.
     first: Option<Vec<u8>>,
 }
 
 impl<S> Respelling<S> {
-    pub(super) const fn new(stream: S, names: BTreeSet<String>) -> Self {
-        Self { stream, names, first: None }
+    pub(super) const fn new(stream: S, spelling: Spelling) -> Self {
+        Self { stream, spelling, first: None }
     }
 }
 
-/// The start of a request with these names in its head. Its length stays.
-fn respelled(request: &[u8], names: &BTreeSet<String>) -> Vec<u8> {
+/// The start of a request with this spelling of its head. Its length stays.
+fn respelled(request: &[u8], Spelling { names, target }: &Spelling) -> Vec<u8> {
     let mut bytes = request.to_vec();
+    if let Some(target) = target
+        && let Some(placeholder) = bytes.split_mut(|byte| *byte == b' ').nth(1)
+    {
+        placeholder.copy_from_slice(target.as_bytes());
+    }
     let lines = bytes.split_mut(|byte| *byte == b'\n').skip(1);
     for line in lines.take_while(|line| !line.trim_ascii().is_empty()) {
         let length = line.iter().position(|byte| *byte == b':').unwrap_or(0);
@@ -52,9 +89,9 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Respelling<S> {
         context: &mut Context<'_>,
         parts: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        let (Self { stream, names, first }, mut parts) = (self.get_mut(), parts.to_vec());
+        let (Self { stream, spelling, first }, mut parts) = (self.get_mut(), parts.to_vec());
         let Some(offered) = parts.first_mut() else { return Poll::Ready(Ok(0)) };
-        let first = first.get_or_insert_with(|| respelled(offered, names));
+        let first = first.get_or_insert_with(|| respelled(offered, spelling));
         if !first.is_empty() {
             *offered = IoSlice::new(first);
         }
@@ -81,8 +118,18 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_target_is_sent_as_recorded_but_for_what_would_end_it() {
+        let mut spelling = Spelling::default();
+        spelling.keep_target("/a?q={\"ä\":1}&n>=0#x y\n");
+        let placeholder: hyper::Uri = spelling.placeholder().unwrap().parse().unwrap();
+        let sent = respelled(format!("GET {placeholder} HTTP/1.1\r\n\r\n").as_bytes(), &spelling);
+        assert_eq!(sent, "GET /a?q={\"ä\":1}&n>=0#x%20y%0A HTTP/1.1\r\n\r\n".as_bytes());
+    }
+
+    #[test]
     fn only_whole_names_in_the_head_are_respelled() {
-        let sent = respelled(b"PUT / HTTP/1.1\r\nx-id: x-id\r\nx-ids: 2\r\n\r\nx-id: 3", &["X-ID".to_owned()].into());
+        let spelling = Spelling { names: ["X-ID".to_owned()].into(), target: None };
+        let sent = respelled(b"PUT / HTTP/1.1\r\nx-id: x-id\r\nx-ids: 2\r\n\r\nx-id: 3", &spelling);
         assert_eq!(sent, b"PUT / HTTP/1.1\r\nX-ID: x-id\r\nx-ids: 2\r\n\r\nx-id: 3");
     }
 }
