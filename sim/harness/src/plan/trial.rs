@@ -81,6 +81,9 @@ pub struct Trial {
     /// It is of a strict campaign, in which more findings are violations.
     #[serde(skip_serializing_if = "is_default")]
     pub is_strict: bool,
+    /// The tried request is refused in the test, and writes nevertheless. Its findings fail only a strict campaign.
+    #[serde(skip_serializing_if = "is_default")]
+    pub tries_refusal: bool,
     /// Why it can show little, if that is so.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub untested: Option<String>,

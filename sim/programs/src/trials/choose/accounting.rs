@@ -37,7 +37,12 @@ impl Suite {
                 None => claimant.add_target(target, target.requests[0], None),
             }
         }
-        for (rival, reason) in self.surveyed_rivals() {
+        let surveyed = self.surveyed_rivals();
+        for alike in self.surveyor.learned.writing_refusals() {
+            let reason = surveyed.get(&Rival::Copy(alike[0])).cloned();
+            claimant.add_refusals(&alike, reason.unwrap_or_else(Reason::pending));
+        }
+        for (rival, reason) in surveyed {
             claimant.add_rival(rival, reason);
         }
         for track in self.tracks.all() {
@@ -68,7 +73,7 @@ impl Suite {
         all.into_iter().collect()
     }
 
-    /// Why a circumstance does not make its route a tested one: the route is untested otherwise, or all changes are.
+    /// Why a circumstance or a refusal does not make its route a tested one: the route is untested otherwise, or all changes are.
     pub(super) fn why_untested(&self, route: &str) -> Option<String> {
         let trials = || self.surveys.iter().filter_map(|survey| Some(&survey.get()?.as_ref().ok()?.trial));
         if let Some(why) = trials().filter(|trial| trial.route == route).map(|trial| &trial.untested).min() {

@@ -19,7 +19,7 @@
 //! | job | a scheduled job for which it leaves work is held for its peer or a request, and killed | `scheduled` |
 //! | webhook | it comes twice, and swapped with the next | `webhooks` |
 //!
-//! Besides, two reads of one route race with each other (`reads`).
+//! Besides, two reads of one route race with each other (`reads`), and a refused request that writes with its copy (`refusals`).
 //!
 //! A trial belongs to the route whose work is held or hit. Earlier jobs end before it begins (`survey`). A target whose effect no
 //! read, row or call shows is *untested*, and only races with its copy. The faults that a campaign leaves out are left out of
@@ -43,6 +43,7 @@ mod priority;
 mod providers;
 mod races;
 mod reads;
+mod refusals;
 mod repetition;
 mod replies;
 mod scheduled;
@@ -318,6 +319,9 @@ impl Suite {
                 plan.mask.insert(strike.family, 1);
                 plan.faults.push(strike);
             }
+        }
+        if trial.tries_refusal {
+            trial.untested = self.why_untested(&trial.route);
         }
         let mut trial = self.surveyor.with_passable_hold(&trial).unwrap_or(trial);
         trial.secrets = request::secrets_in(&trial.requests);

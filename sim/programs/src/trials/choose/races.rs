@@ -172,10 +172,14 @@ impl Surveyor {
         is_confirmed(run, id) && !(must_write && usage.writes.is_empty())
     }
 
-    /// That of the first tried request; empty if it is refused.
+    /// That of the first tried request; empty if it is refused, and should not be.
     pub(super) fn footprint(&self, trial: &Trial) -> Result<Footprint, String> {
         let (run, id) = (self.trace(trial)?, trial.tried[0]);
-        Ok(if is_confirmed(&run, id) { Footprint::of(&run, Part::Tried(0), id) } else { Footprint::default() })
+        Ok(if trial.tries_refusal || is_confirmed(&run, id) {
+            Footprint::of(&run, Part::Tried(0), id)
+        } else {
+            Footprint::default()
+        })
     }
 
     pub(super) fn reversed(trial: &Trial) -> Trial {

@@ -76,7 +76,7 @@ impl Surveyor {
         self.of_slice(longest)
     }
 
-    fn of_slice(&self, slice: Trial) -> Result<Survey, String> {
+    pub(super) fn of_slice(&self, slice: Trial) -> Result<Survey, String> {
         let mut trial = self.with_fallbacks(slice)?;
         let id = trial.tried[0];
         let mut run = self.long_trace(&trial)?;

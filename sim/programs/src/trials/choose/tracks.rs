@@ -76,6 +76,8 @@ pub(super) enum Entry {
 pub(super) enum Batch {
     Targets,
     Reads(Vec<ReadPair>),
+    /// By the id of the refused request.
+    Refusal(u32),
     Jobs,
     Circumstances,
 }
@@ -100,6 +102,10 @@ impl Tracks {
         for candidates in learned.pairs_of_reads() {
             let track = tracks.entry(&learned.step(candidates[0].id).route);
             lock(&track.backlog).batches.push_back(Batch::Reads(candidates));
+        }
+        for alike in learned.writing_refusals() {
+            let track = tracks.entry(&learned.step(alike[0]).route);
+            lock(&track.backlog).batches.push_back(Batch::Refusal(alike[0]));
         }
         lock(&tracks.of_application.backlog).batches = [Batch::Jobs, Batch::Circumstances].into();
         tracks
@@ -245,6 +251,7 @@ impl Suite {
                 None => match backlog.batches.pop_front()? {
                     Batch::Targets => self.add_targets(track, backlog),
                     Batch::Reads(candidates) => self.add_reads(&candidates, backlog),
+                    Batch::Refusal(id) => self.add_refusal(id, backlog),
                     Batch::Jobs => self.add_jobs(backlog),
                     Batch::Circumstances => self.add_remaining_circumstances(backlog),
                 },
@@ -290,6 +297,15 @@ impl Suite {
         }
         match drafts {
             Ok(drafts) => backlog.append(drafts.into_all()),
+            Err(why) => backlog.failures.push(why),
+        }
+    }
+
+    fn add_refusal(&self, id: u32, backlog: &mut Backlog) {
+        let drafts = self.surveyor.races_of_refusal(id);
+        backlog.note_survey(Some(Rival::Copy(id)), &drafts);
+        match drafts {
+            Ok(drafts) => backlog.enqueue(drafts),
             Err(why) => backlog.failures.push(why),
         }
     }

@@ -23,7 +23,7 @@
 //!
 //! **Some findings fail only a strict campaign** (`verdict`): a 500 or a missing response that only a race causes; two requests that are both
 //! confirmed, although they exclude each other; a host that never starts after a power cut; a call without a timeout; a failed
-//! call that is dropped; rows that differ in a table whose reads cannot be seen.
+//! call that is dropped; rows that differ in a table whose reads cannot be seen; a race of a refused request that writes.
 //!
 //! **A 5xx of a calm run is no yardstick**, and is reported itself (`server_errors`). **A session only warns** (`sessions`).
 //!
@@ -309,6 +309,7 @@ impl Judge<'_> {
         let is_own = |it: &&Heard| matches!(it.part, Part::Tried(_) | Part::Retry) && it.id == self.trial.tried[0];
         // A burst also tries refusals.
         if self.trial.circumstance() == Some(&Circumstance::Burst)
+            || self.trial.tries_refusal
             || run.heard.iter().filter(is_own).any(|it| it.answer.is_good())
         {
             return Ok(());

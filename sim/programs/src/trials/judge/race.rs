@@ -148,10 +148,11 @@ impl Judge<'_> {
         })
     }
 
-    /// Whether a racer's response is good, and has a structure that it has in some order.
+    /// Whether a racer's response is good, and has a structure that it has in some order. A tried refusal needs only the latter.
     fn is_confirmed(&self, racer: &Heard) -> Result<bool, String> {
         let own = shape(&racer.answer);
-        Ok(racer.answer.is_success() && self.in_some_order(racer.id, |calm| shape(&calm.answer) == own)?)
+        let is_carried_out = racer.answer.is_success() || self.trial.tries_refusal;
+        Ok(is_carried_out && self.in_some_order(racer.id, |calm| shape(&calm.answer) == own)?)
     }
 
     fn has_error_of_race(&self, racers: [&Heard; 2]) -> Result<bool, String> {
@@ -235,6 +236,9 @@ impl Judge<'_> {
             {
                 return Ok(Verdict::CreatedTwice);
             }
+            if self.trial.revision >= 3 && self.should_refuse_a_copy(racers)? {
+                return Ok(Verdict::OneIsRefused);
+            }
         } else if self.orders().len() == 2
             && self.is_refused_when_last(racers[1], [IN_ORDER, REVERSED, ONLY_FIRST])?
             && self.is_refused_when_last(racers[0], [REVERSED, IN_ORDER, ONLY_SECOND])?
@@ -242,6 +246,25 @@ impl Judge<'_> {
             return Ok(Verdict::OneIsRefused);
         }
         Ok(Verdict::AnswersOnly)
+    }
+
+    /// Whether both copies were confirmed as the first is in turn, where the second is refused.
+    fn should_refuse_a_copy(&self, racers: [&Heard; 2]) -> Result<bool, String> {
+        let in_turn = self.calm(IN_ORDER)?;
+        let (Some(first), Some(second)) = (racer(&in_turn, 0), racer(&in_turn, 1)) else { return Ok(false) };
+        let (confirmation, repeat) = (&first.answer, &second.answer);
+        let are_confirmed = racers.iter().all(|it| it.answer.is_good() && it.answer.has_shape_of(confirmation));
+        // Whoever deletes what is gone has what they asked for.
+        let is_gone = second.line.starts_with("DELETE ") && matches!(repeat.status, 404 | 410);
+        if !are_confirmed || is_gone || repeat.has_failed() {
+            return Ok(false);
+        }
+        if !repeat.is_good() {
+            return Ok(true);
+        }
+        // A 200 after a 201 says that the object exists, and two pages differ for many reasons.
+        let is_success_too = confirmation.status == 201 || confirmation.is_page() || repeat.has_shape_of(confirmation);
+        Ok(!is_success_too && matches!(self.best_fit(&in_turn, &[ONLY_FIRST])?, Fit::Explains(_)))
     }
 
     /// Whether a racer was confirmed as when it comes first, although it is refused when it comes last.

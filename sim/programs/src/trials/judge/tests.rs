@@ -408,3 +408,38 @@ fn a_retry_that_mends_the_state_does_not_hide_that_it_charges_again() {
     assert_eq!(with_charges(1), Some(Verdict::MendedByRetry));
     assert_eq!(with_charges(2), Some(Verdict::CallInDoubt));
 }
+
+#[test]
+fn two_confirmed_copies_are_a_finding_if_the_second_is_refused_in_turn() {
+    let copies = |first: u16, (second, body): (u16, &str)| {
+        showing(1).with_statuses(&[first]).with_response(Part::Tried(1), 1, second, body)
+    };
+    let mut trial = trying(&[1, 1], None);
+    for (first, repeat, expected) in [
+        (200, (409, "{}"), Verdict::OneIsRefused),
+        (204, (400, "{}"), Verdict::OneIsRefused),
+        (200, (200, r#"{"error":"taken"}"#), Verdict::OneIsRefused),
+        (201, (200, "{}"), Verdict::AnswersOnly),
+    ] {
+        assert_eq!(verdict(&trial, || copies(first, (first, "{}")), |_| copies(first, repeat)), Some(expected));
+    }
+    trial.revision = 2;
+    assert_eq!(verdict(&trial, || copies(200, (200, "{}")), |_| copies(200, (409, "{}"))), Some(Verdict::AnswersOnly));
+}
+
+#[test]
+fn an_event_too_many_is_a_violation_unless_time_alone_keeps_bringing_its_type() {
+    let with_events = |number: u64| {
+        let rows = vec![json!(["pen", 1]); number as usize];
+        counting(IN_ORDER).with_rows(Part::Look, &Trial::table_of_events("Taken"), rows.into())
+    };
+    for (most_by_time, expected) in [(0, Some(Verdict::AsIfInTurn)), (1, Some(Verdict::AsIfInTurn)), (2, None)] {
+        let play = &|conditions, _, rest_us: u64| {
+            let of_requests = if conditions == Conditions::OfTrial { 2 } else { 1 };
+            Ok(Arc::new(with_events(of_requests + (rest_us / LONG_REST_US).min(most_by_time))))
+        };
+        let trial = &trying(&[1, 2], None);
+        let judge = Judge { play, plan: &blank(""), trial, rules: Rules::of(trial, &[]), rest_us: REST_US };
+        assert_eq!(judge.decide(&with_events(2), &Examined::default()).unwrap().map(|it| it.verdict), expected);
+    }
+}

@@ -84,6 +84,7 @@ pub(super) const fn severity_of(verdict: Verdict, trial: &Trial) -> Severity {
     use Verdict as V;
     let is_named = matches!(trial.aim, Some(Aim::Twice { is_named: true } | Aim::Swapped { is_named: true }));
     match verdict {
+        V::AsIfInTurn | V::CreatedTwice if trial.tries_refusal && !trial.is_strict => Severity::IfStrict,
         V::AsIfInTurn | V::CreatedTwice | V::ConfirmedIsDone | V::AllOrNothing | V::WorksAgain => Severity::Violation,
         V::TwiceAsOnce | V::InAnyOrder if is_named => Severity::Violation,
         V::NoErrorInTurn

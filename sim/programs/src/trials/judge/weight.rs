@@ -1,7 +1,8 @@
 //! Which differences count, and which only warn.
 //!
 //! * Rows differ in *bookkeeping* if no request reads their table before its response, or if refused requests change it too.
-//!   Such a table stays state if more routes exist only to write it than write it when they refuse.
+//!   Such a table stays state if more routes exist only to write it than write it when they refuse. It is also state
+//!   in the race of such a refusal, unless several other routes write it, as they do that of a rate limiter.
 //! * A table is *doubtful* if neither traffic nor counters tell whether a request reads it. It is judged as state, but a violation
 //!   that rests on such tables alone fails only a strict campaign.
 //! * Rows are *repaired* if their table is right at the end of the test, and not because their object was deleted.
@@ -52,7 +53,9 @@ impl Learned {
             }
         }
         let refusals: Vec<&Step> = self.steps.iter().filter(|it| it.is_refused || self.shows_form_again(it)).collect();
-        read.retain(|resource| !self.is_written_on_the_side(resource, &refusals));
+        read.retain(|resource| {
+            self.is_kept_by_refusal(trial, resource) || !self.is_written_on_the_side(resource, &refusals)
+        });
         read.into_iter()
             .filter_map(|it| if let Resource::Table(name) = it { Some(name.clone()) } else { None })
             .collect()
@@ -69,6 +72,15 @@ impl Learned {
                 let [own, others] = [step, other].map(|it| it.footprint.writes());
                 own.len() < others.len() && own.is_subset(&others)
             })
+    }
+
+    /// Whether a trial tries a refusal that writes this, and at most one other route does, as to reset a counter.
+    fn is_kept_by_refusal(&self, trial: &Trial, resource: &Resource) -> bool {
+        if !trial.tries_refusal || !self.effects(trial.tried[0]).contains(resource) {
+            return false;
+        }
+        let writers = self.steps.iter().filter(|step| step.footprint.writes().contains(resource));
+        writers.map(|step| &step.route).collect::<BTreeSet<_>>().len() <= 2
     }
 
     fn is_written_on_the_side(&self, resource: &Resource, refusals: &[&Step]) -> bool {

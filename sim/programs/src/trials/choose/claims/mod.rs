@@ -111,6 +111,15 @@ impl<'a> Claimant<'a> {
         }
     }
 
+    /// Lets the first of some refused requests that write stand for all, and says why it would have no trial.
+    pub(super) fn add_refusals(&mut self, alike: &[u32], reason: Reason) {
+        let first = self.learned.step(alike[0]).number;
+        self.requests[first].otherwise = State::LeftOut(reason);
+        for &id in alike {
+            self.let_stand(first, self.learned.step(id).number);
+        }
+    }
+
     pub(super) fn add_failed_target(&mut self, target: &Target) {
         for &id in &target.requests {
             self.requests[self.learned.step(id).number].otherwise = left_out(Weight::Gap, FAILS_CALMLY);
@@ -190,7 +199,7 @@ impl Learned {
             ),
             None if Answer::is_detour(step.recorded) => left_out(Weight::Harmless, "it is redirected, and sent again"),
             None if !self.effects(id).is_empty() => {
-                left_out(Weight::Named, "it writes, but counts as refused, and only confirmed requests are tried")
+                left_out(Weight::Named, "it writes, but it fails in the test or in a replay")
             }
             None => left_out(Weight::Harmless, "it is refused in the test"),
         }

@@ -1,0 +1,54 @@
+//! The races of a refused request that writes, such as a wrong PIN that is counted.
+//!
+//! Of the refusals that are [alike](super::likeness), the first races with its copy. Its trials end with the follow-up reads:
+//! a test often goes on with the right PIN, which resets the counter, and would seem to repair a lost count.
+
+use std::collections::BTreeMap;
+
+use dacapo_harness::tested::ledger::{Reason, Weight};
+
+use super::{
+    order::Drafts,
+    races,
+    survey::{Survey, Surveyor},
+};
+use crate::{script::Resource, trials::learn::Learned};
+
+impl Learned {
+    /// The refused requests that may write, in groups of which the first stands for all.
+    pub(super) fn writing_refusals(&self) -> Vec<Vec<u32>> {
+        let mut alike: BTreeMap<_, Vec<u32>> = BTreeMap::new();
+        for id in self.own_requests() {
+            let step = self.step(id);
+            if step.is_refused && step.status < 500 && (!self.effects(id).is_empty() || self.may_publish(id)) {
+                alike.entry(self.likeness(id)).or_default().push(id);
+            }
+        }
+        alike.into_values().collect()
+    }
+
+    /// A footprint does not tell the reads of the bus from its writes.
+    fn may_publish(&self, id: u32) -> bool {
+        self.bus.clone().is_some_and(|bus| self.step(id).footprint.writes().contains(&Resource::Opaque(bus)))
+    }
+}
+
+impl Surveyor {
+    pub(super) fn races_of_refusal(&self, id: u32) -> Result<Drafts, String> {
+        let mut slice = self.shortest_trial(id)?;
+        slice.tries_refusal = true;
+        slice.after.clear();
+        slice.tidy();
+        let Survey { trial, footprint, .. } = self.of_slice(slice)?;
+        if trial.untested.is_none() {
+            let drafts = races::with_copy(&trial, &footprint, &self.learned.usage_of_state(&trial, &footprint));
+            return Ok(Drafts { why_none: Some(Reason::pending()), ..drafts });
+        }
+        let reason = if self.learned.effects(id).is_empty() {
+            Reason::new(Weight::Harmless, "it is refused in the test")
+        } else {
+            Reason::new(Weight::Named, "it writes when it is refused, but no read shows that")
+        };
+        Ok(Drafts { why_none: Some(reason), ..Drafts::default() })
+    }
+}
