@@ -18,6 +18,9 @@ use serde::{Deserialize, Serialize};
 const NAMES_MAX: usize = 3;
 const NAME_CHARS_MAX: usize = 100;
 
+/// The beginning of [`Reason::only_copy`].
+const ONLY_COPY: &str = "not raced with a different request of its route, and a copy changes nothing";
+
 /// How much it matters that something is left out.
 #[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -116,6 +119,15 @@ pub type Ran = BTreeMap<u64, Option<Reason>>;
 impl Reason {
     pub fn new(weight: Weight, why: impl Into<String>) -> Self {
         Self { weight, why: why.into() }
+    }
+
+    /// That of a route whose races with its copy cannot show a loss. `how` says how a second request should differ.
+    pub fn only_copy(how: &str) -> Self {
+        Self::new(Weight::Named, format!("{ONLY_COPY}; let the test also send it {how}"))
+    }
+
+    pub(super) fn is_only_copy(&self) -> bool {
+        self.why.starts_with(ONLY_COPY)
     }
 
     /// That of what the campaign has not reached. Plans and journals have these words, so they are reworded when shown.

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     Warning,
-    ledger::{Claims, Ledger, Reason, State, Weight, some_names},
+    ledger::{Claim, Claims, Ledger, Reason, State, Weight, some_names},
     races::{Gaps, Races},
 };
 use crate::{
@@ -56,6 +56,9 @@ struct Route {
     raced: u64,
     #[serde(default, skip_serializing_if = "Races::is_empty")]
     races: Races,
+    /// Why its races prove nothing, if it has only a copy to race with.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    only_copy: Option<String>,
     struck: u64,
     violations: BTreeSet<String>,
     /// The properties that would be violated in a strict campaign.
@@ -127,7 +130,7 @@ impl<'a> RouteRow<'a> {
 
     /// Says that it was not raced, or only in part, and why.
     pub fn not_raced(self) -> Option<String> {
-        self.route.races.shortfall()
+        self.route.races.shortfall().or_else(|| self.route.only_copy.clone())
     }
 
     /// Whether its holds prove nothing, since no rival got in.
@@ -137,7 +140,7 @@ impl<'a> RouteRow<'a> {
 
     /// Whether any of its races counts.
     pub const fn was_raced(self) -> bool {
-        self.route.raced > 0
+        self.route.raced > 0 && self.route.only_copy.is_none()
     }
 
     pub const fn has_warning(self) -> bool {
@@ -246,6 +249,16 @@ impl Routes {
         let void: BTreeMap<u64, Reason> = self.void.iter().cloned().collect();
         let mut claims = claims.clone();
         claims.rivals.iter_mut().for_each(|rival| rival.demand_a_hold(&self.missed_holds));
+        for Claim { name, otherwise, .. } in &claims.rivals {
+            if let State::LeftOut(reason) = otherwise
+                && reason.is_only_copy()
+                && let Some(route) = self.routes.get_mut(name)
+                && route.violations.is_empty()
+                && route.findings.is_empty()
+            {
+                route.only_copy = Some(reason.why.clone());
+            }
+        }
         self.ledger = Some(claims.settle(&seeds.map(|seed| (seed, void.get(&seed).cloned())).collect()));
     }
 
@@ -338,8 +351,10 @@ impl Routes {
         let Some(width) = self.routes.keys().map(|route| name(route).chars().count()).max() else { return };
         out.blank();
         out.print(Layout::Item, &out.styled(Style::Faint, &format!("  {:width$}  races  faults  findings", "route")));
-        for (route, Route { raced, races, struck, violations, findings, has_warning, untested, kinds, .. }) in
-            &self.routes
+        for (
+            route,
+            Route { raced, races, only_copy, struck, violations, findings, has_warning, untested, kinds, .. },
+        ) in &self.routes
         {
             let violated = violations.iter().map(|name| out.styled(Style::Bad, name));
             let found =
@@ -348,6 +363,7 @@ impl Routes {
             let findings = match untested {
                 _ if !named.is_empty() => named.join(", "),
                 Some(why) => format!("{}: {}", out.styled(Style::Strong, &"untested"), reworded(why)),
+                None if only_copy.is_some() && !races.falls_short() => "not raced: a copy changes nothing".to_owned(),
                 None if !has_warning && kinds.keys().eq([&TrialKind::Circumstance]) => {
                     format!("none in {}", count(kinds[&TrialKind::Circumstance].run, "circumstance", "circumstances"))
                 }
@@ -591,7 +607,7 @@ impl Routes {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{report::Plain, tested::ledger::Claim};
+    use crate::report::Plain;
 
     #[test]
     fn a_timing_does_not_try_a_pair_whose_holds_have_all_missed() {

@@ -153,6 +153,12 @@ pub(crate) fn fields_with_uploads(request: &Message) -> Vec<(String, String)> {
     [fields(request), is_form.then(|| multipart::fields(&request.body)).flatten().unwrap_or_default()].concat()
 }
 
+/// The name of a field without its positions in lists. `line1` and `line2` stay two fields.
+pub(crate) fn without_indices(name: &str) -> String {
+    let parts = name.split(['.', '[', ']', '-']).filter(|part| !part.chars().all(char::is_numeric));
+    parts.collect::<Vec<_>>().join(".")
+}
+
 pub(crate) fn path(request: &Message) -> &str {
     request.target.split('?').next().unwrap_or_default()
 }

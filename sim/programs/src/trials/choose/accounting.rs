@@ -119,10 +119,11 @@ impl Backlog {
 
 impl Rivalry {
     /// None if only its survey shows whether there is a rival. That one is known by its trials.
-    pub(super) const fn rival(&self) -> Option<Rival> {
+    pub(super) fn rival(&self) -> Option<Rival> {
         match self {
             Self::EarlierIsHeld(pair) | Self::LaterIsHeld(pair) => Some(Rival::Pair(pair.ids)),
             Self::Repetition(ids) => Some(Rival::Pair(*ids)),
+            Self::Sibling(siblings) => Some(Rival::Pair([siblings.candidates[0], siblings.tried])),
             Self::CopyOfVariant(id) => Some(Rival::Copy(*id)),
             Self::OtherUser(id) => Some(Rival::OtherUser(*id)),
             Self::SecondObject(id) => Some(Rival::Derived(*id)),

@@ -8,6 +8,8 @@
 //! | a word of the path, where no statement is seen, as with SQLite | all trials; among very many words, a copy and rivals |
 //! | any other statement or transaction, or a word of the path; names of fields, where no statement is seen | a race with its copy, and rivals |
 //! | the names of fields; or values, where no statement is seen | the same, up to a limit |
+//!
+//! Whatever stands for it here, a request with other fields also races as a [sibling](super::siblings).
 
 use std::collections::BTreeSet;
 
@@ -114,11 +116,11 @@ const fn is_table(resource: &Resource) -> bool {
 }
 
 /// A field that chooses the handler counts with its value.
-fn field_names(request: &TrialRequest) -> BTreeSet<String> {
+pub(super) fn field_names(request: &TrialRequest) -> BTreeSet<String> {
     let mut names = BTreeSet::new();
     for (name, value) in request::fields_with_uploads(&message(request)) {
         let is_action = request::ACTIONS.contains(&name.trim_start_matches('.'));
-        names.insert(if is_action { format!("{name}={value}") } else { name.replace(char::is_numeric, "") });
+        names.insert(if is_action { format!("{name}={value}") } else { request::without_indices(&name) });
     }
     names
 }

@@ -8,6 +8,7 @@
 //! | hold | one step waits while a rival is served; first the first write and the commit, and in background work alike | `holds` |
 //! | | the rival is its copy | `races` |
 //! | | or a change, a refused request or a writing read that conflicts with it; each is held for the other | `pairs` |
+//! | | or a different request of its route, from any case, on the same object | `siblings` |
 //! | | or the repetition of an earlier request that it needs | `repetition` |
 //! | | or the same request on a second object | `second_object` |
 //! | | or the same request as another user | `users` |
@@ -48,6 +49,7 @@ mod repetition;
 mod replies;
 mod scheduled;
 mod second_object;
+mod siblings;
 pub(super) mod slice;
 pub(super) mod strikes;
 pub(super) mod survey;
@@ -76,6 +78,7 @@ use self::{
     order::{Draft, Drafts, Form, Tier},
     pairs::{DISTANCE_MAX, Pair, Pairs},
     races::TIMINGS_OF_THREADS,
+    siblings::Siblings,
     strikes::Allowed,
     survey::{Survey, Surveyor},
     targets::Target,
@@ -132,6 +135,7 @@ enum Rivalry {
     EarlierIsHeld(Pair),
     LaterIsHeld(Pair),
     Repetition([u32; 2]),
+    Sibling(Siblings),
     SecondObject(u32),
     OtherUser(u32),
     CopyOfVariant(u32),
@@ -390,6 +394,7 @@ impl Suite {
                 Ok(drafts)
             }
             Rivalry::Repetition([earlier, later]) => surveyor.races_with_repetition(&self.single(later)?, earlier),
+            Rivalry::Sibling(siblings) => self.races_with_sibling(&siblings),
             Rivalry::SecondObject(id) => surveyor.races_on_second_object(&self.single(id)?),
             Rivalry::OtherUser(id) => surveyor.races_with_other_user(&self.single(id)?),
             Rivalry::CopyOfVariant(id) => surveyor.race_of_variant(&self.single(id)?),

@@ -22,8 +22,8 @@ use crate::{
     trials::learn::Learned,
 };
 
-/// Repetitions count their ids down from this one. Other requests that trials add count up from the end of the test.
-const LAST_ID: u32 = Trial::IDS as u32 - 1;
+/// Repetitions and siblings count their ids down from this one. Other requests that trials add count up from the end of the test.
+pub(super) const LAST_ID: u32 = Trial::IDS as u32 - 1;
 
 /// Why two changes of different cases do not race.
 pub(super) const APART: &str = "they write the same, but never near each other in one case; send both in one";
@@ -96,7 +96,7 @@ fn moved_beside(request: &TrialRequest, other: &TrialRequest) -> TrialRequest {
 }
 
 /// Splits a path before its `nth` slash, counted from 1, or else before its query.
-fn split_path(path: &[Piece], nth: usize) -> (Vec<Piece>, Vec<Piece>) {
+pub(super) fn split_path(path: &[Piece], nth: usize) -> (Vec<Piece>, Vec<Piece>) {
     let mut slashes = 0;
     for (position, piece) in path.iter().enumerate() {
         let Piece::Text(text) = piece else { continue };

@@ -11,7 +11,7 @@ use super::targets::Target;
 use crate::{
     script::{Footprint, LONG_REST_US, Moment, Move, Part, Played, REST_US, Script, Stage, Way, calm, wait_us},
     trials::{
-        compare::{Origin, Rules},
+        compare::{Difference, Origin, Rules},
         learn::{Learned, flows},
         runs::Runs,
     },
@@ -113,17 +113,26 @@ impl Surveyor {
         self.trace_for(&trial, Way::AsTried, LONG_REST_US)
     }
 
-    /// Whether a read, a row or a call differs if the request is left out. Bookkeeping does not count, since it only warns.
     fn shows_effect(&self, trial: &Trial) -> Result<bool, String> {
+        Ok(self.effects(trial)?.is_none_or(|effects| !effects.is_empty()))
+    }
+
+    /// How the state differs if the request is left out. None if the run fails then.
+    pub(super) fn effects(&self, trial: &Trial) -> Result<Option<Vec<Difference>>, String> {
         let done = self.play(trial, DONE)?;
-        let Ok(omitted) = self.play(&without_credentials(trial), Way::Omitted) else { return Ok(true) };
-        let differences = Rules::of(trial, &self.runs.test.ignored).between(&done, &omitted);
+        let Ok(omitted) = self.play(&without_credentials(trial), Way::Omitted) else { return Ok(None) };
+        Ok(Some(self.of_state(trial, Rules::of(trial, &self.runs.test.ignored).between(&done, &omitted))))
+    }
+
+    /// Keeps the differences in reads, rows, events and calls. Bookkeeping does not count, since it only warns.
+    pub(super) fn of_state(&self, trial: &Trial, mut differences: Vec<Difference>) -> Vec<Difference> {
         let state_tables = self.learned.state_tables(trial);
-        Ok(differences.iter().any(|difference| match &difference.origin {
+        differences.retain(|difference| match &difference.origin {
             Origin::Response { is_read, .. } => *is_read,
-            Origin::Table { name, .. } => state_tables.contains(name) || trial.is_state(name),
+            Origin::Table { name, .. } => state_tables.contains(name) || difference.event_type().is_some(),
             Origin::Call { .. } => true,
-        }))
+        });
+        differences
     }
 
     fn is_as_usual(&self, trial: &Trial) -> bool {

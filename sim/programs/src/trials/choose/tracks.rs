@@ -17,7 +17,10 @@ use std::{
     },
 };
 
-use dacapo_harness::{plan::Trial, tested::ledger::Reason};
+use dacapo_harness::{
+    plan::Trial,
+    tested::ledger::{Reason, Weight},
+};
 
 use super::{
     Rivalry, Suite,
@@ -26,6 +29,7 @@ use super::{
     order::{Draft, Drafts, Form, Queue, Tier},
     races,
     reads::ReadPair,
+    siblings::SIBLINGS_MAX,
     survey::Survey,
     targets::Target,
     users::Users,
@@ -284,10 +288,33 @@ impl Suite {
             let deliveries = self.webhooks.deliveries.iter().filter(|it| learned.step(it.ids[0]).route == *route);
             backlog.add_rivalries(deliveries.cloned().map(Rivalry::Webhook));
             backlog.add_rivalries(self.rivalries_of(route));
+            self.add_siblings(targets, backlog);
         }
         let ground = Ground { learned, allowed: &self.allowed, surveys };
         last.extend(circumstances::of_route(&ground, route, self.is_narrowed).into_iter().map(Draft::from));
         backlog.append(last);
+    }
+
+    fn add_siblings(&self, targets: &[usize], backlog: &mut Backlog) {
+        let mut tested = Vec::new();
+        for &position in targets {
+            let Some(survey) = self.survey(position).ok().filter(|it| it.trial.untested.is_none()) else { continue };
+            tested.push((position, survey));
+            match self.why_not_raced(survey) {
+                Ok(None) => {}
+                Ok(Some(reason)) => backlog.surveyed.push((Rival::Missing(survey.trial.tried[0]), reason)),
+                Err(why) => backlog.failures.push(why),
+            }
+        }
+        for (nth, siblings) in self.siblings(&tested).into_iter().enumerate() {
+            let (tier, rivalry) = (siblings.tier, Rivalry::Sibling(siblings));
+            if nth < SIBLINGS_MAX {
+                backlog.queue.add(tier, [Entry::Unsurveyed(rivalry)]);
+            } else if let Some(rival) = rivalry.rival() {
+                let why = format!("only {SIBLINGS_MAX} pairs of different requests are raced for one route");
+                backlog.surveyed.push((rival, Reason::new(Weight::Named, why)));
+            }
+        }
     }
 
     fn add_reads(&self, candidates: &[ReadPair], backlog: &mut Backlog) {

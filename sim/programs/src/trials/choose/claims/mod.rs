@@ -43,6 +43,8 @@ pub(super) enum Rival {
     OtherUser(u32),
     /// Another read of the route of this one.
     OtherRead(u32),
+    /// A different request of the route of this one, which the test does not have.
+    Missing(u32),
 }
 
 /// Collects the claims.
@@ -175,6 +177,7 @@ impl<'a> Claimant<'a> {
             Rival::Pair([first, second]) => format!("{} against {}", route(first), route(second)),
             Rival::Derived(id) => format!("{} against itself for another object", route(id)),
             Rival::OtherUser(id) => format!("{} against itself as another user", route(id)),
+            Rival::Missing(id) => route(id).clone(),
             Rival::OtherRead(id) => format!("{} against another read of it", route(id)),
         };
         self.rivals.entry(rival).or_insert_with(|| Claim::new(name, State::LeftOut(Reason::pending())))

@@ -2,6 +2,7 @@
 //!
 //! Requests are of one *kind* if they have the same route, status and written tables, let the same tables grow and shrink, and
 //! follow a change of the same route. So a case in which two changes meet is kept for its rival.
+//! Requests that update rows must also set the same fields, and one with other values is kept too, since equal writes hide each other.
 //! Plain reads, and refusals that follow no change and write nothing,
 //! have no kind: they are kept only within the scenes of others.
 //!
@@ -18,10 +19,10 @@ use dacapo_harness::tested::ledger::{State, Weight};
 
 use super::{Kept, Unkept, check::Miss, lines_on_misses, requests};
 use crate::{
-    observe::protocols::http::Message,
+    observe::protocols::{http::Message, secrets::is_secret},
     script::{
         Answer,
-        request::{fields_with_uploads, secrets_of},
+        request::{fields_with_uploads, secrets_of, without_indices},
     },
     trials::{
         choose::{slice::AFTER_MAX, targets::TARGETS_OF_ROUTE_MAX},
@@ -74,6 +75,10 @@ struct Kind<'a> {
     follows: Option<&'a str>,
     /// Those of its path that a guessed route hides.
     words: Vec<String>,
+    /// The names of its fields, if it updates rows.
+    fields: BTreeSet<String>,
+    /// It has the fields of the first update of its route, with other values.
+    has_other_values: bool,
 }
 
 impl Selection {
@@ -82,11 +87,12 @@ impl Selection {
         let routes = routes::of(&all);
         let housekeeping = forget_housekeeping(&mut all, &routes);
         let (mut kinds, mut scenes) = (BTreeMap::<Kind<'_>, Vec<usize>>::new(), Vec::new());
+        let mut first_updates = BTreeMap::new();
         for scene in all.chunk_by(|_, next| next.context.fixture.is_none()) {
             let first = scenes.len();
             let (mut follows, mut last_new) = (None, first);
             for (at, exchange) in (first..).zip(scene) {
-                let (route, InProcess { written, resized, .. }) = (routes[at].as_str(), client(exchange));
+                let (route, InProcess { written, .. }) = (routes[at].as_str(), client(exchange));
                 let would_change = !written.is_empty() || !routes::is_read(exchange, route);
                 let status = exchange.answer.status;
                 if would_change
@@ -95,9 +101,13 @@ impl Selection {
                 {
                     // A test often follows the redirect of a form to a page that writes on the side.
                     let rival = follows.filter(|_| exchange.request.method != "GET");
-                    let alike = kinds
-                        .entry(Kind { route, status, written, resized, follows: rival, words: words(exchange, route) })
-                        .or_default();
+                    let mut kind = Kind { follows: rival, ..Kind::of(exchange, route) };
+                    if !kind.fields.is_empty() {
+                        let own = updated_fields(exchange);
+                        let usual = first_updates.entry(route).or_insert_with(|| own.clone());
+                        kind.has_other_values = own.keys().eq(usual.keys()) && own != *usual;
+                    }
+                    let alike = kinds.entry(kind).or_default();
                     if alike.last().is_none_or(|other| *other < first) {
                         alike.push(at);
                         last_new = at;
@@ -240,23 +250,13 @@ impl Selection {
         Kept { exchanges, lost_routes, unkept: self.unkept(), ..Kept::default() }
     }
 
-    /// A kept request stands for those with its route and status that have changed the same tables in the same way.
+    /// A kept request stands for those with its route, status and fields that have changed the same tables in the same way.
     fn unkept(&self) -> BTreeMap<usize, Unkept> {
-        let kind = |at: usize| {
-            let (exchange, route) = (&self.all[at], self.routes[at].as_str());
-            let InProcess { written, resized, .. } = client(exchange);
-            Kind {
-                route,
-                status: exchange.answer.status,
-                written,
-                resized,
-                follows: None,
-                words: words(exchange, route),
-            }
-        };
+        let kind = |at: usize| Kind::of(&self.all[at], &self.routes[at]);
         let kept: BTreeSet<usize> =
             self.kept.iter().flat_map(|it| it.lender.iter().chain(&it.requests)).copied().collect();
         let stand_ins: BTreeMap<_, _> = kept.iter().map(|at| (kind(*at), self.all[*at].context.number)).collect();
+        let similar: BTreeSet<_> = stand_ins.keys().map(Kind::without_fields).collect();
         let (writing, mut unkept) = (self.writing_routes(0..self.all.len()), BTreeMap::new());
         for (at, exchange) in self.all.iter().enumerate().filter(|(at, _)| !kept.contains(at)) {
             let (route, status, writes) =
@@ -266,6 +266,8 @@ impl Selection {
                 Unkept::Is(State::OnlyReads)
             } else if let Some(number) = stand_ins.get(&kind(at)) {
                 Unkept::Like(*number)
+            } else if similar.contains(&kind(at).without_fields()) {
+                Unkept::left_out(Weight::Named, "some requests that set other fields; run their cases by themselves")
             } else if !writes && is_refused {
                 Unkept::left_out(Weight::Harmless, "it changes no row in the test")
             } else if let Some((_, miss)) = self.misses.iter().find(|(other, _)| kind(**other) == kind(at)) {
@@ -337,6 +339,28 @@ impl Selection {
     }
 }
 
+impl<'a> Kind<'a> {
+    /// The kind of a request, apart from the requests before it.
+    fn of(exchange: &'a Exchange, route: &'a str) -> Self {
+        let InProcess { written, resized, .. } = client(exchange);
+        Self {
+            route,
+            status: exchange.answer.status,
+            written,
+            resized,
+            follows: None,
+            words: words(exchange, route),
+            fields: updated_fields(exchange).into_keys().collect(),
+            has_other_values: false,
+        }
+    }
+
+    /// The kind that it would be of, whatever it sends.
+    fn without_fields(&self) -> Self {
+        Self { fields: BTreeSet::new(), has_other_values: false, ..self.clone() }
+    }
+}
+
 impl Attempt {
     fn len(&self) -> usize {
         self.requests.len() + usize::from(self.lender.is_some())
@@ -348,6 +372,16 @@ fn may_do_nothing(exchange: &Exchange) -> bool {
     let InProcess { written, rows, .. } = client(exchange);
     let is_stored = |(_, text): &(String, String)| !text.is_empty() && has_value(rows, text);
     written.is_empty() && exchange.answer.status < 400 && !fields_with_uploads(&exchange.request).iter().any(is_stored)
+}
+
+/// The fields of a confirmed request that writes a table which keeps its size. Secrets are left out, since each case has its own.
+fn updated_fields(exchange: &Exchange) -> BTreeMap<String, String> {
+    let InProcess { written, resized, .. } = client(exchange);
+    if exchange.answer.status >= 400 || written.iter().all(|table| resized.contains_key(table)) {
+        return BTreeMap::new();
+    }
+    let fields = fields_with_uploads(&exchange.request).into_iter().filter(|(name, _)| !is_secret(name));
+    fields.map(|(name, value)| (without_indices(&name), value)).collect()
 }
 
 fn words(exchange: &Exchange, route: &str) -> Vec<String> {
@@ -371,8 +405,12 @@ fn drop_refused_forms(kinds: &mut BTreeMap<Kind<'_>, Vec<usize>>) {
 fn within_limits(kinds: BTreeMap<Kind<'_>, Vec<usize>>) -> Vec<Vec<usize>> {
     let mut kinds = Vec::from_iter(kinds);
     kinds.sort_by_key(|(kind, _)| (kind.status >= 400, kind.written.is_empty(), kind.follows.is_some()));
+    // Kinds that differ from another only by their fields must not crowd out the rest.
+    let mut seen = BTreeSet::new();
+    let (distinct, similar): (Vec<_>, Vec<_>) =
+        kinds.into_iter().partition(|(kind, _)| seen.insert(kind.without_fields()));
     let (mut turns, mut chosen) = (BTreeMap::new(), Vec::new());
-    for (kind, alike) in kinds {
+    for (kind, alike) in distinct.into_iter().chain(similar) {
         let turn: &mut usize = turns.entry(kind.route).or_default();
         *turn += 1;
         if *turn <= KINDS_OF_ROUTE_MAX {

@@ -1,0 +1,195 @@
+//! The races of a write with a *sibling*: a different request of its route, sent to the same object.
+//!
+//! Two equal writes hide each other, since each stores what the other would have stored. So a target also races with one sibling
+//! for each set of fields that its route gets, from any case of the test. Those with other fields than its own come first.
+//! A sibling is left out if the two race anyway, as a pair on one path.
+//!
+//! If no different request races with a target, and its copy changes nothing, a lost update cannot show. The ledger then says that
+//! it is not raced, and which request would help. That is not said of a request that cannot lose one: it writes without reading
+//! first, it only adds and deletes rows, or it sends nothing that could differ.
+
+mod moving;
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use dacapo_harness::{
+    plan::{Aim, Trial},
+    tested::ledger::{Reason, Weight},
+};
+
+use super::{
+    Suite,
+    holds::{self, Earliest},
+    likeness::field_names,
+    order::{Draft, Drafts, Form, Tier},
+    repetition::LAST_ID,
+    survey::Survey,
+    targets::message,
+};
+use crate::{
+    observe::protocols::secrets::{is_secret, masked},
+    script::{Answer, Footprint, Part, Way, request},
+    trials::compare::{Change, Difference, Origin, Rules},
+};
+
+/// The most siblings of one route.
+pub(super) const SIBLINGS_MAX: usize = 12;
+
+/// So many requests with the same fields are sent in search of one that the object accepts.
+const CANDIDATES_MAX: usize = 3;
+
+/// A target, and the requests of which the first that works is its sibling.
+pub(super) struct Siblings {
+    /// The position of the target, and its tried request.
+    pub(super) target: usize,
+    pub(super) tried: u32,
+    pub(super) candidates: Vec<u32>,
+    pub(super) tier: Tier,
+}
+
+impl Suite {
+    /// The siblings of the tested targets of one route, the likeliest first. Each two sets of fields meet once.
+    pub(super) fn siblings(&self, surveys: &[(usize, &Survey)]) -> Vec<Siblings> {
+        let (learned, mut all, mut met) = (&self.surveyor.learned, Vec::new(), BTreeSet::new());
+        let fields = |id| field_names(learned.request(id));
+        for &(target, Survey { trial, .. }) in surveys {
+            let tried = trial.tried[0];
+            for ids in self.pairs_within(&trial.route) {
+                let [one, other] = ids.map(|id| request::plain(&learned.request(id).path));
+                if one == other {
+                    met.insert(BTreeSet::from(ids.map(fields)));
+                }
+            }
+            let mut by_fields: BTreeMap<_, Vec<u32>> = BTreeMap::new();
+            for other in self.different_requests(trial) {
+                by_fields.entry(fields(other)).or_default().push(other);
+            }
+            for (names, mut candidates) in by_fields {
+                let tier = if names == fields(tried) { Tier::Later } else { Tier::Likely };
+                if met.insert(BTreeSet::from([fields(tried), names])) {
+                    // The object may already have the values of a request that was sent before.
+                    candidates.sort_by_key(|id| trial.before.contains(id));
+                    candidates.truncate(CANDIDATES_MAX);
+                    all.push(Siblings { target, tried, candidates, tier });
+                }
+            }
+        }
+        all.sort_by_key(|siblings| siblings.tier);
+        all
+    }
+
+    /// The likeliest races of a target with a sibling, in which each is held for the other.
+    pub(super) fn races_with_sibling(&self, siblings: &Siblings) -> Result<Drafts, String> {
+        let (survey, learned) = (self.survey(siblings.target)?, &self.surveyor.learned);
+        for &other in &siblings.candidates {
+            let Some(mut sibling) = moving::to_object(learned.request(other), &survey.trial) else { continue };
+            let (id, mut trial) = (LAST_ID - other, survey.trial.clone());
+            sibling.id = id;
+            trial.requests.push(sibling);
+            trial.tried.insert(0, id);
+            let run = self.surveyor.trace(&trial)?;
+            let footprint = Footprint::of(&run, Part::Tried(0), id);
+            let is_idle = learned.usage(other).is_precise() && learned.usage_in(&footprint).writes.is_empty();
+            if run.answer_to(id).is_some_and(Answer::is_good) && !is_idle {
+                return Ok(self.races_in_both_orders(trial, [&footprint, &survey.footprint], siblings.tier));
+            }
+        }
+        let weight = if self.missing_request(survey)?.is_some() { Weight::Named } else { Weight::Harmless };
+        let why = "one is refused or changes nothing at the object of the other; send both to one object in one case";
+        Ok(Drafts { why_none: Some(Reason::new(weight, why)), ..Drafts::default() })
+    }
+
+    /// Why a target counts as not raced, if its route has only copies of it, and those change nothing.
+    pub(super) fn why_not_raced(&self, survey: &Survey) -> Result<Option<Reason>, String> {
+        if !self.different_requests(&survey.trial).is_empty() || !self.pairs_within(&survey.trial.route).is_empty() {
+            return Ok(None);
+        }
+        Ok(self.missing_request(survey)?.map(|how| Reason::only_copy(&how)))
+    }
+
+    /// The confirmed requests of a route that still differ from the tried one when they are sent to its object.
+    fn different_requests(&self, single: &Trial) -> Vec<u32> {
+        let learned = &self.surveyor.learned;
+        let mut ids: Vec<u32> = learned.own_requests().collect();
+        ids.retain(|id| *id != single.tried[0] && learned.step(*id).changes && learned.step(*id).route == single.route);
+        ids.retain(|id| moving::to_object(learned.request(*id), single).is_some());
+        ids
+    }
+
+    /// The chosen pairs of two confirmed requests of this route.
+    fn pairs_within(&self, route: &str) -> Vec<[u32; 2]> {
+        let learned = &self.surveyor.learned;
+        let is_own = |id: &u32| learned.step(*id).changes && learned.step(*id).route == route;
+        self.pairs.chosen.iter().map(|pair| pair.ids).filter(|ids| ids.iter().all(is_own)).collect()
+    }
+
+    /// `footprints` are those of the two tried requests, each when it comes first.
+    fn races_in_both_orders(&self, mut trial: Trial, footprints: [&Footprint; 2], tier: Tier) -> Drafts {
+        let usages = footprints.map(|footprint| self.surveyor.learned.usage_of_state(&trial, footprint));
+        let mut drafts = Drafts::default();
+        for [held, rival] in [[0, 1], [1, 0]] {
+            let holds = holds::against(footprints[held], &usages[rival], Earliest::Start).likely;
+            let shared = Arc::new(trial.clone());
+            if holds.is_empty() || !usages[held].is_precise() {
+                drafts.add(tier, &shared, [Form::Timing(held)]);
+            }
+            drafts.add(tier, &shared, holds);
+            trial.tried.reverse();
+        }
+        drafts
+    }
+
+    /// How a second request would have to differ, if a copy cannot show a lost update.
+    fn missing_request(&self, survey: &Survey) -> Result<Option<String>, String> {
+        let Survey { trial: single, footprint, .. } = survey;
+        let usage = self.surveyor.learned.usage_of_state(single, footprint);
+        if usage.is_precise() && holds::against(footprint, &usage, Earliest::Start).likely.is_empty() {
+            return Ok(None);
+        }
+        let effects = self.surveyor.effects(single)?.unwrap_or_default();
+        let mut rows = effects.iter().filter(|it| matches!(it.origin, Origin::Table { .. })).peekable();
+        if rows.peek().is_some() && !rows.any(is_update) {
+            return Ok(None);
+        }
+        let sent = message(self.surveyor.learned.request(single.tried[0]));
+        let names: Vec<String> = request::fields_with_uploads(&sent).into_iter().map(|(name, _)| name).collect();
+        // A log-in has only one right content.
+        if names.iter().any(|name| is_secret(name) && !moving::is_token_of_form(name)) {
+            return Ok(None);
+        }
+        let how = if let Some(name) =
+            names.iter().filter(|it| !moving::is_token_of_form(it)).min_by_key(|it| request::is_hint(it))
+        {
+            let name = masked(name.trim_start_matches('.'), &request::secrets_in(&single.requests));
+            format!("with another field, or another value of `{name}`")
+        } else if effects.iter().any(|it| is_update(it) && matches!(it.change, Change::Items { .. })) {
+            "for another item of the same list".to_owned()
+        } else {
+            return Ok(None);
+        };
+        Ok(self.is_copy_idle(survey)?.then_some(how))
+    }
+
+    /// Whether a copy is confirmed, and leaves the state as it is. The baseline of the first race shows that.
+    fn is_copy_idle(&self, survey: &Survey) -> Result<bool, String> {
+        let Some(Draft { trial, form }) = self.races_with_copy(survey).take_first() else { return Ok(false) };
+        let mut race = Trial::clone(&trial);
+        if let Form::Aim(aim @ Aim::Hold(_)) = form {
+            race.aim = Some(aim);
+        }
+        let twice = self.surveyor.play(&race, Way::InTurn(&[0, 1]))?;
+        let once = self.surveyor.play(&survey.trial, Way::InTurn(&[0]))?;
+        let differences = Rules::of(&race, &self.surveyor.runs.test.ignored).between(&twice, &once);
+        let changes = self.surveyor.of_state(&race, differences).iter().any(|it| it.part == Part::Look);
+        Ok(!changes && twice.of(Part::Tried(1)).all(|copy| copy.answer.is_good()))
+    }
+}
+
+/// Whether it is in a row that both runs have.
+const fn is_update(difference: &Difference) -> bool {
+    matches!(difference.origin, Origin::Table { .. })
+        && !matches!(difference.change, Change::Copies { .. } | Change::Duplicates { .. })
+}
