@@ -59,6 +59,8 @@ struct Facts<'a, 'p> {
     requests: BTreeMap<u64, Request<'a>>,
     replies: BTreeMap<u64, &'a Action>,
     is_trial: bool,
+    /// It is a trial in which work overlaps, and nothing fails.
+    is_race: bool,
     /// The tables that are no bookkeeping; empty if that is not known.
     state_tables: BTreeSet<String>,
 }
@@ -74,6 +76,7 @@ impl<'a> Cause<'a> {
             requests: past.detail.requests(past.records),
             replies: past.detail.replies(),
             is_trial: trial.is_some(),
+            is_race: trial.is_some_and(|trial| trial.kind().is_race()),
             state_tables: trial.map(|trial| trial.state_tables.clone()).unwrap_or_default(),
         };
         if past.is_stall() {

@@ -103,7 +103,7 @@ fn chosen<T>(store: Store, actions: &[Action], wording: &str, take: impl FnOnce(
     let violation = Violation { property: "", sentence: "", step: 0, message: String::new(), steps: Vec::new() };
     let past = Past { detail: &detail, ..Past::of(&Plain, &records, &violation) };
     let (requests, replies) = (detail.requests(&records), detail.replies());
-    let facts = Facts { past: &past, requests, replies, is_trial: true, state_tables: BTreeSet::new() };
+    let facts = Facts { past: &past, requests, replies, is_trial: true, is_race: true, state_tables: BTreeSet::new() };
     take(choice::choose(&facts, &focus::choose(&facts, &[1, 2]), &[1, 2]))
 }
 

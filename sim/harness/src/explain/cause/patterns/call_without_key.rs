@@ -2,12 +2,19 @@
 
 use dacapo_picture::detail::{Kind, meaning::Operation};
 
-use super::{Decision, Evidence, Role, Touch};
+use super::{Decision, Evidence, Role, Touch, is_same_work};
 
 pub(super) fn find<'a>(evidence: &Evidence<'a, '_>) -> Option<Decision<'a>> {
     let calls: Vec<_> = evidence.all().filter(|call| is_suspect(evidence, *call)).collect();
-    let mut decision = evidence.likeliest_race();
     let [first, again] = first_repeated(&calls)?;
+    // A key would hide the second call of a race, and leave its cause.
+    let is_of_race = evidence.facts.is_race && !is_same_work(first.action, again.action);
+    let remedy = if is_of_race {
+        "Two requests have both decided to call, so let only one pass their check. A key alone would hide that race"
+    } else {
+        "Send a key that is the same for each attempt"
+    };
+    let mut decision = evidence.likeliest_race();
     for call in [first, again] {
         if let Some(check) = evidence.beside(call).rfind(|it| it.is_read() && it.is_before(call)) {
             decision.steps.push(check.action);
@@ -16,7 +23,7 @@ pub(super) fn find<'a>(evidence: &Evidence<'a, '_>) -> Option<Decision<'a>> {
     }
     let mistake = format!("Repeated call to {} without an idempotency key", again.access.label);
     let decision = decision.blaming(again.action, Role::RepeatedCall);
-    Some(decision.named(&mistake, "a call without an idempotency key", "Send a key that is the same for each attempt"))
+    Some(decision.named(&mistake, "a call without an idempotency key", remedy))
 }
 
 fn is_suspect(evidence: &Evidence<'_, '_>, call: Touch<'_>) -> bool {

@@ -18,7 +18,7 @@ pub(super) fn find<'a>(evidence: &Evidence<'a, '_>) -> Option<Decision<'a>> {
                 && let Some(read) = early_read(evidence, job, write, committed_at)
             {
                 let steps = [write.action, job.action, read.action].into_iter().chain(commit).collect();
-                let remedy = "Queue the job after the commit, or store it in the same transaction";
+                let remedy = "Store the job in the same transaction. Queueing it after the commit ends this race too, but a crash can then lose it";
                 let decision = Decision::of(steps).blaming(job.action, Role::EarlyJob);
                 return Some(decision.named("Job queued before its commit", "a job before its commit", remedy));
             }

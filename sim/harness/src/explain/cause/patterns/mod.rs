@@ -6,6 +6,7 @@
 //! | a job before its commit | a job is queued, and its worker reads a row before the transaction that writes it commits |
 //! | lost update | a value is read, another commits a change of it, and the reader overwrites that. This value is wrong |
 //! | the same in SQLite | two confirmed copies read before one of them changes a value. It stays so, unlike when they come in turn |
+//! | check then act | two read before one commits a change, and both go on: to a call or a row too many, or to two confirmations |
 //! | check then insert | two look for a row, miss each other, and insert it. There is a row too many, or one insert fails |
 //! | a lost race for a unique index | one commits to a table, its index refuses the other, and a request fails |
 //! | a stuck job | background work commits a value, a host stops, and nobody changes the row again. This value is wrong |
@@ -19,6 +20,7 @@
 //! write. So a read is blamed only if no other line has read what was changed. Otherwise all are told, and only the write is blamed.
 
 mod call_without_key;
+mod check_then_act;
 mod check_then_insert;
 mod deadlock;
 mod job_before_commit;
@@ -47,14 +49,17 @@ const READS_MAX: usize = 3;
 /// Looks for one pattern.
 type Finder = for<'a> fn(&Evidence<'a, '_>) -> Option<Decision<'a>>;
 
-/// The first that fits is named. Each decides by the meaning of actions, and never by their text.
-const PATTERNS: [Finder; 9] = [
+/// The first that fits is named, so a stale read stands before its consequences.
+/// Each decides by the meaning of actions, and never by their text.
+const PATTERNS: [Finder; 11] = [
     deadlock::find,
     job_before_commit::find,
     lost_update::find,
     lost_update::find_of_copies,
+    check_then_act::find_before_insert,
     check_then_insert::find,
     unique_index::find,
+    check_then_act::find,
     call_without_key::find,
     stuck_job::find,
     several_commits::find,

@@ -27,7 +27,7 @@ pub(super) fn find<'a>(evidence: &Evidence<'a, '_>) -> Option<Decision<'a>> {
         };
         let Some(loser) = loser else { continue };
         let name = format!("a lost race for a unique index of {}", winner.access.label);
-        let remedy = "Catch the conflict, and respond as if the row had been there before";
+        let remedy = "Catch the conflict, and run the transaction again from its first read, or refuse the request";
         let mistake = format!("Unhandled unique conflict on {}", winner.access.label);
         let write = if loser.kind == Kind::Log { winner.action } else { loser };
         return Some(

@@ -1,0 +1,74 @@
+//! Two pass the same check before one of them commits the change that would have stopped the other, and both go on.
+//!
+//! A repeated call or a second row is only the consequence. An idempotency key or a unique index would remove that, and leave
+//! the race.
+
+use dacapo_core::finding::Verdict;
+use dacapo_picture::detail::meaning::{Operation, Store};
+
+use super::{Decision, Evidence, Role, StaleRead, Touch, is_same_work};
+
+/// Both make a call that only one should make, or both are confirmed.
+pub(super) fn find<'a>(evidence: &Evidence<'a, '_>) -> Option<Decision<'a>> {
+    // A retry after a fault also repeats a call before the first change, but it races with nothing.
+    if !evidence.facts.is_race {
+        return None;
+    }
+    let are_both_confirmed = evidence.facts.past.violation.property == Verdict::OneIsRefused.name();
+    let surplus_call =
+        |touch| evidence.beside(touch).find(|it| it.is_call() && it.changes() && evidence.is_surplus(*it));
+    let mut changes: Vec<_> =
+        evidence.all().filter(|it| it.changes() && !it.is_call() && !evidence.is_bookkeeping(*it)).collect();
+    changes.sort_by_key(|change| change.access.operation == Operation::Insert);
+    for change in changes {
+        let Some((check, commit)) = evidence.read_before(change).zip(evidence.facts.commit_of(change.action)) else {
+            continue;
+        };
+        let misses =
+            |it: &Touch<'_>| !is_same_work(it.action, change.action) && evidence.facts.done_at(it.action) < commit.id;
+        let reads: Vec<_> = evidence.reads_of(change).filter(misses).collect();
+        let Some(&read) = reads.last() else { continue };
+        let calls = [surplus_call(read), surplus_call(change)];
+        if !are_both_confirmed && calls.iter().any(Option::is_none) {
+            continue;
+        }
+        let steps = [read, check, change].into_iter().chain(calls.into_iter().flatten());
+        let mut decision = Decision::of(steps.map(|it| it.action).collect());
+        if reads.iter().all(|other| other.action.source == read.action.source) {
+            decision = decision.blaming(read.action, Role::StaleRead);
+        }
+        return Some(named(decision.blaming(change.action, Role::StaleWrite), change));
+    }
+    None
+}
+
+/// Both mark a row that both have read, and then each inserts a row of which there is one too many.
+pub(super) fn find_before_insert<'a>(evidence: &Evidence<'a, '_>) -> Option<Decision<'a>> {
+    let sets_same_mark = |StaleRead { read, missed, write }: StaleRead<'_>| {
+        let mut common = write.access.written.iter().filter(|cell| missed.access.written.contains(cell));
+        write.access.operation == Operation::Overwrite
+            && write.changes()
+            && write.may_meet(missed)
+            && common.any(|cell| read.action.meaning.row.iter().any(|old| old.0 == cell.0 && old != cell))
+    };
+    let stale = evidence.stale.iter().copied().find(|stale| sets_same_mark(*stale))?;
+    let mut later = evidence.beside(stale.write).filter(|it| stale.write.is_before(*it));
+    let insert = later.find(|it| it.access.operation == Operation::Insert && evidence.is_surplus(*it))?;
+    let mut decision = evidence.race(stale, sets_same_mark);
+    decision.steps.push(insert.action);
+    Some(named(decision, stale.missed))
+}
+
+fn named<'a>(decision: Decision<'a>, change: Touch<'a>) -> Decision<'a> {
+    let remedy = match (change.access.store, change.access.operation) {
+        (Store::Table, Operation::Insert) => {
+            "Insert the row first, under a unique constraint, and go on only if that succeeds"
+        }
+        (Store::Table, _) => "Check and change the row in one statement, and go on only if that has changed it",
+        (Store::Key, _) => "Check and change the key in one command or script, and go on only if that has changed it",
+        _ => "Hold one lock from the read to the end of the write",
+    };
+    let label = &change.access.label;
+    let decision = Decision { contested: Some(&change.action.object), ..decision };
+    decision.named(&format!("Stale read of {label}"), &format!("check then act on {label}"), remedy)
+}
