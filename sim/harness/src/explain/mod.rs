@@ -9,7 +9,7 @@
 //! | `calls` | the story of a key with calls to other systems |
 //! | `messages` | the story of some events and requests, message by message: for what the bus promises |
 //! | `timeline` | the requests with their answers, and the faults: beside the story, and for programs in its place |
-//! | `trial` | a request of a recorded test, and how its trial differs from calm runs |
+//! | `trial`, `trial_events` | a request of a recorded test, and how its trial differs from calm runs |
 //! | `cause` | the statements and file calls of programs that led to it |
 //! | `output` | what programs wrote, and how they ended |
 
@@ -21,6 +21,7 @@ mod output;
 mod steps;
 mod timeline;
 mod trial;
+mod trial_events;
 mod writes;
 
 pub(crate) use dacapo_core::finding::as_text;

@@ -6,7 +6,7 @@ use dacapo_core::{
 };
 use dacapo_picture::story::lines_of;
 
-use super::{Past, cause::Cause};
+use super::{Past, cause::Cause, trial_events};
 use crate::plan::Plan;
 
 /// None unless the violation is the result of such a comparison.
@@ -22,6 +22,7 @@ pub(super) fn story(past: &Past<'_>, plan: &Plan) -> Option<Vec<Line>> {
         None => lines_of(&[&done[..], &difference[..]].concat(), false),
     };
     let mut lines = cause(past, plan)?.lines;
+    lines.extend(trial_events::lines(past, plan));
     // A finding that knows its pattern needs no guess from the steps.
     if let Some(pattern) = story.pop_if(|line| line.kind == LineKind::Pattern) {
         lines.retain(|line| line.kind != LineKind::Pattern);

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use dacapo_core::{Event, bookkeeping::REQUEST_ANSWERED};
+use dacapo_core::{Event, bookkeeping::is_bookkeeping};
 use dacapo_harness::plan::Trial;
 use serde_json::Value;
 
@@ -18,7 +18,7 @@ const STORE: &str = "the log of the bus";
 pub(crate) fn read<'a>(events: impl Iterator<Item = &'a Event>, reading: &mut Reading) {
     let mut by_type: BTreeMap<&str, Vec<Vec<Value>>> = BTreeMap::new();
     for event in events {
-        if event.event_type.is_reserved() || event.event_type.as_str() == REQUEST_ANSWERED {
+        if is_bookkeeping(&event.event_type) {
             continue;
         }
         let data = event.data.to::<Value>().unwrap_or_else(|_| event.data.as_str().into());

@@ -1,0 +1,99 @@
+//! The events of a trial on the bus, from its tried request on.
+//!
+//! They end with the last event of a type that differs from the baselines. Of many, those of these types are told, with their causes.
+
+use std::collections::BTreeSet;
+
+use dacapo_core::{
+    Event,
+    bookkeeping::is_bookkeeping,
+    finding::{Line, LineKind, Location},
+    trace::What,
+};
+use dacapo_picture::words::{clipped, count};
+
+use super::Past;
+use crate::{
+    plan::{Plan, Trial},
+    secrets::masked,
+};
+
+const EVENTS_MAX: usize = 12;
+const DATA_CHARS_MAX: usize = 60;
+
+/// Nothing if the run has no bus, or no such events.
+pub(super) fn lines(past: &Past<'_>, plan: &Plan) -> Vec<Line> {
+    let mut events = since_tried_request(past);
+    if events.is_empty() {
+        return Vec::new();
+    }
+    let differing = differing_types(past);
+    let differs = |event: &Event| differing.contains(event.event_type.as_str());
+    if let Some(last) = events.iter().rposition(|event| differs(event)) {
+        events.truncate(last + 1);
+    }
+    let told = chosen(&events, &differs);
+    let secrets = plan.details().trial.map(|trial| trial.secrets).unwrap_or_default();
+    let mut lines = vec![LineKind::Heading.line("The log from that request on:")];
+    for event in &told {
+        let mut line = LineKind::Detail.line(in_words(past, event, &secrets));
+        line.is_deciding = differs(event);
+        lines.push(line);
+    }
+    if told.len() < events.len() {
+        let others = count((events.len() - told.len()) as u64, "other event", "other events");
+        lines.push(LineKind::Detail.line(format!("and {others}")));
+    }
+    lines
+}
+
+fn since_tried_request<'a>(past: &Past<'a>) -> Vec<&'a Event> {
+    let first_step = past.violation.steps.first().copied().unwrap_or_default();
+    let mut events: Vec<&Event> = Vec::new();
+    for record in past.records.iter().filter(|record| record.step >= first_step) {
+        if let What::CommitDurable { commit } = &record.what {
+            for event in commit.events.iter().filter(|event| !is_bookkeeping(&event.event_type)) {
+                events.push(event);
+            }
+        }
+    }
+    events
+}
+
+fn differing_types<'a>(past: &Past<'a>) -> BTreeSet<&'a str> {
+    let mut types = BTreeSet::new();
+    for location in past.finding.into_iter().flat_map(|finding| &finding.differs).flatten() {
+        if let Location::Table { table, .. } = location {
+            types.extend(Trial::event_type_in(table.as_str()));
+        }
+    }
+    types
+}
+
+fn chosen<'a>(events: &[&'a Event], differs: &dyn Fn(&Event) -> bool) -> Vec<&'a Event> {
+    let mut wanted = BTreeSet::new();
+    for event in events.iter().rev() {
+        if differs(event) || wanted.contains(&event.id) {
+            wanted.insert(&event.id);
+            wanted.extend(&event.causation);
+        }
+    }
+    let mut told = events.to_vec();
+    told.sort_by_key(|event| !wanted.contains(&event.id));
+    told.truncate(EVENTS_MAX);
+    told.sort_by_key(|event| event.position);
+    told
+}
+
+/// Such as `#7 Taken {"count":1} on pen, by shop-0 for #5`.
+fn in_words(past: &Past<'_>, event: &Event, secrets: &BTreeSet<String>) -> String {
+    let data = match event.data.as_str() {
+        "null" => String::new(),
+        data => format!(" {}", clipped(&masked(data, secrets), DATA_CHARS_MAX)),
+    };
+    let writer = past.writes.sending(event).map_or_else(|| event.source.to_string(), |it| it.node.to_string());
+    let cause = past.writes.log.values().find(|other| Some(&other.id) == event.causation.as_ref());
+    let cause = cause.map(|cause| format!(" for #{}", cause.position.0)).unwrap_or_default();
+    let key = masked(event.key.as_str(), secrets);
+    format!("#{} {}{data} on {key}, by {writer}{cause}", event.position.0, event.event_type)
+}
