@@ -21,6 +21,8 @@ const SERVICE: &[(&str, &str)] = &[
 
 const PYTHON_SERVICE: &[(&str, &str)] = &[
     ("service.py", include_str!("python/service.py")),
+    ("api.py", include_str!("python/api.py")),
+    ("e2e.py", include_str!("python/e2e.py")),
     ("test_service.py", include_str!("python/test_service.py")),
     ("workload.lua", concat!(include_str!("python/flags.lua"), include_str!("on_bus/workload.lua"))),
     ("README.md", concat!(include_str!("python/README.md"), include_str!("on_bus/README.md"))),
@@ -28,6 +30,8 @@ const PYTHON_SERVICE: &[(&str, &str)] = &[
 
 const TYPESCRIPT_SERVICE: &[(&str, &str)] = &[
     ("service.ts", include_str!("typescript/service.ts")),
+    ("api.ts", include_str!("typescript/api.ts")),
+    ("e2e.ts", include_str!("typescript/e2e.ts")),
     ("service.test.ts", include_str!("typescript/service.test.ts")),
     ("package.json", include_str!("typescript/package.json")),
     // The npm of Debian 12 would copy the client before it is built.

@@ -37,5 +37,5 @@ service.on("Taken", async (taken, step) => {
   if ((await step.stateAtEvent()) === 0) step.emit("SoldOut", `supply-${taken.key}`, null);
 });
 
-// A test imports the service, and does not run it.
-if (!process.argv[1]?.endsWith(".test.js")) await service.run();
+// A test or api.ts imports the service, and does not run it here.
+if (!/(\.test|api)\.js$/.test(process.argv[1] ?? "")) await service.run();
