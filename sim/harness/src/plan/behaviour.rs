@@ -95,6 +95,10 @@ pub struct Behaviour {
 
     /// Neither the project's directory nor the machine's time zone reaches a draw or the fingerprint.
     pub portable: bool,
+    /// The time of the plan begins when the jobs have ended on which clients depend.
+    pub waits_for_jobs: bool,
+    /// Installed programs find their sockets in `/proc/net`, and all find the processes that have them.
+    pub visible_sockets: bool,
 }
 
 impl Plan {
@@ -152,6 +156,8 @@ impl Plan {
             container_facts: revision_2,
             compose_keys: revision_2,
             portable: details.revision >= 3,
+            waits_for_jobs: details.revision >= 3,
+            visible_sockets: details.revision >= 3,
         }
     }
 }

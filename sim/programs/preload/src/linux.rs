@@ -34,6 +34,8 @@ pub struct Rules {
     pub joins_lookups: bool,
     /// The real machine's time zone seems to be UTC.
     pub hides_time_zone: bool,
+    /// `/proc/net` lists its sockets also outside of a container, and `/proc/PID/fd` has the same inodes for them.
+    pub shows_sockets: bool,
     /// A shared mapping of a file changes its real `st_ctime`, by which a snapshot knows what to roll back.
     pub stamps_mapped_files: bool,
     /// A folder that is used and was not made does not appear.

@@ -107,6 +107,12 @@ pub(crate) fn obey(member: &Member) {
     // mapping, gets an equal one before the program runs again.
     let call = |number, arguments| unsafe { raw::call(number, arguments) };
     answer(match orders.order.get() {
+        Order::Call(nr::DUP3, arguments) => {
+            let fd = call(nr::DUP3, arguments);
+            // A branch gets new real sockets.
+            crate::sockets::listing::note_inode(fd as i32);
+            fd
+        }
         Order::Call(number, arguments) => call(number, arguments),
         Order::CallWithBuffer(number, mut arguments, place) => {
             arguments[place] = &raw const orders.buffer as usize;

@@ -42,6 +42,7 @@ impl Run<'_> {
         rules.ends_lock_loops = self.behaviour.lock_loops;
         rules.joins_lookups = self.behaviour.portable;
         rules.hides_time_zone = self.behaviour.portable && spec.root.is_none();
+        rules.shows_sockets = self.behaviour.visible_sockets;
         rules.stamps_mapped_files = self.branching.whole.is_some();
         let Some(linux) = &self.details.linux else { return rules };
         rules.has_strict_folders = self.details.strict_folders;

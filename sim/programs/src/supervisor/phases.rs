@@ -147,6 +147,9 @@ impl Run<'_> {
         };
         let awaits_services = could_go_on && self.has_work_on_bus();
         match self.phase {
+            Phase::Starting if self.awaits_job() && (!is_late || self.has_job_time_left()) => {
+                self.until_ns += if is_late { SECOND_NS } else { 0 };
+            }
             Phase::Starting
                 if is_late || !(self.starts.iter().any(Start::is_awaited) || self.awaits_servers_ns().is_some()) =>
             {

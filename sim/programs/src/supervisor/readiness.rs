@@ -1,8 +1,11 @@
 //! When a host may start for the first time, and how long clients and tests wait for servers.
 
-use super::{Run, SECOND_NS, phases::Phase};
+use dacapo_core::ServiceName;
+
+use super::{Run, SECOND_NS, US_NS, phases::Phase};
 use crate::{
     run_request::{Ending, Task},
+    swarm::USUAL_RUN_US,
     system::Condition,
 };
 
@@ -54,6 +57,24 @@ impl Run<'_> {
         ends.chain(self.rests_ns())
             .max()
             .filter(|ends_ns| self.phase == Phase::Starting && has_clients && *ends_ns > self.now_ns)
+    }
+
+    /// Whether a client still waits for a job that has started. Faults would be used up before the client begins.
+    pub(super) fn awaits_job(&self) -> bool {
+        let is_running = |service: &ServiceName| {
+            let mut instances = (0..self.starts.len()).filter(|n| self.specs[*n].service == *service);
+            instances.any(|n| self.hosts[n].life > 0 && !self.starts[n].is_done && !self.starts[n].is_dead)
+        };
+        let mut needs = self.clients.keys().filter(|n| !self.starts[**n].is_done).flat_map(|n| &self.specs[*n].needs);
+        self.behaviour.waits_for_jobs
+            && needs.any(|(service, condition)| *condition == Condition::Completed && is_running(service))
+    }
+
+    /// Whether such a job may go on beyond the limit of the start. It also has the time of a run and its recovery.
+    pub(super) fn has_job_time_left(&self) -> bool {
+        let plan = &self.request.plan;
+        let start_ns = plan.ready_within().as_nanos() as u64 + self.granted.sum_ns;
+        self.now_ns < start_ns + plan.settings.duration_us.max(USUAL_RUN_US) * US_NS + self.recovery_ns()
     }
 
     /// Why a host has never started, if one has not.

@@ -15,7 +15,10 @@ use super::{
 use crate::{
     abi::{self, Timespec, errno, nr},
     descriptors::kind::terminal,
-    raw, runtime, threads,
+    process::decimal,
+    raw, runtime,
+    sockets::listing,
+    threads,
 };
 
 /// `newfstatat`, and its older forms.
@@ -60,7 +63,8 @@ pub unsafe fn status_of(fd: i32, out: *mut Status) -> Result<isize, i32> {
 /// Makes a real status the one that programs are told. Returns whether more than owner and permissions may have changed.
 fn tell(status: &mut Status, subject: Subject<'_>, set: impl FnOnce(Option<Timespec>, Timespec)) -> bool {
     let place = if let Subject::Path(place) = subject { Some(place) } else { None };
-    let (owner, inode) = (owners::of(status), owners::inode(status));
+    let of_socket = if status.is(abi::S_IFSOCK) { listing::listed_inode(status.number) } else { None };
+    let (owner, inode) = (owners::of(status), of_socket.or_else(|| owners::inode(status)));
     let process = place.and_then(|place| processes::of(place.name())).filter(|(_, rest)| !rest.starts_with(b"/fd/"));
     status.set_mode(owner.mode);
     status.set_owner([owner.user, owner.group]);
@@ -71,7 +75,7 @@ fn tell(status: &mut Status, subject: Subject<'_>, set: impl FnOnce(Option<Times
         status.set_links(lower::links(status));
         marks::tell_of_image(status, changed);
         Layer::Image
-    } else if lower::is_image() || process.is_some() {
+    } else if lower::is_image() || process.is_some() || of_socket.is_some() {
         [status.read, status.changed, status.touched] = [made_up::CHANGED; 3];
         if status.is(abi::S_IFDIR) {
             status.size = 0;
@@ -226,6 +230,11 @@ pub fn read_link(folder: i32, path: &[u8], out: &mut [u8]) -> Result<isize, i32>
     }
     let mut text = [0; PATH_MAX];
     let length = done(place.read_lower_link(&mut text))? as usize;
+    if let Some(inode) = listing::inode_in_link(&text[..length]) {
+        let digits = &mut [0; 20];
+        let link = b"socket:[".iter().chain(decimal(inode, digits)).chain(b"]");
+        return Ok(out.iter_mut().zip(link).map(|(to, from)| *to = *from).count() as isize);
+    }
     let fd = processes::own_descriptor(place.name()).filter(|_| paths::is_in(place.name(), b"/proc"));
     let target = if fd.is_some_and(terminal::is_open_as) { terminal::PATH.as_bytes() } else { &text[..length] };
     let length = target.len().min(out.len());

@@ -1,4 +1,4 @@
-//! The files in `/proc`, `/sys` and `/dev` that only a container has.
+//! The files in `/proc`, `/sys` and `/dev` that a container has. Of them, an installed program has the tables of sockets.
 //!
 //! Every Linux has their folders, but not the files: it may lack IPv6, or have control groups of version 1. So the kernel is
 //! never asked about them. Where it needs a path, it gets [`STAND_IN`].
@@ -42,6 +42,9 @@ const OF_NETWORK: &[(&str, Content)] = &[
     // With any address here, Java would take IPv6 for usable between hosts.
     ("if_inet6", Text("")),
     ("route", Written(routes::write)),
+];
+
+const OF_SOCKETS: &[(&str, Content)] = &[
     ("tcp", Written(|fd| listing::write(fd, AF_INET, SOCK_STREAM))),
     ("tcp6", Written(|fd| listing::write(fd, AF_INET6, SOCK_STREAM))),
     ("udp", Written(|fd| listing::write(fd, AF_INET, SOCK_DGRAM))),
@@ -108,7 +111,8 @@ pub(super) fn files_in(folder: &[u8]) -> impl Iterator<Item = (&'static [u8], Fi
         _ if matches!(processes::of(folder), Some((_, b""))) => OF_PROCESS,
         _ => &[],
     };
-    let regular = regular.iter().map(|(name, content)| (name.as_bytes(), File::Regular(*content)));
+    let of_sockets = if has_sockets(folder) { OF_SOCKETS } else { &[] };
+    let regular = regular.iter().chain(of_sockets).map(|(name, content)| (name.as_bytes(), File::Regular(*content)));
     let terminals = TERMINALS.into_iter().filter(move |path| terminal::exists() && folder_of(path) == folder);
     regular.chain(terminals.map(|path| (last_name(path), File::Terminal)))
 }
@@ -118,7 +122,7 @@ pub(super) fn is_folder(path: &[u8]) -> bool {
     match path {
         b"/dev/pts" => terminal::exists(),
         b"/sys/fs" | cgroup::FOLDER => runtime::is_on(),
-        _ => runtime::is_on() && is_of_network(path),
+        _ => has_sockets(path),
     }
 }
 
@@ -136,6 +140,10 @@ pub(super) fn describe(path: &[u8], status: &mut Status) {
     (status.device, status.size, status.blocks, status.block) = (mount_lists::device_at(path), 0, 0, 1_024);
     status.set_owner([0; 2]);
     status.set_links(1);
+}
+
+fn has_sockets(folder: &[u8]) -> bool {
+    folder.ends_with(b"/net") && (runtime::is_on() || listing::is_on()) && is_of_network(folder)
 }
 
 fn is_of_network(folder: &[u8]) -> bool {

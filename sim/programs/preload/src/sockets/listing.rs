@@ -1,12 +1,18 @@
-//! `/proc/net/tcp` and its kin: the sockets that the processes of a container have open.
+//! `/proc/net/tcp` and its kin: the sockets that the processes of a host have open.
 
 use core::{
     fmt,
     sync::atomic::{AtomicU32, Ordering::Relaxed},
 };
 
-use super::{Socket, State, fate, table::sockets};
-use crate::{abi, addresses::as_long, files::made_up::put, life::life, shared_page::CONNECTED};
+use super::{Socket, State, fate, socket, table::sockets};
+use crate::{
+    abi,
+    addresses::as_long,
+    files::{made_up::put, system},
+    life::{self, life},
+    shared_page::CONNECTED,
+};
 
 // These are the kernel's numbers for the states of TCP, which it uses for UDP too.
 const ESTABLISHED: u8 = 1;
@@ -14,8 +20,37 @@ const SYN_SENT: u8 = 2;
 const CLOSE: u8 = 7;
 const LISTEN: u8 = 10;
 
-/// Tools look for a socket's inode in `/proc/PID/fd`, which has real ones. Small numbers would match now and then.
+/// Tools look for a socket's inode in `/proc/PID/fd`, which has real ones for Unix sockets. Small numbers would match now and then.
 const FIRST_INODE: u64 = 4_000_000_000;
+
+/// Returns whether every host sees its sockets, with their processes.
+pub(crate) fn is_on() -> bool {
+    life::current().is_some_and(|life| life.rules().shows_sockets)
+}
+
+/// Takes note of the real socket behind a descriptor, if that is of the simulated network.
+pub(crate) fn note_inode(fd: i32) {
+    if is_on()
+        && let Some(socket) = socket(fd)
+    {
+        socket.real_inode.set(system::status_of(fd).map_or(0, |status| status.number));
+    }
+}
+
+/// Returns the inode that the tables have for the socket with this real one.
+pub(crate) fn listed_inode(real: u64) -> Option<u64> {
+    if is_on() { sockets().find(|socket| socket.real_inode.get() == real).map(inode_of) } else { None }
+}
+
+/// Returns the listed inode of the socket that a real link such as `socket:[4711]` names.
+pub(crate) fn inode_in_link(link: &[u8]) -> Option<u64> {
+    let digits = link.strip_prefix(b"socket:[")?.strip_suffix(b"]")?;
+    listed_inode(core::str::from_utf8(digits).ok()?.parse().ok()?)
+}
+
+fn inode_of(socket: &Socket) -> u64 {
+    FIRST_INODE + u64::from(socket.number())
+}
 
 /// Writes the table of the sockets with this domain and type. Listeners come first, as in Linux.
 pub(crate) fn write(fd: i32, domain: i32, kind: i32) {
@@ -32,7 +67,7 @@ pub(crate) fn write(fd: i32, domain: i32, kind: i32) {
     for (line, (socket, state)) in listed.enumerate() {
         let own = Endpoint(socket, &socket.own);
         let peer = Endpoint(socket, if matches!(state, LISTEN | CLOSE) { &nobody } else { &socket.peer });
-        let inode = FIRST_INODE + u64::from(socket.number());
+        let inode = inode_of(socket);
         put!(fd, "{line:4}: {own} {peer} {state:02X} 00000000:00000000 00:00000000 00000000 ");
         put!(fd, "{user:5}        0 {inode} {rest}\n");
     }

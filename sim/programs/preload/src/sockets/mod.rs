@@ -69,6 +69,8 @@ pub struct Socket {
     is_spent: Held<bool>,
     /// The connections that were taken from it.
     accepted: Held<u64>,
+    /// The inode of its end of the real pair, by which other processes recognise it.
+    real_inode: Held<u64>,
     /// What was sent on it while calls were observed.
     pub(crate) sent_bytes: Held<usize>,
     /// The family of its peer's address.
@@ -362,6 +364,7 @@ fn renew(me: usize, fd: i32, socket: &Socket) -> Result<(), i32> {
         raw::close_at_exec(fd);
     }
     socket.is_spent.set(false);
+    listing::note_inode(fd);
     let told =
         Told { what: Tell::Socket as u32, socket: socket.number.load(Relaxed), fd: fd as u32, ..Told::default() };
     tell(me, told, Some(inner));

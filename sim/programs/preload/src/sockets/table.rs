@@ -90,6 +90,7 @@ pub(super) fn install(fd: i32, number: u32, domain: u32) -> Result<&'static Sock
     descriptors::install(fd, Kind::Socket(SocketId(index)))?;
     sockets.used.change(|used| used.max(index + 1));
     sockets.all[index].begin(number, domain);
+    super::listing::note_inode(fd);
     Ok(&sockets.all[index])
 }
 
