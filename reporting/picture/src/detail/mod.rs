@@ -35,6 +35,9 @@ pub struct Detail {
     /// The hosts on which a process has loaded Node. They are never stored.
     #[doc(hidden)]
     pub node_hosts: BTreeSet<dacapo_core::NodeName>,
+    /// Who has answered the operation of a history that began at each step, and whom that has asked. They are never stored.
+    #[doc(hidden)]
+    pub servers: BTreeMap<u64, Vec<NodeName>>,
     /// What differs from calm runs, if it is of a trial.
     #[doc(hidden)]
     pub differing: Vec<meaning::Differing>,
@@ -183,6 +186,7 @@ impl Detail {
         packets: Vec::new(),
         secrets: BTreeSet::new(),
         node_hosts: BTreeSet::new(),
+        servers: BTreeMap::new(),
         differing: Vec::new(),
         story: Vec::new(),
     };

@@ -10,6 +10,7 @@
 //! | `messages` | the story of some events and requests, message by message: for what the bus promises |
 //! | `timeline` | the requests with their answers, and the faults: beside the story, and for programs in its place |
 //! | `trial`, `trial_events` | a request of a recorded test, and how its trial differs from calm runs |
+//! | `missed_write` | a lost or stale value of a history: who served each side, and the fault between them |
 //! | `cause` | the statements and file calls of programs that led to it |
 //! | `output` | what programs wrote, and how they ended |
 
@@ -17,6 +18,7 @@ mod calls;
 mod cause;
 mod key;
 mod messages;
+mod missed_write;
 mod output;
 mod steps;
 mod timeline;

@@ -20,6 +20,7 @@ use serde_json::Value;
 use super::{
     Past,
     cause::{Cause, ERROR_CHARS_MAX},
+    missed_write::MissedWrite,
     output,
 };
 use crate::{engine::asking, fault::Fault, plan::Plan, simulation::INSPECTIONS_FROM};
@@ -70,6 +71,8 @@ impl Timeline {
         let is_long = all.0 + all.1 > LINES_MAX;
         let history = History::of(past.records);
         let mut named = past.violation.steps.clone();
+        let missed = MissedWrite::of(past, plan, &history);
+        named.extend(missed.as_ref().map(|missed| missed.write.began.step));
         // What begins after the operations that contradict each other is not their cause.
         if let Some(last) =
             named.iter().max().filter(|_| history.at(&named).any(|it| it.succeeded().is_some()) && !past.is_stall())
@@ -85,6 +88,9 @@ impl Timeline {
             let near = cause.requests.first().map_or(u64::MAX, |request| request.step);
             faults
                 .sort_by_key(|(fault, line)| (line.below.is_empty(), !stops_host(fault), line.steps[0].abs_diff(near)));
+            if let Some(missed) = &missed {
+                faults.sort_by_key(|(fault, line)| (missed.rank(fault) > 0, line.below.is_empty(), missed.rank(fault)));
+            }
             faults.truncate(FAULTS_MAX);
         }
         requests.retain(|it| it.outcomes.iter().chain([&it.sent]).any(|record| named.contains(&record.step)));
@@ -99,7 +105,9 @@ impl Timeline {
         lines.extend(faults.into_iter().map(|(_, line)| line));
         lines.extend(output::lines(past, INCIDENTS_MAX, &cause));
         lines.sort_by_key(|line| line.steps[0]);
-        Self { lines, left_out, cause: cause.lines, told: cause.told, deciding: cause.deciding }
+        let mut of_cause = missed.map(|missed| missed.story(past)).unwrap_or_default();
+        of_cause.extend(cause.lines);
+        Self { lines, left_out, cause: of_cause, told: cause.told, deciding: cause.deciding }
     }
 
     pub(super) fn story(self) -> Vec<finding::Line> {

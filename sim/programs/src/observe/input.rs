@@ -14,6 +14,8 @@ pub(crate) enum Seen {
     Loading(usize, #[serde(serialize_with = "write_bytes", deserialize_with = "read_bytes")] Vec<u8>),
     /// Later calls of a host name this stack by this number.
     Stack(usize, u32, Stack),
+    /// A datagram has reached a client.
+    Datagram { from: usize, to: usize },
     /// A process of this host has loaded Node.
     RunsNode(usize),
     /// A line of the hook that tells the stacks of Node on a host.

@@ -176,6 +176,9 @@ impl Observer {
                     (sent.verb, sent.result, sent.data) = (Verb::Send, text.len() as i64, text.as_bytes());
                     self.send(&mut connection, 1, listener, &sent);
                 }
+                if way == 0 {
+                    self.servers.hear(host, connection.hosts[1], connection.tie);
+                }
                 let from = &mut connection.ways[1 - way];
                 (from.reader, from.read, from.read_at) = (thread, from.read + call.result as u64, self.now);
                 if from.read >= from.sent {

@@ -8,6 +8,7 @@
 //! | `files` | calls on files, folded |
 //! | `sqlite`, `rows` | those of SQLite, as tables and rows |
 //! | `readers` | the statement that stands for all that a request has read from SQLite |
+//! | `servers` | who has answered each operation of a history |
 //! | `ties` | for which request a thread works |
 //! | `pcapng` | the packets, for Wireshark |
 
@@ -18,6 +19,7 @@ mod files;
 mod pcapng;
 mod readers;
 mod rows;
+mod servers;
 mod sqlite;
 #[cfg(test)]
 mod tests;
@@ -44,6 +46,7 @@ use self::{
     connections::Connections,
     files::Files,
     pcapng::Capture,
+    servers::Servers,
     sqlite::Databases,
     ties::{Source, Thread, Tie, Ties},
 };
@@ -102,6 +105,7 @@ pub(crate) struct Observer {
     announced: Announced,
     node_hosts: BTreeSet<NodeName>,
     ties: Ties,
+    servers: Servers,
     connections: Connections,
     files: Files,
     sqlite: Databases,
@@ -148,8 +152,12 @@ impl Observer {
             What::Program(InProgram::History(entry)) if entry.entry_type == EntryType::Invoke => {
                 let text = format!("{} {}", entry.key.as_deref().unwrap_or_default(), entry.value);
                 self.ties.begin(thread, Source::History(entry.process.clone()), Tie::to_request(step), &text);
+                self.servers.begin(host, &entry.process, step);
             }
-            What::Program(InProgram::History(entry)) => self.ties.end(host, &Source::History(entry.process.clone())),
+            What::Program(InProgram::History(entry)) => {
+                self.ties.end(host, &Source::History(entry.process.clone()));
+                self.servers.end(host, &entry.process);
+            }
             What::Said { text } => {
                 let mut action = actions::about(Kind::Log, text.clone(), text);
                 let is_exception = !text.starts_with(' ') && self.tracing.remove(&host);
@@ -169,6 +177,7 @@ impl Observer {
                 self.restarted.insert(host);
                 self.connections.stop(host);
                 self.files.stop(host);
+                self.servers.stop(host);
                 self.announced.stop(host);
                 self.machines.get(host).into_iter().for_each(|machine| self.sqlite.stop(machine));
             }
@@ -191,6 +200,7 @@ impl Observer {
                     self.on_sqlite(host, None, &FileCall::of(&call));
                 }
             }
+            Seen::Datagram { from, to } => self.servers.hear(to, from, Tie::default()),
             Seen::RunsNode(host) => self.node_hosts.extend(self.names.get(host).cloned()),
             Seen::Announced(host, line) => self.announced.take(host, at_us, &line),
             Seen::Waits(host, waits) => self.waits(host, waits),
@@ -242,6 +252,9 @@ impl Observer {
         let mut detail = Detail::default();
         (detail.actions, detail.packets) = (actions, self.capture.finish(&self.names, &self.secrets));
         (detail.secrets, detail.node_hosts) = (self.secrets, self.node_hosts);
+        for (step, hosts) in self.servers.of_operations {
+            detail.servers.insert(step, hosts.into_iter().filter_map(|host| self.names.get(host).cloned()).collect());
+        }
         detail
     }
 

@@ -12,6 +12,7 @@ use dacapo_preload::{
 use rustix::net::{RecvFlags, SendFlags, recv, send};
 
 use super::{Host, MS_NS, News, Socket, World, is_loopback, name_server};
+use crate::run_request::Seen;
 
 /// A datagram under way.
 #[derive(Debug)]
@@ -134,7 +135,12 @@ impl Datagrams {
     }
 
     /// A datagram is there: the hosts that have something to read, or the datagram and how long it waits.
-    pub(super) fn arrives(&self, datagram: Datagram, world: &World<'_>) -> Result<Option<Host>, (u64, Datagram)> {
+    pub(super) fn arrives(
+        &self,
+        datagram: Datagram,
+        news: &mut Vec<News>,
+        world: &World<'_>,
+    ) -> Result<Option<Host>, (u64, Datagram)> {
         let Datagram { from, to, stamp, sender, bytes } = &datagram;
         let (to, is_own) = (*to, world.are_together(from.0, *to));
         match world.link(from.0, to) {
@@ -158,6 +164,9 @@ impl Datagrams {
         if let Some((&(to, _), receiver)) = receiver {
             let stamp = Stamp { address: sender[0], port: sender[1], families: stamp.families, error: 0 };
             let whole = [stamp.as_bytes(), bytes].concat();
+            if world.specs.get(to).is_some_and(|spec| spec.is_client) {
+                news.push(News::Seen(Seen::Datagram { from: from.0, to }));
+            }
             // If there is no room, it is lost.
             return Ok(send(&receiver.fd, &whole, SendFlags::DONTWAIT | SendFlags::NOSIGNAL).ok().map(|_| to));
         }

@@ -269,13 +269,15 @@ impl Network {
                 Event::Arrival { connection, way } => self.arrived(connection, way, world),
                 Event::Reset { connection, end } => self.hears_reset(connection, end, world),
                 Event::Probe { connection, end } => self.probes(connection, end, world),
-                Event::Datagram(datagram) => match (datagram.from.0, self.datagrams.arrives(datagram, world)) {
-                    (from, Ok(touched)) => {
-                        self.met.extend(touched.map(|to| [from, to]));
-                        self.touched.extend(touched);
+                Event::Datagram(datagram) => {
+                    match (datagram.from.0, self.datagrams.arrives(datagram, &mut self.news, world)) {
+                        (from, Ok(touched)) => {
+                            self.met.extend(touched.map(|to| [from, to]));
+                            self.touched.extend(touched);
+                        }
+                        (_, Err((wait_ns, datagram))) => self.at(world.now_ns + wait_ns, Event::Datagram(datagram)),
                     }
-                    (_, Err((wait_ns, datagram))) => self.at(world.now_ns + wait_ns, Event::Datagram(datagram)),
-                },
+                }
             }
         }
         self.use_room(world);
