@@ -7,6 +7,7 @@ use dacapo_harness::{
 };
 use dacapo_properties::Scenario;
 
+use super::peers;
 use crate::system::{CodeSpec, HostSpec};
 
 pub(super) fn cast_of(scenario: &dyn Scenario, is_in: impl Fn(&ServiceName) -> bool) -> Cast {
@@ -31,6 +32,8 @@ pub(super) struct Struck {
     /// The links that are likely to carry traffic: between servers, and from those callers.
     pub(super) inner_links: Vec<Link>,
     pub(super) outer_links: Vec<Link>,
+    /// The members of each group of peers.
+    pub(super) clusters: Vec<Vec<NodeName>>,
 }
 
 impl Struck {
@@ -41,7 +44,9 @@ impl Struck {
         let customers = (0..plan.settings.customers).map(cast::customer);
         let customers = customers.filter(|_| clients.is_empty() || !plan.operations.is_empty());
         let (has_bus, callers) = (scenario.has_programs_on_bus(), customers.chain(clients.clone()).collect());
-        let mut all = Self { programs, has_bus, callers, clients, inner_links: Vec::new(), outer_links: Vec::new() };
+        let clusters = peers::clusters(hosts);
+        let mut all =
+            Self { programs, has_bus, callers, clients, clusters, inner_links: Vec::new(), outer_links: Vec::new() };
         let servers = all.servers();
         let of_servers = |callers: &[NodeName], calls: &dyn Fn(&HostSpec, &HostSpec) -> bool| {
             let among = |names: &[NodeName]| hosts.iter().filter(|it| names.contains(&it.name)).collect::<Vec<_>>();
@@ -78,7 +83,7 @@ impl Struck {
 }
 
 /// Whether a host depends on a server, or has one of its names in an argument or in the value of a variable.
-fn names(host: &HostSpec, server: &HostSpec) -> bool {
+pub(super) fn names(host: &HostSpec, server: &HostSpec) -> bool {
     let arguments = match &host.code {
         CodeSpec::Program(_, arguments) => arguments.as_slice(),
         CodeSpec::Command(words) => words.get(1..).unwrap_or_default(),
@@ -91,7 +96,7 @@ fn names(host: &HostSpec, server: &HostSpec) -> bool {
 }
 
 /// The words of a text that may be names of hosts. Parts of a path are none, so a plan does not depend on its folder.
-fn host_names(text: &str) -> impl Iterator<Item = &str> {
+pub(super) fn host_names(text: &str) -> impl Iterator<Item = &str> {
     let words = text.split(|letter: char| !letter.is_ascii_alphanumeric() && !"-_./".contains(letter));
     words.filter_map(|word| word.strip_prefix("//").unwrap_or(word).split('/').next())
 }

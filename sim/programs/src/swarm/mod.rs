@@ -3,16 +3,23 @@
 //! | module | content |
 //! |---|---|
 //! | `hosts` | the hosts that faults may name, and who calls whom |
+//! | `configuration`, `peers` | what the settings of a server say; which servers form a cluster |
 //! | `drawing` | one fault of a kind |
 //! | `style` | the kinds of runs under the default faults |
 //! | `incidents` | faults that are aimed at a link |
+//! | `splits` | partitions and pauses within a cluster |
 
+mod configuration;
 mod drawing;
 mod hosts;
 mod incidents;
+mod peers;
+mod splits;
 mod style;
 #[cfg(test)]
 mod tests;
+
+use std::ops::Range;
 
 use dacapo_harness::{
     Family, Fault, Harm, Plan, Profile, Trigger,
@@ -23,6 +30,7 @@ use dacapo_harness::{
 };
 use dacapo_properties::Scenario;
 
+pub(crate) use self::peers::clusters;
 use self::{
     drawing::{AIMED_ID, Drawing},
     hosts::Struck,
@@ -38,6 +46,9 @@ pub(crate) const POINTS: [&str; 4] = ["call", "write", "sync", "rename"];
 
 /// How long faults last under the default profile, but for a long outage.
 pub(crate) const USUAL_RUN_US: u64 = 12_000 * MS;
+
+/// How long they last in a simulation that is built in Rust, but for the splits of a cluster.
+pub(crate) const BUILT_RUN_US: u64 = 5_000 * MS;
 
 /// What stands in the name of a profile whose user has said how long runs last.
 pub(crate) const LASTING: &str = ":lasting=";
@@ -83,10 +94,17 @@ pub(crate) fn is_default(profile: &str) -> bool {
     profile.split([':', '-']).next() == Some("swarm")
 }
 
-/// Whether a run is longer than usual although nobody has asked for that.
-pub(crate) fn is_lengthened(plan: &Plan) -> bool {
-    let is_longer = plan.behaviour().long_outages && plan.settings.duration_us > USUAL_RUN_US;
-    is_longer && is_default(plan.profile_name()) && !plan.profile_name().contains(LASTING)
+/// The time of a run that may have been added to it although nobody has asked for that.
+pub(crate) fn added_us(plan: &Plan) -> Range<u64> {
+    if plan.profile_name().contains(LASTING) || !plan.behaviour().long_outages {
+        0..0
+    } else if plan.faults.iter().any(splits::is_split) {
+        BUILT_RUN_US..plan.settings.duration_us
+    } else if is_default(plan.profile_name()) {
+        USUAL_RUN_US..plan.settings.duration_us
+    } else {
+        0..0
+    }
 }
 
 /// Whether somebody cannot be reached while it lasts.
@@ -134,27 +152,27 @@ pub(crate) fn draw(scenario: &dyn Scenario, hosts: &[HostSpec], seed: u64, profi
             && (family != Family::RollingRestart || !cast.programs.services.is_empty())
     };
     plan.mask.retain(|family, _| can_begin(*family) && !cast.servers().is_empty());
+    if style::splits_cluster(seed, cast) {
+        let mut split = with_splits(plan.clone(), cast, profile);
+        leave_out(&mut split, hosts);
+        if split.faults.iter().any(splits::is_split) {
+            splits::spread_work(&mut split, scenario, profile)?;
+            return Ok(split);
+        }
+    }
     let of_mask = of_mask(&plan, cast);
     let Some(style) = Style::of(seed, profile, cast).filter(|_| !cast.servers().is_empty()) else {
         plan.faults.extend(of_mask);
         leave_out(&mut plan, hosts);
         return Ok(plan);
     };
-    // Planned faults, jumps of the time and late requests count on the end of the faults.
-    let is_free = plan.faults.is_empty()
-        && details.time_jumps.iter().all(|jump| jump.at_us.is_none())
-        && plan.operations.iter().all(|operation| operation.at_us < USUAL_RUN_US);
-    let may_lengthen = is_free && profile.duration_us == USUAL_RUN_US && !profile.name.contains(LASTING);
+    let may_lengthen = is_end_free(&plan) && profile.duration_us == USUAL_RUN_US;
     let in_style = |style: Style| {
         let mut plan = plan.clone();
         let mut faults = style.faults(&mut plan, cast, of_mask.clone(), may_lengthen);
         // Kinds are drawn whether they are wanted or not, so that leaving one out changes no other fault.
         faults.retain(|fault| can_begin(fault.family));
-        plan.mask.clear();
-        for fault in &faults {
-            *plan.mask.entry(fault.family).or_default() += 1;
-        }
-        plan.faults.extend(faults);
+        add_drawn(&mut plan, faults);
         leave_out(&mut plan, hosts);
         plan
     };
@@ -162,6 +180,40 @@ pub(crate) fn draw(scenario: &dyn Scenario, hosts: &[HostSpec], seed: u64, profi
     let strikes =
         |fault: &Fault| !planned::is_planned(fault) && (is_outage(&fault.what) || fault.family == Family::Reset);
     Ok(Some(in_style(style)).filter(|plan| plan.faults.iter().any(strikes)).unwrap_or_else(|| in_style(Style::Mixed)))
+}
+
+/// Whether the faults may end later. Planned faults, jumps of the time and late requests count on their end.
+fn is_end_free(plan: &Plan) -> bool {
+    plan.faults.is_empty()
+        && !plan.profile_name().contains(LASTING)
+        && plan.details().time_jumps.iter().all(|jump| jump.at_us.is_none())
+        && plan.operations.iter().all(|operation| operation.at_us < plan.settings.duration_us)
+}
+
+/// Gives a plan the faults that split a cluster. Unless the profile is the default one, its other kinds occur beside them.
+fn with_splits(mut plan: Plan, cast: &Struck, profile: &Profile) -> Plan {
+    let may_lengthen = is_end_free(&plan) && [USUAL_RUN_US, BUILT_RUN_US].contains(&profile.duration_us);
+    let mut faults;
+    if style::has_styles(profile) {
+        faults = splits::draw(&mut plan, cast, &splits::KINDS, may_lengthen);
+        faults.retain(|fault| profile.families.contains_key(&fault.family));
+    } else {
+        let kinds: Vec<Family> = profile.families.keys().copied().collect();
+        faults = splits::draw(&mut plan, cast, &kinds, may_lengthen);
+        plan.mask.retain(|family, _| faults.iter().all(|fault| fault.family != *family));
+        faults.extend(of_mask(&plan, cast));
+    }
+    add_drawn(&mut plan, faults);
+    plan
+}
+
+/// Adds all drawn faults to a plan, and makes its mask count them.
+fn add_drawn(plan: &mut Plan, faults: Vec<Fault>) {
+    plan.mask.clear();
+    for fault in &faults {
+        *plan.mask.entry(fault.family).or_default() += 1;
+    }
+    plan.faults.extend(faults);
 }
 
 /// As many faults of each kind as the mask of the plan says.

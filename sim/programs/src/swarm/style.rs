@@ -32,18 +32,30 @@ const TURNS_ALONE: [Style; 10] = {
     [Few, Mixed, Few, Mixed, Links, Few, Mixed, Few, Mixed, Long]
 };
 
+/// The turns in which a cluster is split instead. Each style keeps at least one.
+const TURNS_OF_SPLITS: [u64; 4] = [0, 2, 5, 7];
+
 /// The timers of libraries run for 5 to 60 s, and some must run out twice.
 const OUTAGE_MS: (u64, u64) = (6_000, 120_000);
 
 /// The time between two outages, in which callers come back.
 const BETWEEN_US: u64 = 5_000 * MS;
 
+/// Whether the profile is the default one, of any size and perhaps without some kinds.
+pub(super) fn has_styles(profile: &Profile) -> bool {
+    is_default(&profile.name) && profile.family_permille < 1_000
+}
+
+/// Whether a seed splits a cluster.
+pub(super) fn splits_cluster(seed: u64, cast: &Struck) -> bool {
+    !cast.clusters.is_empty() && TURNS_OF_SPLITS.contains(&(seed % TURNS.len() as u64))
+}
+
 impl Style {
-    /// None unless the profile is the default one, of any size and perhaps without some kinds.
+    /// None unless the profile has styles.
     pub(super) fn of(seed: u64, profile: &Profile, cast: &Struck) -> Option<Self> {
         let turns = if cast.inner_links.is_empty() { TURNS_ALONE } else { TURNS };
-        (is_default(&profile.name) && profile.family_permille < 1_000)
-            .then(|| turns[(seed % turns.len() as u64) as usize])
+        has_styles(profile).then(|| turns[(seed % turns.len() as u64) as usize])
     }
 
     /// The faults of a plan. `mixed` are those of its mask. If the plan may be lengthened, long outages are added to its time.

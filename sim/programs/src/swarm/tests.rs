@@ -14,12 +14,12 @@ use super::{
     incidents::{over_us, stops},
     *,
 };
-use crate::{Program, ProgramScenario, program};
+use crate::{Program, ProgramScenario, executable, program};
 
 fn two_shops() -> Struck {
     let programs = Cast { services: vec![(ServiceName::of("shop"), 2)], customers: 0 };
-    let (clients, inner_links, outer_links) = Default::default();
-    Struck { programs, has_bus: false, clients, callers: vec![cast::customer(0)], inner_links, outer_links }
+    let (clients, inner_links, outer_links, clusters) = Default::default();
+    Struck { programs, has_bus: false, clients, callers: vec![cast::customer(0)], inner_links, outer_links, clusters }
 }
 
 /// The longest of many partitions in a run that lasts so long, in seconds.
@@ -165,4 +165,95 @@ fn no_fault_names_a_spared_host_or_waits_for_a_message_to_it() {
             assert!(Message::read(point).is_none_or(|message| message.to != db), "{fault:?}");
         }
     }
+}
+
+/// Servers, from a text such as `db=postgres, app:2=serve db`.
+fn servers(text: &str) -> Vec<Program> {
+    let mut programs = Vec::new();
+    for entry in text.split(", ") {
+        let (name, command) = entry.split_once('=').unwrap();
+        let (name, count) = name.split_once(':').unwrap_or((name, "1"));
+        let server = executable(name, count.parse().unwrap(), "/usr/bin/env");
+        programs.push(command.split(' ').fold(server, Program::argument));
+    }
+    programs
+}
+
+fn members(programs: &[Program]) -> String {
+    let hosts: Vec<HostSpec> = programs.iter().flat_map(Program::hosts).collect();
+    clusters(&hosts).iter().flatten().map(NodeName::as_str).collect::<Vec<_>>().join(" ")
+}
+
+fn five_peers() -> Vec<Program> {
+    [servers("m:5=raft"), vec![program("client", 2, || ()).client()]].concat()
+}
+
+#[test]
+fn peers_are_found_in_the_usual_forms_of_clusters() {
+    for (text, expected) in [
+        ("m:2=raft m-0 m-1", "m-0 m-1"),
+        ("m:2=raft --join m", "m-0 m-1"),
+        ("m:3=raft", "m-0 m-1 m-2"),
+        ("a=python3 raft.py b, b=python3 raft.py a, app=python3 app.py a b", "a-0 b-0"),
+        ("a=redis, b=redis --replicaof a 6379, sentinel=watch a", "a-0 b-0 sentinel-0"),
+        ("a=front b:70, b=back a:70", "a-0 b-0"),
+        ("zk=zk, a=kafka zk --advertise a, b=kafka zk --advertise b", "a-0 b-0"),
+        ("m:3=mongod --replSet r, cache=redis, app=serve m cache", "m-0 m-1 m-2"),
+    ] {
+        assert_eq!(members(&servers(text)), expected, "{text}");
+    }
+    let mut by_file = servers("a=nats, b=nats");
+    by_file[1] = by_file[1].clone().file("/nats.conf", "routes = [nats://a:6222]");
+    assert_eq!(members(&by_file), "a-0 b-0");
+}
+
+#[test]
+fn an_application_with_its_stores_is_no_cluster() {
+    for text in [
+        "db=postgres, app:3=serve",
+        "db=postgres --user app, app:3=gunicorn app:app db:5432",
+        "db=postgres, app=shop serve db, worker:2=shop work db http://app",
+        "db=postgres db:5432 http://app, app=serve db:5432 http://app",
+        "db=postgres, app=serve db http://proxy, proxy=nginx http://app",
+        "db=postgres, app=serve --primary db, app-replica=serve --primary db",
+        "cache=redis, queue=redis, app=serve cache queue",
+        "a=postgres, b=postgres, c=postgres, x=one a, y=two b, z=three c",
+    ] {
+        assert_eq!(members(&servers(text)), "", "{text}");
+    }
+}
+
+#[test]
+fn a_cluster_is_split_in_each_shape_for_up_to_a_minute_while_its_clients_reach_it_and_work() {
+    let (mut shapes, mut lengths_ms) = (BTreeSet::new(), BTreeSet::new());
+    for plan in plans(&five_peers(), &Profile::swarm()) {
+        for fault in plan.faults.iter().filter(|fault| splits::is_split(fault)) {
+            shapes.insert(match &fault.what {
+                Harm::Partition { a, b } if a.len() == 1 => format!("{}|{}", a[0], b.len()),
+                Harm::Partition { a, b } => format!("{}|{}", a.len(), b.len()),
+                Harm::PartitionOneWay { from, to } => format!("{}>{}", from.len(), to.len()),
+                pause => pause.hosts()[0].as_str()[..1].to_owned(),
+            });
+            lengths_ms.insert(fault.duration_us / MS);
+            let names_client = fault.what.hosts().iter().any(|host| host.as_str().starts_with("client"));
+            assert!(fault.family == Family::Pause || !names_client, "{fault:?}");
+            assert!(over_us(fault) + 8_000 * MS <= plan.settings.duration_us);
+            assert!(plan.settings.duration_us < 48_000 * MS || plan.operation_count() == 320);
+        }
+    }
+    assert_eq!(Vec::from_iter(shapes).join(" "), "1>4 2|2 2|3 4>1 c m m-0|4 m-1|4 m-2|4 m-3|4 m-4|4");
+    assert!(matches!((lengths_ms.first(), lengths_ms.last()), (Some(..1_000), Some(55_000..=60_000))));
+}
+
+#[test]
+fn splits_obey_the_length_and_the_kinds_that_a_user_sets() {
+    let has_split = |plan: &Plan| plan.faults.iter().any(splits::is_split);
+    let short = plans(&five_peers(), &named("swarm:lasting=12000ms"));
+    assert!(short.iter().any(has_split));
+    assert!(short.iter().all(|plan| plan.settings.duration_us == USUAL_RUN_US && plan.operation_count() == 80));
+    let kinds = BTreeSet::from([Family::Partition, Family::Reset]);
+    let chosen = plans(&five_peers(), &Faults::only(kinds.clone()).in_profile(Profile::swarm()));
+    assert!(chosen.iter().any(|plan| has_split(plan) && plan.settings.duration_us > 60_000 * MS));
+    assert!(chosen.iter().all(|plan| plan.mask.keys().eq(&kinds)));
+    assert!(plans(&five_peers(), &Profile::calm()).iter().all(|plan| plan.faults.is_empty()));
 }

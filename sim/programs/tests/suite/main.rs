@@ -2,6 +2,7 @@
 
 mod bank;
 mod clients;
+mod clusters;
 mod ends;
 mod network;
 mod others;

@@ -1,0 +1,149 @@
+//! Finds the clusters of a system. A plan is drawn before its run, so only settings can tell who talks to whom.
+//!
+//! A cluster makes runs longer, and an application with replicas, workers and one database is none. So two servers are peers
+//! only for one of these reasons:
+//!
+//! * They are instances of one service, which names its instances, or names itself in a setting such as `--join`.
+//! * They run the same software, and name each other, or one does so in such a setting, or each advertises its own address.
+//! * One is called a replica or the like, and calls the other.
+//! * Each has the address of the other, and neither calls a server that does not call back.
+//! * They are among three or more that run the same software, and that have no other place for their data. A job may join
+//!   them, or their code may have their names.
+
+use std::collections::BTreeSet;
+
+use dacapo_core::NodeName;
+
+use super::{configuration::Configuration, hosts::names};
+use crate::system::{Condition, HostSpec};
+
+/// Words in a setting that lists members.
+const OF_MEMBERS: &[&str] = &["peer", "join", "member", "seeds", "seed_", "gcomm", "discover", "replset", "routes"];
+
+/// Further words in a setting that names another member. Beside the name of the own service they prove nothing.
+const OF_REPLICATION: &[&str] = &["cluster", "replica", "primary", "master", "leader", "slaveof", "follow"];
+
+/// Words in the name of a service that follows another.
+const ROLES: &[&str] = &["replica", "standby", "follower", "secondary", "slave", "sentinel"];
+
+/// Fewer servers that merely run the same software are more often a cache and a queue.
+const PRESUMED_MIN: usize = 3;
+
+/// The members of each cluster that faults may name. Each has at least two.
+pub(crate) fn clusters(hosts: &[HostSpec]) -> Vec<Vec<NodeName>> {
+    let is_job = |host: &HostSpec| {
+        let completed = (host.service.clone(), Condition::Completed);
+        hosts.iter().any(|other| other.needs.contains(&completed))
+    };
+    let is_server = |it: &&HostSpec| !it.is_client && !it.is_test && !is_job(it) && it.network.public_names.is_empty();
+    if hosts.iter().filter(is_server).count() < 2 {
+        return Vec::new();
+    }
+    let servers = Servers::of(hosts.iter().filter(is_server).collect());
+    let mut groups: Vec<BTreeSet<usize>> = Vec::new();
+    for one in servers.places() {
+        let mut group: BTreeSet<usize> = servers.places().filter(|other| servers.is_peer_of(one, *other)).collect();
+        group.extend(servers.presumed_peers(one));
+        group.insert(one);
+        let (joined, apart): (Vec<_>, Vec<_>) = groups.into_iter().partition(|other| !other.is_disjoint(&group));
+        group.extend(joined.into_iter().flatten());
+        groups = apart;
+        groups.push(group);
+    }
+    let mut clusters = Vec::new();
+    for group in groups {
+        let members = group.into_iter().map(|place| servers.hosts[place]).filter(|it| !it.is_spared && !it.is_bus);
+        clusters.push(members.map(|host| host.name.clone()).collect::<Vec<_>>());
+    }
+    clusters.retain(|members| members.len() > 1);
+    clusters
+}
+
+/// The servers of a system. Its functions take their places.
+struct Servers<'a> {
+    hosts: Vec<&'a HostSpec>,
+    configurations: Vec<Configuration>,
+    /// The places of those that each server names or depends on.
+    called: Vec<BTreeSet<usize>>,
+}
+
+impl<'a> Servers<'a> {
+    fn of(hosts: Vec<&'a HostSpec>) -> Self {
+        let configurations: Vec<_> = hosts.iter().map(|host| Configuration::of(host, &hosts)).collect();
+        let mut called = Vec::new();
+        for (host, configuration) in hosts.iter().zip(&configurations) {
+            let calls = |other: &HostSpec| {
+                other.name != host.name && (other.is_bus || names(host, other) || configuration.names(other))
+            };
+            called.push((0..hosts.len()).filter(|place| calls(hosts[*place])).collect());
+        }
+        Self { hosts, configurations, called }
+    }
+
+    fn places(&self) -> std::ops::Range<usize> {
+        0..self.hosts.len()
+    }
+
+    fn are_alike(&self, one: usize, other: usize) -> bool {
+        self.hosts[one].root == self.hosts[other].root
+            && self.configurations[one].software == self.configurations[other].software
+    }
+
+    fn is_peer_of(&self, one: usize, other: usize) -> bool {
+        let (host, peer) = (self.hosts[one], self.hosts[other]);
+        let (own, peers) = (&self.configurations[one], &self.configurations[other]);
+        if host.service == peer.service {
+            return own.names_instance(peer) || own.names_beside(peer, OF_MEMBERS);
+        }
+        if self.follows(one, other) {
+            return true;
+        }
+        if self.are_alike(one, other) {
+            let both_advertise = own.names_beside(host, &["advertis"]) && peers.names_beside(peer, &["advertis"]);
+            return both_advertise
+                || own.names_beside(peer, OF_MEMBERS)
+                || own.names_beside(peer, OF_REPLICATION)
+                || (own.names(peer) && peers.names(host));
+        }
+        self.talks_only_to_callers(one, other) && self.talks_only_to_callers(other, one)
+    }
+
+    fn follows(&self, one: usize, other: usize) -> bool {
+        let service = self.hosts[one].service.as_str();
+        if !self.called[one].contains(&other) || !ROLES.iter().any(|role| service.contains(role)) {
+            return false;
+        }
+        // `app-replica` calls its database as `app` does.
+        let mut others = self.hosts.iter().map(|host| host.service.as_str());
+        let original = others.find(|name| *name != service && service.starts_with(name));
+        original.is_none_or(|name| name == self.hosts[other].service.as_str())
+    }
+
+    /// Whether a server has the address of another, and all that it calls call back.
+    fn talks_only_to_callers(&self, one: usize, other: usize) -> bool {
+        let own = &self.configurations[one];
+        // Variables that all services share give each the address of all, also its own.
+        own.has_address_of(self.hosts[other])
+            && !own.has_address_of(self.hosts[one])
+            && self.called[one].iter().all(|callee| self.called[*callee].contains(&one))
+    }
+
+    /// Those that run the software of this server, if they seem to keep their data among themselves.
+    fn presumed_peers(&self, one: usize) -> BTreeSet<usize> {
+        let (alike, others): (BTreeSet<_>, BTreeSet<_>) = self.places().partition(|other| self.are_alike(one, *other));
+        let (host, own) = (self.hosts[one], &self.configurations[one]);
+        let calls_outside = alike.iter().any(|member| !self.called[*member].is_subset(&alike));
+        if alike.len() < PRESUMED_MIN || calls_outside {
+            return BTreeSet::new();
+        }
+        if own.has_word(&["replset", "cluster-enabled"]) {
+            return alike;
+        }
+        // Their code may have the name of any server that calls nobody.
+        let may_have_database = others.iter().any(|other| self.called[*other].is_empty());
+        let share_files = alike.iter().all(|member| self.hosts[*member].machine == host.machine);
+        let has_own_caller =
+            |member: &usize| others.iter().any(|other| self.called[*other].intersection(&alike).eq([member]));
+        if may_have_database || share_files || alike.iter().all(has_own_caller) { BTreeSet::new() } else { alike }
+    }
+}
