@@ -67,6 +67,8 @@ pub mod lua;
 pub mod marks;
 mod mistake;
 pub mod neighbours;
+#[doc(hidden)]
+pub mod outside;
 pub mod partition;
 pub mod plan;
 pub mod profile;

@@ -3,7 +3,6 @@
 //! Engines know nothing of them. To an engine a courier is a service like any other, and the outsides learn from the
 //! records which faults are on.
 
-mod provider;
 mod transport;
 
 use std::{collections::BTreeSet, sync::Arc};
@@ -11,8 +10,6 @@ use std::{collections::BTreeSet, sync::Arc};
 use dacapo_core::{Event, EventType, Key, ServiceName, trace::Record};
 use dacapo_properties::{
     Operation, Property, Scenario, ServiceSpec,
-    calls::CallsAreAnswered,
-    refusal_is_certain::{self, RefusalIsCertain},
     scenario::{Draw, StandIn},
 };
 use dacapo_service::{
@@ -39,7 +36,7 @@ pub(crate) fn properties(calls: &[(ServiceName, ServiceName)]) -> Vec<Box<dyn Pr
     if calls.is_empty() {
         return Vec::new();
     }
-    vec![Box::<CallsAreAnswered>::default(), Box::<RefusalIsCertain>::default()]
+    dacapo_harness::outside::properties()
 }
 
 fn connect(mut services: Vec<ServiceSpec>, calls: &[(ServiceName, ServiceName)], to: &Outsides) -> Vec<ServiceSpec> {
@@ -68,13 +65,12 @@ fn connect(mut services: Vec<ServiceSpec>, calls: &[(ServiceName, ServiceName)],
 pub(crate) struct Connected<'a> {
     scenario: &'a dyn Scenario,
     outsides: Outsides,
-    /// Only plans with faults of providers demand `refusal_is_certain`, so that all others keep their verdicts.
-    judges_refusals: bool,
+    plan: &'a Plan,
 }
 
 impl<'a> Connected<'a> {
     /// With the options that the run needs; none if nothing is called.
-    pub(crate) fn of(scenario: &'a dyn Scenario, plan: &Plan, options: &RunOptions) -> Option<(Self, RunOptions)> {
+    pub(crate) fn of(scenario: &'a dyn Scenario, plan: &'a Plan, options: &RunOptions) -> Option<(Self, RunOptions)> {
         if scenario.calls().is_empty() {
             return None;
         }
@@ -86,8 +82,7 @@ impl<'a> Connected<'a> {
                 tap(record);
             }
         };
-        let judges_refusals = plan.faults.iter().any(|fault| fault.family.is_of_providers());
-        Some((Self { scenario, outsides, judges_refusals }, RunOptions { tap: Some(Arc::new(tap)), ..options.clone() }))
+        Some((Self { scenario, outsides, plan }, RunOptions { tap: Some(Arc::new(tap)), ..options.clone() }))
     }
 }
 
@@ -107,9 +102,7 @@ impl Scenario for Connected<'_> {
     }
 
     fn properties(&self) -> Vec<Box<dyn Property>> {
-        let mut properties = self.scenario.properties();
-        properties.retain(|property| self.judges_refusals || property.name() != refusal_is_certain::PROMISE.name);
-        properties
+        dacapo_harness::outside::demanded_by(self.plan, self.scenario.properties())
     }
 
     unchanged! {

@@ -11,13 +11,13 @@ use dacapo_core::{
     call::{Called, Served},
     trace::{Record, What},
 };
-use dacapo_properties::Scenario;
+use dacapo_harness::outside::{AttemptId, CallFaults, Decision, Fate, Provider, Request, Returned};
+use dacapo_properties::{Scenario, scenario::StandIn};
 use dacapo_service::outside::{Attempt, Heard, Reply, Transport};
 
-use super::provider::{Handled, Provider, ProviderFault, Request, reply};
 use crate::{
     engine::{Branch, chance::Chance},
-    fault::{Fault, Harm},
+    fault::Fault,
     plan::{Behaviour, Plan},
 };
 
@@ -29,7 +29,7 @@ const NEVER: Timestamp = Timestamp(u64::MAX);
 pub(super) struct Outsides(Arc<Mutex<Shared>>);
 
 struct Shared {
-    providers: BTreeMap<ServiceName, Provider>,
+    providers: BTreeMap<ServiceName, (Provider, StandIn)>,
     chance: Chance,
     latency_us: (u64, u64),
     faults: Vec<Fault>,
@@ -48,7 +48,7 @@ impl Outsides {
     }
 
     pub(super) fn of(scenario: &dyn Scenario, plan: &Plan, branch: Option<Branch>) -> Self {
-        let provider = |(_, name)| scenario.stand_in(&name).map(|mock| (name, Provider::new(mock)));
+        let provider = |(_, name)| scenario.stand_in(&name).map(|mock| (name, (Provider::default(), mock)));
         Self(Arc::new(Mutex::new(Shared {
             providers: scenario.calls().into_iter().filter_map(provider).collect(),
             chance: Chance::new(plan.seed, branch),
@@ -97,72 +97,40 @@ impl Shared {
         }
     }
 
+    fn call_faults(&self) -> CallFaults<'_> {
+        let active = self.faults.iter().filter(|fault| self.active.contains(&fault.id)).collect();
+        CallFaults { chance: &self.chance, active }
+    }
+
     /// How long each way of an attempt takes, and what becomes of it and of its copies.
     fn draw(&self, attempt: &Attempt) -> (Duration, Vec<Fate>) {
         let identity = (&attempt.event.key, attempt.event.version, attempt.number);
-        let (mut way_us, mut fates) = (self.chance.between("call", &identity, self.latency_us), vec![Fate::Answered]);
-        for Fault { id, what, .. } in self.faults.iter().filter(|fault| self.active.contains(&fault.id)) {
-            let strikes = |share_permille| self.chance.happens("call fault", &(id, identity), share_permille);
-            match *what {
-                Harm::OutsideSlow { extra_us } => way_us = way_us.saturating_add(extra_us / 2),
-                Harm::OutsideFails { share_permille, applied } if strikes(share_permille) => {
-                    fates[0] = Fate::Fails { applied };
-                }
-                Harm::OutsideAnswerLost { share_permille } if strikes(share_permille) => fates[0] = Fate::Lost,
-                Harm::OutsideTwice { share_permille } if strikes(share_permille) => fates.push(Fate::Copy),
-                _ => {}
-            }
-        }
-        (Duration::from_micros(way_us), fates)
+        let usual_us = self.chance.between("call", &identity, self.latency_us);
+        let (extra_us, fates) = self.call_faults().on_the_way(&identity_of(attempt));
+        (Duration::from_micros(usual_us.saturating_add(extra_us)), fates)
     }
 
-    /// What goes wrong within the provider that an attempt reaches now. Of several faults, the first in the plan counts.
-    fn provider_fault(&self, attempt: &Attempt) -> Option<ProviderFault> {
-        let call = (&attempt.event.key, attempt.event.version);
-        for Fault { id, what, .. } in self.faults.iter().filter(|fault| self.active.contains(&fault.id)) {
-            let meets_call = |share| self.chance.happens("provider fault", &(id, call), share);
-            let meets_attempt = |share| self.chance.happens("provider fault", &(id, call, attempt.number), share);
-            match *what {
-                Harm::OutsideBusy { share_permille, extra_us, gateway_timeout, status }
-                    if meets_call(share_permille) =>
-                {
-                    let waited = if gateway_timeout { Duration::ZERO } else { attempt.timeout };
-                    return Some(ProviderFault::Busy {
-                        work: waited + Duration::from_micros(extra_us),
-                        gateway_timeout,
-                        status: status.unwrap_or(409),
-                    });
-                }
-                Harm::OutsideThrottles { share_permille, retry_after_us } if meets_attempt(share_permille) => {
-                    return Some(ProviderFault::Throttled { retry_after: Duration::from_micros(retry_after_us) });
-                }
-                Harm::OutsideErrorStored { share_permille, applied, status } if meets_call(share_permille) => {
-                    return Some(ProviderFault::ErrorStored { applied, status: status.unwrap_or(500) });
-                }
-                Harm::OutsideLate { share_permille } if meets_call(share_permille) => return Some(ProviderFault::Late),
-                _ => {}
-            }
-        }
-        None
-    }
-
-    fn receive(&mut self, outside: &ServiceName, request: &Request, attempt: &Attempt) -> Handled {
-        let fault = self.provider_fault(attempt);
+    fn receive(&mut self, outside: &ServiceName, request: &Request, attempt: &Attempt) -> Decision {
+        let fault = self.call_faults().in_provider(&identity_of(attempt), attempt.timeout);
         match self.providers.get_mut(outside) {
-            Some(provider) => provider.receive(self.now, request, fault),
-            None => Handled::of(Served::Objected(
+            Some((provider, _)) => provider.receive(self.now, request, fault),
+            None => Decision::WORK,
+        }
+    }
+
+    fn ask_mock(&mut self, outside: &ServiceName, request: &Request, decision: &Decision) -> Served {
+        match self.providers.get_mut(outside) {
+            _ if !decision.reaches_mock => Served::Not,
+            Some((_, mock)) => mock(&request.http),
+            None => Served::Objected(
                 "nothing stands in for it; add `.outside(…)` to the simulation, or bus:outside to the workload".into(),
-            )),
+            ),
         }
     }
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Fate {
-    Answered,
-    Fails { applied: bool },
-    Lost,
-    Copy,
+fn identity_of(attempt: &Attempt) -> AttemptId {
+    AttemptId { key: attempt.event.key.clone(), version: attempt.event.version, number: attempt.number }
 }
 
 #[derive(Clone)]
@@ -196,28 +164,23 @@ impl Simulated {
 
     /// A request arrives; its answer sets out, if it has one.
     fn serve(&mut self, now: Timestamp, attempt: &Attempt, fate: Fate, way: Duration) -> Called {
-        let request =
-            Request { caller: self.from.clone(), key: attempt.event.key.clone(), http: attempt.request.clone() };
-        let mut handled = match fate {
-            Fate::Fails { applied: false } => Handled::of(Served::Not),
-            _ => self.outsides.lock().receive(&self.to, &request, attempt),
-        };
-        let lost = Some((NEVER, Err("the connection broke".to_owned())));
-        let (on_the_way, answer) = match (fate, handled.reply.take()) {
-            (Fate::Answered, Some(reply)) => {
-                let is_late = way * 2 > attempt.timeout;
-                (is_late.then_some("the way is slower than the caller waits"), Some((now + way, Ok(reply))))
-            }
-            (Fate::Answered, None) if handled.remark.is_some() => (None, lost),
-            (Fate::Answered, None) => (None, None),
-            (Fate::Fails { .. }, _) => (Some("the caller gets a 500"), Some((now + way, Ok(reply(500))))),
-            (Fate::Lost, _) => (Some("that answer is lost"), lost),
-            (Fate::Copy, _) => (Some("this is a copy that was made on the way"), None),
+        let (caller, key) = (self.from.clone(), attempt.event.key.clone());
+        let request = Request { id: attempt.id, caller, key, http: attempt.request.clone() };
+        let mut shared = self.outsides.lock();
+        let decision =
+            if fate.reaches_provider() { shared.receive(&self.to, &request, attempt) } else { Decision::UNREACHED };
+        let served = shared.ask_mock(&self.to, &request, &decision);
+        drop(shared);
+        let (returned, mishap) = fate.settle(decision, &served, way * 2 > attempt.timeout);
+        let answer = match returned {
+            Returned::OfMock(reply) | Returned::OfFault(reply) => Some((now + way, Ok(reply))),
+            Returned::Lost => Some((NEVER, Err("the connection broke".to_owned()))),
+            Returned::Nothing => None,
         };
         if let Some((arrives, result)) = answer {
             self.put(if self.released.is_some() { now } else { arrives }, Travelling::Answer(attempt.id, result));
         }
-        self.called(request, handled, on_the_way)
+        self.called(request, served, mishap)
     }
 
     /// What the provider has done by now with an earlier request of this service. Whichever of its couriers is awake
@@ -225,16 +188,15 @@ impl Simulated {
     fn catch_up(&self) -> Option<Called> {
         let mut shared = self.outsides.lock();
         let now = (!shared.is_healed).then_some(shared.now);
-        let (request, handled) = shared.providers.get_mut(&self.to)?.catch_up(now, &self.from)?;
-        Some(self.called(request, handled, None))
+        let (provider, _) = shared.providers.get_mut(&self.to)?;
+        let (request, decision) = provider.catch_up(now, &self.from)?;
+        let served = shared.ask_mock(&self.to, &request, &decision);
+        let (_, mishap) = Fate::Answered.settle(decision, &served, false);
+        Some(self.called(request, served, mishap))
     }
 
-    fn called(&self, request: Request, handled: Handled, on_the_way: Option<&str>) -> Called {
-        let mishap = match (handled.remark.as_deref(), on_the_way) {
-            (Some(remark), Some(on_the_way)) => Some(format!("{remark}; but {on_the_way}")),
-            (remark, on_the_way) => remark.or(on_the_way).map(str::to_owned),
-        };
-        Called { outside: self.to.clone(), key: request.key, request: request.http, served: handled.served, mishap }
+    fn called(&self, request: Request, served: Served, mishap: Option<String>) -> Called {
+        Called { outside: self.to.clone(), key: request.key, request: request.http, served, mishap }
     }
 }
 

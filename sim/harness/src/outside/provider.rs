@@ -8,21 +8,16 @@
 //! * Only the first work under a key is slow or stores an error. Keys mean nothing in a request that only reads.
 //! * Any other repeat reaches the mock, which says whether the provider recognises it.
 //!
-//! It knows no engine, clock or chance. Its owner says what goes wrong, and what time it is.
+//! It knows no engine, clock or chance. Its owner says what goes wrong and what time it is, and asks the mock.
 
 use std::{collections::BTreeMap, time::Duration};
 
-use dacapo_core::{
-    Key, ServiceName, Timestamp,
-    call::{CallRequest, Served},
-    details::is_safe,
-};
-use dacapo_properties::scenario::StandIn;
+use dacapo_core::{Key, ServiceName, Timestamp, call::CallRequest, details::is_safe};
 use dacapo_service::outside::Reply;
 
 /// An external service around its mock.
-pub(super) struct Provider {
-    mock: StandIn,
+#[derive(Debug, Default)]
+pub struct Provider {
     keys: BTreeMap<String, KeyState>,
     /// The requests whose work runs, each with its end.
     running: Vec<(Timestamp, Request)>,
@@ -32,16 +27,18 @@ pub(super) struct Provider {
 
 /// An attempt that has reached a provider.
 #[derive(Debug, Clone)]
-pub(super) struct Request {
-    pub(super) caller: ServiceName,
+pub struct Request {
+    /// The number by which the provider's owner knows it.
+    pub id: u64,
+    pub caller: ServiceName,
     /// The key of the call's event.
-    pub(super) key: Key,
-    pub(super) http: CallRequest,
+    pub key: Key,
+    pub http: CallRequest,
 }
 
 /// What goes wrong with a request.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum ProviderFault {
+pub enum ProviderFault {
     /// Its work takes so long. The caller gets a 504 at once, or no response. Repeats get the status meanwhile.
     Busy {
         work: Duration,
@@ -59,37 +56,37 @@ pub(super) enum ProviderFault {
     Late,
 }
 
-/// What a provider has done with a request.
-pub(super) struct Handled {
-    pub(super) served: Served,
-    pub(super) reply: Option<Reply>,
-    /// What was unusual, for the story of a run.
+/// What a provider does with a request.
+#[derive(Debug, Clone)]
+pub struct Decision {
+    /// Whether the mock gets it.
+    pub reaches_mock: bool,
+    /// What is unusual, for the story of a run. Without a remark, the caller gets the mock's response.
     pub(super) remark: Option<String>,
+    /// What the caller gets instead.
+    pub(super) reply: Option<Reply>,
 }
 
-#[derive(Clone, Copy)]
+#[derive(Debug, Clone, Copy)]
 enum KeyState {
     Running { status: u16 },
     Failed { status: u16 },
     Ended,
 }
 
+#[derive(Debug)]
 struct Queued {
     request: Request,
     is_overtaken: bool,
 }
 
 impl Provider {
-    pub(super) fn new(mock: StandIn) -> Self {
-        Self { mock, keys: BTreeMap::new(), running: Vec::new(), queued: Vec::new() }
-    }
-
     /// Takes a request. [Catch up](Self::catch_up) before and after it.
-    pub(super) fn receive(&mut self, now: Timestamp, request: &Request, fault: Option<ProviderFault>) -> Handled {
+    pub fn receive(&mut self, now: Timestamp, request: &Request, fault: Option<ProviderFault>) -> Decision {
         if let Some(ProviderFault::Throttled { retry_after }) = fault {
             let reply = Reply { retry_after, ..reply(429) };
             let header = if retry_after.is_zero() { "" } else { " with Retry-After" };
-            return Handled::without_work(Some(reply), &format!("the caller gets a 429{header}"));
+            return Decision::without_work(Some(reply), &format!("the caller gets a 429{header}"));
         }
         let is_of_lane = |it: &&mut Queued| it.request.caller == request.caller && it.request.key == request.key;
         match self.queued.iter_mut().find(is_of_lane) {
@@ -100,7 +97,7 @@ impl Provider {
                 if earlier.is_none() {
                     self.queued.push(Queued { request: request.clone(), is_overtaken: false });
                 }
-                return Handled::without_work(Some(reply(504)), "it is stuck in a queue, and the caller gets a 504");
+                return Decision::without_work(Some(reply(504)), "it is stuck in a queue, and the caller gets a 504");
             }
             _ => {}
         }
@@ -108,74 +105,70 @@ impl Provider {
     }
 
     /// Carries out one earlier request of this caller whose time has come. Without a time, all have.
-    pub(super) fn catch_up(&mut self, now: Option<Timestamp>, caller: &ServiceName) -> Option<(Request, Handled)> {
+    pub fn catch_up(&mut self, now: Option<Timestamp>, caller: &ServiceName) -> Option<(Request, Decision)> {
         let has_ended = |(end, it): &(Timestamp, Request)| it.caller == *caller && now.is_none_or(|now| *end <= now);
         if let Some(place) = self.running.iter().position(has_ended) {
             let (_, request) = self.running.remove(place);
-            let handled = self.work(&request).unheard("this is the slow attempt, which ends only now, unheard");
-            return Some((request, handled));
+            let decision = self.work(&request).unheard("this is the slow attempt, which ends only now, unheard");
+            return Some((request, decision));
         }
         let is_free = |it: &Queued| it.request.caller == *caller && (it.is_overtaken || now.is_none());
         let place = self.queued.iter().position(is_free)?;
         let request = self.queued.remove(place).request;
-        let handled = self.look_up_key(now.unwrap_or_default(), &request, None);
-        Some((request, handled.unheard("this is the stuck attempt, which arrives only now, unheard")))
+        let decision = self.look_up_key(now.unwrap_or_default(), &request, None);
+        Some((request, decision.unheard("this is the stuck attempt, which arrives only now, unheard")))
     }
 
-    fn look_up_key(&mut self, now: Timestamp, request: &Request, fault: Option<ProviderFault>) -> Handled {
+    fn look_up_key(&mut self, now: Timestamp, request: &Request, fault: Option<ProviderFault>) -> Decision {
         if is_safe(&request.http.method) {
-            return Handled::of((self.mock)(&request.http));
+            return Decision::WORK;
         }
         let key = &request.http.idempotency_key;
         match (self.keys.get(key).copied(), fault) {
             (Some(KeyState::Running { status }), _) => {
                 let remark = format!("an earlier attempt still runs, so the caller gets a {status}");
-                Handled::without_work(Some(reply(status)), &remark)
+                Decision::without_work(Some(reply(status)), &remark)
             }
             (Some(KeyState::Failed { status }), _) => {
-                Handled::without_work(Some(reply(status)), &format!("the caller gets the stored {status}"))
+                Decision::without_work(Some(reply(status)), &format!("the caller gets the stored {status}"))
             }
             (None, Some(ProviderFault::Busy { work, gateway_timeout, status })) => {
                 self.keys.insert(key.clone(), KeyState::Running { status });
                 self.running.push((now + work, request.clone()));
                 if gateway_timeout {
-                    Handled::without_work(Some(reply(504)), "its work has only begun when the caller gets a 504")
+                    Decision::without_work(Some(reply(504)), "its work has only begun when the caller gets a 504")
                 } else {
-                    Handled::without_work(None, "its work has only begun, and takes longer than the caller waits")
+                    Decision::without_work(None, "its work has only begun, and takes longer than the caller waits")
                 }
             }
             (None, Some(ProviderFault::ErrorStored { applied, status })) => {
                 self.keys.insert(key.clone(), KeyState::Failed { status });
-                let served = if applied { (self.mock)(&request.http) } else { Served::Not };
                 let remark = Some(format!("the caller gets a {status}, which is stored for that key"));
-                Handled { served, reply: Some(reply(status)), remark }
+                Decision { reaches_mock: applied, reply: Some(reply(status)), remark }
             }
             _ => self.work(request),
         }
     }
 
-    fn work(&mut self, request: &Request) -> Handled {
+    fn work(&mut self, request: &Request) -> Decision {
         self.keys.insert(request.http.idempotency_key.clone(), KeyState::Ended);
-        Handled::of((self.mock)(&request.http))
+        Decision::WORK
     }
 }
 
-impl Handled {
-    /// The mock's own response, if it has one.
-    pub(super) fn of(served: Served) -> Self {
-        let reply = match &served {
-            Served::Answered(status, body) => Some(Reply { body: body.clone(), ..reply(*status) }),
-            Served::Not | Served::Objected(_) => None,
-        };
-        Self { served, reply, remark: None }
-    }
+impl Decision {
+    /// The mock gets the request, and responds.
+    pub const WORK: Self = Self { reaches_mock: true, remark: None, reply: None };
+
+    /// The request has failed on its way.
+    pub const UNREACHED: Self = Self { reaches_mock: false, remark: None, reply: None };
 
     fn without_work(reply: Option<Reply>, remark: &str) -> Self {
-        Self { served: Served::Not, reply, remark: Some(remark.to_owned()) }
+        Self { reaches_mock: false, reply, remark: Some(remark.to_owned()) }
     }
 
     fn unheard(self, remark: &str) -> Self {
-        Self { served: self.served, reply: None, remark: Some(remark.to_owned()) }
+        Self { reaches_mock: self.reaches_mock, reply: None, remark: Some(remark.to_owned()) }
     }
 }
 
@@ -191,26 +184,23 @@ mod tests {
     const BUSY: Option<ProviderFault> =
         Some(ProviderFault::Busy { work: Duration::from_micros(10), gateway_timeout: false, status: 422 });
 
-    fn provider() -> Provider {
-        Provider::new(Box::new(|_| Served::Answered(201, String::new())))
-    }
-
     /// The status that the caller gets, and whether the mock was asked.
     fn send(provider: &mut Provider, method: &str, key: &str, fault: Option<ProviderFault>) -> (Option<u16>, bool) {
         let http = CallRequest { method: method.into(), idempotency_key: key.into(), ..CallRequest::default() };
-        let request = Request { caller: ServiceName::of("shop"), key: Key::of("order"), http };
-        let handled = provider.receive(Timestamp::ZERO, &request, fault);
-        (handled.reply.map(|reply| reply.status), handled.served != Served::Not)
+        let request = Request { id: 0, caller: ServiceName::of("shop"), key: Key::of("order"), http };
+        let decision = provider.receive(Timestamp::ZERO, &request, fault);
+        let status = if decision.remark.is_some() { decision.reply.map(|reply| reply.status) } else { Some(201) };
+        (status, decision.reaches_mock)
     }
 
     fn takes_effect(provider: &mut Provider, at_us: Option<u64>) -> bool {
         let caught_up = provider.catch_up(at_us.map(Timestamp), &ServiceName::of("shop"));
-        caught_up.is_some_and(|(_, handled)| handled.served != Served::Not)
+        caught_up.is_some_and(|(_, decision)| decision.reaches_mock)
     }
 
     #[test]
     fn a_key_is_refused_until_its_slow_work_takes_effect() {
-        let provider = &mut provider();
+        let provider = &mut Provider::default();
         assert_eq!(send(provider, "POST", "a", BUSY), (None, false));
         assert_eq!(send(provider, "POST", "a", None), (Some(422), false));
         assert_eq!(send(provider, "GET", "a", None), (Some(201), true));
@@ -222,7 +212,7 @@ mod tests {
     #[test]
     fn an_error_is_stored_and_a_429_is_not() {
         for (applied, status) in [(false, 500), (true, 424)] {
-            let (provider, retry_after) = (&mut provider(), Duration::from_secs(1));
+            let (provider, retry_after) = (&mut Provider::default(), Duration::from_secs(1));
             assert_eq!(send(provider, "POST", "a", Some(ProviderFault::Throttled { retry_after })), (Some(429), false));
             assert_eq!(
                 send(provider, "POST", "a", Some(ProviderFault::ErrorStored { applied, status })),
@@ -234,7 +224,7 @@ mod tests {
 
     #[test]
     fn a_late_attempt_takes_effect_once_after_the_next_call_or_in_the_end() {
-        let provider = &mut provider();
+        let provider = &mut Provider::default();
         for _ in 0..2 {
             assert_eq!(send(provider, "POST", "charge", Some(ProviderFault::Late)), (Some(504), false));
             assert!(!takes_effect(provider, Some(1)));

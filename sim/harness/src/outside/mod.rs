@@ -1,0 +1,32 @@
+//! What faults do to calls of external services, for services in every language.
+//!
+//! An attempt meets its [`Fate`] on the way, then the [`Provider`], and then the mock. Each engine carries it there and back.
+
+mod provider;
+mod way;
+
+use dacapo_properties::{
+    Property,
+    calls::CallsAreAnswered,
+    refusal_is_certain::{self, RefusalIsCertain},
+};
+
+pub use self::{
+    provider::{Decision, Provider, ProviderFault, Request},
+    way::{AttemptId, CallFaults, Fate, Returned},
+};
+use crate::plan::Plan;
+
+/// What is judged where services make calls.
+pub fn properties() -> Vec<Box<dyn Property>> {
+    vec![Box::<CallsAreAnswered>::default(), Box::<RefusalIsCertain>::default()]
+}
+
+/// Those of a scenario's properties that a plan demands. Only plans with faults of providers demand `refusal_is_certain`, so
+/// that all others keep their verdicts.
+pub fn demanded_by(plan: &Plan, mut properties: Vec<Box<dyn Property>>) -> Vec<Box<dyn Property>> {
+    if !plan.faults.iter().any(|fault| fault.family.is_of_providers()) {
+        properties.retain(|property| property.name() != refusal_is_certain::PROMISE.name);
+    }
+    properties
+}

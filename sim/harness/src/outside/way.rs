@@ -1,0 +1,128 @@
+//! Which faults an attempt meets, and what comes back to its caller.
+
+use std::time::Duration;
+
+use dacapo_core::{Key, Version, call::Served};
+use dacapo_service::outside::Reply;
+
+use super::provider::{Decision, ProviderFault, reply};
+use crate::{
+    engine::chance::Chance,
+    fault::{Fault, Harm},
+};
+
+/// What the draws for an attempt depend on: the event of its call, and its number within that call.
+#[derive(Debug, Clone)]
+pub struct AttemptId {
+    pub key: Key,
+    pub version: Version,
+    pub number: u32,
+}
+
+/// What becomes of an attempt between its caller and the provider.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Fate {
+    Answered,
+    Fails { applied: bool },
+    Lost,
+    Copy,
+}
+
+/// What a caller gets for an attempt.
+#[derive(Debug)]
+pub enum Returned {
+    OfMock(Reply),
+    OfFault(Reply),
+    /// No response comes, and the connection breaks when the faults end.
+    Lost,
+    Nothing,
+}
+
+/// The faults of a run at one moment.
+#[derive(Debug)]
+pub struct CallFaults<'a> {
+    pub chance: &'a Chance,
+    /// In the order of the plan.
+    pub active: Vec<&'a Fault>,
+}
+
+impl CallFaults<'_> {
+    /// How many microseconds longer each way of an attempt takes, and what becomes of it and of its copies.
+    pub fn on_the_way(&self, attempt: &AttemptId) -> (u64, Vec<Fate>) {
+        let identity = (&attempt.key, attempt.version, attempt.number);
+        let (mut way_us, mut fates) = (0_u64, vec![Fate::Answered]);
+        for Fault { id, what, .. } in &self.active {
+            let strikes = |share_permille| self.chance.happens("call fault", &(id, identity), share_permille);
+            match *what {
+                Harm::OutsideSlow { extra_us } => way_us = way_us.saturating_add(extra_us / 2),
+                Harm::OutsideFails { share_permille, applied } if strikes(share_permille) => {
+                    fates[0] = Fate::Fails { applied };
+                }
+                Harm::OutsideAnswerLost { share_permille } if strikes(share_permille) => fates[0] = Fate::Lost,
+                Harm::OutsideTwice { share_permille } if strikes(share_permille) => fates.push(Fate::Copy),
+                _ => {}
+            }
+        }
+        (way_us, fates)
+    }
+
+    /// What goes wrong within the provider that an attempt reaches now. Of several faults, the first in the plan counts.
+    pub fn in_provider(&self, attempt: &AttemptId, timeout: Duration) -> Option<ProviderFault> {
+        let call = (&attempt.key, attempt.version);
+        for Fault { id, what, .. } in &self.active {
+            let meets_call = |share| self.chance.happens("provider fault", &(id, call), share);
+            let meets_attempt = |share| self.chance.happens("provider fault", &(id, call, attempt.number), share);
+            match *what {
+                Harm::OutsideBusy { share_permille, extra_us, gateway_timeout, status }
+                    if meets_call(share_permille) =>
+                {
+                    let waited = if gateway_timeout { Duration::ZERO } else { timeout };
+                    return Some(ProviderFault::Busy {
+                        work: waited + Duration::from_micros(extra_us),
+                        gateway_timeout,
+                        status: status.unwrap_or(409),
+                    });
+                }
+                Harm::OutsideThrottles { share_permille, retry_after_us } if meets_attempt(share_permille) => {
+                    return Some(ProviderFault::Throttled { retry_after: Duration::from_micros(retry_after_us) });
+                }
+                Harm::OutsideErrorStored { share_permille, applied, status } if meets_call(share_permille) => {
+                    return Some(ProviderFault::ErrorStored { applied, status: status.unwrap_or(500) });
+                }
+                Harm::OutsideLate { share_permille } if meets_call(share_permille) => return Some(ProviderFault::Late),
+                _ => {}
+            }
+        }
+        None
+    }
+}
+
+impl Fate {
+    /// Whether the attempt gets as far as the provider.
+    pub fn reaches_provider(self) -> bool {
+        self != Self::Fails { applied: false }
+    }
+
+    /// What the caller gets, and what has gone wrong in words. `is_late` says that the way is slower than the caller waits.
+    pub fn settle(self, decision: Decision, served: &Served, is_late: bool) -> (Returned, Option<String>) {
+        let of_provider = match (decision.reply, served) {
+            (Some(reply), _) => Returned::OfFault(reply),
+            _ if decision.remark.is_some() => Returned::Lost,
+            (_, Served::Answered(status, body)) => Returned::OfMock(Reply { body: body.clone(), ..reply(*status) }),
+            (_, Served::Not | Served::Objected(_)) => Returned::Nothing,
+        };
+        let has_reply = matches!(of_provider, Returned::OfMock(_) | Returned::OfFault(_));
+        let (returned, on_the_way) = match self {
+            Self::Answered if has_reply && is_late => (of_provider, Some("the way is slower than the caller waits")),
+            Self::Answered => (of_provider, None),
+            Self::Fails { .. } => (Returned::OfFault(reply(500)), Some("the caller gets a 500")),
+            Self::Lost => (Returned::Lost, Some("that answer is lost")),
+            Self::Copy => (Returned::Nothing, Some("this is a copy that was made on the way")),
+        };
+        let mishap = match (decision.remark.as_deref(), on_the_way) {
+            (Some(remark), Some(on_the_way)) => Some(format!("{remark}; but {on_the_way}")),
+            (remark, on_the_way) => remark.or(on_the_way).map(str::to_owned),
+        };
+        (returned, mishap)
+    }
+}
