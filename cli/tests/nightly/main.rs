@@ -3,6 +3,7 @@
 //! A module continues the module of the same name in `suite`, if there is one.
 //! What both need is in `suite/support`.
 
+mod advice;
 mod calm_runs;
 mod changed_routes;
 mod clients;

@@ -22,4 +22,9 @@ fn a_deadlock_and_a_lost_race_for_an_index_are_named_in_a_campaign_that_passes()
     let patterns = ["Pattern: deadlock", "Pattern: a lost race for a unique index of bays"];
     assert_prints(&found, 0, &[&patterns[..], &["deadlock detected", "would fail `sim --strict`"]].concat());
     assert!(!found.1.contains("every property held"), "{}", found.1);
+
+    trial.write("compose.yaml", &format!("services: {{ app: {{ command: {python} depot.py advised }}, {db} }}"));
+    let moves = "curl -s -X POST app/move/a/b app/move/b/a app/label/a/red";
+    let advised = printed(&trial, &["sim", "--profile", "calm", "--test", moves]);
+    assert!(advised.0 == 0 && !advised.1.contains("deadlock"), "{}", advised.1);
 }

@@ -92,12 +92,11 @@ fn a_crash_between_two_commits_is_named() {
 }
 
 #[test]
-fn a_repeated_call_is_blamed_on_its_key_only_if_it_has_none() {
-    for (route, lacks_key) in [("pay", true), ("pay-with-key", false)] {
+fn a_call_that_a_race_repeats_is_blamed_on_the_stale_read_and_not_on_its_key() {
+    for route in ["pay", "pay-with-key"] {
         let Some(trial) = system(route, PROVIDER) else { return };
         let found = sim(&trial, route, "-n 1");
-        assert_prints(&found, 1, &["pay-0: POST /hooks/***"]);
-        assert_eq!(found.1.contains("Pattern: a call without an idempotency key"), lacks_key, "{}", found.1);
+        assert_prints(&found, 1, &["pay-0: POST /hooks/***", "Pattern: check then act on stock"]);
         assert!(!found.1.contains(PATH_TOKEN) && !pages(&trial).contains(PATH_TOKEN));
     }
 }

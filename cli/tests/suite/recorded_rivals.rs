@@ -65,3 +65,36 @@ fn a_500_of_a_calm_run_is_told_with_its_exception_and_only_warns_without_an_effe
     let modes = [("bug", 1, &told[..]), ("twin", 0, &[]), ("unique", 0, &warned)];
     assert_society("errors", test, repeats(&modes[..1], &modes));
 }
+
+/// The races of a test that posts to these paths of `cards.py`.
+fn races_of_cards(name: &str, mode: &str, paths: &str) -> Option<(i32, String)> {
+    let (trial, python) = (Trial::of(&format!("cards-{name}-{mode}")), python()?);
+    trial.write("cards.py", include_str!("programs/cards.py"));
+    trial.write("compose.yaml", &format!("services: {{ app: {{ command: {python} -S cards.py {mode} }} }}"));
+    let test = format!("curl -sX POST 'app/{{{paths}}}'");
+    Some(printed(&trial, &["sim", "--profile", "calm", "--no-shrink", "--test", &test]))
+}
+
+#[test]
+fn edits_of_two_objects_meet_at_one_of_them() {
+    let modes = [("plain", 1, &["Lost update of cards."][..]), ("locked", 0, &[])];
+    for &(mode, code, told) in repeats(&modes[..1], &modes) {
+        let Some(found) = races_of_cards("edits", mode, r#"cards/1?name="ann",cards/2?colour=red"#) else { return };
+        assert_prints(&found, code, told);
+    }
+}
+
+#[test]
+fn a_route_with_only_a_copy_that_changes_nothing_is_not_raced() {
+    let Some(found) = races_of_cards("copy", "plain", "cards/1?name=ann") else { return };
+    assert_prints(&found, 0, &["POST /cards/{id}: not raced", "another value of `name`", "(0 in races)"]);
+}
+
+#[test]
+fn a_wrong_pin_that_is_not_counted_fails_only_a_strict_campaign() {
+    let modes = ["plain", "locked"];
+    for &mode in repeats(&modes[..1], &modes) {
+        let Some((code, text)) = races_of_cards("pin", mode, "unlock/1?pin=1234,unlock/1?pin=4711") else { return };
+        assert_eq!((code, text.contains("would fail `sim --strict`")), (0, mode == "plain"), "{text}");
+    }
+}

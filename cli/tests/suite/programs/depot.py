@@ -2,6 +2,7 @@
 
 import _thread
 import socket
+import sys
 import time
 
 import psycopg2
@@ -17,7 +18,8 @@ def connect():
 
 def handle(db, verb: str, *names: str) -> int:
     if verb == "move":
-        for bay, change in zip(names, (-1, 1), strict=True):
+        changes = list(zip(names, (-1, 1), strict=True))
+        for bay, change in sorted(changes) if "advised" in sys.argv else changes:
             db.execute("update bays set n = n + %s where name = %s", [change, bay])
     else:
         db.execute("select label from bays order by name")

@@ -13,6 +13,7 @@ SCHEMA = """
 create table if not exists stock as select 1 as seats, 0 as likes;
 create table if not exists users (name);
 create table if not exists stars (name unique);
+create table if not exists jobs (state, since);
 create table if not exists owners (name);
 create table if not exists attempts as select 0 as used;
 create table if not exists members (id integer primary key, email);
@@ -26,6 +27,10 @@ def sql(statement: str) -> list[Any]:
         return database.execute(statement).fetchall()
     finally:
         database.close()
+
+
+def transaction(statements: str) -> None:
+    _sqlite3.connect("/data/db").executescript(f"begin immediate; {statements}; commit")
 
 
 def send(host: bytes, port: int, text: str) -> None:
@@ -60,8 +65,54 @@ def visit() -> None:
     sql(f"update stock set likes = {visits + 1}")
 
 
+def ship(has_keys: bool) -> None:
+    for step in ("label", "pickup"):
+        key = f"Idempotency-Key: {step}\r\n" if has_keys else ""
+        send(b"pay", 80, f"POST /{step} HTTP/1.1\r\n{key}Content-Length: 0\r\n\r\n")
+    sql("update stock set seats = 0")
+
+
+def work(has_lease: bool) -> None:
+    """Takes the jobs of the table `jobs`. A lease lasts 10 s."""
+    while True:
+        time.sleep(1)
+        now = int(time.time())
+        expired = f"state = 'taken' and since < {now - 10}" if has_lease else "0"
+        if sql(f"update jobs set state = 'taken', since = {now} where state = 'new' or {expired} returning 1"):
+            sql("update jobs set state = 'done', since = 0 where state = 'taken'")
+
+
+def handle_as_advised(path: str) -> int:
+    """Each route follows the advice that its mistake gets."""
+    match path:
+        case "/like":
+            sql("update stock set likes = likes + 1")
+        case "/users":
+            sql("insert into stars values ('bob') on conflict do nothing")
+        case "/stars":
+            try:
+                return handle(path)
+            except _sqlite3.IntegrityError:
+                return handle(path)
+        case "/pay" if sql("update stock set seats = 0 where seats > 0 returning 1"):
+            call()
+        case "/ship" if sql("select 1 from stock where seats > 0"):
+            ship(has_keys=True)
+        case "/team" if not sql("select 1 from stars"):
+            transaction("insert or ignore into stars values ('ann'); replace into owners (rowid, name) values (1, 'ann')")
+        case "/job":
+            transaction("insert into users values ('ann'); insert into jobs values ('new', 0)")
+        case "/export":
+            return handle(path)
+    return 200
+
+
 def handle(path: str) -> int:
     match path:
+        case "/ship" if sql("select 1 from stock where seats > 0"):
+            ship(has_keys=False)
+        case "/export":
+            sql("insert into jobs values ('new', 0)")
         case "/like":
             sql(f"update stock set likes = {sql('select likes from stock')[0][0] + 1}")
         case "/seat" if sql("select 1 from stock where seats > 0"):
@@ -97,7 +148,7 @@ def handle(path: str) -> int:
 def serve(descriptor: int) -> None:
     path = os.read(descriptor, 9999).decode().partition(" ")[2].partition(" ")[0]
     try:
-        status = handle(path)
+        status = handle_as_advised(path) if "advised" in sys.argv else handle(path)
     except _sqlite3.Error:
         sys.excepthook(*sys.exc_info())
         status = 500
@@ -113,6 +164,8 @@ if sys.argv[1] == "app":
     print("logs in with", os.environ["MAIL_PASS"], os.environ.get("PAY_KEY"), flush=True)
     _sqlite3.connect("/data/db").executescript(SCHEMA)
     os.close(os.open(f"/data/started-{time.time_ns()}", os.O_CREAT | os.O_WRONLY))
+if "with-jobs" in sys.argv:
+    _thread.start_new_thread(work, ("advised" in sys.argv,))
 listener: Any = _socket.socket()
 listener.setsockopt(_socket.SOL_SOCKET, _socket.SO_REUSEADDR, 1)
 listener.bind((b"0.0.0.0", 80))

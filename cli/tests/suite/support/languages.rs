@@ -4,6 +4,8 @@
 
 use std::{fs, path::Path, process::Command};
 
+use dacapo_testkit::repeats;
+
 use crate::support::{Scratch, code, run, scratch_for_programs, skip, stderr, stdout, trial::assert_prints};
 
 /// What `service/build-clients` has built.
@@ -58,9 +60,19 @@ pub(crate) fn follow_readme(language: &str, file: &str, mistake: [&str; 2]) {
     };
     assert_prints(&simulate("", "--seeds 2 --no-shrink"), 0, &["no_shelf_is_below_zero", "lane_order"]);
 
+    let with_test = commands(&readme, "Simulate it with a test") + " --seed 2 --no-shrink";
+    if repeats(false, true) {
+        assert_prints(&in_shell(&folder, "", &with_test), 0, &[]);
+    }
+
     let careful = fs::read_to_string(folder.join(file)).expect("is there");
     assert!(readme.contains(mistake[1]));
     fs::write(folder.join(file), careful.replace(mistake[0], mistake[1])).expect("can be written");
     let found = simulate("node_modules/.bin/tsc\n", "--seeds 20 --no-shrink -j1");
     assert_prints(&found, 1, &["VIOLATED no_shelf_is_below_zero", "Taken"]);
+    assert_prints(
+        &in_shell(&folder, "", &with_test),
+        1,
+        &["`log.Taken` has two events", "The log from that request on"],
+    );
 }
