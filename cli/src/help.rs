@@ -34,7 +34,10 @@ const GROUPS: &[(&str, &[&str])] = &[
 
 /// The flags of `sim` by task, each with its name in the code.
 const TASKS: &[(&str, &[&str])] = &[
-    ("What to simulate", &["compose", "env_file", "program", "services", "with_bus", "images", "images_from"]),
+    (
+        "What to simulate",
+        &["compose", "env_file", "program", "services", "with_bus", "former", "images", "images_from"],
+    ),
     (
         "The workload and its checks",
         &["test", "test_read", "test_webhook", "test_ignore", "client", "check", "workload", "customers", "operations"],

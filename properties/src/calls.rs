@@ -3,11 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use dacapo_core::{
-    EventId, Key, Position,
+    Event, EventId, Key, Position,
     bookkeeping::CALL_REQUESTED,
-    call::Served,
+    call::{CallRequest, Served},
+    digest::digest_of,
     trace::{Record, What},
 };
+use serde_json::Value;
 
 use crate::{
     kinds::Kinds,
@@ -19,6 +21,19 @@ const ANSWERED: Promise = Promise {
     sentence: "a call is made only after its commit, its outside does not object to it, and it gets one response on its key",
     source: "docs/guides/calls.md",
 };
+
+/// The outside that an event asks to call, and the request with its idempotency key.
+#[doc(hidden)]
+pub fn requested_by(event: &Event) -> Option<(String, CallRequest)> {
+    event.event_type.as_str().strip_prefix(CALL_REQUESTED)?;
+    let data: Value = event.data.to().ok()?;
+    let mut request: CallRequest = serde_json::from_value(data["call"]["request"].clone()).ok()?;
+    if request.idempotency_key.is_empty() {
+        let of_id = || format!("{:016x}{:016x}", digest_of(1, &event.id), digest_of(2, &event.id));
+        request.idempotency_key = event.attributes.get("dacapofact").map_or_else(of_id, str::to_owned);
+    }
+    Some((data["call"]["to"].as_str()?.to_owned(), request))
+}
 
 /// Judges that promise.
 #[derive(Debug, Default)]
@@ -104,10 +119,7 @@ impl Property for CallsAreAnswered {
 
 #[cfg(test)]
 mod tests {
-    use dacapo_core::{
-        Event, EventType, ServiceName, Source,
-        call::{CallRequest, Called},
-    };
+    use dacapo_core::{EventType, ServiceName, Source, call::Called};
 
     use super::*;
     use crate::testing::{Run, caused, event};

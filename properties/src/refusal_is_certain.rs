@@ -10,15 +10,14 @@ use std::collections::BTreeMap;
 
 use dacapo_core::{
     Event, EventId, Key, Position,
-    bookkeeping::CALL_REQUESTED,
     call::{CallRequest, Called, Served},
     details::is_safe,
-    digest::digest_of,
     trace::{Record, What},
 };
 use serde_json::Value;
 
 use crate::{
+    calls::requested_by,
     kinds::Kinds,
     property::{Moment, Promise, Property, Verdict},
 };
@@ -140,14 +139,8 @@ impl Intent {
     }
 
     fn asked_by(event: &Event) -> Option<Self> {
-        event.event_type.as_str().strip_prefix(CALL_REQUESTED)?;
-        let data: Value = event.data.to().ok()?;
-        let mut request: CallRequest = serde_json::from_value(data["call"]["request"].clone()).ok()?;
-        if request.idempotency_key.is_empty() {
-            let of_id = || format!("{:016x}{:016x}", digest_of(1, &event.id), digest_of(2, &event.id));
-            request.idempotency_key = event.attributes.get("dacapofact").map_or_else(of_id, str::to_owned);
-        }
-        Some(Self::of(data["call"]["to"].as_str()?, &event.key, &request))
+        let (outside, request) = requested_by(event)?;
+        Some(Self::of(&outside, &event.key, &request))
     }
 
     fn broken(&self, record: &Record, status: u64, earlier: Moment) -> Verdict {

@@ -53,8 +53,13 @@ impl Programs {
     pub(super) fn started(&self) -> Vec<PathBuf> {
         let (arguments, mut files) = (&self.arguments, Vec::new());
         let steps = arguments.prepare.iter().filter_map(|flag| flag.split_once(':'));
-        for (name, command) in
-            arguments.program.iter().chain(&arguments.client).filter_map(|flag| flag.split_once('=')).chain(steps)
+        for (name, command) in arguments
+            .program
+            .iter()
+            .chain(&arguments.client)
+            .chain(&arguments.former)
+            .filter_map(|flag| flag.split_once('='))
+            .chain(steps)
         {
             let directory = arguments.directory_of(name.split(':').next().unwrap_or(name)).unwrap_or(Path::new(""));
             let found = |word: String| [directory.join(&word), word.into()].into_iter().find(|path| path.is_file());

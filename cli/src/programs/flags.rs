@@ -127,6 +127,10 @@ pub(crate) struct ProgramArguments {
     /// repeatable
     #[arg(long, value_name = "PATH")]
     pub(crate) images_from: Vec<String>,
+    /// Begin each run with this former release of a program, such as `shop="python3 old/shop.py"`, and replace its
+    /// instances one by one. Programs are updated in the order of these flags; repeatable
+    #[arg(long, value_name = "NAME=COMMAND")]
+    pub(crate) former: Vec<String>,
 }
 
 impl ProgramArguments {
@@ -159,6 +163,19 @@ impl ProgramArguments {
                     _ => it.try_prepare(&file, words.clone()),
                 };
                 prepared.map_err(|error| error.to_string())
+            })?;
+        }
+        for (turn, flag) in self.former.iter().enumerate() {
+            let wrong =
+                |why: &str| format!("--former {flag}: {why}; use NAME=COMMAND, such as shop=\"python3 old/shop.py\"");
+            let (name, text) = flag.split_once('=').ok_or_else(|| wrong("there is no ="))?;
+            let (file, words) = super::made::command(text, self.directory_of(name)).map_err(wrong)?;
+            try_change("--former", name, &|it| {
+                let updated = match shlex::split(text).unwrap_or_default().split_first() {
+                    Some((file, words)) if it.has_image() => it.try_former(turn, file.as_ref(), words.to_vec()),
+                    _ => it.try_former(turn, &file, words.clone()),
+                };
+                updated.map_err(|error| error.to_string())
             })?;
         }
         for flag in &self.stop_signal {

@@ -8,10 +8,14 @@ use dacapo_core::ServiceName;
 use dacapo_harness::cast;
 use dacapo_programs::{Program, program};
 use dacapo_properties::{Scenario, ServiceSpec};
-use dacapo_service::{ServiceRunner, instance::InstanceConfig};
+use dacapo_service::{
+    ServiceRunner,
+    instance::InstanceConfig,
+    outside::{Address, courier_name},
+};
 use dacapo_sim::lua::LuaScenario;
 
-use super::{ProgramArguments, Programs, folds::Reporting};
+use super::{ProgramArguments, Programs, folds::Reporting, mocks};
 use crate::{client::default_bus, exit::Usage, terminal::Terminal};
 
 /// The variables that tell such a program what it is.
@@ -28,14 +32,23 @@ pub(super) struct OnBus {
 }
 
 impl OnBus {
-    /// Adds the hosted services and the bus to the programs of a scenario.
+    /// Adds the mocks, the hosted services and the bus to the programs of a scenario.
     pub(super) fn join(named: &Programs, programs: &mut Vec<Program>) -> anyhow::Result<Self> {
         let Programs { name, arguments, workload, .. } = named;
+        let mocks = workload.as_deref().map(|file| mocks::join(file, programs)).transpose()?.unwrap_or_default();
         let names: Vec<&str> = programs.iter().map(Program::name).collect();
         if names.contains(&cast::bus().as_str()) {
             return Err(Usage::error("--with-bus adds the host `bus`, and a program has that name; rename it"));
         }
         let on_bus = Self::of(arguments, workload.as_deref(), &names)?;
+        for service in &on_bus.services {
+            if let Some(outside) = service.sample().outsides().into_iter().find(|it| !mocks.contains(it)) {
+                return Err(Usage::error(format!(
+                    "{} calls {outside}, which has no mock; add bus:outside(\"{outside}\", function) to the workload",
+                    service.name
+                )));
+            }
+        }
         let names = names.join(" ");
         programs.extend(on_bus.services.iter().map(|service| {
             let program = program(service.name.as_str(), service.instances, main).directory(".");
@@ -61,20 +74,24 @@ impl OnBus {
             }
             other => return Err(Usage::error(format!("--with-bus={other}: write --with-bus, or --with-bus=bank"))),
         };
-        if let Some((service, outside)) = workload.calls().first() {
-            return Err(Usage::error(format!(
-                "{service} calls the outside {outside}, and calls of scripts are not simulated beside programs; simulate it \
-                 with --services alone"
-            )));
-        }
         let mut services = workload.services();
         services.retain(|service| !programs.contains(&service.name.as_str()));
+        // Each instance starts its own couriers.
+        for (service, outside) in workload.calls() {
+            let courier = courier_name(&service, &outside)?;
+            services.retain(|service| service.name != courier);
+        }
         Ok(Self { workload, services })
     }
 }
 
 fn main() -> ExitCode {
-    run().map_or_else(
+    exit_code(run())
+}
+
+/// Prints the error with which a host of ours has ended.
+pub(super) fn exit_code(result: anyhow::Result<()>) -> ExitCode {
+    result.map_or_else(
         |error| {
             Terminal::new(false).error(&error);
             ExitCode::FAILURE
@@ -87,13 +104,17 @@ fn run() -> anyhow::Result<()> {
     let Programs { arguments, workload, .. } =
         Programs::named(&std::env::var(SCENARIO)?)?.context("its scenario has no programs")?;
     let (programs, name) = (std::env::var(PROGRAMS)?, std::env::var(SERVICE)?);
-    let services = OnBus::of(&arguments, workload.as_deref(), &programs.split(' ').collect::<Vec<_>>())?.services;
+    let OnBus { workload, services } =
+        OnBus::of(&arguments, workload.as_deref(), &programs.split(' ').collect::<Vec<_>>())?;
     let service = services.iter().find(|it| it.name.as_str() == name).context("its script has changed")?;
     let make = Arc::clone(&service.make);
     let folds = File::options().append(true).open(std::env::var("DACAPO_FOLDS")?)?;
     let reporting = move |config| Reporting::new(make(InstanceConfig { record: true, ..config }), folds);
     let runner =
         ServiceRunner::of(service.name.clone(), move |config| Box::new(reporting(config)), &default_bus("http"));
-    let runner = runner.instance(rustix::system::uname().nodename().to_string_lossy()).listen("0.0.0.0:80");
+    let mut runner = runner.instance(rustix::system::uname().nodename().to_string_lossy()).listen("0.0.0.0:80");
+    for (_, outside) in workload.calls().iter().filter(|(caller, _)| *caller == service.name) {
+        runner = runner.outside(outside.as_str(), Address::new(&format!("http://{outside}")));
+    }
     Ok(tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(runner.run())?)
 }

@@ -157,6 +157,14 @@ pub(crate) fn draw(named: &Programs, scenario: &dyn Scenario, seed: u64, profile
     }
     let programs = named.made.programs.get().map_or(&[][..], Vec::as_slice);
     let drawn = dacapo_programs::try_draw(scenario, programs, seed, profile).ok_or_else(|| {
+        if profile.families.keys().all(|kind| kind.is_of_outsides()) {
+            return Usage::error(
+                "faults of external services need a mock; use --with-bus, and add bus:outside to the workload",
+            );
+        }
+        if profile.families.keys().eq([&Family::RollingUpdate]) {
+            return Usage::error("a rolling update needs a former release; add --former NAME=COMMAND");
+        }
         Usage::error(format!(
             "the profile {} has only faults of a bus, which programs do not meet; use swarm, calm, network, process or \
              disk, or see `dacapo list faults`",
@@ -228,6 +236,11 @@ fn made(named: &Programs) -> anyhow::Result<Made> {
     let mut programs = programs(arguments, compose.as_ref().map_or(&[], Compose::programs)).map_err(Usage::error)?;
     let mut checkers: Vec<Checker> = compose.iter().flat_map(Compose::checkers).copied().collect();
     let (has_test, test) = (named.has_test(), test(named, compose.as_ref())?);
+    if has_test && !arguments.former.is_empty() {
+        return Err(Usage::error(
+            "the trials of a test have no rolling update; use --former with --workload or --client",
+        ));
+    }
     // The clients of a compose file do not run beside a test.
     checkers.retain(|_| !has_test);
     let mut forbidden: BTreeSet<Warning> = compose.iter().flat_map(Compose::forbidden).copied().collect();

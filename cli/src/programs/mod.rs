@@ -15,6 +15,8 @@ mod made;
 #[cfg(not(target_os = "linux"))]
 #[path = "missing.rs"]
 mod made;
+#[cfg(target_os = "linux")]
+mod mocks;
 mod name;
 mod surroundings;
 

@@ -242,7 +242,10 @@ impl Replayer<'_> {
         if let Some(kind) = left_out {
             bail!("it needs --faults {kind}");
         }
-        if let Some(fault) = saved.new_faults().find(|fault| !profile.families.contains_key(&fault.family)) {
+        let is_drawn = |kind: Family| {
+            profile.families.contains_key(&kind) && (self.config.has_new_faults() || profile.name.contains(kind.name()))
+        };
+        if let Some(fault) = saved.new_faults().find(|fault| !is_drawn(fault.family)) {
             bail!("it needs --strict for its {}", fault.family);
         }
         for fault in saved.faults.iter().filter(|fault| planned::is_planned(fault) && !is_trial) {

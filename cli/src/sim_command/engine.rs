@@ -88,7 +88,7 @@ impl CampaignConfig {
         Self {
             strict_folders: is_strict && is_of_programs && !has_test,
             strict_trials: is_strict && has_test,
-            strict_keys: is_strict && !is_of_programs,
+            strict_keys: is_strict && !has_test,
             ..self
         }
     }
@@ -111,7 +111,7 @@ impl CampaignConfig {
     }
 
     /// Whether its plans have the new kinds of faults: it is strict, or its planted bug needs them.
-    fn has_new_faults(&self) -> bool {
+    pub(super) fn has_new_faults(&self) -> bool {
         self.strict_folders || self.strict_trials || self.strict_keys || self.bug == Some(Bug::ConflictIsFinal)
     }
 

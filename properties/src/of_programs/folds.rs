@@ -65,6 +65,8 @@ pub struct Folds {
     caches: BTreeMap<(NodeName, u64), Cache>,
     /// The first state that was seen, by code, latest forgetting, key and version.
     states: BTreeMap<(Code, Position, Key, Version), Seen>,
+    /// The hosts that run a former release.
+    former: BTreeSet<NodeName>,
     applied: u64,
     compared: u64,
 }
@@ -75,6 +77,9 @@ struct Code {
     program: ServiceName,
     service: ServiceName,
     types: Vec<EventType>,
+    is_former: bool,
+    /// How many restores came before the log that is folded.
+    log: usize,
 }
 
 #[derive(Debug)]
@@ -92,6 +97,15 @@ struct Seen {
 }
 
 impl Folds {
+    /// Says which release the caches belong to that a host begins from now on.
+    pub fn set_release(&mut self, host: &NodeName, is_former: bool) {
+        if is_former {
+            self.former.insert(host.clone());
+        } else {
+            self.former.remove(host);
+        }
+    }
+
     /// Takes a report of a host of a program. Reports are not in the trace, so one that breaks a promise is returned as the
     /// record for the step of `now`.
     pub fn see(
@@ -107,12 +121,17 @@ impl Folds {
         let record = |what| Record { step: now.step, at: now.at, node: host.clone(), what };
         let (record, verdict) = match report {
             Report::Begun { service, instance, types, .. } => {
-                let code = Code { program: program.clone(), service, types: types.into_iter().collect() };
+                let (is_former, log) = (self.former.contains(host), known.replacements());
+                let code =
+                    Code { program: program.clone(), service, types: types.into_iter().collect(), is_former, log };
                 self.caches.insert(place, Cache { code, instance, versions: NoDuplicateProcessing::default() });
                 return None;
             }
             Report::Dropped { key, .. } => {
                 let Cache { code, instance, versions } = self.caches.get_mut(&place).expect("has begun");
+                if key.is_none() && known.shared_with(host).is_none() {
+                    code.log = known.replacements();
+                }
                 let (service, instance) = (code.service.clone(), instance.clone());
                 let record = record(What::Forgotten { service, instance, incarnation, key });
                 let verdict = versions.observe(known, &record);
@@ -120,6 +139,10 @@ impl Folds {
             }
             Report::Applied(fold) => {
                 let Cache { code, instance, versions } = self.caches.get_mut(&place).expect("has begun");
+                // A host has several connections, so only the cache can tell that it has noticed a restore.
+                if code.log != known.replacements() || known.shared_with(host).is_some() {
+                    return None;
+                }
                 let (code, record) = (code.clone(), record(fold.recorded(&code.service, instance)));
                 self.applied += 1;
                 let verdict = versions.applied(known, &record, Some(&code.types));

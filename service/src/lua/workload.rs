@@ -98,14 +98,13 @@ impl LuaWorkload {
     #[doc(hidden)]
     pub fn on_bus(script: &Script, settings: &LuaSettings) -> Result<Self, ScriptError> {
         let workload = Self::read(script, settings)?.without_service()?;
-        let unfit = [(workload.has_failing(), "bus:failing"), (!workload.outsides().is_empty(), "bus:outside")];
-        match unfit.into_iter().find_map(|(is, call)| is.then_some(call)) {
-            None => Ok(workload),
-            Some(call) => Err(ScriptError::Broken(format!(
-                "{} calls {call}, which does not reach into programs; take it out, or let a program do that",
+        if workload.has_failing() {
+            return Err(ScriptError::Broken(format!(
+                "{} calls bus:failing, which does not reach into programs; take it out, or let a program do that",
                 script.file()
-            ))),
+            )));
         }
+        Ok(workload)
     }
 
     fn without_service(self) -> Result<Self, ScriptError> {
@@ -197,6 +196,12 @@ impl LuaWorkload {
     /// The outsides that it stands in for (`bus:outside`).
     pub fn outsides(&self) -> Vec<ServiceName> {
         self.vm.registered.outsides.keys().cloned().collect()
+    }
+
+    /// Whether it has a function for this outside. Otherwise a program of that name is the mock.
+    #[doc(hidden)]
+    pub fn serves(&self, outside: &ServiceName) -> bool {
+        matches!(self.vm.registered.outsides.get(outside), Some(Some(_)))
     }
 
     /// What one of them does with a request. An error of its function is an objection.

@@ -216,6 +216,12 @@ impl<S: Scenario> Engine<S> {
                 Line::Uncompiled(program, path) if !matches!(request.task, Task::Record) => {
                     crate::prepared::warn_of_uncompiled(&program, &path);
                 }
+                Line::Release { host, is_former } => {
+                    run.replaced_instances += u64::from(!is_former);
+                    if let Some(folds) = &mut folds {
+                        folds.set_release(&hosts[host].name, is_former);
+                    }
+                }
                 Line::Advice(sentence) => crate::prepared::tell_once(&sentence),
                 Line::Refused(sentence) => run.refusals.suspect(sentence),
                 line @ (Line::Packet(..)
@@ -304,6 +310,8 @@ pub(crate) struct Run {
     refused: u64,
     skipped: u64,
     events: u64,
+    /// Lives of new releases in a rolling update.
+    replaced_instances: u64,
     /// How often each host has ended with an error, and how it did so last.
     exits: BTreeMap<String, (u64, String)>,
     pub(crate) refusals: Refusals,

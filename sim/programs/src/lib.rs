@@ -110,6 +110,8 @@ pub use dacapo_harness::{
 };
 pub use dacapo_properties::{self, Operation, scenario::Draw};
 
+#[cfg(feature = "bus")]
+pub use self::bus::serve_mock;
 #[cfg(all(target_os = "linux", not(elsewhere)))]
 pub use self::refusals::is_refused_filter;
 pub use self::{

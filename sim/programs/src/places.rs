@@ -18,7 +18,7 @@ impl Program {
             let folders = std::env::split_paths(if word.contains('/') { "." } else { path });
             folders.map(|folder| start.join(folder).join(word)).find(|file| file.is_file())
         };
-        let executables = self.spec.steps.iter().chain([&self.spec.code]).filter_map(|code| match code {
+        let executables = self.spec.commands().filter_map(|code| match code {
             CodeSpec::Function(_) => None,
             CodeSpec::Program(file, _) => Some(file.clone()),
             CodeSpec::Command(words) => words.iter().find(|word| !word.contains('=')).and_then(located),

@@ -17,7 +17,7 @@ use crate::{
     root::{MountSpec, Root},
     runtime::RuntimeSpec,
     signal,
-    system::{CodeSpec, Condition, FirstStart, HealthTimes, HostSpec, Presence, Restart},
+    system::{CodeSpec, Condition, FirstStart, FormerRelease, HealthTimes, HostSpec, MockKind, Presence, Restart},
     topology::NetworkSpec,
 };
 
@@ -40,6 +40,11 @@ pub(crate) struct ProgramSpec {
     pub(crate) will_have_replicas: bool,
     pub(crate) presence: Presence,
     pub(crate) code: CodeSpec,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) former: Option<FormerRelease>,
+    /// Calls to it meet the faults of external services.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) mock: Option<MockKind>,
     /// Its steps of preparation.
     pub(crate) steps: Vec<CodeSpec>,
     pub(crate) first_start: FirstStart,
@@ -125,6 +130,11 @@ impl ProgramSpec {
         further.map(String::as_str).chain([self.service.as_str()])
     }
 
+    /// All that its hosts may run: its steps of preparation, and its releases.
+    pub(crate) fn commands(&self) -> impl Iterator<Item = &CodeSpec> + Clone {
+        self.steps.iter().chain([&self.code]).chain(self.former.as_ref().map(|former| &former.code))
+    }
+
     /// Its own port behind one of `localhost`.
     pub(crate) fn published_as(&self, port: u16) -> Option<u16> {
         self.published.iter().find(|(outer, _)| *outer == port).map(|(_, own)| *own)
@@ -144,6 +154,8 @@ impl ProgramSpec {
             will_have_replicas: false,
             presence: Presence::Usual,
             code,
+            former: None,
+            mock: None,
             steps: Vec::new(),
             first_start: FirstStart::default(),
             image: None,
@@ -279,6 +291,14 @@ impl Program {
         self
     }
 
+    /// Makes it the mock of an external service that services on the bus call. It is [spared](Self::spared).
+    #[doc(hidden)]
+    #[must_use]
+    pub fn mock(mut self) -> Self {
+        self.spec.mock = Some(MockKind::Program);
+        self.spared()
+    }
+
     /// No drawn fault of these kinds strikes it, in any form. Without [`Family::PowerCut`], its crashes are only kills.
     #[must_use]
     pub fn without(mut self, kinds: impl IntoIterator<Item = Family>) -> Self {
@@ -358,13 +378,22 @@ impl Program {
     /// Like [`prepare`](Self::prepare), but returns why the file cannot be run.
     #[doc(hidden)]
     pub fn try_prepare(mut self, file: &Path, arguments: Vec<String>) -> Result<Self, FileError> {
-        let step = if self.has_image() {
-            CodeSpec::Command([file.display().to_string()].into_iter().chain(arguments).collect())
-        } else {
-            command(file, arguments)?
-        };
-        self.spec.steps.push(step);
+        self.spec.steps.push(self.further_command(file, arguments)?);
         Ok(self)
+    }
+
+    /// Gives it a former release, with which runs begin. Programs are updated in the order of their turns.
+    #[doc(hidden)]
+    pub fn try_former(mut self, turn: usize, file: &Path, arguments: Vec<String>) -> Result<Self, FileError> {
+        self.spec.former = Some(FormerRelease { code: self.further_command(file, arguments)?, turn });
+        Ok(self)
+    }
+
+    fn further_command(&self, file: &Path, arguments: Vec<String>) -> Result<CodeSpec, FileError> {
+        if self.has_image() {
+            return Ok(CodeSpec::Command([file.display().to_string()].into_iter().chain(arguments).collect()));
+        }
+        command(file, arguments)
     }
 
     /// The working directory; it is made if it does not exist. A relative path starts at the current directory.
@@ -457,7 +486,7 @@ impl Program {
 
     /// Whether an argument, or the value in one such as `--data=folder`, is a relative path to something that exists.
     fn names_something_here(&self) -> bool {
-        let arguments = self.spec.steps.iter().chain([&self.spec.code]).flat_map(|code| match code {
+        let arguments = self.spec.commands().flat_map(|code| match code {
             CodeSpec::Program(_, arguments) | CodeSpec::Command(arguments) => arguments.as_slice(),
             CodeSpec::Function(_) => &[],
         });

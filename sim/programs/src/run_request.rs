@@ -231,6 +231,11 @@ pub(crate) enum Line {
     Fold(u64, usize, String),
     /// A program has begun to report on a read model.
     ReadModelBegun,
+    /// The host at this place begins a life, of its former release or not.
+    Release {
+        host: usize,
+        is_former: bool,
+    },
     /// The simulator has refused something that may be the cause of a later failure: a sentence, with what to do.
     Refused(String),
     /// The Python of this program has found no bytecode for many modules, one of them at this path.
@@ -345,6 +350,8 @@ pub(crate) const STARTS_AGAIN: (&str, &str) = Verdict::StartsAgain.words();
 pub(crate) const READ_MODELS_KEEP_UP: (&str, &str) =
     ("read_models_keep_up", "once the faults have stopped, every read model reaches the end of the log");
 pub(crate) const EVERYTHING_ENDS: (&str, &str) = ("everything_ends", "once faults stop, every request gets a response");
+pub(crate) const UPDATE_PARKS_NO_KEY: (&str, &str) =
+    ("update_parks_no_key", "during a rolling update, the former release can handle what the new one writes");
 
 /// How a run ended.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -365,6 +372,10 @@ pub(crate) enum Ending {
     DoesNotRestart(String),
     /// A read model keeps failing, or stays behind: which, and how.
     StaleReadModel(String),
+    /// The failures of a former release have parked a key: which, and why.
+    ParkedByUpdate(String),
+    /// A handler keeps asking for a call that can only fail: which.
+    CallsForEver(String),
     /// The programs cannot be tested like this: why, and what to do.
     Unusable(String),
     /// The run has met a limit of the simulator: which, and what to do.

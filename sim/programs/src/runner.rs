@@ -96,11 +96,13 @@ pub fn try_draw(
     profile: &Profile,
 ) -> Option<Result<Plan, String>> {
     let profile = for_programs(profile);
-    let meets_none = !profile.families.is_empty() && !profile.families.keys().any(|it| swarm::is_met(*it, scenario));
+    let hosts: Vec<_> = programs.iter().flat_map(Program::hosts).collect();
+    let is_met =
+        |kind: &Family| swarm::is_met(*kind, scenario) || swarm::operations::is_met(*kind, scenario, &hosts, &profile);
+    let meets_none = !profile.families.is_empty() && !profile.families.keys().any(is_met);
     if meets_none || profile.is_of_cluster() {
         return None;
     }
-    let hosts: Vec<_> = programs.iter().flat_map(Program::hosts).collect();
     Some(swarm::draw(scenario, &hosts, seed, &profile))
 }
 
@@ -108,7 +110,8 @@ pub fn try_draw(
 #[doc(hidden)]
 pub fn left_out_of(plan: &Plan, programs: &[Program], profile: &Profile) -> Option<Family> {
     let hosts: Vec<_> = programs.iter().flat_map(Program::hosts).collect();
-    let kinds = for_programs(profile).families;
+    let mut kinds = for_programs(profile).families;
+    kinds.retain(|kind, _| *kind != Family::Restore || profile.name.contains(kind.name()));
     let is_chosen = |kind: Family| plan.profile_name() == profile.name || kinds.contains_key(&kind);
     let trial = plan.details().trial.unwrap_or_default();
     for fault in plan.faults.iter().filter(|fault| !planned::is_planned(fault)) {

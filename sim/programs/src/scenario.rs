@@ -1,7 +1,7 @@
 //! The scenario of programs that are named at the command line: with clients, a workload, or both.
 
 use dacapo_core::{Event, Key, ServiceName};
-use dacapo_harness::intern;
+use dacapo_harness::{intern, outside};
 use dacapo_properties::{Operation, Property, Scenario, ServiceSpec, scenario::Draw};
 use serde_json::Value;
 
@@ -70,6 +70,16 @@ impl Scenario for ProgramScenario {
         program::cast_of(&self.programs)
     }
 
+    /// Only a run shows which program calls which mock, so any may.
+    fn calls(&self) -> Vec<(ServiceName, ServiceName)> {
+        let mocks = program::names(&self.programs, |it| it.mock.is_some());
+        let mut calls = Vec::new();
+        for caller in program::names(&self.programs, |it| it.mock.is_none() && !it.is_bus && !it.is_client) {
+            calls.extend(mocks.iter().map(|mock| (caller.clone(), mock.clone())));
+        }
+        calls
+    }
+
     fn has_programs_on_bus(&self) -> bool {
         program::has_bus(&self.programs)
     }
@@ -114,6 +124,9 @@ impl Scenario for ProgramScenario {
 
     fn properties(&self) -> Vec<Box<dyn Property>> {
         let mut properties = self.of_workload(|it| it.properties());
+        if !self.calls().is_empty() {
+            properties.extend(outside::properties());
+        }
         properties.extend(self.checkers.iter().map(|checker| checker.property()));
         properties.extend(self.forbidden.iter().map(|it| Box::new(Forbidden(*it)) as Box<dyn Property>));
         properties

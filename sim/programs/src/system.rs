@@ -16,6 +16,11 @@ pub(crate) const BUS_ADDRESS: (&str, &str) = ("DACAPO_BUS", "http://bus:7171");
 /// The variables by which a life of the bus is told of a planted bug, and of the last commit if its outcome is unknown.
 pub(crate) const BUG_VARIABLE: &str = "DACAPO_BUG";
 pub(crate) const DOUBT_VARIABLE: &str = "DACAPO_DOUBTFUL_COMMIT";
+/// The directory of the bus's store. After a restore, the first variable names another, and the second the last term of the
+/// replaced store.
+pub(crate) const STORE_FOLDER: &str = "/var/lib/dacapo";
+pub(crate) const FOLDER_VARIABLE: &str = "DACAPO_STORE_FOLDER";
+pub(crate) const TERM_VARIABLE: &str = "DACAPO_USED_TERM";
 /// Is set if the commits of the bus may wait for publishers.
 pub(crate) const COMMIT_WAIT_VARIABLE: &str = "DACAPO_COMMIT_WAIT";
 
@@ -87,6 +92,23 @@ pub(crate) enum Presence {
     Added,
     /// It is a replica that this run does not start.
     Absent,
+}
+
+/// How a host stands in for an external service.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum MockKind {
+    /// It is a server of the user.
+    Program,
+    /// It serves a function of the workload: each request is a `CallRequest` in JSON, and each response a `Served`.
+    Function,
+}
+
+/// What the instances of a program run until a rolling update replaces them.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct FormerRelease {
+    pub(crate) code: CodeSpec,
+    /// Programs are updated in this order.
+    pub(crate) turn: usize,
 }
 
 /// What a process runs.

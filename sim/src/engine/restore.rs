@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use dacapo_core::trace::What;
+pub(crate) use dacapo_harness::engine::pending_operations::TOLD_OF_FORMER_LOG;
 
 use crate::{engine::store::StoreBackup, liveness::LogProgress};
 
@@ -47,6 +48,3 @@ impl Backups {
         Some(kept)
     }
 }
-
-/// What a customer learns who was told something that the log does not hold any more.
-pub(crate) const TOLD_OF_FORMER_LOG: &str = "what it was told is of a log that was replaced, so it asks again";

@@ -344,7 +344,9 @@ impl Scenario for LuaScenario {
         let of_workload = self.invariants.iter().map(|invariant| invariant.property(&self.workload));
         let of_scripts =
             of_handlers.into_iter().chain(of_workload).chain(properties::of(&self.settings.sent_from, watches));
-        of_scripts.chain(outside::properties(&self.calls)).collect()
+        // The scenario of programs judges their calls together with those of scripts.
+        let of_calls = if self.programs.is_empty() { outside::properties(&self.calls) } else { Vec::new() };
+        of_scripts.chain(of_calls).collect()
     }
 
     fn planned(&self) -> Vec<Value> {

@@ -1,6 +1,7 @@
 //! New kinds of faults, which must not fail a campaign that passed before they existed.
 //!
 //! * [`NEW_KINDS`] lists them. No built-in profile has one. Where a user names or plans it, it is a fault like any other.
+//! * For programs, all faults of external services are new. They draw the older kinds only together with the listed ones.
 //! * A strict campaign [adds them](Profile::with_new_faults) to its profile.
 //! * Any other campaign judges each seed without them. If the seed passes, it [runs again with them](SeedResult::try_new_faults),
 //!   and a violation is a warning with its whole report.
@@ -69,7 +70,9 @@ impl Plan {
     #[doc(hidden)]
     pub fn new_faults(&self) -> impl Iterator<Item = &Fault> {
         let is_named = |fault: &Fault| is_planned(fault) || self.profile_name().contains(fault.family.name());
-        self.faults.iter().filter(move |fault| fault.family.is_new() && !is_named(fault))
+        let is_of_programs = self.is_of_programs();
+        let is_new = move |kind: Family| kind.is_new() || (is_of_programs && kind.is_of_outsides());
+        self.faults.iter().filter(move |fault| is_new(fault.family) && !is_named(fault))
     }
 }
 

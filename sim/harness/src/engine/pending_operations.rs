@@ -8,6 +8,10 @@ use dacapo_properties::Operation;
 
 use super::fill::Answers;
 
+/// What a customer learns who was told something that the log does not hold any more.
+#[doc(hidden)]
+pub const TOLD_OF_FORMER_LOG: &str = "what it was told is of a log that was replaced, so it asks again";
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Status {
     Waiting,

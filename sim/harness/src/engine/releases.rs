@@ -83,7 +83,8 @@ pub(crate) fn fit(plan: &mut Plan, scenario: &dyn Scenario) {
 pub(crate) fn check(plan: &Plan, scenario: &dyn Scenario) -> Result<(), PlanError> {
     for (fault, hosts) in updates(plan) {
         let (updated, settings) = (updated_hosts(scenario), &plan.settings);
-        let why = if hosts.iter().any(|host| !updated.contains(host)) {
+        // Only their engine knows the former releases of programs.
+        let why = if !plan.is_of_programs() && hosts.iter().any(|host| !updated.contains(host)) {
             "names a host without a former release; give the simulation one, or leave the host out"
         } else if !matches!(fault.trigger, Trigger::At { us } if us.saturating_add(fault.duration_us) <= settings.duration_us)
         {

@@ -107,6 +107,11 @@ impl Plan {
         self.version >= 2
     }
 
+    /// Whether it was drawn for programs, by a release that knows revisions.
+    pub(crate) fn is_of_programs(&self) -> bool {
+        self.details().revision > 0
+    }
+
     /// Derives the behaviour from the signs of the plan's age. Nothing else looks at those.
     #[doc(hidden)]
     pub fn behaviour(&self) -> Behaviour {

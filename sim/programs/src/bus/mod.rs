@@ -1,5 +1,6 @@
 //! The bus as a program: the server and the store of `dacapo serve`, in a process that sends its records to the supervisor.
 
+mod mock;
 mod port;
 
 use std::{error::Error, io, process::ExitCode, sync::Arc, time::Duration};
@@ -13,6 +14,7 @@ use dacapo_core::{
     Key, NodeName, ServiceName,
     hooks::{Hooks, World},
     planted::Planted,
+    store::Store as _,
     system,
     time::Now,
     trace::{self, Record, What},
@@ -26,15 +28,15 @@ use tokio::{
     sync::mpsc,
 };
 
+pub use self::mock::serve_mock;
 use self::port::Witnessed;
 use crate::{
     Program,
     hosted::{Hosted, OfBus},
     program,
-    system::{BUG_VARIABLE, COMMIT_WAIT_VARIABLE, DOUBT_VARIABLE},
+    system::{BUG_VARIABLE, COMMIT_WAIT_VARIABLE, DOUBT_VARIABLE, FOLDER_VARIABLE, STORE_FOLDER, TERM_VARIABLE},
 };
 
-const FOLDER: &str = "/var/lib/dacapo";
 const PORT: u16 = 7171;
 
 /// A lane stays parked for so long. A handler may have failed only since a fault had taken away what it needs.
@@ -46,7 +48,7 @@ impl Program {
     pub fn bus() -> Self {
         let mut bus = program(cast::bus().as_str(), 1, main).port(PORT);
         bus.spec.is_bus = true;
-        bus.spec.volumes.push(FOLDER.into());
+        bus.spec.volumes.push(STORE_FOLDER.into());
         bus
     }
 }
@@ -67,7 +69,7 @@ fn serve() -> Result<(), Box<dyn Error>> {
         Some(Record { what: What::CommitDurable { commit }, .. }) => Some(commit),
         _ => None,
     };
-    let store = ThreadedStore::start(SqliteStore::open(format!("{FOLDER}/bus.db"))?, 1)?;
+    let store = ThreadedStore::start(open_store()?, 1)?;
     tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {
         let ((trigger, shutdown), mut terminated) = (Trigger::new(), signal(SignalKind::terminate())?);
         tokio::spawn(async move {
@@ -85,6 +87,17 @@ fn serve() -> Result<(), Box<dyn Error>> {
         };
         Ok(server::serve_naming_peers(parts).await?)
     })
+}
+
+fn open_store() -> Result<SqliteStore, Box<dyn Error>> {
+    let folder = std::env::var(FOLDER_VARIABLE).unwrap_or_else(|_| STORE_FOLDER.to_owned());
+    let mut store = SqliteStore::open(format!("{folder}/bus.db"))?;
+    // A restored store hands out no term twice. Each recovery takes the next one.
+    if let Ok(used) = std::env::var(TERM_VARIABLE) {
+        let used: u64 = used.parse()?;
+        while store.recover()?.term.0 < used {}
+    }
+    Ok(store)
 }
 
 /// Retries parked lanes, as an administrator would.

@@ -1,4 +1,5 @@
-//! What customers have learned from the workload. The supervisor keeps it, since another process asks in the end.
+//! What customers have learned from the workload. The supervisor keeps it, since another process asks in the end, and
+//! after a restore.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,10 +14,14 @@ use super::{
 use crate::run_request::RunRequest;
 
 /// Cookies, and the answers that requests at the end come after.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct Memory {
     pub(super) cookies: Cookies,
     pub(super) answers: Vec<(Operation, Response)>,
+    /// The number of each operation's last attempt.
+    pub(super) attempts: BTreeMap<u64, u32>,
+    /// The operations whose last attempt is under way, or has an answer.
+    not_failed: BTreeSet<u64>,
     epoch_us: u64,
     needed: BTreeSet<u64>,
     /// The operations that have no answer yet, with their paths as they were sent.
@@ -27,7 +32,8 @@ pub(crate) struct Memory {
 
 impl Memory {
     pub(crate) fn of(request: &RunRequest) -> Self {
-        let needed = request.inspections.iter().flat_map(|it| &it.after).copied().collect();
+        let repeated = if request.plan.restores() > 0 { request.plan.operations.as_slice() } else { &[] };
+        let needed = request.inspections.iter().chain(repeated).flat_map(|it| &it.after).copied().collect();
         Self {
             epoch_us: request.plan.details().epoch_us(),
             needed,
@@ -36,12 +42,31 @@ impl Memory {
         }
     }
 
+    /// Whether an operation of the plan has yet to end.
+    pub(crate) fn is_open(&self, operation: u64) -> bool {
+        self.open.contains_key(&operation)
+    }
+
+    /// Forgets what was learned since `earlier`. Returns the customer, operation and number of each attempt whose outcome is
+    /// unknown by that.
+    pub(crate) fn go_back_to(&mut self, earlier: Self) -> Vec<(u32, u64, u32)> {
+        let Self { attempts, not_failed, .. } = std::mem::replace(self, earlier);
+        self.attempts = attempts;
+        self.not_failed.clear();
+        let lost = self.open.values().filter(|operation| not_failed.contains(&operation.id));
+        lost.map(|operation| (operation.customer, operation.id, self.attempts[&operation.id])).collect()
+    }
+
     /// Takes a record of a customer.
     pub(crate) fn observe(&mut self, what: &What, now_ns: u64) {
         match what {
-            What::OperationSent { operation, path, .. } => {
+            What::OperationSent { operation, attempt, path, .. } => {
+                self.attempts.insert(*operation, *attempt);
+                self.not_failed.insert(*operation);
                 self.open.entry(*operation).and_modify(|it| it.path.clone_from(path));
             }
+            What::OperationUnknown { operation, .. } => _ = self.not_failed.remove(operation),
+            What::OperationSkipped { operation, .. } => _ = self.open.remove(operation),
             What::Program(InProgram::Headers { headers, .. }) => self.headers.clone_from(headers),
             What::OperationAnswered { operation, status, body, .. } => {
                 let headers = std::mem::take(&mut self.headers);

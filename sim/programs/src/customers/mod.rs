@@ -70,6 +70,8 @@ pub(crate) struct Work {
     operations: Vec<Operation>,
     /// Operations of an earlier process that these come after, with their answers.
     earlier: Vec<(Operation, Response)>,
+    /// How many attempts earlier processes have made at each operation.
+    earlier_attempts: BTreeMap<u64, u32>,
     settings: Settings,
     chance: Chance,
     patience: Patience,
@@ -91,6 +93,7 @@ impl Work {
         Self {
             operations: operations.to_vec(),
             earlier: memory.answers.clone(),
+            earlier_attempts: memory.attempts.clone(),
             settings: request.plan.settings.clone(),
             chance: Chance::new(request.plan.seed, None),
             patience: Patience::of(&request.plan),
@@ -224,7 +227,7 @@ impl Customers {
         let operation = &request.operation;
         let Work { settings, chance, hosts, patience, .. } = &self.work;
         let (id, customer, service) = (operation.id, operation.customer, operation.service.clone());
-        let attempt = self.pending.borrow_mut().begin(id);
+        let attempt = self.pending.borrow_mut().begin(id) + self.work.earlier_attempts.get(&id).unwrap_or(&0);
         let of_service = hosts.iter().filter(|(_, of)| *of == service).map(|(name, _)| name.clone());
         let to = asking::instance(chance, operation, attempt, of_service.collect());
         let (method, path, body) = (request.method.clone(), operation.path.clone(), operation.body.clone());

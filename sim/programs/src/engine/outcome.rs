@@ -2,20 +2,25 @@
 
 use dacapo_core::{Limits, Timestamp};
 use dacapo_harness::{
-    Outcome, PlanError, RunOptions,
+    Harm, Outcome, PlanError, RunOptions,
     engine::{Carried, phases},
+    outside,
     recorder::Recorder,
     verify::Calls,
 };
 use dacapo_properties::{
     Judge, Judged, Scenario, Violation,
+    eventually::everything_is_done,
     of_programs::{folds::Folds, ticks},
 };
 
 use super::{Engine, Receivers, Run, masking};
 use crate::{
     hold,
-    run_request::{Audit, EVERYTHING_ENDS, Ending, Exit, KEEPS_RUNNING, READ_MODELS_KEEP_UP, RunRequest, STARTS_AGAIN},
+    run_request::{
+        Audit, EVERYTHING_ENDS, Ending, Exit, KEEPS_RUNNING, READ_MODELS_KEEP_UP, RunRequest, STARTS_AGAIN,
+        UPDATE_PARKS_NO_KEY,
+    },
     script::ParsedPlan,
 };
 
@@ -23,6 +28,7 @@ impl<S: Scenario> Engine<S> {
     /// Checks a plan, and prepares its system.
     pub(crate) fn admit(&self, plan: &ParsedPlan, options: &RunOptions, audit: Audit) -> Result<RunRequest, PlanError> {
         plan.check(&self.scenario)?;
+        self.check_updates(plan)?;
         self.prepare(plan)?;
         if let Some(bug) = plan.bug.filter(|_| !self.scenario.has_programs_on_bus()) {
             return Err(PlanError::Malformed(format!("{bug} is a bug of the bus, and there is none; add --with-bus")));
@@ -32,13 +38,7 @@ impl<S: Scenario> Engine<S> {
 
     /// Makes a run whose records the scenario's properties see. The recorder still takes more.
     pub(crate) fn run(&self, request: &RunRequest, options: &RunOptions, calls: &mut Calls) -> (Run, Recorder) {
-        let judge = if self.scenario.has_programs_on_bus() {
-            // Trials may have strict folders in any campaign.
-            let is_strict = request.plan.trial().map_or(request.plan.details().strict_folders, |trial| trial.is_strict);
-            Judge::of_programs(&Limits::default(), ticks::added_to(self.scenario.properties(), is_strict))
-        } else {
-            Judge::without_bus(self.scenario.properties())
-        };
+        let judge = self.judge(&request.plan);
         let mut recorder =
             Recorder::new(judge, options.keep, options.until, options.tamper.clone()).tapped_by(options.tap.clone());
         if request.plan.behaviour().portable {
@@ -50,6 +50,33 @@ impl<S: Scenario> Engine<S> {
             Ok(run) => (Run { folds, ..run }, recorder),
             Err(error) => (Run { folds, ending: Some(Ending::Broken(error.to_string())), ..Run::default() }, recorder),
         }
+    }
+
+    fn judge(&self, plan: &ParsedPlan) -> Judge {
+        if !self.scenario.has_programs_on_bus() {
+            return Judge::without_bus(self.scenario.properties());
+        }
+        // Trials may have strict folders in any campaign.
+        let is_strict = plan.trial().map_or(plan.details().strict_folders, |trial| trial.is_strict);
+        let properties = || ticks::added_to(outside::demanded_by(plan, self.scenario.properties()), is_strict);
+        let spares = (0..plan.restores()).map(|_| properties()).collect();
+        let judge = Judge::of_programs(&Limits::default(), properties()).renewing(spares);
+        if plan.details().strict_keys { judge.judging_keys() } else { judge }
+    }
+
+    fn check_updates(&self, plan: &ParsedPlan) -> Result<(), PlanError> {
+        for fault in &plan.faults {
+            let Harm::RollingUpdate { hosts, .. } = &fault.what else { continue };
+            if let Some(host) = self.system.hosts.iter().find(|it| hosts.contains(&it.name) && it.former.is_none()) {
+                return Err(PlanError::Malformed(format!(
+                    "fault {} updates {}, which has no former release; add --former {}=COMMAND",
+                    fault.id,
+                    host.name,
+                    host.written_name()
+                )));
+            }
+        }
+        Ok(())
     }
 
     /// Excuses a violation that may be the simulator's doing, and masks secrets.
@@ -90,6 +117,11 @@ impl Run {
             Some(Ending::Asserted(how)) => recorder.accuse(violation(KEEPS_RUNNING, step, how.clone())),
             Some(Ending::DoesNotRestart(how)) => recorder.accuse(violation(STARTS_AGAIN, step, how.clone())),
             Some(Ending::StaleReadModel(how)) => recorder.accuse(violation(READ_MODELS_KEEP_UP, step, how.clone())),
+            Some(Ending::ParkedByUpdate(how)) => recorder.accuse(violation(UPDATE_PARKS_NO_KEY, step, how.clone())),
+            Some(Ending::CallsForEver(how)) => {
+                let promise = everything_is_done::PROMISE;
+                recorder.accuse(violation((promise.name, promise.sentence), step, how.clone()));
+            }
             Some(Ending::Stuck(locks)) => {
                 recorder.finish();
                 stuck = true;
@@ -117,6 +149,16 @@ impl Run {
         if self.read_models > 0 {
             let ((name, sentence), source) = (READ_MODELS_KEEP_UP, "docs/reference/python-and-typescript.md");
             recorded.judged.push(Judged { name, sentence, source, checks: self.read_models, sometimes: Vec::new() });
+        }
+        if self.replaced_instances > 0 && self.events > 0 {
+            let ((name, sentence), source) = (UPDATE_PARKS_NO_KEY, "docs/guides/test-services.md");
+            recorded.judged.push(Judged {
+                name,
+                sentence,
+                source,
+                checks: self.replaced_instances,
+                sometimes: Vec::new(),
+            });
         }
         let operations = (self.succeeded, self.refused, self.skipped);
         Ok(Carried { recorded, simulated_us: self.now_us, events: self.events, operations, panicked, stuck })

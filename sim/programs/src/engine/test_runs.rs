@@ -44,6 +44,8 @@ impl<S: Scenario> Engine<S> {
                 | Ending::Asserted(why)
                 | Ending::DoesNotRestart(why)
                 | Ending::StaleReadModel(why)
+                | Ending::ParkedByUpdate(why)
+                | Ending::CallsForEver(why)
                 | Ending::Unusable(why)
                 | Ending::BeyondLimits(why)
                 | Ending::Broken(why),

@@ -38,13 +38,13 @@ const FOLDS: (&str, &str) = ("DACAPO_FOLDS", ASSERTIONS);
 #[derive(Debug, Default)]
 pub(super) struct Bus {
     /// Its place among the hosts.
-    host: usize,
+    pub(super) host: usize,
     /// The last commit, until it is known whether it is durable. If the bus dies meanwhile, its next life looks.
-    doubtful: Option<Record>,
+    pub(super) doubtful: Option<Record>,
     /// By the numbers that the bus has given its connections.
     peers: BTreeMap<u64, Peer>,
-    known: Known,
-    timers: WaitingTimers,
+    pub(super) known: Known,
+    pub(super) timers: WaitingTimers,
     /// The caches of states that programs have reported, each with its host.
     pub(super) caches: BTreeSet<(usize, u64)>,
     pub(super) read_models: ReadModels,
@@ -70,6 +70,13 @@ impl Bus {
     pub(super) fn of(request: &RunRequest) -> Option<Self> {
         let host = request.system.hosts.iter().position(|spec| spec.is_bus).filter(|_| !request.prepares())?;
         Some(Self { host, ..Self::default() })
+    }
+
+    /// Takes the record of a restore, and the timers of its backup.
+    pub(super) fn replace_log(&mut self, record: &Record, timers: WaitingTimers) {
+        self.known.observe(record);
+        self.peers.clear();
+        (self.doubtful, self.timers) = (None, timers);
     }
 
     /// The durable events.
@@ -111,7 +118,7 @@ impl Run<'_> {
     pub(super) fn take_from_bus(&mut self, message: OfBus) -> io::Result<()> {
         let Some(bus) = &mut self.bus else { return Ok(()) };
         match message {
-            OfBus::Peer(connection, address) => self.note_peer(connection, address),
+            OfBus::Peer(connection, address) => self.note_peer(connection, address)?,
             OfBus::Committing(record) => bus.doubtful = Some(record),
             OfBus::Durable => {
                 let record = bus.doubtful.take().ok_or_else(|| io::Error::other("the bus has no commit under way"))?;
@@ -122,15 +129,20 @@ impl Run<'_> {
         Ok(())
     }
 
-    fn note_peer(&mut self, connection: u64, address: SocketAddr) {
-        let (Some(bus), SocketAddr::V4(address)) = (&mut self.bus, address) else { return };
+    fn note_peer(&mut self, connection: u64, address: SocketAddr) -> io::Result<()> {
+        let (Some(bus), SocketAddr::V4(address)) = (&mut self.bus, address) else { return Ok(()) };
         let Some(host) = (0..self.hosts.len()).find(|n| host::own_address(self.specs, *n) == address.ip().to_bits())
         else {
-            return;
+            return Ok(());
         };
-        let Some(stream) = self.network.connection_from(host, address.port(), bus.host) else { return };
+        let Some(stream) = self.network.connection_from(host, address.port(), bus.host) else { return Ok(()) };
         let peer = Peer { host, life: self.hosts[host].life, stream, sent_bytes: 0, under_way: VecDeque::new() };
         bus.peers.insert(connection, peer);
+        // By this record the judge knows that the host's next welcome is of the restored log.
+        if bus.known.replacements() > 0 {
+            self.record(&self.names[host].clone(), What::Connected { connection })?;
+        }
+        Ok(())
     }
 
     fn record_of_bus(&mut self, what: What) -> io::Result<()> {
@@ -140,15 +152,23 @@ impl Run<'_> {
         match &what {
             // Lives are recorded as those of all programs.
             What::Started { .. } | What::Stopped { .. } => return Ok(()),
-            What::Recovered { .. } => bus.doubtful = None,
+            What::Recovered { recovered } => {
+                bus.doubtful = None;
+                self.restores.note_recovery(self.hosts[bus.host].life, recovered.term);
+            }
             What::CommitDurable { commit } => {
                 commit.events.iter().for_each(|event| bus.timers.observe(event));
                 bus.known.observe(&Record { step: self.step + 1, at, node: node.clone(), what: what.clone() });
+                commit.events.iter().try_for_each(|event| self.note_call(event))?;
+                self.judge_update(commit);
             }
             What::FrameSent { connection, frame } => {
                 bus.peers.get_mut(connection).into_iter().for_each(|it| it.under_way.push_back((None, frame.clone())));
             }
             What::FrameReceived { connection, frame } => {
+                if let (Some(peer), Frame::ToBus(frame)) = (bus.peers.get(connection), frame) {
+                    self.updates.observe_frame(bus.known.log(), peer.host, *connection, frame);
+                }
                 if let Some(sender) = bus.peers.get(connection).map(|peer| self.names[peer.host].clone()) {
                     self.record(&sender, What::FrameSent { connection: *connection, frame: frame.clone() })?;
                 }

@@ -13,6 +13,7 @@ impl Run<'_> {
         let change_ns = self.faults.next_change_us(self.plan_us()).map_or(u64::MAX, |us| us.saturating_mul(US_NS));
         let mut reach_ns = settings.latency_us.0 * US_NS;
         let mut horizon_ns = self.until_ns.min(self.tidied_ns + TIDY_EVERY_NS).min(self.leaps.next_ns());
+        horizon_ns = horizon_ns.min(self.mocks.next_ns(self.now_ns)).min(self.updates.next_ns());
         match self.origin_ns {
             Some(origin_ns) => horizon_ns = horizon_ns.min(origin_ns.saturating_add(change_ns)),
             // With whatever a host does, the plan may begin.
@@ -29,6 +30,9 @@ impl Run<'_> {
         let specs = self.specs;
         specs.get(n).is_some_and(|spec| specs.iter().filter(|other| other.shares_power(spec)).count() == 1)
             && self.behaviour.runs_ahead
+            // The supervisor asks a mock, and copies the store, at moments that are not planned.
+            && !self.network.mocks.contains(&n)
+            && (!specs[n].is_bus || self.faults.will_restore().is_empty())
             && !self.faults.is_bus_time_stopped()
             && !self.request.prepares()
             && self.release_ns().is_none()

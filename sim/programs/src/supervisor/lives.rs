@@ -82,7 +82,7 @@ impl Run<'_> {
         let mut downs = neighbours.map(|other| (self.faults.down(&other.name, now_us), other));
         let has_power = !downs.clone().any(|(down, _)| down == Some(Down::Silent));
         if has_power {
-            downs.find(|(_, other)| other.name == self.names[n]).and_then(|(down, _)| down)
+            downs.find(|(_, other)| other.name == self.names[n]).and_then(|(down, _)| down).max(self.down_for_update(n))
         } else {
             Some(Down::Silent)
         }
@@ -179,7 +179,12 @@ impl Run<'_> {
         }
         self.tell_of_bus(&mut spec);
         self.name_terminal(&mut spec);
-        self.begin_life(n, host::code(&spec.code, &spec.variables, self.behaviour))?;
+        self.choose_release(n, &mut spec)?;
+        let mut code = host::code(&spec.code, &spec.variables, self.behaviour);
+        if spec.is_bus {
+            code = self.restores.apply_to(code, self.hosts[n].life + 1);
+        }
+        self.begin_life(n, code)?;
         self.set_first_process(n);
         self.plan_health_check(n, &spec);
         self.starts[n].begins(self.now_ns);

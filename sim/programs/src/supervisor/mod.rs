@@ -15,6 +15,8 @@
 //! | `readiness`, `health`, `rest` | what a first start waits for; health checks; when a test may begin |
 //! | `clients` | what clients are told, and the histories that they print |
 //! | `bus` | the records of the bus, and the programs at the other ends of its connections |
+//! | `mocks`, `http_end` | the faults of calls to external services; the supervisor's own HTTP |
+//! | `updates`, `restores` | a new release replaces a former one; a backup replaces the bus's store |
 //! | `phases` | from the start of the programs to the last look of the customers |
 //! | `trial`, `builds` | the runs of a recorded test; whether its services have today's code |
 //! | `deployment` | those with a restart, an outage or a second replica |
@@ -51,12 +53,14 @@ mod health;
 mod hold;
 mod horizon;
 pub(crate) mod host;
+mod http_end;
 pub(crate) mod inbox;
 mod leaps;
 mod linux;
 mod lives;
 mod machines;
 mod messages;
+mod mocks;
 mod neighbours;
 mod network;
 mod observed;
@@ -74,6 +78,7 @@ mod readiness;
 mod recovery;
 mod relapses;
 mod rest;
+mod restores;
 mod runtimes;
 mod second_start;
 mod snapshot;
@@ -81,6 +86,7 @@ mod starts;
 mod suspects;
 mod tables;
 mod trial;
+mod updates;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -207,6 +213,9 @@ struct Run<'a> {
     /// By the places of their hosts.
     clients: BTreeMap<usize, Client>,
     bus: Option<Bus>,
+    mocks: mocks::Mocks,
+    updates: updates::Updates,
+    restores: restores::Restores,
     attempts: Attempts,
     memory: Memory,
     has_had_fault: bool,
@@ -247,7 +256,14 @@ impl<'a> Run<'a> {
             details: request.plan.details(),
             behaviour: request.behaviour(),
             out: BufWriter::new(socket),
-            faults: FaultTable::of_plan(chance.clone(), &request.plan, request.plan.details().epoch_us()),
+            faults: FaultTable::of_plan(
+                chance.clone(),
+                &updates::without_turns(&request.plan),
+                request.plan.details().epoch_us(),
+            ),
+            mocks: mocks::Mocks::default(),
+            updates: updates::Updates::of(&request.plan, &names),
+            restores: restores::Restores::default(),
             aims: aims::Aim::all(&request.plan, &names),
             grace_ns: recovery::grace_ns(&request.plan),
             chance,
@@ -343,10 +359,14 @@ impl<'a> Run<'a> {
         self.leap_if_due();
         self.hold_at_time()?;
         self.change_faults()?;
+        self.make_backups()?;
+        self.roll_update()?;
         self.move_hosts()?;
         self.release_if_due()?;
         self.deliver()?;
+        self.serve_mocks()?;
         self.take_turns()?;
+        self.serve_mocks()?;
         self.read_tables()?;
         self.load_fixture()?;
         self.excuse_panics_by_leap();
@@ -387,6 +407,7 @@ impl<'a> Run<'a> {
         }
         let mut next = self.until_ns.min(self.leaps.next_ns()).min(self.network.next_due_ns().unwrap_or(u64::MAX));
         next = next.min(self.awaits_servers_ns().unwrap_or(u64::MAX)).min(self.release_ns().unwrap_or(u64::MAX));
+        next = next.min(self.mocks.next_ns(self.now_ns)).min(self.updates.next_ns());
         if let Some(change_us) = self.origin_ns.and(self.faults.next_change_us(now_us)) {
             next = next.min(origin_ns + change_us * US_NS);
         }
@@ -424,6 +445,7 @@ impl<'a> Run<'a> {
 
     fn end_fault(&mut self, fault: u32) -> io::Result<()> {
         self.end_back_off();
+        self.restore_backup(fault)?;
         self.record(&simulator(), What::FaultEnded { fault })
     }
 

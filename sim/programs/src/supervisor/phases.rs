@@ -49,6 +49,7 @@ impl Run<'_> {
     /// Begins the first phase.
     pub(super) fn begin(&mut self) -> io::Result<()> {
         self.begin_probe();
+        self.network.mocks = (0..self.specs.len()).filter(|n| self.specs[*n].mock.is_some()).collect();
         self.until_ns = self.request.plan.ready_within().as_nanos() as u64;
         if self.until_ns == 0 {
             return self.begin_plan();
@@ -77,7 +78,7 @@ impl Run<'_> {
         }
     }
 
-    fn start_customers(&mut self, operations: &[Operation]) -> io::Result<()> {
+    pub(super) fn start_customers(&mut self, operations: &[Operation]) -> io::Result<()> {
         let work = Work::of(self.request, operations, self.origin_ns.unwrap_or_default(), &self.memory);
         self.begin_life(self.customers(), Code::Function(Vec::new(), Box::new(move || work.run())))
     }
@@ -145,7 +146,8 @@ impl Run<'_> {
             Phase::Settling => is_late,
             _ => false,
         };
-        let awaits_services = could_go_on && self.has_work_on_bus();
+        let awaits_services = could_go_on
+            && (self.has_work_on_bus() || self.updates.has_turns_left() || self.mocks.is_working(self.now_ns));
         match self.phase {
             Phase::Starting if self.awaits_job() && (!is_late || self.has_job_time_left()) => {
                 self.until_ns += if is_late { SECOND_NS } else { 0 };

@@ -395,7 +395,7 @@ impl Run<'_> {
         let told = first.into_iter().filter(|(n, _)| services.insert(&self.specs[*n].service));
         let told = told.map(|(n, Failing { how, tries, .. })| {
             let spec = &self.specs[n];
-            let command = &spec.code;
+            let command = self.command_of(n);
 let again = if spec.first_start.is_prepared { " It has run on this disk before; `first_start: each_run` under its `x-dacapo` prevents that." } else { "" };
             let directory = spec.directory.as_deref().unwrap_or("/".as_ref()).display();
             format!(

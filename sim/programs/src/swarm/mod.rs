@@ -7,12 +7,14 @@
 //! | `drawing` | one fault of a kind |
 //! | `style` | the kinds of runs under the default faults |
 //! | `incidents` | faults that are aimed at a link |
+//! | `operations` | faults of external services, restores and rolling updates |
 //! | `splits` | partitions and pauses within a cluster |
 
 mod configuration;
 mod drawing;
 mod hosts;
 mod incidents;
+pub(crate) mod operations;
 mod peers;
 mod splits;
 mod style;
@@ -89,6 +91,11 @@ pub(crate) fn is_met(family: Family, scenario: &dyn Scenario) -> bool {
     FAMILIES.contains(&family) || (family == Family::CrashBus && scenario.has_programs_on_bus())
 }
 
+/// Whether faults of this kind strike hosts, their disks or their links.
+pub(crate) fn disturbs_hosts(family: Family) -> bool {
+    FAMILIES.contains(&family) || family == Family::CrashBus
+}
+
 /// Whether a profile was made from the default one. Behind its name stands what was changed, such as `-hold` or `:lasting=5000ms`.
 pub(crate) fn is_default(profile: &str) -> bool {
     profile.split([':', '-']).next() == Some("swarm")
@@ -129,6 +136,13 @@ pub(crate) fn is_outage(harm: &Harm) -> bool {
 /// out among its clients. `hosts` tell who calls whom, and what they are to be without. The error is that of the workload's
 /// script.
 pub(crate) fn draw(scenario: &dyn Scenario, hosts: &[HostSpec], seed: u64, profile: &Profile) -> Result<Plan, String> {
+    let mut plan = draw_for_hosts(scenario, hosts, seed, profile)?;
+    operations::add(&mut plan, scenario, hosts, profile);
+    Ok(plan)
+}
+
+/// Draws a plan with the faults that [disturb hosts](disturbs_hosts).
+fn draw_for_hosts(scenario: &dyn Scenario, hosts: &[HostSpec], seed: u64, profile: &Profile) -> Result<Plan, String> {
     let mut plan = Plan::draw_workload(scenario, seed, profile)?;
     // Unlike a bus, a program always has a disk.
     plan.settings.store = StoreKind::Disk;

@@ -10,7 +10,9 @@ use dacapo_preload::{
 };
 use rustix::net::{RecvFlags, recv};
 
-use super::{Connection, End, Event, Host, Network, News, SECOND_NS, Socket, World, is_loopback, tls::Tls};
+use super::{
+    Connection, End, Event, Host, Intercepted, Network, News, SECOND_NS, Socket, World, is_loopback, tls::Tls,
+};
 use crate::{
     run_request::Seen,
     supervisor::process::{hand_over, pair},
@@ -177,6 +179,7 @@ impl Network {
         world: &World<'_>,
     ) -> io::Result<u64> {
         let (to, Told { address, port, local: [_, own_port], families, .. }) = (socket.0, call.told);
+        let is_intercepted = call.from != to && self.mock_port(to, world) == Some(port);
         let listener = self.sockets.get_mut(&socket).ok_or(io::ErrorKind::NotFound)?;
         let accepted =
             world.life(to).filter(|_| world.behaviour.linux_network).and_then(|life| life.accepted(socket.1));
@@ -191,8 +194,12 @@ impl Network {
         let address = |host| if is_loopback(address) { LOOPBACK } else { world.address(host) };
         let (theirs, ours) = pair()?;
         let caller = Caller { address: address(call.from), port: own_port, own: address(to), number, families };
-        hand_over(&listener.fd, &caller, &theirs)?;
-        listener.handed += 1;
+        if is_intercepted {
+            self.intercepted.push(Intercepted { fd: theirs, caller: call.from, mock: to, port });
+        } else {
+            hand_over(&listener.fd, &caller, &theirs)?;
+            listener.handed += 1;
+        }
         let tuning = listener.tuning;
         world.set_fate((to, number), CONNECTED);
         self.touched.insert(to);

@@ -81,6 +81,14 @@ pub(super) enum News {
     Piece { id: u32, from: Host, to: Host, bytes: usize, of: usize },
 }
 
+/// The listener's end of a new connection to a mock.
+pub(super) struct Intercepted {
+    pub(super) fd: OwnedFd,
+    pub(super) caller: Host,
+    pub(super) mock: Host,
+    pub(super) port: u32,
+}
+
 /// The supervisor's side of a connected socket.
 #[derive(Debug)]
 struct End {
@@ -166,6 +174,9 @@ pub(super) struct Network {
     /// The hosts between which a connection was made or a datagram has arrived.
     pub(super) met: BTreeSet<[Host; 2]>,
     pub(super) lanes: lanes::Lanes,
+    /// The hosts whose connections the supervisor accepts, and those that it has yet to take.
+    pub(super) mocks: BTreeSet<Host>,
+    pub(super) intercepted: Vec<Intercepted>,
 }
 
 impl Network {
@@ -192,6 +203,8 @@ impl Network {
             arrived_bytes: BTreeMap::new(),
             met: BTreeSet::new(),
             lanes: lanes::Lanes::default(),
+            mocks: BTreeSet::new(),
+            intercepted: Vec::new(),
         })
     }
 

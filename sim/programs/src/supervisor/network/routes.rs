@@ -49,8 +49,23 @@ impl Network {
         world.neighbours(host).find(|other| self.listeners.contains_key(&(*other, port)))
     }
 
+    /// The port at which a mock takes calls.
+    pub(super) fn mock_port(&self, host: Host, world: &World<'_>) -> Option<u32> {
+        if !self.mocks.contains(&host) {
+            return None;
+        }
+        world.specs[host].port.map(u32::from).or_else(|| self.first_port(host))
+    }
+
     /// The port at which a stand-in takes a call to one at which it does not listen, and whether the caller speaks TLS.
     pub(super) fn public_port(&self, host: Host, told: &Told, world: &World<'_>) -> Option<(u32, bool)> {
+        if let Some(own) = self.mock_port(host, world)
+            && !is_loopback(told.address)
+            && !PUBLIC_PORTS.contains(&(told.port, true))
+            && !self.listeners.contains_key(&(host, told.port))
+        {
+            return Some((own, false));
+        }
         let spec =
             world.specs.get(host).filter(|it| !it.network.public_names.is_empty() && !is_loopback(told.address))?;
         let (_, has_tls) = PUBLIC_PORTS.into_iter().find(|(port, _)| *port == told.port)?;

@@ -1,0 +1,54 @@
+//! The mocks of programs on a bus. Each `bus:outside` of the workload is a host: one that serves its function, or else the
+//! program of its name.
+
+use std::{path::Path, process::ExitCode};
+
+use dacapo_core::ServiceName;
+use dacapo_programs::{Program, program, serve_mock};
+use dacapo_service::lua::{LuaSettings, LuaWorkload, Script, ScriptError};
+
+use super::hosted::exit_code;
+use crate::exit::Usage;
+
+/// The variables that tell the host of a function what it is.
+const WORKLOAD: &str = "DACAPO_WORKLOAD";
+const OUTSIDE: &str = "DACAPO_MOCK";
+
+/// Adds the mocks of a workload to the programs, and returns their names.
+pub(super) fn join(file: &Path, programs: &mut Vec<Program>) -> anyhow::Result<Vec<ServiceName>> {
+    let workload = load(file).map_err(|error| Usage::error(error.to_string()))?;
+    for name in workload.outsides() {
+        match (programs.iter_mut().find(|it| it.written_name() == name.as_str()), workload.serves(&name)) {
+            (Some(own), false) => *own = own.clone().mock(),
+            (None, true) => {
+                let host = program(name.as_str(), 1, main).serving_mock().directory(".");
+                programs.push(host.variable(WORKLOAD, file.to_string_lossy()).variable(OUTSIDE, name.as_str()));
+            }
+            (Some(_), true) => {
+                return Err(Usage::error(format!(
+                    "{name} has two mocks, a program and a function; leave the program out, or write bus:outside(\"{name}\")"
+                )));
+            }
+            (None, false) => {
+                return Err(Usage::error(format!(
+                    "bus:outside(\"{name}\") has no mock; give it a function, or add --program {name}=COMMAND"
+                )));
+            }
+        }
+    }
+    Ok(workload.outsides())
+}
+
+fn load(file: &Path) -> Result<LuaWorkload, ScriptError> {
+    LuaWorkload::on_bus(&Script::read(file)?, &LuaSettings::default())
+}
+
+fn main() -> ExitCode {
+    exit_code(run())
+}
+
+fn run() -> anyhow::Result<()> {
+    let workload = load(Path::new(&std::env::var(WORKLOAD)?))?;
+    let name = ServiceName::of(std::env::var(OUTSIDE)?);
+    Ok(serve_mock(&|request| workload.serve(&name, request))?)
+}

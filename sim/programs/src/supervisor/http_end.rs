@@ -1,0 +1,112 @@
+//! The supervisor's end of a connection that carries one request of HTTP/1, and its response. It never waits.
+
+use std::{collections::VecDeque, os::fd::OwnedFd};
+
+use hyper::StatusCode;
+use rustix::{
+    io::Errno,
+    net::{RecvFlags, SendFlags, recv, send},
+};
+
+use crate::observe::protocols::http::{Message, Parser};
+
+/// The largest body that is passed on. Calls and their responses are far smaller.
+const BODY_BYTES_MAX: usize = 64 << 20;
+
+/// These headers describe one connection, so they are not passed on.
+const OF_CONNECTION: [&str; 5] = ["connection", "content-length", "expect", "keep-alive", "transfer-encoding"];
+
+pub(super) struct HttpEnd {
+    fd: OwnedFd,
+    parser: Parser,
+    /// The parser's way of what is received.
+    way: usize,
+    unsent: VecDeque<u8>,
+}
+
+/// What has arrived since the last look.
+pub(super) enum Received {
+    Nothing,
+    Part,
+    Whole(Message),
+    Closed,
+    NotHttp,
+}
+
+impl HttpEnd {
+    /// The end that receives the request.
+    pub(super) fn of_server(fd: OwnedFd) -> Self {
+        Self { fd, parser: Parser::new(BODY_BYTES_MAX), way: 0, unsent: VecDeque::new() }
+    }
+
+    /// The end that sends this request.
+    pub(super) fn of_client(fd: OwnedFd, request: &Message) -> Self {
+        let (mut parser, bytes) = (Parser::new(BODY_BYTES_MAX), encode(request));
+        parser.feed(0, &bytes);
+        let mut end = Self { fd, parser, way: 1, unsent: bytes.into() };
+        end.flush();
+        end
+    }
+
+    /// The response is sent with the next [flush](Self::flush).
+    pub(super) fn respond(&mut self, response: &Message) {
+        self.unsent.extend(encode(response));
+    }
+
+    pub(super) fn has_unsent(&self) -> bool {
+        !self.unsent.is_empty()
+    }
+
+    /// Sends as much as there is room for. Returns whether there was any.
+    pub(super) fn flush(&mut self) -> bool {
+        let before = self.unsent.len();
+        while self.has_unsent() {
+            match send(&self.fd, self.unsent.as_slices().0, SendFlags::DONTWAIT | SendFlags::NOSIGNAL) {
+                Ok(count) => drop(self.unsent.drain(..count)),
+                Err(Errno::AGAIN) => break,
+                Err(_) => self.unsent.clear(),
+            }
+        }
+        self.unsent.len() < before
+    }
+
+    pub(super) fn receive(&mut self) -> Received {
+        let (mut buffer, mut received) = ([0; 8_192], Received::Nothing);
+        loop {
+            let count = match recv(&self.fd, &mut buffer[..], RecvFlags::DONTWAIT) {
+                Ok((count, _)) => count,
+                Err(Errno::AGAIN) => return received,
+                Err(_) => 0,
+            };
+            if let Some(message) = self.parser.feed(self.way, &buffer[..count]).into_iter().next() {
+                return Received::Whole(message);
+            }
+            if self.parser.is_foreign() {
+                return Received::NotHttp;
+            }
+            if count == 0 {
+                return Received::Closed;
+            }
+            received = Received::Part;
+        }
+    }
+}
+
+/// A `POST` with a body in JSON.
+pub(super) fn post(host: &str, target: &str, body: Vec<u8>) -> Message {
+    let headers = vec![("host".into(), host.into()), ("content-type".into(), "application/json".into())];
+    Message { method: "POST".into(), target: target.into(), headers, body, ..Message::default() }
+}
+
+fn encode(message: &Message) -> Vec<u8> {
+    let mut lines = vec![match StatusCode::from_u16(message.status) {
+        Ok(status) => format!("HTTP/1.1 {} {}", message.status, status.canonical_reason().unwrap_or("Unknown")),
+        Err(_) => format!("{} {} HTTP/1.1", message.method, message.target),
+    }];
+    for (name, value) in message.headers.iter().filter(|(name, _)| !OF_CONNECTION.contains(&name.as_str())) {
+        lines.push(format!("{}: {value}", message.spelled(name)));
+    }
+    let body = if matches!(message.status, 204 | 304) { &[] } else { message.body.as_slice() };
+    lines.push(format!("Content-Length: {}\r\nConnection: close\r\n\r\n", body.len()));
+    [lines.join("\r\n").as_bytes(), body].concat()
+}

@@ -1,0 +1,86 @@
+//! The calls that the log has asked for. A request does not name its event, so it is found by its idempotency key.
+
+use std::{cmp::Reverse, collections::BTreeMap, sync::Arc, time::Duration};
+
+use dacapo_core::{Event, EventId, ServiceName, bookkeeping::CALL_REQUESTED, call::CallRequest};
+use dacapo_properties::calls::requested_by;
+use serde_json::Value;
+
+use crate::observe::protocols::http::Message;
+
+/// The calls of all logs of a run, since a courier may go on with one that a restore has lost.
+#[derive(Default)]
+pub(super) struct Calls {
+    by_idempotency_key: BTreeMap<String, Vec<Call>>,
+    /// The calls that have no response, each with its place among those of its idempotency key.
+    open: BTreeMap<EventId, usize>,
+}
+
+#[derive(Clone)]
+pub(super) struct Call {
+    pub(super) event: Arc<Event>,
+    pub(super) courier: ServiceName,
+    pub(super) outside: ServiceName,
+    pub(super) request: CallRequest,
+    pub(super) timeout: Duration,
+    pub(super) deadline: Duration,
+    /// In the time of the plan.
+    pub(super) committed_us: u64,
+    pub(super) attempts: u32,
+}
+
+impl Calls {
+    /// Takes a durable event. Returns its call, if it asks for one.
+    pub(super) fn observe(&mut self, event: &Arc<Event>, now_us: u64) -> Option<&Call> {
+        if let Some(cause) = &event.causation {
+            self.open.remove(cause);
+        }
+        let call = Call::of(event, now_us)?;
+        let alike = self.by_idempotency_key.entry(call.request.idempotency_key.clone()).or_default();
+        self.open.insert(event.id.clone(), alike.len());
+        alike.push(call);
+        alike.last()
+    }
+
+    /// Counts a request to this mock as an attempt of its call, if it has one. A courier makes the oldest open call first.
+    pub(super) fn count_attempt(&mut self, mock: &ServiceName, request: &Message) -> Option<Call> {
+        let alike = self.by_idempotency_key.get_mut(request.header("idempotency-key")?)?;
+        let fitting = alike.iter_mut().enumerate().filter(|(_, call)| call.has_target_of(request));
+        let (_, call) = fitting.max_by_key(|(place, call)| {
+            let age_if_open = (self.open.get(&call.event.id) == Some(place)).then_some(Reverse(*place));
+            (call.outside == *mock, call.request.body.as_bytes() == request.body.as_slice(), age_if_open)
+        })?;
+        call.attempts += 1;
+        Some(call.clone())
+    }
+
+    /// How many calls with the idempotency key of this one were committed after that time.
+    pub(super) fn repeats_since(&self, call: &Call, since_us: u64) -> usize {
+        let alike = &self.by_idempotency_key[&call.request.idempotency_key];
+        alike.iter().filter(|other| other.committed_us > since_us).count()
+    }
+}
+
+impl Call {
+    fn of(event: &Arc<Event>, committed_us: u64) -> Option<Self> {
+        let courier = ServiceName::new(event.event_type.as_str().strip_prefix(CALL_REQUESTED)?).ok()?;
+        let (outside, request) = requested_by(event)?;
+        let data: Value = event.data.to().ok()?;
+        let duration = |field: &str| Duration::from_millis(data["call"][field].as_u64().unwrap_or_default());
+        Some(Self {
+            event: Arc::clone(event),
+            courier,
+            outside: ServiceName::new(outside.as_str()).ok()?,
+            request,
+            timeout: duration("timeout_ms"),
+            deadline: duration("deadline_ms"),
+            committed_us,
+            attempts: 0,
+        })
+    }
+
+    /// The address of an external service may have a path of its own, which comes first.
+    fn has_target_of(&self, request: &Message) -> bool {
+        self.request.method == request.method && request.target.ends_with(self.request.path.trim_start_matches('/'))
+    }
+}

@@ -1,0 +1,333 @@
+//! The supervisor stands between each mock and its callers, and does there what [`dacapo_harness::outside`] decides.
+//!
+//! * It accepts the mock's connections, and asks the mock over connections of its own. So callers need no code for this, and a
+//!   slow response holds no other up.
+//! * The attempt of a courier meets all faults of calls, and is recorded as with services in Lua.
+//! * Any other request of a program meets only the faults on the way. Those of customers and clients meet none.
+//! * When the faults end, nothing is held up any longer, and the connections of lost responses break.
+//!
+//! | module | content |
+//! |---|---|
+//! | `calls` | which call a request belongs to |
+//! | `responses` | what is recorded, and what the caller gets |
+
+mod calls;
+mod responses;
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io,
+    rc::Rc,
+    sync::Arc,
+};
+
+use dacapo_core::{Event, Key, ServiceName, Timestamp, Version, call::CallRequest};
+use dacapo_harness::{
+    outside::{AttemptId, CallFaults, Decision, Fate, Provider, Request},
+    simulation::planned::is_planned,
+};
+
+use self::calls::{Call, Calls};
+use super::{
+    Run, SECOND_NS, US_NS, host,
+    http_end::{self, HttpEnd, Received},
+    network::Intercepted,
+};
+use crate::{
+    observe::protocols::http::Message,
+    run_request::{Ending, Line},
+    system::MockKind,
+};
+
+/// A message for which there was no room goes on after this time.
+const SEND_AGAIN_NS: u64 = SECOND_NS / 100;
+
+/// A late attempt waits so long for the mock to finish the request that has overtaken it.
+const FINISHES_WITHIN_NS: u64 = 10 * SECOND_NS;
+
+/// What is under way between all mocks and their callers.
+#[derive(Default)]
+pub(super) struct Mocks {
+    calls: Calls,
+    providers: BTreeMap<ServiceName, Provider>,
+    /// Each mock with a courier that has reached it.
+    couriers: BTreeSet<(ServiceName, ServiceName)>,
+    /// Connections are numbered. They wait for their request, for their response, and for room to send that.
+    asking: BTreeMap<u64, (Route, HttpEnd)>,
+    waiting: BTreeMap<u64, HttpEnd>,
+    closing: Vec<HttpEnd>,
+    /// The attempts that a provider may carry out later, by their connections.
+    deferred: BTreeMap<u64, Rc<Attempt>>,
+    /// By the time of arrival, then by number.
+    travelling: BTreeMap<(u64, u64), Travelling>,
+    jobs: Vec<(Job, HttpEnd)>,
+    last_number: u64,
+}
+
+/// Hosts are their places.
+#[derive(Clone, Copy)]
+struct Route {
+    caller: usize,
+    mock: usize,
+    port: u32,
+}
+
+struct Attempt {
+    connection: u64,
+    route: Route,
+    request: Message,
+    /// None unless a courier has sent it.
+    call: Option<Call>,
+    id: AttemptId,
+    /// What faults add to each way.
+    way_us: u64,
+}
+
+enum Travelling {
+    Request(Rc<Attempt>, Fate),
+    /// Without a response, that connection is closed.
+    Response(u64, Option<Message>),
+}
+
+/// A request of which the provider has decided.
+struct Job {
+    attempt: Rc<Attempt>,
+    fate: Fate,
+    decision: Decision,
+    /// The provider has dealt with its caller earlier.
+    is_deferred: bool,
+    began_ns: u64,
+}
+
+impl Attempt {
+    /// The request as a mock in Lua gets it.
+    fn call_request(&self) -> CallRequest {
+        if let Some(call) = &self.call {
+            return call.request.clone();
+        }
+        CallRequest {
+            method: self.request.method.clone(),
+            path: self.request.target.clone(),
+            headers: self.request.headers.iter().cloned().collect(),
+            idempotency_key: self.request.header("idempotency-key").unwrap_or_default().to_owned(),
+            body: String::from_utf8_lossy(&self.request.body).into_owned(),
+        }
+    }
+}
+
+impl Mocks {
+    /// When something next happens by itself.
+    pub(super) fn next_ns(&self, now_ns: u64) -> u64 {
+        let arrives_ns = self.travelling.keys().next().map_or(u64::MAX, |(at_ns, _)| *at_ns);
+        let lacks_room = !self.closing.is_empty() || self.jobs.iter().any(|(_, end)| end.has_unsent());
+        if lacks_room { arrives_ns.min(now_ns + SEND_AGAIN_NS) } else { arrives_ns }
+    }
+
+    /// Whether a mock works on a call, for which no courier may be waiting.
+    pub(super) fn is_working(&self, now_ns: u64) -> bool {
+        self.recent_calls(now_ns).next().is_some()
+    }
+
+    fn recent_calls(&self, now_ns: u64) -> impl Iterator<Item = &Call> {
+        let recent = self.jobs.iter().filter(move |(job, _)| now_ns < job.began_ns + FINISHES_WITHIN_NS);
+        recent.filter_map(|(job, _)| job.attempt.call.as_ref())
+    }
+
+    fn next_number(&mut self) -> u64 {
+        self.last_number += 1;
+        self.last_number
+    }
+}
+
+impl Run<'_> {
+    /// Takes a durable event, which may ask for a call.
+    pub(super) fn note_call(&mut self, event: &Arc<Event>) -> io::Result<()> {
+        let now_us = self.plan_us();
+        let Some(Call { outside, .. }) = self.mocks.calls.observe(event, now_us) else { return Ok(()) };
+        if self.request.is_of_test() || self.specs.iter().any(|it| it.mock.is_some() && it.written_name() == outside) {
+            return Ok(());
+        }
+        let advice = format!(
+            "note: no mock has the name {outside}, and only calls to mocks get the faults of external services; add \
+             bus:outside(\"{outside}\") to the workload"
+        );
+        self.tell(&Line::Advice(advice))
+    }
+
+    /// Moves all requests and responses as far as they can get now.
+    pub(super) fn serve_mocks(&mut self) -> io::Result<()> {
+        if self.network.mocks.is_empty() {
+            return Ok(());
+        }
+        let mut has_moved_bytes = self.take_requests();
+        self.take_responses()?;
+        while let Some(entry) = self.mocks.travelling.first_entry()
+            && entry.key().0 <= self.now_ns
+        {
+            match entry.remove() {
+                Travelling::Request(attempt, fate) => self.reach_provider(attempt, fate)?,
+                Travelling::Response(connection, response) => {
+                    let mut end = self.mocks.waiting.remove(&connection).expect("a request has one response");
+                    if let Some(response) = &response {
+                        end.respond(response);
+                    }
+                    self.mocks.closing.push(end);
+                }
+            }
+        }
+        self.catch_up_providers()?;
+        has_moved_bytes |= !self.mocks.closing.is_empty();
+        for end in &mut self.mocks.closing {
+            end.flush();
+        }
+        self.mocks.closing.retain(HttpEnd::has_unsent);
+        if has_moved_bytes {
+            let (network, world) = self.network();
+            for mock in network.mocks.clone() {
+                network.has_run(mock, &world);
+            }
+            self.mail.append(&mut self.network.touched);
+            self.tell_news()?;
+        }
+        Ok(())
+    }
+
+    /// Returns whether anything has arrived.
+    fn take_requests(&mut self) -> bool {
+        for Intercepted { fd, caller, mock, port } in std::mem::take(&mut self.network.intercepted) {
+            let connection = self.mocks.next_number();
+            self.mocks.asking.insert(connection, (Route { caller, mock, port }, HttpEnd::of_server(fd)));
+        }
+        let mut has_received = false;
+        for (connection, (route, mut end)) in std::mem::take(&mut self.mocks.asking) {
+            let received = end.receive();
+            has_received |= !matches!(received, Received::Nothing);
+            match received {
+                Received::Nothing | Received::Part => drop(self.mocks.asking.insert(connection, (route, end))),
+                Received::Closed => {}
+                Received::NotHttp => self.end(Ending::Unusable(format!(
+                    "{} sends something other than HTTP/1 to the mock {}; give it the address http://{1}",
+                    self.names[route.caller], self.specs[route.mock].service
+                ))),
+                Received::Whole(request) => {
+                    self.mocks.waiting.insert(connection, end);
+                    self.begin_attempt(connection, route, request);
+                }
+            }
+        }
+        has_received
+    }
+
+    fn begin_attempt(&mut self, connection: u64, route: Route, request: Message) {
+        let is_of_server = route.caller < self.specs.len() && self.is_server(route.caller);
+        let call = self.mocks.calls.count_attempt(self.specs[route.mock].written_name(), &request);
+        let id = match &call {
+            Some(Call { event, attempts, .. }) => {
+                AttemptId { key: event.key.clone(), version: event.version, number: *attempts }
+            }
+            None => {
+                AttemptId { key: Key::of(self.names[route.caller].as_str()), version: Version(connection), number: 1 }
+            }
+        };
+        let (way_us, fates) =
+            if is_of_server { self.call_faults(route).on_the_way(&id) } else { (0, vec![Fate::Answered]) };
+        let attempt = Rc::new(Attempt { connection, route, request, call, id, way_us });
+        for fate in fates {
+            self.send_on_way(way_us, Travelling::Request(Rc::clone(&attempt), fate));
+        }
+    }
+
+    fn call_faults(&self, route: Route) -> CallFaults<'_> {
+        let without = &self.specs[route.mock].without;
+        let active = self.faults.active().map(|(fault, _)| fault);
+        CallFaults {
+            chance: &self.chance,
+            active: active.filter(|it| is_planned(it) || !without.contains(&it.family)).collect(),
+        }
+    }
+
+    fn until_healed_us(&self) -> u64 {
+        self.request.plan.settings.duration_us.saturating_sub(self.plan_us())
+    }
+
+    fn send_on_way(&mut self, takes_us: u64, what: Travelling) {
+        let arrives_ns = self.now_ns + takes_us.min(self.until_healed_us()) * US_NS;
+        let number = self.mocks.next_number();
+        self.mocks.travelling.insert((arrives_ns, number), what);
+    }
+
+    fn reach_provider(&mut self, attempt: Rc<Attempt>, fate: Fate) -> io::Result<()> {
+        self.catch_up_providers()?;
+        let decision = match &attempt.call {
+            _ if !fate.reaches_provider() => Decision::UNREACHED,
+            None => Decision::WORK,
+            Some(call) => {
+                let fault = self.call_faults(attempt.route).in_provider(&attempt.id, call.timeout);
+                let (mock, now) = (self.specs[attempt.route.mock].service.clone(), Timestamp(self.plan_us()));
+                let (caller, key) = (call.courier.clone(), call.event.key.clone());
+                if fault.is_some() {
+                    self.mocks.couriers.insert((mock.clone(), caller.clone()));
+                    self.mocks.deferred.insert(attempt.connection, Rc::clone(&attempt));
+                }
+                let request = Request { id: attempt.connection, caller, key, http: call.request.clone() };
+                self.mocks.providers.entry(mock).or_default().receive(now, &request, fault)
+            }
+        };
+        self.begin_job(Job { attempt, fate, decision, is_deferred: false, began_ns: self.now_ns })
+    }
+
+    /// Carries out slow and late attempts whose time has come. Heartbeats bring a step often enough, so this needs no timer.
+    fn catch_up_providers(&mut self) -> io::Result<()> {
+        let now = (!self.faults.is_healed()).then_some(Timestamp(self.plan_us()));
+        for (mock, courier) in self.mocks.couriers.clone() {
+            while !self.mocks.recent_calls(self.now_ns).any(|call| call.courier == courier) {
+                let provider = self.mocks.providers.get_mut(&mock).expect("a courier has reached it");
+                let Some((request, decision)) = provider.catch_up(now, &courier) else { break };
+                let attempt = Rc::clone(&self.mocks.deferred[&request.id]);
+                self.begin_job(Job {
+                    attempt,
+                    fate: Fate::Answered,
+                    decision,
+                    is_deferred: true,
+                    began_ns: self.now_ns,
+                })?;
+            }
+        }
+        Ok(())
+    }
+
+    fn begin_job(&mut self, job: Job) -> io::Result<()> {
+        if !job.decision.reaches_mock {
+            return self.finish_job(job, None);
+        }
+        let Route { caller, mock, port } = job.attempt.route;
+        let from = host::own_address(self.specs, caller);
+        let (network, world) = self.network();
+        let Ok(fd) = network.connect_privately(from, (mock, port), &world) else { return self.finish_job(job, None) };
+        let end = if self.specs[mock].mock == Some(MockKind::Function) {
+            let request = serde_json::to_vec(&job.attempt.call_request())?;
+            HttpEnd::of_client(fd, &http_end::post(self.names[mock].as_str(), "/", request))
+        } else {
+            HttpEnd::of_client(fd, &job.attempt.request)
+        };
+        self.mocks.jobs.push((job, end));
+        self.mail.insert(mock);
+        Ok(())
+    }
+
+    fn take_responses(&mut self) -> io::Result<()> {
+        for (job, mut end) in std::mem::take(&mut self.mocks.jobs) {
+            let has_sent = end.flush();
+            let received = end.receive();
+            if has_sent || !matches!(received, Received::Nothing) {
+                self.mail.insert(job.attempt.route.mock);
+            }
+            match received {
+                Received::Nothing | Received::Part => self.mocks.jobs.push((job, end)),
+                Received::Whole(response) => self.finish_job(job, Some(response))?,
+                Received::Closed | Received::NotHttp => self.finish_job(job, None)?,
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,264 @@
+//! Rolling updates. Their hosts begin with the former release, and are replaced one by one, each on its own disk.
+//!
+//! * A turn begins at its time in the plan, but only when the host before it is up again.
+//! * A real update takes minutes. So a host keeps its former release for as long as that fails at an event. If the bus parks the
+//!   key, that violates `update_parks_no_key`, unless a fault disturbs a host at that moment.
+//! * Failures at a type count for nothing if they began before the update, which may be their fix.
+//! * In the end, the types that only the former release takes are given up, as an administrator would.
+
+use std::{
+    borrow::Cow,
+    collections::{BTreeMap, BTreeSet, VecDeque},
+    io,
+    sync::Arc,
+};
+
+use dacapo_core::{
+    Event, EventType, Key, NodeName, ServiceName,
+    store::{Commit, LaneChange, LaneRecord},
+    streams::Instead,
+    wire::ToBus,
+};
+use dacapo_harness::{Harm, Plan, Trigger, engine::faults::Down};
+use dacapo_properties::log::Log;
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+
+use super::{
+    Run, SECOND_NS, US_NS, host,
+    http_end::{self, HttpEnd},
+    starts::RESTART_NS,
+};
+use crate::{
+    program::ProgramSpec,
+    run_request::{Ending, Line},
+    swarm::disturbs_hosts,
+};
+
+/// How often a turn that is overdue is looked at.
+const LOOK_EVERY_NS: u64 = SECOND_NS / 10;
+
+/// A turn is overdue for at most so long after the faults. By then a new release is up, and a failing key is parked.
+const OVERDUE_MAX_US: u64 = 60_000_000;
+
+/// How often the bus is asked to give types up. It refuses for as long as a former instance counts as connected.
+const GIVE_UP_EVERY_NS: u64 = SECOND_NS;
+
+#[derive(Default)]
+pub(super) struct Updates {
+    /// The turns that have not begun, and the last one that has.
+    turns: VecDeque<Turn>,
+    current: Option<Turn>,
+    /// The hosts whose latest life is of the former release.
+    former_hosts: BTreeSet<usize>,
+    /// When the update is looked at next.
+    due_ns: Option<u64>,
+    /// The service of each connection to the bus.
+    services: BTreeMap<u64, ServiceName>,
+    former_types: BTreeMap<ServiceName, BTreeSet<EventType>>,
+    present_types: BTreeMap<ServiceName, BTreeSet<EventType>>,
+    /// The lanes at whose next event a former release has failed last, with its host.
+    failing: BTreeMap<(ServiceName, Key), (usize, Arc<Event>)>,
+    failed_before: BTreeSet<(ServiceName, EventType)>,
+    /// The bus drops a request whose connection is closed.
+    giving_up: Vec<HttpEnd>,
+}
+
+#[derive(Clone, Copy)]
+struct Turn {
+    host: usize,
+    at_us: u64,
+    down: Down,
+}
+
+/// The plan for the table of faults, which would take the hosts of an update down at fixed times.
+pub(super) fn without_turns(plan: &Plan) -> Cow<'_, Plan> {
+    let mut changed = Cow::Borrowed(plan);
+    for (place, fault) in plan.faults.iter().enumerate() {
+        if let Harm::RollingUpdate { killed, .. } = fault.what {
+            changed.to_mut().faults[place].what = Harm::RollingUpdate { hosts: Vec::new(), killed };
+        }
+    }
+    changed
+}
+
+impl Updates {
+    pub(super) fn of(plan: &Plan, names: &[NodeName]) -> Self {
+        let mut turns = Vec::new();
+        for fault in &plan.faults {
+            let (Harm::RollingUpdate { hosts, killed }, Trigger::At { us }) = (&fault.what, &fault.trigger) else {
+                continue;
+            };
+            let down = if *killed { Down::Killed } else { Down::Leaving };
+            for (name, earlier) in hosts.iter().zip(0_u64..) {
+                let at_us = us + fault.duration_us / hosts.len() as u64 * earlier;
+                turns.extend(names.iter().position(|it| it == name).map(|host| Turn { host, at_us, down }));
+            }
+        }
+        turns.sort_by_key(|turn| turn.at_us);
+        Self { turns: turns.into(), ..Self::default() }
+    }
+
+    pub(super) fn next_ns(&self) -> u64 {
+        self.due_ns.unwrap_or(u64::MAX)
+    }
+
+    pub(super) fn has_turns_left(&self) -> bool {
+        !self.turns.is_empty()
+    }
+
+    fn is_planned(&self) -> bool {
+        self.has_turns_left() || self.current.is_some()
+    }
+
+    /// Takes a frame that the bus has received from a host.
+    pub(super) fn observe_frame(&mut self, log: &Log, host: usize, connection: u64, frame: &ToBus) {
+        let is_former = self.former_hosts.contains(&host);
+        match frame {
+            _ if !self.is_planned() => {}
+            ToBus::Hello(hello) => {
+                self.services.insert(connection, hello.service.clone());
+                let types = if is_former { &mut self.former_types } else { &mut self.present_types };
+                // A type that a service moves away from needs no administrator.
+                let moved = hello.types.iter().filter_map(Instead::from_entry).map(|it| it.old);
+                types.entry(hello.service.clone()).or_default().extend(hello.event_types().cloned().chain(moved));
+            }
+            ToBus::Nack(nack) if nack.pause().is_none() => {
+                let Some((service, entry)) = self.services.get(&connection).zip(log.at(nack.position)) else { return };
+                let lane = (service.clone(), entry.event.key.clone());
+                let handler = (service.clone(), entry.event.event_type.clone());
+                if self.current.is_none() {
+                    self.failed_before.insert(handler);
+                } else if is_former && !self.failed_before.contains(&handler) {
+                    self.failing.insert(lane, (host, Arc::clone(&entry.event)));
+                } else {
+                    self.failing.remove(&lane);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    pub(super) fn forget_failures(&mut self) {
+        self.failing.clear();
+    }
+
+    /// The types that a service still takes although only its former release has declared them.
+    fn obsolete_types(&self, log: &Log) -> Vec<(ServiceName, Vec<EventType>)> {
+        let mut all = Vec::new();
+        for (service, former) in &self.former_types {
+            let Some((present, logged)) = self.present_types.get(service).zip(log.service(service)) else { continue };
+            let types: Vec<EventType> =
+                former.difference(present).filter(|it| logged.since(it).is_some()).cloned().collect();
+            if !types.is_empty() {
+                all.push((service.clone(), types));
+            }
+        }
+        all
+    }
+}
+
+impl Run<'_> {
+    /// Gives a life that begins the code of its release.
+    pub(super) fn choose_release(&mut self, n: usize, spec: &mut ProgramSpec) -> io::Result<()> {
+        if !self.updates.is_planned() || self.request.prepares() {
+            return Ok(());
+        }
+        let Some(former) = &spec.former else { return Ok(()) };
+        let is_former = self.updates.turns.iter().any(|turn| turn.host == n);
+        if is_former {
+            spec.code = former.code.clone();
+            self.updates.former_hosts.insert(n);
+        } else {
+            self.updates.former_hosts.remove(&n);
+        }
+        self.tell(&Line::Release { host: n, is_former })?;
+        self.say(n, format!("starts with its {} release", if is_former { "former" } else { "new" }))
+    }
+
+    /// The command of a host's latest life.
+    pub(super) fn command_of(&self, n: usize) -> String {
+        match &self.specs[n].former {
+            Some(former) if self.updates.former_hosts.contains(&n) => format!("{} (the former release)", former.code),
+            _ => self.specs[n].code.to_string(),
+        }
+    }
+
+    /// How a host is to be stopped whose turn has come.
+    pub(super) fn down_for_update(&self, n: usize) -> Option<Down> {
+        let turn = self.updates.current.filter(|turn| turn.host == n)?;
+        (self.updates.former_hosts.contains(&n) && self.hosts[n].process.is_some()).then_some(turn.down)
+    }
+
+    /// Takes the next step of an update, if that is due.
+    pub(super) fn roll_update(&mut self) -> io::Result<()> {
+        let Some(origin_ns) = self.origin_ns else { return Ok(()) };
+        if !self.updates.is_planned() || self.updates.due_ns.is_some_and(|due_ns| self.now_ns < due_ns) {
+            return Ok(());
+        }
+        let Some(&turn) = self.updates.turns.front() else {
+            self.updates.due_ns = Some(self.now_ns + GIVE_UP_EVERY_NS);
+            return self.give_up_types();
+        };
+        if self.plan_us() < turn.at_us {
+            self.updates.due_ns = Some(origin_ns + turn.at_us * US_NS);
+            return Ok(());
+        }
+        self.updates.due_ns = Some(self.now_ns + LOOK_EVERY_NS);
+        if !self.must_wait(turn) {
+            self.updates.current = self.updates.turns.pop_front();
+            let host = &mut self.hosts[turn.host];
+            host.starts_ns = host.starts_ns.max(self.now_ns + RESTART_NS);
+        }
+        Ok(())
+    }
+
+    fn must_wait(&self, turn: Turn) -> bool {
+        let Some(Turn { host: before, .. }) = self.updates.current else { return false };
+        let is_up = self.starts[before].is_settled();
+        let is_failing = self.updates.failing.values().any(|(host, _)| *host == turn.host);
+        let may_wait = self.plan_us() < self.request.plan.settings.duration_us + OVERDUE_MAX_US;
+        self.down_for_update(before).is_some() || (may_wait && (is_failing || !is_up))
+    }
+
+    /// Takes a durable commit, which may end failures or park their key.
+    pub(super) fn judge_update(&mut self, commit: &Commit) {
+        for done in &commit.completions {
+            self.updates
+                .failing
+                .retain(|(service, _), (_, event)| *service != done.service || event.position != done.position);
+        }
+        for change in &commit.lanes {
+            if let LaneChange::Put(LaneRecord { service, key, parked: Some(reason), .. }) = change
+                && let Some((host, event)) = self.updates.failing.get(&(service.clone(), key.clone()))
+                && !self.faults.active().any(|(fault, _)| disturbs_hosts(fault.family))
+            {
+                self.end(Ending::ParkedByUpdate(format!(
+                    "the former release of {service} at {} cannot handle {} on {key}@{}, so the key is parked: {reason}; first \
+                     deploy a release that reads what the new one writes",
+                    self.names[*host], event.event_type, event.version
+                )));
+            }
+        }
+    }
+
+    fn give_up_types(&mut self) -> io::Result<()> {
+        let Some(bus) = &self.bus else { return Ok(()) };
+        if !self.faults.is_healed() || !self.updates.former_hosts.is_empty() {
+            return Ok(());
+        }
+        let (n, obsolete) = (bus.host, self.updates.obsolete_types(bus.known.log()));
+        let (from, port) = (host::own_address(self.specs, n), self.specs[n].port.unwrap_or_default());
+        self.updates.giving_up.clear();
+        for (service, types) in obsolete {
+            let target = format!("/v1/services/{}/types", utf8_percent_encode(service.as_str(), NON_ALPHANUMERIC));
+            let body = serde_json::to_vec(&serde_json::json!({ "give_up": types }))?;
+            let request = http_end::post(&format!("{}:{port}", self.names[n]), &target, body);
+            let (network, world) = self.network();
+            if let Ok(fd) = network.connect_privately(from, (n, port.into()), &world) {
+                self.updates.giving_up.push(HttpEnd::of_client(fd, &request));
+                self.mail.insert(n);
+            }
+        }
+        Ok(())
+    }
+}
