@@ -11,7 +11,7 @@ import time
 from pathlib import Path
 from typing import Any
 
-from dacapo import Appended, Bus, BusError, Declined, Event, Forgotten, NewEvent, Outcome, Service, Step, Tick, exact
+from dacapo import Appended, Bus, BusError, Change, Declined, Event, Forgotten, NewEvent, Outcome, Request, Service, Step, Tick, exact
 
 Line = dict[str, Any]
 
@@ -24,6 +24,7 @@ accounts: Service[Line] = Service(
     lambda: {"balance": 0, "name": ""},
     health_at=f"127.0.0.1:{SETTINGS['port']}" if "port" in SETTINGS else None,
     **{name: SETTINGS[name] for name in ("instance", "rebuild", "handling_max") if name in SETTINGS},
+    secrets=["iban"],
     **OPTIONS,
 )
 bus = accounts if "instance" in SETTINGS else Bus(source="puppet", **OPTIONS)
@@ -203,12 +204,42 @@ async def slip(name: str) -> object:
     return [it.data["n"] for it in (await bus.read(name)).events]
 
 
+def word_for(change: Change) -> str:
+    if isinstance(change, Appended):
+        return change.event.id
+    return f"forgotten {change.persons[0]}" if isinstance(change, Forgotten) else "replaced"
+
+
+async def take(change: Change) -> None:
+    data = change.event.data if isinstance(change, Appended) else {}
+    if "fails_until" in data and not os.path.exists(data["fails_until"]):
+        raise ValueError("the database is away")
+    if "gate" in data:
+        await wait(data["gate"], None)
+    say(change=word_for(change), data=data)
+    checkpoints.append(change.checkpoint)
+
+
+async def keep(line: Line) -> Line:
+    async def decision(step: Step[Line]) -> Line:
+        await carry_out(line["order"], step)
+        return await step.state(line["order"]["account"])
+
+    request = Request(**line["request"]) if "request" in line else None
+    it = await accounts.decide(decision, id=line["id"], keep=True, request=request)
+    return {"kept": it.result if it.has_result else "none", "events": len(it.receipts), "position": it.position, "is_repeat": it.is_repeat}
+
+
 async def do(line: Line) -> object:
     match line["do"]:
         case "publish":
             receipts = await bus.publish(*(NewEvent(**event) for event in line["events"]), guards=line.get("guards"))
         case "decide":
-            receipts = await accounts.decide(lambda step: carry_out(line["order"], step), id=line["id"])
+            receipts = await accounts.decide(lambda step: carry_out(line["order"], step), id=line["id"], **line.get("trace", {}))
+        case "keep":
+            return await keep(line)
+        case "reached":
+            return await table.reached(line.get("position"), timeout=line["timeout"])
         case "state":
             return await accounts.state(line["key"])
         case "start" | "stop":
@@ -226,8 +257,7 @@ async def do(line: Line) -> object:
             return None
         case _:
             async for it in bus.changes(types=line["types"], after=line["after"]):
-                change = it.event.id if isinstance(it, Appended) else f"forgotten {it.persons[0]}" if isinstance(it, Forgotten) else "replaced"
-                say(change=change, place=it.checkpoint)
+                say(change=word_for(it), place=it.checkpoint)
             return None
     return [[receipt.position, receipt.version, receipt.is_duplicate] for receipt in receipts]
 
@@ -277,6 +307,9 @@ if "timer" in SETTINGS:
     accounts.every(SETTINGS["timer"], "sweep")(sweep)
 for version in SETTINGS.get("versions", ()):
     accounts.on(version)(lambda event, step: step.call("mail", event.key, "/placed", answer="Answered"))
+if "read_model" in SETTINGS:
+    checkpoints = [""]
+    table = accounts.read_model("table", types=["Deposited", "Signed"], checkpoint=lambda: checkpoints[-1], take=take, behind_max=SETTINGS["read_model"])
 if "forms" in SETTINGS:
     accounts.form("Deposited", "Ordered")(form)
 

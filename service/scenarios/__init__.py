@@ -7,6 +7,7 @@ TOPICS = [
     "states",
     "guards",
     "requests",
+    "results",
     "timers",
     "scheduling",
     "calls",
@@ -16,6 +17,7 @@ TOPICS = [
     "forms",
     "publishing",
     "following",
+    "projections",
     "limits",
 ]
 

@@ -320,3 +320,16 @@ def an_open_request_is_finished_at_sigterm(world):
     service.relay.until("ping", pings + 2)
     world.open_gate()
     same((service.ended(), world.decided()), (0, [("Withdrawn", 0)]))
+
+
+@rule()
+def the_events_of_a_request_continue_its_trace(world):
+    """Give all events of a request its `traceparent` and `tracestate`. Ignore a malformed trace. A repeat may have another."""
+    world.serve()
+    service, withdrawal = world.service(), {"account": "ann", "amount": 0}
+    parent, other = (f"00-{digits * 16}-{'cd' * 8}-01" for digits in ("ab", "ef"))
+    for id, traceparent, tracestate in [("a", parent, "shop=1"), ("a", other, "shop=2"), ("b", "nonsense", "shop=1"), ("c", other, "x" * 513)]:
+        trace = {"traceparent": traceparent, "tracestate": tracestate}
+        same(service.answer(service.begin("decide", id=id, order=withdrawal, trace=trace))[0], "Done")
+    traces = [[it["attributes"].get(name) for name in trace] for it in world.events(type="Withdrawn")]
+    same(traces, [[parent, "shop=1"], [None, None], [other, None]])

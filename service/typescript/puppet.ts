@@ -9,7 +9,7 @@ import { isMainThread } from "node:worker_threads";
 
 import { parse, stringify } from "./src/exact.js";
 import { Bus, BusError, Declined, Service, effectOf } from "./src/index.js";
-import type { Call, Inconsistent, NewEventOf, Outcome, Refused, SchedulingStep, Step } from "./src/index.js";
+import type { Call, Change, Inconsistent, NewEventOf, Outcome, Refused, Request, SchedulingStep, Step } from "./src/index.js";
 
 interface Settings extends Partial<Record<"describe" | "rebuild" | "numbers" | "personal" | "forms" | "says_folds" | "by_hand" | "forks", true>> {
   instance?: string;
@@ -24,6 +24,7 @@ interface Settings extends Partial<Record<"describe" | "rebuild" | "numbers" | "
   rate?: number;
   at_once?: number;
   timer?: number;
+  read_model?: number;
 }
 
 interface Account {
@@ -73,6 +74,10 @@ interface Line {
   order: unknown;
   live: boolean;
   slip: string;
+  trace?: object;
+  request?: Request;
+  position?: number;
+  timeout?: number;
 }
 
 const say = (line: object) => console.log(stringify(line));
@@ -85,6 +90,7 @@ const accounts = new Service<Account, Events>("accounts", () => ({ balance: zero
   ...options,
   instance: settings.instance,
   rebuild: settings.rebuild,
+  secrets: ["iban"],
   handlingMaxMs: ms(settings.handling_max),
   healthAt: settings.port ? `127.0.0.1:${settings.port}` : undefined,
 });
@@ -196,6 +202,30 @@ if (settings.forms) {
   });
 }
 
+function wordFor(change: Change): string {
+  if (change.kind === "appended") return change.event.id;
+  return change.kind === "forgotten" ? `forgotten ${change.persons[0]}` : change.kind;
+}
+
+let checkpoint = "";
+
+async function take(change: Change): Promise<void> {
+  const data = (change.kind === "appended" ? change.event.data : {}) as { fails_until?: string; gate?: string };
+  if (data.fails_until && !existsSync(data.fails_until)) throw new Error("the database is away");
+  if (data.gate) await wait(data.gate, undefined, new AbortController().signal);
+  say({ change: wordFor(change), data });
+  checkpoint = change.checkpoint;
+}
+
+const behindMaxMs = ms(settings.read_model);
+const table = behindMaxMs ? accounts.readModel("table", { types: ["Deposited", "Signed"], checkpoint: () => checkpoint, take, behindMaxMs }) : undefined;
+
+async function keep({ id, request }: Line, order: Order): Promise<object> {
+  const decision = (step: SchedulingStep<Account, Events>) => carryOut(order, step).then(() => step.state(order.account));
+  const it = await accounts.decide(decision, { id: id ?? undefined, keep: true, request });
+  return { kept: it.hasResult ? it.result : "none", events: it.receipts.length, position: it.position, is_repeat: it.isRepeat };
+}
+
 async function idsOf(events: AsyncIterable<{ id: string }>): Promise<string[]> {
   const ids = [];
   for await (const event of events) ids.push(event.id);
@@ -243,6 +273,10 @@ async function result(line: Line): Promise<unknown> {
     case "start":
     case "stop":
       return accounts[line.do]();
+    case "keep":
+      return keep(line, order as Order);
+    case "reached":
+      return table?.reached(line.position, { timeoutMs: ms(line.timeout) });
     case "slip":
       return slip(line.slip);
     case "read":
@@ -254,11 +288,11 @@ async function result(line: Line): Promise<unknown> {
       return;
     case "changes":
       for await (const it of bus.changes({ types, after: after as string | null })) {
-        say({ change: it.kind === "appended" ? it.event.id : it.kind === "forgotten" ? `forgotten ${it.persons[0]}` : it.kind, place: it.checkpoint });
+        say({ change: wordFor(it), place: it.checkpoint });
       }
       return;
   }
-  const decide = () => accounts.decide((step) => carryOut(order as Order, step), { id: line.id ?? undefined });
+  const decide = () => accounts.decide((step) => carryOut(order as Order, step), { id: line.id ?? undefined, ...line.trace });
   const receipts = await (line.do === "decide" ? decide() : bus.publish(line.events, line.guards));
   return receipts.map(({ position, version, isDuplicate }) => [position, version, isDuplicate]);
 }

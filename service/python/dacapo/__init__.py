@@ -3,19 +3,24 @@
 from .bus import Bus
 from .calls import Outcome
 from .changes import Appended, Change, Forgotten, Replaced
+from .decisions import Decided
 from .definition import Tick
-from .errors import BusError, Declined, Inconsistent, LogReplaced, Refused, Unanswered, Unreadable
+from .errors import Behind, BusError, Declined, Inconsistent, LogReplaced, Refused, Unanswered, Unreadable
 from .events import Event, History, NewEvent, Receipt
 from .fixture import Fixture
 from .health import Health
+from .read_models import ReadModel
+from .recorded import Request
 from .service import Service
 from .step import Step
 
 __all__ = [
     "Appended",
+    "Behind",
     "Bus",
     "BusError",
     "Change",
+    "Decided",
     "Declined",
     "Event",
     "Fixture",
@@ -26,9 +31,11 @@ __all__ = [
     "LogReplaced",
     "NewEvent",
     "Outcome",
+    "ReadModel",
     "Receipt",
     "Refused",
     "Replaced",
+    "Request",
     "Service",
     "Step",
     "Tick",

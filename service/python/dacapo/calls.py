@@ -72,11 +72,16 @@ def answered(requested: Frame, outcome: Outcome) -> Frame:
 
 def with_trace(headers: Mapping[str, str], attributes: Mapping[str, str]) -> Mapping[str, str]:
     """Adds the trace of a call's event, unless the call names its own. `baggage` may hold anything, so no other system gets it."""
-    given = {name: attributes[name] for name in ("traceparent", "tracestate") if name in attributes}
-    trace = {name: text for name, text in given.items() if text.isascii() and len(text) <= _TRACE_BYTES_MAX}
-    if "traceparent" in headers or not _TRACEPARENT.fullmatch(trace.get("traceparent", "")):
+    if "traceparent" in headers:
         return headers
-    return {**trace, **headers}
+    return {**trace_of(attributes.get("traceparent"), attributes.get("tracestate")), **headers}
+
+
+def trace_of(traceparent: str | None, tracestate: str | None) -> dict[str, str]:
+    """What is valid of a trace, by the names of its headers."""
+    given = {"traceparent": traceparent, "tracestate": tracestate}
+    trace = {name: text for name, text in given.items() if text and text.isascii() and text.isprintable() and len(text) <= _TRACE_BYTES_MAX}
+    return trace if _TRACEPARENT.fullmatch(trace.get("traceparent", "")) else {}
 
 
 def target(path: str, segments: Iterable[str], query: Mapping[str, object] | None) -> str:

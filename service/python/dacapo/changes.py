@@ -5,7 +5,7 @@ import json
 from collections.abc import AsyncGenerator
 from dataclasses import dataclass
 
-from .client import Client
+from .client import Client, Progress
 from .errors import BusError, LogReplaced
 from .events import Event, Mark
 
@@ -40,14 +40,16 @@ class Replaced:
 Change = Appended | Forgotten | Replaced
 
 
-async def changes(client: Client, types: list[str], checkpoint: str | None, live: bool) -> AsyncGenerator[Change, None]:
-    after = _mark(checkpoint) if checkpoint else None
+async def changes(
+    client: Client, types: list[str], checkpoint: str | None, live: bool, progress: Progress | None = None
+) -> AsyncGenerator[Change, None]:
+    after = mark_in(checkpoint) if checkpoint else None
     obeyed: set[str] = set()
     while True:
         # The connection that has brought the first row. No restore happens while it lasts.
         first_wire = None
         try:
-            async with contextlib.aclosing(client.follow(types and sorted({*types, FORGOTTEN}), after, live)) as events:
+            async with contextlib.aclosing(client.follow(types and sorted({*types, FORGOTTEN}), after, live, progress)) as events:
                 async for event in events:
                     if not after and not first_wire:
                         first_wire = client.link.wire
@@ -55,7 +57,7 @@ async def changes(client: Client, types: list[str], checkpoint: str | None, live
                         obeyed.add(event.id)
                         if first_wire is not client.link.wire:
                             raise LogReplaced()
-                    checkpoint = json.dumps(Mark.of(event), separators=(",", ":"))
+                    checkpoint = checkpoint_of(event)
                     if event.type != FORGOTTEN:
                         yield Appended(event, checkpoint)
                     # The other names are of the bus's own copies.
@@ -71,7 +73,11 @@ async def changes(client: Client, types: list[str], checkpoint: str | None, live
         yield Replaced()
 
 
-def _mark(checkpoint: str) -> Mark:
+def checkpoint_of(event: Event) -> str:
+    return json.dumps(Mark.of(event), separators=(",", ":"))
+
+
+def mark_in(checkpoint: str) -> Mark:
     with contextlib.suppress(ValueError, TypeError):
         match json.loads(checkpoint):
             case [int(position), int(version), int(time), str(key), str(id)] if version > 0:

@@ -19,6 +19,8 @@ from .link import FINAL, Busy, Link, answer, refusal
 from .wire import SILENCE_MAX, Settings, is_loopback
 
 T = TypeVar("T")
+# Is told up to where a reader has taken a stream of the present connection, and whether the log ended there.
+Progress = Callable[[int, bool], None]
 
 # Half of what a bus allows by default. Further reads wait here in order; at the bus, later ones would take their places.
 READS_OPEN_MAX = 128
@@ -152,7 +154,7 @@ class Client:
         events, _ = await self.query({"id": id})
         return events[0] if events else None
 
-    async def follow(self, types: Sequence[str], after: Mark | None, live: bool) -> AsyncGenerator[Event, None]:
+    async def follow(self, types: Sequence[str], after: Mark | None, live: bool, progress: Progress | None = None) -> AsyncGenerator[Event, None]:
         has_waited = False
         while True:
             await self.link.usable()
@@ -170,7 +172,11 @@ class Client:
                             raise Lost()
                         after = Mark.of(event := self.seen(frame))
                         yield event
+                        if progress and wire is self.link.wire:
+                            progress(event.position, False)
                     if page["kind"] == "events":
+                        if progress and wire is self.link.wire:
+                            progress(page["position"], not page.get("more"))
                         self.link.send({"kind": "credit", "request": number, "credit": 1})
                 return
             except Busy as why:
@@ -184,9 +190,13 @@ class Client:
                     self.link.send({"kind": "credit", "request": number, "credit": 0})
                     self.link.forget(number)
 
-    async def catch_up(self) -> None:
-        """Waits until all has arrived that the bus sent before it read the last frame. A ping could overtake that."""
-        await self.link.ask({"kind": "read", "what": {"key": {"key": self.source, "after": BEYOND_ALL_VERSIONS}}})
+    async def catch_up(self) -> int:
+        """Waits until all has arrived that the bus sent before it read the last frame. A ping could overtake that.
+
+        Returns where the log ends.
+        """
+        page = await self.link.ask({"kind": "read", "what": {"key": {"key": self.source, "after": BEYOND_ALL_VERSIONS}}})
+        return int(page["position"])
 
     def seen(self, frame: Frame) -> Event:
         """An event that came over the present connection."""

@@ -2,11 +2,15 @@
 
 The first event of a decision has an id that is made of the decision's. An id enters the log once, so of all copies of a request
 one takes effect, and the others find its events. A refusal writes an answer under that id.
+
+A result is kept in an answer at the end of the batch. The other events are the same with and without it, so releases that keep
+results and releases that do not can serve copies of one request. A decision without events has its answer under the first id.
 """
 
 import asyncio
-from dataclasses import replace
-from typing import Generic
+from collections.abc import Mapping
+from dataclasses import dataclass, replace
+from typing import Any, Generic
 
 from . import call_keys, exact, ids, lineages, schedule
 from .data import plain
@@ -15,13 +19,41 @@ from .errors import Declined, Inconsistent, Refused
 from .events import Event, NewEvent, Receipt, new_id
 from .guards import Guards
 from .instance import Instance
+from .recorded import Record
 from .step import S, Step
 from .turns import Turn
 
 REQUEST_ANSWERED = "RequestAnswered"
+# The route of a decision whose request is not on record.
+UNRECORDED = "decision"
 
 
-class Request:
+@dataclass(frozen=True, slots=True)
+class Decided:
+    """The outcome of a decision whose result is kept."""
+
+    result: Any
+    """What the decision has returned, after a trip through JSON."""
+    has_result: bool
+    """It is false in a repeat if the result was forgotten with a person, or if the first call has kept none."""
+    receipts: list[Receipt]
+    """Those of the events that it has emitted."""
+    position: int
+    """Where its commit ends. Give it to `ReadModel.reached`."""
+    is_repeat: bool
+
+
+@dataclass(frozen=True, slots=True)
+class Terms:
+    """What a call of `decide` asks for. One that keeps its result has an id."""
+
+    id: str | None
+    keeps_result: bool
+    record: Record | None
+    trace: Mapping[str, str]
+
+
+class RequestNames:
     """The names of a request without a body or a caller, as an instance in Rust derives them."""
 
     def __init__(self, service: str, route: str, id: str) -> None:
@@ -29,11 +61,13 @@ class Request:
         self.key = f"request-{self.correlation}"
         self._route, self._id = route, id
 
-    def answer(self, step: Step[S], status: int = 200, body: object = None) -> NewEvent:
+    def answer(self, step: Step[S], status: int = 200, body: object = None, record: Record | None = None) -> NewEvent:
         """The event that keeps its answer."""
         read = {"read": step._read} if step._read else {}
         request = {"method": "POST", "route": self._route, "key": self._id, **read, "emitted": len(step._events)}
         answer = {"hash": ids.digest("content", 1, self._route, 0, ""), "status": status, "body": exact.dumps(body, ensure_ascii=False)}
+        if record:
+            request, answer["hash"] = request | record.fields, record.hash
         return NewEvent(REQUEST_ANSWERED, self.key, answer | {"request": request}, expectation=0)
 
 
@@ -42,24 +76,24 @@ class Decisions(Generic[S]):
         self.instance = instance
         self.open: list[asyncio.Event] = []
 
-    async def decide(self, decision: Decision[S], id: str | None) -> list[Receipt]:
+    async def decide(self, decision: Decision[S], terms: Terms) -> Decided:
         self.open.append(ended := asyncio.Event())
         try:
-            return await self._decide(decision, id)
+            return await self._decide(decision, terms)
         finally:
             self.open.remove(ended)
             ended.set()
 
-    async def _decide(self, decision: Decision[S], id: str | None) -> list[Receipt]:
-        own_id, may_be_made = id or new_id(), bool(id)
+    async def _decide(self, decision: Decision[S], terms: Terms) -> Decided:
+        own_id, may_be_made = terms.id or new_id(), bool(terms.id)
         name = ids.step_name(self.instance.source, own_id)
         while True:
             if may_be_made:
                 name, first = await self._look_up(own_id)
                 if first:
-                    return await self._outcome(name, first)
+                    return await self._outcome(name, first, terms)
             try:
-                receipts, declined = await self._make(decision, name, id)
+                made = await self._make(decision, name, terms)
             except Anew:
                 may_be_made = True
                 continue
@@ -68,9 +102,9 @@ class Decisions(Generic[S]):
                 if not may_be_made or await self._look_up(own_id) == (name, None):
                     raise
                 continue
-            if declined:
-                raise declined
-            return receipts
+            if isinstance(made, Declined):
+                raise made
+            return made
 
     def turn(self) -> Turn[S]:
         return Turn(self.instance.turns_of_decisions, self.instance.states, self.instance, self.instance.turns)
@@ -94,7 +128,7 @@ class Decisions(Generic[S]):
             self.instance.states.moved(event.key, receipt.version, event.type)
         return receipts
 
-    async def _make(self, decision: Decision[S], name: str, id: str | None) -> tuple[list[Receipt], Declined | None]:
+    async def _make(self, decision: Decision[S], name: str, terms: Terms) -> Decided | Declined:
         declined: Declined | None = None
 
         async def run() -> Step[S]:
@@ -104,7 +138,10 @@ class Decisions(Generic[S]):
                 await step._take(decision)
             except Declined as error:
                 declined, step._events = error, []
-            if not step._events and not (id and declined):
+            if terms.keeps_result:
+                # The result may hold values that were read without a guard, so a forgetting makes the step run again.
+                step._result, step._has_seen_states = plain(step._result), True
+            elif not step._events and not (terms.id and declined):
                 # Nothing is committed, so nothing has to hold.
                 step._read.clear()
             return step
@@ -113,30 +150,37 @@ class Decisions(Generic[S]):
             while True:
                 step = await turn.step(run)
                 try:
-                    if step._events:
-                        events, guards = step._demands(name)
-                        cause = Request(self.instance.source, "decision", id or name).correlation
-                        events = call_keys.assigned(cause, events, in_request=self.instance.has_personal_fields)
-                        events = lineages.assigned(self.instance.source, cause, events, is_personal=self.instance.has_personal_fields)
-                        receipts = await self.commit(events, guards)
-                        # The first copy may have had more events.
-                        if id and receipts[0].is_duplicate:
-                            raise Anew()
-                        return receipts, None
-                    if id and declined:
-                        await self._keep(step, declined, name, id)
-                    # It may have found nothing to do because another copy has done it.
-                    elif id and (await self._look_up(id))[1]:
-                        raise Anew()
-                    return [], declined
+                    if step._events or terms.keeps_result or terms.id and declined:
+                        return await self._write(step, declined, name, terms)
                 except Inconsistent:
-                    pass
+                    continue
+                # It may have found nothing to do because another copy has done it.
+                if terms.id and (await self._look_up(terms.id))[1]:
+                    raise Anew()
+                return declined or Decided(None, False, [], 0, False)
 
-    async def _keep(self, step: Step[S], declined: Declined, name: str, id: str) -> None:
-        body = plain({"error": declined.message, "data": declined.data})
-        answer = Request(self.instance.source, "decision", id).answer(step, declined.status, body)
-        _, guards = step._demands(name)
-        await self.commit([replace(answer, id=f"{name}/0", expectation=None)], guards)
+    async def _write(self, step: Step[S], declined: Declined | None, name: str, terms: Terms) -> Decided | Declined:
+        service, is_personal = self.instance.source, self.instance.has_personal_fields
+        names = RequestNames(service, UNRECORDED, terms.id or name)
+        events, guards = step._demands(name)
+        events = call_keys.assigned(names.correlation, events, in_request=is_personal)
+        events = lineages.assigned(service, names.correlation, events, is_personal=is_personal)
+        answer = None
+        if declined:
+            answer = names.answer(step, declined.status, plain({"error": declined.message, "data": declined.data}), terms.record)
+        elif terms.keeps_result:
+            answer = names.answer(step, terms.record.status if terms.record else 200, step._result, terms.record)
+        batch = [*events, replace(answer, id=f"{name}/{'answer' if events else 0}", expectation=None)] if answer else events
+        if terms.trace:
+            batch = [replace(event, attributes={**(event.attributes or {}), **terms.trace}) for event in batch]
+        receipts = await self.commit(batch, guards)
+        if declined:
+            return declined
+        # The first copy may have had more events.
+        if terms.id and receipts[0].is_duplicate:
+            raise Anew()
+        result = self._read(answer.data["body"]) if answer else None
+        return Decided(result, terms.keeps_result, receipts[: len(events)], receipts[-1].position, False)
 
     async def _look_up(self, id: str) -> tuple[str, Event | None]:
         """How the ids of a decision begin, and its first event if it was made."""
@@ -146,15 +190,30 @@ class Decisions(Generic[S]):
             first = await self.instance.event(f"{(name := ids.spare_name(service, 'decided', id))}/0")
         return name, first
 
-    async def _outcome(self, name: str, first: Event) -> list[Receipt]:
-        if first.type != REQUEST_ANSWERED:
-            events = [first]
-            while event := await self.instance.event(f"{name}/{len(events)}"):
-                events.append(event)
-            return [Receipt(event.position, event.version, is_duplicate=True) for event in events]
-        status, body, numbers = int(first.data["status"]), first.data["body"], self.instance.settings.numbers
-        said = {"error": body} if "forgotten" in first.attributes else exact.loads(body, numbers)
-        raise Declined(said["error"], exact.as_data(said.get("data"), numbers), status=status)
+    async def _outcome(self, name: str, first: Event, terms: Terms) -> Decided:
+        """What a repeat gets."""
+        if first.type == REQUEST_ANSWERED:
+            return self._as_answered(first, [], terms)
+        events = [first]
+        while event := await self.instance.event(f"{name}/{len(events)}"):
+            events.append(event)
+        receipts = [Receipt(event.position, event.version, is_duplicate=True) for event in events]
+        if terms.keeps_result and (answer := await self.instance.event(f"{name}/answer")):
+            return self._as_answered(answer, receipts, terms)
+        return Decided(None, False, receipts, events[-1].position, True)
+
+    def _as_answered(self, answer: Event, receipts: list[Receipt], terms: Terms) -> Decided:
+        status, body, is_forgotten = int(answer.data["status"]), answer.data["body"], "forgotten" in answer.attributes
+        if terms.record and not is_forgotten and answer.data["request"]["route"] != UNRECORDED and answer.data["hash"] != terms.record.hash:
+            raise Declined("this idempotency key was used with another request; use a new one for each different request", status=422)
+        if status >= 400:
+            said = {"error": body} if is_forgotten else self._read(body)
+            raise Declined(said["error"], said.get("data"), status=status)
+        return Decided(None if is_forgotten else self._read(body), not is_forgotten, receipts, answer.position, True)
+
+    def _read(self, body: str) -> Any:
+        numbers = self.instance.settings.numbers
+        return exact.as_data(exact.loads(body, numbers), numbers)
 
 
 class Anew(Exception):

@@ -4,6 +4,7 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 from typing import Any, Generic
 
+from .changes import Change
 from .data import plain
 from .errors import BusError, Unreadable, described
 from .events import Event, Frame
@@ -22,7 +23,7 @@ class Tick:
 Fold = Callable[[S, Event], S]
 Form = Callable[[Event], Any]
 Handler = Callable[[Event, Step[S]], Awaitable[None] | None]
-Decision = Callable[[Step[S]], Awaitable[None] | None]
+Decision = Callable[[Step[S]], object]
 TickHandler = Callable[[Tick, Step[S]], Awaitable[None] | None]
 
 
@@ -30,6 +31,15 @@ TickHandler = Callable[[Tick, Step[S]], Awaitable[None] | None]
 class Timer(Generic[S]):
     every_us: int
     handler: TickHandler[S]
+
+
+@dataclass(frozen=True, slots=True)
+class ReadModelSpec:
+    name: str
+    types: list[str]
+    checkpoint: Callable[[], Awaitable[str | None] | str | None]
+    take: Callable[[Change], object]
+    behind_max: float
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,6 +52,7 @@ class Definition(Generic[S]):
     timers: dict[str, Timer[S]] = field(default_factory=dict)
     outsides: dict[str, Outside] = field(default_factory=dict)
     personal: list[Frame] = field(default_factory=list)
+    read_models: dict[str, ReadModelSpec] = field(default_factory=dict)
 
     def formed(self, event: Event) -> Event:
         """An event in today's form. Its data is a copy, since a fold may keep it in a state that the next one changes."""

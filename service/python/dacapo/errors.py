@@ -30,6 +30,10 @@ class Unanswered(BusError):
     """No bus has answered in time. A publish may have taken effect: repeat it with the same events."""
 
 
+class Behind(Unanswered):
+    """A read model has not reached a position in time. What was written has taken effect all the same."""
+
+
 class LogReplaced(BusError):
     """The bus has another log than before, such as a restored backup. Drop what was made of the former one."""
 

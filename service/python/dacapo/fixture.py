@@ -6,10 +6,14 @@ from collections.abc import Callable
 from datetime import timedelta
 from typing import Any, Generic, NamedTuple
 
-from . import call_keys, calls, exact, ids, schedule
+from . import call_keys, calls, exact, ids, limits, schedule
 from .calls import Outcome
+from .changes import Appended, checkpoint_of, mark_in
+from .data import plain
 from .definition import Decision, Tick
+from .errors import Inconsistent, Refused
 from .events import Event, NewEvent
+from .read_models import ReadModel, awaited
 from .service import Service
 from .step import Known, S, Step
 
@@ -29,7 +33,7 @@ class Fixture(Generic[S]):
     """A log in memory, on which a service's forms, folds, handlers and timers run one step at a time.
 
     Each step returns the events that it has emitted. They are in the log then, and are handled only if you pass them to `handle`.
-    Data goes through JSON, as on a bus. No call is made.
+    Data goes through JSON, as on a bus. A step that a bus would refuse raises, and leaves nothing in the log. No call is made.
     """
 
     def __init__(self, service: Service[S]) -> None:
@@ -41,7 +45,7 @@ class Fixture(Generic[S]):
 
     def given(self, *events: NewEvent) -> list[Event]:
         """Adds events to the log, without handling them."""
-        return [self._append(event, "test", None) for event in events]
+        return [self._publish(event) for event in events]
 
     def state(self, key: str) -> S:
         """The state of a key."""
@@ -57,6 +61,26 @@ class Fixture(Generic[S]):
     async def decide(self, decision: Decision[S]) -> list[Event]:
         """Makes a decision. What it raises is passed on."""
         return await self._step(decision, None)
+
+    async def result_of(self, decision: Decision[S]) -> Any:
+        """Makes a decision, and returns the result that `Service.decide` would keep."""
+        body = ""
+
+        async def keeping(step: Step[S]) -> None:
+            nonlocal body
+            body = exact.dumps(plain(await awaited(decision(step))), ensure_ascii=False)
+            limits.check_data("the kept result", body)
+
+        await self._step(keeping, None)
+        return exact.as_data(exact.loads(body, self._numbers), self._numbers)
+
+    async def feed(self, read_model: ReadModel) -> None:
+        """Gives a read model the events after its checkpoint. What it raises is passed on."""
+        spec = read_model._spec
+        checkpoint = await awaited(spec.checkpoint())
+        for event in self.events[mark_in(checkpoint).position if checkpoint else 0 :]:
+            if not spec.types or event.type in spec.types:
+                await awaited(spec.take(Appended(self._definition.formed(event), checkpoint_of(event))))
 
     async def tick(self, name: str) -> list[Event]:
         """Runs a timer for the interval that `time` is in."""
@@ -97,7 +121,10 @@ class Fixture(Generic[S]):
 
         service = self._definition.name
         step = Step(service, known, self._definition.outsides, (lambda: known(cause.key, cause.position)) if cause else None)
-        events, _ = (await step._take(decision))._demands(ids.step_name(service, cause.id if cause else f"decision-{len(self.events)}"))
+        events, guards = (await step._take(decision))._demands(ids.step_name(service, cause.id if cause else f"decision-{len(self.events)}"))
+        frames = [event.to_frame(service) for event in events]
+        limits.check_batch(frames, len(guards.versions) if events or cause else 0)
+        limits.check_events(frames, self.events, self._definition.personal)
         # Tests compare whole events, so only the keys that the versions of a public event share are shown.
         if cause and ids.FACT in cause.attributes:
             events = call_keys.assigned(cause, events, in_request=False)
@@ -105,16 +132,26 @@ class Fixture(Generic[S]):
 
     def _folded(self, key: str, until: int) -> Known[S]:
         self._definition.demand_states()
+        limits.check_name(key)
         known = Known(self._definition.initial())
         for event in (it for it in self.events[:until] if it.key == key):
             fold = self._definition.folds.get(event.type)
             known = Known(fold(known.state, self._definition.formed(event)) if fold else known.state, event.version)
         return known
 
+    def _publish(self, event: NewEvent) -> Event:
+        frame = event.to_frame("test")
+        # A test may stand in for the bus, if the service takes one of the bus's own types.
+        if not (str(event.type).startswith("$") and event.type in {*self._definition.handlers, *self._definition.folds}):
+            limits.check_events([frame], self.events, self._definition.personal)
+        if known := next((it for it in self.events if it.id == event.id), None):
+            if (known.type, known.key, known.data) != (event.type, event.key, exact.loads(exact.dumps(frame.get("data")), self._numbers)):
+                raise Refused("id_has_other_content", f"the id {event.id} is in the log with another content; give each event its own")
+        elif event.expectation not in (None, head := sum(it.key == event.key for it in self.events)):
+            raise Inconsistent(event.key, head)
+        return known or self._append(event, "test", None)
+
     def _append(self, event: NewEvent, source: str, cause: Event | None, correlation: str | None = None) -> Event:
-        for name in (event.type, event.key):
-            if not isinstance(name, str) or not 0 < len(name.encode()) <= 256 or min(name) < " ":
-                raise ValueError(f"a bus would refuse {name!r} as a type or key; use 1 to 256 bytes without control characters")
         frame = {"correlation": correlation or event.id} | exact.loads(exact.dumps(event.to_frame(source)), self._numbers)
         frame |= {"correlation": cause.correlation, "causation": cause.id} if cause else {}
         place = {"position": len(self.events) + 1, "version": sum(it.key == event.key for it in self.events) + 1, "time": self.time}

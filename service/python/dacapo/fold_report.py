@@ -41,6 +41,11 @@ class FoldReport:
         os.write(_opened(os.environ[VARIABLE]), json.dumps({"dacapo_fold": fields | {"cache": self._cache}}).encode() + b"\n")
 
 
+def report_read_model(**fields: object) -> None:
+    if path := os.environ.get(VARIABLE):
+        os.write(_opened(path), json.dumps({"dacapo_read_model": fields}).encode() + b"\n")
+
+
 def canonical(value: object, within: tuple[int, ...] = ()) -> str:
     """A text that equal states share in all processes: without addresses, the order of sets, and what was computed lazily."""
     if value is None or isinstance(value, str | bytes | bytearray | Number | date | time | timedelta | UUID | Enum):

@@ -60,6 +60,10 @@ class Instance(Client, Generic[S]):
         """Whether the log declares any."""
         return bool(self._personal.declared)
 
+    @property
+    def identity(self) -> Frame:
+        return {"instance": self._name, "incarnation": self._incarnation}
+
     def trouble(self) -> str | None:
         """Why it does no work."""
         if not self.running or self.link.failure:
@@ -114,7 +118,7 @@ class Instance(Client, Generic[S]):
         await self._lanes.drained()
 
     def _hello(self) -> Frame:
-        hello = {"kind": "hello", "service": self.source, "instance": self._name, "incarnation": self._incarnation, "early": True}
+        hello = {"kind": "hello", "service": self.source, **self.identity, "early": True}
         types = sorted({*self.definition.handlers, *self.definition.folds})
         return hello | {"types": types, "start": self.options.start, "credit": self.options.credit}
 
@@ -211,7 +215,7 @@ class Instance(Client, Generic[S]):
 
     async def _run(self, event: Event) -> Step[S]:
         step = Step(self.source, self._cached, self.definition.outsides, lambda: self._at(event), self.definition.folds)
-        if (handler := self.definition.handlers.get(event.type)) and (formed := await self._unless_skipped(event)):
+        if (handler := self.definition.handlers.get(event.type)) and (formed := await self.unless_skipped(event)):
             try:
                 await self._handlers.run(event.key, lambda: step._take(lambda _: handler(formed, step)))
             except Exception:
@@ -221,7 +225,8 @@ class Instance(Client, Generic[S]):
                 raise
         return step
 
-    async def _unless_skipped(self, event: Event) -> Event | None:
+    async def unless_skipped(self, event: Event) -> Event | None:
+        """An event in today's form; none if it is unreadable, and an administrator has skipped it."""
         try:
             return self.definition.formed(event)
         except Unreadable:

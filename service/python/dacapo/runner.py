@@ -1,4 +1,4 @@
-"""An instance with all that runs beside it: its couriers, its timers and its health check."""
+"""An instance with all that runs beside it: its couriers, its timers, its read models and its health check."""
 
 import asyncio
 import os
@@ -11,6 +11,7 @@ from .definition import Definition
 from .errors import log
 from .health import Health
 from .instance import Instance, Options
+from .read_models import Follower
 from .step import S
 from .timers import Ticker
 from .wire import Settings, has_threads
@@ -20,6 +21,8 @@ class Runner(Instance[S]):
     def __init__(self, definition: Definition[S], options: Options, settings: Settings, health_at: str | None) -> None:
         super().__init__(definition, options, settings)
         self.decisions = Decisions(self)
+        self.followers: dict[str, Follower] = {}
+        self._following: list[asyncio.Task[None]] = []
         self._health_at = health_at
         self._server: asyncio.Server | None = None
         self._couriers: list[Courier] = []
@@ -27,7 +30,8 @@ class Runner(Instance[S]):
         self._timers: list[asyncio.Task[None]] = []
 
     def health(self) -> Health:
-        reason = next(filter(None, (part.trouble() for part in self._parts())), None)
+        troubles = [part.trouble() for part in self._parts()] + [follower.trouble() for follower in self.followers.values()]
+        reason = next(filter(None, troubles), None)
         return Health(not reason, reason, {it.name: it.trouble for it in self._tickers if it.trouble})
 
     async def start(self) -> None:
@@ -37,6 +41,8 @@ class Runner(Instance[S]):
         if not has_threads():
             log.warning("threads are greenlets here, so a handler of %s that blocks costs the connection", self.source)
         self.connect()
+        self.followers = {name: Follower(self, spec) for name, spec in self.definition.read_models.items()}
+        self._following = [asyncio.create_task(follower.run()) for follower in self.followers.values()]
         try:
             if self._health_at:
                 self._server = await health.serve(self._health_at, self.health, is_shared=self.options.pid != os.getpid())
@@ -59,12 +65,20 @@ class Runner(Instance[S]):
         finally:
             if self._server:
                 self._server.close()
+            await self._stop_following()
 
     async def failure(self) -> None:
         """Waits until the instance or a courier has ended, and raises why."""
         links = {part.running: part.link for part in self._parts() if part.running}
         ended, _ = await asyncio.wait(links, return_when=asyncio.FIRST_COMPLETED)
         await links[ended.pop()].usable()
+
+    async def _stop_following(self) -> None:
+        """The program may close its database as soon as the service has stopped."""
+        for task in self._following:
+            task.cancel()
+        if self._following:
+            await asyncio.wait(self._following, timeout=self.options.drain_max)
 
     async def _drained(self) -> None:
         await super()._drained()

@@ -4,20 +4,25 @@ import asyncio
 import inspect
 import signal
 import ssl
-from collections.abc import Callable, Iterable
+from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import replace
 from datetime import timedelta
-from typing import Generic, Literal, TypeVar
+from typing import Generic, Literal, TypeVar, overload
 
 from .bus import Bus, listed
-from .definition import Decision, Definition, Fold, Form, TickHandler, Timer
+from .calls import trace_of
+from .changes import Change
+from .decisions import Decided, Terms
+from .definition import Decision, Definition, Fold, Form, ReadModelSpec, TickHandler, Timer
 from .definition import Handler as Handler
 from .errors import BusError, log
-from .events import Receipt
+from .events import NAME_RULE, Receipt, is_name, new_id
 from .exact import Numbers
 from .health import Health
 from .instance import Options
 from .outside import Headers, Outside
+from .read_models import ReadModel
+from .recorded import Request, record_of
 from .runner import Runner
 from .step import S
 from .step import Step as Step
@@ -36,7 +41,7 @@ class Service(Bus, Generic[S]):
     Call `run`, or use `async with` beside a web framework. `credit` is how many events it handles at once, and a handler that
     takes more than `handling_max` seconds has failed. With `rebuild` it folds the whole log before it takes deliveries;
     otherwise it reads each key when it needs it. `start` says where a service begins that the bus does not know yet. With
-    `health_at="0.0.0.0:8080"` it answers `/healthz` there.
+    `health_at="0.0.0.0:8080"` it answers `/healthz` there. `secrets` names further fields to leave out of recorded requests.
     """
 
     _bus_client: Runner[S]
@@ -57,8 +62,9 @@ class Service(Bus, Generic[S]):
         timeout: float = 30,
         numbers: Numbers = "native",
         health_at: str | None = None,
+        secrets: Iterable[str] = (),
     ) -> None:
-        self.__definition = Definition(name, initial)
+        self.__definition, self.__secrets = Definition(name, initial), listed(secrets)
         self.__options, self.__health_at = Options(instance, start, rebuild, credit, handling_max, timeout), health_at
         super().__init__(address, source=name, token=token, tls=tls, timeout=timeout, numbers=numbers)
 
@@ -71,7 +77,7 @@ class Service(Bus, Generic[S]):
         return self.__registrar("handler", self.__definition.handlers, types)
 
     def form(self, *types: str) -> Callable[[Form], Form]:
-        """Decorates a function that returns today's data for a stored event of these types. Folds and handlers see its result.
+        """Decorates a function that returns today's data for a stored event of these types. Folds, handlers and read models see its result.
 
         It must depend on the event alone. If it raises, the event is `Unreadable`.
         """
@@ -127,8 +133,30 @@ class Service(Bus, Generic[S]):
         self.__demand_stopped("a declaration")
         self.__definition.personal.append({"type": type, "fields": listed(fields), **({"about": about} if about else {})})
 
+    def read_model(
+        self,
+        name: str,
+        *,
+        types: Iterable[str] = (),
+        checkpoint: Callable[[], Awaitable[str | None] | str | None],
+        take: Callable[[Change], object],
+        behind_max: float = 10,
+    ) -> ReadModel:
+        """Has each instance give `take` the changes of the log in order, with events of these types in today's form.
+
+        `take` commits a change's checkpoint together with its rows, and `checkpoint` returns the stored one. Both may be async. If one
+        raises, the service tries again from the checkpoint. It is not healthy meanwhile, nor while it lags by more than `behind_max` seconds.
+        """
+        self.__demand_stopped("a read model")
+        if not is_name(name) or name in self.__definition.read_models:
+            raise ValueError(f"{name!r} cannot name a read model, or names another; {NAME_RULE}")
+        if not behind_max > 0:
+            raise ValueError(f"the read model {name} may lag by {behind_max} s; give it more than 0")
+        spec = self.__definition.read_models[name] = ReadModelSpec(name, listed(types), checkpoint, take, behind_max)
+        return ReadModel(spec, lambda: self._bus_client.followers.get(name))
+
     def health(self) -> Health:
-        """Whether it is connected, has declared its personal fields, and takes deliveries and calls."""
+        """Whether it is connected, has declared its personal fields, takes deliveries and calls, and has current read models."""
         return self._bus_client.health()
 
     async def start(self) -> None:
@@ -168,16 +196,48 @@ class Service(Bus, Generic[S]):
         async with self._bus_client.in_time():
             return (await self._bus_client.states.current(key)).state
 
-    async def decide(self, decision: Decision[S], *, id: str | None = None) -> list[Receipt]:
+    @overload
+    async def decide(
+        self, decision: Decision[S], *, id: str | None = None, traceparent: str | None = None, tracestate: str | None = None
+    ) -> list[Receipt]: ...
+
+    @overload
+    async def decide(
+        self, decision: Decision[S], *, id: str | None = None, keep: Literal[True], traceparent: str | None = None, tracestate: str | None = None
+    ) -> Decided: ...
+
+    @overload
+    async def decide(
+        self, decision: Decision[S], *, id: str | None = None, request: Request, traceparent: str | None = None, tracestate: str | None = None
+    ) -> Decided: ...
+
+    async def decide(
+        self,
+        decision: Decision[S],
+        *,
+        id: str | None = None,
+        keep: bool = False,
+        request: Request | None = None,
+        traceparent: str | None = None,
+        tracestate: str | None = None,
+    ) -> list[Receipt] | Decided:
         """Makes a step that no event has caused, such as one for a request. What `decision` raises is passed on.
 
         All calls with the same `id`, such as an idempotency key, have the outcome of the first: its receipts, or its `Declined`.
         Other exceptions are not remembered.
+
+        With `keep`, the log keeps what `decision` returns, and each call gets it in a `Decided`. A `request` does that too, and is
+        recorded; another request under its `id` is declined with 422. The events continue the trace of a valid `traceparent`.
         """
         if id == "":
             log.warning("a decision with an empty id takes effect each time; give it an id, or None")
+        keep, record = keep or request is not None, record_of(request, self.__secrets) if request else None
+        if keep and not id:
+            id = new_id()
+        terms = Terms(str(id) if id else None, keep, record, trace_of(traceparent, tracestate))
         async with self._bus_client.in_time():
-            return await self._bus_client.decisions.decide(decision, str(id) if id else None)
+            decided = await self._bus_client.decisions.decide(decision, terms)
+        return decided if keep else decided.receipts
 
     def _new_bus_client(self, source: str, settings: Settings) -> Runner[S]:
         settings = replace(settings, blocked_max=self.__options.handling_max or settings.blocked_max)

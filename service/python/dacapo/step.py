@@ -40,6 +40,7 @@ class Step(Generic[S]):
         self._folded, self._reach = folded, Reach()
         self._read: dict[str, int] = {}
         self._events: list[NewEvent] = []
+        self._result: Any = None
         self._has_seen_states = self._has_ended = False
 
     async def state(self, key: str) -> S:
@@ -143,7 +144,8 @@ class Step(Generic[S]):
         token = running.set(self._reach)
         try:
             if inspect.isawaitable(result := decision(self)):
-                await result
+                result = await result
+            self._result = result
         finally:
             self._has_ended = True
             # A coroutine that a closed loop has left behind ends in another context.

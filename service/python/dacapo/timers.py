@@ -8,7 +8,7 @@ import time
 from typing import Generic, Literal
 
 from . import call_keys, ids, lineages
-from .decisions import Anew, Decisions, Request
+from .decisions import Anew, Decisions, RequestNames
 from .definition import Tick, Timer
 from .errors import BusError, Inconsistent, Refused, Unanswered, log
 from .events import NewEvent
@@ -59,7 +59,7 @@ class Ticker(Generic[S]):
 
     async def _tick(self, interval: int) -> None:
         service, restarts = self._instance.source, itertools.count()
-        request, tick = Request(service, f"timer {self.name}", str(interval)), Tick(self.name, interval * self._timer.every_us)
+        request, tick = RequestNames(service, f"timer {self.name}", str(interval)), Tick(self.name, interval * self._timer.every_us)
 
         async def run() -> Step[S]:
             if next(restarts) >= RESTARTS_MAX:
@@ -86,7 +86,7 @@ class Ticker(Generic[S]):
                     if error.reason not in ids.TAKEN or not await self._is_answered(request):
                         raise
 
-    async def _is_answered(self, request: Request) -> bool:
+    async def _is_answered(self, request: RequestNames) -> bool:
         return (await self._instance.read(request.key)).version > 0
 
     async def _failed(self, error: BaseException) -> None:

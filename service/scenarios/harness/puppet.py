@@ -106,8 +106,8 @@ class Puppet:
             else:
                 self.log.append(line)
 
-    def _route(self, do, key=None, id=None, order=None):
-        request = ("GET", f"/state/{key}") if do == "state" else ("POST", "/decide", order, {"Idempotency-Key": id.encode()})
+    def _route(self, do, key=None, id=None, order=None, trace=None):
+        request = ("GET", f"/state/{key}") if do == "state" else ("POST", "/decide", order, {"Idempotency-Key": id.encode(), **(trace or {})})
         # After 503 the outcome is unknown, and a sender repeats its request.
         status, body, headers = until(lambda: (answer := ask(self.port, *request))[0] != 503 and answer)
         if status == 200:

@@ -80,9 +80,15 @@ export interface Requested {
 }
 
 /** Adds the trace of a call's event, unless the call names its own. `baggage` may hold anything, so no other system gets it. */
-export function withTrace(headers: Request["headers"], { traceparent = "", tracestate = "" }: Readonly<Record<string, string>> = {}): Request["headers"] {
-  if (headers?.traceparent !== undefined || !TRACEPARENT.test(traceparent) || !SENDABLE_TRACE.test(traceparent)) return headers;
-  return { traceparent, ...(SENDABLE_TRACE.test(tracestate) && { tracestate }), ...headers };
+export function withTrace(headers: Request["headers"], { traceparent, tracestate }: Readonly<Record<string, string>> = {}): Request["headers"] {
+  return headers?.traceparent === undefined ? { ...traceOf(traceparent, tracestate), ...headers } : headers;
+}
+
+/** What is valid of a trace, by the names of its headers. */
+export function traceOf(traceparent: unknown, tracestate: unknown): Record<string, string> | undefined {
+  const isSendable = (text: unknown): text is string => typeof text === "string" && SENDABLE_TRACE.test(text);
+  if (!isSendable(traceparent) || !TRACEPARENT.test(traceparent)) return undefined;
+  return isSendable(tracestate) ? { traceparent, tracestate } : { traceparent };
 }
 
 export function requested(to: string, given: Call): Requested {

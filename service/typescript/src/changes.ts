@@ -1,6 +1,6 @@
 /** What a read model in another database has to do, change by change. */
 
-import type { Client } from "./client.js";
+import type { Client, Progress } from "./client.js";
 import { LogReplaced } from "./errors.js";
 import { type Event, type Mark, markOf } from "./events.js";
 
@@ -20,20 +20,26 @@ export type Change<E = Event> = { readonly checkpoint: string } & (
 );
 
 /** @internal */
-export async function* changes(client: Client, types: string[], from: string | null | undefined, live: boolean): AsyncGenerator<Change, void> {
+export async function* changes(
+  client: Client,
+  types: readonly string[],
+  from: string | null | undefined,
+  live: boolean,
+  progress?: Progress,
+): AsyncGenerator<Change, void> {
   const obeyed = new Set<string>();
   for (let after = from ? markIn(from) : undefined; ; after = undefined) {
     // The connection that has brought the first row. No restore happens while it lasts.
     let firstPort: unknown;
     try {
-      for await (const event of client.follow(types.length > 0 ? [...new Set([...types, FORGOTTEN])] : [], after, live)) {
+      for await (const event of client.follow(types.length > 0 ? [...new Set([...types, FORGOTTEN])] : [], after, live, progress)) {
         if (!after) firstPort ??= client.link.port;
         const names = event.type === FORGOTTEN ? (event.data as { forgotten: string[] }).forgotten : undefined;
         if (names?.includes(ALL_VALUES) && !obeyed.has(event.id)) {
           obeyed.add(event.id);
           if (!firstPort || firstPort !== client.link.port) throw new LogReplaced();
         }
-        const checkpoint = JSON.stringify(markOf(event));
+        const checkpoint = checkpointOf(event);
         // The other names are of the bus's own copies.
         const persons = names?.filter((name) => !name.startsWith("$"));
         if (!persons) yield { kind: "appended", event, checkpoint };
@@ -48,7 +54,11 @@ export async function* changes(client: Client, types: string[], from: string | n
   }
 }
 
-function markIn(checkpoint: string): Mark {
+export function checkpointOf(event: Event): string {
+  return JSON.stringify(markOf(event));
+}
+
+export function markIn(checkpoint: string): Mark {
   try {
     const mark = JSON.parse(checkpoint) as Mark;
     if (mark.map((it) => typeof it).join() === "number,number,number,string,string" && mark[1] > 0) return mark;

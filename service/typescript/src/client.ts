@@ -30,6 +30,9 @@ export interface KeyPage {
   hasMore: boolean;
 }
 
+/** Is told up to where a reader has taken a stream of the present connection, and whether the log ended there. */
+export type Progress = (position: number, isEnd: boolean) => void;
+
 export class Client {
   readonly link: Link;
   running?: Promise<void>;
@@ -130,7 +133,7 @@ export class Client {
     return events[0];
   }
 
-  async *follow(types: readonly string[], after: Mark | undefined, live: boolean): AsyncGenerator<Event, void> {
+  async *follow(types: readonly string[], after: Mark | undefined, live: boolean, progress?: Progress): AsyncGenerator<Event, void> {
     for (let hasWaited = false; ; ) {
       await this.link.usable();
       let number = 0;
@@ -144,8 +147,11 @@ export class Client {
             if (port !== this.link.port) throw new Lost();
             after = markOf(event);
             yield this.seen(event);
+            if (port === this.link.port) progress?.(event.position, false);
           }
-          if (page.kind === "events") this.link.send({ kind: "credit", request: number, credit: 1 });
+          if (page.kind !== "events") continue;
+          if (port === this.link.port) progress?.(page.position, !page.more);
+          this.link.send({ kind: "credit", request: number, credit: 1 });
         }
         return;
       } catch (error) {
@@ -159,9 +165,10 @@ export class Client {
     }
   }
 
-  /** Waits until all has arrived that the bus sent before it read the last frame. A ping could overtake that. */
-  async catchUp(): Promise<void> {
-    await this.link.ask({ kind: "read", what: { key: { key: this.source, after: Number.MAX_SAFE_INTEGER } } });
+  /** Waits until all has arrived that the bus sent before it read the last frame. A ping could overtake that. Returns where the log ends. */
+  async catchUp(): Promise<number> {
+    const page = await this.link.ask<Page>({ kind: "read", what: { key: { key: this.source, after: Number.MAX_SAFE_INTEGER } } });
+    return page.position;
   }
 
   /** An event that came over the present connection. */

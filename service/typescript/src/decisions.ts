@@ -3,28 +3,35 @@
  *
  * The first event of a decision has an id that is made of the decision's. An id enters the log once, so of all copies of a request
  * one takes effect, and the others find its events. A refusal writes an answer under that id.
+ *
+ * A result is kept in an answer at the end of the batch. The other events are the same with and without it, so releases that keep
+ * results and releases that do not can serve copies of one request. A decision without events has its answer under the first id.
  */
 
 import { setMaxListeners } from "node:events";
 
 import { withCallKeys } from "./call-keys.js";
+import type { Decided } from "./decided.js";
 import type { Decision } from "./definition.js";
 import { Declined, Inconsistent, Refused } from "./errors.js";
 import { type Event, type NewEvent, type Receipt, newId } from "./events.js";
-import { asData, parse, stringify } from "./exact.js";
+import { asData, parse, snapshot, stringify } from "./exact.js";
 import type { Guards } from "./guards.js";
 import { digest, spareName, stepName } from "./ids.js";
 import type { Instance } from "./instance.js";
 import { withLineages } from "./lineages.js";
+import type { Recorded } from "./recorded.js";
 import { explained } from "./schedule.js";
 import { OpenStep } from "./step.js";
 import { Turn } from "./turns.js";
 import { unlessAborted } from "./waiting.js";
 
 const REQUEST_ANSWERED = "RequestAnswered";
+// The route of a decision whose request is not on record.
+const UNRECORDED = "decision";
 
 /** The names of a request without a body or a caller, as an instance in Rust derives them. */
-export class Request {
+export class RequestNames {
   readonly correlation: string;
   readonly key: string;
 
@@ -34,9 +41,10 @@ export class Request {
   }
 
   /** The event that keeps its answer. */
-  answer<State>({ read, events }: OpenStep<State>, status = 200, body: unknown = null): NewEvent {
+  answer<State>({ read, events }: OpenStep<State>, status = 200, body: unknown = null, record?: Recorded): NewEvent {
     const request = { method: "POST", route: this.route, key: this.id, read: read.size > 0 ? read : undefined, emitted: events.length };
-    const data = { hash: digest(["content", 1, this.route, 0, ""]), status, body: stringify(body), request };
+    const hash = record?.hash ?? digest(["content", 1, this.route, 0, ""]);
+    const data = { hash, status, body: stringify(body), request: { ...request, ...record?.fields } };
     return { type: REQUEST_ANSWERED, key: this.key, data, id: newId(), expectation: 0 };
   }
 }
@@ -44,9 +52,24 @@ export class Request {
 /** A step rests on a former log or on forgotten values, so it is not sent again. An earlier attempt may have taken effect. */
 export class Outdated extends Error {}
 
-/** One call of `decide`. `name` is how the ids of its events begin. */
-interface Asked {
+/** What a call of `decide` asks for. One that keeps its result has an id. */
+export interface Terms {
   readonly id?: string;
+  readonly keepsResult: boolean;
+  readonly record?: Recorded;
+  readonly trace?: Record<string, string>;
+}
+
+/** The data of a `RequestAnswered`. */
+interface Answered {
+  hash: string;
+  status: unknown;
+  body: string;
+  request: { route: string };
+}
+
+/** One call of `decide`. `name` is how the ids of its events begin. */
+interface Asked extends Terms {
   readonly signal: AbortSignal;
   name: string;
   wasSent: boolean;
@@ -57,8 +80,8 @@ export class Decisions<State> {
 
   constructor(readonly instance: Instance<State>) {}
 
-  decide(decision: Decision<State>, id?: string): Promise<Receipt[]> {
-    const deciding = this.instance.inTime((signal) => this.once(decision, id, signal));
+  decide(decision: Decision<State>, terms: Terms): Promise<Decided> {
+    const deciding = this.instance.inTime((signal) => this.once(decision, terms, signal));
     this.open.add(deciding);
     return deciding.finally(() => this.open.delete(deciding));
   }
@@ -86,8 +109,8 @@ export class Decisions<State> {
     return receipts;
   }
 
-  private async once(decision: Decision<State>, id: string | undefined, signal: AbortSignal): Promise<Receipt[]> {
-    for (const asked = { id, signal, name: stepName(this.instance.source, id ?? newId()), wasSent: false }; ; asked.wasSent = true) {
+  private async once(decision: Decision<State>, terms: Terms, signal: AbortSignal): Promise<Decided> {
+    for (const asked = { ...terms, signal, name: stepName(this.instance.source, terms.id ?? newId()), wasSent: false }; ; asked.wasSent = true) {
       const [first, name] = [await this.lookUp(asked), asked.name];
       if (first) return this.outcome(asked, first);
       const made = await this.turn().during((turn) => this.make(decision, asked, turn)).catch(async (error: unknown) => {
@@ -100,7 +123,7 @@ export class Decisions<State> {
   }
 
   /** Nothing if the log must be asked again whether the decision was made. */
-  private async make(decision: Decision<State>, asked: Asked, turn: Turn<State>): Promise<Receipt[] | Declined | undefined> {
+  private async make(decision: Decision<State>, asked: Asked, turn: Turn<State>): Promise<Decided | Declined | undefined> {
     let declined: Declined | undefined;
     const run = async () => {
       const step = this.step(asked.signal);
@@ -109,23 +132,22 @@ export class Decisions<State> {
         if (!(error instanceof Declined)) throw error;
         [declined, step.events] = [error, []];
       });
-      // Nothing is committed, so nothing has to hold.
-      if (step.events.length === 0 && !(asked.id && declined)) step.read.clear();
+      if (asked.keepsResult) {
+        // The result may hold values that were read without a guard, so a forgetting makes the step run again.
+        [step.result, step.hasSeenStates] = [snapshot(step.result), true];
+      } else if (step.events.length === 0 && !(asked.id && declined)) {
+        // Nothing is committed, so nothing has to hold.
+        step.read.clear();
+      }
       return step;
     };
     for (;;) {
       const step = await turn.step(run);
       try {
-        if (asked.id && declined) return await this.keep(step, declined, asked.id, asked);
+        if (step.events.length > 0 || asked.keepsResult || (asked.id && declined)) return await this.write(step, declined, asked);
         // It may have found nothing to do because another copy has done it.
-        if (step.events.length === 0) return (await this.lookUp(asked)) ? undefined : (declined ?? []);
-        const { events, guards } = step.demands(asked.name);
-        const cause = new Request(this.instance.source, "decision", asked.id ?? asked.name).correlation;
-        const isPersonal = this.instance.hasPersonalFields;
-        const named = withLineages(this.instance.source, cause, withCallKeys(cause, events, isPersonal), { isPersonal });
-        const receipts = await this.commit({ events: named, guards }, asked.signal);
-        // The first copy may have had more events.
-        return asked.id && receipts[0]?.isDuplicate ? undefined : receipts;
+        if (await this.lookUp(asked)) return undefined;
+        return declined ?? { hasResult: false, receipts: [], position: 0, isRepeat: false };
       } catch (error) {
         if (error instanceof Outdated) return undefined;
         if (!(error instanceof Inconsistent)) throw error;
@@ -133,10 +155,22 @@ export class Decisions<State> {
     }
   }
 
-  private async keep(step: OpenStep<State>, declined: Declined, id: string, { name, signal }: Asked): Promise<Declined> {
-    const answer = new Request(this.instance.source, "decision", id).answer(step, declined.status, { error: declined.message, data: declined.data });
-    await this.commit({ ...step.demands(name), events: [{ ...answer, id: `${name}/0`, expectation: undefined }] }, signal);
-    return declined;
+  private async write(step: OpenStep<State>, declined: Declined | undefined, asked: Asked): Promise<Decided | Declined | undefined> {
+    const [{ source, hasPersonalFields: isPersonal }, { id, name, record, trace }] = [this.instance, asked];
+    const [names, { events, guards }] = [new RequestNames(source, UNRECORDED, id ?? name), step.demands(name)];
+    let batch = withLineages(source, names.correlation, withCallKeys(names.correlation, events, isPersonal), { isPersonal });
+    if (declined || asked.keepsResult) {
+      const body = declined ? { error: declined.message, data: declined.data } : step.result;
+      const answer = names.answer(step, declined?.status ?? record?.status, body, record);
+      batch = [...batch, { ...answer, id: `${name}/${events.length > 0 ? "answer" : 0}`, expectation: undefined }];
+    }
+    if (trace) batch = batch.map((event) => ({ ...event, attributes: { ...event.attributes, ...trace } }));
+    const receipts = await this.commit({ events: batch, guards }, asked.signal);
+    if (declined) return declined;
+    // The first copy may have had more events.
+    if (id && receipts[0]?.isDuplicate) return undefined;
+    const commit = { receipts: receipts.slice(0, events.length), position: receipts.at(-1)?.position ?? 0, isRepeat: false };
+    return asked.keepsResult ? { ...commit, hasResult: true, result: this.read(stringify(step.result)) } : { ...commit, hasResult: false };
   }
 
   /** The first event of a decision, if it was made. It also finds out the decision's name. */
@@ -150,18 +184,36 @@ export class Decisions<State> {
     return this.event(asked, 0);
   }
 
-  private async outcome(asked: Asked, first: Event): Promise<Receipt[]> {
-    if (first.type !== REQUEST_ANSWERED) {
-      const events = [first];
-      for (let event; (event = await this.event(asked, events.length)); ) events.push(event);
-      return events.map(({ position, version }) => ({ position, version, isDuplicate: true }));
-    }
-    const [{ status, body }, { numbers }] = [first.data as { status: unknown; body: string }, this.instance.settings];
-    const said = (first.attributes?.forgotten ? { error: body } : parse(body, numbers)) as { error: string; data?: unknown };
-    throw new Declined(said.error, { data: asData(said.data, numbers), status: Number(status) });
+  /** What a repeat gets. */
+  private async outcome(asked: Asked, first: Event): Promise<Decided> {
+    if (first.type === REQUEST_ANSWERED) return this.asAnswered(first, [], asked);
+    const events = [first];
+    for (let event; (event = await this.event(asked, events.length)); ) events.push(event);
+    const receipts = events.map(({ position, version }) => ({ position, version, isDuplicate: true }));
+    const answer = asked.keepsResult && (await this.event(asked, "answer"));
+    if (answer) return this.asAnswered(answer, receipts, asked);
+    return { hasResult: false, receipts, position: (events.at(-1) ?? first).position, isRepeat: true };
   }
 
-  private event({ name, signal }: Asked, ordinal: number): Promise<Event | undefined> {
+  private asAnswered(answer: Event, receipts: Receipt[], { record }: Terms): Decided {
+    const [{ hash, status, body, request }, isForgotten] = [answer.data as Answered, Boolean(answer.attributes?.forgotten)];
+    if (record && !isForgotten && request.route !== UNRECORDED && hash !== record.hash) {
+      throw new Declined("this idempotency key was used with another request; use a new one for each different request", { status: 422 });
+    }
+    if (Number(status) >= 400) {
+      const said = (isForgotten ? { error: body } : this.read(body)) as { error: string; data?: unknown };
+      throw new Declined(said.error, { data: said.data, status: Number(status) });
+    }
+    const commit = { receipts, position: answer.position, isRepeat: true };
+    return isForgotten ? { ...commit, hasResult: false } : { ...commit, hasResult: true, result: this.read(body) };
+  }
+
+  private read(body: string): unknown {
+    const { numbers } = this.instance.settings;
+    return asData(parse(body, numbers), numbers);
+  }
+
+  private event({ name, signal }: Asked, ordinal: number | "answer"): Promise<Event | undefined> {
     return this.instance.event(`${name}/${ordinal}`, signal);
   }
 }

@@ -4,6 +4,7 @@ import { BusError, Unreadable, type Warn, described } from "./errors.js";
 import type { Event } from "./events.js";
 import { asData } from "./exact.js";
 import type { Outside } from "./outside.js";
+import type { ReadModelOptions } from "./read-models.js";
 import type { OpenStep } from "./step.js";
 
 /** One interval of a timer. */
@@ -34,6 +35,8 @@ export class Definition<State> {
   readonly timers = new Map<string, Timer<State>>();
   readonly outsides = new Map<string, Outside>();
   readonly personal: Rule[] = [];
+  readonly readModels = new Map<string, Required<ReadModelOptions>>();
+  readonly secrets: string[] = [];
 
   constructor(readonly name: string, readonly initial: () => State, readonly warn: Warn) {}
 

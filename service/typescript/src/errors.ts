@@ -20,6 +20,9 @@ export class Inconsistent extends BusError {
 /** No bus has answered in time. A publish may have taken effect: repeat it with the same events. */
 export class Unanswered extends BusError {}
 
+/** A read model has not reached a position in time. What was written has taken effect all the same. */
+export class Behind extends Unanswered {}
+
 /** The bus has another log than before, such as a restored backup. Drop what was made of the former one. */
 export class LogReplaced extends BusError {
   constructor() {

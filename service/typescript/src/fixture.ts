@@ -1,14 +1,19 @@
 /** Tests of a service without a bus. */
 
 import { createHash } from "node:crypto";
+import { isDeepStrictEqual } from "node:util";
 
 import { withCallKeys } from "./call-keys.js";
 import { CLIENT } from "./bus.js";
 import { type Requested, answered } from "./calls.js";
+import { checkpointOf, markIn } from "./changes.js";
 import type { Decision, Definition } from "./definition.js";
-import { type AnyEvents, type Event, NAME_RULE, type NewEvent, type NewEventOf, isName, withNumbers } from "./events.js";
-import { type Numbers, parse, stringify } from "./exact.js";
+import { Inconsistent, Refused } from "./errors.js";
+import { type AnyEvents, type Event, type NewEvent, type NewEventOf, withNumbers } from "./events.js";
+import { type Numbers, asData, parse, snapshot, stringify } from "./exact.js";
 import { CALL_REQUESTED, FACT, stepName, withFacts } from "./ids.js";
+import { checkBatch, checkData, checkEvents, checkName } from "./limits.js";
+import type { ReadModel } from "./read-models.js";
 import { CANCELLED, SET, type SetTimer, checkedDelay } from "./schedule.js";
 import type { Service } from "./service.js";
 import { type Known, OpenStep, type SchedulingStep } from "./step.js";
@@ -26,7 +31,7 @@ interface Waiting {
  * A log in memory, on which a service's forms, folds, handlers and timers run one step at a time.
  *
  * Each step returns the events that it has emitted. They are in the log then, and are handled only if you pass them to `handle`.
- * Data goes through JSON, as on a bus. No call is made.
+ * Data goes through JSON, as on a bus. A step that a bus would refuse throws, and leaves nothing in the log. No call is made.
  */
 export class Fixture<State, Events = AnyEvents> {
   readonly events: Event[] = [];
@@ -43,7 +48,7 @@ export class Fixture<State, Events = AnyEvents> {
 
   /** Adds events to the log, without handling them. Their data may have an old form. */
   given(...events: NewEvent[]): Event[] {
-    return events.map((event) => this.append(event, "test"));
+    return events.map((event) => this.publish(event));
   }
 
   /** The state of a key. */
@@ -55,13 +60,34 @@ export class Fixture<State, Events = AnyEvents> {
   async handle(event: NewEventOf<Events> | Event): Promise<Event[]> {
     const handler = this.definition.handlers.get(event.type);
     if (!handler) throw new TypeError(`${this.definition.name} has no handler for ${event.type}; add such an event by \`given\``);
-    const handled = "position" in event ? event : this.append(event, "test");
+    const handled = "position" in event ? event : this.publish(event);
     return this.step((step) => handler(this.definition.formed(handled), step), handled);
   }
 
   /** Makes a decision. What it throws is passed on. */
   decide(decision: (step: SchedulingStep<State, Events>) => unknown): Promise<Event[]> {
     return this.step(decision);
+  }
+
+  /** Makes a decision, and returns the result that `Service.decide` would keep. */
+  async resultOf<Result>(decision: (step: SchedulingStep<State, Events>) => Result): Promise<Awaited<Result>> {
+    let body = "";
+    await this.step(async (step) => {
+      body = stringify(snapshot(await decision(step)));
+      checkData("the kept result", body);
+    });
+    return asData(parse(body, this.numbers), this.numbers) as Awaited<Result>;
+  }
+
+  /** Gives a read model the events after its checkpoint. What it throws is passed on. */
+  async feed({ name }: ReadModel): Promise<void> {
+    const spec = this.definition.readModels.get(name);
+    if (!spec) throw new TypeError(`${this.definition.name} has no read model ${name}; use a fixture of its service`);
+    const checkpoint = await spec.checkpoint();
+    for (const event of this.events.slice(checkpoint ? markIn(checkpoint)[0] : 0)) {
+      if (spec.types.length > 0 && !spec.types.includes(event.type)) continue;
+      await spec.take({ kind: "appended", event: this.definition.formed(event), checkpoint: checkpointOf(event) });
+    }
   }
 
   /** Runs a timer for the interval that `time` is in. */
@@ -104,7 +130,9 @@ export class Fixture<State, Events = AnyEvents> {
   private async step(decision: Decision<State>, cause?: Event): Promise<Event[]> {
     const [{ name }, known] = [this.definition, (key: string, until?: number) => Promise.resolve(this.folded(key, until))];
     const step = new OpenStep(this.definition, new AbortController().signal, known, cause && (() => known(cause.key, cause.position)));
-    const { events } = (await step.take(decision)).demands(stepName(name, cause?.id ?? `decision-${this.events.length}`));
+    const { events, guards } = (await step.take(decision)).demands(stepName(name, cause?.id ?? `decision-${this.events.length}`));
+    checkBatch(events, events.length > 0 || cause ? guards.heads.length : 0);
+    checkEvents(events, this.events, this.definition.personal);
     // Tests compare whole events, so only the keys that the versions of a public event share are shown.
     const keyed = cause?.attributes?.[FACT] ? withCallKeys(cause, events, false) : events;
     return (cause ? withFacts(name, cause.id, keyed) : keyed).map((event) => this.append({ ...event, correlation: events[0]?.id }, name, cause));
@@ -112,6 +140,7 @@ export class Fixture<State, Events = AnyEvents> {
 
   private folded(key: string, until?: number): Known<State> {
     this.definition.demandStates();
+    checkName(key);
     const events = this.events.slice(0, until).filter((event) => event.key === key);
     const apply = (state: State, event: Event) => {
       const fold = this.definition.folds.get(event.type);
@@ -120,12 +149,21 @@ export class Fixture<State, Events = AnyEvents> {
     return { state: events.reduce(apply, this.definition.initial()), version: events.length };
   }
 
+  private publish(event: NewEvent): Event {
+    const [{ id, type, key, data, expectation }, { handlers, folds, personal }] = [event, this.definition];
+    // A test may stand in for the bus, if the service takes one of the bus's own types.
+    if (!((handlers.has(type) || folds.has(type)) && type.startsWith("$"))) checkEvents([event], this.events, personal);
+    const [known, head] = [this.events.find((it) => it.id === id), this.events.filter((it) => it.key === key).length];
+    if (known && !isDeepStrictEqual(snapshot([known.type, known.key, known.data]), snapshot([type, key, data]))) {
+      throw new Refused("id_has_other_content", `the id ${id} is in the log with another content; give each event its own`);
+    }
+    if (!known && expectation !== undefined && expectation !== head) throw new Inconsistent(key, head);
+    return known ?? this.append(event, "test");
+  }
+
   private append(added: NewEvent, source: string, cause?: Event): Event {
     const position = this.events.length + 1;
     const { type, key, data = null, id = `event-${position}`, correlation = id, causation, attributes } = added;
-    for (const name of [type, key]) {
-      if (!isName(name)) throw new TypeError(`a bus would refuse "${name}" as a type or key; ${NAME_RULE}`);
-    }
     const version = this.events.filter((it) => it.key === key).length + 1;
     const tie = cause ? { correlation: cause.correlation, causation: cause.id } : { correlation, causation };
     const text = stringify({ position, id, type, key, version, ...tie, time: this.time, source, data, attributes });

@@ -31,10 +31,18 @@ export class FoldReport {
   }
 
   private write(fields: object): void {
-    const line = JSON.stringify({ dacapo_fold: { ...fields, cache: this.cache } });
-    file ??= openSync(this.path, "a", 0o600);
-    writeSync(file, `${line.replace(/[^ -~]/g, (it) => `\\u${it.charCodeAt(0).toString(16).padStart(4, "0")}`)}\n`);
+    writeLine(this.path, { dacapo_fold: { ...fields, cache: this.cache } });
   }
+}
+
+export function reportReadModel(fields: object): void {
+  const path = process.env.DACAPO_FOLDS;
+  if (path) writeLine(path, { dacapo_read_model: fields });
+}
+
+function writeLine(path: string, report: object): void {
+  file ??= openSync(path, "a", 0o600);
+  writeSync(file, `${JSON.stringify(report).replace(/[^ -~]/g, (it) => `\\u${it.charCodeAt(0).toString(16).padStart(4, "0")}`)}\n`);
 }
 
 /** A text that equal states share in all processes. Fields of a class that begin with `_` may be caches, and are left out. */

@@ -23,10 +23,10 @@ export class Reach {
   isWhole = false;
 
   /** Runs a step's function, and finds out whether it reads events. */
-  async watch(work: () => unknown): Promise<void> {
+  async watch(work: () => unknown): Promise<unknown> {
     const before = running;
     try {
-      await (before ? before.run(this, work) : work());
+      return await (before ? before.run(this, work) : work());
     } finally {
       // That first read may have been this step's.
       this.isWhole ||= before !== running;

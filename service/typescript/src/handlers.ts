@@ -5,7 +5,7 @@ import { setImmediate } from "node:timers";
 import { Latch, unlessAborted, within } from "./waiting.js";
 
 // When handlers have kept the loop for so long, the others wait for its next turn.
-const SLICE_MS = 20;
+export const SLICE_MS = 20;
 
 export class Handlers {
   /** A handler stays here until it has ended, also if it ignores its signal. */

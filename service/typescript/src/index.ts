@@ -3,13 +3,16 @@
 export { Bus, type BusOptions, type Query } from "./bus.js";
 export { type Call, type Outcome, effectOf } from "./calls.js";
 export type { Change } from "./changes.js";
+export type { DecideOptions, Decided } from "./decided.js";
 export type { Tick } from "./definition.js";
-export { BusError, Declined, Inconsistent, LogReplaced, Refused, Unanswered, Unreadable } from "./errors.js";
+export { Behind, BusError, Declined, Inconsistent, LogReplaced, Refused, Unanswered, Unreadable } from "./errors.js";
 export type { AnyEvents, Event, EventOf, History, NewEvent, NewEventOf, Receipt } from "./events.js";
 export { Decimal, type Numbers } from "./exact.js";
 export { Fixture } from "./fixture.js";
 export type { Health } from "./health.js";
 export type { OutsideOptions } from "./outside.js";
+export type { ReadModel, ReadModelOptions } from "./read-models.js";
+export type { Request } from "./recorded.js";
 export type { Due } from "./schedule.js";
 export { Service, type ServiceOptions } from "./service.js";
 export type { DecisionStep, HandlerStep, SchedulingStep, Step } from "./step.js";

@@ -72,6 +72,10 @@ export class Instance<State> extends Client {
     return this.personal.declared.length > 0;
   }
 
+  get identity(): { instance: string; incarnation: number } {
+    return { instance: this.name, incarnation: this.incarnation };
+  }
+
   /** Why it does no work. */
   trouble(): string | undefined {
     const { source, link, phase } = this;
@@ -116,7 +120,7 @@ export class Instance<State> extends Client {
   protected override hello(): object {
     const [{ start, credit }, { handlers, folds }] = [this.options, this.definition];
     const types = [...new Set([...handlers.keys(), ...folds.keys()])];
-    return { kind: "hello", service: this.source, instance: this.name, incarnation: this.incarnation, types, start, credit, early: true };
+    return { kind: "hello", service: this.source, ...this.identity, types, start, credit, early: true };
   }
 
   protected override async greet(): Promise<void> {
@@ -241,7 +245,8 @@ export class Instance<State> extends Client {
     return step;
   }
 
-  private async unlessSkipped(event: Event): Promise<Event | undefined> {
+  /** An event in today's form; none if it is unreadable, and an administrator has skipped it. */
+  async unlessSkipped(event: Event): Promise<Event | undefined> {
     try {
       return this.definition.formed(event);
     } catch (error) {

@@ -1,17 +1,20 @@
-/** An instance with all that runs beside it: its couriers, its timers and its health check. */
+/** An instance with all that runs beside it: its couriers, its timers, its read models and its health check. */
 
 import { Courier } from "./courier.js";
 import { Decisions } from "./decisions.js";
 import type { Definition } from "./definition.js";
+import { Behind } from "./errors.js";
 import { type Health, serve } from "./health.js";
 import { Instance, type Options } from "./instance.js";
 import type { Settings } from "./link.js";
+import { Follower } from "./read-models.js";
 import { Ticker } from "./timers.js";
 
 export class Runner<State> extends Instance<State> {
   readonly decisions: Decisions<State> = new Decisions(this);
   private readonly stopped = new AbortController();
   private readonly tickers: Ticker<State>[] = [];
+  private readonly followers = new Map<string, Follower<State>>();
   private couriers: Courier[] = [];
   private starting?: Promise<void>;
   private stopping?: Promise<void>;
@@ -21,7 +24,7 @@ export class Runner<State> extends Instance<State> {
   }
 
   health(): Health {
-    const reason = [this, ...this.couriers].map((part) => part.trouble()).find(Boolean);
+    const reason = [this, ...this.couriers, ...this.followers.values()].map((part) => part.trouble()).find(Boolean);
     const health = reason ? { isHealthy: false, reason } : { isHealthy: true };
     const failing = this.tickers.flatMap(({ name, trouble }) => (trouble === undefined ? [] : [[name, trouble] as const]));
     return failing.length > 0 ? { ...health, failingTimers: Object.fromEntries(failing) } : health;
@@ -36,7 +39,16 @@ export class Runner<State> extends Instance<State> {
 
   override stop(): Promise<void> {
     for (const ticker of this.tickers) ticker.stop();
-    return (this.stopping ??= Promise.all([super.stop(), ...this.couriers.map((it) => it.stop())]).then(() => this.stopped.abort()));
+    return (this.stopping ??= this.stopAll());
+  }
+
+  async reached(readModel: string, position?: number, timeoutMs?: number): Promise<void> {
+    if (position !== undefined && !(Number.isSafeInteger(position) && position >= 0)) {
+      throw new TypeError(`${position} is no position; give that of a decision or a receipt`);
+    }
+    const follower = this.followers.get(readModel);
+    if (!follower) throw new Behind(`the read model ${readModel} does not run; start its service`);
+    await follower.reach(position, timeoutMs);
   }
 
   /** Waits until the instance or a courier has ended, and rejects with why. */
@@ -49,8 +61,16 @@ export class Runner<State> extends Instance<State> {
     await Promise.allSettled(this.decisions.open);
   }
 
+  private async stopAll(): Promise<void> {
+    await Promise.all([super.stop(), ...this.couriers.map((it) => it.stop())]);
+    await Promise.all([...this.followers.values()].map((it) => it.stop()));
+    this.stopped.abort();
+  }
+
   private async startAll(): Promise<void> {
     this.couriers = [...this.definition.outsides].map(([name, it]) => new Courier(`${this.source}.${name}`, it, this.options, this.settings));
+    for (const [name, spec] of this.definition.readModels) this.followers.set(name, new Follower(this, name, spec));
+    for (const follower of this.followers.values()) follower.start();
     await Promise.all([super.start(), this.healthAt && serve(this.healthAt, () => this.health(), this.stopped.signal)]);
     await Promise.all(this.couriers.map((courier) => courier.start()));
     for (const [name, timer] of this.stopping ? [] : this.definition.timers) {

@@ -3,11 +3,15 @@
 import { types as is } from "node:util";
 
 import { Bus, type BusOptions, CLIENT, NEW_CLIENT } from "./bus.js";
+import { traceOf } from "./calls.js";
+import type { DecideOptions, Decided } from "./decided.js";
 import { Definition, type Handler, type Tick } from "./definition.js";
 import { BusError } from "./errors.js";
-import { type AnyEvents, type Event, type EventOf, type Receipt, listed } from "./events.js";
+import { type AnyEvents, type Event, type EventOf, NAME_RULE, type Receipt, isName, listed, newId } from "./events.js";
 import type { Health } from "./health.js";
 import { Outside, type OutsideOptions } from "./outside.js";
+import type { ReadModel, ReadModelOptions } from "./read-models.js";
+import { type Request, recordOf } from "./recorded.js";
 import { Runner } from "./runner.js";
 import type { HandlerStep, SchedulingStep } from "./step.js";
 import { Latch } from "./waiting.js";
@@ -29,6 +33,8 @@ export interface ServiceOptions extends Omit<BusOptions, "source"> {
   handlingMaxMs?: number;
   /** Where it answers `/healthz`, such as `0.0.0.0:8080`. */
   healthAt?: string;
+  /** Further fields to leave out of recorded requests. */
+  secrets?: readonly string[];
 }
 
 /** A service with states that begin as `initial()`. Call `run`, or `start` and `stop` beside a web framework. */
@@ -41,6 +47,7 @@ export class Service<State, Events = AnyEvents> extends Bus<Events> {
     const settings = { ...this[CLIENT].settings, blockedMaxMs: handlingMaxMs };
     const own = { instance, start, rebuild, credit, handlingMaxMs, drainMaxMs: settings.timeoutMs };
     this[CLIENT] = new Runner(new Definition(name, initial, settings.warn), own, settings, options.healthAt);
+    this[CLIENT].definition.secrets.push(...listed(options.secrets));
   }
 
   /** Says what the state is after an event of these types. `fold` must depend on nothing else. */
@@ -59,7 +66,7 @@ export class Service<State, Events = AnyEvents> extends Bus<Events> {
   }
 
   /**
-   * Says what today's data is for a stored event of these types. Folds and handlers see the result.
+   * Says what today's data is for a stored event of these types. Folds, handlers and read models see the result.
    * `form` must depend on the event alone. If it throws, the event is `Unreadable`.
    */
   form<T extends keyof Events & string>(types: T | T[], form: (event: Event<T>) => Events[T]): this {
@@ -100,7 +107,20 @@ export class Service<State, Events = AnyEvents> extends Bus<Events> {
     return this;
   }
 
-  /** Whether it is connected, has declared its personal fields, and takes deliveries and calls. */
+  /**
+   * Has each instance give `take` the changes of the log in order, with events of these types in today's form.
+   * If it throws, the service tries again from the checkpoint. It is not healthy meanwhile, nor while it lags by more than `behindMaxMs`.
+   */
+  readModel<T extends keyof Events & string>(name: string, options: ReadModelOptions<T, EventOf<Events, T>>): ReadModel {
+    const [{ readModels }, { types, behindMaxMs = 10_000 }] = [whileStopped(this[CLIENT], "a read model"), options];
+    if (!isName(name) || readModels.has(name)) throw new TypeError(`"${name}" cannot name a read model, or names another; ${NAME_RULE}`);
+    if (!(behindMaxMs > 0)) throw new RangeError(`the read model ${name} may lag by ${behindMaxMs} ms; give it more than 0`);
+    const take = options.take.bind(options) as ReadModelOptions["take"];
+    readModels.set(name, { types: listed(types), checkpoint: options.checkpoint.bind(options), take, behindMaxMs });
+    return { name, reached: (position, { timeoutMs } = {}) => this[CLIENT].reached(name, position, timeoutMs) };
+  }
+
+  /** Whether it is connected, has declared its personal fields, takes deliveries and calls, and has current read models. */
   health(): Health {
     return this[CLIENT].health();
   }
@@ -136,14 +156,29 @@ export class Service<State, Events = AnyEvents> extends Bus<Events> {
   }
 
   /**
+   * Makes a step for a request, and keeps what `decision` returns: each call with the same `id` gets it, or the same `Declined`.
+   * A `request` is recorded too, and another request under its `id` is declined with 422.
+   */
+  decide<Result>(
+    decision: (step: SchedulingStep<State, Events>) => Result,
+    options: DecideOptions & ({ keep: true } | { request: Request }),
+  ): Promise<Decided<Awaited<Result>>>;
+  /**
    * Makes a step that no event has caused, such as one for a request. What `decision` throws is passed on.
    * All calls with the same `id`, such as an idempotency key, have the outcome of the first: its receipts, or its `Declined`.
    * Other errors are not remembered.
    */
-  decide(decision: (step: SchedulingStep<State, Events>) => unknown, { id }: { id?: string } = {}): Promise<Receipt[]> {
+  decide(decision: (step: SchedulingStep<State, Events>) => unknown, options?: DecideOptions): Promise<Receipt[]>;
+  async decide(
+    decision: (step: SchedulingStep<State, Events>) => unknown,
+    { id, keep, request, traceparent, tracestate }: DecideOptions & { keep?: true; request?: Request } = {},
+  ): Promise<Receipt[] | Decided> {
     const runner = this[CLIENT];
     if (id === "") runner.settings.warn("a decision with an empty id takes effect each time; give it an id, or leave it out");
-    return runner.decisions.decide(decision, id ? String(id) : undefined);
+    const [keepsResult, record] = [Boolean(keep || request), request && recordOf(request, runner.definition.secrets)];
+    if (keepsResult) id ||= newId();
+    const decided = await runner.decisions.decide(decision, { id: id ? String(id) : undefined, keepsResult, record, trace: traceOf(traceparent, tracestate) });
+    return keepsResult ? decided : decided.receipts;
   }
 
   /** @internal */

@@ -55,6 +55,7 @@ export class OpenStep<State> implements HandlerStep<State>, SchedulingStep<State
   readonly read = new Map<string, number>();
   readonly reach = new Reach();
   events: NewEvent[] = [];
+  result: unknown;
   hasSeenStates = false;
   private hasEnded = false;
 
@@ -100,7 +101,7 @@ export class OpenStep<State> implements HandlerStep<State>, SchedulingStep<State
   /** Runs the user's function on this step. */
   async take(decision: Decision<State>): Promise<this> {
     try {
-      await this.reach.watch(() => decision(this));
+      this.result = await this.reach.watch(() => decision(this));
     } finally {
       this.hasEnded = true;
     }

@@ -3,7 +3,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { withCallKeys } from "./call-keys.js";
-import { type Decisions, Outdated, Request } from "./decisions.js";
+import { type Decisions, Outdated, RequestNames } from "./decisions.js";
 import type { Timer } from "./definition.js";
 import { Inconsistent, Refused } from "./errors.js";
 import { newId } from "./events.js";
@@ -65,7 +65,7 @@ export class Ticker<State> {
 
   private tick(interval: number, signal: AbortSignal): Promise<void> {
     const { decisions, instance, name, timer } = this;
-    const request = new Request(instance.source, `timer ${name}`, String(interval));
+    const request = new RequestNames(instance.source, `timer ${name}`, String(interval));
     const isAnswered = async () => (await instance.read(request.key, 0, [], signal)).version > 0;
     let restarts = 0;
     const run = async () => {

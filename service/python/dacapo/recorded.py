@@ -1,0 +1,124 @@
+"""What is put on record of a request.
+
+Secret fields are left out at any depth, also of the digest by which a repeat is compared. A body is left out whole if it is large,
+or no JSON. Personal values need no rule here: the bus stores request and result beside the log, and forgets them with their persons.
+"""
+
+import hashlib
+import re
+from collections.abc import Collection, Mapping
+from dataclasses import KW_ONLY, dataclass, field
+from typing import Any
+
+from . import exact
+from .data import plain
+from .events import Frame
+from .limits import DATA_DEPTH_MAX, depth_of, size_of
+
+# The log keeps a body for ever, also that of a request that was declined.
+BODY_BYTES_MAX = 16 << 10
+STAND_IN, WHOLE_BODY = "(secret)", "the body"
+
+_SECRET_PART = re.compile("password|passwd|passphrase|passcode|secret|token|cookie|authorization|credential|apikey|accesskey|privatekey|sessionid")
+_SECRET_WORDS = {"pass", "pw", "pwd", "pin", "otp", "totp", "cvv", "cvc", "jwt", "auth", "bearer"}
+
+
+@dataclass(frozen=True, slots=True)
+class Request:
+    """A request for `decide` to record. `route` is a pattern such as `/orders/{id}`; it is never forgotten, so put no value into it."""
+
+    method: str
+    route: str
+    _: KW_ONLY
+    parameters: Mapping[str, object] = field(default_factory=dict)
+    """Those of path and query."""
+    body: Any = None
+    """Its bytes, its text, or the JSON that was read of it."""
+    caller: str | None = None
+    status: int = 200
+    """That of its response, unless it is declined."""
+
+    def __post_init__(self) -> None:
+        if not self.route.startswith("/") or "?" in self.route:
+            raise ValueError("a route begins with a slash, and has no query; write one like /orders/{id}, and give values as `parameters`")
+        if not 200 <= self.status < 400:
+            raise ValueError(f"{self.status} is no status of a success; choose one from 200 to 399, or raise `Declined`")
+
+
+@dataclass(frozen=True, slots=True)
+class Record:
+    """The fields of a recorded request, the digest of its content, and its status."""
+
+    fields: Frame
+    hash: str
+    status: int
+
+
+def record_of(request: Request, declared_secrets: Collection[str]) -> Record:
+    secrets = _Secrets(declared_secrets)
+    given = secrets.removed_from(plain(request.parameters))
+    parameters = {name: it if isinstance(it, str) else exact.dumps(it) for name, it in given.items() if it is not None}
+    body, is_kept = _body_of(request.body, secrets)
+    method, caller = request.method.upper(), None if request.caller is None else str(request.caller)
+    content = _canonical([method, request.route, caller, parameters, body])
+    fields = {
+        "method": method,
+        "route": request.route,
+        "parameters": parameters or None,
+        "body": body if is_kept else None,
+        "caller": caller,
+        "left_out": [*secrets.found, *([] if is_kept else [WHOLE_BODY])] or None,
+    }
+    digest = hashlib.sha256(content.encode(errors="replace")).hexdigest()[:32]
+    return Record({name: it for name, it in fields.items() if it is not None}, digest, request.status)
+
+
+class _Secrets:
+    def __init__(self, declared: Collection[str]) -> None:
+        self.found: dict[str, None] = {}
+        self.declared = {name.lower() for name in declared}
+
+    def include(self, name: str) -> bool:
+        words = re.findall(r"[^\W\d_]+", re.sub("(?<=[a-z])(?=[A-Z])", " ", name).lower())
+        return name.lower() in self.declared or bool(_SECRET_PART.search("".join(words))) or not _SECRET_WORDS.isdisjoint(words)
+
+    def removed_from(self, value: Any) -> Any:
+        if isinstance(value, list):
+            return [self.removed_from(item) for item in value]
+        if not isinstance(value, dict):
+            return value
+        kept = {}
+        for name, item in value.items():
+            if self.include(name):
+                self.found[name], kept[name] = None, STAND_IN
+            else:
+                kept[name] = self.removed_from(item)
+        return kept
+
+
+def _body_of(sent: Any, secrets: _Secrets) -> tuple[Any, bool]:
+    """What counts for the digest, and whether that may be recorded."""
+    if isinstance(sent, bytes | bytearray):
+        sent = sent.decode(errors="replace")
+    try:
+        body = exact.loads(sent.strip() or "null") if isinstance(sent, str) else plain(sent)
+        size = size_of(body)
+    except (ValueError, TypeError, RecursionError):
+        # Its secrets cannot be told from the rest.
+        is_harmless = isinstance(sent, str) and not any(map(secrets.include, set(re.findall(r"[\w-]+", sent))))
+        return sent if is_harmless else STAND_IN, False
+    # It will stand two levels down.
+    if depth_of(body) > DATA_DEPTH_MAX - 2:
+        return STAND_IN, False
+    if size > BODY_BYTES_MAX:
+        return _Secrets(secrets.declared).removed_from(body), False
+    return secrets.removed_from(body), True
+
+
+def _canonical(value: Any) -> str:
+    """JSON in which the order of members does not show."""
+    if isinstance(value, dict):
+        return "{" + ",".join(f"{_canonical(name)}:{_canonical(value[name])}" for name in sorted(value)) + "}"
+    if isinstance(value, list):
+        return "[" + ",".join(map(_canonical, value)) + "]"
+    return exact.dumps(int(value) if isinstance(value, float) and value.is_integer() else value, ensure_ascii=False)

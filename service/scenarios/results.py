@@ -1,0 +1,84 @@
+"""Decisions that keep their results, and record their requests."""
+
+import hashlib
+import json
+
+from .harness import deposit, event, rule, same
+
+
+def begin(service, id, amount=1, account="ann", otherwise="refuse", **more):
+    return service.begin("keep", id=id, order={"account": account, "amount": amount, "otherwise": otherwise}, **more)
+
+
+def keep(service, id, *order, **more):
+    return service.outcome(begin(service, id, *order, **more))
+
+
+def post(body, **more):
+    return {"method": "POST", "route": "/accounts/{id}", "parameters": {"id": 7}, "body": body, **more}
+
+
+@rule("decide")
+def each_repeat_gets_the_kept_result(world):
+    """On request, [keep a decision's result](#kept-responses), also if it emits nothing. Each copy gets the one that entered the log."""
+    world.serve()
+    slow, quick = world.service(), world.service("two")
+    empty = keep(quick, "empty", otherwise="nothing")
+    world.publish(deposit(9))
+    slow.relay.hold("publish")
+    late = begin(slow, "r")
+    slow.relay.held()
+    world.publish(deposit(1))
+    first = keep(quick, "r")
+    slow.relay.release()
+    same([(it["kept"]["balance"], it["events"], it["is_repeat"]) for it in (empty, first)], [(0, 0, False), (10, 1, False)])
+    same([slow.outcome(late), keep(quick, "r"), keep(slow, "empty")], [it | {"is_repeat": True} for it in (first, first, empty)])
+    same(world.decided(), [("Withdrawn", 1)])
+
+
+@rule("decide")
+def a_release_may_begin_to_keep_results(world):
+    """Copies with and without that wish take effect once. If the first has kept no result, say so."""
+    world.serve()
+    service = world.service()
+    world.publish(deposit(9))
+    _, [position] = service.request("old")
+    same(keep(service, "old", request=post({})), {"kept": "none", "events": 1, "position": position, "is_repeat": True})
+    same([service.request("refused", 99), keep(service, "refused", request=post({}))], [("Declined", "has 8")] * 2)
+    answered_at = keep(service, "new", request=post({}))["position"]
+    same((service.request("new"), len(world.decided())), (("Done", [answered_at - 1]), 2))
+
+
+@rule("decide")
+def a_request_is_recorded_without_its_secrets(world):
+    """Record a request behind its events, in their correlation. Leave secrets out, also of its `hash`. Decline another content or
+    caller under its id. Leave out a body that is large, deep or no JSON."""
+    world.serve()
+    service = world.service()
+    body = {"to": "Zoë", "cards": [{"cardPin": "hunter2", "shipping": 1.5}], "IBAN": "hunter2"}
+    first = keep(service, "r", 0, request=post(body, caller="ann", status=201))
+    written, answer = world.events(type="Withdrawn,RequestAnswered")
+    same((answer["correlation"], answer["position"], answer["data"]["status"]), (written["correlation"], first["position"], 201))
+    same([answer["data"]["request"][it] for it in ("parameters", "left_out", "emitted")], [{"id": "7"}, ["cardPin", "IBAN"], 1])
+    content = '["POST","/accounts/{id}","ann",{"id":"7"},{"IBAN":"(secret)","cards":[{"cardPin":"(secret)","shipping":1.5}],"to":"Zoë"}]'
+    same(answer["data"]["hash"], hashlib.sha256(content.encode()).hexdigest()[:32])
+    same(keep(service, "r", request=post(json.dumps(body, sort_keys=True), caller="ann"))["kept"], first["kept"])
+    for other in (post(body, caller="bob"), post(body | {"to": "Bob"}, caller="ann")):
+        assert "another request" in keep(service, "r", request=other)[1]
+    for n, unfit in enumerate(["password=hunter2", {"note": "x" * 20_000}, "[" * 99 + "]" * 99, "[" * 99_999, '"\\ud83d"', "1e999"]):
+        same(keep(service, f"unfit-{n}", request=post(unfit, parameters={"api_key": "hunter2"})), ("Declined", "has 0"))
+        same(world.events(type="RequestAnswered")[-1]["data"]["request"]["left_out"], ["api_key", "the body"])
+    assert "hunter2" not in str(world.events())
+
+
+@rule("decide")
+def a_kept_result_is_forgotten_with_its_person(world):
+    """Result and request are forgotten with their person. A repeat then gets no result, and has no effect."""
+    world.serve()
+    world.declare_names()
+    service, request = world.service(), post({"name": "Erika Example"})
+    world.publish(event("Signed", "ann", {"name": "Erika Example"}), deposit(9))
+    same([it["kept"]["name"] for it in (keep(service, "kept"), keep(service, "recorded", request=request))], ["Erika Example"] * 2)
+    world.forget("ann")
+    same([it["kept"] for it in (keep(service, "kept"), keep(service, "recorded", request=request))], ["none"] * 2)
+    same(("Erika" in str(world.events()), len(world.decided())), (False, 2))

@@ -1,0 +1,117 @@
+/**
+ * What is put on record of a request.
+ *
+ * Secret fields are left out at any depth, also of the digest by which a repeat is compared. A body is left out whole if it is large,
+ * or no JSON. Personal values need no rule here: the bus stores request and result beside the log, and forgets them with their persons.
+ */
+
+import { createHash } from "node:crypto";
+
+import { parse, snapshot, stringify } from "./exact.js";
+import { DATA_DEPTH_MAX, depthOf, isNested, sizeOf } from "./limits.js";
+
+// The log keeps a body for ever, also that of a request that was declined.
+const BODY_BYTES_MAX = 16 << 10;
+const [STAND_IN, WHOLE_BODY] = ["(secret)", "the body"];
+
+const SECRET_PART = /password|passwd|passphrase|passcode|secret|token|cookie|authorization|credential|apikey|accesskey|privatekey|sessionid/;
+const SECRET_WORDS = ["pass", "pw", "pwd", "pin", "otp", "totp", "cvv", "cvc", "jwt", "auth", "bearer"];
+
+/** A request for `decide` to record. */
+export interface Request {
+  method: string;
+  /** A pattern such as `/orders/{id}` or `/orders/:id`. It is never forgotten, so put no value into it. */
+  route: string;
+  /** Those of path and query. */
+  parameters?: object;
+  /** Its bytes, its text, or the JSON that was read of it. */
+  body?: unknown;
+  caller?: string;
+  /** That of its response, unless it is declined. The default is 200. */
+  status?: number;
+}
+
+/** The fields of a recorded request, the digest of its content, and its status. */
+export interface Recorded {
+  fields: object;
+  hash: string;
+  status: number;
+}
+
+export function recordOf(request: Request, declaredSecrets: readonly string[]): Recorded {
+  const [method, route, status] = [request.method.toUpperCase(), request.route.replace(/\/:(\w+)/g, "/{$1}"), request.status ?? 200];
+  if (!route.startsWith("/") || route.includes("?")) {
+    throw new TypeError("a route begins with a slash, and has no query; write one like /orders/{id}, and give values as `parameters`");
+  }
+  if (!Number.isInteger(status) || status < 200 || status > 399) {
+    throw new RangeError(`${status} is no status of a success; choose one from 200 to 399, or throw \`Declined\``);
+  }
+  const secrets = new Secrets(declaredSecrets.map((name) => name.toLowerCase()));
+  const given = Object.entries(secrets.removedFrom(snapshot(asFields(request.parameters) ?? {})) as object).filter(([, it]) => it !== null);
+  const parameters = Object.fromEntries(given.map(([name, it]) => [name, typeof it === "string" ? it : stringify(it)]));
+  const [{ body, isKept }, caller] = [bodyOf(asFields(request.body), secrets), request.caller?.toString()];
+  const leftOut = isKept ? [...secrets.found] : [...secrets.found, WHOLE_BODY];
+  const fields = {
+    method,
+    route,
+    parameters: given.length > 0 ? parameters : undefined,
+    body: isKept && body !== null ? body : undefined,
+    caller,
+    left_out: leftOut.length > 0 ? leftOut : undefined,
+  };
+  const content = canonical([method, route, caller ?? null, parameters, body]);
+  return { fields, hash: createHash("sha256").update(content).digest("hex").slice(0, 32), status };
+}
+
+class Secrets {
+  readonly found = new Set<string>();
+
+  constructor(readonly declared: readonly string[]) {}
+
+  include(name: string): boolean {
+    const words = name.replace(/(?<=[a-z])(?=[A-Z])/g, " ").toLowerCase().split(/\P{L}+/u);
+    return this.declared.includes(name.toLowerCase()) || SECRET_PART.test(words.join("")) || words.some((word) => SECRET_WORDS.includes(word));
+  }
+
+  removedFrom(value: unknown): unknown {
+    if (Array.isArray(value)) return value.map((item) => this.removedFrom(item));
+    if (!isNested(value)) return value;
+    const kept = Object.entries(value).map(([name, item]) => {
+      if (!this.include(name)) return [name, this.removedFrom(item)];
+      this.found.add(name);
+      return [name, STAND_IN];
+    });
+    return Object.fromEntries(kept);
+  }
+}
+
+/** JSON would write `URLSearchParams` as `{}`. */
+function asFields(value: unknown): unknown {
+  return value instanceof URLSearchParams ? Object.fromEntries(value) : value;
+}
+
+/** What counts for the digest, and whether that may be recorded. */
+function bodyOf(given: unknown, secrets: Secrets): { body: unknown; isKept: boolean } {
+  const sent = given instanceof Uint8Array || given instanceof ArrayBuffer ? new TextDecoder().decode(given) : given;
+  let body, size;
+  try {
+    body = parse(typeof sent === "string" ? sent.trim() || "null" : stringify(sent ?? null));
+    size = sizeOf(body);
+  } catch {
+    // Its secrets cannot be told from the rest.
+    const isHarmless = typeof sent === "string" && !sent.split(/[^\p{L}\p{N}_-]+/u).some((word) => secrets.include(word));
+    return { body: isHarmless ? sent : STAND_IN, isKept: false };
+  }
+  // It will stand two levels down.
+  if (depthOf(body) > DATA_DEPTH_MAX - 2) return { body: STAND_IN, isKept: false };
+  if (size > BODY_BYTES_MAX) return { body: new Secrets(secrets.declared).removedFrom(body), isKept: false };
+  return { body: secrets.removedFrom(body), isKept: true };
+}
+
+/** JSON in which the order of members does not show. */
+function canonical(value: unknown): string {
+  if (Array.isArray(value)) return `[${value.map(canonical).join(",")}]`;
+  if (!isNested(value)) return stringify(value);
+  const members = Object.keys(value).sort().map((name) => `${stringify(name)}:${canonical(value[name])}`);
+  return `{${members.join(",")}}`;
+}
