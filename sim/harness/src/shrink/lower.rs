@@ -209,7 +209,7 @@ pub(super) fn with_operation_traded(plan: &Plan) -> impl Iterator<Item = Plan> {
     })
 }
 
-/// Plans with one operation earlier, waiting for less, or asking for less; `which` counts the plan's operations.
+/// Plans with one operation earlier, or asking for less; `which` counts the plan's operations.
 pub(super) fn with_operation_lowered(plan: &Plan, which: usize) -> impl Iterator<Item = Plan> {
     let operation = &plan.operations[which];
     // A text that happens to be JSON would be written in another way.
@@ -219,17 +219,12 @@ pub(super) fn with_operation_lowered(plan: &Plan, which: usize) -> impl Iterator
         plan.operations[which].body = body;
         plan
     });
-    let free = (0..operation.after.len()).map(move |index| {
-        let mut plan = plan.clone();
-        plan.operations[which].after.remove(index);
-        plan
-    });
     let earlier = lower_numbers(operation.at_us, 0).into_iter().map(move |at_us| {
         let mut plan = plan.clone();
         plan.operations[which].at_us = at_us;
         plan
     });
-    free.chain(less).chain(earlier)
+    less.chain(earlier)
 }
 
 /// Plans in which everything happens sooner: nothing before the first operation, then a half and nine tenths of all

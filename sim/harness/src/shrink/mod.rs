@@ -16,6 +16,7 @@
 //! | `items` | what can be taken out of a plan |
 //! | `clients` | fewer clients, with fewer operations |
 //! | `lower` | earlier, shorter, weaker, less |
+//! | `sendable` | what must stay, so that the workload could send the plan |
 //! | `recorded` | fewer requests of a recorded test |
 //! | `strike` | one fault that strikes one request at the right moment |
 //! | `settings` | plain settings, fewer customers |
@@ -29,6 +30,7 @@ mod guess;
 mod items;
 mod lower;
 mod recorded;
+mod sendable;
 mod settings;
 mod strike;
 mod trials;
@@ -45,6 +47,7 @@ pub use self::failure::{Failing, Kinds};
 pub use self::watch::{Watch, default_budget};
 use self::{
     items::Item,
+    sendable::FixedNumbers,
     trials::{Trials, size},
     watch::Progress,
 };
@@ -188,7 +191,8 @@ fn shrink_until(
     let failing = kinds.of(violation.property, &violation.message);
     let (sought, progress) = ((kinds.clone(), failing.clone()), Progress::of(watch, plan));
     let trials = Trials::new(runner, &plain_run, sought, options.jobs, deadline, progress);
-    let mut shrinking = Shrinking { plan: plan.clone(), trials };
+    let fixed = FixedNumbers::of(&plan.operations);
+    let mut shrinking = Shrinking { plan: plan.clone(), trials, fixed: &fixed };
     shrinking.bound(violation.step);
     let done = match trial {
         Some((trial, named)) => shrinking.shrink_trial(&trial, &named),
@@ -198,7 +202,7 @@ fn shrink_until(
         Ok(()) => Minimality::Minimal,
         Err(OutOfTime) => Minimality::TimeRanOut,
     };
-    let Shrinking { plan, trials } = shrinking;
+    let Shrinking { plan, trials, .. } = shrinking;
     let outcome = runner.run(&plan, &plain_run)?;
     let violation = outcome.violation.as_deref().filter(|violation| kinds.is(&failing, violation)).cloned();
     let violation = violation.unwrap_or_else(|| panic!("only plans that break {} were taken", failing.property));
@@ -210,6 +214,7 @@ fn shrink_until(
 struct Shrinking<'a> {
     plan: Plan,
     trials: Trials<'a>,
+    fixed: &'a FixedNumbers,
 }
 
 impl Shrinking<'_> {
@@ -246,8 +251,8 @@ impl Shrinking<'_> {
     /// Takes the first of these that still fails, if any does.
     fn try_these(&mut self, candidates: impl IntoIterator<Item = Plan>) -> Result<bool, OutOfTime> {
         // What is the same is not smaller.
-        let whole = self.plan.clone();
-        Ok(self.take_first(candidates.into_iter().filter(|candidate| *candidate != whole))?.is_some())
+        let (whole, fixed) = (self.plan.clone(), self.fixed);
+        Ok(self.take_first(candidates.into_iter().filter(|it| *it != whole && fixed.are_kept_in(it)))?.is_some())
     }
 
     /// The same, and says which that was.
