@@ -153,6 +153,8 @@ class Courier(Instance[None]):
             if not has_turn or not (reply := await asyncio.shield(self._attempts.get(mark) or self._begin(event, progress))):
                 log.error("a call of %s for %s has expired", self.source, event.key)
                 return progress.expired()
+            # Either clock ends the retries: the monotonic one stands still while a machine sleeps.
+            progress.committed = min(progress.committed, time.monotonic() - _age(event))
             outcome = reply.outcome
             progress.doubt.note_reply(call, reply)
             if await self._is_last(event, progress, reply):
@@ -228,7 +230,7 @@ class Courier(Instance[None]):
         if (mark := Mark.of(event)) not in self._progress:
             if len(self._progress) >= PROGRESS_KEPT_MAX:
                 del self._progress[next(iter(self._progress))]
-            # The wall clock is asked once. If it is wrong, the deadline is still between now and its whole length.
+            # If the wall clock is wrong, the deadline is still between now and its whole length.
             self._progress[mark] = _Progress(time.monotonic() - _age(event), 0)
         progress = self._progress[mark]
         if self._may_pause:

@@ -208,7 +208,8 @@ impl<T: Transport> Courier<T> {
         self
     }
 
-    /// Takes every 409 as final, tells of no doubt, and shuts down within 2 s. Older plans of the simulator run so.
+    /// Takes every 409 as final, tells of no doubt, ignores jumps of the wall clock, and shuts down within 2 s.
+    /// Older plans of the simulator run so.
     #[doc(hidden)]
     #[must_use]
     pub fn without_doubt(mut self) -> Self {
@@ -326,9 +327,12 @@ impl<T: Transport> Courier<T> {
                 retry = Retry::AfterConflict;
             }
             in_doubt = doubts.is_in_doubt(&open.event, status);
+            if !self.transport.hurries() {
+                open.follow_wall_clock(now);
+            }
         }
         let position = open.event.position;
-        match open.ended(now.monotonic, body, retry) {
+        match open.ended(now, body, retry) {
             Next::Finish(outcome) => {
                 if let Some(status @ 300..) = outcome.status {
                     let (outside, key) = (open.call.to.as_str(), open.event.key.as_str());

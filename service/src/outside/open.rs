@@ -51,6 +51,8 @@ pub(super) struct Open {
 #[derive(Debug, Clone)]
 pub(super) struct Progress {
     deadline: Timestamp,
+    /// The age of the call at that deadline, by the wall clock.
+    deadline_age: Duration,
     expiry: Option<Timestamp>,
     /// What `Retry-After` has asked for. The bus may end a pause sooner.
     pub(super) not_before: Timestamp,
@@ -90,7 +92,9 @@ impl Open {
         // If the wall clock is wrong, each end is still between now and its whole length.
         let end_of = |length_ms| now.monotonic + Duration::from_millis(length_ms).saturating_sub(age_of(event, now));
         let (deadline, expiry) = (end_of(call.deadline_ms), call.expiry_ms.map(end_of));
-        let progress = Progress { deadline, expiry, not_before: Timestamp::ZERO, attempts, last_failure: None };
+        let deadline_age = Duration::from_millis(call.deadline_ms);
+        let progress =
+            Progress { deadline, deadline_age, expiry, not_before: Timestamp::ZERO, attempts, last_failure: None };
         let event = Arc::clone(event);
         Self {
             event,
@@ -150,8 +154,15 @@ impl Open {
         Attempt { id, number: self.progress.attempts, event, request, timeout }
     }
 
+    /// Brings the deadline forward if the wall clock has gained on the monotonic one, as after a suspension.
+    pub(super) fn follow_wall_clock(&mut self, now: Now) {
+        let left = self.progress.deadline_age.saturating_sub(age_of(&self.event, now));
+        self.progress.deadline = self.progress.deadline.min(now.monotonic + left);
+    }
+
     /// Takes the end of an attempt.
-    pub(super) fn ended(&mut self, now: Timestamp, body: Body, retry: Retry) -> Next {
+    pub(super) fn ended(&mut self, now: Now, body: Body, retry: Retry) -> Next {
+        let (age, now) = (age_of(&self.event, now), now.monotonic);
         self.attempt = None;
         let (status, at_least) = self.status.take().unzip();
         let at_least = at_least.unwrap_or_default();
@@ -180,6 +191,7 @@ impl Open {
         let pause = if retry == Retry::Held {
             let pause = self.back_off().max(at_least.min(HELD_PAUSE_MAX));
             self.progress.deadline = now + pause + Duration::from_millis(self.call.deadline_ms);
+            self.progress.deadline_age = age + self.progress.deadline.since(now);
             pause
         } else {
             self.back_off().clamp(at_least, self.progress.deadline.since(now))

@@ -199,6 +199,14 @@ fn a_paused_call_ends_although_the_wall_clock_is_behind() {
 }
 
 #[test]
+fn a_paused_call_ends_when_the_wall_clock_has_passed_its_deadline() {
+    let mut rig = Rig::new(call(), true);
+    rig.now.monotonic = Timestamp::ZERO + pause_of(rig.deliver(1));
+    rig.now.wall = WallTime(600_000_000);
+    assert!(error_of(rig.deliver(2)).starts_with("no final answer"));
+}
+
+#[test]
 fn a_late_call_is_attempted_once_unless_it_has_expired() {
     for (call, is_attempted) in [(call().deadline(SECOND), true), (call().expiry(SECOND), false)] {
         let mut rig = Rig::new(call, true);

@@ -46,7 +46,12 @@ class Progress {
   /** From the commit to the end of its last wait for credentials. The deadline is so much later. */
   private heldForMs = 0;
 
-  constructor(private readonly committed: number) {}
+  constructor(private committed: number) {}
+
+  /** Either clock ends the retries: the monotonic one stands still while a machine sleeps. */
+  followWallClock(event: Event): void {
+    this.committed = Math.min(this.committed, performance.now() - ageMs(event));
+  }
 
   /** The time until a limit that counts from the commit. */
   leftMs(limitMs: number): number {
@@ -164,6 +169,7 @@ export class Courier extends Instance<null> {
         return progress.expired();
       }
       const { status } = reply;
+      progress.followWallClock(event);
       progress.doubt.noteReply(event.data, reply);
       if (await unlessAborted(signal, this.isLast(event, progress, reply))) {
         // The body may repeat the values.
@@ -237,7 +243,7 @@ export class Courier extends Instance<null> {
 
   private progressOf(event: Event): Progress {
     const mark = markOf(event).join();
-    // The wall clock is asked once. If it is wrong, the deadline is still between now and its whole length.
+    // If the wall clock is wrong, the deadline is still between now and its whole length.
     const progress = this.progress.get(mark) ?? new Progress(performance.now() - ageMs(event));
     if (this.progress.set(mark, progress).size > PROGRESS_KEPT_MAX) this.progress.delete(this.progress.keys().next().value as string);
     if (this.mayPause) progress.failures = Math.max(progress.failures, this.lanes.attempt(event) - 1);
