@@ -67,7 +67,7 @@ impl PlanArguments {
         let subject = self.run.subject(terminal, self.scenario.as_deref())?;
         let config = CampaignConfig::new(&subject, &self.run.profile_of(&subject), None, false)?.strict_if(self.strict);
         let plan = config.plan(&*subject.scenario()?, seed)?;
-        let named = NamedPlan { plan, known: None, found_on: None };
+        let mut named = NamedPlan { plan, known: None, found_on: None };
         let run = SeedRun {
             seed: seed.0,
             subject: &subject,
@@ -77,6 +77,12 @@ impl PlanArguments {
             bug: self.bug.as_deref(),
         };
         run.check(terminal, self.scenario.is_none() && self.bug.is_none() && subject.is_example())?;
+        let is_on_bus = !subject.is_programs() || (!subject.has_test() && subject.scenario()?.has_programs_on_bus());
+        if is_on_bus && !matches!(subject, Subject::BuiltIn(_)) {
+            let engine = run.engine;
+            let judged = named.plan.into_judged(&*subject.runner()?, engine);
+            named.plan = judged.map_err(|error| Usage::error(error.to_string()))?;
+        }
         Ok((subject, named))
     }
 

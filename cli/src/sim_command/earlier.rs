@@ -210,7 +210,8 @@ struct Replayer<'a> {
 impl Replayer<'_> {
     /// The error says why the plan does not fit.
     fn replay(&self, earlier: &Earlier, saved: &Plan, engine: Engine) -> anyhow::Result<Replay> {
-        let (plan, engine) = (self.fitted(saved)?, self.config.subject.engine(engine));
+        let engine = self.config.subject.engine(engine);
+        let plan = self.fitted(saved, engine)?;
         let replay = self.run(earlier, &plan, engine)?;
         // An edit may have moved its step, and no new trial aims at a route that the test has dropped.
         let trial = self.suite.zip(plan.trial_outline());
@@ -222,7 +223,7 @@ impl Replayer<'_> {
         Ok(replay)
     }
 
-    fn fitted(&self, saved: &Plan) -> anyhow::Result<Plan> {
+    fn fitted(&self, saved: &Plan, engine: Engine) -> anyhow::Result<Plan> {
         let (subject, profile) = (&self.config.subject, self.config.drawn_from(self.runner.scenario())?);
         let is_trial = saved.has_trial();
         let left_out = match (subject, Subject::named(&saved.scenario)?) {
@@ -263,6 +264,12 @@ impl Replayer<'_> {
             plan.set_details(&details);
         }
         plan.check(self.runner.scenario())?;
+        if plan.has_strict_end() && !self.config.has_new_faults() {
+            let options = RunOptions { engine, ..RunOptions::default() };
+            let needs_rest = self.runner.run(&plan.clone().with_rest(None), &options)?.passed()
+                && !self.runner.run(&plan, &options)?.passed();
+            ensure!(!needs_rest, "it needs --strict for its longer run");
+        }
         Ok(plan)
     }
 

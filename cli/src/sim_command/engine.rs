@@ -110,9 +110,9 @@ impl CampaignConfig {
         Ok(own.chain(Reached::default().missed(&reach)).collect())
     }
 
-    /// Whether its plans have the new kinds of faults: it is strict, or its planted bug needs them.
+    /// Whether its plans have the new kinds of faults: it is strict, or its planted bug needs them. Trials have none.
     pub(super) fn has_new_faults(&self) -> bool {
-        self.strict_folders || self.strict_trials || self.strict_keys || self.bug == Some(Bug::ConflictIsFinal)
+        self.strict_folders || self.strict_keys || self.bug == Some(Bug::ConflictIsFinal)
     }
 
     /// The profile that its plans are drawn from.
@@ -123,7 +123,8 @@ impl CampaignConfig {
 
     /// The plan of a seed; the scenario is the one that was named.
     pub(crate) fn plan(&self, scenario: &dyn Scenario, seed: Seed) -> anyhow::Result<Plan> {
-        self.plan_from(scenario, seed, &self.drawn_from(scenario)?)
+        let plan = self.plan_from(scenario, seed, &self.drawn_from(scenario)?)?;
+        Ok(if self.has_new_faults() { plan.with_strict_end(scenario) } else { plan })
     }
 
     fn plan_from(&self, scenario: &dyn Scenario, seed: Seed, profile: &Profile) -> anyhow::Result<Plan> {
@@ -173,8 +174,7 @@ pub(crate) fn run_seed(
         let options = RunOptions { engine: config.engines.of(seed.0), ..RunOptions::default() };
         let seen = &|result: &SeedResult| tell(Answer::Seen(result.clone()));
         let examination = Examination { twice: config.verify, telling: config.telling, accepted, seen };
-        let run =
-            |options: &RunOptions| examination.run_explaining(runner, &plan, options, &trials::is_first_of_finding);
+        let run = |options: &RunOptions| examination.run_drawn(runner, &plan, options, &trials::is_first_of_finding);
         let ran = Pulse::during(seed.0, &tester.watching(options), (PULSE_EVERY, &|it| tell(Answer::Running(it))), run);
         let unusable = |error: PlanError| SeedResult::unusable(seed.0, config.engines.of(seed.0), error.to_string());
         let mut result = ran.map_or_else(unusable, |ran| ran.result).watched_by(tester);
@@ -195,7 +195,10 @@ fn try_new_faults(
     result: &mut SeedResult,
 ) -> anyhow::Result<()> {
     let (scenario, seed) = (runner.scenario(), result.seed);
-    let Some(profile) = config.drawn_from(scenario)?.with_new_faults(scenario) else { return Ok(()) };
+    if config.has_new_faults() || config.subject.has_test() {
+        return Ok(());
+    }
+    let Some(profile) = result.second_profile(&config.drawn_from(scenario)?, scenario) else { return Ok(()) };
     let strict = SeedRun {
         seed,
         subject: &config.subject,
@@ -205,7 +208,8 @@ fn try_new_faults(
         bug: config.bug.map(Bug::name),
     };
     let repeat = format!("{} replay {seed}{}", program(), strict.flags().concat());
-    result.try_new_faults(runner, &config.plan_from(scenario, Seed(seed), &profile)?, accepted, &repeat);
+    let plan = config.plan_from(scenario, Seed(seed), &profile)?.with_strict_end(scenario);
+    result.try_new_faults(runner, &plan, accepted, &repeat);
     Ok(())
 }
 

@@ -46,6 +46,7 @@ impl<'a> SeedRun<'a> {
             let details = plan.details();
             // A trial may have strict folders in any campaign.
             details.trial.map_or(details.strict_folders || details.strict_keys, |trial| trial.is_strict)
+                || plan.has_strict_end()
                 || plan.new_faults().next().is_some()
         });
         Self {

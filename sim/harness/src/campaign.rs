@@ -19,6 +19,7 @@ pub mod schedule;
 #[doc(hidden)]
 pub mod tally;
 mod threads;
+mod timing;
 #[doc(hidden)]
 pub mod verdict;
 

@@ -156,6 +156,12 @@ impl LogProgress {
         }
     }
 
+    /// The timers that wait.
+    #[doc(hidden)]
+    pub fn timers(&self) -> &WaitingTimers {
+        &self.timers
+    }
+
     /// The end of the log.
     pub fn position(&self) -> Position {
         self.position

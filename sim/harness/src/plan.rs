@@ -15,7 +15,8 @@ mod image;
 mod linux;
 mod outline;
 mod requests;
-mod time_jump;
+pub(crate) mod rest;
+pub(crate) mod time_jump;
 mod trial;
 
 use std::{
@@ -38,6 +39,7 @@ pub use self::{
     image::ImagePin,
     linux::Linux,
     outline::{RequestOutline, TrialOutline},
+    rest::Rest,
     time_jump::TimeJump,
     trial::{Piece, Trial, TrialRequest},
 };
@@ -392,6 +394,7 @@ impl Plan {
         plan.mask = mask;
         plan.set_details(&PlanDetails { couriers_doubt: !scenario.calls().is_empty(), ..plan.details() });
         crate::engine::releases::fit(&mut plan, scenario);
+        plan.name_waiting_outsides(scenario);
         plan.add_planned(scenario);
         Ok(plan)
     }

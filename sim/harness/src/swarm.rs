@@ -10,7 +10,7 @@ use crate::{
     cast::{self, Cast},
     cluster,
     draw::Stream,
-    fault::{Family, Fault, Harm, Trigger, points},
+    fault::{Family, Fault, Harm, Trigger, deadlines, points},
     plan::Settings,
     profile::Profile,
 };
@@ -28,6 +28,8 @@ pub fn mask(seed: u64, profile: &Profile) -> BTreeMap<Family, u32> {
         if *family == Family::Restore {
             on = on && stream.chance(profile.family_permille) && stream.chance(profile.family_permille);
         }
+        // These begin only where they meet a deadline.
+        on |= family.is_of_deadlines() && stream.chance(profile.family_permille);
         // A profile has these only to see them.
         on |= matches!(family, Family::LossyFailover | Family::Follower);
         if on && count > 0 {
@@ -445,6 +447,9 @@ impl Drawing<'_> {
             | Family::AsynchronousReplica
             | Family::LossyFailover => {
                 cluster::draw(family, self.seed, &mut self.stream, self.cast, self.settings.duration_us)
+            }
+            Family::DeadlinePasses | Family::TimerFirst => {
+                deadlines::draw(family, &mut self.stream, self.settings.duration_us)
             }
             Family::HostileClient => (trigger, self.ms(1_000, 6_000), Harm::Hostile {}),
             Family::Follower => {

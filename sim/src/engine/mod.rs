@@ -12,6 +12,7 @@
 //! | `pending_operations` | the operations that customers still have to do |
 //! | `store` | the store of a run, which outlives the bus |
 //! | `restore` | restoring a backup during a run |
+//! | `holding` | deliveries that wait while a deadline passes |
 //! | `hostile` | the frames of a hostile client |
 //! | `setup` | the configuration of processes |
 //! | `side` | the two ends of a connection |
@@ -21,6 +22,7 @@
 //! | `panics` | a panic anywhere fails the run |
 
 pub mod event;
+mod holding;
 pub(crate) mod hostile;
 mod lost;
 pub(crate) mod restore;

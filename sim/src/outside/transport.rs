@@ -103,10 +103,10 @@ impl Shared {
     }
 
     /// How long each way of an attempt takes, and what becomes of it and of its copies.
-    fn draw(&self, attempt: &Attempt) -> (Duration, Vec<Fate>) {
+    fn draw(&self, outside: &ServiceName, attempt: &Attempt) -> (Duration, Vec<Fate>) {
         let identity = (&attempt.event.key, attempt.event.version, attempt.number);
         let usual_us = self.chance.between("call", &identity, self.latency_us);
-        let (extra_us, fates) = self.call_faults().on_the_way(&identity_of(attempt));
+        let (extra_us, fates) = self.call_faults().of_outside(outside).on_the_way(&identity_of(attempt));
         (Duration::from_micros(usual_us.saturating_add(extra_us)), fates)
     }
 
@@ -202,7 +202,7 @@ impl Simulated {
 
 impl Transport for Simulated {
     fn send(&mut self, now: Now, attempt: Attempt) {
-        let (way, fates) = self.outsides.lock().draw(&attempt);
+        let (way, fates) = self.outsides.lock().draw(&self.to, &attempt);
         for fate in fates {
             self.put(now.monotonic + way, Travelling::Request { attempt: attempt.clone(), fate, way });
         }

@@ -10,6 +10,7 @@ use dacapo_core::{
 use super::{
     pulse::tapped,
     result::{FinishedRun, SeedFailure, SeedResult},
+    timing::TimingTap,
 };
 use crate::{
     acceptance::Acceptance,
@@ -35,6 +36,14 @@ pub struct Examination<'a> {
     pub seen: &'a dyn Fn(&SeedResult),
 }
 
+/// The first run of a plan, before it is judged.
+struct FirstRun {
+    run: Audited,
+    /// The records of faults that began or ended.
+    of_faults: Vec<Record>,
+    tap: FindingTap,
+}
+
 impl Examination<'_> {
     /// One run, of which nobody is told, and in which nothing is accepted.
     pub const PLAIN: Self = Self { twice: false, telling: Telling::Brief, accepted: &[], seen: &|_| {} };
@@ -57,6 +66,28 @@ impl Examination<'_> {
         self.run_without(&[], runner, plan, options, explains)
     }
 
+    /// Runs the plan of a seed like [`run_explaining`](Self::run_explaining). If the simulator's handling of time may have
+    /// caused its violation, the result is that of [another plan](Plan::into_judged).
+    #[doc(hidden)]
+    pub fn run_drawn(
+        &self,
+        runner: &dyn Runner,
+        plan: &Plan,
+        options: &RunOptions,
+        explains: &dyn Fn(&SeedResult) -> bool,
+    ) -> Result<FinishedRun, PlanError> {
+        let (timing, with_timing) = TimingTap::on(options);
+        let first = self.first(runner, plan, &with_timing)?;
+        let timing = timing.take();
+        let other = timing.other_plan(runner, plan, options.engine, &first.run.outcome)?;
+        let mut run = match &other {
+            Some(other) => self.run_without(&[], runner, other, options, explains)?,
+            None => self.judge(first, &[], runner, plan, options, explains)?,
+        };
+        (run.result.local.timing, run.result.local.other_plan) = (timing, other.map(Box::new));
+        Ok(run)
+    }
+
     /// `left_out` are the faults that the plan has lost already.
     fn run_without(
         &self,
@@ -66,8 +97,19 @@ impl Examination<'_> {
         options: &RunOptions,
         explains: &dyn Fn(&SeedResult) -> bool,
     ) -> Result<FinishedRun, PlanError> {
-        let (tap, with_tap) = FindingTap::on(options);
-        let (mut first, of_faults) = self.first(runner, plan, &with_tap)?;
+        self.judge(self.first(runner, plan, options)?, left_out, runner, plan, options, explains)
+    }
+
+    fn judge(
+        &self,
+        first: FirstRun,
+        left_out: &[u32],
+        runner: &dyn Runner,
+        plan: &Plan,
+        options: &RunOptions,
+        explains: &dyn Fn(&SeedResult) -> bool,
+    ) -> Result<FinishedRun, PlanError> {
+        let FirstRun { run: mut first, of_faults, tap } = first;
         let (outcome, violation) = (&first.outcome, first.outcome.violation.as_deref());
         let occurrence = violation.map(|it| Occurrence::new(plan, it.property, &it.message, tap.of_violation(outcome)));
         let acceptance = occurrence.as_ref().and_then(|occurrence| self.acceptance_of(plan, outcome, occurrence));
@@ -148,15 +190,10 @@ impl Examination<'_> {
         Ok(run.result.finding)
     }
 
-    /// The first run, and the records of its faults.
-    fn first(
-        &self,
-        runner: &dyn Runner,
-        plan: &Plan,
-        options: &RunOptions,
-    ) -> Result<(Audited, Vec<Record>), PlanError> {
+    fn first(&self, runner: &dyn Runner, plan: &Plan, options: &RunOptions) -> Result<FirstRun, PlanError> {
+        let (tap, options) = FindingTap::on(options);
         let (sender, of_faults) = mpsc::channel();
-        let options = tapped(options, move |record| {
+        let options = tapped(&options, move |record| {
             if matches!(record.what, What::FaultBegun { .. } | What::FaultEnded { .. }) {
                 drop(sender.send(record.clone()));
             }
@@ -169,7 +206,7 @@ impl Examination<'_> {
         } else {
             Audited { outcome: runner.run(plan, &options)?, calls: Calls::default() }
         };
-        Ok((first, of_faults.try_iter().collect()))
+        Ok(FirstRun { run: first, of_faults: of_faults.try_iter().collect(), tap })
     }
 
     fn acceptance_of(&self, plan: &Plan, outcome: &Outcome, occurrence: &Occurrence) -> Option<&Acceptance> {

@@ -5,6 +5,8 @@
 //! * A strict campaign [adds them](Profile::with_new_faults) to its profile.
 //! * Any other campaign judges each seed without them. If the seed passes, it [runs again with them](SeedResult::try_new_faults),
 //!   and a violation is a warning with its whole report.
+//! * A run [until rest](Plan::with_strict_end) is treated like a new kind. For it and the faults of deadlines, a seed runs
+//!   again only if it had timers or calls.
 //!
 //! Running only the plan with them would be cheaper. But they shift the timing, so a violation that needs none of them
 //! would often pass for one that does.
@@ -22,8 +24,8 @@ use super::{
 use crate::{
     acceptance::Acceptance,
     fault::{Family, Fault},
-    plan::Plan,
-    profile::Profile,
+    plan::{Plan, rest::has_bus},
+    profile::{Profile, Strength},
     report::{FailureReport, Plain, Telling, Violated},
     run::{RunOptions, Runner},
     simulation::planned::is_planned,
@@ -35,7 +37,15 @@ const NEW_KINDS: &[(Family, Family)] = &[
     (Family::OutsideThrottles, Family::OutsideFails),
     (Family::OutsideErrorStored, Family::OutsideFails),
     (Family::OutsideLate, Family::OutsideSlow),
+    (Family::DeadlinePasses, Family::ClockStep),
+    (Family::TimerFirst, Family::ClockStep),
 ];
+
+/// Many faults of deadlines meet none, or meet services that other faults have stopped.
+const OF_DEADLINES: Strength = Strength { count_min: 2, count_max: 5 };
+
+/// Runs of programs are costly, so only one of so many seeds runs again for time alone.
+const PROGRAMS_AGAIN_EVERY: u64 = 10;
 
 /// How each warning begins.
 pub(crate) const HEADING: &str = "a new kind of fault would fail a strict campaign";
@@ -57,8 +67,11 @@ impl Profile {
             if is_named(new) || is_named(older) || (new.is_of_outsides() && scenario.calls().is_empty()) {
                 continue;
             }
+            if new.is_of_deadlines() && !has_bus(scenario) {
+                continue;
+            }
             if let Some(strength) = self.families.get(&older) {
-                profile.families.entry(new).or_insert(*strength);
+                profile.families.entry(new).or_insert(if new.is_of_deadlines() { OF_DEADLINES } else { *strength });
             }
         }
         (profile != *self).then_some(profile)
@@ -77,15 +90,32 @@ impl Plan {
 }
 
 impl SeedResult {
+    /// The profile of its seed's second run; none if that can show nothing new.
+    #[doc(hidden)]
+    pub fn second_profile(&self, profile: &Profile, scenario: &dyn Scenario) -> Option<Profile> {
+        let wider = profile.with_new_faults(scenario).unwrap_or_else(|| profile.clone());
+        let adds_others = wider.families.keys().any(|it| !it.is_of_deadlines() && !profile.families.contains_key(it));
+        (adds_others || self.tries_time(scenario)).then_some(wider)
+    }
+
+    fn tries_time(&self, scenario: &dyn Scenario) -> bool {
+        let is_sampled = !scenario.has_programs_on_bus() || self.seed.is_multiple_of(PROGRAMS_AGAIN_EVERY);
+        is_sampled && (self.local.timing.has_timers || self.local.timing.has_calls)
+    }
+
     /// If its seed has passed, runs that seed's plan with new faults, and notes a failure as a warning. `repeat` says how
     /// to fail there.
     #[doc(hidden)]
     pub fn try_new_faults(&mut self, runner: &dyn Runner, plan: &Plan, accepted: &[Acceptance], repeat: &str) {
-        if self.failure.is_some() || self.accepted.is_some() || plan.new_faults().next().is_none() {
+        let tries_time = self.tries_time(runner.scenario());
+        let is_longer = tries_time && self.local.timing.has_timers && plan.has_strict_end();
+        let is_new = is_longer || plan.new_faults().any(|fault| tries_time || !fault.family.is_of_deadlines());
+        if self.failure.is_some() || self.accepted.is_some() || !is_new {
             return;
         }
         let examination = Examination { telling: Telling::Story, accepted, ..Examination::PLAIN };
-        let tried = match examination.run(runner, plan, &RunOptions { engine: self.engine, ..RunOptions::default() }) {
+        let options = RunOptions { engine: self.engine, ..RunOptions::default() };
+        let tried = match examination.run_drawn(runner, plan, &options, &|_| true) {
             Ok(run) => run.result,
             Err(error) => Self::unusable(self.seed, self.engine, error.to_string()),
         };
@@ -108,7 +138,9 @@ impl SeedResult {
 fn report(mut violated: Violated, plan: &Plan, repeat: &str) -> String {
     violated.faults.retain(|line| plan.new_faults().any(|fault| fault.id == line.fault));
     let (out, commands) = (Plain::default(), vec![("repeat", repeat.to_owned())]);
-    FailureReport { faults_of: Some(&violated), commands, ..FailureReport::of(&violated, plan) }.print(&out);
+    // It may need only the longer run.
+    let faults_of = (!violated.faults.is_empty()).then_some(&violated);
+    FailureReport { faults_of, commands, ..FailureReport::of(&violated, plan) }.print(&out);
     out.text()
 }
 

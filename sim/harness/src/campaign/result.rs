@@ -94,6 +94,9 @@ pub(crate) struct Local {
     /// The route and the verdict of a finding that fails only a strict campaign, and what such a campaign tells of it.
     pub(super) lenient: Option<(String, Verdict)>,
     pub(super) if_strict: Option<Box<Finding>>,
+    pub(super) timing: super::timing::Timing,
+    /// The plan that was judged, if that is not the one that was drawn.
+    pub(crate) other_plan: Option<Box<Plan>>,
 }
 
 /// What went wrong in a run.

@@ -3,6 +3,8 @@
 //! The state of links and hosts is computed from all active faults whenever it is needed, so the end of one fault
 //! cannot end another one.
 
+mod jumps;
+
 use dacapo_core::{
     NodeName, ServiceName, Timestamp, WallTime,
     hooks::{Identity, Point},
@@ -13,6 +15,7 @@ use crate::{
     cast,
     engine::{
         chance::Chance,
+        deadlines::Deadlines,
         disk_faults::{self, DiskFaults},
         identity::{self, Identities},
         releases::turns,
@@ -100,6 +103,8 @@ pub struct FaultTable {
     /// change.
     active: Vec<(usize, u64)>,
     wall_clocks: WallClocks,
+    deadlines: Deadlines,
+    runs_until_rest: bool,
     healed: bool,
     /// Rises with every change, so that what is derived can be derived again only then.
     changes: u64,
@@ -123,6 +128,8 @@ impl FaultTable {
             }),
             active: Vec::new(),
             wall_clocks: WallClocks::default(),
+            deadlines: Deadlines::default(),
+            runs_until_rest: false,
             healed: false,
             changes: 0,
         }
@@ -130,7 +137,12 @@ impl FaultTable {
 
     /// The same with the time that the plan lets pass. Wall clocks begin at `epoch_us`.
     pub fn of_plan(chance: Chance, plan: &Plan, epoch_us: u64) -> Self {
-        Self { wall_clocks: WallClocks::of(plan, epoch_us), ..Self::new(chance, &plan.faults) }
+        Self {
+            wall_clocks: WallClocks::of(plan, epoch_us),
+            deadlines: Deadlines::of(plan),
+            runs_until_rest: plan.details().until_rest.is_some(),
+            ..Self::new(chance, &plan.faults)
+        }
     }
 
     /// The time of the plan begins so long after the clocks have.
@@ -157,6 +169,7 @@ impl FaultTable {
     /// Takes a durable commit.
     pub fn observe(&mut self, commit: &Commit) {
         self.identities.observe(commit);
+        self.deadlines.observe(commit);
     }
 
     /// How often the table changed: what is derived from it stays until then.
@@ -176,7 +189,10 @@ impl FaultTable {
         }
         let mut begun = Vec::new();
         for (fault, state) in self.faults.iter().zip(&mut self.states) {
-            if matches!(fault.trigger, Trigger::At { us } if us <= now_us) && state.begun_us.is_none() {
+            if matches!(fault.trigger, Trigger::At { us } if us <= now_us)
+                && state.begun_us.is_none()
+                && !fault.awaits_workflow()
+            {
                 state.begun_us = Some(now_us);
                 begun.push(fault.id);
             }
@@ -237,6 +253,7 @@ impl FaultTable {
                 }
             }
         }
+        self.deadlines.end(&ended);
         self.changed(ended.len());
         ended
     }
@@ -244,6 +261,7 @@ impl FaultTable {
     /// Ends everything for good: the faults that end now, and those that never began.
     pub fn heal(&mut self, now_us: u64) -> (Vec<u32>, Vec<u32>) {
         self.healed = true;
+        self.deadlines.heal();
         self.wall_clocks.jump(u64::MAX);
         let (mut ended, mut never) = (Vec::new(), Vec::new());
         for (fault, state) in self.faults.iter().zip(&mut self.states) {
@@ -266,15 +284,16 @@ impl FaultTable {
             return None;
         }
         let next = |(fault, state): (&Fault, &State)| match (state.begun_us, &fault.trigger) {
-            (None, Trigger::At { us }) => Some(*us),
-            (None, Trigger::On { .. }) => None,
+            (None, Trigger::At { us }) if !fault.awaits_workflow() => Some(*us),
+            (None, _) => None,
             (Some(_), _) if state.ended => None,
             (Some(begun), _) => {
                 let end = begun + fault.duration_us;
                 Some(within_us(&fault.what, (begun, end), now_us).map_or(end, |within| within.min(end)))
             }
         };
-        self.faults.iter().zip(&self.states).filter_map(next).chain(self.wall_clocks.next_jump_us()).min()
+        let of_time = self.wall_clocks.next_jump_us().into_iter().chain(self.deadlines.next_step_us());
+        self.faults.iter().zip(&self.states).filter_map(next).chain(of_time).min()
     }
 
     /// Whether some fault has yet to begin at a point.
@@ -347,6 +366,7 @@ impl FaultTable {
                 Harm::PartitionOneWay { from: mute, to: deaf } => cut |= mute.contains(from) && deaf.contains(to),
                 Harm::Isolate { host } => cut |= host == from || host == to,
                 Harm::Hold { a, b } => held |= is_pair(a, b, from, to),
+                Harm::TimerFirst { .. } => held |= self.hold().is_some_and(|hold| hold.keeps_messages_of(from)),
                 Harm::Swizzle { links, .. } => {
                     let stalled = links.iter().take(self.stage(fault.id));
                     held |= stalled.into_iter().any(|(a, b)| is_pair(a, b, from, to));
@@ -603,89 +623,4 @@ fn is_pair(a: &NodeName, b: &NodeName, one: &NodeName, other: &NodeName) -> bool
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::fault::Family;
-
-    fn fault(id: u32, us: u64, duration_us: u64, what: Harm) -> Fault {
-        Fault { id, family: Family::Partition, trigger: Trigger::At { us }, duration_us, what }
-    }
-
-    #[test]
-    fn the_end_of_one_fault_never_ends_another() {
-        let (bus, one) = (NodeName::of("bus"), NodeName::of("accounts-0"));
-        let partition = Harm::Partition { a: vec![bus.clone()], b: vec![one.clone()] };
-        let hold = Harm::Hold { a: bus.clone(), b: one.clone() };
-        let faults = [
-            fault(1, 0, 100, partition.clone()),
-            fault(2, 50, 100, partition),
-            fault(3, 0, 300, hold),
-            fault(4, 0, 120, Harm::Isolate { host: one.clone() }),
-        ];
-        let mut table = FaultTable::new(Chance::new(1, None), &faults);
-        assert_eq!(table.begin_due(0), vec![1, 3, 4]);
-        assert_eq!(table.link_state(&bus, &one), LinkState::Cut);
-        table.begin_due(50);
-        assert_eq!(table.end_due(100), vec![1]);
-        assert_eq!(table.link_state(&bus, &one), LinkState::Cut, "the second partition and the isolation go on");
-        assert_eq!(table.end_due(120), vec![4]);
-        assert_eq!(table.link_state(&one, &bus), LinkState::Cut, "the second partition goes on");
-        assert_eq!(table.end_due(150), vec![2]);
-        assert_eq!(table.link_state(&bus, &one), LinkState::Held);
-        assert_eq!(table.heal(1_000), (vec![3], vec![]));
-        assert_eq!(table.link_state(&bus, &one), LinkState::Open);
-    }
-
-    #[test]
-    fn a_point_counts_for_its_host_name_and_identity_alone() {
-        let bus = NodeName::of("bus");
-        let trigger = Trigger::On { host: bus.clone(), point: "commit".to_owned(), identity: None, nth: 2 };
-        let what = Harm::Crash { host: bus.clone(), silent: false };
-        let mut table = FaultTable::new(
-            Chance::new(1, None),
-            &[Fault { id: 7, family: Family::CrashAtPoint, trigger, duration_us: 10, what }],
-        );
-        let commit = |n| Point { name: "commit", identity: Identity::Sequence(n) };
-        assert!(table.reach_times(&NodeName::of("accounts-0"), commit(1), 1, 5).is_empty());
-        assert!(table.reach_times(&bus, commit(1), 1, 5).is_empty());
-        assert_eq!(table.reach_times(&bus, commit(2), 1, 6), vec![7]);
-        assert!(table.reach_times(&bus, commit(3), 1, 7).is_empty(), "it begins once");
-        assert_eq!(table.down(&bus, 7), Some(Down::Killed));
-        assert_eq!(table.end_due(16), vec![7]);
-        assert_eq!(table.down(&bus, 16), None);
-    }
-
-    #[test]
-    fn what_never_began_is_told() {
-        let trigger = Trigger::On { host: NodeName::of("bus"), point: "commit".to_owned(), identity: None, nth: 2 };
-        let what = Harm::SlowStore { extra_us: 1 };
-        let mut table = FaultTable::new(
-            Chance::new(1, None),
-            &[Fault { id: 7, family: Family::SlowStore, trigger, duration_us: 10, what }],
-        );
-        assert_eq!(table.heal(1_000), (vec![], vec![7]));
-    }
-
-    #[test]
-    fn what_meets_a_completion_depends_on_its_event_and_not_on_its_place_in_the_log() {
-        let host = NodeName::of("mirrors-0");
-        let what = Harm::CompletionLost { host: host.clone(), share_permille: 500 };
-        let faults = [fault(1, 0, 100, what)];
-        let table = |ids: &[&str]| {
-            let mut table = FaultTable::new(Chance::new(1, None), &faults);
-            table.begin_due(0);
-            table.observe(&identity::tests::commit(1, 1, ids));
-            table
-        };
-        let ids = ["a", "b", "c", "d", "e", "f", "g", "h"];
-        let (whole, without) = (table(&ids), table(&ids[1..]));
-        let met = |table: &FaultTable, position| {
-            let delivery = Identity::Delivery(dacapo_core::Position(position), 1);
-            table.completing(&host, &ServiceName::of("mirrors"), delivery)
-        };
-        let of_whole: Vec<_> = (2..=8).map(|position| met(&whole, position)).collect();
-        let of_rest: Vec<_> = (1..=7).map(|position| met(&without, position)).collect();
-        assert_eq!(of_whole, of_rest);
-        assert!(of_whole.contains(&None) && of_whole.contains(&Some(Completing::Lost)), "{of_whole:?}");
-    }
-}
+mod tests;

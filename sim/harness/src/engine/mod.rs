@@ -15,12 +15,15 @@
 //! | [`trouble`] | what is wrong with a disk |
 //! | [`wanted_state`] | when a host has to be down |
 //! | [`clock`] | the clocks of hosts |
+//! | `deadlines` | faults that keep something waiting while time jumps |
 //! | [`waiting_timers`] | which timers for keys a run waits for |
 //! | [`identity`] | what random draws depend on |
 
 pub mod asking;
 pub mod chance;
 pub mod clock;
+#[doc(hidden)]
+pub mod deadlines;
 pub mod disk_faults;
 pub mod faults;
 mod fill;

@@ -104,6 +104,26 @@ pub fn stop_timers(
     Some(now_us + bound_us(settings, progress, pending))
 }
 
+/// Everything has ended. Returns the next phase, its end, and the simulator's records. A run until rest goes on to its
+/// next timer, and any other settles.
+#[doc(hidden)]
+pub fn after_work(
+    settings: &Settings,
+    faults: &mut FaultTable,
+    progress: &mut LogProgress,
+    pending: &PendingOperations,
+    now_us: u64,
+) -> (Phase, u64, Vec<What>) {
+    // Heartbeats make the bus and the instances read their clocks.
+    let lead_us = settings.limits.heartbeat_deadline.as_micros() as u64;
+    let Some(records) = faults.await_next_timer(&mut progress.timers, lead_us, now_us) else {
+        let until_us = now_us + SETTLE_US;
+        return (Phase::Settling { until_us }, until_us, Vec::new());
+    };
+    let until_us = now_us + lead_us + bound_us(settings, progress, pending);
+    (Phase::Healed { until_us }, until_us, records)
+}
+
 fn bound_us(settings: &Settings, progress: &LogProgress, pending: &PendingOperations) -> u64 {
     // An open operation or a due timer may cause a few events, each handled by a few services.
     let causes = pending.open() + progress.timers.owed().count() as u64;

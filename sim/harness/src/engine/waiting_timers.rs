@@ -1,32 +1,46 @@
 //! The timers for keys in a run, and what they mean for its end.
 //!
 //! * A run waits for every timer that is due by the time at which its faults end, since the bus may have been down.
-//! * It waits for no later one, and ends at a moment when services have nothing to do.
+//! * A run [until rest](crate::Plan::until_rest) then waits for the later ones in their order, each when services have
+//!   nothing to do. It passes over those that renew themselves, and ends before a lease that is kept alive would expire.
+//! * It ends at a moment when services have nothing to do.
 //! * Timers that set themselves again may leave no such moment. Then the wall clock of the bus is stopped.
 
 use std::collections::BTreeMap;
 
 use dacapo_core::{
-    Event, Position, WallTime,
+    CorrelationId, Event, Position, WallTime,
     timer::{Change, ID_PREFIX, TimerId},
 };
+
+/// A timer that is set more often after the faults is taken to renew itself for ever.
+const RENEWALS_MAX: u32 = 12;
+
+/// A run waits for later timers for so long, without its jumps. A chain of timers with new names or keys may never end.
+const REST_WITHIN_US: u64 = 120_000_000;
 
 /// The timers that wait, by the log.
 #[derive(Debug, Clone, Default)]
 pub struct WaitingTimers {
     waiting: BTreeMap<TimerId, Waiting>,
     position: Position,
-    /// The bus's time and the end of the log when the faults ended.
+    /// The bus's time and the end of the log when the faults ended, or at the last timer that was awaited.
     healed: Option<(WallTime, Position)>,
     /// When the timer was due that has fired last since then.
     last_fired: Option<WallTime>,
     is_stopped: bool,
+    /// When the run first waited for a later timer, and how timers were set since.
+    resting_since_us: Option<u64>,
+    renewals: BTreeMap<TimerId, u32>,
 }
 
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 struct Waiting {
     due: WallTime,
     set_at: Position,
+    correlation: CorrelationId,
+    /// It has replaced a timer that had not fired.
+    is_postponed: bool,
 }
 
 impl WaitingTimers {
@@ -39,12 +53,49 @@ impl WaitingTimers {
         self.position = event.position;
         let Some(Change { timer, due, .. }) = Change::of(event) else { return };
         if let Some(due) = due {
-            self.waiting.insert(timer, Waiting { due, set_at: event.position });
+            if self.resting_since_us.is_some() {
+                *self.renewals.entry(timer.clone()).or_default() += 1;
+            }
+            let (correlation, is_postponed) = (event.correlation.clone(), self.waiting.contains_key(&timer));
+            self.waiting.insert(timer, Waiting { due, set_at: event.position, correlation, is_postponed });
         } else if let Some(ended) = self.waiting.remove(&timer)
             && event.id.as_str().starts_with(ID_PREFIX)
         {
             self.last_fired = Some(ended.due);
         }
+    }
+
+    /// The timers that wait, and when each is due.
+    pub fn iter(&self) -> impl Iterator<Item = (&TimerId, WallTime)> {
+        self.waiting.iter().map(|(timer, waiting)| (timer, waiting.due))
+    }
+
+    pub(super) fn due(&self, timer: &TimerId) -> Option<WallTime> {
+        Some(self.waiting.get(timer)?.due)
+    }
+
+    pub(super) fn correlation(&self, timer: &TimerId) -> Option<&CorrelationId> {
+        Some(&self.waiting.get(timer)?.correlation)
+    }
+
+    pub(super) fn set_last(&self) -> Option<&TimerId> {
+        self.waiting.iter().max_by_key(|(_, waiting)| waiting.set_at).map(|(timer, _)| timer)
+    }
+
+    /// Makes the next timer owed, and returns it. None if the workflows rest, or a bound is reached.
+    pub(super) fn await_next(&mut self, limit: WallTime, now_us: u64) -> Option<(TimerId, WallTime)> {
+        if self.is_stopped || now_us > *self.resting_since_us.get_or_insert(now_us) + REST_WITHIN_US {
+            return None;
+        }
+        let renews = |timer: &TimerId| self.renewals.get(timer).is_some_and(|count| *count > RENEWALS_MAX);
+        let counting = self.waiting.iter().filter(|(timer, waiting)| !renews(timer) || waiting.is_postponed);
+        let (timer, waiting) = counting.min_by_key(|(_, waiting)| waiting.due)?;
+        if renews(timer) || waiting.due > limit {
+            return None;
+        }
+        let (timer, due) = (timer.clone(), waiting.due);
+        self.heal(due);
+        Some((timer, due))
     }
 
     /// The faults end at this time of the bus.

@@ -1,4 +1,4 @@
-//! What moves wall clocks besides faults: time that the workload lets pass, and the stop at the end of a busy run.
+//! What moves wall clocks together: time that the workload or the simulator lets pass, and the stop at the end of a busy run.
 
 use dacapo_core::{NodeName, WallTime};
 
@@ -15,16 +15,19 @@ pub(super) struct WallClocks {
     /// The jumps that are to come, the next one last.
     jumps: Vec<TimeJump>,
     passed_us: u64,
+    /// How much more the simulator may let pass.
+    skippable_us: u64,
     /// The wall clocks of the buses show this for the rest of the run.
     pub(super) stopped_at: Option<WallTime>,
 }
 
 impl WallClocks {
     pub(super) fn of(plan: &Plan, epoch_us: u64) -> Self {
-        let mut jumps = plan.details().time_jumps;
+        let details = plan.details();
+        let (skippable_us, mut jumps) = (details.skippable_us(), details.time_jumps);
         jumps.sort_by_key(|jump| std::cmp::Reverse(jump.at_us.unwrap_or(u64::MAX)));
         let buses = if plan.is_of_cluster() { cluster::buses().into() } else { vec![cast::bus()] };
-        Self { epoch_us, buses, jumps, passed_us: 0, stopped_at: None }
+        Self { epoch_us, buses, jumps, passed_us: 0, skippable_us, stopped_at: None }
     }
 
     pub(super) fn next_jump_us(&self) -> Option<u64> {
@@ -38,6 +41,17 @@ impl WallClocks {
             self.passed_us += jump.by_us;
         }
         before - self.jumps.len()
+    }
+
+    /// The latest time to which the simulator may jump from this one.
+    pub(super) fn limit(&self, now: WallTime) -> WallTime {
+        WallTime(now.0 + self.skippable_us)
+    }
+
+    /// Makes a jump of the simulator, within that limit.
+    pub(super) fn skip(&mut self, by_us: u64) {
+        self.passed_us += by_us;
+        self.skippable_us -= by_us;
     }
 
     /// Adds this to what faults have done to the clocks of a host.

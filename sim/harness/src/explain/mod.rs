@@ -9,6 +9,7 @@
 //! | `calls` | the story of a key with calls to other systems |
 //! | `messages` | the story of some events and requests, message by message: for what the bus promises |
 //! | `timeline` | the requests with their answers, and the faults: beside the story, and for programs in its place |
+//! | `time` | jumps of the clocks, and the timers that still wait |
 //! | `trial`, `trial_events` | a request of a recorded test, and how its trial differs from calm runs |
 //! | `missed_write` | a lost or stale value of a history: who served each side, and the fault between them |
 //! | `cause` | the statements and file calls of programs that led to it |
@@ -21,6 +22,7 @@ mod messages;
 mod missed_write;
 mod output;
 mod steps;
+mod time;
 mod timeline;
 mod trial;
 mod trial_events;
@@ -137,8 +139,7 @@ pub(crate) fn explain_with(
         (None, Some(history)) => [history.sentences(), messages::mishaps(&past, plan, &history.told())].concat(),
         (None, None) => messages::sentences(&past, plan),
     };
-    let end_us = past.records.last().map_or(0, |record| record.at.0);
-    sentences.extend(plan.tell_time_jumps(end_us));
+    sentences.extend(time::sentences(&past, plan));
     made_readable(sentences.into_iter().map(|text| LineKind::Sentence.line(text)).collect())
 }
 

@@ -193,6 +193,10 @@ families! {
     OutsideLate = "outside-late",
     /// A backup follows the bus. Its follower is killed, loses power, and is away for a while.
     Follower = "follower",
+    /// A service, a key or an external service waits, while time jumps to a timer or to the deadline of a call.
+    DeadlinePasses = "deadline-passes",
+    /// Time jumps, so that a timer fires just before the next request of its workflow.
+    TimerFirst = "timer-first",
 }
 
 impl Family {
@@ -231,6 +235,12 @@ impl Family {
     #[doc(hidden)]
     pub const fn is_of_providers(self) -> bool {
         matches!(self, Self::OutsideBusy | Self::OutsideThrottles | Self::OutsideErrorStored | Self::OutsideLate)
+    }
+
+    /// Whether it lets time jump to a deadline. Only services on a bus that have timers or calls can meet it.
+    #[doc(hidden)]
+    pub const fn is_of_deadlines(self) -> bool {
+        matches!(self, Self::DeadlinePasses | Self::TimerFirst)
     }
 
     /// Whether it makes a run one of [several buses](crate::cluster).

@@ -8,7 +8,7 @@ use dacapo_service::outside::Reply;
 use super::provider::{Decision, ProviderFault, reply};
 use crate::{
     engine::chance::Chance,
-    fault::{Fault, Harm},
+    fault::{Fault, Harm, Waits},
 };
 
 /// What the draws for an attempt depend on: the event of its call, and its number within that call.
@@ -47,6 +47,13 @@ pub struct CallFaults<'a> {
 }
 
 impl CallFaults<'_> {
+    /// Leaves out the faults that keep another external service waiting.
+    #[must_use]
+    pub fn of_outside(mut self, outside: &dacapo_core::ServiceName) -> Self {
+        self.active.retain(|it| !matches!(&it.what, Harm::DeadlinePasses { waits, .. } if !waits.is_outside(outside)));
+        self
+    }
+
     /// How many microseconds longer each way of an attempt takes, and what becomes of it and of its copies.
     pub fn on_the_way(&self, attempt: &AttemptId) -> (u64, Vec<Fate>) {
         let identity = (&attempt.key, attempt.version, attempt.number);
@@ -57,6 +64,9 @@ impl CallFaults<'_> {
                 Harm::OutsideSlow { extra_us } => way_us = way_us.saturating_add(extra_us / 2),
                 Harm::OutsideFails { share_permille, applied } if strikes(share_permille) => {
                     fates[0] = Fate::Fails { applied };
+                }
+                Harm::DeadlinePasses { waits: Waits::Outside(_), .. } => {
+                    fates[0] = Fate::Fails { applied: strikes(500) }
                 }
                 Harm::OutsideAnswerLost { share_permille } if strikes(share_permille) => fates[0] = Fate::Lost,
                 Harm::OutsideTwice { share_permille } if strikes(share_permille) => fates.push(Fate::Copy),

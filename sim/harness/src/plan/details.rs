@@ -88,6 +88,10 @@ pub struct PlanDetails {
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub couriers_doubt: bool,
+    /// After the faults, time jumps from timer to timer until the workflows rest.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub until_rest: Option<super::Rest>,
 }
 
 /// How `dacapo restore --lost` is run.

@@ -1,17 +1,28 @@
-//! Time that a workload lets pass at once.
+//! Time that a workload lets pass at once, and the limit and the records of the jumps that the simulator adds.
 //!
-//! It is no fault. A property may count on the months that have passed, so shrinking and blame leave it as it is.
+//! A jump of the workload is no fault. A property may count on the months that have passed, so shrinking and blame leave it as it is.
 
-use dacapo_core::{Timestamp, calendar::DAY_SECONDS};
+use dacapo_core::{
+    Timestamp,
+    calendar::DAY_SECONDS,
+    trace::{Record, What},
+};
 use dacapo_picture::words::{count, span};
 use serde::{Deserialize, Serialize};
 
 use super::{Plan, PlanDetails, PlanError};
+use crate::engine::phases::simulator;
 
 const DAY_US: u64 = DAY_SECONDS * 1_000_000;
 
 /// All jumps of a plan together. From the latest date of a run, clocks of 63 bits of nanoseconds last for 62 years.
 const PASSED_MAX_US: u64 = 50 * 366 * DAY_US;
+
+/// The simulator's own jumps together. They fit into the rest of those years.
+const SKIPPED_MAX_US: u64 = 10 * 366 * DAY_US;
+
+/// How the record of such a jump begins.
+const RECORD_START: &str = "moves all clocks ahead by ";
 
 /// The wall clocks of all hosts jump ahead. Monotonic clocks do not, so no connection or delivery times out.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -33,6 +44,13 @@ impl TimeJump {
 }
 
 impl PlanDetails {
+    /// How far the simulator may move the clocks by itself. A workload with jumps at certain times counts on the time that
+    /// passes, so it gets only a tenth of its shortest one more.
+    pub(crate) fn skippable_us(&self) -> u64 {
+        let timed = self.time_jumps.iter().filter(|jump| jump.at_us.is_some());
+        timed.map(|jump| jump.by_us / 10).fold(SKIPPED_MAX_US, u64::min)
+    }
+
     /// The faults of a run cannot end before this time.
     pub(crate) fn last_time_jump_us(&self) -> u64 {
         self.time_jumps.iter().filter_map(|jump| jump.at_us).max().unwrap_or(0)
@@ -65,6 +83,17 @@ impl Plan {
     }
 }
 
-fn length(us: u64) -> String {
-    if us < DAY_US { span(us) } else { count(us / DAY_US, "day", "days") }
+/// The simulator's record of a jump of its own.
+pub(crate) fn record(by_us: u64, purpose: &str) -> What {
+    What::Said { text: format!("{RECORD_START}{} {purpose}", length(by_us)) }
+}
+
+/// The words of such a record; none for any other.
+pub(crate) fn recorded(record: &Record) -> Option<&str> {
+    let What::Said { text } = &record.what else { return None };
+    (text.starts_with(RECORD_START) && record.node == simulator()).then_some(text)
+}
+
+pub(crate) fn length(us: u64) -> String {
+    if us < DAY_US { span(us) } else { count((us + DAY_US / 100) / DAY_US, "day", "days") }
 }

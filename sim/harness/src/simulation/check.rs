@@ -152,10 +152,12 @@ impl Check<'_> {
 
     /// The plan of a seed, with the test's own changes.
     pub(super) fn draw(&self, seed: u64) -> Result<Plan, SetupError> {
-        match self.profile.with_new_faults(self.runner.scenario()) {
-            Some(profile) if self.demands.is_strict => self.draw_from(seed, &profile),
-            _ => self.draw_from(seed, self.profile),
+        if !self.demands.is_strict {
+            return self.draw_from(seed, self.profile);
         }
+        let scenario = self.runner.scenario();
+        let profile = self.profile.with_new_faults(scenario);
+        Ok(self.draw_from(seed, profile.as_ref().unwrap_or(self.profile))?.with_strict_end(scenario))
     }
 
     fn draw_from(&self, seed: u64, profile: &Profile) -> Result<Plan, SetupError> {
@@ -315,10 +317,11 @@ impl Workers<CheckError> for Runs<'_> {
         let mut result = SeedResult { seed, ..self.one(&plan, Origin::Seed)? };
         let Check { runner, profile, demands, .. } = self.check;
         if !demands.is_strict
-            && let Some(profile) = profile.with_new_faults(runner.scenario())
+            && let Some(profile) = result.second_profile(profile, runner.scenario())
         {
             let repeat = format!("add `.strict()` to the test, and run it with DACAPO_SEED={seed}");
-            result.try_new_faults(*runner, &self.check.draw_from(seed, &profile)?, &demands.accepted, &repeat);
+            let plan = self.check.draw_from(seed, &profile)?.with_strict_end(runner.scenario());
+            result.try_new_faults(*runner, &plan, &demands.accepted, &repeat);
         }
         self.latest = Some(result);
         Ok(())
@@ -437,7 +440,10 @@ impl Runs<'_> {
         let wrong = |error| SetupError::Plan { whose: origin.whose(plan), error };
         let is_first = self.first.is_none();
         let options = self.tester.watching(if is_first { self.keeping(plan) } else { self.options(plan) });
-        let plan_of = |result: &SeedResult| result.left_out.iter().copied().fold(plan.clone(), Plan::without_fault);
+        let plan_of = |result: &SeedResult| {
+            let violating = result.violated().and_then(|violated| Plan::from_json(&violated.plan).ok());
+            violating.unwrap_or_else(|| plan.clone())
+        };
         let examination = Examination {
             twice: self.check.twice || is_first,
             telling: Telling::Brief,
@@ -448,7 +454,10 @@ impl Runs<'_> {
                 }
             },
         };
-        let run = |options: &RunOptions| examination.run(self.check.runner, plan, options);
+        let run = |options: &RunOptions| match origin {
+            Origin::Seed => examination.run_drawn(self.check.runner, plan, options, &|_| true),
+            _ => examination.run(self.check.runner, plan, options),
+        };
         let ran = Pulse::during(plan.seed, &options, (PULSE_EVERY, &|pulse| tell(&pulse.to_string())), run);
         let FinishedRun { result, outcome, difference, calls } = ran.map_err(wrong)?;
         if let Some(difference) = difference {
@@ -462,7 +471,8 @@ impl Runs<'_> {
             tell(&format!("undecided: {sentence}"));
             self.undecided.push(sentence);
         } else {
-            self.first.get_or_insert_with(|| (plan.clone(), Audited { outcome, calls }));
+            let judged = result.local.other_plan.as_deref().unwrap_or(plan);
+            self.first.get_or_insert_with(|| (judged.clone(), Audited { outcome, calls }));
         }
         Ok(result.watched_by(&self.tester))
     }

@@ -3,6 +3,8 @@
 //! Programs record no frames. So a frame that the bus receives is recorded as sent by its peer at that moment, and one that
 //! the bus sends is recorded as received when the network has carried its bytes there.
 
+mod deadlines;
+
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
     io,
@@ -10,8 +12,9 @@ use std::{
 };
 
 use dacapo_core::{
-    Position, Timestamp,
+    Position, ServiceName, Timestamp,
     trace::{self, Frame, Record, What},
+    wire::ToBus,
 };
 use dacapo_harness::engine::waiting_timers::WaitingTimers;
 use dacapo_preload::output::ASSERTIONS;
@@ -50,6 +53,8 @@ pub(super) struct Bus {
     pub(super) read_models: ReadModels,
     /// Since when the run waits without a break for services to handle everything.
     busy_since_us: Option<u64>,
+    /// When the run last began to wait for a timer that was not due.
+    timer_awaited_us: u64,
 }
 
 /// The other end of a connection.
@@ -57,6 +62,10 @@ pub(super) struct Bus {
 struct Peer {
     host: usize,
     life: u64,
+    /// The service that its `hello` has named.
+    service: Option<ServiceName>,
+    /// A delivery to it waits in the network.
+    is_held: bool,
     /// The network's number of the connection.
     stream: u64,
     /// How many bytes the bus had sent when frames were last noted.
@@ -136,7 +145,15 @@ impl Run<'_> {
             return Ok(());
         };
         let Some(stream) = self.network.connection_from(host, address.port(), bus.host) else { return Ok(()) };
-        let peer = Peer { host, life: self.hosts[host].life, stream, sent_bytes: 0, under_way: VecDeque::new() };
+        let peer = Peer {
+            host,
+            life: self.hosts[host].life,
+            service: None,
+            is_held: false,
+            stream,
+            sent_bytes: 0,
+            under_way: VecDeque::new(),
+        };
         bus.peers.insert(connection, peer);
         // By this record the judge knows that the host's next welcome is of the restored log.
         if bus.known.replacements() > 0 {
@@ -157,6 +174,7 @@ impl Run<'_> {
                 self.restores.note_recovery(self.hosts[bus.host].life, recovered.term);
             }
             What::CommitDurable { commit } => {
+                self.faults.observe(commit);
                 commit.events.iter().for_each(|event| bus.timers.observe(event));
                 bus.known.observe(&Record { step: self.step + 1, at, node: node.clone(), what: what.clone() });
                 commit.events.iter().try_for_each(|event| self.note_call(event))?;
@@ -166,8 +184,11 @@ impl Run<'_> {
                 bus.peers.get_mut(connection).into_iter().for_each(|it| it.under_way.push_back((None, frame.clone())));
             }
             What::FrameReceived { connection, frame } => {
-                if let (Some(peer), Frame::ToBus(frame)) = (bus.peers.get(connection), frame) {
+                if let (Some(peer), Frame::ToBus(frame)) = (bus.peers.get_mut(connection), frame) {
                     self.updates.observe_frame(bus.known.log(), peer.host, *connection, frame);
+                    if let ToBus::Hello(hello) = &**frame {
+                        peer.service = Some(hello.service.clone());
+                    }
                 }
                 if let Some(sender) = bus.peers.get(connection).map(|peer| self.names[peer.host].clone()) {
                     self.record(&sender, What::FrameSent { connection: *connection, frame: frame.clone() })?;
@@ -221,7 +242,8 @@ impl Run<'_> {
         let Some(bus) = &mut self.bus else { return false };
         // What is doubtful may hold more work.
         let oldest = oldest_work(bus.known.log()).or(bus.doubtful.as_ref().map(|_| Timestamp(now_us)));
-        let oldest = oldest.or_else(|| bus.timers.owed().next().map(|_| Timestamp(healed_us)));
+        let oldest =
+            oldest.or_else(|| bus.timers.owed().next().map(|_| Timestamp(healed_us.max(bus.timer_awaited_us))));
         let oldest = oldest.or_else(|| bus.read_models.awaited_since());
         let Some(oldest) = oldest.filter(|oldest| now_us < oldest.0.max(healed_us) + within_us) else {
             bus.busy_since_us = None;

@@ -148,6 +148,7 @@ impl Run<'_> {
 
     fn take_record(&mut self, Record { node, what, .. }: Record) -> io::Result<()> {
         self.follow(&what);
+        self.faults.observe_request(&node, &what);
         self.memory.observe(&what, self.now_ns);
         // Trials before revision 2 keep their fingerprints, and so all their messages stay with the first customer.
         if matches!(what, What::OperationSent { .. })

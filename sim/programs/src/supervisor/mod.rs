@@ -367,6 +367,7 @@ impl<'a> Run<'a> {
         self.serve_mocks()?;
         self.take_turns()?;
         self.serve_mocks()?;
+        self.pass_deadlines()?;
         self.read_tables()?;
         self.load_fixture()?;
         self.excuse_panics_by_leap();

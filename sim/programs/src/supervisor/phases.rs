@@ -147,7 +147,10 @@ impl Run<'_> {
             _ => false,
         };
         let awaits_services = could_go_on
-            && (self.has_work_on_bus() || self.updates.has_turns_left() || self.mocks.is_working(self.now_ns));
+            && (self.has_work_on_bus()
+                || self.updates.has_turns_left()
+                || self.mocks.is_working(self.now_ns)
+                || self.await_next_timer()?);
         match self.phase {
             Phase::Starting if self.awaits_job() && (!is_late || self.has_job_time_left()) => {
                 self.until_ns += if is_late { SECOND_NS } else { 0 };

@@ -107,17 +107,16 @@ impl CustomerProcess {
         let to = asking::instance(&run_state.chance, &operation, number, among);
         let to = run_state.id(&to).unwrap_or(self.host);
         let at_least = run_state.inspecting.then(|| run_state.progress.position());
-        run_state.record(
-            self.host,
-            What::OperationSent {
-                operation: operation.id,
-                attempt: number,
-                service: operation.service.clone(),
-                method: method_name(operation.method).to_owned(),
-                path: operation.path.clone(),
-                body: operation.body.clone(),
-            },
-        );
+        let sent = What::OperationSent {
+            operation: operation.id,
+            attempt: number,
+            service: operation.service.clone(),
+            method: method_name(operation.method).to_owned(),
+            path: operation.path.clone(),
+            body: operation.body.clone(),
+        };
+        run_state.faults.observe_request(&run_state.names[self.host], &sent);
+        run_state.record(self.host, sent);
         let asked = Asked::Service {
             method: operation.method,
             path: std::mem::take(&mut operation.path),

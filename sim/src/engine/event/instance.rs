@@ -82,7 +82,8 @@ impl InstanceProcess {
         let life = run_state.incarnations[host].number;
         let config =
             setup::instance_config(&run_state.plan, &run_state.chance, (&run_state.names[host], life), rebuild, faults);
-        let mut machine = run_state.releases.make(service, config, run_state.now_us);
+        let machine = run_state.releases.make(service, config, run_state.now_us);
+        let mut machine = crate::engine::holding::behind(run_state.faults.hold(), &service.name, machine);
         // The others stand for clients of older releases.
         if run_state.chance.happens("early deliveries", &run_state.names[host], 750) {
             machine.allow_early_deliveries();

@@ -53,7 +53,7 @@ use crate::{
         Carried,
         chance::Chance,
         panics::Watch,
-        phases::{self, Phase, SETTLE_US},
+        phases::{self, Phase},
     },
     fault::Harm,
     liveness,
@@ -172,6 +172,21 @@ impl RunLoop {
                 }
                 self.look_whether_done();
             }
+            if self.run_state.faults.watches_deadlines() {
+                self.pass_deadlines();
+            }
+        }
+    }
+
+    fn pass_deadlines(&mut self) {
+        let RunState { faults, progress, now_us, queue, .. } = &mut self.run_state;
+        let changes = faults.changes();
+        let records = faults.pass_deadlines(progress.timers(), *now_us);
+        if faults.changes() != changes {
+            queue.put(*now_us, Event::Faults);
+        }
+        for what in records {
+            self.run_state.record_own(what);
         }
     }
 
@@ -245,8 +260,12 @@ impl RunLoop {
         let run_state = &mut self.run_state;
         match self.phase {
             Phase::Healed { .. } if phases::is_done(&run_state.pending, &run_state.progress, &self.services) => {
-                let until_us = run_state.now_us + SETTLE_US;
-                self.phase = Phase::Settling { until_us };
+                let RunState { plan, now_us, faults, progress, pending, .. } = run_state;
+                let (phase, until_us, records) = phases::after_work(&plan.settings, faults, progress, pending, *now_us);
+                for what in records {
+                    run_state.record_own(what);
+                }
+                self.phase = phase;
                 run_state.queue.put(until_us, Event::Phase);
             }
             // A service with timers sends by itself: a run ends between two of its events, and not in the midst of one.

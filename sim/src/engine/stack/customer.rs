@@ -115,17 +115,17 @@ async fn attempt(run_state: &Arc<RunState>, life: &Arc<Incarnation>, operation: 
     let to = asking::instance(&run_state.chance, operation, attempt, run_state.instances_of(&operation.service));
     let inspecting = run_state.inspecting.load(Ordering::Relaxed);
     let at_least: Option<Position> = inspecting.then(|| run_state.progress().position());
-    run_state.record(
-        node,
-        What::OperationSent {
-            operation: operation.id,
-            attempt,
-            service: operation.service.clone(),
-            method: method_name(operation.method).to_owned(),
-            path: operation.path.clone(),
-            body: operation.body.clone(),
-        },
-    );
+    let sent = What::OperationSent {
+        operation: operation.id,
+        attempt,
+        service: operation.service.clone(),
+        method: method_name(operation.method).to_owned(),
+        path: operation.path.clone(),
+        body: operation.body.clone(),
+    };
+    run_state.faults().observe_request(node, &sent);
+    run_state.record(node, sent);
+    run_state.attend_to_deadlines();
     let asking = Asking {
         to: &to,
         port: SERVICE_PORT,

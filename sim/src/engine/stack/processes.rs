@@ -51,6 +51,7 @@ pub(crate) async fn instance(
     let identity = (&life.host, life.number);
     let config = setup::instance_config(&run_state.plan, &run_state.chance, identity, rebuild, handler_faults);
     let machine = run_state.releases.make(service, config, run_state.now().0);
+    let machine = crate::engine::holding::behind(run_state.faults().hold(), &service.name, machine);
     let buses = SimConnector::all(&run_state, &life);
     let world = world::world(&run_state, &life, Some(service.name.clone()));
     // It records its own end.

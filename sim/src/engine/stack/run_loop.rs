@@ -20,7 +20,7 @@ use crate::{
         Carried,
         chance::Chance,
         panics::Watch,
-        phases::{self, Phase, SETTLE_US, simulator},
+        phases::{self, Phase, simulator},
     },
     fault::Harm,
     liveness,
@@ -168,6 +168,7 @@ impl<'a, M: Machines> RunLoop<'a, M> {
         if now_us >= self.due_us {
             self.change_faults();
         }
+        self.pass_deadlines();
         self.hosts.machines.tend_network(&run_state);
         let changes = run_state.faults().changes();
         let has_changed = run_state.take_hosts_changed() || now_us >= self.due_us || self.seen != Some(changes);
@@ -187,10 +188,7 @@ impl<'a, M: Machines> RunLoop<'a, M> {
         }
         let (next, until_us) = match self.phase {
             Phase::Faults => (self.phase, run_state.plan.settings.duration_us),
-            Phase::Healed { .. } if run_state.take_work_changed() && self.is_done() => {
-                let until_us = now_us + SETTLE_US;
-                (Phase::Settling { until_us }, until_us)
-            }
+            Phase::Healed { .. } if run_state.take_work_changed() && self.is_done() => self.after_work(),
             Phase::Settling { until_us } if now_us >= until_us => {
                 let until_us = self.inspect();
                 self.hosts.wake_customers();
@@ -261,6 +259,26 @@ impl<'a, M: Machines> RunLoop<'a, M> {
         phases::heal(&run_state.plan.settings, ended, &progress, &pending, |what| {
             run_state.record(&simulator(), what);
         })
+    }
+
+    fn pass_deadlines(&self) {
+        let run_state = &self.ended.run_state;
+        let records = run_state.faults().pass_deadlines(run_state.progress().timers(), self.ended.now_us);
+        for what in records {
+            run_state.record(&simulator(), what);
+        }
+    }
+
+    /// Everything has ended. Returns the next phase and its end.
+    fn after_work(&self) -> (Phase, u64) {
+        let run_state = &self.ended.run_state;
+        let (mut faults, mut progress, pending) = (run_state.faults(), run_state.progress(), run_state.pending());
+        let (phase, until_us, records) =
+            phases::after_work(&run_state.plan.settings, &mut faults, &mut progress, &pending, self.ended.now_us);
+        for what in records {
+            run_state.record(&simulator(), what);
+        }
+        (phase, until_us)
     }
 
     fn stop_timers(&self) -> Option<u64> {

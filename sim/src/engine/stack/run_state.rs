@@ -271,6 +271,7 @@ impl RunState {
     pub(crate) fn observe(&self, commit: &Commit) {
         self.progress().observe(commit);
         self.faults().observe(commit);
+        self.attend_to_deadlines();
         self.note_work();
     }
 
@@ -310,6 +311,13 @@ impl RunState {
             biased;
             () = self.attention.notified() => {}
             () = tokio::time::sleep_until(self.instant(until_us)) => {}
+        }
+    }
+
+    /// The engine looks now, if a fault that lets deadlines pass may have something to do.
+    pub(super) fn attend_to_deadlines(&self) {
+        if self.faults().watches_deadlines() {
+            self.attend();
         }
     }
 

@@ -104,6 +104,12 @@ impl World<'_> {
 
     /// Whether new connections are refused, and whether they hang.
     pub(super) fn refuses(&self, from: Host, to: Host) -> Option<bool> {
+        if let Some(hold) = self.faults.hold()
+            && let Some(outside) = hold.outside()
+            && self.specs.get(to).is_some_and(|spec| spec.service == outside)
+        {
+            return Some(false);
+        }
         self.faults.refuses(self.name(to)).filter(|_| !self.are_together(from, to))
     }
 

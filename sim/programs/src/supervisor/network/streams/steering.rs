@@ -18,6 +18,13 @@ impl Network {
         }
     }
 
+    /// Only so many bytes of the listener arrive, or those that have arrived already.
+    pub(in crate::supervisor) fn hold_reply_from(&mut self, id: u64, from: usize) {
+        if let Some(connection) = self.connections.get_mut(&id) {
+            connection.flows[1].held_from = Some(from);
+        }
+    }
+
     /// Returns the caller's socket, if its own bytes were held.
     pub(in crate::supervisor) fn release(&mut self, id: u64, now_ns: u64) -> Option<Socket> {
         if self.connections.get_mut(&id)?.flows[1].held_from.take().is_some() {

@@ -1,0 +1,131 @@
+//! Violations that the simulator's handling of time may have caused. A seed is then judged by another plan.
+//!
+//! * **The run ended too soon.** If a run with timers has a violation at its end, it goes on until its workflows rest. That
+//!   plan is also the one that is shrunk, so that no smaller plan fails just by ending sooner.
+//! * **A session expired.** A person would log in again, and a workload cannot. So a violation by a response or at the end
+//!   does not count if a request got 401 or 403 only because time has jumped. The seed runs without the jumps.
+
+use std::{
+    collections::BTreeSet,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+};
+
+use dacapo_core::{
+    bookkeeping::CALL_REQUESTED,
+    timer,
+    trace::{Record, What},
+};
+
+use super::pulse::tapped;
+use crate::{
+    engine::Engine,
+    plan::{Plan, PlanError, rest::has_bus, time_jump},
+    run::{End, Outcome, RunOptions, Runner},
+};
+
+/// What a run has to do with time.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Timing {
+    pub(super) has_timers: bool,
+    pub(super) has_calls: bool,
+    has_jumped: bool,
+    /// The operations that got 401 or 403; since the first jump, if there was one.
+    unauthorized: BTreeSet<u64>,
+    /// The step of the last response.
+    answered_at: u64,
+}
+
+/// Gathers the [`Timing`] of one run.
+#[derive(Clone, Default)]
+pub(super) struct TimingTap(Arc<Mutex<Timing>>);
+
+impl TimingTap {
+    pub(super) fn on(options: &RunOptions) -> (Self, RunOptions) {
+        let tap = Self::default();
+        (tap.clone(), tapped(options, move |record| tap.observe(record)))
+    }
+
+    pub(super) fn take(&self) -> Timing {
+        std::mem::take(&mut self.timing())
+    }
+
+    fn observe(&self, record: &Record) {
+        match &record.what {
+            What::CommitDurable { commit } | What::Found { commit } => {
+                let mut timing = self.timing();
+                for event in &commit.events {
+                    timing.has_timers |= event.event_type.as_str() == timer::SET;
+                    timing.has_calls |= event.event_type.as_str().starts_with(CALL_REQUESTED);
+                }
+            }
+            What::OperationAnswered { operation, status, .. } => {
+                let mut timing = self.timing();
+                timing.answered_at = record.step;
+                if matches!(status, 401 | 403) {
+                    timing.unauthorized.insert(*operation);
+                }
+            }
+            What::Said { .. } if time_jump::recorded(record).is_some() => {
+                let mut timing = self.timing();
+                if !std::mem::replace(&mut timing.has_jumped, true) {
+                    timing.unauthorized.clear();
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn timing(&self) -> MutexGuard<'_, Timing> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Timing {
+    fn of_run(runner: &dyn Runner, plan: &Plan, engine: Engine) -> Result<(Self, Outcome), PlanError> {
+        let (tap, options) = TimingTap::on(&RunOptions { engine, ..RunOptions::default() });
+        let outcome = runner.run(plan, &options)?;
+        Ok((tap.take(), outcome))
+    }
+
+    /// The plan that is judged in place of the one that had this run; none if its own verdict stands.
+    pub(super) fn other_plan(
+        &self,
+        runner: &dyn Runner,
+        plan: &Plan,
+        engine: Engine,
+        outcome: &Outcome,
+    ) -> Result<Option<Plan>, PlanError> {
+        let Some(violation) = outcome.violation.as_deref() else { return Ok(None) };
+        if outcome.end != End::Violated || plan.has_trial() {
+            return Ok(None);
+        }
+        let is_at_end = violation.step == 0;
+        let may_be_of_response = is_at_end || violation.step == self.answered_at;
+        if may_be_of_response && self.has_jumped && !self.unauthorized.is_empty() {
+            let mut without_jumps = plan.clone().with_rest(None);
+            without_jumps.faults.retain(|fault| !fault.awaits_workflow());
+            let (other, _) = Self::of_run(runner, &without_jumps, engine)?;
+            if !self.unauthorized.is_subset(&other.unauthorized) {
+                return Ok(Some(without_jumps));
+            }
+        }
+        if !is_at_end || !self.has_timers || plan.details().until_rest.is_some() {
+            return Ok(None);
+        }
+        let longer = plan.clone().until_rest();
+        let (timing, outcome) = Self::of_run(runner, &longer, engine)?;
+        Ok(Some(timing.other_plan(runner, &longer, engine, &outcome)?.unwrap_or(longer)))
+    }
+}
+
+impl Plan {
+    /// The plan by which a campaign judges the seed that this one was drawn from. On a bus, finding it takes a run.
+    #[doc(hidden)]
+    pub fn into_judged(self, runner: &dyn Runner, engine: Engine) -> Result<Self, PlanError> {
+        if !has_bus(runner.scenario()) || self.has_trial() {
+            return Ok(self);
+        }
+        let (timing, outcome) = Timing::of_run(runner, &self, engine)?;
+        Ok(timing.other_plan(runner, &self, engine, &outcome)?.unwrap_or(self))
+    }
+}

@@ -1,0 +1,58 @@
+//! What a fault keeps waiting. Each engine has its own means to do that.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use dacapo_core::{Key, NodeName, ServiceName};
+
+/// What waits.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Held {
+    Service(ServiceName),
+    Lane(ServiceName, Key),
+    /// The deliveries of a key to all services.
+    Key(Key),
+    Outside(ServiceName),
+    /// The messages of a customer, with the method and path of its request.
+    Request(NodeName, String),
+}
+
+impl Held {
+    pub(super) fn describe(&self) -> String {
+        match self {
+            Self::Service(service) => format!("all events wait for {service}"),
+            Self::Lane(service, key) => format!("the events of {key} wait for {service}"),
+            Self::Key(key) => format!("the events of {key} wait"),
+            Self::Outside(outside) => format!("calls to {outside} fail"),
+            Self::Request(_, request) => format!("{request} is on its way"),
+        }
+    }
+}
+
+/// What waits now. All copies show the same.
+#[derive(Debug, Clone, Default)]
+pub struct Hold(Arc<Mutex<Option<Held>>>);
+
+impl Hold {
+    /// Whether a service must not get the deliveries of a key yet.
+    pub fn keeps_delivery(&self, service: &ServiceName, key: &Key) -> bool {
+        match &*self.held() {
+            Some(Held::Service(held)) => held == service,
+            Some(Held::Lane(held, held_key)) => held == service && held_key == key,
+            Some(Held::Key(held_key)) => held_key == key,
+            Some(Held::Outside(_) | Held::Request(..)) | None => false,
+        }
+    }
+
+    /// The external service whose calls must fail.
+    pub fn outside(&self) -> Option<ServiceName> {
+        if let Some(Held::Outside(outside)) = &*self.held() { Some(outside.clone()) } else { None }
+    }
+
+    pub(in crate::engine) fn keeps_messages_of(&self, host: &NodeName) -> bool {
+        matches!(&*self.held(), Some(Held::Request(customer, _)) if customer == host)
+    }
+
+    pub(super) fn held(&self) -> MutexGuard<'_, Option<Held>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

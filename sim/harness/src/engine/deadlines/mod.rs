@@ -1,0 +1,289 @@
+//! Faults that let deadlines pass.
+//!
+//! * From the time of its trigger on, such a fault waits for an event or a request whose workflow has a deadline: a timer,
+//!   or the end of a call's retries. Without one it never begins. Only one is active at a time.
+//! * It keeps that event or request waiting, and all wall clocks jump to the deadline. Monotonic clocks do not.
+//! * When the timer has fired or the call has ended, the wait goes on for the fault's lag, so that the consequences come first.
+//! * Then it ends, or time jumps to the workflow's next deadline.
+//!
+//! Which events and requests it meets depends on their keys and ids, so shrinking can take all others out.
+
+mod hold;
+mod workflow;
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use dacapo_core::{
+    Event, EventType, Key, NodeName, Position, ServiceName, WallTime, bookkeeping::CALL_REQUESTED, store::Commit,
+    timer::TimerId, trace::What,
+};
+use serde::Deserialize;
+
+pub use self::hold::Hold;
+use self::{hold::Held, workflow::Workflow};
+use super::{chance::Chance, waiting_timers::WaitingTimers};
+use crate::{
+    fault::{Fault, Harm, Trigger, Waits},
+    plan::Plan,
+};
+
+/// The faults of a run that let deadlines pass.
+#[derive(Debug, Default)]
+pub(super) struct Deadlines {
+    /// Those that have not begun.
+    pending: Vec<Fault>,
+    active: Option<Active>,
+    /// None if the plan has no such fault.
+    pub(super) hold: Option<Hold>,
+    /// What has happened since the last [step](Self::step).
+    occasions: Vec<Occasion>,
+    types: BTreeMap<ServiceName, Vec<EventType>>,
+    /// The operations that have an `after`.
+    followers: BTreeSet<u64>,
+}
+
+/// Where a fault may begin.
+#[derive(Debug)]
+enum Occasion {
+    Event(Arc<Event>),
+    Request { operation: u64, held: Held, workflow: Workflow },
+}
+
+#[derive(Debug)]
+struct Active {
+    fault: u32,
+    workflow: Workflow,
+    /// The call that is kept failing, until it has ended.
+    call: Option<Call>,
+    jumps_left: u32,
+    lag_us: u64,
+    /// Once the timer has fired, its event waits in place of the request.
+    swaps_hold: bool,
+    stage: Stage,
+}
+
+#[derive(Debug)]
+struct Call {
+    position: Position,
+    key: Key,
+    deadline: WallTime,
+}
+
+#[derive(Debug)]
+enum Stage {
+    AwaitsTimer(TimerId, WallTime),
+    AwaitsCall,
+    Lags { until_us: u64 },
+}
+
+/// What a step is decided by.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Present<'a> {
+    pub(super) timers: &'a WaitingTimers,
+    pub(super) now_us: u64,
+    pub(super) bus_time: WallTime,
+    /// Time may not jump beyond this.
+    pub(super) limit: WallTime,
+}
+
+/// What the run has to do.
+#[derive(Debug)]
+pub(super) enum Step {
+    Begin(u32),
+    Jump { to: WallTime, purpose: String },
+    ChangeHold,
+    End(u32),
+}
+
+impl Deadlines {
+    pub(super) fn of(plan: &Plan) -> Self {
+        let pending: Vec<Fault> = plan.faults.iter().filter(|fault| fault.awaits_workflow()).cloned().collect();
+        if pending.is_empty() {
+            return Self::default();
+        }
+        let followers = plan.operations.iter().filter(|it| !it.after.is_empty()).map(|it| it.id).collect();
+        Self { pending, followers, hold: Some(Hold::default()), ..Self::default() }
+    }
+
+    /// Whether a step may come without any time passing.
+    pub(super) fn needs_look(&self) -> bool {
+        self.active.is_some() || !self.occasions.is_empty()
+    }
+
+    pub(super) fn next_step_us(&self) -> Option<u64> {
+        if let Stage::Lags { until_us } = self.active.as_ref()?.stage { Some(until_us) } else { None }
+    }
+
+    pub(super) fn observe(&mut self, commit: &Commit) {
+        if let Some(active) = &mut self.active {
+            active.call.take_if(|call| commit.completions.iter().any(|done| done.position == call.position));
+        }
+        if self.pending.is_empty() {
+            return;
+        }
+        for service in &commit.services {
+            self.types.insert(service.name.clone(), service.types.iter().map(|it| it.event_type.clone()).collect());
+        }
+        let events = commit.events.iter().filter(|event| !event.event_type.is_reserved());
+        self.occasions.extend(events.cloned().map(Occasion::Event));
+    }
+
+    pub(super) fn observe_request(&mut self, customer: &NodeName, what: &What) {
+        if let What::OperationSent { operation, method, path, body, .. } = what
+            && !self.pending.is_empty()
+            && method != "GET"
+        {
+            let held = Held::Request(customer.clone(), format!("{method} {path}"));
+            let workflow = Workflow::of_texts(path, body);
+            self.occasions.push(Occasion::Request { operation: *operation, held, workflow });
+        }
+    }
+
+    /// These faults have ended.
+    pub(super) fn end(&mut self, faults: &[u32]) {
+        if self.active.take_if(|active| faults.contains(&active.fault)).is_some() {
+            self.set_held(None);
+        }
+    }
+
+    /// All faults have ended for good.
+    pub(super) fn heal(&mut self) {
+        self.set_held(None);
+        *self = Self { hold: self.hold.take(), ..Self::default() };
+    }
+
+    /// The next thing to do now. The caller does it, and asks again.
+    pub(super) fn step(&mut self, chance: &Chance, present: Present<'_>) -> Option<Step> {
+        let occasions = std::mem::take(&mut self.occasions);
+        let Some(active) = &mut self.active else {
+            return occasions.iter().find_map(|occasion| self.begin_at(occasion, chance, present));
+        };
+        let lagging = Stage::Lags { until_us: present.now_us.saturating_add(active.lag_us) };
+        match &active.stage {
+            Stage::AwaitsTimer(timer, due) if present.timers.due(timer) != Some(*due) => {
+                let key = timer.key.clone();
+                active.stage = lagging;
+                if active.swaps_hold {
+                    self.set_held(Some(Held::Key(key)));
+                }
+                Some(Step::ChangeHold)
+            }
+            Stage::AwaitsCall if active.call.is_none() => {
+                active.stage = lagging;
+                Some(Step::ChangeHold)
+            }
+            Stage::Lags { until_us } if *until_us <= present.now_us => {
+                let Some((to, stage, deadline)) = active.next_deadline(present) else {
+                    return Some(Step::End(active.fault));
+                };
+                (active.stage, active.jumps_left) = (stage, active.jumps_left - 1);
+                let held = self.hold.as_ref()?.held().as_ref()?.describe();
+                Some(Step::Jump { to, purpose: format!("until {deadline}, while {held}") })
+            }
+            _ => None,
+        }
+    }
+
+    fn begin_at(&mut self, occasion: &Occasion, chance: &Chance, present: Present<'_>) -> Option<Step> {
+        for (index, fault) in self.pending.iter().enumerate() {
+            if matches!(fault.trigger, Trigger::At { us } if us <= present.now_us)
+                && let Some((held, active)) = self.meet(fault, occasion, chance, present)
+                && active.next_deadline(present).is_some()
+            {
+                self.set_held(Some(held));
+                self.active = Some(active);
+                return Some(Step::Begin(self.pending.remove(index).id));
+            }
+        }
+        None
+    }
+
+    /// What a fault would keep waiting at an occasion; none if it passes that over.
+    fn meet(&self, fault: &Fault, at: &Occasion, chance: &Chance, present: Present<'_>) -> Option<(Held, Active)> {
+        let Present { timers, bus_time, now_us, .. } = present;
+        let active = |workflow, jumps_left, lag_us| {
+            let stage = Stage::Lags { until_us: now_us };
+            Active { fault: fault.id, workflow, call: None, jumps_left, lag_us, swaps_hold: false, stage }
+        };
+        match (&fault.what, at) {
+            (Harm::TimerFirst { share_permille, lag_us, handled }, Occasion::Request { operation, held, workflow }) => {
+                if !chance.happens("timer first", &(fault.id, operation), *share_permille) {
+                    return None;
+                }
+                let mut workflow = workflow.clone();
+                if self.followers.contains(operation) {
+                    workflow = workflow.or_latest(timers, bus_time);
+                }
+                Some((held.clone(), Active { swaps_hold: !handled, ..active(workflow, 1, *lag_us) }))
+            }
+            (Harm::DeadlinePasses { waits, share_permille, lag_us, deadlines }, Occasion::Event(event)) => {
+                let meets = |name: &ServiceName| {
+                    let identity = (fault.id, name, &event.key, &event.event_type);
+                    chance.happens("deadline passes", &identity, *share_permille)
+                };
+                if let Waits::Outside(_) = waits {
+                    let (outside, call) = Call::of(event).filter(|(to, _)| waits.is_outside(to) && meets(to))?;
+                    let active = Active { call: Some(call), ..active(Workflow::of_event(event), *deadlines, *lag_us) };
+                    return Some((Held::Outside(outside), active));
+                }
+                timers.iter().next()?;
+                let mut takers = self.types.iter().filter(|(_, types)| types.contains(&event.event_type));
+                let service = takers.find(|(service, _)| meets(service))?.0.clone();
+                let held =
+                    if *waits == Waits::Key { Held::Lane(service, event.key.clone()) } else { Held::Service(service) };
+                Some((held, active(Workflow::of_event(event).or_latest(timers, bus_time), *deadlines, *lag_us)))
+            }
+            _ => None,
+        }
+    }
+
+    fn set_held(&self, held: Option<Held>) {
+        if let Some(hold) = &self.hold {
+            *hold.held() = held;
+        }
+    }
+}
+
+impl Active {
+    /// When its next deadline is, the stage that awaits it, and its words.
+    fn next_deadline(&self, present: Present<'_>) -> Option<(WallTime, Stage, String)> {
+        if self.jumps_left == 0 {
+            return None;
+        }
+        let mut all = Vec::new();
+        if let Some((timer, due)) = self.workflow.next_timer(present.timers, present.bus_time) {
+            let words = format!("the timer {} of {} is due", timer.name, timer.key);
+            all.push((due, Stage::AwaitsTimer(timer, due), words));
+        }
+        if let Some(Call { key, deadline, .. }) = &self.call {
+            all.push((*deadline, Stage::AwaitsCall, format!("the deadline of the call for {key}")));
+        }
+        all.into_iter().filter(|(time, ..)| *time <= present.limit).min_by_key(|(time, ..)| *time)
+    }
+}
+
+impl Call {
+    /// The call that an event asks for, and its external service.
+    fn of(event: &Event) -> Option<(ServiceName, Self)> {
+        #[derive(Deserialize)]
+        struct Requested {
+            call: Fields,
+        }
+        #[derive(Deserialize)]
+        struct Fields {
+            to: ServiceName,
+            deadline_ms: u64,
+            expiry_ms: Option<u64>,
+        }
+        if !event.event_type.as_str().starts_with(CALL_REQUESTED) {
+            return None;
+        }
+        let Fields { to, deadline_ms, expiry_ms } = event.data.to::<Requested>().ok()?.call;
+        let length_us = deadline_ms.min(expiry_ms.unwrap_or(u64::MAX)).saturating_mul(1_000);
+        let deadline = WallTime(event.time.0.saturating_add(length_us));
+        Some((to, Self { position: event.position, key: event.key.clone(), deadline }))
+    }
+}

@@ -1,0 +1,68 @@
+//! What a story says of time: the jumps of the clocks, and the timers that still wait at the end.
+
+use dacapo_core::{Event, Key, trace::What};
+use dacapo_picture::words::count;
+
+use super::Past;
+use crate::{
+    engine::waiting_timers::WaitingTimers,
+    plan::{Plan, time_jump},
+};
+
+/// So many jumps are told, and so many timers.
+const TOLD_MAX: usize = 3;
+
+pub(super) fn sentences(past: &Past<'_>, plan: &Plan) -> Vec<String> {
+    let end_us = past.records.last().map_or(0, |record| record.at.0);
+    let mut sentences = jumps(past);
+    sentences.extend(plan.tell_time_jumps(end_us));
+    if past.violation.step == 0 {
+        sentences.extend(waiting_timers(past));
+    }
+    sentences
+}
+
+/// The first jumps, since those of faults come before those at the end.
+fn jumps(past: &Past<'_>) -> Vec<String> {
+    let mut sentences = Vec::new();
+    for record in past.records {
+        if let Some(jump) = time_jump::recorded(record) {
+            sentences.push(format!("At {} the simulator {jump}.", record.at));
+        }
+    }
+    if sentences.len() > TOLD_MAX {
+        let others = sentences.split_off(TOLD_MAX).len() as u64;
+        sentences.push(format!("Later the clocks make {}.", count(others, "more jump", "more jumps")));
+    }
+    sentences
+}
+
+/// Those of the keys that the violation names come first.
+fn waiting_timers(past: &Past<'_>) -> Option<String> {
+    let mut log: Vec<&Event> = Vec::new();
+    for record in past.records {
+        match &record.what {
+            What::CommitDurable { commit } | What::Found { commit } => log.extend(commit.events.iter().map(|it| &**it)),
+            What::LogReplaced { position, .. } => log.retain(|event| event.position <= *position),
+            _ => {}
+        }
+    }
+    let mut timers = WaitingTimers::default();
+    for event in &log {
+        timers.observe(event);
+    }
+    let is_named = |key: &Key| past.names(key.as_str());
+    let mut waiting: Vec<_> = timers.iter().collect();
+    if waiting.is_empty() {
+        return None;
+    }
+    waiting.sort_by_cached_key(|(timer, due)| (!is_named(&timer.key), *due));
+    let (now, mut named) = (log.last()?.time, Vec::new());
+    for (timer, due) in waiting.iter().take(TOLD_MAX) {
+        let left = time_jump::length(due.0.saturating_sub(now.0));
+        named.push(format!("{} of {} (due in {left})", timer.name, timer.key));
+    }
+    let more = if waiting.len() > TOLD_MAX { ", and others" } else { "" };
+    let all = count(waiting.len() as u64, "timer still waits", "timers still wait");
+    Some(format!("At the end {all}: {}{more}.", named.join(", ")))
+}

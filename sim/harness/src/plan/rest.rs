@@ -1,0 +1,54 @@
+//! Whether a run goes on until its workflows rest. [`waiting_timers`](crate::engine::waiting_timers) says how it does.
+
+use dacapo_properties::Scenario;
+use serde::{Deserialize, Serialize};
+
+use super::{Plan, PlanDetails};
+
+/// Why a run goes on until its workflows rest. It makes no difference to the run.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Rest {
+    /// Its campaign is strict, and the shorter run may pass.
+    Strict,
+    /// It cannot be judged sooner.
+    Needed,
+}
+
+impl Plan {
+    /// The same plan, whose run goes on from timer to timer after its faults.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn until_rest(self) -> Self {
+        let rest = self.details().until_rest.unwrap_or(Rest::Needed);
+        self.with_rest(Some(rest))
+    }
+
+    /// The same plan with the end that a strict campaign gives it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_strict_end(self, scenario: &dyn Scenario) -> Self {
+        if has_bus(scenario) && !self.has_trial() { self.with_rest(Some(Rest::Strict)) } else { self }
+    }
+
+    /// Whether it has that end.
+    #[doc(hidden)]
+    pub fn has_strict_end(&self) -> bool {
+        self.details().until_rest == Some(Rest::Strict)
+    }
+
+    /// The same plan with another end.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_rest(mut self, until_rest: Option<Rest>) -> Self {
+        self.set_details(&PlanDetails { until_rest, ..self.details() });
+        self
+    }
+}
+
+/// Whether the runs of a scenario have a bus, and so may have timers and calls.
+pub(crate) fn has_bus(scenario: &dyn Scenario) -> bool {
+    scenario.has_programs_on_bus() || !scenario.services().is_empty()
+}

@@ -1,0 +1,90 @@
+//! How programs are kept waiting while deadlines pass, and how their run goes on until its workflows rest.
+//!
+//! * A delivery waits in the network, with all that follows it on its connection.
+//! * An external service is the program of its name. Its connections are reset, and new ones are refused.
+
+use std::io;
+
+use dacapo_core::{
+    trace::{Frame, What},
+    wire::FromBus,
+};
+use dacapo_harness::engine::{deadlines::Hold, phases::simulator};
+
+use super::Peer;
+use crate::supervisor::{Run, phases::Phase};
+
+/// An idle bus notices a jump of its clock within 2 s, and so does a periodic job.
+const LEAD_US: u64 = 2_500_000;
+
+impl Run<'_> {
+    /// Lets the faults that pass deadlines act on what the last turns have done.
+    pub(in crate::supervisor) fn pass_deadlines(&mut self) -> io::Result<()> {
+        let (Some(hold), Some(bus), Some(_)) = (self.faults.hold().cloned(), &self.bus, self.origin_ns) else {
+            return Ok(());
+        };
+        let now_us = self.plan_us();
+        for what in self.faults.pass_deadlines(&bus.timers, now_us) {
+            match what {
+                What::FaultBegun { fault } => {
+                    self.begin_fault(fault)?;
+                    self.reset_outside(&hold);
+                }
+                What::FaultEnded { fault } => self.end_fault(fault)?,
+                what => self.record(&simulator(), what)?,
+            }
+        }
+        for peer in self.bus.iter_mut().flat_map(|bus| bus.peers.values_mut()) {
+            let held_from = peer.held_from(&hold);
+            match (std::mem::replace(&mut peer.is_held, held_from.is_some()), held_from) {
+                (false, Some(from)) => self.network.hold_reply_from(peer.stream, from),
+                (true, None) => _ = self.network.release(peer.stream, self.now_ns),
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
+    fn reset_outside(&mut self, hold: &Hold) {
+        let Some(outside) = hold.outside() else { return };
+        let (network, world) = self.network();
+        let (held, others): (Vec<usize>, Vec<usize>) =
+            (0..world.specs.len()).partition(|n| world.specs[*n].service == outside);
+        for host in held {
+            for other in &others {
+                network.reset(*other, host, &world);
+            }
+        }
+    }
+
+    /// Services have nothing to do. Returns whether the run goes on, to its next timer.
+    pub(in crate::supervisor) fn await_next_timer(&mut self) -> io::Result<bool> {
+        let now_us = self.plan_us();
+        let Some(bus) = &mut self.bus else { return Ok(false) };
+        // Work that is overdue ends the run.
+        if self.phase == Phase::Inspecting || super::oldest_work(bus.known.log()).is_some() {
+            return Ok(false);
+        }
+        let Some(records) = self.faults.await_next_timer(&mut bus.timers, LEAD_US, now_us) else { return Ok(false) };
+        bus.timer_awaited_us = now_us;
+        for what in records {
+            self.record(&simulator(), what)?;
+        }
+        // What programs do by themselves gets its time after the last timer.
+        self.phase = Phase::Healed;
+        Ok(true)
+    }
+}
+
+impl Peer {
+    /// If a delivery on its way must wait: how many bytes of the connection may arrive.
+    fn held_from(&self, hold: &Hold) -> Option<usize> {
+        let service = self.service.as_ref()?;
+        let must_wait = |frame: &Frame| {
+            let Frame::FromBus(frame) = frame else { return false };
+            matches!(&**frame, FromBus::Deliver(deliver) if hold.keeps_delivery(service, &deliver.event.key))
+        };
+        let end = self.under_way.iter().find(|(_, frame)| must_wait(frame))?.0.unwrap_or(usize::MAX);
+        Some(self.under_way.iter().filter_map(|(bytes, _)| *bytes).filter(|bytes| *bytes < end).max().unwrap_or(0))
+    }
+}

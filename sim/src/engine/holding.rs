@@ -1,0 +1,124 @@
+//! Keeps deliveries from an instance while a fault lets a deadline pass. Its other keys and its routes go on.
+
+use std::time::Duration;
+
+use dacapo_core::{
+    Now, ServiceName, Timestamp,
+    personal::NOTICE,
+    wire::{Deliver, FromBus},
+};
+use dacapo_harness::engine::deadlines::Hold;
+use dacapo_service::{
+    Machine, Route, Timer,
+    instance::{Input, Output},
+};
+
+/// How often it looks whether deliveries must still wait.
+const LOOK_EVERY: Duration = Duration::from_millis(20);
+
+/// The machine of an instance of this service, behind the hold if the run has one.
+pub(crate) fn behind(hold: Option<&Hold>, service: &ServiceName, machine: Box<dyn Machine>) -> Box<dyn Machine> {
+    let Some(hold) = hold.cloned() else { return machine };
+    Box::new(Holding { machine, service: service.clone(), hold, waiting: Vec::new(), looked_at: Timestamp::ZERO })
+}
+
+struct Holding {
+    machine: Box<dyn Machine>,
+    service: ServiceName,
+    hold: Hold,
+    /// In the order of their arrival. They are lost with their connection, like frames on their way.
+    waiting: Vec<Deliver>,
+    looked_at: Timestamp,
+}
+
+impl Machine for Holding {
+    fn handle_input(&mut self, now: Now, input: Input) {
+        self.looked_at = now.monotonic;
+        match &input {
+            Input::Disconnected | Input::Shutdown => self.waiting.clear(),
+            Input::Frame(FromBus::Fenced(fenced)) => {
+                self.waiting.retain(|it| it.event.position != fenced.position || it.token != fenced.token);
+            }
+            // An instance takes a delivery that follows a forgetting to be without the forgotten values.
+            Input::Frame(FromBus::Events(page)) if page.request == NOTICE => {
+                for deliver in self.waiting.drain(..) {
+                    self.machine.handle_input(now, Input::Frame(deliver.into()));
+                }
+            }
+            _ => {}
+        }
+        if let Input::Frame(FromBus::Deliver(deliver)) = input {
+            // A lane that has missed its deadline is delivered anew.
+            let event = &deliver.event;
+            self.waiting.retain(|it| it.event.key != event.key || it.event.position < event.position);
+            self.waiting.push(deliver);
+        } else {
+            self.machine.handle_input(now, input);
+        }
+        for deliver in self.waiting.extract_if(.., |it| !self.hold.keeps_delivery(&self.service, &it.event.key)) {
+            self.machine.handle_input(now, Input::Frame(deliver.into()));
+        }
+    }
+
+    fn poll_output(&mut self) -> Option<Output> {
+        let output = self.machine.poll_output();
+        if matches!(output, Some(Output::Close)) {
+            self.waiting.clear();
+        }
+        output
+    }
+
+    fn poll_timeout(&self) -> Option<Timestamp> {
+        let looks_at = (!self.waiting.is_empty()).then(|| self.looked_at + LOOK_EVERY);
+        self.machine.poll_timeout().into_iter().chain(looks_at).min()
+    }
+
+    fn allow_early_deliveries(&mut self) {
+        self.machine.allow_early_deliveries();
+    }
+
+    fn allow_narrow_guards(&mut self) {
+        self.machine.allow_narrow_guards();
+    }
+
+    fn routes(&self) -> Vec<Route> {
+        self.machine.routes()
+    }
+
+    fn timers(&self) -> Vec<Timer> {
+        self.machine.timers()
+    }
+
+    fn outsides(&self) -> Vec<ServiceName> {
+        self.machine.outsides()
+    }
+
+    fn incarnation(&self) -> u64 {
+        self.machine.incarnation()
+    }
+
+    fn logs_replaced(&self) -> u64 {
+        self.machine.logs_replaced()
+    }
+
+    fn undeclared(&self) -> Option<&str> {
+        self.machine.undeclared()
+    }
+
+    fn failing_timers(&self) -> Vec<(&'static str, String)> {
+        self.machine.failing_timers()
+    }
+
+    fn check_invariants(&self) {
+        self.machine.check_invariants();
+    }
+
+    fn digest(&self) -> u64 {
+        self.machine.digest()
+    }
+
+    fn boxed_clone(&self) -> Box<dyn Machine> {
+        let (service, hold, waiting) = (self.service.clone(), self.hold.clone(), self.waiting.clone());
+        Box::new(Self { machine: self.machine.boxed_clone(), service, hold, waiting, looked_at: self.looked_at })
+    }
+}
