@@ -88,8 +88,7 @@ pub(crate) const FAMILIES: &[Family] = &[
 
 /// Whether the programs of a scenario can meet faults of this kind.
 pub(crate) fn is_met(family: Family, scenario: &dyn Scenario) -> bool {
-    FAMILIES.contains(&family)
-        || ((family == Family::CrashBus || family.is_of_deadlines()) && scenario.has_programs_on_bus())
+    FAMILIES.contains(&family) || (family == Family::CrashBus && scenario.has_programs_on_bus())
 }
 
 /// Whether faults of this kind strike hosts, their disks or their links.
@@ -139,12 +138,6 @@ pub(crate) fn is_outage(harm: &Harm) -> bool {
 pub(crate) fn draw(scenario: &dyn Scenario, hosts: &[HostSpec], seed: u64, profile: &Profile) -> Result<Plan, String> {
     let mut plan = draw_for_hosts(scenario, hosts, seed, profile)?;
     operations::add(&mut plan, scenario, hosts, profile);
-    // Deadlines pass in runs of any style.
-    let mut mask = swarm::mask(seed, profile);
-    mask.retain(|family, _| family.is_of_deadlines() && scenario.has_programs_on_bus());
-    plan.faults.extend(swarm::faults(seed, &mask, &hosts::cast_of(scenario, |_| true), &plan.settings));
-    plan.mask.extend(mask);
-    plan.name_waiting_outsides(scenario);
     Ok(plan)
 }
 
@@ -170,7 +163,6 @@ fn draw_for_hosts(scenario: &dyn Scenario, hosts: &[HostSpec], seed: u64, profil
     let can_begin = |family: Family| {
         profile.families.contains_key(&family)
             && is_met(family, scenario)
-            && !family.is_of_deadlines()
             && (family != Family::RollingRestart || !cast.programs.services.is_empty())
     };
     plan.mask.retain(|family, _| can_begin(*family) && !cast.servers().is_empty());

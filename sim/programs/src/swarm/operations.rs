@@ -3,6 +3,7 @@
 //!
 //! * **Faults of calls** need a mock. All are new kinds for programs, so a profile has them only if it names them, or if it has
 //!   been given the new kinds.
+//! * **Faults that let deadlines pass** need a bus.
 //! * **A restore** needs a bus, and a profile that names it. It loses events, which few workloads allow for.
 //! * **A rolling update** needs a former release. It is then in every run with faults, unless other kinds are named. Some of
 //!   these runs have no faults of hosts and links, since those excuse a parked key.
@@ -27,6 +28,7 @@ pub(crate) fn is_met(family: Family, scenario: &dyn Scenario, hosts: &[HostSpec]
             let is_implied = !profile.families.is_empty() && !profile.name.contains(":faults=");
             (is_named || is_implied) && !updated_hosts(hosts).is_empty()
         }
+        _ if family.is_of_deadlines() => scenario.has_programs_on_bus(),
         _ if family.is_of_outsides() => {
             let has_new_kinds = profile.families.keys().any(|kind| kind.is_of_providers());
             (is_named || has_new_kinds)
@@ -62,6 +64,7 @@ pub(super) fn add(plan: &mut Plan, scenario: &dyn Scenario, hosts: &[HostSpec], 
             plan.faults.push(fault);
         }
     }
+    plan.name_waiting_outsides(scenario);
 }
 
 /// The hosts with a former release, in the order of their turns.

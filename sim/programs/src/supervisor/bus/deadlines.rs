@@ -1,18 +1,25 @@
 //! How programs are kept waiting while deadlines pass, and how their run goes on until its workflows rest.
 //!
 //! * A delivery waits in the network, with all that follows it on its connection.
-//! * An external service is the program of its name. Its connections are reset, and new ones are refused.
+//! * A mock fails its calls. Any other external service is the program of its name, which resets and refuses connections.
 
 use std::io;
 
 use dacapo_core::{
+    ServiceName,
     trace::{Frame, What},
     wire::FromBus,
 };
-use dacapo_harness::engine::{deadlines::Hold, phases::simulator};
+use dacapo_harness::{
+    Family,
+    engine::{deadlines::Hold, phases::simulator},
+};
 
 use super::Peer;
-use crate::supervisor::{Run, phases::Phase};
+use crate::{
+    supervisor::{Run, phases::Phase},
+    system::HostSpec,
+};
 
 /// An idle bus notices a jump of its clock within 2 s, and so does a periodic job.
 const LEAD_US: u64 = 2_500_000;
@@ -49,7 +56,7 @@ impl Run<'_> {
         let Some(outside) = hold.outside() else { return };
         let (network, world) = self.network();
         let (held, others): (Vec<usize>, Vec<usize>) =
-            (0..world.specs.len()).partition(|n| world.specs[*n].service == outside);
+            (0..world.specs.len()).partition(|n| world.specs[*n].refuses_as(&outside));
         for host in held {
             for other in &others {
                 network.reset(*other, host, &world);
@@ -73,6 +80,13 @@ impl Run<'_> {
         // What programs do by themselves gets its time after the last timer.
         self.phase = Phase::Healed;
         Ok(true)
+    }
+}
+
+impl HostSpec {
+    /// Whether it refuses connections while this external service is kept waiting.
+    pub(in crate::supervisor) fn refuses_as(&self, outside: &ServiceName) -> bool {
+        self.service == *outside && self.mock.is_none() && !self.without.contains(&Family::Refuse)
     }
 }
 

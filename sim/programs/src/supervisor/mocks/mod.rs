@@ -244,6 +244,7 @@ impl Run<'_> {
             chance: &self.chance,
             active: active.filter(|it| is_planned(it) || !without.contains(&it.family)).collect(),
         }
+        .of_outside(&self.specs[route.mock].service)
     }
 
     fn until_healed_us(&self) -> u64 {

@@ -106,7 +106,7 @@ impl World<'_> {
     pub(super) fn refuses(&self, from: Host, to: Host) -> Option<bool> {
         if let Some(hold) = self.faults.hold()
             && let Some(outside) = hold.outside()
-            && self.specs.get(to).is_some_and(|spec| spec.service == outside)
+            && self.specs.get(to).is_some_and(|spec| spec.refuses_as(&outside))
         {
             return Some(false);
         }
