@@ -422,7 +422,10 @@ pub(crate) struct ViewArguments {
     /// Which events move money, as JSON [default: those of the demonstration bank]
     #[arg(long, value_name = "FILE")]
     pub(crate) money: Option<PathBuf>,
-    /// Ask the store's running bus for instances and the last status of calls
+    /// Mark the variants of workflows that this campaign has reached; repeatable [default: .dacapo/variants.json, if it exists]
+    #[arg(long, value_name = "FILE")]
+    pub(crate) variants: Vec<PathBuf>,
+    /// Ask the store's running bus for instances, readers and the last status of calls
     #[arg(long, value_name = "URL")]
     pub(crate) bus: Option<String>,
     /// How to reach it
@@ -460,9 +463,15 @@ pub(crate) struct ExportArguments {
     /// Conditions; an event must match all of them. Without any, the whole run is exported
     #[arg(value_name = "FILTER")]
     pub(crate) filter: Vec<String>,
-    /// The file to write; its ending selects the format: .html, .svg, .dot or .jsonl; .pcapng for the connections of programs
+    /// The file to write; its ending selects the format: .html, .svg, .dot or .jsonl; .json for the variants of workflows; .pcapng for the connections of programs
     #[arg(short, long, value_name = "FILE")]
     pub(crate) output: PathBuf,
+    /// Write the map of types in place of the events, as .html, .svg or .dot
+    #[arg(long)]
+    pub(crate) map: bool,
+    /// For .json: mark the variants that this campaign has reached; repeatable [default: .dacapo/variants.json, if it exists]
+    #[arg(long, value_name = "FILE")]
+    pub(crate) variants: Vec<PathBuf>,
     /// For .svg: draw only the last N rows before the end of a run, or before its violation
     #[arg(long, value_name = "N")]
     pub(crate) rows: Option<usize>,

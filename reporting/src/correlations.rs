@@ -4,9 +4,10 @@
 //!
 //! * Every event matches the list of all, but for what the bus notes without a cause, such as an instance that has left.
 //! * An event has *failed* if a service is parked at it or retries it now, or if it records a skip or a refused timer.
-//! * An event is *unfinished* if a service takes it and is not done with it.
+//! * An event is *unfinished* if a service takes it and is not done with it, or if it has set a timer that waits.
 //!
-//! The last two are found however old they are: from the lanes that are behind, the services' frontiers and the index of types.
+//! The last two are found however old they are: from the lanes that are behind, the services' frontiers, and the indexes
+//! of types and of timers.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -15,20 +16,21 @@ use std::{
 
 use dacapo_backends::Standing;
 use dacapo_core::{
-    Event, EventType, Key, Position, ServiceName, Version,
+    Event, EventType, Position, Version,
     bookkeeping::SKIPS,
-    store::{LaneRecord, Page, Query, Read, StoreError},
-    timer,
+    limits::{PAGE_EVENTS_MAX, TIMER_TIME_MAX},
+    store::{Page, Query, Read, StoreError},
+    timer::{self, NextTimers},
 };
 
 use crate::{
     log::Log,
-    outcomes::{Outcomes, State},
+    progress::{Obstacle, Obstacles, Progress, is_failing},
 };
 
 /// Correlations on a page.
 const ROWS: usize = 50;
-/// Events that are read of one correlation, or of one lane. Few requests cause more.
+/// Events that are read at each end of a correlation, or of one lane. Few requests cause more.
 const EVENTS_MAX: usize = 200;
 /// Lanes that are read for a page, the failing ones first. Each takes a read of its own.
 const LANES_MAX: usize = 1_000;
@@ -43,25 +45,12 @@ pub(crate) enum Which {
     Unfinished,
 }
 
-/// How far an event or a correlation has come. A correlation has the greatest of its events.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Progress {
-    Completed,
-    /// All that was read is completed, and there is more.
-    Unknown,
-    Pending,
-    Skipped,
-    TimerFailed,
-    Failing,
-    Parked,
-}
-
 /// A row of the list.
 pub(crate) struct Summary {
-    /// Its first events; at least one.
+    /// Its first and its last events; at least one.
     pub(crate) events: Vec<Arc<Event>>,
     pub(crate) has_more: bool,
-    pub(crate) newest_match: Arc<Event>,
+    pub(crate) obstacle: Option<Obstacle>,
     pub(crate) progress: Progress,
 }
 
@@ -70,7 +59,7 @@ pub(crate) struct Listing {
     pub(crate) rows: Vec<Summary>,
     /// The next page has the matches before this position.
     pub(crate) older: Option<Position>,
-    /// Lanes that are behind were not read to their ends.
+    /// Not all waiting timers, or events of lanes that are behind, were read.
     pub(crate) lacks_lanes: bool,
 }
 
@@ -81,11 +70,18 @@ pub(crate) fn list(
     which: Which,
     before: Option<Position>,
 ) -> Result<Listing, StoreError> {
-    let failing = standing.lanes.iter().filter(|lane| is_failing(lane));
-    let failing = failing.map(|lane| ((&lane.service, &lane.key), lane.next_version)).collect();
     let before = before.filter(|before| *before <= standing.end);
-    Search { log, standing, which, before, failing, candidates: BTreeMap::new(), horizon: None, lacks_lanes: false }
-        .page()
+    Search {
+        log,
+        standing,
+        which,
+        before,
+        timers: BTreeSet::new(),
+        candidates: BTreeMap::new(),
+        horizon: None,
+        lacks_lanes: false,
+    }
+    .page()
 }
 
 struct Search<'a> {
@@ -93,8 +89,8 @@ struct Search<'a> {
     standing: &'a Standing,
     which: Which,
     before: Option<Position>,
-    /// The version at which each failing lane stands.
-    failing: BTreeMap<(&'a ServiceName, &'a Key), Version>,
+    /// The requests of the timers that wait.
+    timers: BTreeSet<Position>,
     candidates: BTreeMap<Position, Arc<Event>>,
     /// Before this position, not all candidates were read.
     horizon: Option<Position>,
@@ -134,6 +130,7 @@ impl Search<'_> {
                     )?;
                 }
                 self.read_lanes()?;
+                self.read_timers()?;
             }
         }
         let mut candidates = self.candidates.split_off(&self.horizon.unwrap_or(Position::ZERO));
@@ -178,16 +175,27 @@ impl Search<'_> {
         Ok(())
     }
 
+    /// Takes the requests of the timers that are due first.
+    fn read_timers(&mut self) -> Result<(), StoreError> {
+        let page = self.log.reader().read(&NextTimers::read(TIMER_TIME_MAX, PAGE_EVENTS_MAX))?;
+        let requests = NextTimers::answered_by(page).unwrap_or_default();
+        self.lacks_lanes |= requests.len() == PAGE_EVENTS_MAX;
+        for request in requests {
+            self.timers.insert(request.position);
+            self.candidates.insert(request.position, request);
+        }
+        Ok(())
+    }
+
     fn matching(&mut self, mut events: Vec<Arc<Event>>) -> Result<Vec<Arc<Event>>, StoreError> {
         if self.which == Which::All {
             events.retain(|event| event.causation.is_some() || event.source.as_str() != "$bus");
         } else {
-            let outcomes = self.log.outcomes(&events, self.standing)?;
-            events.retain(|event| match self.progress(event, &outcomes) {
-                Progress::Completed | Progress::Unknown => false,
-                Progress::Pending => self.which == Which::Unfinished,
-                Progress::Skipped | Progress::TimerFailed => self.which == Which::Failed,
-                Progress::Failing | Progress::Parked => true,
+            let obstacles = Obstacles::of_services(self.log, self.standing, &events)?;
+            events.retain(|event| match obstacles.at(event) {
+                Some(obstacle) if self.which == Which::Failed => obstacle.progress.has_failed(),
+                Some(obstacle) => obstacle.progress.is_open(),
+                None => self.timers.contains(&event.position),
             });
         }
         Ok(events)
@@ -205,36 +213,20 @@ impl Search<'_> {
 
     fn summary(&mut self, newest_match: Arc<Event>) -> Result<Summary, StoreError> {
         let correlation = Some(newest_match.correlation.clone());
-        let page = self.log.ask(&Query { correlation, limit: EVENTS_MAX, ..Query::default() })?;
-        let (mut events, has_more) = (page.events, page.next.is_some());
-        if events.last().is_none_or(|last| last.position < newest_match.position) {
-            events.push(Arc::clone(&newest_match));
+        let query = Query { correlation, limit: EVENTS_MAX, ..Query::default() };
+        let first = self.log.ask(&query)?;
+        let (mut events, mut has_more) = (first.events, false);
+        if let Some(reached) = first.next {
+            let last = self.log.ask(&Query { newest_first: true, ..query })?;
+            has_more = last.events.iter().all(|event| event.position > reached);
+            events.extend(last.events);
         }
-        let outcomes = self.log.outcomes(&events, self.standing)?;
+        events.push(newest_match);
+        events.sort_by_key(|event| event.position);
+        events.dedup_by_key(|event| event.position);
+        let obstacle = Obstacles::among(self.log, self.standing, &events)?.worst_of(&events).cloned();
         let least = if has_more { Progress::Unknown } else { Progress::Completed };
-        let progress = events.iter().map(|event| self.progress(event, &outcomes)).fold(least, Progress::max);
-        Ok(Summary { events, has_more, newest_match, progress })
+        let progress = obstacle.as_ref().map_or(least, |obstacle| obstacle.progress);
+        Ok(Summary { events, has_more, obstacle, progress })
     }
-
-    fn progress(&self, event: &Event, outcomes: &Outcomes) -> Progress {
-        let mut progress = match event.event_type.as_str() {
-            timer::FAILED => Progress::TimerFailed,
-            name if SKIPS.contains(&name) => Progress::Skipped,
-            _ => Progress::Completed,
-        };
-        for handling in outcomes.of(event.position) {
-            let is_retried = self.failing.get(&(&handling.service, &event.key)) == Some(&event.version);
-            progress = progress.max(match handling.state {
-                State::Completed { .. } | State::Skipped { .. } => Progress::Completed,
-                State::Parked { .. } => Progress::Parked,
-                State::Pending { .. } if is_retried => Progress::Failing,
-                State::Pending { .. } | State::Behind { .. } => Progress::Pending,
-            });
-        }
-        progress
-    }
-}
-
-fn is_failing(lane: &LaneRecord) -> bool {
-    lane.failures > 0 || lane.parked.is_some()
 }

@@ -62,7 +62,7 @@ pub fn layers(sizes: &[(u32, u32)], edges: &[(usize, usize)]) -> Layout {
 }
 
 /// The parts that hang together, each in order, by their first node.
-fn parts(nodes: usize, edges: &[(usize, usize)]) -> Vec<Vec<usize>> {
+pub(crate) fn parts(nodes: usize, edges: &[(usize, usize)]) -> Vec<Vec<usize>> {
     let mut sets = petgraph::unionfind::UnionFind::<usize>::new(nodes);
     for (from, to) in edges {
         sets.union(*from, *to);

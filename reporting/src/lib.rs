@@ -13,6 +13,7 @@
 //! | [`filter`] | the filter language: parsing, printing, matching |
 //! | [`graph`], [`tree`] | the causation graph and its problems; the same as text |
 //! | [`forms`], [`code`] | the sets of fields of a type; what is asked of the code of services |
+//! | [`workflows`], `progress`, `flow` | workflows by their variants; what they wait for; their types as a graph |
 //! | [`layout`] | the positions of nodes in a drawing |
 //! | [`survey`] | totals and durations over the newest events |
 //! | [`declared`], [`money`], `forgery` | which events move money; tracing it; payments without a request |
@@ -31,6 +32,7 @@ mod correlations;
 pub mod draw;
 pub mod export;
 pub mod filter;
+mod flow;
 mod forgery;
 pub mod forms;
 pub mod graph;
@@ -39,12 +41,15 @@ pub mod log;
 pub mod money;
 pub mod outcomes;
 pub mod page;
+mod progress;
+mod repeats;
 pub mod run;
 pub mod server;
 pub mod site;
 pub mod survey;
 pub mod symbols;
 pub mod tree;
+pub mod workflows;
 
 pub use dacapo_picture::{calendar, declared, story, words};
 

@@ -31,6 +31,13 @@ pub const LOOKED_AT_MAX: usize = 10_000;
 /// Events of one correlation that are shown at once. It is far beyond what a request sensibly causes.
 pub const CORRELATION_EVENTS_MAX: usize = 20_000;
 
+/// Bytes of payloads after which a page reads no further events. A payload may have a megabyte.
+pub(crate) const PAYLOAD_BYTES_MAX: usize = 64 << 20;
+
+pub(crate) fn payload_bytes(events: &[Arc<Event>]) -> usize {
+    events.iter().map(|event| event.data.as_str().len()).sum()
+}
+
 /// Why something cannot be shown.
 #[derive(Debug, thiserror::Error)]
 pub enum LogError {
@@ -98,7 +105,7 @@ pub struct Found {
 pub struct Correlation {
     /// In order of position.
     pub events: Vec<Arc<Event>>,
-    /// There are more than [`CORRELATION_EVENTS_MAX`].
+    /// There are more than [`CORRELATION_EVENTS_MAX`], or their payloads are too large.
     pub more: bool,
 }
 
@@ -168,7 +175,10 @@ impl Log {
 
     /// What stands beside the log.
     pub fn standing(&mut self) -> Result<Standing, StoreError> {
-        self.reader.standing()
+        let mut standing = self.reader.standing()?;
+        // Lanes are searched by bisection, and a database may collate otherwise.
+        standing.lanes.sort_by(|one, other| (&one.service, &one.key).cmp(&(&other.service, &other.key)));
+        Ok(standing)
     }
 
     /// When the log begins.
@@ -327,12 +337,13 @@ impl Log {
     /// A correlation's events, in order.
     pub fn correlation(&mut self, id: &CorrelationId) -> Result<Correlation, StoreError> {
         let mut query = Query { correlation: Some(id.clone()), ..Query::default() };
-        let mut events = Vec::new();
+        let (mut events, mut bytes) = (Vec::new(), 0);
         loop {
             let answer = self.reader.query(&query)?;
+            bytes += payload_bytes(&answer.events);
             events.extend(answer.events);
             let more = answer.next.is_some();
-            if !more || events.len() >= CORRELATION_EVENTS_MAX {
+            if !more || events.len() >= CORRELATION_EVENTS_MAX || bytes >= PAYLOAD_BYTES_MAX {
                 return Ok(Correlation { events, more });
             }
             query.cursor = answer.next;
@@ -406,16 +417,18 @@ impl Log {
         self.outcomes(events, standing)
     }
 
-    /// The newest events, in order.
+    /// The newest events, in order; fewer if their payloads are large.
     pub fn newest(&mut self, limit: usize) -> Result<Vec<Arc<Event>>, StoreError> {
         let mut query = Query { newest_first: true, ..Query::default() };
         let mut events: Vec<Arc<Event>> = Vec::new();
+        let mut bytes = 0;
         loop {
             query.limit = (limit - events.len()).min(PAGE_EVENTS_MAX);
             let answer = self.reader.query(&query)?;
+            bytes += payload_bytes(&answer.events);
             events.extend(answer.events);
             query.cursor = answer.next;
-            if query.cursor.is_none() || events.len() >= limit {
+            if query.cursor.is_none() || events.len() >= limit || bytes >= PAYLOAD_BYTES_MAX {
                 events.reverse();
                 return Ok(events);
             }

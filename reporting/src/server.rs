@@ -6,6 +6,7 @@
 use std::{
     convert::Infallible,
     io,
+    panic::{AssertUnwindSafe, catch_unwind},
     sync::{Arc, Mutex, PoisonError, mpsc},
     thread,
     time::Duration,
@@ -35,10 +36,13 @@ use crate::{
     code::Services,
     forgery::Scan,
     site::{Live, Reply, RunningBus, Shown, Site},
+    workflows::Campaigns,
 };
 
 /// Threads that make pages, so that a slow page does not block others.
 const THREADS: usize = 2;
+/// The library that lays graphs out recurses once for each drawn node, of which there are at most 2,000.
+const STACK_BYTES: usize = 16 << 20;
 /// How many pages may show live events; each reads the store twice per second.
 const FOLLOWERS_MAX: usize = 64;
 /// How often the store is checked for new events.
@@ -89,15 +93,32 @@ pub fn router_with_bus(
     bus: Option<&Arc<dyn RunningBus>>,
     hosts: Vec<String>,
 ) -> Result<Router, ViewError> {
-    let shown = Arc::new(shown);
+    router_with_campaigns(shown, services, bus, Campaigns::default(), hosts)
+}
+
+/// Makes the routes as [`router_with_bus`] does. The store's variants are compared with those of these campaigns.
+pub fn router_with_campaigns(
+    shown: Shown,
+    services: &Services,
+    bus: Option<&Arc<dyn RunningBus>>,
+    campaigns: Campaigns,
+    hosts: Vec<String>,
+) -> Result<Router, ViewError> {
+    let (shown, campaigns) = (Arc::new(shown), Arc::new(campaigns));
     let (jobs, queue) = mpsc::channel::<Job>();
     let queue = Arc::new(Mutex::new(queue));
     let scan = Scan::default();
     for number in 0..THREADS {
-        let mut site =
-            Site::open(Arc::clone(&shown))?.with_services(services.clone()).with_bus(bus.cloned()).sharing(&scan);
+        let mut site = Site::open(Arc::clone(&shown))?
+            .with_services(services.clone())
+            .with_bus(bus.cloned())
+            .with_campaigns(Arc::clone(&campaigns))
+            .sharing(&scan);
         let queue = Arc::clone(&queue);
-        thread::Builder::new().name(format!("viewer-{number}")).spawn(move || work(&mut site, &queue))?;
+        thread::Builder::new()
+            .name(format!("viewer-{number}"))
+            .stack_size(STACK_BYTES)
+            .spawn(move || work(&mut site, &queue))?;
     }
     let state = ViewerState { jobs, hosts: hosts.into(), followers: Arc::new(Semaphore::new(FOLLOWERS_MAX)) };
     Ok(Router::new().fallback(answer).with_state(state))
@@ -112,12 +133,12 @@ pub async fn serve(listener: TcpListener, routes: Router) -> Result<(), ViewErro
 /// Takes jobs until nobody can give one any more. Whoever asked may have gone meanwhile.
 fn work(site: &mut Site, queue: &Mutex<mpsc::Receiver<Job>>) {
     loop {
-        let job = queue.lock().unwrap_or_else(PoisonError::into_inner).recv();
-        match job {
-            Ok(Job::Page(ask, reply)) => drop(reply.send(site.answer(&ask))),
-            Ok(Job::Live(ask, after, reply)) => drop(reply.send(site.live(&ask, after).ok())),
-            Err(mpsc::RecvError) => return,
-        }
+        let Ok(job) = queue.lock().unwrap_or_else(PoisonError::into_inner).recv() else { return };
+        // A bug in one page must not take the thread from all others. The panic is printed, and the request gets a 500.
+        drop(catch_unwind(AssertUnwindSafe(|| match job {
+            Job::Page(ask, reply) => drop(reply.send(site.answer(&ask))),
+            Job::Live(ask, after, reply) => drop(reply.send(site.live(&ask, after).ok())),
+        })));
     }
 }
 
@@ -141,7 +162,10 @@ async fn answer(State(state): State<ViewerState>, request: Request) -> Response 
     let sent = state.jobs.send(Job::Page(ask, reply));
     match (sent, answered.await) {
         (Ok(()), Ok(reply)) => guarded(response(reply)),
-        _ => guarded((StatusCode::INTERNAL_SERVER_ERROR, "the viewer has stopped; restart it\n").into_response()),
+        _ => guarded(
+            (StatusCode::INTERNAL_SERVER_ERROR, "this page has met a bug in the viewer; see its output\n")
+                .into_response(),
+        ),
     }
 }
 

@@ -4,13 +4,13 @@
 //! pages always show the current state of the files.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     path::{Path, PathBuf},
     sync::Arc,
 };
 
 use dacapo_backends::overview::Overview;
-use dacapo_core::{CorrelationId, Event, Position, store::StoreError};
+use dacapo_core::{CorrelationId, Event, EventType, Position, store::StoreError};
 use maud::{Markup, html};
 
 use crate::{
@@ -26,6 +26,7 @@ use crate::{
         frame::{self, Head, Here},
     },
     run::{self, Manifest, Run, RunError},
+    workflows::Campaigns,
 };
 
 /// What is shown.
@@ -45,6 +46,11 @@ pub struct Shown {
 pub trait RunningBus: std::fmt::Debug + Send + Sync {
     /// What waits now, or why it cannot tell. It may block.
     fn overview(&self) -> Result<Overview, String>;
+
+    /// The types that each reader of the log has read, or why it cannot tell. It may block.
+    fn readers(&self) -> Result<BTreeMap<String, BTreeSet<EventType>>, String> {
+        Ok(BTreeMap::new())
+    }
 
     /// Its address, for the commands that pages show.
     fn address(&self) -> Option<&str> {
@@ -149,6 +155,7 @@ pub struct Site {
     runs: BTreeMap<String, Opened>,
     services: Services,
     bus: Option<Arc<dyn RunningBus>>,
+    campaigns: Arc<Campaigns>,
 }
 
 impl Site {
@@ -158,13 +165,19 @@ impl Site {
             Some(path) => Some(Log::open(path)?),
             None => None,
         };
-        Ok(Self { shown, log, runs: BTreeMap::new(), services: Services::new(), bus: None })
+        Ok(Self { shown, log, runs: BTreeMap::new(), services: Services::new(), bus: None, campaigns: Arc::default() })
     }
 
     /// The same, showing what keys held in these services.
     #[must_use]
     pub fn with_services(self, services: Services) -> Self {
         Self { services, ..self }
+    }
+
+    /// Lets it mark the variants of the store that these campaigns have reached.
+    #[must_use]
+    pub fn with_campaigns(self, campaigns: Arc<Campaigns>) -> Self {
+        Self { campaigns, ..self }
     }
 
     /// Lets it ask this bus what waits.
@@ -199,7 +212,7 @@ impl Site {
 
     fn route(&mut self, ask: &Ask) -> Result<Reply, PageError> {
         let path: Vec<&str> = ask.path.iter().map(String::as_str).collect();
-        let services = self.services.clone();
+        let (services, campaigns) = (self.services.clone(), Arc::clone(&self.campaigns));
         match path[..] {
             ["viewer.css"] => Ok(Reply::of(Kind::Css, frame::STYLE.to_owned())),
             ["viewer.js"] => Ok(Reply::of(Kind::Script, frame::SCRIPT.to_owned())),
@@ -219,6 +232,10 @@ impl Site {
                 let bus = self.bus.clone();
                 Ok(Reply::page(page::waiting::show(&mut self.context()?, bus.as_deref())?))
             }
+            ["map"] => {
+                let bus = self.bus.clone();
+                page::flow::show(&mut self.context()?, ask, bus.as_deref())
+            }
             ["compare"] => self.compare(ask),
             ["run", id] => self.run_page(id, ask),
             ["in", id, ref rest @ ..] => {
@@ -232,9 +249,9 @@ impl Site {
                 let mut context = PageContext::new(log, declared.as_ref(), &base, &name)?;
                 context.has_runs = has_runs;
                 context.run = Some(Arc::clone(&opened.run));
-                of_log(&mut context, &services, rest, ask)
+                of_log(&mut context, &services, &Campaigns::default(), rest, ask)
             }
-            _ => of_log(&mut self.context()?, &services, &path, ask),
+            _ => of_log(&mut self.context()?, &services, &campaigns, &path, ask),
         }
     }
 
@@ -322,7 +339,13 @@ impl Site {
 }
 
 /// The pages of one log.
-fn of_log(context: &mut PageContext<'_>, services: &Services, path: &[&str], ask: &Ask) -> Result<Reply, PageError> {
+fn of_log(
+    context: &mut PageContext<'_>,
+    services: &Services,
+    campaigns: &Campaigns,
+    path: &[&str],
+    ask: &Ask,
+) -> Result<Reply, PageError> {
     let page = match path {
         [] | ["overview"] => page::overview::show(context)?,
         ["events"] => page::events::show(context, ask)?,
@@ -342,7 +365,12 @@ fn of_log(context: &mut PageContext<'_>, services: &Services, path: &[&str], ask
         ["rehearsal", name] => page::past::rehearsal(context, services, name)?,
         ["service", name] => page::service::with_code(context, services, name)?,
         ["waiting"] => page::waiting::show(context, None)?,
-        ["map"] => page::map::show(context)?,
+        ["workflows"] => return page::workflows::list::show(context, campaigns, ask),
+        ["variant", id] => page::workflows::variant::show(context, campaigns, id, ask)?,
+        ["workflow"] => return Ok(Reply::to(page::workflows::one::find(context, ask)?)),
+        ["workflow", id] => page::workflows::one::show(context, campaigns, id, ask)?,
+        ["map"] => return page::flow::show(context, ask, None),
+        ["map", "services"] => page::map::show(context)?,
         ["forged"] => page::forged::card(context),
         ["trace-money"] if ask.get("as") == Some("html") => {
             return Ok(Reply::of(Kind::File, page::money::file(context, ask)?));

@@ -4,8 +4,13 @@ use dacapo_core::Event;
 
 use crate::{
     graph::{Graph, Problem},
-    words::signed,
+    words::{grouped, signed},
 };
+
+/// Deeper lines name their depth instead, or a chain's text would grow with the square of its length.
+const INDENT_MAX: usize = 24;
+/// Lines on a page. Its table has all events.
+const PAGE_LINES_MAX: usize = 2_000;
 
 /// The events in the order of the tree, each with its depth; each once, also where causes form a circle.
 pub fn order(graph: &Graph) -> Vec<(usize, usize)> {
@@ -24,20 +29,67 @@ pub fn order(graph: &Graph) -> Vec<(usize, usize)> {
 
 /// A line for each event, an effect below its cause.
 pub fn lines(graph: &Graph) -> Vec<String> {
-    let order = order(graph);
+    lines_of(graph, &order(graph))
+}
+
+/// The lines for a page: repeating stretches are folded, and the number of lines is limited.
+pub(crate) fn folded_lines(graph: &Graph) -> Vec<String> {
+    let stretches = graph.stretches();
+    let mut is_hidden = vec![false; graph.nodes().len()];
+    let (mut shown, mut notes) = (Vec::new(), Vec::new());
+    for (index, depth) in order(graph) {
+        if is_hidden[index] {
+            continue;
+        }
+        if shown.len() == PAGE_LINES_MAX {
+            notes.push((shown.len(), "… the table has the other events".to_owned()));
+            break;
+        }
+        let Some(stretch) = stretches.get(&index) else {
+            shown.push((index, depth));
+            continue;
+        };
+        let members = graph.rest_of(*stretch, index);
+        notes.push((shown.len(), format!("… the same repeats for {} events", grouped(members.len() as u64))));
+        for member in members {
+            is_hidden[member] = true;
+        }
+    }
+    let mut lines = lines_of(graph, &shown);
+    for (place, note) in notes.into_iter().rev() {
+        lines.insert(place, note);
+    }
+    lines
+}
+
+/// For each line, whether a sibling is still to come.
+fn later_siblings(order: &[(usize, usize)]) -> Vec<bool> {
+    let mut has_next = vec![false; order.len()];
+    let mut above: Vec<(usize, usize)> = Vec::new();
+    for (place, &(_, depth)) in order.iter().enumerate() {
+        while let Some((earlier, its_depth)) = above.pop_if(|(_, its_depth)| *its_depth >= depth) {
+            has_next[earlier] = its_depth == depth;
+        }
+        above.push((place, depth));
+    }
+    has_next
+}
+
+fn lines_of(graph: &Graph, order: &[(usize, usize)]) -> Vec<String> {
     let mut lines = Vec::with_capacity(order.len());
     // For each depth, whether another sibling is still to come: it decides whether a line goes on below.
     let mut goes_on: Vec<bool> = Vec::new();
-    for (place, (index, depth)) in order.iter().enumerate() {
-        let has_next =
-            order[place + 1..].iter().take_while(|(_, other)| other >= depth).any(|(_, other)| other == depth);
-        goes_on.truncate(*depth);
+    for ((index, depth), has_next) in order.iter().zip(later_siblings(order)) {
+        goes_on.resize(INDENT_MAX.min(*depth), false);
         let mut line = String::new();
         for above in goes_on.iter().skip(1) {
             line.push_str(if *above { "│  " } else { "   " });
         }
         if *depth > 0 {
             line.push_str(if has_next { "├─ " } else { "└─ " });
+        }
+        if *depth > INDENT_MAX {
+            line.extend(["(depth ", &depth.to_string(), ") "]);
         }
         goes_on.push(has_next);
         let node = &graph.nodes()[*index];

@@ -394,6 +394,7 @@ pub(super) const SUMMARIES: &[Summary] = &[
         flags: &[
             ("listen", "The viewer's address"),
             ("services", "Show states, computed by these Lua scripts"),
+            ("variants", "A campaign's variants.json, to compare with"),
             ("bus", "Ask the store's bus for instances and calls"),
             TOKEN,
         ],
@@ -403,7 +404,8 @@ pub(super) const SUMMARIES: &[Summary] = &[
         verb: "export",
         flags: &[
             FILTER,
-            ("output", "A .html, .svg, .dot, .jsonl or .pcapng file"),
+            ("output", "A .html, .svg, .dot, .json, .jsonl or .pcapng file"),
+            ("map", "The map of types, in place of the events"),
             ("rows", "For .svg: only the last N rows"),
             ("theme", "For .svg: the colours"),
         ],

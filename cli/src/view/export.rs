@@ -1,4 +1,4 @@
-//! `dacapo export`: a run or a selection of events as one file.
+//! `dacapo export`: a run, a selection of events, or the workflows of a log as one file.
 
 use std::{
     path::{Path, PathBuf},
@@ -12,6 +12,7 @@ use dacapo_reporting::{
     export::{
         dot, html, lines,
         svg::{self, Theme},
+        workflows::Workflows,
     },
     filter::Filter,
     graph::Graph,
@@ -19,7 +20,7 @@ use dacapo_reporting::{
     run::{Knew, PACKETS, Run},
 };
 
-use super::{declared, record::DIRECTORY};
+use super::{campaigns, declared, record::DIRECTORY};
 use crate::{
     arguments::{ExportArguments, ThemeName},
     exit::{Exit, Usage},
@@ -49,7 +50,7 @@ impl Format {
             Some("dot") => Ok(Self::Dot),
             Some("jsonl") => Ok(Self::JsonLines),
             _ => Err(Usage::error(format!(
-                "cannot tell the format of {} from its ending; use .html, .svg, .dot or .jsonl, or .pcapng for Wireshark",
+                "cannot tell the format of {} from its ending; use .html, .svg, .dot or .jsonl, .json for workflows, or .pcapng for Wireshark",
                 path.display()
             ))),
         }
@@ -59,12 +60,20 @@ impl Format {
 /// Writes the file.
 pub(crate) fn run(terminal: &Terminal, arguments: &ExportArguments) -> anyhow::Result<Exit> {
     let is_capture = arguments.output.extension().is_some_and(|ending| ending == "pcapng");
-    let format = (!is_capture).then(|| Format::of(&arguments.output)).transpose()?;
+    let is_variants = arguments.output.extension().is_some_and(|ending| ending == "json");
+    let format = (!is_capture && !is_variants).then(|| Format::of(&arguments.output)).transpose()?;
     if format != Some(Format::Svg) && (arguments.rows.is_some() || arguments.theme.is_some()) {
         terminal.note("--rows and --theme are for .svg, and change nothing here");
     }
+    if arguments.map && !matches!(format, Some(Format::Html | Format::Svg | Format::Dot)) {
+        return Err(Usage::error("--map writes a picture; let the file end in .html, .svg or .dot"));
+    }
+    if !is_variants && !arguments.variants.is_empty() {
+        terminal.note("--variants is for .json, and changes nothing here");
+    }
     let path = found(&arguments.what)?;
     let bytes = match format {
+        _ if arguments.map || is_variants => of_workflows(terminal, &path, arguments, format)?.into_bytes(),
         Some(format) => text(terminal, &path, arguments, format)?.into_bytes(),
         None => packets(&path, arguments)?,
     };
@@ -105,6 +114,42 @@ fn text(terminal: &Terminal, path: &Path, arguments: &ExportArguments, format: F
         let log = Log::open(path).map_err(|error| Usage::error(store::told(error).to_string()))?;
         of_log(terminal, log, arguments, format)
     }
+}
+
+/// The map in a format of pictures, or else the variants as JSON.
+fn of_workflows(
+    terminal: &Terminal,
+    path: &Path,
+    arguments: &ExportArguments,
+    format: Option<Format>,
+) -> anyhow::Result<String> {
+    let filter = Filter::parse(&arguments.filter).map_err(|error| Usage::error(error.to_string()))?;
+    if !Workflows::can_take(&filter) {
+        return Err(Usage::error(
+            "workflows and their map are of a span of the log; filter only with after: and before:",
+        ));
+    }
+    let mut log = if Run::is_at(path) {
+        let run = Run::open(path).map_err(|error| Usage::error(error.to_string()))?;
+        if !run.has_bus() {
+            return Err(Usage::error(
+                "no bus took part in this run, so it has no workflows; name a store or another run",
+            ));
+        }
+        Log::of_run(&run)?
+    } else {
+        Log::open(path).map_err(|error| Usage::error(store::told(error).to_string()))?
+    };
+    let workflows = Workflows::read(&mut log, &filter)?;
+    if let Some(rest) = workflows.rest() {
+        terminal.note(rest);
+    }
+    Ok(match format {
+        Some(Format::Html) => workflows.html(),
+        Some(Format::Svg) => svg::themed(&workflows.svg(), theme(arguments)),
+        Some(Format::Dot) => workflows.dot(),
+        Some(Format::JsonLines) | None => workflows.json(&campaigns(terminal, &arguments.variants)?),
+    })
 }
 
 /// What the programs of a run sent each other.

@@ -14,12 +14,14 @@ use std::{
 
 use anyhow::Context as _;
 use dacapo_backends::location;
+use dacapo_core::workflow::ReachedVariants;
 use dacapo_reporting::{
     code::Services,
     declared::Declared,
     run::{self, Run},
     server::{self, ViewError},
     site::{RunningBus, Shown},
+    workflows::Campaigns,
 };
 use dacapo_service::Client;
 use serde::Serialize;
@@ -60,6 +62,15 @@ struct Viewing<'a> {
     of: &'a str,
 }
 
+/// What pages show besides the files.
+#[derive(Default)]
+struct Extras {
+    services: Services,
+    /// The store's running bus, with its address.
+    bus: Option<(String, Client)>,
+    campaigns: Campaigns,
+}
+
 /// Shows it until Ctrl-C.
 pub(crate) fn run(terminal: &Terminal, arguments: &ViewArguments) -> anyhow::Result<Exit> {
     let declared = declared(arguments.money.as_deref())?;
@@ -73,20 +84,23 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ViewArguments) -> anyhow::Res
     if bus.is_some() && shown.store.is_none() {
         return Err(Usage::error("--bus needs that bus's store; name its file or address"));
     }
-    serve(terminal, shown, &services, bus, &of, arguments.listen, arguments.host.clone())
+    if !arguments.variants.is_empty() && shown.store.is_none() {
+        return Err(Usage::error("--variants needs a store to compare with; name its file or address"));
+    }
+    let campaigns = campaigns(terminal, &arguments.variants)?;
+    serve(terminal, shown, Extras { services, bus, campaigns }, &of, arguments.listen, arguments.host.clone())
 }
 
 /// Shows a recorded run until Ctrl-C.
 pub(crate) fn show_run(terminal: &Terminal, path: &Path) -> anyhow::Result<Exit> {
     let (shown, of) = shown(Some(path), bank())?;
-    serve(terminal, shown, &Services::new(), None, &of, LISTEN, Vec::new())
+    serve(terminal, shown, Extras::default(), &of, LISTEN, Vec::new())
 }
 
 fn serve(
     terminal: &Terminal,
     shown: Shown,
-    services: &Services,
-    bus: Option<(String, Client)>,
+    Extras { services, bus, campaigns }: Extras,
     of: &str,
     listen: SocketAddr,
     hosts: Vec<String>,
@@ -98,7 +112,7 @@ fn serve(
         let bus = bus.map(|(url, client)| -> Arc<dyn RunningBus> {
             Arc::new(bus::ViewedBus { url, client, runtime: Handle::current() })
         });
-        let routes = server::router_with_bus(shown, services, bus.as_ref(), hosts).map_err(told)?;
+        let routes = server::router_with_campaigns(shown, &services, bus.as_ref(), campaigns, hosts).map_err(told)?;
         terminal.object("viewing", &Viewing { viewer: format!("http://{address}/"), of });
         terminal.line(format_args!("{} http://{address}/  shows {of}  (Ctrl-C stops it)", strong("viewer")));
         tokio::select! {
@@ -168,6 +182,29 @@ fn told(error: ViewError) -> anyhow::Error {
         ViewError::Store(error) => store::told(error),
         error @ ViewError::Io(_) => anyhow::Error::new(error),
     }
+}
+
+/// The files of `--variants`, or else that of the campaigns in this directory.
+fn campaigns(terminal: &Terminal, named: &[PathBuf]) -> anyhow::Result<Campaigns> {
+    let mut campaigns = Campaigns::default();
+    let mut add = |file: &Path| {
+        let name = file.display().to_string();
+        let reached = ReachedVariants::from_json(&files::read(file, "the variants of a campaign")?);
+        campaigns.add(&name, reached.map_err(|why| Usage::error(format!("cannot use {name}: {why}")))?);
+        anyhow::Ok(())
+    };
+    for file in named {
+        add(file)?;
+    }
+    // A file that nobody has asked for must not keep a store from being shown.
+    let default = Path::new(".dacapo").join(ReachedVariants::FILE);
+    if named.is_empty()
+        && default.exists()
+        && let Err(error) = add(&default)
+    {
+        terminal.note(error);
+    }
+    Ok(campaigns)
 }
 
 /// Which events move money: the file of `--money`, or the declaration of the demonstration bank.

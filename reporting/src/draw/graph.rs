@@ -89,7 +89,7 @@ pub(crate) fn draw_with(picture: &Picture<'_>, declared: Option<&Declared>) -> M
     }
 }
 
-fn arrows() -> Markup {
+pub(super) fn arrows() -> Markup {
     html! {
         defs {
             marker #arrow viewBox="0 0 8 8" refX="7" refY="4" markerUnits="userSpaceOnUse" markerWidth="9" markerHeight="9" orient="auto-start-reverse" {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use maud::{Markup, html};
 
 use super::{
-    routes::{self, HEIGHT, Rectangle},
+    routes::{self, Rectangle},
     text_width,
 };
 use crate::{
@@ -14,7 +14,11 @@ use crate::{
     words::{count, grouped},
 };
 
+/// The height of a box.
+const HEIGHT: i32 = 52;
 const MARGIN: i32 = 20;
+/// More lines cannot be told apart, and each is routed around all others.
+const EDGES_MAX: usize = 400;
 
 /// From whom, to whom, and how many events of each type.
 pub type Flows = BTreeMap<(String, String), BTreeMap<String, u64>>;
@@ -40,6 +44,9 @@ pub(crate) fn of_services(
     link: &dyn Fn(&str) -> Option<String>,
     edge: &dyn Fn(&(String, String)) -> Edge,
 ) -> Markup {
+    if flows.len() > EDGES_MAX {
+        return too_many(flows);
+    }
     let mut names: Vec<&str> = flows.keys().flat_map(|(from, to)| [from.as_str(), to.as_str()]).collect();
     names.sort_unstable();
     names.dedup();
@@ -59,6 +66,9 @@ pub(crate) fn of_money(
     shown: &dyn Fn(u64) -> String,
     edge: &dyn Fn(&(String, String)) -> Edge,
 ) -> Markup {
+    if flows.len() > EDGES_MAX {
+        return too_many(flows);
+    }
     let mut downwards: Vec<_> =
         edges(flows, names).into_iter().map(|(from, to)| (from.min(to), from.max(to))).collect();
     downwards.sort_unstable();
@@ -69,6 +79,10 @@ pub(crate) fn of_money(
         downwards.dedup_by_key(|(_, to)| *to);
     }
     drawn(flows, names, &downwards, symbols, link, shown, edge)
+}
+
+fn too_many(flows: &Flows) -> Markup {
+    html! { p.empty { (grouped(flows.len() as u64)) " connections are too many to draw. See the table." } }
 }
 
 fn edges(flows: &Flows, names: &[&str]) -> Vec<(usize, usize)> {

@@ -1,9 +1,11 @@
-//! Drawings in SVG: the causation graph, lanes, the timeline, the map of services, the space-time diagram.
+//! Drawings in SVG: the causation graph, lanes, the timeline, the maps, the space-time diagram.
 //!
 //! They are made on the server, and are always the same for the same data, so that they can be compared. They contain
 //! classes, not styles; the stylesheet defines the look.
 
+pub(crate) mod flow;
 pub mod graph;
+mod grid;
 pub mod lanes;
 pub mod map;
 mod routes;

@@ -1,12 +1,10 @@
 //! Lines between boxes that stand in rows. A line bends only between two rows, and crosses a row straight, through a
-//! gap. So it runs behind no box.
+//! gap. So it runs behind no box. All boxes have the same height.
 
 use std::{collections::BTreeSet, fmt::Write as _};
 
 use super::text_width;
 
-/// Of every box.
-pub(super) const HEIGHT: i32 = 52;
 /// Between lines that cross a row side by side, and between them and its boxes.
 const APART: i32 = 12;
 /// How far a line between boxes of one row is pulled below it; less than there is between rows.
@@ -86,13 +84,13 @@ fn curves(boxes: &[Rectangle], edges: &[(usize, usize)], edge: usize, crossings:
     for y in rows {
         let wanted = points[points.len() - 1].0.midpoint(bottom.0) / APART * APART;
         let is_free = |x: &i32| {
-            let way = Rectangle { x: x - APART, y, width: 2 * APART, height: HEIGHT };
+            let way = Rectangle { x: x - APART, y, width: 2 * APART, height: from.height };
             !crossings.contains(&(*x, y)) && !boxes.iter().any(|one| one.overlaps(way))
         };
         let mut near = (0..i32::MAX / 2).step_by(APART as usize).flat_map(|away| [wanted + away, wanted - away]);
         let x = near.find(is_free).unwrap_or(wanted);
         crossings.insert((x, y));
-        points.extend([(x, y), (x, y + HEIGHT)]);
+        points.extend([(x, y), (x, y + from.height)]);
     }
     points.push(bottom);
     if from.y > to.y {
@@ -114,7 +112,7 @@ fn port(boxes: &[Rectangle], edges: &[(usize, usize)], edge: usize, end: usize) 
     let beside: Vec<_> = all.filter(|(other, _)| *other == side).collect();
     let before = beside.iter().filter(|(_, other)| *other < order).count() as i32;
     let (own, is_top) = (boxes[side.0], side.1);
-    (own.x + own.width * (before + 1) / (beside.len() as i32 + 1), if is_top { own.y } else { own.y + HEIGHT })
+    (own.x + own.width * (before + 1) / (beside.len() as i32 + 1), if is_top { own.y } else { own.y + own.height })
 }
 
 /// The point after a share of a curve.

@@ -4,7 +4,12 @@ use std::{collections::BTreeMap, fmt::Write as _};
 
 use dacapo_core::trace::What;
 
-use crate::{graph::Graph, run::Run};
+use crate::{
+    draw,
+    flow::{ArrowKind, Flow},
+    graph::Graph,
+    run::Run,
+};
 
 /// Writes it.
 pub fn graph(graph: &Graph) -> String {
@@ -35,6 +40,29 @@ pub fn graph(graph: &Graph) -> String {
     }
     out.push_str("}\n");
     out
+}
+
+/// The types of a log, from causes to effects. `part` says which events were read.
+pub(crate) fn flow(flow: &Flow, part: &str) -> String {
+    let mut out = String::from("digraph flow {\n  node [shape=box, style=rounded, fontname=\"sans-serif\"];\n");
+    // Writing to a text cannot fail.
+    let _ = writeln!(out, "  label=\"{}\";", escaped(part));
+    for (index, node) in flow.nodes.iter().enumerate() {
+        let label = escaped(&node.lines().join("\n")).replace('\n', "\\n");
+        let colour = if node.has_problem() { ", color=red, penwidth=3" } else { "" };
+        let shape = if node.is_read_model { ", shape=cylinder" } else { "" };
+        let _ = writeln!(out, "  n{index} [label=\"{label}\"{colour}{shape}];");
+    }
+    for arrow in &flow.arrows {
+        let style = match arrow.kind {
+            ArrowKind::Cause => "solid",
+            ArrowKind::Timer => "dashed",
+            ArrowKind::Read => "dotted",
+        };
+        let label = draw::flow::label(arrow);
+        let _ = writeln!(out, "  n{} -> n{} [label=\"{label}\", style={style}];", arrow.from, arrow.to);
+    }
+    out + "}\n"
 }
 
 /// The hosts of a run of programs, with an edge for each kind of message, and how often it was sent.

@@ -42,9 +42,9 @@ pub fn events(graph: &Graph, symbols: &Symbols, outcomes: &Outcomes, title: &str
     let body = html! {
         h1.mono { (title) }
         p.faint { (count(graph.nodes().len() as u64, "event", "events"))
-            @if folded.hidden() > 0 { "; " (grouped(folded.hidden() as u64)) " are hidden in the graph, but not in the text and the table" } "." }
+            @if folded.hidden() > 0 { "; " (grouped(folded.hidden() as u64)) " are hidden in the graph, but not in the table" } "." }
         div.picture data-zoom tabindex="0" aria-label="Causation graph" { (draw::graph::draw(&picture)) }
-        details.twin { summary { "As text" } pre { @for line in tree::lines(graph) { (line) "\n" } } }
+        details.twin { summary { "As text" } pre { @for line in tree::folded_lines(graph) { (line) "\n" } } }
         div.scroll { table {
             thead { tr { th scope="col" .number { "Position" } th scope="col" { (parts::time_heading()) } th scope="col" { "Type" } th scope="col" { "Key" } th scope="col" { "Source" } th scope="col" { "Payload" } } }
             tbody { @for node in graph.nodes() { @let event = &node.event; tr id={ "e" (event.position) } data-p=(event.position) {
@@ -101,7 +101,7 @@ fn graphs(run: &Run, declared: Option<&Declared>) -> Result<Vec<Markup>, StoreEr
                 pre hidden data-payload=(event.position) { (json::pretty(event.data.as_str())) }
             }
             div.picture { (draw::graph::draw_with(&picture, declared)) }
-            details.twin { summary { "As text" } pre { @for line in tree::lines(&graph) { (line) "\n" } } }
+            details.twin { summary { "As text" } pre { @for line in tree::folded_lines(&graph) { (line) "\n" } } }
         });
     }
     Ok(drawn)

@@ -6,3 +6,4 @@ pub mod dot;
 pub mod html;
 pub mod lines;
 pub mod svg;
+pub mod workflows;

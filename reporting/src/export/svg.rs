@@ -39,7 +39,7 @@ pub fn themed(svg: &str, theme: Theme) -> String {
 }
 
 /// Puts the stylesheet into a picture.
-fn dressed(svg: &str) -> String {
+pub(super) fn dressed(svg: &str) -> String {
     let at = svg.find('>').map_or(0, |at| at + 1);
     let (head, rest) = svg.split_at(at);
     format!("<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n{head}<style>{}</style>{rest}\n", STYLE.replace('<', "&lt;"))

@@ -1,11 +1,13 @@
-//! Simplifies a graph for drawing: large fan-outs and long chains are replaced by one node, and more if the graph is
-//! still too large. Such a node shows how many events it stands for, and which of them have problems.
+//! Simplifies a graph for drawing: large fan-outs, long chains and repeating stretches are replaced by one node, and
+//! more if the graph is still too large.
+//!
+//! Such a node shows how many events it stands for, and which of them have problems.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use dacapo_core::Position;
 
-use super::Graph;
+use super::{Graph, stretches::Stretch};
 
 /// How a graph is folded.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -89,8 +91,9 @@ impl Graph {
     pub fn fold(&self, folding: &Folding) -> Folded {
         let mut folding = folding.clone();
         let mut depth_max = usize::MAX;
+        let stretches = self.stretches();
         loop {
-            let folded = Walk::over(self, &folding, depth_max);
+            let folded = Walk::over(self, &stretches, &folding, depth_max);
             if folded.drawn.len() <= folding.drawn_max {
                 return folded;
             }
@@ -110,6 +113,7 @@ impl Graph {
 
 struct Walk<'a> {
     graph: &'a Graph,
+    stretches: &'a BTreeMap<usize, Stretch>,
     folding: &'a Folding,
     depth_max: usize,
     seen: BTreeSet<usize>,
@@ -117,8 +121,13 @@ struct Walk<'a> {
 }
 
 impl<'a> Walk<'a> {
-    fn over(graph: &'a Graph, folding: &'a Folding, depth_max: usize) -> Folded {
-        let mut walk = Self { graph, folding, depth_max, seen: BTreeSet::new(), folded: Folded::default() };
+    fn over(
+        graph: &'a Graph,
+        stretches: &'a BTreeMap<usize, Stretch>,
+        folding: &'a Folding,
+        depth_max: usize,
+    ) -> Folded {
+        let mut walk = Self { graph, stretches, folding, depth_max, seen: BTreeSet::new(), folded: Folded::default() };
         // A stack of our own: a chain of causes may be longer than the thread's.
         let mut open: Vec<(usize, Option<usize>, usize)> = Vec::new();
         let roots = graph.roots();
@@ -126,6 +135,10 @@ impl<'a> Walk<'a> {
         walk.group(&roots, None, FoldKind::Roots, first, 0, &mut open);
         while let Some((index, parent, depth)) = open.pop() {
             walk.visit(index, parent, depth, &mut open);
+            // The caller folds further, so the rest of this walk would be wasted.
+            if depth_max > 1 && walk.folded.drawn.len() > folding.drawn_max {
+                break;
+            }
         }
         walk.folded
     }
@@ -152,6 +165,16 @@ impl<'a> Walk<'a> {
                 self.folded.edges.push((parent, *place));
             }
             return;
+        }
+        if let Some(&stretch) = self.stretches.get(&index) {
+            let at = self.graph.nodes()[stretch.first].event.position;
+            if stretch.has_branches && !self.folding.open.contains(&at) {
+                let members = self.graph.rest_of(stretch, index);
+                self.seen.extend(&members);
+                let fold = self.put(Drawn::Fold { kind: FoldKind::Chain, members, at }, parent);
+                open.push((stretch.next, Some(fold), depth + 1));
+                return;
+            }
         }
         let place = self.put(Drawn::Event(index), parent);
         let at = self.graph.nodes()[index].event.position;
@@ -198,11 +221,14 @@ impl<'a> Walk<'a> {
 
     /// Puts these and everything below them into one fold.
     fn fold_all(&mut self, heads: &[usize], parent: Option<usize>, kind: FoldKind, at: Position) {
-        let mut members: BTreeSet<usize> = heads.iter().copied().collect();
-        for head in heads {
-            members.extend(self.graph.descendants(*head));
+        let (mut members, mut open) = (Vec::new(), heads.to_vec());
+        while let Some(index) = open.pop() {
+            if self.seen.insert(index) {
+                members.push(index);
+                open.extend(self.graph.effects(index));
+            }
         }
-        let members: Vec<usize> = members.into_iter().filter(|index| self.seen.insert(*index)).collect();
+        members.sort_unstable();
         if !members.is_empty() {
             self.put(Drawn::Fold { kind, members, at }, parent);
         }
@@ -219,7 +245,7 @@ impl<'a> Walk<'a> {
         let next = loop {
             let [next] = self.graph.effects(at)[..] else { break at };
             let plain = !self.graph.is_wrong(&self.graph.nodes()[next]);
-            if !plain || self.seen.contains(&next) || members.contains(&next) {
+            if !plain || self.seen.contains(&next) {
                 break at;
             }
             members.push(next);

@@ -6,6 +6,7 @@
 
 mod fold;
 mod problems;
+mod stretches;
 #[cfg(test)]
 mod tests;
 
@@ -95,13 +96,17 @@ impl Graph {
             causes.add_node(());
         }
         let mut nodes: Vec<Node> = Vec::with_capacity(events.len());
+        // No request has written the events from here on.
+        let mut unclaimed = 0;
         for (index, event) in events.iter().enumerate() {
             let cause = event.causation.as_ref().and_then(|cause| by_id.get(cause)).copied();
             if let Some(cause) = cause {
                 causes.add_edge(NodeIndex::new(cause), NodeIndex::new(index), ());
             }
             let is_its = wrote(event);
-            for written in (0..index).rev().take_while(|before| is_its(&events[*before])) {
+            let candidates = unclaimed..index;
+            for written in candidates.rev().take_while(|before| is_its(&events[*before])) {
+                unclaimed = index;
                 causes.add_edge(NodeIndex::new(index), NodeIndex::new(written), ());
             }
             let since = cause.map(|cause| event.time.0 as i64 - events[cause].time.0 as i64);
@@ -178,17 +183,15 @@ impl Graph {
 
     /// Where trees begin: events without a cause in the selection, and one event of every circle.
     pub fn roots(&self) -> Vec<usize> {
-        let mut reached = BTreeSet::new();
-        let mut roots: Vec<usize> = (0..self.nodes.len()).filter(|index| self.cause(*index).is_none()).collect();
-        for root in &roots {
-            reached.extend(self.descendants(*root));
-            reached.insert(*root);
-        }
-        for index in 0..self.nodes.len() {
-            if !reached.contains(&index) {
-                reached.extend(self.descendants(index));
-                reached.insert(index);
+        let all = 0..self.nodes.len();
+        let uncaused = all.clone().filter(|index| self.cause(*index).is_none());
+        let mut search = Dfs::empty(&self.causes);
+        let mut roots = Vec::new();
+        for index in uncaused.chain(all) {
+            search.move_to(NodeIndex::new(index));
+            if search.next(&self.causes).is_some() {
                 roots.push(index);
+                while search.next(&self.causes).is_some() {}
             }
         }
         roots.sort_unstable();
@@ -221,7 +224,9 @@ impl Graph {
         let last = self.nodes.iter().max_by_key(|node| (node.event.time, node.event.position));
         let mut path: Vec<usize> = Vec::new();
         let mut at = last.map(|node| node.index);
-        while let Some(index) = at.filter(|index| !path.contains(index)) {
+        let mut is_on_path = vec![false; self.nodes.len()];
+        while let Some(index) = at.filter(|index| !is_on_path[*index]) {
+            is_on_path[index] = true;
             path.push(index);
             at = self.cause(index);
         }

@@ -3,9 +3,12 @@
 use std::{collections::BTreeSet, fmt};
 
 use dacapo_core::{EventId, Position};
-use petgraph::algo::tarjan_scc;
+use petgraph::algo::kosaraju_scc;
 
 use super::Graph;
+
+/// Events of a circle that its problem names. Each event of the circle has a copy of that list.
+const CIRCLE_NAMED_MAX: usize = 64;
 
 /// What is wrong with an event's place in the graph.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -17,7 +20,7 @@ pub enum Problem {
     },
     /// It is its own cause, through so many others.
     Circle {
-        /// The events of the circle.
+        /// The events of the circle; the first ones of a long circle.
         events: Vec<Position>,
     },
     /// It stands in the log before what caused it.
@@ -64,12 +67,14 @@ pub(super) fn find(graph: &mut Graph, elsewhere: &BTreeSet<EventId>) {
         };
         graph.nodes[index].problems.extend(found);
     }
-    for circle in tarjan_scc(&graph.causes) {
+    // Unlike `tarjan_scc`, this search does not recurse.
+    for circle in kosaraju_scc(&graph.causes) {
         let mut members: Vec<usize> = circle.into_iter().map(petgraph::graph::NodeIndex::index).collect();
         members.sort_unstable();
         let is_circle = members.len() > 1 || members.iter().any(|index| graph.cause(*index) == Some(*index));
         if is_circle {
-            let events: Vec<Position> = members.iter().map(|index| graph.nodes[*index].event.position).collect();
+            let events: Vec<Position> =
+                members.iter().take(CIRCLE_NAMED_MAX).map(|index| graph.nodes[*index].event.position).collect();
             for index in members {
                 graph.nodes[index].problems.push(Problem::Circle { events: events.clone() });
             }

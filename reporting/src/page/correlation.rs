@@ -20,12 +20,15 @@ use crate::{
     graph::{Folding, Graph, Node},
     log::LogError,
     outcomes::{Outcomes, State},
+    progress::{Obstacles, Progress, beginning},
     tree,
     words::{count, encoded, grouped, span},
 };
 
 /// Rows of lists that are shown at once; the others are a page away.
 const ROWS: usize = 500;
+/// Folds that an address may open. The link of every fold repeats them.
+const OPENED_MAX: usize = 200;
 
 /// Which view.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -96,7 +99,7 @@ pub fn show(context: &mut PageContext<'_>, id: &str, ask: &Ask) -> Result<Markup
             Some(about) => h1 { (about) @if !has_moved && !all.more { " " span.chip.warn { "no money has moved" } } },
             None => h1 { (first) " " span.faint { "and its effects" } },
         }
-        p.faint { @if about.is_some() { (first) " and its effects, " } span.mono { (correlation) } }
+        p.faint { @if about.is_some() { (first) " and its effects, " } span.mono { (correlation) } " " (parts::workflow_button(context, beginning(&all.events))) }
         @if all.more {
             p.alert { "This correlation has more than " (grouped(all.events.len() as u64)) " events; the first ones are shown. "
                 a href=(context.table(&format!("corr:\"{correlation}\""))) { "Show all in the table" } "." }
@@ -138,6 +141,8 @@ pub fn selected(
         .cloned()
         .collect();
     let graph = graph_of(context, &events)?;
+    let obstacles = Obstacles::among(context.log, &standing, &events)?;
+    let progress = obstacles.worst_of(&events).map(|obstacle| obstacle.progress);
     let hidden = selection.events.len() - events.len();
     let address = |view: View, more: &str| {
         format!("{}?view={}{}&q={}{more}", selection.link, view.name(), selection.kept, encoded(text))
@@ -147,7 +152,7 @@ pub fn selected(
         @if let Some(node) = graph.nodes().iter().find(|node| graph.mark(node).is_some()) {
             p.alert { "Money was paid here without a request. It began with " a href=(context.event(&node.event)) { (node.event.event_type) " of " bdi { (node.event.source) } } "." }
         }
-        (summary(&graph, &outcomes))
+        (summary(&graph, &outcomes, progress))
         form.within method="get" action=(selection.link) role="search" {
             input type="hidden" name="view" value=(view.name());
             @for (name, value) in ask.parameters.iter().filter(|(name, _)| !["view", "q", "open", "on", "page", "as"].contains(&name.as_str())) {
@@ -186,13 +191,14 @@ pub fn graph_of(context: &mut PageContext<'_>, events: &[Arc<Event>]) -> Result<
     Ok(Graph::in_log(context.log, context.declared, events)?)
 }
 
-fn summary(graph: &Graph, outcomes: &Outcomes) -> Markup {
+fn summary(graph: &Graph, outcomes: &Outcomes, progress: Option<Progress>) -> Markup {
     let states =
         || graph.nodes().iter().flat_map(|node| outcomes.of(node.event.position)).map(|handling| &handling.state);
     let parked = states().filter(|state| matches!(state, State::Parked { .. } | State::Behind { .. })).count();
     let pending = states().filter(|state| matches!(state, State::Pending { .. })).count();
     let end = match (parked, pending) {
-        (0, 0) => "all completed".to_owned(),
+        (0, 0) => progress.map_or("all completed", Progress::name).to_owned(),
+        (0, _) if progress == Some(Progress::Call) => Progress::Call.name().to_owned(),
         (0, pending) => format!("{pending} pending"),
         (parked, _) => format!("{parked} parked"),
     };
@@ -208,7 +214,7 @@ fn summary(graph: &Graph, outcomes: &Outcomes) -> Markup {
         @if !problems.is_empty() {
             div.alert role="alert" {
                 strong { (count(problems.len() as u64, "problem", "problems")) }
-                ul { @for (position, problem) in &problems { li data-problem=(position) { "Position " (position) ": " (problem) } } }
+                ul { @for (position, problem) in problems.iter().take(ROWS) { li data-problem=(position) { "Position " (position) ": " (problem) } } }
             }
         }
     }
@@ -230,7 +236,7 @@ fn drawn(
             View::Graph => {
                 div.picture data-zoom tabindex="0" aria-label="Causation graph; arrow keys move it" { (picture(context, graph, outcomes, ask, address)) }
                 (legend(context, graph))
-                details.twin { summary { "As text" } pre { @for line in tree::lines(graph) { (line) "\n" } } }
+                details.twin { summary { "As text" } pre { @for line in tree::folded_lines(graph) { (line) "\n" } } }
             }
             View::Lanes if windowed => (pages(graph, number, address, &|part| draw::lanes::draw(part, &context.cast, &link))),
             View::Lanes => { div.picture data-zoom { (draw::lanes::draw(graph, &context.cast, &link)) } (legend(context, graph)) }
@@ -282,7 +288,7 @@ pub fn picture(
     ask: &Ask,
     address: &dyn Fn(&str) -> String,
 ) -> Markup {
-    let opened: Vec<u64> = ask.all("open").filter_map(|text| text.parse().ok()).collect();
+    let opened: Vec<u64> = ask.all("open").filter_map(|text| text.parse().ok()).take(OPENED_MAX).collect();
     let folding = Folding { open: opened.iter().copied().map(Position).collect(), ..Folding::default() };
     let folded = graph.fold(&folding);
     let so_far = opened.iter().fold(String::new(), |so_far, at| so_far + "&open=" + &at.to_string());

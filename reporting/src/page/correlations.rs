@@ -2,10 +2,13 @@
 
 use maud::{Markup, html};
 
-use super::{PageContext, PageError, correlation::has_moved_money, events::position, frame, parts, summary::summary};
+use super::{
+    PageContext, PageError, correlation::has_moved_money, events::position, frame, parts, state, summary::summary,
+};
 use crate::{
     ask::Ask,
-    correlations::{Progress, Summary, Which, list},
+    correlations::{Summary, Which, list},
+    progress::beginning,
     words::{grouped, span},
 };
 
@@ -37,8 +40,8 @@ const TABS: [Tab; 3] = [
         which: Which::Unfinished,
         parameter: "unfinished",
         name: "Unfinished",
-        explanation: "A service has not completed one of their events yet.",
-        if_empty: "Every event is completed.",
+        explanation: "They wait for a service, a call or a timer.",
+        if_empty: "Nothing waits.",
     },
 ];
 
@@ -73,13 +76,14 @@ pub(crate) fn show(context: &mut PageContext<'_>, ask: &Ask) -> Result<Markup, P
             }
         }
     };
-    Ok(frame::of_correlations(context, &body))
+    Ok(frame::of_list(context, frame::CORRELATIONS, "Correlations", &body))
 }
 
 fn table(context: &PageContext<'_>, rows: &[Summary]) -> Markup {
-    html! { div.scroll { table.correlations {
+    html! { div.scroll { table.correlations.stacked {
         thead { tr {
-            th scope="col" { "What happened" } th scope="col" { "State" } th scope="col" { (parts::time_heading()) }
+            th scope="col" { "Key" } th scope="col" { "Began with" } th scope="col" { "Ended with, or waits for" }
+            th scope="col" { "Since (" span.zone { "UTC" } ")" }
             th scope="col" .number { "Events" } th scope="col" .number { "Duration" }
             th scope="col" { "Begun by" } th scope="col" { "Correlation" }
         } }
@@ -88,13 +92,14 @@ fn table(context: &PageContext<'_>, rows: &[Summary]) -> Markup {
 }
 
 fn row(context: &PageContext<'_>, correlation: &Summary) -> Markup {
-    let Summary { events, has_more, newest_match, progress } = correlation;
-    let (first, last) = (&events[0], &events[events.len() - 1]);
+    let Summary { events, has_more, obstacle, progress } = correlation;
+    let (first, last) = (beginning(events), &events[events.len() - 1]);
     let title = context.declared.and_then(|declared| events.iter().find_map(|event| declared.title(event)));
     let graph = context.link(&["correlation", first.correlation.as_str()]);
     let at_least = if *has_more { "≥ " } else { "" };
-    let (class, state) = chip(*progress);
+    let since = obstacle.as_ref().map_or(last.time, |obstacle| obstacle.event.time);
     html! { tr data-correlation=(first.correlation) {
+        td.nowrap { (parts::key(context, &first.key)) }
         td.what {
             @match title {
                 Some(title) => {
@@ -105,24 +110,14 @@ fn row(context: &PageContext<'_>, correlation: &Summary) -> Markup {
             }
             (super::forged::chip(context, first))
         }
-        td { span .chip .(class) { (state) } }
-        td.mono.nowrap { (parts::time(newest_match.time)) }
-        td.number.mono { (at_least) (grouped(events.len() as u64)) }
-        td.number.mono { (at_least) (span(last.time.0.saturating_sub(first.time.0))) }
+        td.state {
+            (state::chip(*progress)) " "
+            @match obstacle { Some(obstacle) => (state::obstacle(obstacle)), None => (state::ending(events)) }
+        }
+        td.mono.nowrap data-label="since" { (parts::time(since)) }
+        td.number.mono data-label="events" { (at_least) (grouped(events.len() as u64)) }
+        td.number.mono data-label="took" { (span(last.time.0.saturating_sub(events[0].time.0))) }
         td.nowrap { (parts::service(context, first.source.as_str())) }
         td.nowrap { (parts::correlation(context, &first.correlation)) }
     } }
-}
-
-/// The class and the words of a state.
-fn chip(progress: Progress) -> (&'static str, &'static str) {
-    match progress {
-        Progress::Completed => ("good", "completed"),
-        Progress::Unknown => ("quiet", "open it to see"),
-        Progress::Pending => ("warn", "pending"),
-        Progress::Skipped => ("bad", "skipped"),
-        Progress::TimerFailed => ("bad", "timer failed"),
-        Progress::Failing => ("bad", "failing"),
-        Progress::Parked => ("bad", "parked"),
-    }
 }

@@ -60,6 +60,7 @@ fn of(context: &mut PageContext<'_>, event: &Arc<Event>) -> Result<Markup, PageE
         }
         p.actions {
             a.button href=(format!("{correlation}?on={}", event.position)) { "Show in the graph" }
+            (parts::workflow_button(context, event))
             a.button href=(context.link(&["closure", event.id.as_str()])) { "All causes and effects" }
             a.button href=(context.link(&["forms", event.event_type.as_str()])) { "Forms of this type" }
             @if money { a.button href=(context.trace("event", event.id.as_str())) { "Trace the money" } }

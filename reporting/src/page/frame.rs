@@ -43,15 +43,25 @@ impl<'a> Head<'a> {
 
 /// A whole page.
 pub fn page(context: &PageContext<'_>, head: &Head<'_>, body: &Markup) -> Markup {
-    framed(context, head, false, body)
+    framed(context, head, None, body)
 }
 
-/// The list of correlations. It has no variant of [`Here`], since a released enum cannot grow.
-pub(super) fn of_correlations(context: &PageContext<'_>, body: &Markup) -> Markup {
-    framed(context, &Head::below("Correlations"), true, body)
+/// An item of the navigation that has no variant of [`Here`], since a released enum cannot grow.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) struct List {
+    path: &'static str,
+    name: &'static str,
 }
 
-fn framed(context: &PageContext<'_>, head: &Head<'_>, is_correlations: bool, body: &Markup) -> Markup {
+pub(super) const WORKFLOWS: List = List { path: "workflows", name: "Workflows" };
+pub(super) const CORRELATIONS: List = List { path: "correlations", name: "Correlations" };
+
+/// A whole page that belongs to one of those items.
+pub(super) fn of_list(context: &PageContext<'_>, list: List, title: &str, body: &Markup) -> Markup {
+    framed(context, &Head::below(title), Some(list), body)
+}
+
+fn framed(context: &PageContext<'_>, head: &Head<'_>, current: Option<List>, body: &Markup) -> Markup {
     let item = |here: Here, link: &str, name: &str| {
         let current = (head.here == here).then_some("page");
         html! { a href=(link) aria-current=[current] { (name) } }
@@ -71,7 +81,9 @@ fn framed(context: &PageContext<'_>, head: &Head<'_>, is_correlations: bool, bod
                     nav aria-label="Pages" {
                         (item(Here::Overview, &context.link(&["overview"]), "Overview"))
                         (item(Here::Events, &context.link(&["events"]), "Events"))
-                        a href=(context.link(&["correlations"])) aria-current=[is_correlations.then_some("page")] { "Correlations" }
+                        @for list in [WORKFLOWS, CORRELATIONS] {
+                            a href=(context.link(&[list.path])) aria-current=[(current == Some(list)).then_some("page")] { (list.name) }
+                        }
                         (item(Here::Map, &context.link(&["map"]), "Map"))
                         @if context.money().is_some() { (item(Here::Money, &context.link(&["trace-money"]), "Money")) }
                         @if context.has_runs { (item(Here::Runs, "/runs", "Runs")) }

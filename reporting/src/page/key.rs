@@ -11,7 +11,7 @@ use super::{
     held::States,
     parts,
 };
-use crate::{ask::Ask, code::Services, outcomes::State, words::grouped};
+use crate::{ask::Ask, code::Services, outcomes::State, progress::beginning, words::grouped};
 
 /// Rows of a page.
 const ROWS: usize = 200;
@@ -66,6 +66,7 @@ pub(crate) fn with_states(
             }
         }
         p.actions {
+            @if !events.is_empty() { (parts::workflow_button(context, beginning(&events))) }
             a.button href=(context.table(&format!("key:\"{key}\""))) { "Show in the table" }
             @if let Some(account) = context.money().and_then(|declared| declared.account(&key)) {
                 a.button href=(context.trace("account", account)) { "Trace the money" }

@@ -1,4 +1,4 @@
-//! `/map`: services, and the events that they exchange.
+//! `/map/services`: services, and the events that they exchange.
 
 use maud::{Markup, html};
 
@@ -30,6 +30,7 @@ pub fn show(context: &mut PageContext<'_>) -> Result<Markup, PageError> {
     };
     let body = html! {
         h1 { "Map" }
+        (super::flow::tabs(context, None))
         @if !survey.is_whole() { p.faint { "For the newest " (grouped(survey.looked_at)) " events." } }
         @if survey.flows.is_empty() { p.empty { "No service handles any of these events." } }
         @else {

@@ -11,6 +11,7 @@ mod difference;
 pub mod event;
 pub mod event_table;
 pub mod events;
+pub(crate) mod flow;
 pub(crate) mod forged;
 pub mod frame;
 mod held;
@@ -28,11 +29,14 @@ mod personal;
 pub mod run;
 pub mod runs;
 pub mod service;
+mod span;
+mod state;
 mod streams;
 mod summary;
 mod timer_warnings;
 mod trail;
 pub(crate) mod waiting;
+pub(crate) mod workflows;
 
 use std::sync::Arc;
 

@@ -35,7 +35,10 @@ pub fn show(context: &mut PageContext<'_>) -> Result<Markup, PageError> {
             (parts::figure("Term", &standing.term.to_string()))
         }
         section aria-labelledby="attention" { h2 #attention { "What needs attention" } (attention(context, &survey)) }
-        p.actions { a.button href=(context.link(&["waiting"])) { "What waits, since when and why" } }
+        p.actions {
+            a.button href=(context.link(&["waiting"])) { "What waits, since when and why" }
+            a.button href=(context.link(&["workflows"])) { "How workflows end, and which are stuck" }
+        }
         section aria-labelledby="recent" {
             h2 #recent { "Newest events" @if context.live { " " span.live data-live data-after=(standing.end) hidden { "live" } } }
             @if survey.newest.is_empty() { p.empty { "The log is empty. New events will appear here." } }

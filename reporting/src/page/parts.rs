@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use dacapo_core::{CorrelationId, Event, Key, Position, WallTime};
+use dacapo_core::{CorrelationId, Event, Key, Position, WallTime, bookkeeping::is_bookkeeping};
 pub use dacapo_picture::frame::figure;
 use maud::{Markup, html};
 
@@ -48,6 +48,13 @@ pub fn correlation(context: &PageContext<'_>, id: &CorrelationId) -> Markup {
     html! {
         a.mono href=(context.link(&["correlation", id.as_str()])) title=(id) { (shortened(id.as_str(), 14)) }
     }
+}
+
+/// A button that leads to the workflow of an event. Bookkeeping has none.
+pub(super) fn workflow_button(context: &PageContext<'_>, event: &Event) -> Markup {
+    html! { @if !is_bookkeeping(&event.event_type) {
+        a.button href=(context.link(&["workflow", event.id.as_str()])) { "What became of its workflow" }
+    } }
 }
 
 /// An event by its position.

@@ -1,0 +1,126 @@
+//! The workflows of a log as files: their variants as JSON, and their map.
+
+use maud::html;
+use serde_json::{Value, json};
+
+use super::{dot, html::alone, svg::dressed};
+use crate::{
+    calendar, draw,
+    filter::{Filter, What},
+    flow::{Flow, Readers},
+    log::{Log, LogError},
+    progress::Progress,
+    workflows::{Beginning, Campaigns, Census, Part, Row, Simulated, Span, awaited},
+};
+
+/// Examples of a variant in the file.
+const EXAMPLES_MAX: usize = 20;
+
+/// The workflows that began in the newest part of a span.
+pub struct Workflows {
+    census: Census,
+    flow: Flow,
+}
+
+impl Workflows {
+    /// Whether a filter has only `after:` and `before:`. No other term applies to workflows.
+    pub fn can_take(filter: &Filter) -> bool {
+        filter.terms.iter().all(|term| !term.negated && matches!(term.what, What::After(_) | What::Before(_)))
+    }
+
+    /// Reads the span that a filter names.
+    pub fn read(log: &mut Log, filter: &Filter) -> Result<Self, LogError> {
+        let filter = log.ready(filter)?;
+        let (times, (after, before)) = (filter.query(None)?, filter.between());
+        let span = Span { from: times.from, until: times.until, after, before: Some(before) };
+        let standing = log.standing()?;
+        let census = Census::of(log, &standing, span, None)?;
+        Ok(Self { flow: Flow::of(log, &standing, &census, Readers::new())?, census })
+    }
+
+    /// Says how to get the rest, if only a part of the span was read.
+    pub fn rest(&self) -> Option<String> {
+        let part = self.census.part;
+        part.has_older.then(|| format!("{part}. For older ones, add the filter before:{}", part.first))
+    }
+
+    /// The variants, and which of them the campaigns have reached.
+    pub fn json(&self, campaigns: &Campaigns) -> String {
+        format!("{:#}\n", json(&self.census, campaigns))
+    }
+
+    /// The map as a picture.
+    pub fn svg(&self) -> String {
+        svg(&self.flow, self.census.part)
+    }
+
+    /// The map for Graphviz.
+    pub fn dot(&self) -> String {
+        dot::flow(&self.flow, &self.flow.caption(self.census.part))
+    }
+
+    /// The map as a page that needs no other file.
+    pub fn html(&self) -> String {
+        let body = html! {
+            h1 { "Map" }
+            p.faint { (self.flow.caption(self.census.part)) }
+            div.picture data-zoom tabindex="0" aria-label="Map of types" { (draw::flow::draw(&self.flow, None, &|_| None)) }
+        };
+        alone("Map", &[], &body)
+    }
+}
+
+pub(crate) fn svg(flow: &Flow, part: Part) -> String {
+    dressed(&draw::flow::draw(flow, Some(&flow.caption(part)), &|_| None).into_string())
+}
+
+pub(crate) fn json(census: &Census, campaigns: &Campaigns) -> Value {
+    let variants: Vec<Value> = census.rows().map(|(beginning, row)| variant(beginning, row, campaigns)).collect();
+    json!({ "read": census.part, "begun_earlier": census.begun_earlier, "variants": variants })
+}
+
+fn variant(beginning: &Beginning, row: &Row, campaigns: &Campaigns) -> Value {
+    let (simulated, reached) = match campaigns.judge(row.example()) {
+        Simulated::Unknown => ("unknown", None),
+        Simulated::Reached(reached) => ("reached", Some(reached)),
+        Simulated::NotEnded => ("not_ended", None),
+        Simulated::Never => ("never", None),
+    };
+    let mut examples = Vec::new();
+    for workflow in row.workflows.iter().rev().take(EXAMPLES_MAX) {
+        let first = workflow.first();
+        examples.push(
+            json!({ "key": first.key, "correlation": first.correlation, "since": calendar::show(workflow.since()) }),
+        );
+    }
+    let (median_us, longest_us) = row.durations_us();
+    json!({
+        "variant": row.example().variant,
+        "state": state(row),
+        "waits_for": awaited(row.example()),
+        "stopped": row.stop,
+        "count": row.workflows.len(),
+        "share": row.workflows.len() as f64 / beginning.total as f64,
+        "median_us": median_us,
+        "longest_us": longest_us,
+        "simulated": simulated,
+        "seed": reached.map(|reached| reached.seed),
+        "replay": reached.map(|reached| &reached.replay),
+        "examples": examples,
+    })
+}
+
+fn state(row: &Row) -> &'static str {
+    match row.progress {
+        Progress::Completed if row.stop.is_some() => "stopped",
+        Progress::Completed => "completed",
+        Progress::Unknown => "unknown",
+        Progress::Timer => "timer",
+        Progress::Call => "call",
+        Progress::Pending => "pending",
+        Progress::Skipped => "skipped",
+        Progress::TimerFailed => "timer_failed",
+        Progress::Failing => "failing",
+        Progress::Parked => "parked",
+    }
+}

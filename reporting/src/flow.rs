@@ -1,0 +1,311 @@
+//! The flow of a log: its types as a graph of causes.
+//!
+//! * Bookkeeping has no node. A timer is an arrow from the step that has set it to the type that it appends.
+//! * A *read model* is a service that takes events and publishes none, or a reader that the bus has noted.
+//! * A parked event is counted however old it is. All other counts are of the part that was read.
+
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use dacapo_backends::Standing;
+use dacapo_core::{
+    Event, EventType, Version,
+    bookkeeping::is_bookkeeping,
+    store::{Query, StoreError, Taken},
+    streams::{READINGS_NOTED, Readings},
+    timer,
+    unordered::Unordered,
+};
+
+use crate::{
+    log::Log,
+    progress::{Progress, beginning, called, ending, step_name},
+    words::{count, grouped},
+    workflows::{Census, Part},
+};
+
+/// Types on a map: first those with a problem, then the commonest.
+const TYPES_MAX: usize = 120;
+/// Arrows between types, the commonest. Each is routed around all others.
+const ARROWS_MAX: usize = 240;
+const READ_MODELS_MAX: usize = 20;
+/// A read model of more types gets no arrows, which would hide the flow.
+const READ_ARROWS_MAX: usize = 8;
+/// Parked lanes whose events are looked up. Each takes a read.
+const PARKED_MAX: usize = 200;
+/// Names of services that a node lists.
+const NAMES_MAX: usize = 12;
+
+/// The types that each reader follows.
+pub(crate) type Readers = BTreeMap<String, BTreeSet<EventType>>;
+
+/// A type of events, or a read model.
+#[derive(Debug, Default)]
+pub(crate) struct Node {
+    pub(crate) name: String,
+    pub(crate) is_read_model: bool,
+    /// The events of a type, or the types of a read model.
+    pub(crate) count: u64,
+    pub(crate) sources: BTreeSet<String>,
+    pub(crate) takers: BTreeSet<String>,
+    waiting: u64,
+    failing: u64,
+    parked: u64,
+    ended: u64,
+    stopped: u64,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum ArrowKind {
+    Cause,
+    Timer,
+    Read,
+}
+
+/// An arrow between two indices of nodes.
+#[derive(Debug)]
+pub(crate) struct Arrow {
+    pub(crate) from: usize,
+    pub(crate) to: usize,
+    pub(crate) kind: ArrowKind,
+    pub(crate) count: u64,
+}
+
+#[derive(Debug)]
+pub(crate) struct Flow {
+    pub(crate) nodes: Vec<Node>,
+    /// The commonest first.
+    pub(crate) arrows: Vec<Arrow>,
+    /// Whether a limit has left nodes or arrows out.
+    pub(crate) is_capped: bool,
+}
+
+impl Node {
+    /// Who publishes it, and who takes it.
+    pub(crate) fn services(&self) -> String {
+        if self.is_read_model {
+            return format!("read model of {}", count(self.count, "type", "types"));
+        }
+        let takers = if self.takers.is_empty() { "nobody".to_owned() } else { listed(&self.takers) };
+        format!("{} → {takers}", listed(&self.sources))
+    }
+
+    /// What waits or ends here, the worst first: a class of the stylesheet, and words.
+    pub(crate) fn marks(&self) -> Vec<(&'static str, String)> {
+        let all = [
+            ("bad", self.parked, "parked"),
+            ("bad", self.failing, "failing"),
+            ("bad", self.stopped, "stopped"),
+            ("warn", self.waiting, "waiting"),
+            ("good", self.ended, "ended"),
+        ];
+        let present = all.into_iter().filter(|(_, number, _)| *number > 0);
+        present.map(|(class, number, word)| (class, format!("{} {word}", grouped(number)))).collect()
+    }
+
+    pub(crate) fn has_problem(&self) -> bool {
+        self.parked + self.failing + self.stopped > 0
+    }
+
+    pub(crate) fn is_untaken(&self) -> bool {
+        !self.is_read_model && self.takers.is_empty()
+    }
+
+    /// All that is known of it, a line for each fact.
+    pub(crate) fn lines(&self) -> Vec<String> {
+        let mut lines = vec![step_name(&self.name), self.services()];
+        if !self.is_read_model {
+            lines.push(count(self.count, "event", "events"));
+        }
+        lines.extend(self.marks().into_iter().map(|(_, words)| words));
+        lines
+    }
+}
+
+impl Flow {
+    /// `readers` are those that a running bus knows.
+    pub(crate) fn of(
+        log: &mut Log,
+        standing: &Standing,
+        census: &Census,
+        readers: Readers,
+    ) -> Result<Self, StoreError> {
+        let mut counts = Counts::default();
+        counts.add_events(census);
+        counts.add_endings(census);
+        counts.add_older_parked(log, standing, census)?;
+        let read_models = read_models(log, standing, &counts, readers)?;
+        let mut flow = counts.into_flow(standing);
+        flow.is_capped |= read_models.len() > READ_MODELS_MAX;
+        for (name, types) in read_models.into_iter().take(READ_MODELS_MAX) {
+            flow.add_read_model(name, &types);
+        }
+        Ok(flow)
+    }
+
+    /// Says in a file what the map is of.
+    pub(crate) fn caption(&self, part: Part) -> String {
+        format!("{part}{}", if self.is_capped { "; without the rarest types and arrows" } else { "" })
+    }
+
+    fn add_read_model(&mut self, name: String, types: &BTreeSet<EventType>) {
+        let (to, mut arrows) = (self.nodes.len(), Vec::new());
+        for (from, node) in self.nodes.iter_mut().enumerate() {
+            if !node.is_read_model && types.contains(node.name.as_str()) {
+                node.takers.insert(name.clone());
+                arrows.push(Arrow { from, to, kind: ArrowKind::Read, count: 0 });
+            }
+        }
+        if arrows.is_empty() {
+            return;
+        }
+        self.nodes.push(Node { name, is_read_model: true, count: arrows.len() as u64, ..Node::default() });
+        if arrows.len() <= READ_ARROWS_MAX {
+            self.arrows.extend(arrows);
+        }
+    }
+}
+
+#[derive(Default)]
+struct Counts {
+    nodes: BTreeMap<EventType, Node>,
+    arrows: BTreeMap<(EventType, EventType, ArrowKind), u64>,
+}
+
+impl Counts {
+    fn node(&mut self, event_type: &EventType, published_as: &Event) -> &mut Node {
+        let node = self.nodes.entry(event_type.clone()).or_default();
+        if !node.sources.contains(published_as.source.as_str()) {
+            node.sources.insert(published_as.source.to_string());
+        }
+        node
+    }
+
+    fn add_events(&mut self, census: &Census) {
+        // The type at which the arrows to an event's effects begin.
+        let mut origins: Unordered<&str, (&EventType, ArrowKind)> = Unordered::default();
+        for step in census.events.chunk_by(|one, next| one.correlation == next.correlation && one.time == next.time) {
+            let first = beginning(step);
+            for event in step {
+                let origin = event.causation.as_ref().and_then(|cause| origins.get(cause.as_str())).copied();
+                if event.event_type.as_str() == timer::SET {
+                    let from = origin.map_or(&first.event_type, |(from, _)| from);
+                    origins.insert(event.id.as_str(), (from, ArrowKind::Timer));
+                    self.add_timer(census, event, from);
+                } else if !is_bookkeeping(&event.event_type) {
+                    origins.insert(event.id.as_str(), (&event.event_type, ArrowKind::Cause));
+                    self.add_event(census, event, origin);
+                } else if let Some(origin) = origin {
+                    origins.insert(event.id.as_str(), origin);
+                }
+            }
+        }
+    }
+
+    fn add_event(&mut self, census: &Census, event: &Event, origin: Option<(&EventType, ArrowKind)>) {
+        let node = self.node(&event.event_type, event);
+        node.count += 1;
+        match census.obstacles.at(event).map(|obstacle| obstacle.progress) {
+            Some(Progress::Parked) => node.parked += 1,
+            Some(Progress::Failing) => node.failing += 1,
+            Some(_) => node.waiting += 1,
+            None => {}
+        }
+        if let Some((from, kind)) = origin {
+            *self.arrows.entry((from.clone(), event.event_type.clone(), kind)).or_default() += 1;
+        }
+    }
+
+    /// A waiting timer is on the map before any has fired.
+    fn add_timer(&mut self, census: &Census, request: &Arc<Event>, from: &EventType) {
+        if let Some(obstacle) = census.obstacles.at(request)
+            && let Some((event_type, _)) = obstacle.timer()
+        {
+            self.node(&event_type, request).waiting += 1;
+            self.arrows.entry((from.clone(), event_type, ArrowKind::Timer)).or_default();
+        }
+    }
+
+    fn add_endings(&mut self, census: &Census) {
+        for (_, row) in census.rows().filter(|(_, row)| row.progress == Progress::Completed) {
+            for workflow in &row.workflows {
+                let stop = row.stop.as_ref().and_then(|stop| stop.event_in(workflow));
+                let last = stop.or_else(|| ending(&workflow.events).pop()).unwrap_or(&workflow.events[0]);
+                let Some(node) = self.nodes.get_mut(&last.event_type) else { continue };
+                if row.stop.is_some() { node.stopped += 1 } else { node.ended += 1 }
+            }
+        }
+    }
+
+    fn add_older_parked(&mut self, log: &mut Log, standing: &Standing, census: &Census) -> Result<(), StoreError> {
+        for lane in standing.lanes.iter().filter(|lane| lane.parked.is_some()).take(PARKED_MAX) {
+            for event in log.key(&lane.key, Version(lane.next_version.0.saturating_sub(1)), 1)?.0 {
+                if !census.part.contains(event.position) {
+                    self.node(&event.event_type, &event).parked += 1;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn into_flow(self, standing: &Standing) -> Flow {
+        let is_capped = self.nodes.len() > TYPES_MAX || self.arrows.len() > ARROWS_MAX;
+        let mut kept: Vec<_> = self.nodes.into_iter().collect();
+        kept.sort_by_key(|(_, node)| Reverse((node.has_problem(), node.count)));
+        kept.truncate(TYPES_MAX);
+        kept.sort_by_key(|(_, node)| Reverse(node.count));
+        let (mut nodes, mut places) = (Vec::new(), BTreeMap::new());
+        for (event_type, node) in kept {
+            let takers = standing.services.iter().filter(|service| Taken::find(&service.types, &event_type).is_some());
+            let takers = takers.map(|service| service.name.to_string()).collect();
+            nodes.push(Node { name: event_type.to_string(), takers, ..node });
+            places.insert(event_type, nodes.len() - 1);
+        }
+        let mut arrows = Vec::new();
+        for ((from, to, kind), count) in self.arrows {
+            if let (Some(&from), Some(&to)) = (places.get(&from), places.get(&to)) {
+                arrows.push(Arrow { from, to, kind, count });
+            }
+        }
+        arrows.sort_by_key(|arrow| Reverse(arrow.count));
+        arrows.truncate(ARROWS_MAX);
+        Flow { nodes, arrows, is_capped }
+    }
+}
+
+fn read_models(log: &mut Log, standing: &Standing, counts: &Counts, mut all: Readers) -> Result<Readers, StoreError> {
+    let newest = Query { types: vec![EventType::of(READINGS_NOTED)], newest_first: true, limit: 1, ..Query::default() };
+    let mut readings = Readings::default();
+    for noted in log.ask(&newest)?.events {
+        readings.apply(&noted);
+    }
+    for reading in readings.all() {
+        all.entry(reading.reader.clone()).or_default().insert(reading.event_type.clone());
+    }
+    let publishers: BTreeSet<&str> = counts.nodes.values().flat_map(|node| &node.sources).map(String::as_str).collect();
+    for service in &standing.services {
+        let mut types = all.remove(&format!("service {}", service.name)).unwrap_or_default();
+        if publishers.contains(service.name.as_str()) {
+            // It reads the types that it takes to rebuild its states.
+            types.retain(|event_type| Taken::find(&service.types, event_type).is_none());
+        } else {
+            types.extend(service.types.iter().map(|taken| taken.event_type.clone()));
+        }
+        types.retain(|event_type| called(event_type.as_str()).is_none());
+        if !types.is_empty() {
+            all.insert(service.name.to_string(), types);
+        }
+    }
+    Ok(all)
+}
+
+pub(crate) fn listed(names: &BTreeSet<String>) -> String {
+    let mut shown: Vec<&str> = names.iter().take(NAMES_MAX).map(String::as_str).collect();
+    if names.len() > NAMES_MAX {
+        shown.push("…");
+    }
+    shown.join(", ")
+}

@@ -1,0 +1,72 @@
+//! The stretches of a graph that repeat.
+//!
+//! A *spine* leads from each event to the effect from which most has come. Two events of a spine are alike if they have
+//! the same type, and the same types branch off. An event with a problem is like no other, so it is never folded.
+
+use std::collections::BTreeMap;
+
+use dacapo_core::digest::digest_of;
+
+use super::Graph;
+use crate::{repeats, tree};
+
+/// The middle rounds of a repeating stretch, by indices of events.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Stretch {
+    pub(crate) first: usize,
+    /// The event of the spine that follows them.
+    pub(crate) next: usize,
+    /// Without branches it is a plain chain.
+    pub(crate) has_branches: bool,
+}
+
+impl Graph {
+    /// The stretches, by each of their events that is on a spine.
+    pub(crate) fn stretches(&self) -> BTreeMap<usize, Stretch> {
+        let order = tree::order(self);
+        let mut sizes = vec![0_usize; order.len()];
+        let mut digests = vec![0_u64; order.len()];
+        let mut onwards: Vec<Option<usize>> = vec![None; order.len()];
+        for &(index, _) in order.iter().rev() {
+            let mut effects = self.effects(index);
+            // An effect that has no size yet closes a circle.
+            effects.retain(|effect| sizes[*effect] > 0);
+            sizes[index] = 1 + effects.iter().map(|effect| sizes[*effect]).sum::<usize>();
+            digests[index] = effects.iter().map(|effect| digests[*effect]).fold(self.digest(index), u64::wrapping_add);
+            onwards[index] = effects.into_iter().max_by_key(|effect| sizes[*effect]);
+        }
+        let mut stretches = BTreeMap::new();
+        for (top, _) in order {
+            let (mut spine, mut shapes, mut at) = (Vec::new(), Vec::new(), top);
+            while let Some(next) = onwards[at].take() {
+                spine.push(at);
+                shapes.push(digests[at].wrapping_sub(digests[next]));
+                at = next;
+            }
+            for middle in repeats::middles(&shapes) {
+                let (first, next) = (spine[middle.start], spine[middle.end]);
+                let stretch = Stretch { first, next, has_branches: sizes[first] - sizes[next] > middle.len() };
+                stretches.extend(spine[middle].iter().map(|index| (*index, stretch)));
+            }
+        }
+        stretches
+    }
+
+    /// An event of a stretch and all that came of it within the stretch, in order of position.
+    pub(crate) fn rest_of(&self, stretch: Stretch, from: usize) -> Vec<usize> {
+        let (mut members, mut open) = (Vec::new(), vec![from]);
+        while let Some(index) = open.pop() {
+            if index != stretch.next {
+                members.push(index);
+                open.extend(self.effects(index));
+            }
+        }
+        members.sort_unstable();
+        members
+    }
+
+    fn digest(&self, index: usize) -> u64 {
+        let node = &self.nodes[index];
+        digest_of(if self.is_wrong(node) { node.event.position.0 } else { 0 }, node.event.event_type.as_str())
+    }
+}

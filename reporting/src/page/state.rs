@@ -1,0 +1,41 @@
+//! How a correlation or a workflow stands, in words.
+
+use std::sync::Arc;
+
+use dacapo_core::Event;
+use maud::{Markup, html};
+
+use super::parts;
+use crate::progress::{self, Obstacle, Progress, called, step_name};
+
+pub(super) fn chip(progress: Progress) -> Markup {
+    let class = match progress {
+        Progress::Completed => "good",
+        Progress::Unknown => "quiet",
+        Progress::Timer | Progress::Call | Progress::Pending => "warn",
+        Progress::Skipped | Progress::TimerFailed | Progress::Failing | Progress::Parked => "bad",
+    };
+    html! { span .chip .(class) { (progress.name()) } }
+}
+
+/// What is waited for. It follows the chip.
+pub(super) fn obstacle(obstacle: &Obstacle) -> Markup {
+    let event_type = obstacle.event.event_type.as_str();
+    html! {
+        @if let Some((event_type, due)) = obstacle.timer() { strong { (event_type) } ", due " span.dated { (parts::time(due)) } }
+        @else if let Some(outside) = called(event_type) { "the response of " strong { (outside) } }
+        @else if let Some(service) = &obstacle.service { strong { (event_type) } " in " (service) }
+    }
+}
+
+/// The types with which some events end.
+pub(super) fn ending(events: &[Arc<Event>]) -> Markup {
+    let ending = progress::ending(events);
+    html! {
+        @if ending.is_empty() { span.faint { "nothing followed" } }
+        @for (place, event) in ending.iter().enumerate() {
+            @if place > 0 { ", then " }
+            strong { (step_name(event.event_type.as_str())) }
+        }
+    }
+}

@@ -1,0 +1,71 @@
+//! A workflow beside an example of the usual variant, step by step.
+
+use std::collections::BTreeSet;
+
+use maud::{Markup, html};
+
+use super::elements::{Pages, share};
+use crate::{
+    page::summary::summary,
+    progress::step_name,
+    words::span,
+    workflows::{Beginning, Workflow},
+};
+
+/// Different steps that are compared.
+const ROWS_MAX: usize = 100;
+
+/// Nothing if the workflow has the usual variant.
+pub(super) fn section(pages: &Pages<'_>, workflow: &Workflow, beginning: &Beginning) -> Markup {
+    let row = beginning.usual();
+    let usual = row.example();
+    if usual.variant == workflow.variant {
+        return html! {};
+    }
+    let names = merged(workflow, usual);
+    let kind = |side: &Workflow, name: &str| (side.variant.steps.contains(name), side.variant.repeated.contains(name));
+    html! { section {
+        h2 #usual { "Beside the usual variant" }
+        div.scroll { table.beside.usual {
+            thead { tr {
+                th scope="col" { "This one: " (workflow.first().key) }
+                th scope="col" { a href=(pages.variant_link(row)) { "The usual one" } " (" (share(beginning, row)) "), such as " (pages.workflow(usual)) }
+            } }
+            tbody { @for name in names.iter().take(ROWS_MAX) {
+                tr.differs[kind(workflow, name) != kind(usual, name)] { td { (cell(pages, workflow, name)) } td { (cell(pages, usual, name)) } }
+            } }
+        } }
+        @if names.len() > ROWS_MAX { p.faint { "Only the first " (ROWS_MAX) " different steps are compared." } }
+    } }
+}
+
+/// The steps of both, each once. The usual one's further steps stand before the next step that both have.
+fn merged<'a>(own: &'a Workflow, usual: &'a Workflow) -> Vec<&'a str> {
+    let mut others = usual.names().into_iter();
+    let (mut names, mut passed) = (Vec::new(), BTreeSet::new());
+    for name in own.names() {
+        while usual.variant.steps.contains(name)
+            && !passed.contains(name)
+            && let Some(other) = others.next()
+        {
+            passed.insert(other);
+            if !own.variant.steps.contains(other) {
+                names.push(other);
+            }
+        }
+        names.push(name);
+    }
+    names.extend(others.filter(|other| !own.variant.steps.contains(*other)));
+    names
+}
+
+fn cell(pages: &Pages<'_>, workflow: &Workflow, name: &str) -> Markup {
+    let mut alike = workflow.steps.iter().zip(&workflow.events).filter(|(step, _)| step.name == name);
+    let Some((_, event)) = alike.next() else { return html! { "–" } };
+    let times = 1 + alike.count();
+    html! {
+        a href=(pages.context.event(event)) { (step_name(name)) } @if times > 1 { " ×" (times) } " "
+        span.mono.nowrap { "+" (span(event.time.0.saturating_sub(workflow.first().time.0))) }
+        @if event.data.as_str() != "null" { div.small { bdi.data { (summary(pages.context.declared, event)) } } }
+    }
+}

@@ -1,0 +1,164 @@
+//! Elements that the pages of workflows share.
+
+use dacapo_core::workflow::{ReachedVariant, Variant};
+use maud::{Markup, html};
+
+use crate::{
+    ask::Ask,
+    page::{PageContext, span, state},
+    progress::{Progress, step_name},
+    words::{count, grouped, shortened},
+    workflows::{Beginning, Campaigns, Row, Simulated, Stop, Workflow, awaited},
+};
+
+/// Rows of a list on one page.
+const ROWS: usize = 100;
+/// Steps that are shown in a line.
+const STEPS_MAX: usize = 40;
+
+/// What pages of workflows work with.
+pub(super) struct Pages<'a> {
+    pub(super) context: &'a PageContext<'a>,
+    pub(super) ask: &'a Ask,
+    pub(super) campaigns: &'a Campaigns,
+}
+
+impl Pages<'_> {
+    pub(super) fn link(&self, path: &[&str], more: &[(&str, &str)]) -> String {
+        span::link(self.context, self.ask, path, more)
+    }
+
+    pub(super) fn variant_link(&self, row: &Row) -> String {
+        self.link(&["variant", &row.id()], &[])
+    }
+
+    pub(super) fn workflow_link(&self, workflow: &Workflow) -> String {
+        self.link(&["workflow", workflow.first().id.as_str()], &[])
+    }
+
+    /// A workflow by its key.
+    pub(super) fn workflow(&self, workflow: &Workflow) -> Markup {
+        let key = &workflow.first().key;
+        html! { a.mono href=(self.workflow_link(workflow)) title=(key) { (shortened(key.as_str(), 30)) } }
+    }
+
+    pub(super) fn crumbs(&self, what: &str) -> Markup {
+        html! { p.crumbs { a href=(self.link(&["workflows"], &[])) { "Workflows" } " › " (what) } }
+    }
+
+    /// The rows of the page that is asked for, and the way to the others.
+    pub(super) fn page_of<'r, T>(&self, path: &[&str], all: &'r [T]) -> (&'r [T], Markup) {
+        let last = all.len().saturating_sub(1) / ROWS;
+        let number = self.ask.get("page").and_then(|text| text.parse().ok()).unwrap_or(0_usize).min(last);
+        let (from, to) = (number * ROWS, all.len().min((number + 1) * ROWS));
+        let show = self.ask.get("show").unwrap_or_default();
+        let link = |number: usize| self.link(path, &[("show", show), ("page", &number.to_string())]);
+        let others = html! { @if last > 0 { nav.pages aria-label="Pages of the list" {
+            @if number > 0 { a rel="prev" href=(link(number - 1)) { "Previous" } }
+            span { (from + 1) " to " (to) " of " (grouped(all.len() as u64)) }
+            @if number < last { a rel="next" href=(link(number + 1)) { "Next" } }
+        } } };
+        (&all[from..to], others)
+    }
+
+    /// Whether a campaign has reached the variant of a workflow, with the command that shows it.
+    pub(super) fn simulation_card(&self, workflow: &Workflow) -> Markup {
+        html! { @match self.campaigns.judge(workflow) {
+            Simulated::Unknown | Simulated::NotEnded => {}
+            Simulated::Reached(reached) => div.card.good.simulation {
+                h3 { "Reached in simulation" @if !reached.in_baseline { ", only under faults" } }
+                p { "Seed " (reached.seed) " has a workflow with the same steps and the same ending." }
+                (command(reached))
+            },
+            Simulated::Never => div.card.warn.simulation {
+                h3 { "Never simulated" }
+                p { "No workflow went this way in " (count(self.campaigns.seeds, "seed", "seeds")) ". Add requests like these to the workload, or run more seeds." }
+                @match self.campaigns.nearest(&workflow.variant) {
+                    Some(nearest) => { (difference(&nearest.variant, &workflow.variant)) (command(nearest)) }
+                    None => p { "No simulated workflow begins with " strong { (step_name(&workflow.variant.begins)) } "." },
+                }
+            },
+        } }
+    }
+}
+
+/// How a workflow has ended, or where it stands.
+pub(super) fn title(workflow: &Workflow, stop: Option<&Stop>) -> String {
+    let awaited = awaited(workflow);
+    let awaited = awaited.as_ref().map_or("", |event_type| event_type.as_str());
+    let last = ending(workflow);
+    let (words, step) = match (stop, workflow.progress()) {
+        (Some(stop), _) => ("Stopped at", stop.at.as_str()),
+        (None, Progress::Timer | Progress::Call) => ("Waits for", awaited),
+        (None, Progress::Pending) => ("Waits at", awaited),
+        (None, Progress::Failing) => ("Fails at", awaited),
+        (None, Progress::Parked) => ("Parked at", awaited),
+        (None, Progress::Unknown) => ("Read up to", last),
+        (None, Progress::Completed | Progress::Skipped | Progress::TimerFailed) => ("Ended with", last),
+    };
+    format!("{words} {}", step_name(step))
+}
+
+/// The last step on its own key, or the last of all if it went on only on other keys.
+fn ending(workflow: &Workflow) -> &str {
+    match workflow.steps.last() {
+        Some(last) if workflow.variant.ends == workflow.variant.begins && last.cause.is_some() => &last.name,
+        _ => &workflow.variant.ends,
+    }
+}
+
+pub(super) fn state_chip(progress: Progress, stop: Option<&Stop>) -> Markup {
+    html! { @if stop.is_some() { span.chip.bad { "stopped" } } @else if progress > Progress::Unknown { (state::chip(progress)) } }
+}
+
+pub(super) fn why_stopped(stop: &Stop) -> Markup {
+    html! {
+        "No event, timer or call is open. " (grouped(stop.went_on as u64)) " others went on from here, usually to "
+        strong { (step_name(&stop.expected)) } "."
+    }
+}
+
+/// The steps of a row in a line. Those that the usual variant lacks are marked.
+pub(super) fn steps(row: &Row, usual: &Row) -> Markup {
+    let (names, variant) = (row.example().names(), &row.example().variant);
+    html! { ol.path {
+        @for name in names.iter().take(STEPS_MAX) {
+            @let is_extra = !usual.example().variant.steps.contains(*name);
+            li.extra[is_extra] { @if is_extra { "+ " } (step_name(name)) @if variant.repeated.contains(*name) { strong { " (repeated)" } } }
+        }
+        @if names.len() > STEPS_MAX { li { (names.len() - STEPS_MAX) " more" } }
+        @if let Some(stop) = &row.stop { li.missing { "no " (step_name(&stop.expected)) } }
+    } }
+}
+
+pub(super) fn share(beginning: &Beginning, row: &Row) -> String {
+    let percent = 100.0 * row.workflows.len() as f64 / beginning.total as f64;
+    if (1.0..=99.0).contains(&percent) || row.workflows.len() == beginning.total {
+        format!("{percent:.0} %")
+    } else {
+        format!("{:.2} %", percent.clamp(0.01, 99.99))
+    }
+}
+
+fn command(reached: &ReachedVariant) -> Markup {
+    html! { div.command-line {
+        code { (reached.replay) }
+        button type="button" data-copy=(reached.replay) data-what="Replay command" hidden { "Copy" }
+    } }
+}
+
+fn difference(nearest: &Variant, own: &Variant) -> Markup {
+    let differences = [
+        ("lacks", own.steps.difference(&nearest.steps)),
+        ("also has", nearest.steps.difference(&own.steps)),
+        ("does not repeat", own.repeated.difference(&nearest.repeated)),
+        ("repeats", nearest.repeated.difference(&own.repeated)),
+    ];
+    html! { p {
+        "The nearest simulated variant " @if nearest.waits { "still waits after " } @else { "ends with " } (step_name(&nearest.ends)) "."
+        @for (words, names) in differences {
+            @let names: Vec<String> = names.take(STEPS_MAX).map(|name| step_name(name)).collect();
+            @if !names.is_empty() { " It " (words) " " (names.join(", ")) "." }
+        }
+    } }
+}

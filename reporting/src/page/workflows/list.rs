@@ -1,0 +1,188 @@
+//! `/workflows`: the variants of each beginning.
+
+use maud::{Markup, html};
+
+use super::elements::{Pages, share, state_chip, steps, title, why_stopped};
+use crate::{
+    ask::Ask,
+    export,
+    page::{PageContext, PageError, frame, parts, span},
+    progress::step_name,
+    site::{Kind, Reply},
+    words::{self, count, grouped},
+    workflows::{Beginning, Campaigns, Census, Row, Simulated},
+};
+
+/// Cards of stuck workflows above the list of all.
+const CARDS_MAX: usize = 3;
+/// Workflows that a card or a row names. The variant's page has all.
+const NAMED_MAX: usize = 8;
+
+struct Tab {
+    /// Its value of `?show=`.
+    parameter: &'static str,
+    name: &'static str,
+    explanation: &'static str,
+    has: fn(&Campaigns, &Beginning, &Row) -> bool,
+}
+
+const NEVER_SIMULATED: &str = "never-simulated";
+
+const TABS: [Tab; 5] = [
+    Tab {
+        parameter: "",
+        name: "All",
+        explanation: "A workflow is all that belongs to one order or sign-up. Those with the same steps are one variant. + marks steps that the usual one lacks.",
+        has: |_, _, _| true,
+    },
+    Tab {
+        parameter: "stuck",
+        name: "Stuck",
+        explanation: "They stopped where nearly all others went on, or a handler or a timer has failed.",
+        has: |_, _, row| row.is_stuck(),
+    },
+    Tab {
+        parameter: "waiting",
+        name: "Waiting",
+        explanation: "They wait for a service, a call or a timer.",
+        has: |_, _, row| row.progress.is_open() && !row.is_stuck(),
+    },
+    Tab {
+        parameter: "rare",
+        name: "Rare",
+        explanation: "At most 1 % of the workflows that began alike went this way.",
+        has: |_, beginning, row| beginning.is_rare(row),
+    },
+    Tab {
+        parameter: NEVER_SIMULATED,
+        name: "Never simulated",
+        explanation: "These endings are in this log, and no seed has reached them.",
+        has: |campaigns, _, row| campaigns.judge(row.example()) == Simulated::Never,
+    },
+];
+
+/// The page, or the same as JSON.
+pub(crate) fn show(context: &mut PageContext<'_>, campaigns: &Campaigns, ask: &Ask) -> Result<Reply, PageError> {
+    let asked = ask.get("show").unwrap_or_default();
+    let unknown =
+        || PageError::Asked(format!("there is no list {asked:?}; use stuck, waiting, rare or {NEVER_SIMULATED}"));
+    let tab = TABS.iter().find(|tab| tab.parameter == asked).ok_or_else(unknown)?;
+    let span = span::asked(context, ask)?;
+    let census = Census::of(context.log, &context.standing, span, None)?;
+    match ask.get("as") {
+        // One line is JSON and JSON Lines alike. `Kind` is released, and cannot grow.
+        Some("json") => {
+            return Ok(Reply::of(Kind::JsonLines, format!("{}\n", export::workflows::json(&census, campaigns))));
+        }
+        Some(other) => return Err(PageError::Asked(format!("there is no format {other:?}; use json"))),
+        None => {}
+    }
+    let pages = Pages { context, ask, campaigns };
+    let listed: Vec<_> = census.rows().filter(|(beginning, row)| (tab.has)(campaigns, beginning, row)).collect();
+    let (shown, other_pages) = pages.page_of(&["workflows"], &listed);
+    let body = html! {
+        div.heading {
+            h1 { "Workflows" }
+            form.within method="get" action=(context.link(&["workflow"])) {
+                label for="key" { "What became of" }
+                input #key name="key" type="search" required spellcheck="false" placeholder=(example_key(&census));
+                button { "Find" }
+            }
+        }
+        (span::read(context, ask, &["workflows"], &census))
+        (span::form(context, ask, "workflows"))
+        @if asked.is_empty() { (stuck_cards(&pages, &census)) }
+        (tabs(&pages, &census, asked))
+        @if asked == NEVER_SIMULATED && campaigns.files.is_empty() {
+            p.empty { "No campaign is known. " code { "dacapo sim" } " writes " code { ".dacapo/variants.json" } ". Start the viewer in that directory, or with " code { "--variants FILE" } "." }
+        } @else {
+            p.faint { (tab.explanation) }
+            @if shown.is_empty() { p.empty { "No such workflow began among these events." } }
+        }
+        @for rows in shown.chunk_by(|one, next| one.0.name == next.0.name) { (table(&pages, rows)) }
+        (other_pages)
+        @if !campaigns.files.is_empty() { p.faint { "Compared with " (count(campaigns.seeds, "seed", "seeds")) " of " code { (campaigns.files.join(", ")) } "." } }
+    };
+    Ok(Reply::page(frame::of_list(context, frame::WORKFLOWS, "Workflows", &body)))
+}
+
+fn example_key(census: &Census) -> String {
+    census.rows().next().map_or_else(|| "a key".to_owned(), |(_, row)| format!("a key: {}", row.example().first().key))
+}
+
+fn tabs(pages: &Pages<'_>, census: &Census, asked: &str) -> Markup {
+    html! { nav.tabs aria-label="Lists" {
+        @for (number, tab) in (1..).zip(&TABS).filter(|(_, tab)| pages.context.live || tab.parameter != NEVER_SIMULATED) {
+            @let rows = census.rows().filter(|(beginning, row)| (tab.has)(pages.campaigns, beginning, row));
+            a href=(pages.link(&["workflows"], &[("show", tab.parameter)])) aria-current=[(tab.parameter == asked).then_some("page")] data-key=(number) {
+                (tab.name)
+                @if tab.parameter != NEVER_SIMULATED || !pages.campaigns.files.is_empty() {
+                    " " span.chip title="workflows" { (grouped(rows.map(|(_, row)| row.workflows.len() as u64).sum())) }
+                }
+            }
+        }
+        span.grow {}
+        a.small href=(pages.link(&["workflows"], &[("as", "json")])) download="workflows.json" { "JSON" }
+    } }
+}
+
+fn stuck_cards(pages: &Pages<'_>, census: &Census) -> Markup {
+    html! { div.cards { @for (_, row) in census.rows().filter(|(_, row)| row.is_stuck()).take(CARDS_MAX) { div.card.bad {
+        h3 {
+            (count(row.workflows.len() as u64, "workflow is", "workflows are")) " stuck: "
+            a href=(pages.variant_link(row)) { (title(row.example(), row.stop.as_ref())) }
+        }
+        p { @match &row.stop { Some(stop) => (why_stopped(stop)), None => (state_chip(row.progress, None)) } }
+        (examples(pages, row))
+    } } } }
+}
+
+fn examples(pages: &Pages<'_>, row: &Row) -> Markup {
+    html! { p.examples {
+        @for workflow in row.workflows.iter().take(NAMED_MAX) { (pages.workflow(workflow)) " " }
+        @if row.workflows.len() > NAMED_MAX { a href=(pages.variant_link(row)) { "and " (grouped((row.workflows.len() - NAMED_MAX) as u64)) " more" } }
+    } }
+}
+
+/// The table of rows with one beginning.
+fn table(pages: &Pages<'_>, rows: &[(&Beginning, &Row)]) -> Markup {
+    let beginning = rows[0].0;
+    html! { section {
+        h2 {
+            "Beginning with " (step_name(&beginning.name)) " "
+            span.faint.small { (count(beginning.total as u64, "workflow", "workflows")) ", " (count(beginning.rows.len() as u64, "variant", "variants")) }
+        }
+        div.scroll { table.variants.stacked {
+            thead { tr {
+                th scope="col" { "Variant" }
+                @for name in ["Workflows", "Share", "Median", "Longest"] { th scope="col" .number { (name) } }
+                @if !pages.campaigns.files.is_empty() { th scope="col" { "Simulation" } }
+            } }
+            tbody { @for (_, row) in rows { (table_row(pages, beginning, row)) } }
+        } }
+    } }
+}
+
+fn table_row(pages: &Pages<'_>, beginning: &Beginning, row: &Row) -> Markup {
+    let (usual, link) = (beginning.usual(), pages.variant_link(row));
+    let (median_us, longest_us) = row.durations_us();
+    html! { tr data-p=(row.example().first().position) {
+        td.what {
+            a.event href=(link) { (title(row.example(), row.stop.as_ref())) } " " (state_chip(row.progress, row.stop.as_ref()))
+            @if beginning.is_rare(row) { " " span.chip { "rare" } }
+            @else if std::ptr::eq(row, usual) && beginning.rows.len() > 1 { " " span.chip { "usual" } }
+            (steps(row, usual))
+            @if row.is_stuck() { (examples(pages, row)) }
+        }
+        td.number.mono data-label="workflows" { (grouped(row.workflows.len() as u64)) }
+        td.number.mono data-label="share" { (share(beginning, row)) (parts::bar(row.workflows.len() as u64, beginning.total as u64)) }
+        td.number.mono data-label="median" { (words::span(median_us)) }
+        td.number.mono data-label="longest" { (words::span(longest_us)) }
+        @match pages.campaigns.judge(row.example()) {
+            Simulated::Unknown => {}
+            Simulated::Reached(reached) => td { a.chip.good href=(link) { "reached: seed " (reached.seed) } },
+            Simulated::NotEnded => td.faint.nowrap { "not ended yet" },
+            Simulated::Never => td { a.chip.warn href=(link) { strong { "never simulated" } } },
+        }
+    } }
+}

@@ -1,0 +1,78 @@
+//! `/variant/{id}`: one variant, and its workflows.
+
+use maud::{Markup, html};
+
+use super::elements::{Pages, share, state_chip, steps, title, why_stopped};
+use crate::{
+    ask::Ask,
+    page::{PageContext, PageError, frame, parts, span, state, summary::summary},
+    words::{self, grouped},
+    workflows::{Beginning, Campaigns, Census, Row},
+};
+
+/// The page.
+pub(crate) fn show(
+    context: &mut PageContext<'_>,
+    campaigns: &Campaigns,
+    id: &str,
+    ask: &Ask,
+) -> Result<Markup, PageError> {
+    let span = span::asked(context, ask)?;
+    let census = Census::of(context.log, &context.standing, span, None)?;
+    let pages = Pages { context, ask, campaigns };
+    let found = census.rows().find(|(_, row)| row.id() == id);
+    let title = found.map_or_else(|| "Variant".to_owned(), |(_, row)| title(row.example(), row.stop.as_ref()));
+    let body = html! {
+        (pages.crumbs("Variant"))
+        h1 { (title) @if let Some((_, row)) = found { " " (state_chip(row.progress, row.stop.as_ref())) } }
+        (span::read(context, ask, &["variant", id], &census))
+        @match found {
+            Some((beginning, row)) => { (facts(&pages, beginning, row)) (examples(&pages, beginning, row)) }
+            None => p.empty { "No workflow that began among these events has this variant now." },
+        }
+    };
+    Ok(frame::of_list(context, frame::WORKFLOWS, &title, &body))
+}
+
+fn facts(pages: &Pages<'_>, beginning: &Beginning, row: &Row) -> Markup {
+    let (median_us, longest_us) = row.durations_us();
+    html! {
+        (steps(row, beginning.usual()))
+        dl.figures {
+            (parts::figure("Workflows", &format!("{} of {}", grouped(row.workflows.len() as u64), grouped(beginning.total as u64))))
+            (parts::figure("Share", &share(beginning, row)))
+            (parts::figure("Median", &words::span(median_us)))
+            (parts::figure("Longest", &words::span(longest_us)))
+        }
+        div.cards {
+            @if let Some(stop) = &row.stop { div.card.bad { h3 { "They stopped where nearly all others went on" } p { (why_stopped(stop)) } } }
+            (pages.simulation_card(row.example()))
+        }
+    }
+}
+
+fn examples(pages: &Pages<'_>, beginning: &Beginning, row: &Row) -> Markup {
+    let newest_first: Vec<_> = row.workflows.iter().rev().collect();
+    let (shown, other_pages) = pages.page_of(&["variant", &row.id()], &newest_first);
+    let is_unusual = row.example().variant != beginning.usual().example().variant;
+    html! {
+        h2 { "Examples, newest first" }
+        div.scroll { table.stacked #examples {
+            thead { tr {
+                th scope="col" { "Key" } th scope="col" { "Began with" }
+                @if row.example().obstacle.is_some() { th scope="col" { "Waits for" } }
+                th scope="col" { "Since (" span.zone { "UTC" } ")" } th scope="col" .number { "Duration" }
+                @if is_unusual { th scope="col" { "Compare" } }
+            } }
+            tbody { @for workflow in shown { tr {
+                td.nowrap { (pages.workflow(workflow)) }
+                td.what { bdi.data { (summary(pages.context.declared, workflow.first())) } }
+                @if let Some(obstacle) = &workflow.obstacle { td.state { (state::obstacle(obstacle)) } }
+                td.mono.nowrap data-label="since" { (parts::time(workflow.since())) }
+                td.number.mono data-label="took" { (words::span(workflow.duration_us())) }
+                @if is_unusual { td.nowrap { a href={ (pages.workflow_link(workflow)) "#usual" } { "beside the usual" } } }
+            } } }
+        } }
+        (other_pages)
+    }
+}

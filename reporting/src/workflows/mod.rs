@@ -1,0 +1,212 @@
+//! The workflows of a log, counted by their variants. [`dacapo_core::workflow`] defines both, as for campaigns.
+//!
+//! A census counts the workflows that *began* in one part of the log, as they stand now. Its cost does not grow with
+//! the log.
+//!
+//! | module | its job |
+//! |---|---|
+//! | `part` | which events are read |
+//! | `beyond` | the rest of workflows that leave the part |
+//! | `workflow` | one workflow, and what it waits for |
+//! | `stops` | which have stopped where others went on |
+//! | `campaigns` | which a simulation has reached |
+
+mod beyond;
+mod campaigns;
+mod part;
+mod stops;
+mod workflow;
+
+use std::{cmp::Reverse, collections::BTreeMap, sync::Arc};
+
+use dacapo_backends::Standing;
+use dacapo_core::{Event, EventType, WallTime, digest::digest_of, store::StoreError};
+
+pub use self::campaigns::Campaigns;
+use self::{beyond::Beyond, stops::Peers};
+pub(crate) use self::{
+    campaigns::Simulated,
+    part::{Part, Span},
+    stops::Stop,
+    workflow::Workflow,
+};
+use crate::{
+    log::Log,
+    progress::{Obstacles, Progress, has_ended_elsewhere, unended_timers},
+};
+
+/// A variant is rare if at most one in so many workflows of its beginning has it.
+const RARE_ONE_IN: usize = 100;
+/// Timers whose keys are searched beyond the part. Further ones count as waiting.
+const TIMERS_CHECKED_MAX: usize = 200;
+
+pub(crate) struct Census {
+    pub(crate) part: Part,
+    /// The events of the part, in order.
+    pub(crate) events: Vec<Arc<Event>>,
+    pub(crate) obstacles: Obstacles,
+    /// The commonest first.
+    pub(crate) beginnings: Vec<Beginning>,
+    /// Workflows that are not counted, since they began before the part.
+    pub(crate) begun_earlier: usize,
+    /// The workflow that was asked for, wherever it is in the log.
+    pub(crate) focus: Option<Workflow>,
+    /// The time of the log's last event.
+    now: WallTime,
+}
+
+/// The workflows that begin with the same step.
+pub(crate) struct Beginning {
+    pub(crate) name: String,
+    pub(crate) total: usize,
+    /// The commonest first.
+    pub(crate) rows: Vec<Row>,
+}
+
+/// The workflows that have the same variant, and stand alike.
+pub(crate) struct Row {
+    /// The oldest first; at least one.
+    pub(crate) workflows: Vec<Workflow>,
+    pub(crate) progress: Progress,
+    pub(crate) stop: Option<Stop>,
+}
+
+impl Census {
+    /// Counts the workflows of a span. It also finds that of the event `focus`.
+    pub(crate) fn of(
+        log: &mut Log,
+        standing: &Standing,
+        span: Span,
+        focus: Option<&Arc<Event>>,
+    ) -> Result<Self, StoreError> {
+        let (mut part, mut events) = Part::read(log, span, standing.end)?;
+        let read = part;
+        let mut beyond = Beyond::default();
+        if let Some(event) = focus {
+            beyond.follow_one(log, event)?;
+        }
+        if read.last < read.log_end {
+            beyond.follow_all(log, &mut part, &events, &Workflow::all_of(&events))?;
+        }
+        events.extend(beyond.events.into_values().filter(|event| !read.contains(event.position)));
+        events.sort_by_key(|event| event.position);
+
+        let obstacles = obstacles(log, standing, read, &events)?;
+        let mut workflows = Workflow::all_of(&events);
+        workflow::assign(&mut workflows, &obstacles);
+        for workflow in workflows.iter_mut().filter(|workflow| !is_read_to_end(read, workflow.first())) {
+            workflow.has_more = workflow.events.iter().any(|event| beyond.unread.contains(&event.correlation));
+        }
+        let is_focus = |event: &Arc<Event>| focus.is_some_and(|focus| focus.position == event.position);
+        let focus = workflows.iter().find(|workflow| workflow.events.iter().any(is_focus)).cloned();
+
+        events.retain(|event| part.contains(event.position));
+        workflows.retain(|workflow| part.contains(workflow.first().position));
+        let begun_earlier = workflows.extract_if(.., |workflow| workflow.is_partial).count();
+        let now = log.at(standing.end)?.map(|last| last.time).unwrap_or_default();
+        Ok(Self { part, events, obstacles, beginnings: beginnings(workflows, now), begun_earlier, focus, now })
+    }
+
+    pub(crate) fn rows(&self) -> impl Iterator<Item = (&Beginning, &Row)> {
+        self.beginnings.iter().flat_map(|beginning| beginning.rows.iter().map(move |row| (beginning, row)))
+    }
+
+    pub(crate) fn beginning_of(&self, workflow: &Workflow) -> Option<&Beginning> {
+        self.beginnings.iter().find(|beginning| beginning.name == workflow.variant.begins)
+    }
+
+    /// Where a workflow has stopped. It need not be one of those that are counted.
+    pub(crate) fn stop_of(&self, workflow: &Workflow) -> Option<Stop> {
+        let rows = &self.beginning_of(workflow)?.rows;
+        let stop = Peers::of(rows).stop_of(workflow)?;
+        let alike = rows.iter().filter(|row| row.is_like(workflow)).flat_map(|row| &row.workflows);
+        let stopped = alike.filter(|other| stop.concerns(other, self.now)).count();
+        (stop.concerns(workflow, self.now) && stop.is_rare(stopped.max(1))).then_some(stop)
+    }
+}
+
+impl Beginning {
+    /// The commonest variant that has ended well, or else the commonest.
+    pub(crate) fn usual(&self) -> &Row {
+        self.rows.iter().find(|row| row.progress == Progress::Completed && !row.is_stuck()).unwrap_or(&self.rows[0])
+    }
+
+    pub(crate) fn is_rare(&self, row: &Row) -> bool {
+        row.workflows.len() * RARE_ONE_IN <= self.total
+    }
+}
+
+impl Row {
+    pub(crate) fn example(&self) -> &Workflow {
+        &self.workflows[0]
+    }
+
+    /// Its name in addresses. It is the same in every part of a log.
+    pub(crate) fn id(&self) -> String {
+        let example = self.example();
+        let identity = (&example.variant, self.progress.name(), awaited(example), self.stop.is_some());
+        format!("{:016x}", digest_of(0, &identity))
+    }
+
+    pub(crate) fn is_like(&self, workflow: &Workflow) -> bool {
+        let own = self.example();
+        (&own.variant, self.progress, awaited(own)) == (&workflow.variant, workflow.progress(), awaited(workflow))
+    }
+
+    pub(crate) fn is_stuck(&self) -> bool {
+        self.stop.is_some() || self.progress.has_failed()
+    }
+
+    /// The median and the longest time from the first step to the last.
+    pub(crate) fn durations_us(&self) -> (u64, u64) {
+        let mut all: Vec<u64> = self.workflows.iter().map(Workflow::duration_us).collect();
+        all.sort_unstable();
+        (all[all.len() / 2], all[all.len() - 1])
+    }
+}
+
+/// The type of the event that a workflow waits at, or for.
+pub(crate) fn awaited(workflow: &Workflow) -> Option<EventType> {
+    let obstacle = workflow.obstacle.as_ref()?;
+    Some(obstacle.timer().map_or_else(|| obstacle.event.event_type.clone(), |(event_type, _)| event_type))
+}
+
+/// Whether the part has an event, and all later ones.
+fn is_read_to_end(part: Part, event: &Event) -> bool {
+    part.last == part.log_end && event.position >= part.first
+}
+
+fn obstacles(log: &mut Log, standing: &Standing, read: Part, events: &[Arc<Event>]) -> Result<Obstacles, StoreError> {
+    let mut obstacles = Obstacles::of_services(log, standing, events)?;
+    let mut checked = 0;
+    for request in unended_timers(events) {
+        if !is_read_to_end(read, request) && checked < TIMERS_CHECKED_MAX {
+            checked += 1;
+            if has_ended_elsewhere(log, request)? {
+                continue;
+            }
+        }
+        obstacles.add_timer(request);
+    }
+    Ok(obstacles)
+}
+
+fn beginnings(workflows: Vec<Workflow>, now: WallTime) -> Vec<Beginning> {
+    let mut alike: BTreeMap<_, Vec<Workflow>> = BTreeMap::new();
+    for workflow in workflows {
+        alike.entry((workflow.variant.clone(), workflow.progress(), awaited(&workflow))).or_default().push(workflow);
+    }
+    let mut by_name: BTreeMap<String, Vec<Row>> = BTreeMap::new();
+    for ((variant, progress, _), workflows) in alike {
+        by_name.entry(variant.begins).or_default().push(Row { workflows, progress, stop: None });
+    }
+    let mut beginnings = Vec::new();
+    for (name, mut rows) in by_name {
+        rows.sort_by_key(|row| Reverse(row.workflows.len()));
+        stops::separate(&mut rows, now);
+        rows.sort_by_key(|row| Reverse(row.workflows.len()));
+        beginnings.push(Beginning { name, total: rows.iter().map(|row| row.workflows.len()).sum(), rows });
+    }
+    beginnings.sort_by_key(|beginning| Reverse(beginning.total));
+    beginnings
+}

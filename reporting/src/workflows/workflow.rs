@@ -1,0 +1,119 @@
+//! The workflows among some events, each with what it waits for.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use dacapo_core::{
+    CorrelationId, Event, Key, WallTime,
+    bookkeeping::is_bookkeeping,
+    unordered::Unordered,
+    workflow::{Steps, Variant},
+};
+
+use crate::progress::{Obstacle, Obstacles, Progress};
+
+#[derive(Debug, Clone)]
+pub(crate) struct Workflow {
+    /// Its events without bookkeeping, in order; at least one.
+    pub(crate) events: Vec<Arc<Event>>,
+    /// One for each event.
+    pub(crate) steps: Vec<Step>,
+    pub(crate) variant: Variant,
+    pub(crate) obstacle: Option<Obstacle>,
+    /// Its beginning was not read.
+    pub(crate) is_partial: bool,
+    /// Its end was not read.
+    pub(crate) has_more: bool,
+}
+
+#[derive(Debug, Clone)]
+pub(crate) struct Step {
+    /// Its name in the variant.
+    pub(crate) name: String,
+    /// The index of its cause in the workflow.
+    pub(crate) cause: Option<usize>,
+}
+
+impl Workflow {
+    /// Groups events that are in order. The workflows are in the order of their beginnings.
+    pub(super) fn all_of(events: &[Arc<Event>]) -> Vec<Self> {
+        let mut all = Steps::default();
+        let of_steps: Vec<_> = events.iter().filter(|event| all.push(event).is_some()).collect();
+        let mut workflows = Vec::new();
+        for found in all.workflows() {
+            let (mut events, mut steps) = (Vec::new(), Vec::new());
+            for &index in &found.steps {
+                let step = &all.all()[index];
+                let cause = step.cause.and_then(|cause| found.steps.binary_search(&cause).ok());
+                steps.push(Step { name: step.name(), cause });
+                events.push(Arc::clone(of_steps[index]));
+            }
+            let (variant, is_partial) = (all.variant(&found), found.is_partial);
+            workflows.push(Self { events, steps, variant, obstacle: None, is_partial, has_more: false });
+        }
+        workflows
+    }
+
+    pub(crate) fn first(&self) -> &Event {
+        &self.events[0]
+    }
+
+    pub(crate) fn last(&self) -> &Event {
+        &self.events[self.events.len() - 1]
+    }
+
+    pub(crate) fn duration_us(&self) -> u64 {
+        self.last().time.0.saturating_sub(self.first().time.0)
+    }
+
+    /// Since when it stands as it does.
+    pub(crate) fn since(&self) -> WallTime {
+        self.obstacle.as_ref().map_or(self.last().time, |obstacle| obstacle.event.time)
+    }
+
+    pub(crate) fn progress(&self) -> Progress {
+        match &self.obstacle {
+            Some(obstacle) => obstacle.progress,
+            None if self.has_more || self.variant.waits => Progress::Unknown,
+            None => Progress::Completed,
+        }
+    }
+
+    /// The names of its steps, each once, in the order in which they first came.
+    pub(crate) fn names(&self) -> Vec<&str> {
+        let mut places = BTreeMap::new();
+        for (place, step) in self.steps.iter().enumerate() {
+            places.entry(step.name.as_str()).or_insert(place);
+        }
+        let mut names: Vec<&str> = places.keys().copied().collect();
+        names.sort_by_key(|name| places[name]);
+        names
+    }
+}
+
+/// Gives each workflow its worst obstacle. A timer or a skip is no step: it belongs to the only workflow of its key, or
+/// else to that of its correlation.
+pub(super) fn assign(workflows: &mut [Workflow], obstacles: &Obstacles) {
+    for workflow in workflows.iter_mut() {
+        workflow.obstacle = obstacles.worst_of(&workflow.events).cloned();
+    }
+    let others: Vec<_> = obstacles.all().filter(|obstacle| is_bookkeeping(&obstacle.event.event_type)).collect();
+    if others.is_empty() {
+        return;
+    }
+    let mut of_key: Unordered<Key, Option<usize>> = Unordered::default();
+    let mut of_correlation: Unordered<CorrelationId, usize> = Unordered::default();
+    for (index, workflow) in workflows.iter().enumerate() {
+        for event in &workflow.events {
+            of_key.entry(event.key.clone()).or_insert(Some(index)).take_if(|owner| *owner != index);
+            of_correlation.entry(event.correlation.clone()).or_insert(index);
+        }
+    }
+    for obstacle in others {
+        let owner = of_key.get(&obstacle.event.key).and_then(Option::as_ref);
+        if let Some(&index) = owner.or_else(|| of_correlation.get(&obstacle.event.correlation))
+            && workflows[index].progress() < obstacle.progress
+        {
+            workflows[index].obstacle = Some(obstacle.clone());
+        }
+    }
+}
