@@ -63,6 +63,8 @@ pub use judging::Objection;
 pub use limits::{INSTRUCTIONS_STEP, LuaLimits};
 pub use machine::LuaMachine;
 pub use old::Meaning;
+#[doc(hidden)]
+pub use registered::TypeRule;
 pub use script::{Script, ScriptError};
 pub use sent_from::SentFrom;
 pub use service::{LuaService, LuaSettings};

@@ -18,6 +18,16 @@ pub(super) struct Handler {
     pub(super) line: String,
 }
 
+/// An invariant that only names types of events. Later versions may add variants.
+#[doc(hidden)]
+#[derive(Debug, Clone)]
+pub enum TypeRule {
+    /// `bus:followed_by`
+    FollowedBy(EventType, Vec<EventType>),
+    /// `bus:at_most_one`
+    AtMostOne(Vec<EventType>),
+}
+
 /// What a script registered.
 #[derive(Debug, Default)]
 pub(super) struct Registered {
@@ -39,6 +49,8 @@ pub(super) struct Registered {
     pub(super) situations: BTreeMap<String, Handler>,
     /// Of a workload: what must hold when a run is over.
     pub(super) endings: BTreeMap<String, Handler>,
+    /// Of a workload: its invariants without a function, by name.
+    pub(super) type_rules: BTreeMap<String, TypeRule>,
     /// Of a workload: what goes wrong at which time.
     pub(super) faults: Vec<serde_json::Value>,
     /// Of a workload: events in the words of the domain.

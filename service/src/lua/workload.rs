@@ -23,7 +23,7 @@ use super::{
     LuaSettings, Script, ScriptError,
     calls::told,
     judging::{Objection, ask, call, fields_read},
-    registered::Handler,
+    registered::{Handler, TypeRule},
     run::{Doing, Run},
     value,
     vm::{CallError, Vm, sentence},
@@ -139,7 +139,11 @@ impl LuaWorkload {
     pub fn beside_clients(script: &Script, settings: &LuaSettings) -> Result<Self, ScriptError> {
         let workload = Self::read(script, settings)?;
         let registered = &workload.vm.registered;
-        let of_events = [(workload.has_failing(), "bus:failing"), (!registered.publishers.is_empty(), "bus:publisher")];
+        let of_events = [
+            (workload.has_failing(), "bus:failing"),
+            (!registered.publishers.is_empty(), "bus:publisher"),
+            (!registered.type_rules.is_empty(), "bus:followed_by or bus:at_most_one"),
+        ];
         match registered.of_a_service().or_else(|| of_events.into_iter().find_map(|(is, call)| is.then_some(call))) {
             None => Ok(workload),
             Some(call) => Err(ScriptError::Broken(format!(
@@ -180,6 +184,12 @@ impl LuaWorkload {
     /// The names of what must hold when a run is over (`bus:at_the_end`).
     pub fn endings(&self) -> Vec<String> {
         self.vm.registered.endings.keys().cloned().collect()
+    }
+
+    /// The invariants that only name types, each with its name.
+    #[doc(hidden)]
+    pub fn type_rules(&self) -> impl Iterator<Item = (&String, &TypeRule)> {
+        self.vm.registered.type_rules.iter()
     }
 
     /// What goes wrong at which time (`bus:faults`).

@@ -136,6 +136,8 @@ pub use self::error::ForkServerError as StageError;
 
 /// Everything that a test of programs needs.
 pub mod prelude {
+    pub use dacapo_harness::simulation::{at_most_one, followed_by};
+
     pub use crate::{
         Acceptance, Draw, Exchange, Family, Faults, Operation, Program, Seen, Shape, Simulation, at, executable, plan,
         program, promise, seed, seeds,

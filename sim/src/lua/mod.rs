@@ -342,6 +342,7 @@ impl Scenario for LuaScenario {
         // The calls of handlers are not recorded where services run as programs.
         let of_handlers = if self.programs.is_empty() { handlers::properties() } else { Vec::new() };
         let of_workload = self.invariants.iter().map(|invariant| invariant.property(&self.workload));
+        let of_workload = of_workload.chain(Invariant::of_types(&self.workload));
         let of_scripts =
             of_handlers.into_iter().chain(of_workload).chain(properties::of(&self.settings.sent_from, watches));
         // The scenario of programs judges their calls together with those of scripts.

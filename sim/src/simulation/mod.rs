@@ -21,8 +21,8 @@ use std::{
 use dacapo_core::{Event, Key, Limits};
 pub use dacapo_harness::simulation::{
     Acceptance, Always, Answer, Attempt, CheckError, Checked, Eventually, Exchange, Failure, Faults, Outside, Planned,
-    Promise, Seen, SetupError, Shape, Situation, Sometimes, Which, at, mark, outside, plan, promise, seed, seeds,
-    situation,
+    Promise, Seen, SetupError, Shape, Situation, Sometimes, Which, at, at_most_one, followed_by, mark, outside, plan,
+    promise, seed, seeds, situation,
 };
 use dacapo_harness::simulation::{Check, Definition, Environment, planned};
 use dacapo_properties::{Operation, ServiceSpec, scenario::Draw};

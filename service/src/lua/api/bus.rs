@@ -147,6 +147,8 @@ pub(super) fn bus(lua: &Lua, host: &Host) -> mlua::Result<Table> {
             _ => fail(lua, "the faults are no list; write { { at = 5, crash = \"shop-0\" } }"),
         }),
     )?;
+    method(lua, &bus, "bus:followed_by(name, type, follower, ...)", registering(super::rules::followed_by))?;
+    method(lua, &bus, "bus:at_most_one(name, type, ...)", registering(super::rules::at_most_one))?;
     method(lua, &bus, "bus:time_passes(at, seconds)", registering(time_passes))?;
     method(
         lua,

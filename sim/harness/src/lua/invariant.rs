@@ -2,17 +2,17 @@
 
 use std::collections::BTreeSet;
 
-use dacapo_core::{Event, Position, WallTime, trace::Record};
+use dacapo_core::{Event, EventType, Position, WallTime, trace::Record};
 use dacapo_picture::words::clipped;
 use dacapo_properties::{Property, Verdict, Violation};
-use dacapo_service::lua::{LuaWorkload, Objection, SentFrom};
+use dacapo_service::lua::{LuaWorkload, Objection, SentFrom, TypeRule};
 use serde_json::{Value, json};
 
 use crate::{
     engine::EPOCH_US,
     intern,
     mistake::MISTAKE,
-    simulation::{Exchange, Eye, Observation},
+    simulation::{Exchange, Eye, Observation, at_most_one, followed_by},
 };
 
 /// The types of what is seen besides events, each with its fields.
@@ -76,6 +76,23 @@ impl Invariant {
         let (eye, events, others, position, time) = Default::default();
         let (invariant, workload) = (self.clone(), workload.clone());
         Box::new(Judging { invariant, workload, eye, events, others, position, time, checks: 0, had_subject: false })
+    }
+
+    /// The properties of `bus:followed_by` and `bus:at_most_one`, for one run.
+    pub fn of_types(workload: &LuaWorkload) -> Vec<Box<dyn Property>> {
+        fn names(types: &[EventType]) -> Vec<&str> {
+            types.iter().map(EventType::as_str).collect()
+        }
+        let mut properties = Vec::new();
+        for (name, rule) in workload.type_rules() {
+            properties.push(match rule {
+                TypeRule::FollowedBy(first, types) => {
+                    followed_by(intern(name), first.as_str(), &names(types)).property()
+                }
+                TypeRule::AtMostOne(types) => at_most_one(intern(name), &names(types)).property(),
+            });
+        }
+        properties
     }
 
     fn violation(&self, message: String) -> Box<Violation> {

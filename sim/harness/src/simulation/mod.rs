@@ -9,6 +9,7 @@
 //! | `definition` | what the builders named `Simulation` share |
 //! | `demands` | what must hold, and what must happen |
 //! | `promise`, `situation` | both, made from closures |
+//! | `type_rules` | invariants that only name types of events |
 //! | `outside` | stand-ins for other systems |
 //! | `seen` | what the closures see |
 //! | `shape` | the size of a workload, and two ways to generate one |
@@ -37,6 +38,7 @@ mod save;
 mod seen;
 mod shape;
 mod situation;
+mod type_rules;
 mod which;
 
 pub use self::{
@@ -54,6 +56,7 @@ pub use self::{
     seen::{Answer, Attempt, Exchange, Eye, INSPECTIONS_FROM, Observation, Seen},
     shape::Shape,
     situation::{Situation, Sometimes, mark, situation},
+    type_rules::{at_most_one, followed_by},
     which::{Environment, Which, plan, seed, seeds},
 };
 pub use crate::acceptance::Acceptance;
