@@ -73,6 +73,8 @@ pub mod finding;
 pub mod glob;
 pub mod hashed;
 pub mod hooks;
+#[doc(hidden)]
+pub mod invocation;
 pub mod json;
 pub mod limits;
 #[doc(hidden)]

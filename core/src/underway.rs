@@ -84,6 +84,7 @@ pub struct Begun {
 
 impl Drop for Begun {
     fn drop(&mut self) {
+        crate::invocation::stop_collecting();
         HERE.with(|here| *here.borrow_mut() = self.former.take());
     }
 }

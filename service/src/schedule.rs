@@ -59,6 +59,7 @@ impl<State: Default> Context<'_, State> {
     ///     }
     /// }
     /// ```
+    #[track_caller]
     pub fn schedule<T: Serialize + ?Sized>(
         &mut self,
         event_type: EventType,
@@ -73,6 +74,7 @@ impl<State: Default> Context<'_, State> {
 
     /// Cancels this service's timer of a key, if it still waits. An event that has entered the log is handled all the
     /// same, so its handler should look at the state.
+    #[track_caller]
     pub fn cancel(&mut self, key: Key, name: &str) -> Result<(), Interrupt> {
         let (request, data) = cancelling(&key, name).map_err(Interrupt::Failed)?;
         self.emit(request, key, &data);

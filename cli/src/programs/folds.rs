@@ -1,9 +1,11 @@
-//! A hosted service reports what it folds in the lines that other programs write.
+//! A hosted service reports what it folds and handles in the lines that other programs write.
 
 use std::{collections::VecDeque, fs::File, io::Write as _, sync::Arc};
 
 use dacapo_core::{
     Attributes, Now, Position, ServiceName, Timestamp,
+    finding::Source,
+    invocation::{self, Invocation, Kind},
     personal::{Change, NOTICE},
     trace::{How, What},
     underway,
@@ -30,6 +32,15 @@ impl Reporting {
     /// The machine has to make records.
     pub(super) fn new(machine: Box<dyn Machine>, file: File) -> Self {
         Self { machine, file: Arc::new(file), outputs: VecDeque::new(), has_begun: false, forgetting: Position::ZERO }
+    }
+
+    fn report_step(&mut self, mut run: Invocation) {
+        // The simulator takes the text of a line from the checkout.
+        for source in run.stacks_mut().into_iter().flatten() {
+            *source = Source::new(&source.path, source.line, "", "");
+        }
+        // The other end is memory.
+        let _ = self.file.write_all(format!("{}\n", json!({ "dacapo_step": run })).as_bytes());
     }
 
     fn report(&mut self, output: &Output) -> Option<Value> {
@@ -68,7 +79,10 @@ impl Machine for Reporting {
             self.forgetting = latest.map_or(Position::ZERO, |event| event.position);
         }
         underway::keeping_values(|| {
-            self.machine.handle_input(now, input);
+            let ((), invocations) = invocation::collecting(|| self.machine.handle_input(now, input));
+            for run in invocations.into_iter().filter(|run| run.kind != Kind::Fold) {
+                self.report_step(run);
+            }
             while let Some(output) = self.machine.poll_output() {
                 if let Some(mut report) = self.report(&output) {
                     // A process has one cache, and `begun` empties that of the host's former life.

@@ -75,6 +75,12 @@ pub enum Role {
     Undone,
     BeforeError,
     WrongWrite,
+    Failure,
+    SideEffect,
+    Fold,
+    Emit,
+    DecidingRead,
+    Handler,
 }
 
 impl Diagnosis {
@@ -130,6 +136,8 @@ impl Diagnosis {
         self.comparisons.extend(line.comparison.as_deref().cloned());
         if line.kind == LineKind::Pattern {
             (self.pattern, self.mistake) = (Some(line.text.clone()), line.mistake.clone());
+        } else if line.mistake.is_some() {
+            self.mistake.clone_from(&line.mistake);
         }
         let Some(source) = line.source.as_deref() else {
             self.is_partial |= line.role.is_some();
@@ -171,6 +179,12 @@ impl Role {
             Self::Undone => "is left undone",
             Self::BeforeError => "runs before the request fails",
             Self::WrongWrite => "changes what ends up wrong",
+            Self::Failure => "fails",
+            Self::SideEffect => "has its effect in every attempt",
+            Self::Fold => "folds the event into the state",
+            Self::Emit => "emits the event",
+            Self::DecidingRead => "reads the state that decides",
+            Self::Handler => "begins the handler",
         }
     }
 }

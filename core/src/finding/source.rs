@@ -6,6 +6,9 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+/// So many lines are shown on each side of a source.
+const LINES_AROUND: usize = 3;
+
 /// A line of the checkout. Its texts are masked, and have no control characters.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -35,6 +38,15 @@ impl Source {
     /// A line without its surroundings.
     pub fn new(path: &str, line: u32, function: &str, text: &str) -> Self {
         Self { path: path.to_owned(), line, function: function.to_owned(), text: text.to_owned(), ..Self::default() }
+    }
+
+    /// Takes the line and its surroundings from the text of its file.
+    pub fn quote(&mut self, file: &str) {
+        let index = (self.line as usize).saturating_sub(1);
+        let mut lines = file.lines().skip(index.saturating_sub(LINES_AROUND)).map(str::to_owned);
+        self.before = lines.by_ref().take(index.min(LINES_AROUND)).collect();
+        self.text = lines.next().unwrap_or_default();
+        self.after = lines.take(LINES_AROUND).collect();
     }
 
     /// The line and those around it, each with its number.

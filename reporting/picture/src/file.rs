@@ -69,6 +69,7 @@ pub fn page_with(run: &Run, detail: &Detail, declared: Option<&Declared>, causes
             }
         }
         (sections::facts(run, None))
+        (crate::states::section(run, detail, run.point(), None))
         (sections::knowledge(run, declared, run.point(), None, &|_| None))
         @if !causes.is_empty() {
             section #causes { h2 { "Causes of these events" } @for graph in causes { (graph) } }

@@ -35,5 +35,7 @@ pub mod requests;
 pub mod run;
 mod said;
 pub mod sections;
+#[doc(hidden)]
+pub mod states;
 pub mod story;
 pub mod words;

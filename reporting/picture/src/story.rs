@@ -134,7 +134,10 @@ fn lines(block: &[Line]) -> Markup {
 fn line(line: &Line) -> Markup {
     match line.kind {
         LineKind::Difference | LineKind::FurtherRow => html! { p.difference data-line { (with_code(&line.text)) } },
-        kind => html! { p .pattern[kind == LineKind::Pattern] data-line { (with_code(&line.text)) } },
+        kind => html! { p .pattern[kind == LineKind::Pattern] data-line {
+            (with_code(&line.text))
+            @if let Some(source) = &line.source { " " span.faint.mono { (source.path) ":" (source.line) } }
+        } },
     }
 }
 

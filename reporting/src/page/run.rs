@@ -112,6 +112,7 @@ pub fn body(run: &Run, declared: Option<&Declared>, ask: &Ask, base: Option<&str
         // Without a bus there are no keys.
         @if run.has_bus() { section aria-labelledby="moment" { (moment::choice(&choice)) } }
         @if let Some(node) = &node { (moment::panel(&Moment::of(&run.records, &Rows::of(run, quiet), node, step, declared), declared)) }
+        (dacapo_picture::states::section(run, &detail, step, key.as_ref()))
         (knowledge(run, declared, step, key, &|key| base.map(|base| format!("{base}/key/{}", encoded(key)))))
         @if !run.is_trial() { (faults(&run.manifest)) }
         (plan(run))

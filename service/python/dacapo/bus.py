@@ -6,6 +6,7 @@ import ssl
 from collections.abc import AsyncGenerator, Iterable, Mapping
 from typing import Literal, Self, get_args
 
+from . import step_report
 from .changes import Change, changes
 from .client import Client
 from .errors import log
@@ -61,6 +62,7 @@ class Bus:
 
     async def publish(self, *events: NewEvent, guards: Mapping[str, int] | None = None) -> list[Receipt]:
         """Publishes all events or none. `guards` are keys that were only read, with the versions that they must still have."""
+        step_report.published(self._bus_client.source, events)
         async with self._bus_client.in_time():
             return await self._bus_client.publish(events, Guards(guards or {}))
 

@@ -5,6 +5,7 @@ import json
 from collections.abc import AsyncGenerator
 from dataclasses import dataclass
 
+from . import step_report
 from .client import Client, Progress
 from .errors import BusError, LogReplaced
 from .events import Event, Mark
@@ -57,6 +58,7 @@ async def changes(
                         obeyed.add(event.id)
                         if first_wire is not client.link.wire:
                             raise LogReplaced()
+                    step_report.following(client.source, event)
                     checkpoint = checkpoint_of(event)
                     if event.type != FORGOTTEN:
                         yield Appended(event, checkpoint)

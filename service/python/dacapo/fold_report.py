@@ -16,6 +16,7 @@ from types import SimpleNamespace
 from uuid import UUID
 
 from .events import Event
+from .step_report import definition_of
 
 VARIABLE = "DACAPO_FOLDS"
 STATE_CHARS_MAX = 400
@@ -29,9 +30,10 @@ class FoldReport:
         self._cache = secrets.randbits(48)
         self._write(kind="begun", service=service, instance=instance, types=sorted(types))
 
-    def applied(self, event: Event, after: int, how: str, forgetting: int, state: object) -> None:
+    def applied(self, event: Event, after: int, how: str, forgetting: int, state: object, fold: object) -> None:
         text = canonical(state).encode(errors="replace")
         seen = {"digest": hashlib.sha256(text).hexdigest()[:16], "state": text.decode()[:STATE_CHARS_MAX], "forgetting": forgetting}
+        seen["stack"] = definition_of(fold)
         self._write(kind="applied", key=event.key, position=event.position, version=event.version, after=after, how=how, **seen)
 
     def dropped(self, key: str | None) -> None:

@@ -217,7 +217,7 @@ class Instance(Client, Generic[S]):
         step = Step(self.source, self._cached, self.definition.outsides, lambda: self._at(event), self.definition.folds)
         if (handler := self.definition.handlers.get(event.type)) and (formed := await self.unless_skipped(event)):
             try:
-                await self._handlers.run(event.key, lambda: step._take(lambda _: handler(formed, step)))
+                await self._handlers.run(event.key, lambda: step._take(lambda _: handler(formed, step), handler, event))
             except Exception:
                 # It may have failed on a stale state, and no conflict would correct that.
                 for key in step._read:

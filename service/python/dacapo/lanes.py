@@ -5,6 +5,7 @@ import contextlib
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 
+from . import step_report
 from .client import Client
 from .errors import BusError, Lost, described, log
 from .events import Event, Frame
@@ -120,6 +121,7 @@ class Lanes:
         except BaseException as error:
             if task.cancelling() or task.get_loop().is_closed():
                 raise
+            step_report.failed(self._client.source, "delivery", delivery.event, error)
             self._client.link.send(delivery.frame("nack") | {"reason": described(error)})
             if isinstance(error, SystemExit | KeyboardInterrupt):
                 raise

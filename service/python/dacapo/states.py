@@ -178,7 +178,7 @@ class States(Generic[S]):
                     raise
             entry.changed = max(entry.changed, event.version)
             if self.report:
-                self.report.applied(event, entry.version, how, self._forgetting, entry.state)
+                self.report.applied(event, entry.version, how, self._forgetting, entry.state, fold)
         entry.version = entry.seen = event.version
 
     def _entry(self, key: str) -> _Entry[S]:

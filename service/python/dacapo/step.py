@@ -7,10 +7,10 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any, Generic, Self, TypeVar
 
-from . import calls, schedule
+from . import calls, schedule, step_report
 from .data import plain
 from .errors import BusError, log
-from .events import NewEvent, is_name
+from .events import Event, NewEvent, is_name
 from .guards import Guards, Reach, running
 from .ids import CALL_REQUESTED
 
@@ -42,12 +42,15 @@ class Step(Generic[S]):
         self._events: list[NewEvent] = []
         self._result: Any = None
         self._has_seen_states = self._has_ended = False
+        self._report: step_report.StepReport | None = None
 
     async def state(self, key: str) -> S:
         """The state of a key, without what this step emits. Do not change it."""
         known = await self._known(key)
         if not self._has_ended:
             self._read.setdefault(key, known.version)
+        if self._report:
+            self._report.read(key, known.version)
         self._has_seen_states = True
         return known.state
 
@@ -67,6 +70,8 @@ class Step(Generic[S]):
             log.warning("%s of %s is not published, since its step has ended; await all that emits", type, key)
         else:
             self._events.append(NewEvent(type, key, plain(data), id=""))
+            if self._report:
+                self._report.emitted(type, key)
 
     def schedule(
         self,
@@ -139,8 +144,10 @@ class Step(Generic[S]):
         calls.check(requested := plain({"call": call, "answer": answer}))
         self.emit(f"{CALL_REQUESTED}{self._service}.{outside}", key, requested)
 
-    async def _take(self, decision: Callable[[Self], object]) -> Self:
+    async def _take(self, decision: Callable[[Self], object], handler: object = None, event: Event | None = None) -> Self:
         """Runs the user's function on this step."""
+        if step_report.PATH:
+            self._report = step_report.StepReport(self._service, handler or decision, event)
         token = running.set(self._reach)
         try:
             if inspect.isawaitable(result := decision(self)):
@@ -148,6 +155,8 @@ class Step(Generic[S]):
             self._result = result
         finally:
             self._has_ended = True
+            if self._report:
+                self._report.end()
             # A coroutine that a closed loop has left behind ends in another context.
             with contextlib.suppress(ValueError):
                 running.reset(token)

@@ -15,7 +15,7 @@ use dacapo_core::{
 };
 use serde::Serialize;
 
-use super::{Instance, forms::Forms, narrowing::Narrowing, queries::Queries, states::States, views::View};
+use super::{Instance, forms::Forms, invocations, narrowing::Narrowing, queries::Queries, states::States, views::View};
 use crate::{
     form::Unreadable,
     outside::Call,
@@ -133,9 +133,11 @@ impl<'a, State: Default> Context<'a, State> {
     ///
     /// Only events of the service's [types](Service::types) make the decision void. To count every event of the key, call
     /// [`guard`](Self::guard) or [`version`](Self::version). A run that reads events or a view counts them on all its keys.
+    #[track_caller]
     pub fn state(&mut self, key: &Key) -> Result<&'a State, Interrupt> {
         if let Some(entry) = self.states.get(key) {
             self.ran.reads.insert(key.clone(), entry.version);
+            invocations::note_read(key);
             self.lacks(&entry.unreadable)?;
             Ok(&entry.state)
         } else {
@@ -167,18 +169,23 @@ impl<'a, State: Default> Context<'a, State> {
 
     /// Emits an event. If the key's state was read, that [state](Self::state) must still be the key's; else any version will
     /// do.
+    #[track_caller]
     pub fn emit<T: Serialize + ?Sized>(&mut self, event_type: EventType, key: Key, data: &T) {
+        invocations::note_emit(&event_type, &key);
         self.ran.emitted.push(Emitted { event_type, key, data: Data::of(data), first: false, as_said: None });
     }
 
     /// Emits the first event of a key: the key must have none.
+    #[track_caller]
     pub fn emit_first<T: Serialize + ?Sized>(&mut self, event_type: EventType, key: Key, data: &T) {
         self.keep_whole(&key);
+        invocations::note_emit(&event_type, &key);
         self.ran.emitted.push(Emitted { event_type, key, data: Data::of(data), first: true, as_said: None });
     }
 
     /// Asks for an HTTP call, which is made when this decision is in the log. Its [`Outcome`](crate::outside::Outcome)
     /// comes back as one event of the type `answer` on this key. See [`outside`](crate::outside).
+    #[track_caller]
     pub fn call(&mut self, key: Key, call: Call, answer: EventType) -> Result<(), Interrupt> {
         let (event_type, data) = call.requested(self.name, self.outsides, answer).map_err(Interrupt::Failed)?;
         self.emit(event_type, key, &data);
@@ -187,6 +194,7 @@ impl<'a, State: Default> Context<'a, State> {
 
     /// Emits an event with its own expectation, for hosts of other languages. Without a correlation, it gets that of
     /// the handled event or the request. Only a request may set another one.
+    #[track_caller]
     pub fn emit_as(
         &mut self,
         event_type: EventType,
@@ -198,6 +206,7 @@ impl<'a, State: Default> Context<'a, State> {
         if expectation != Expectation::Any {
             self.keep_whole(&key);
         }
+        invocations::note_emit(&event_type, &key);
         self.emit_implied(event_type, key, data, expectation, correlation);
     }
 
@@ -222,6 +231,7 @@ impl<'a, State: Default> Context<'a, State> {
 
     /// Guards a key, also after [`unguarded`](Self::unguarded): what this run emits is refused if the key has a new
     /// event, of whatever type.
+    #[track_caller]
     pub fn guard(&mut self, key: &Key) -> Result<(), Interrupt> {
         self.state(key)?;
         self.ran.guarded.insert(key.clone());
@@ -231,6 +241,7 @@ impl<'a, State: Default> Context<'a, State> {
 
     /// The version of a key's state, and the last one that went into it: the types that the service does not take are
     /// counted and not folded.
+    #[track_caller]
     pub fn version(&mut self, key: &Key) -> Result<(Version, Version), Interrupt> {
         self.keep_whole(key);
         self.version_of_state(key)
@@ -242,6 +253,7 @@ impl<'a, State: Default> Context<'a, State> {
     }
 
     /// Like [`version`](Self::version), for a caller that does not let the decision depend on the numbers.
+    #[track_caller]
     pub(crate) fn version_of_state(&mut self, key: &Key) -> Result<(Version, Version), Interrupt> {
         self.state(key)?;
         self.states.get(key).map(|entry| (entry.version, entry.folded)).ok_or_else(|| Interrupt::Missing(key.clone()))

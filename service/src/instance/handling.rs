@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use dacapo_core::{
     Event, Guard, Key, NewEvent, Position, Timestamp, Version,
+    invocation::Kind,
     marks::instance as marks,
     planted::Bug,
     trace::{How, What},
@@ -109,6 +110,7 @@ impl<S: Service> Instance<S> {
     fn handle(&mut self, event: &Event, token: Token) {
         let position = event.position;
         self.record(What::HandlerBegun { service: self.name.clone(), position, token });
+        self.begin_invocation(Kind::Delivery, Some(event));
         let fault = self.config.handler_faults.as_ref().and_then(|faults| faults(event, token.attempt));
         let (result, ran) = match fault {
             Some(HandlerFault::Fail(reason)) => (Err(Interrupt::Failed(reason)), HandlerRun::default()),
@@ -173,6 +175,7 @@ impl<S: Service> Instance<S> {
             }
         };
         if outcome != "waits" {
+            self.end_invocation(&ran, outcome.strip_prefix("failed: "));
             self.queries.forget(&ran.queried);
             // What was seen on ground that was not there yet is void.
             self.record_all(ran.records);

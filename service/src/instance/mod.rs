@@ -40,6 +40,7 @@ mod forms;
 mod handling;
 mod identity;
 pub(crate) mod ids;
+mod invocations;
 mod io;
 pub(crate) mod keyed_facts;
 mod lineages;
@@ -66,6 +67,7 @@ use std::collections::{BTreeSet, VecDeque};
 use dacapo_core::{
     Attributes, Event, EventType, Key, Now, Receipt, ServiceName, Timestamp,
     digest::{StableHasher, digest_of},
+    invocation::{self, Kind},
     marks::Mark,
     sizes::SizesTold,
     trace::{How, What},
@@ -227,11 +229,13 @@ impl<S: Service> Instance<S> {
     /// Folds one event into its key's state.
     fn apply(&mut self, event: &Event, how: How) {
         let formed = self.formed(event);
+        self.begin_invocation(Kind::Fold, Some(event));
         let Self { states, service, config, .. } = self;
         let after = underway::calling(
             || Doing::of(&config.name, "applies", event),
             || states.fold(service, event, formed.as_deref()),
         );
+        invocation::end();
         self.states.touch(&event.key);
         if !self.config.record {
             return;

@@ -350,6 +350,7 @@ impl<S: Service> Instance<S> {
         let hears = refused.is_some();
         let about = About::Route(request.route);
         let doing = || Doing { host: self.config.name.clone(), verb: "answers", about };
+        self.begin_invocation(dacapo_core::invocation::Kind::Decision, None);
         let (result, ran) = self.run(|service, context| match refused {
             Some((events, response)) => {
                 let inconsistent = Inconsistent { request: &request, events: &events };
@@ -360,6 +361,7 @@ impl<S: Service> Instance<S> {
                 None => service.request(&request, context),
             }),
         });
+        self.end_invocation(&ran, None);
         ran.reads.keys().for_each(|key| self.states.touch(key));
         if let Some(open) = self.requests.open.get_mut(&id) {
             open.needs = ran.reads.keys().cloned().collect();

@@ -2,7 +2,13 @@
 
 use std::{collections::BTreeSet, sync::PoisonError};
 
-use dacapo_core::{CorrelationId, Event, Key, NewEvent, WallTime, digest::digest_of, recorded::path_of, timer};
+use dacapo_core::{
+    CorrelationId, Event, Key, NewEvent, WallTime,
+    digest::digest_of,
+    invocation::{self, Kind},
+    recorded::path_of,
+    timer,
+};
 use mlua::{IntoLuaMulti as _, Lua, MultiValue, Value as LuaValue};
 use serde_json::{Value, json};
 
@@ -69,6 +75,13 @@ impl LuaService {
     ) -> Called<MultiValue> {
         let mut run = Run::new(doing, digest_of(0, event.id.as_str()), event.time);
         run.correlation = Some(event.correlation.clone());
+        invocation::note(|open| match (doing, open.kind) {
+            (Doing::Listening, Kind::Delivery) => {
+                (open.kind, open.stack) = (Kind::Handler, self.script().line_in(&handler.line));
+            }
+            (Doing::Rebuilding, Kind::Fold) => open.stack = self.script().line_in(&handler.line),
+            _ => {}
+        });
         self.vm.invoke(run, look, &handler.function, |lua| arguments_of(lua, event, status))
     }
 
@@ -157,6 +170,7 @@ impl LuaService {
         let Some((_, handler)) = registered.routes.iter().find(|(route, _)| matches(route)) else {
             return Ok((Response::error(404, "there is no such route"), Run::idle()));
         };
+        invocation::note(|open| open.stack = self.script().line_in(&handler.line));
         let data: Value = match request.body.trim() {
             "" => Value::Null,
             body => match serde_json::from_str(body) {

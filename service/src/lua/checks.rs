@@ -10,6 +10,7 @@ use std::{
 
 use dacapo_core::{
     Event, Position,
+    invocation::{self, Failure},
     trace::{Check, What},
 };
 use serde_json::Value;
@@ -184,11 +185,18 @@ fn sends_again(first: &[Sent], again: &[Sent]) -> Option<String> {
 
 /// Tells the trace what was asked and found.
 pub(super) fn record(
+    service: &LuaService,
     context: &mut Context<'_, LuaState>,
     position: Position,
     found: impl IntoIterator<Item = (Check, Option<String>)>,
 ) {
     for (check, flaw) in found {
+        if let Some(flaw) = &flaw {
+            invocation::note(|open| {
+                let noted = if check == Check::Errors { &mut open.failure } else { &mut open.flaw };
+                noted.get_or_insert_with(|| Failure::new(flaw, service.script().line_in(flaw)));
+            });
+        }
         context.record(What::HandlerChecked { position, check, flaw });
     }
 }

@@ -7,7 +7,7 @@ use std::{
     sync::{Arc, OnceLock},
 };
 
-use dacapo_core::{digest::digest_of, text_file};
+use dacapo_core::{digest::digest_of, finding::Source, invocation::Stack, text_file};
 
 use super::{LuaLimits, Meaning};
 
@@ -57,6 +57,8 @@ pub enum ScriptError {
 pub struct Script {
     /// As messages call it: `accounts.lua`.
     file: Arc<str>,
+    /// Where it was read. Only stories name that.
+    folder: Arc<Path>,
     text: Arc<str>,
     /// By the name that `require` takes: `money`, `lib.money`.
     modules: Arc<BTreeMap<String, String>>,
@@ -67,7 +69,13 @@ pub struct Script {
 impl Script {
     /// A script of this text, without modules.
     pub fn of(file: &str, text: &str) -> Self {
-        Self { file: file.into(), text: text.into(), modules: Arc::default(), meaning: Arc::default() }
+        Self {
+            file: file.into(),
+            folder: Path::new("").into(),
+            text: text.into(),
+            modules: Arc::default(),
+            meaning: Arc::default(),
+        }
     }
 
     /// The same with a module.
@@ -105,7 +113,13 @@ impl Script {
             _ => PathBuf::from("."),
         };
         gather(&folder, "", &mut modules)?;
-        Ok(Self { file: file.into(), text: text.into(), modules: Arc::new(modules), meaning: Arc::default() })
+        Ok(Self {
+            file: file.into(),
+            folder: folder.into(),
+            text: text.into(),
+            modules: Arc::new(modules),
+            meaning: Arc::default(),
+        })
     }
 
     /// As messages call it.
@@ -116,6 +130,19 @@ impl Script {
     /// What it says.
     pub fn text(&self) -> &str {
         &self.text
+    }
+
+    /// The first line of it or its modules that a text names, as in `accounts.lua:12`.
+    pub(super) fn line_in(&self, words: &str) -> Stack {
+        let source = |word: &str| {
+            let (name, rest) = word.split_once(".lua:")?;
+            let (file, line) = (format!("{name}.lua"), rest.split(':').next()?.parse().ok()?);
+            let text = if *file == *self.file { self.text() } else { self.module(&name.replace('/', "."))? };
+            let mut source = Source::new(&self.folder.join(file).to_string_lossy(), line, "", "");
+            source.quote(text);
+            Some(source)
+        };
+        source(words).or_else(|| words.split([' ', '(', ')', ',']).find_map(source)).into_iter().collect()
     }
 
     /// A module's text.

@@ -88,6 +88,12 @@ impl LuaService {
         let Some(name) = vm.registered.name.clone() else {
             return Err(ScriptError::Nameless(script.file().to_owned()));
         };
+        if let Some(rule) = vm.registered.type_rules.keys().next() {
+            let file = script.file();
+            return Err(ScriptError::Broken(format!(
+                "{file} is a service, but its invariant {rule} belongs into a workload"
+            )));
+        }
         if vm.registered.is_idle() {
             return Err(ScriptError::Idle(script.file().to_owned()));
         }
@@ -181,7 +187,7 @@ impl LuaService {
         let alone = first.writes.is_empty().then(|| checks::of_rebuild(self, event, visible));
         let found = [(Check::RebuildHandler, rebuilt), (Check::SecondCall, again), (Check::Errors, None)];
         let found = found.into_iter().chain(alone.filter(|(check, _)| *check == Check::SecondCall));
-        checks::record(context, event.position, found);
+        checks::record(self, context, event.position, found);
     }
 
     /// The state that an event's listeners see. There is none if a rebuild handler has failed on its key, which is an
@@ -210,7 +216,7 @@ impl LuaService {
         tracing::error!(target: "lua", script = self.script.file(), event_type, key, "{sentence}");
         if self.settings.compares {
             let position = event.map_or(Position::ZERO, |event| event.position);
-            checks::record(context, position, [(Check::Errors, Some(sentence.clone()))]);
+            checks::record(self, context, position, [(Check::Errors, Some(sentence.clone()))]);
         }
     }
 
@@ -312,7 +318,12 @@ impl Service for LuaService {
                 context.unguarded();
                 context.must_have_seen(event.position);
                 let visible = self.visible_state_or_tell(event, context)?;
-                checks::record(context, event.position, [repeating(|| checks::of_rebuild(self, event, &visible))]);
+                checks::record(
+                    self,
+                    context,
+                    event.position,
+                    [repeating(|| checks::of_rebuild(self, event, &visible))],
+                );
             }
             return Ok(());
         }
@@ -442,7 +453,7 @@ impl Service for LuaService {
         if self.settings.compares {
             let again = repeating(|| self.answer(request, context));
             let again = checks::answer_again(request.route, &answered, &again);
-            checks::record(context, Position::ZERO, [(Check::SecondCall, again), (Check::Errors, None)]);
+            checks::record(self, context, Position::ZERO, [(Check::SecondCall, again), (Check::Errors, None)]);
         }
         let (response, left) = answered;
         if response.status < 400 {

@@ -6,7 +6,7 @@ use std::{
     sync::{Arc, MutexGuard, PoisonError},
 };
 
-use dacapo_core::{Event, Expectation, Key, Version, glob};
+use dacapo_core::{Event, Expectation, Key, Version, glob, invocation};
 use mlua::MultiValue;
 use serde_json::{Value, json};
 
@@ -310,6 +310,7 @@ impl LuaService {
             if self.settings.compares {
                 sent_from::note(&event_type, &key, &data, cause, &line);
             }
+            invocation::note(|open| open.add_emit(event_type.as_str(), key.as_str(), self.script().line_in(&line)));
             let expectation = versions.get(&key).map_or(Expectation::Any, |version| Expectation::Version(*version));
             context.emit_implied(event_type, key, data, expectation, correlation);
         }

@@ -9,6 +9,7 @@ import { type AnyEvents, type Event, type EventOf, type History, type NewEvent, 
 import { type Numbers, snapshot } from "./exact.js";
 import { noteReadOfEvents } from "./guards.js";
 import { type Settings, origin } from "./link.js";
+import { reportPublish } from "./step-report.js";
 
 export interface BusOptions {
   /** One bus, or several with commas. The default is `DACAPO_BUS`. */
@@ -77,6 +78,7 @@ export class Bus<Events = AnyEvents> {
       named.add(event);
       return { ...event, data: snapshot(event.data) };
     });
+    reportPublish(client.source, copies);
     return client.inTime((signal) => client.publish(copies, { heads: Object.entries(guards).map(([key, version]) => ({ key, version })) }, signal));
   }
 

@@ -4,6 +4,7 @@ import { createHash, randomInt } from "node:crypto";
 import { openSync, writeSync } from "node:fs";
 
 import type { Event } from "./events.js";
+import { definitionOf } from "./step-report.js";
 
 const STATE_CHARS_MAX = 400;
 const DEPTH_MAX = 100;
@@ -20,10 +21,10 @@ export class FoldReport {
     this.write({ kind: "begun", service, instance, types });
   }
 
-  applied({ key, position, version }: Event, after: number, how: How, forgetting: number, folded: unknown): void {
+  applied({ key, position, version }: Event, after: number, how: How, forgetting: number, folded: unknown, fold: object): void {
     const text = canonical(folded);
     const [digest, state] = [createHash("sha256").update(text).digest("hex").slice(0, 16), Buffer.from(text.slice(0, STATE_CHARS_MAX)).toString()];
-    this.write({ kind: "applied", key, position, version, after, how, forgetting, digest, state });
+    this.write({ kind: "applied", key, position, version, after, how, forgetting, digest, state, stack: definitionOf(fold) });
   }
 
   dropped(key?: string): void {

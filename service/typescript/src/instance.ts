@@ -236,7 +236,7 @@ export class Instance<State> extends Client {
     const handler = this.definition.handlers.get(event.type);
     const formed = handler && (await this.unlessSkipped(event));
     try {
-      if (formed) await this.handlers.run(event.key, signal, () => step.take(() => handler(formed, step)));
+      if (formed) await this.handlers.run(event.key, signal, () => step.take(() => handler(formed, step), handler, event));
     } catch (error) {
       // It may have failed on a stale state, and no conflict would correct that.
       for (const key of step.read.keys()) this.states.doubt(key);

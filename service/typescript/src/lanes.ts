@@ -5,6 +5,7 @@ import { described } from "./errors.js";
 import type { Event } from "./events.js";
 import { type Ending, type Token, isSame } from "./frames.js";
 import { refusal } from "./link.js";
+import { reportFailure } from "./step-report.js";
 import { Latch, Queue } from "./waiting.js";
 
 export class Delivery {
@@ -108,6 +109,7 @@ export class Lanes {
           this.client.link.send({ ...delivery.frame("nack"), reason: error.message, pause_ms: error.ms });
           return this.drop(delivery);
         }
+        reportFailure(this.client.source, "delivery", delivery.event, error);
         this.client.link.send({ ...delivery.frame("nack"), reason: described(error) });
         this.client.settings.warn(`${this.client.source} cannot handle ${delivery.event.type} of ${key}`, error);
         // Later deliveries of this key that are on their way are void too.

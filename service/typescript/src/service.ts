@@ -13,6 +13,7 @@ import { Outside, type OutsideOptions } from "./outside.js";
 import type { ReadModel, ReadModelOptions } from "./read-models.js";
 import { type Request, recordOf } from "./recorded.js";
 import { Runner } from "./runner.js";
+import { noteDefinition } from "./step-report.js";
 import type { HandlerStep, SchedulingStep } from "./step.js";
 import { Latch } from "./waiting.js";
 
@@ -195,6 +196,7 @@ function whileStopped<State>({ running, isSpent, definition }: Runner<State>, wh
 
 function register<State, F>(runner: Runner<State>, what: string, functions: Map<string, F>, types: string | string[], added: F): void {
   const { warn } = runner.settings;
+  noteDefinition(added);
   for (const type of listed(types)) {
     const named = `${what} of ${runner.source} for ${type}`;
     if (is.isGeneratorFunction(added)) warn(`the ${named} is a generator, so its body does not run; take \`*\` out`);

@@ -177,7 +177,7 @@ export class States<State> {
         }
       }
       entry.changed = Math.max(entry.changed, event.version);
-      this.report?.applied(event, entry.version, how, this.forgetting, entry.state);
+      this.report?.applied(event, entry.version, how, this.forgetting, entry.state, fold);
     }
     entry.version = entry.seen = event.version;
   }

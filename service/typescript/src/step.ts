@@ -3,11 +3,12 @@
 import { type Call, requested } from "./calls.js";
 import type { Decision, Definition } from "./definition.js";
 import { BusError } from "./errors.js";
-import type { AnyEvents, NewEvent } from "./events.js";
+import type { AnyEvents, Event, NewEvent } from "./events.js";
 import { snapshot } from "./exact.js";
 import { type Guards, Reach } from "./guards.js";
 import { CALL_REQUESTED } from "./ids.js";
 import { CANCELLED, type Due, SET, cancelling, setting } from "./schedule.js";
+import { IS_REPORTING, StepReport } from "./step-report.js";
 
 /** One decision. Its events enter the log together, and only if no state that it has read has changed; else it is made again. */
 export interface Step<State, Events = AnyEvents> {
@@ -58,6 +59,7 @@ export class OpenStep<State> implements HandlerStep<State>, SchedulingStep<State
   result: unknown;
   hasSeenStates = false;
   private hasEnded = false;
+  private report?: StepReport;
 
   constructor(
     private readonly definition: Definition<State>,
@@ -67,7 +69,9 @@ export class OpenStep<State> implements HandlerStep<State>, SchedulingStep<State
   ) {}
 
   async state(key: string): Promise<State> {
+    const reportRead = this.report?.reading(key);
     const { state, version } = await this.known(key);
+    reportRead?.(version);
     if (!this.read.has(key) && !this.hasEnded) this.read.set(key, version);
     this.hasSeenStates = true;
     return state;
@@ -82,6 +86,7 @@ export class OpenStep<State> implements HandlerStep<State>, SchedulingStep<State
   emit(type: string, key: string, data: unknown): void {
     if (this.hasEnded) this.definition.warn(`${type} of ${key} is not published, since its step has ended; await all that emits`);
     else this.events.push({ type, key, data: snapshot(data) });
+    this.report?.emitted(type, key);
   }
 
   schedule(type: string, key: string, data: unknown, due: Due): void {
@@ -99,11 +104,13 @@ export class OpenStep<State> implements HandlerStep<State>, SchedulingStep<State
   }
 
   /** Runs the user's function on this step. */
-  async take(decision: Decision<State>): Promise<this> {
+  async take(decision: Decision<State>, handler?: object, event?: Event): Promise<this> {
+    if (IS_REPORTING) this.report = new StepReport(this.definition.name, handler, event);
     try {
       this.result = await this.reach.watch(() => decision(this));
     } finally {
       this.hasEnded = true;
+      this.report?.end();
     }
     return this;
   }

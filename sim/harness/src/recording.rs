@@ -1,6 +1,6 @@
 //! What a recorded run says of itself: its plan, its faults and its violation, in words.
 
-use dacapo_core::{NodeName, planted::Bug};
+use dacapo_core::{NodeName, invocation, planted::Bug};
 use dacapo_picture::{
     detail::Detail,
     run::{self, Fault, Manifest, Operation, Violation, Way},
@@ -29,13 +29,30 @@ pub fn run_in_detail(runner: &dyn Runner, plan: &Plan, engine: Engine) -> Result
 
 /// The same, without a look at its violation.
 pub(crate) fn observed(runner: &dyn Runner, plan: &Plan, engine: Engine) -> Result<(Outcome, Detail), PlanError> {
-    let (options, mut calls) = (RunOptions { engine, keep: Keep::All, ..RunOptions::default() }, Calls::detailed());
-    Ok((runner.run_audited(plan, &options, &mut calls)?, calls.detail.unwrap_or_default()))
+    let (outcome, calls) = detailed(runner, plan, &RunOptions { engine, keep: Keep::All, ..RunOptions::default() })?;
+    Ok((outcome, calls.detail.unwrap_or_default()))
+}
+
+/// Makes a run whose calls have its detail. Services in this process note their invocations meanwhile.
+pub(crate) fn detailed(runner: &dyn Runner, plan: &Plan, options: &RunOptions) -> Result<(Outcome, Calls), PlanError> {
+    let mut calls = Calls::detailed();
+    let (outcome, mut invocations) = invocation::collecting(|| runner.run_audited(plan, options, &mut calls));
+    explain::complete_sources(&mut invocations);
+    if let Some(detail) = calls.detail_mut() {
+        detail.invocations.append(&mut invocations);
+    }
+    Ok((outcome?, calls))
 }
 
 /// Marks the actions that the story of a violation tells, and adds what a crash has left undone, and the story itself.
 pub(crate) fn mark_cause(runner: &dyn Runner, plan: &Plan, engine: Engine, outcome: &Outcome, detail: &mut Detail) {
-    let Some(violation) = outcome.violation.as_deref().filter(|_| !detail.actions.is_empty()) else { return };
+    let Some(violation) = outcome.violation.as_deref() else { return };
+    if detail.actions.is_empty() {
+        if !detail.invocations.is_empty() {
+            detail.story = explain::explain_with(runner.scenario(), plan, &outcome.records, detail, violation);
+        }
+        return;
+    }
     explain::mark_actions(runner.scenario(), plan, &outcome.records, detail, violation);
     let actions = detail.actions.len();
     explain::add_undone(detail, &outcome.records, || {

@@ -156,6 +156,7 @@ impl<S: Scenario> Engine<S> {
         let (hosts, plan) = (&request.system.hosts, &request.plan);
         let mut observer =
             (request.audit == Audit::Detail).then(|| Observer::new(hosts, plan, masking::given_secrets(hosts, plan)));
+        let mut reported = crate::sources::invocations::Reported::default();
         let (mut line, mut without_faults) = (String::new(), None);
         let secrets = match request.task {
             Task::Record => masking::given_secrets(&request.system.hosts, &request.plan),
@@ -201,7 +202,13 @@ impl<S: Scenario> Engine<S> {
                         recorder.accuse(violation);
                     }
                 }
+                Line::Step(at_us, host, text) => {
+                    reported.take(recorder.step(), Timestamp(at_us), &hosts[host].name, &text)
+                }
                 Line::Fold(at_us, host, text) => {
+                    if observer.is_some() {
+                        reported.take(recorder.step(), Timestamp(at_us), &hosts[host].name, &text);
+                    }
                     let Some(folds) = &mut folds else { continue };
                     let (host, report) = (&request.system.hosts[host], fold_report(&text).map_err(io::Error::from)?);
                     let now = Moment { step: recorder.step() + 1, at: Timestamp(at_us) };
@@ -283,7 +290,9 @@ impl<S: Scenario> Engine<S> {
             }
         }
         if let Some(observer) = observer {
-            calls.set_detail(observer.finish());
+            let mut detail = observer.finish();
+            detail.invocations = reported.invocations;
+            calls.set_detail(detail);
         }
         Ok(run)
     }

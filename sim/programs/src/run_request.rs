@@ -227,6 +227,8 @@ pub(crate) enum Line {
     Calls(u64),
     /// A system call: its time in microseconds, its host, and its text.
     Call(u64, NodeName, String),
+    /// The report of a handler or decision: its time in microseconds, its host's place, and its line.
+    Step(u64, usize, String),
     /// A [`fold_report`]: its time in microseconds, its host's place, and its line.
     Fold(u64, usize, String),
     /// A program has begun to report on a read model.

@@ -44,6 +44,9 @@ pub struct Detail {
     /// What led to the violation of its run.
     #[doc(hidden)]
     pub story: Vec<dacapo_core::finding::Line>,
+    /// What the handlers, routes and folds of services on a bus did, in order. Only reported states are stored.
+    #[doc(hidden)]
+    pub invocations: Vec<dacapo_core::invocation::Invocation>,
 }
 
 /// Something that a program did.
@@ -189,6 +192,7 @@ impl Detail {
         servers: BTreeMap::new(),
         differing: Vec::new(),
         story: Vec::new(),
+        invocations: Vec::new(),
     };
 
     /// The action with this id, unless it was left out.

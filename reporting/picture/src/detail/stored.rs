@@ -3,6 +3,7 @@
 use std::{fs, io, path::Path};
 
 use dacapo_core::{
+    invocation::Invocation,
     json,
     trace::{self, Record},
 };
@@ -17,12 +18,14 @@ pub const PACKETS: &str = "packets.pcapng";
 /// The one with the lines of its story.
 #[doc(hidden)]
 pub const STORY: &str = "story.json";
+/// The one with a state that a program has reported in each line.
+const STATES: &str = "states.jsonl";
 
 impl Detail {
     /// The actions of a recorded run. If they cannot be read, a note stands in their place.
     pub fn of(run: &Run) -> Self {
         let file = run.path.join(DETAIL);
-        if run.path.as_os_str().is_empty() || !file.exists() {
+        if run.path.as_os_str().is_empty() {
             return Self::default();
         }
         let read = |text: String| text.lines().map(|line| Ok(serde_json::from_str(line)?)).collect();
@@ -31,16 +34,26 @@ impl Detail {
         // Without this file, the manifest still has the text of the story.
         let story = fs::read(run.path.join(STORY)).unwrap_or_default();
         let story = serde_json::from_slice(&story).unwrap_or_default();
-        Self { actions: fs::read_to_string(file).and_then(read).unwrap_or_else(note), story, ..Self::default() }
+        let states = fs::read_to_string(run.path.join(STATES)).unwrap_or_default();
+        let invocations = states.lines().filter_map(|line| serde_json::from_str(line).ok()).collect();
+        let actions =
+            if file.exists() { fs::read_to_string(file).and_then(read).unwrap_or_else(note) } else { Vec::new() };
+        Self { actions, story, invocations, ..Self::default() }
     }
 
-    /// Writes its files into the directory of a run, if it is of programs.
+    /// Writes its files into the directory of a run. A run without programs has at most its story.
     pub fn write(&self, directory: &Path) -> io::Result<()> {
+        if !self.story.is_empty() || !self.packets.is_empty() {
+            fs::write(directory.join(STORY), serde_json::to_string(&self.story)? + "\n")?;
+        }
         if self.packets.is_empty() {
             return Ok(());
         }
         fs::write(directory.join(DETAIL), self.actions.iter().map(|it| encode(it) + "\n").collect::<String>())?;
-        fs::write(directory.join(STORY), serde_json::to_string(&self.story)? + "\n")?;
+        let states: String = self.invocations.iter().filter_map(state_line).collect();
+        if !states.is_empty() {
+            fs::write(directory.join(STATES), states)?;
+        }
         fs::write(directory.join(PACKETS), &self.packets)
     }
 
@@ -69,4 +82,11 @@ fn encode(action: &Action) -> String {
         untold = source.caller.as_deref_mut();
     }
     json::one_line(serde_json::to_string(&action).unwrap_or_else(|error| panic!("actions are plain data: {error}")))
+}
+
+fn state_line(Invocation { step, at, host, service, key, version, state, .. }: &Invocation) -> Option<String> {
+    let line = serde_json::json!({
+        "step": step, "at": at, "host": host, "service": service, "key": key, "version": version, "state": state.as_ref()?,
+    });
+    Some(format!("{line}\n"))
 }

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use dacapo_core::{Key, glob};
+use dacapo_core::{Key, glob, invocation};
 use mlua::{Function, Lua, Table, Value as LuaValue};
 use serde_json::Value;
 
@@ -90,7 +90,14 @@ fn get(lua: &Lua, host: &Host, key: &str) -> mlua::Result<Option<Arc<Value>>> {
         return Ok(None);
     }
     host.shared.lock().reads.insert(key.to_owned());
-    look(lua, host, key)
+    let value = look(lua, host, key)?;
+    invocation::note(|open| {
+        if host.shared.lock().doing.may_send() {
+            let state = value.as_ref().map_or_else(|| "nil".to_owned(), ToString::to_string);
+            open.add_read(key, None, Some(&state), host.script.line_in(&line(lua)));
+        }
+    });
+    Ok(value)
 }
 
 /// Looks at what the call finds at hand.

@@ -86,7 +86,7 @@ impl LuaService {
                 (Check::RebuildHandler, repeating(|| self.contradiction(event, &first.1))),
                 (Check::Errors, None),
             ];
-            checks::record(context, event.position, found);
+            checks::record(self, context, event.position, found);
         }
         let ((), run) = self.with_unhandled(first, Some(event), call, context)?;
         let handled = Some(Handled { key: event.key.clone(), position: event.position });
@@ -121,7 +121,7 @@ impl LuaService {
             let answer =
                 checks::answer_again(request.route, &told(&first), &again.as_ref().map(told).map_err(Clone::clone));
             let flaw = checks::against_again(&first.1, &again.map(|(_, run)| run)).or(answer);
-            checks::record(context, Position::ZERO, [(Check::SecondCall, flaw), (Check::Errors, None)]);
+            checks::record(self, context, Position::ZERO, [(Check::SecondCall, flaw), (Check::Errors, None)]);
         }
         let (response, run) = self.with_unhandled(first, None, call, context)?;
         let (entry, left) = (Entry { writes: self.edits_of(run.values()), ..Entry::default() }, Left::of(&run));

@@ -199,8 +199,8 @@ impl Examination<'_> {
             }
         });
         let first = if options.keep == Keep::All && self.telling != Telling::Brief {
-            let mut calls = Calls::detailed();
-            Audited { outcome: runner.run_audited(plan, &options, &mut calls)?, calls }
+            let (outcome, calls) = crate::recording::detailed(runner, plan, &options)?;
+            Audited { outcome, calls }
         } else if self.twice {
             Audited::run(runner, plan, &options)?
         } else {

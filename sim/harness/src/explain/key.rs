@@ -3,7 +3,7 @@
 use dacapo_core::{Event, Key, Version, timer, trace::What};
 use dacapo_picture::{run::Knew, words::span};
 
-use super::{Past, writes::Sending};
+use super::{Past, calls, writes::Sending};
 
 /// Events of a key that are told one by one, the last ones before the violation.
 const EVENTS_MAX: usize = 4;
@@ -46,8 +46,9 @@ impl<'a> History<'a> {
     pub(super) fn of(past: &'a Past<'a>) -> Option<Self> {
         let log = || past.writes.log.values().copied();
         let named = log().rev().find(|event| past.names(&format!("{}@{}", event.key, event.version)));
-        let key =
-            named.or_else(|| log().rev().find(|event| past.names(event.key.as_str()))).map(|event| event.key.clone());
+        // A message begins with its subject, and may go on to list other keys.
+        let first_named = || log().filter_map(|event| Some((past.place_of(event.key.as_str())?, &event.key))).min();
+        let key = named.map(|event| &event.key).or_else(|| first_named().map(|(_, key)| key)).cloned();
         let key = key.or_else(|| {
             let is_commit = matches!(past.at(past.violation.step)?.what, What::CommitDurable { .. });
             let steps = [&past.violation.steps[..], &[past.violation.step]].concat();
@@ -56,6 +57,22 @@ impl<'a> History<'a> {
         let is_in = |event: &&Event| event.key == key && named.is_none_or(|last| event.version <= last.version);
         let events: Vec<&Event> = log().filter(is_in).collect();
         (!events.is_empty()).then_some(Self { past, key, events })
+    }
+
+    pub(super) const fn key(&self) -> &Key {
+        &self.key
+    }
+
+    /// The event at whose commit the violation was seen.
+    pub(super) fn violating(&self) -> Option<&'a Event> {
+        let What::CommitDurable { commit } = &self.past.at(self.past.violation.step)?.what else { return None };
+        let last = self.events.iter().copied().rfind(|event| !timer::is_request(&event.event_type))?;
+        commit.events.iter().any(|event| event.id == last.id).then_some(last)
+    }
+
+    /// The outcome of a call demands no version, and races with nothing.
+    pub(super) fn is_race(&self) -> bool {
+        self.overtaken().is_some() && self.events.last().is_some_and(|last| calls::answered(self.past, last).is_none())
     }
 
     /// The events that its sentences name.

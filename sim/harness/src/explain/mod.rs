@@ -5,8 +5,9 @@
 //! |---|---|
 //! | `steps` | the steps that belong to a violation |
 //! | `writes` | who wrote each event, knowing and demanding which version |
-//! | `key` | the story of a key: for what services promise |
-//! | `calls` | the story of a key with calls to other systems |
+//! | `handlings` | how events were handled, and at which lines: for what services promise |
+//! | `key` | the versions of a key, and decisions that raced on it |
+//! | `calls` | calls to other systems, and their outcomes |
 //! | `messages` | the story of some events and requests, message by message: for what the bus promises |
 //! | `timeline` | the requests with their answers, and the faults: beside the story, and for programs in its place |
 //! | `time` | jumps of the clocks, and the timers that still wait |
@@ -17,6 +18,7 @@
 
 mod calls;
 mod cause;
+mod handlings;
 mod key;
 mod messages;
 mod missed_write;
@@ -30,7 +32,6 @@ mod writes;
 
 pub(crate) use dacapo_core::finding::as_text;
 use dacapo_core::{
-    Event,
     finding::{Finding, Line, LineKind},
     readable::readable,
     trace::{Record, What},
@@ -38,7 +39,7 @@ use dacapo_core::{
 use dacapo_picture::{detail::Detail, run::has_bus};
 use dacapo_properties::{PROMISES, Scenario, Violation, cluster, of_programs};
 
-pub(crate) use self::cause::add_undone;
+pub(crate) use self::{cause::add_undone, handlings::sources::complete as complete_sources};
 pub use self::{
     key::{Decision, Race},
     steps::steps,
@@ -94,11 +95,16 @@ impl<'a> Past<'a> {
 
     /// Whether the message of the violation has this name, and not just a longer one.
     fn names(&self, name: &str) -> bool {
+        self.place_of(name).is_some()
+    }
+
+    /// Where the message first has this name.
+    fn place_of(&self, name: &str) -> Option<usize> {
         let message = &self.violation.message;
         let goes_on = |c: char| c.is_alphanumeric() || matches!(c, '-' | '_');
         let is_whole =
             |at: usize| !message[..at].ends_with(goes_on) && !message[at + name.len()..].starts_with(goes_on);
-        message.match_indices(name).any(|(at, _)| is_whole(at))
+        message.match_indices(name).map(|(at, _)| at).find(|at| is_whole(*at))
     }
 }
 
@@ -130,17 +136,15 @@ pub(crate) fn explain_with(
     let is_of_handler =
         past.at(violation.step).is_some_and(|record| matches!(record.what, What::HandlerChecked { .. }));
     let is_of_service = !is_of_bus && !is_of_handler;
-    let history = key::History::of(&past).filter(|_| is_of_service);
-    // An answer demands no version, and races with nothing.
-    let is_decision = |event: &&Event| calls::answered(&past, event).is_none();
-    let is_race = history.as_ref().is_some_and(|it| it.race().is_some() && it.told().last().is_some_and(is_decision));
-    let mut sentences = match (calls::key_of(&past).filter(|_| is_of_service && !is_race), history) {
-        (Some(key), _) => calls::sentences(&past, plan, key),
-        (None, Some(history)) => [history.sentences(), messages::mishaps(&past, plan, &history.told())].concat(),
-        (None, None) => messages::sentences(&past, plan),
-    };
-    sentences.extend(time::sentences(&past, plan));
-    made_readable(sentences.into_iter().map(|text| LineKind::Sentence.line(text)).collect())
+    let of_handlings = handlings::story::of_failure(&past, plan)
+        .or_else(|| if is_of_service { handlings::story::of_key(&past, plan) } else { None });
+    let mut story = of_handlings.unwrap_or_else(|| {
+        let sentences = messages::sentences(&past, plan).into_iter().map(|text| LineKind::Sentence.line(text));
+        sentences.chain(handlings::story::of_fold(&past)).collect()
+    });
+    let pattern = story.pop_if(|line| line.kind == LineKind::Pattern);
+    story.extend(time::sentences(&past, plan).into_iter().map(|text| LineKind::Sentence.line(text)).chain(pattern));
+    made_readable(story)
 }
 
 /// Marks the actions behind what [`explain_with`] tells.

@@ -162,11 +162,16 @@ impl<'a> Writes<'a> {
 
     /// An event in the words of the scenario; without them, its type, key and data.
     pub(super) fn words(&self, scenario: &dyn Scenario, event: &Event) -> String {
-        let batch = self.sending(event).map_or(&[][..], |sending| sending.events);
-        let together: Vec<Event> = batch.iter().filter(|other| other.id != event.id).map(as_event).collect();
-        scenario.tell(event, &together.iter().collect::<Vec<_>>()).unwrap_or_else(|| {
+        self.own_words(scenario, event).unwrap_or_else(|| {
             format!("{} {} on {}", event.event_type, clipped(event.data.as_str(), DATA_CHARS_MAX), event.key)
         })
+    }
+
+    /// The words that the scenario has for an event.
+    pub(super) fn own_words(&self, scenario: &dyn Scenario, event: &Event) -> Option<String> {
+        let batch = self.sending(event).map_or(&[][..], |sending| sending.events);
+        let together: Vec<Event> = batch.iter().filter(|other| other.id != event.id).map(as_event).collect();
+        scenario.tell(event, &together.iter().collect::<Vec<_>>())
     }
 }
 
@@ -182,6 +187,12 @@ impl Sending<'_> {
     /// The version of the key on which it was decided.
     pub(super) fn ground(&self) -> Option<Version> {
         self.demanded.or(self.given_up).or(self.known)
+    }
+
+    /// How many events of its batch have the type and the key of this one, and come before it.
+    pub(super) fn alike_before(&self, event: &Event) -> usize {
+        let before = self.events.iter().take_while(|own| own.id != event.id);
+        before.filter(|own| own.event_type == event.event_type && own.key == event.key).count()
     }
 
     /// Whether this event was sent with it.

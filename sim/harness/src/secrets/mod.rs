@@ -1,7 +1,8 @@
 //! Finds passwords and tokens by the names of their fields, and masks them.
 //!
-//! `plan` finds those that a plan holds, and `git` keeps such files out of a repository.
+//! `plan` finds those that a plan holds, `code` those in source lines, and `git` keeps such files out of a repository.
 
+pub mod code;
 mod git;
 mod plan;
 

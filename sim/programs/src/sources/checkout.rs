@@ -22,9 +22,6 @@ use crate::{
     system::{CodeSpec, HostSpec},
 };
 
-/// So many lines are shown on each side of a source.
-const LINES_AROUND: usize = 3;
-
 /// The sources of some hosts, as they are now.
 pub(crate) struct Checkout<'a> {
     hosts: &'a [HostSpec],
@@ -98,14 +95,11 @@ impl<'a> Checkout<'a> {
     }
 
     pub(super) fn show(&mut self, line: &OwnLine, secrets: &BTreeSet<String>) -> Source {
-        let (text, index) = (self.files.text(&line.file), line.number as usize - 1);
-        let shown = |text: &str| code::shown(text, secrets);
         // Python calls what has no name `<module>` or `<lambda>`.
         let function = if line.function.starts_with('<') { "" } else { &line.function };
-        let (path, own) = (self.files.shown(&line.file), shown(code::line(&text, line.number)));
-        let mut source = Source::new(&readable(&path), line.number, &readable(function), &own);
-        source.before = text.lines().take(index).skip(index.saturating_sub(LINES_AROUND)).map(shown).collect();
-        source.after = text.lines().skip(index + 1).take(LINES_AROUND).map(shown).collect();
+        let mut source = Source::new(&readable(&self.files.shown(&line.file)), line.number, &readable(function), "");
+        source.quote(&self.files.text(&line.file));
+        source.mask(&|text| code::shown(text, secrets));
         source
     }
 }

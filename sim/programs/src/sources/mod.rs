@@ -12,12 +12,14 @@
 //! | `choice` | which frame of a stack is named |
 //! | `search` | the only text in the sources that is a statement |
 //! | `node`, `second_run` | the hook, and which actions of two runs are the same |
+//! | `invocations` | the lines that services on a bus report |
 //! | `code` | functions, quoted texts and secrets in a source file |
 
 mod checkout;
 mod choice;
 mod code;
 mod go;
+pub(crate) mod invocations;
 pub(crate) mod node;
 mod own_files;
 mod search;

@@ -36,6 +36,8 @@ const TIMERS_STOP_AFTER_US: u64 = 45_000_000;
 
 /// The variable that tells programs where to report their folds.
 const FOLDS: (&str, &str) = ("DACAPO_FOLDS", ASSERTIONS);
+/// The variable that tells programs where to report what their handlers do.
+const STEPS: (&str, &str) = ("DACAPO_STEPS", ASSERTIONS);
 
 /// What is known of the bus.
 #[derive(Debug, Default)]
@@ -116,7 +118,7 @@ impl Run<'_> {
             spec.variables.extend(waits.then(|| (COMMIT_WAIT_VARIABLE.into(), kind.into())));
             return;
         }
-        for (ours, value) in [BUS_ADDRESS, FOLDS] {
+        for (ours, value) in [BUS_ADDRESS, FOLDS, STEPS] {
             if spec.variables.iter().all(|(name, _)| name != ours) {
                 spec.variables.push((ours.into(), value.into()));
             }

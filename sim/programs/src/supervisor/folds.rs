@@ -1,4 +1,4 @@
-//! The lines in which programs on a bus report what they fold. They go to the judge, beside the trace.
+//! The lines in which programs on a bus report what they fold, and what their handlers do. Both stand beside the trace.
 
 use std::io;
 
@@ -7,16 +7,26 @@ use dacapo_picture::words::clipped;
 use dacapo_properties::of_programs::folds::Report;
 
 use super::Run;
-use crate::run_request::{Ending, Line, fold_report};
+use crate::run_request::{Audit, Ending, Line, fold_report};
 
 /// How such a line begins.
 pub(super) const BEGIN: &str = "{\"dacapo_fold\"";
+/// How the report of a handler or decision begins.
+pub(super) const STEP_BEGIN: &str = "{\"dacapo_step\"";
 
 /// Of a line in an error.
 const SHOWN_CHARS_MAX: usize = 240;
 
 impl Run<'_> {
-    /// Takes such a line of a host.
+    /// Programs report their steps in every run, so that the run which is told is the one that has failed.
+    pub(super) fn take_step(&mut self, n: usize, line: String) -> io::Result<()> {
+        if self.request.audit != Audit::Detail || n >= self.specs.len() {
+            return Ok(());
+        }
+        self.tell(&Line::Step(self.plan_us(), n, line))
+    }
+
+    /// Takes the report of a fold.
     pub(super) fn take_fold(&mut self, n: usize, line: &str) -> io::Result<()> {
         let (Some(bus), Some(spec)) = (&mut self.bus, self.specs.get(n)) else { return Ok(()) };
         let flaw = match fold_report(line) {

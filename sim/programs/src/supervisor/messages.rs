@@ -88,6 +88,7 @@ impl Run<'_> {
     fn take(&mut self, n: usize, heard: Heard) -> io::Result<()> {
         match heard {
             Heard::Report(line) if line.starts_with(folds::BEGIN) => self.take_fold(n, &line),
+            Heard::Report(line) if line.starts_with(folds::STEP_BEGIN) => self.take_step(n, line),
             Heard::Report(line) if line.starts_with(HOOK_LINE) && self.specs.get(n).is_some_and(|it| it.is_test) => {
                 self.dump_for_hook(&line)?;
                 self.tell(&Line::Hook(self.plan_us(), line))

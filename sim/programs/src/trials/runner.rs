@@ -127,7 +127,9 @@ impl<S: Scenario> TrialRunner<S> {
             second_run::copy_stacks(&second, &mut detail.actions);
         }
         let secrets = std::mem::take(&mut detail.secrets);
-        sources::add_to(&mut detail.actions, &mut Checkout::new(&request.system.hosts), &secrets);
+        let mut checkout = Checkout::new(&request.system.hosts);
+        sources::add_to(&mut detail.actions, &mut checkout, &secrets);
+        sources::invocations::resolve(&mut detail.invocations, &mut checkout, &secrets);
     }
 
     /// Repeats a run with the hook of Node, if any host needs that. However it ends, only its actions count.

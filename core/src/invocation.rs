@@ -1,0 +1,192 @@
+//! What one run of a handler, route or fold has read and emitted, and at which lines.
+//!
+//! Invocations stand beside the trace, so they change no step and no fingerprint. Services in Rust and Lua note them only within
+//! [`collecting`]. Programs report them as `docs/FORMATS.md` describes.
+
+use std::cell::{Cell, RefCell};
+
+use serde::{Deserialize, Serialize};
+
+use crate::{Position, Timestamp, Version, finding::Source, underway};
+
+/// Bounds the memory of a run. A story lacks the lines of later invocations.
+pub const INVOCATIONS_MAX: usize = 100_000;
+/// A state is noted up to this length.
+const STATE_CHARS_MAX: usize = 400;
+
+/// The innermost line is first. When the run has ended, only the first one in the application's own files is left.
+pub type Stack = Vec<Source>;
+
+/// One run of a function of a service.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Invocation {
+    /// The last record before it.
+    pub step: u64,
+    pub at: Timestamp,
+    pub host: String,
+    /// The reports of its beginning and its end share this number. It is 0 if there is only one report.
+    pub id: u64,
+    pub has_ended: bool,
+    pub service: String,
+    /// Instances with the same code have the same number.
+    pub release: u32,
+    pub kind: Kind,
+    /// The position of the event that it was given.
+    pub position: Position,
+    /// Where the function is defined.
+    pub stack: Stack,
+    /// The type that implements a service in Rust. Its functions are looked up by this name.
+    #[serde(skip)]
+    pub rust_type: &'static str,
+    pub reads: Vec<Read>,
+    pub emits: Vec<Emit>,
+    pub failure: Option<Failure>,
+    /// What a check of a script has found wrong with it.
+    pub flaw: Option<Failure>,
+    /// The key of a fold.
+    pub key: String,
+    /// The version of the state after a fold.
+    pub version: Version,
+    /// That state, if a program has reported it.
+    pub state: Option<String>,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Kind {
+    /// A function that was registered for the event's type.
+    Handler,
+    /// The work on a delivered event, which may only be folded.
+    Delivery,
+    /// A route, a tick or a publish.
+    #[default]
+    Decision,
+    #[serde(rename = "applied")]
+    Fold,
+    ReadModel,
+}
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Read {
+    pub key: String,
+    /// A value that a script gathers over keys has no version.
+    pub version: Option<Version>,
+    pub state: Option<String>,
+    pub stack: Stack,
+}
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Emit {
+    #[serde(rename = "type")]
+    pub event_type: String,
+    pub key: String,
+    pub stack: Stack,
+}
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Failure {
+    pub error: String,
+    pub stack: Stack,
+}
+
+impl Read {
+    pub fn set_state(&mut self, state: &str) {
+        self.state = Some(clipped(state));
+    }
+}
+
+impl Failure {
+    pub fn new(error: &str, stack: Stack) -> Self {
+        Self { error: error.to_owned(), stack }
+    }
+}
+
+impl Invocation {
+    /// Only the first read of a key is kept.
+    pub fn add_read(&mut self, key: &str, version: Option<Version>, state: Option<&str>, stack: Stack) {
+        if self.reads.iter().all(|read| read.key != key) {
+            self.reads.push(Read { key: key.to_owned(), version, state: state.map(clipped), stack });
+        }
+    }
+
+    pub fn add_emit(&mut self, event_type: &str, key: &str, stack: Stack) {
+        self.emits.push(Emit { event_type: event_type.to_owned(), key: key.to_owned(), stack });
+    }
+
+    /// Returns its own stack, and those of all that it did.
+    pub fn stacks_mut(&mut self) -> Vec<&mut Stack> {
+        let mut stacks = vec![&mut self.stack];
+        stacks.extend(self.reads.iter_mut().map(|read| &mut read.stack));
+        stacks.extend(self.emits.iter_mut().map(|emit| &mut emit.stack));
+        stacks.extend(self.failure.iter_mut().chain(&mut self.flaw).map(|failure| &mut failure.stack));
+        stacks
+    }
+
+    /// Passes its states and its error through a function that hides secrets.
+    pub fn mask(&mut self, masked: &dyn Fn(&str) -> String) {
+        let states = self.reads.iter_mut().filter_map(|read| read.state.as_mut()).chain(&mut self.state);
+        for text in states.chain(self.failure.as_mut().map(|failure| &mut failure.error)) {
+            *text = masked(text);
+        }
+    }
+}
+
+thread_local! {
+    static IS_COLLECTING: Cell<bool> = const { Cell::new(false) };
+    static OPEN: RefCell<Option<Invocation>> = const { RefCell::new(None) };
+    static ENDED: RefCell<Vec<Invocation>> = const { RefCell::new(Vec::new()) };
+}
+
+/// Returns the invocations that `work` makes on this thread, until its first simulated run has ended.
+pub fn collecting<T>(work: impl FnOnce() -> T) -> (T, Vec<Invocation>) {
+    let (was_collecting, former) = (IS_COLLECTING.replace(true), ENDED.take());
+    let returned = work();
+    IS_COLLECTING.set(was_collecting);
+    OPEN.set(None);
+    (returned, ENDED.replace(former))
+}
+
+pub(crate) fn stop_collecting() {
+    IS_COLLECTING.set(false);
+}
+
+/// Begins an invocation. One that was begun and not [ended](end) is void.
+pub fn begin(fill: impl FnOnce(&mut Invocation)) {
+    if IS_COLLECTING.get() {
+        let (step, at) = underway::here().map_or((0, Timestamp(0)), |run| run.step());
+        let mut invocation = Invocation { step, at, has_ended: true, ..Invocation::default() };
+        fill(&mut invocation);
+        OPEN.set(Some(invocation));
+    }
+}
+
+/// Adds to the invocation that has begun.
+pub fn note(add: impl FnOnce(&mut Invocation)) {
+    if IS_COLLECTING.get() {
+        OPEN.with_borrow_mut(|open| {
+            if let Some(open) = open {
+                add(open);
+            }
+        });
+    }
+}
+
+/// Keeps the invocation that has begun.
+pub fn end() {
+    if IS_COLLECTING.get() && ENDED.with_borrow(Vec::len) < INVOCATIONS_MAX {
+        ENDED.with_borrow_mut(|ended| ended.extend(OPEN.take()));
+    }
+}
+
+fn clipped(state: &str) -> String {
+    state.chars().take(STATE_CHARS_MAX).collect()
+}

@@ -1,0 +1,126 @@
+"""Tells the simulator at which lines handlers read, emit and fail. Outside a simulation there is no report."""
+
+import asyncio
+import contextlib
+import functools
+import inspect
+import io
+import itertools
+import json
+import os
+import sys
+import traceback
+import zlib
+from collections.abc import Iterable
+from types import CodeType, FrameType
+from weakref import WeakKeyDictionary
+
+from .errors import described
+from .events import Event, NewEvent
+
+PATH = os.environ.get("DACAPO_STEPS", "")
+# These keep a report small.
+FRAMES_MAX = 4
+ITEMS_MAX = 16
+ERROR_CHARS_MAX = 400
+
+Stack = list[dict[str, object]]
+
+_LIBRARIES = (os.path.dirname(__file__) + os.sep, os.path.dirname(asyncio.__file__) + os.sep)
+_numbers = itertools.count(1)
+_followed: WeakKeyDictionary[asyncio.Task[object], Event] = WeakKeyDictionary()
+
+# Output to a pipe is buffered, and a crash would lose what handlers have printed.
+if PATH and isinstance(sys.stdout, io.TextIOWrapper):
+    sys.stdout.reconfigure(line_buffering=True)
+
+
+class StepReport:
+    """One run of a handler or a decision. A handler is also reported when it begins, since a crash may end it."""
+
+    def __init__(self, service: str, function: object, event: Event | None = None) -> None:
+        self._reads: list[object] = []
+        self._emits: list[object] = []
+        self._fields = {"id": os.getpid() << 32 | next(_numbers), "service": service, "kind": "decision", "stack": definition_of(function)}
+        if event:
+            self._fields |= {"kind": "handler", "position": event.position}
+            _write(self._fields)
+
+    def read(self, key: str, version: int) -> None:
+        if len(self._reads) < ITEMS_MAX:
+            self._reads.append({"key": key, "version": version, "stack": _caller()})
+
+    def emitted(self, type: str, key: str) -> None:
+        if len(self._emits) < ITEMS_MAX:
+            self._emits.append({"type": type, "key": key, "stack": _caller()})
+
+    def end(self) -> None:
+        _write(self._fields | {"reads": self._reads, "emits": self._emits, "has_ended": True})
+
+
+def published(service: str, events: Iterable[NewEvent]) -> None:
+    """Reports events that are published outside of a step."""
+    if PATH:
+        report = StepReport(service, None)
+        for event in events:
+            report.emitted(event.type, event.key)
+        report.end()
+
+
+def failed(service: str, kind: str, event: Event, error: BaseException) -> None:
+    """Reports that a `delivery` or a `read_model` has failed at an event."""
+    if PATH:
+        frames = [it for each in (error, error.__cause__) if each for it in traceback.walk_tb(each.__traceback__)]
+        stack = _stack(reversed(frames), len(frames))
+        # Deep inside of a library, the application's frames are the outermost ones.
+        del stack[FRAMES_MAX : -2 * FRAMES_MAX]
+        failure = {"error": described(error)[:ERROR_CHARS_MAX], "stack": stack}
+        _write({"service": service, "kind": kind, "position": event.position, "failure": failure})
+
+
+def following(service: str, event: Event) -> None:
+    """Notes that the current task gets this event. If that task dies, it is reported as a read model."""
+    if PATH and (task := asyncio.current_task()):
+        if task not in _followed:
+            task.add_done_callback(functools.partial(_report_death, service))
+        _followed[task] = event
+
+
+def definition_of(function: object) -> Stack:
+    """Returns the line at which a function begins."""
+    while isinstance(function, functools.partial):
+        function = function.func
+    code = getattr(inspect.unwrap(function), "__code__", None) if callable(function) else None
+    return [_place(code, code.co_firstlineno)] if code and not code.co_filename.startswith(_LIBRARIES) else []
+
+
+def _report_death(service: str, task: asyncio.Task[object]) -> None:
+    # After a call of `exception()`, asyncio would not log an error that nobody awaits.
+    if error := getattr(task, "_exception", None):
+        failed(service, "read_model", _followed[task], error)
+
+
+def _caller() -> Stack:
+    return _stack(traceback.walk_stack(sys._getframe()), 1)
+
+
+def _stack(frames: Iterable[tuple[FrameType, int]], most: int) -> Stack:
+    own = (_place(frame.f_code, line) for frame, line in frames if not frame.f_code.co_filename.startswith(_LIBRARIES))
+    return list(itertools.islice(own, most))
+
+
+def _place(code: CodeType, line: int) -> dict[str, object]:
+    return {"path": code.co_filename, "line": line, "function": code.co_name}
+
+
+def _write(fields: dict[str, object]) -> None:
+    # A report must not change what the service does.
+    with contextlib.suppress(OSError):
+        file, release = _opened()
+        os.write(file, json.dumps({"dacapo_step": fields | {"release": release}}, default=str).encode() + b"\n")
+
+
+@functools.cache
+def _opened() -> tuple[int, int]:
+    """Returns the file, and a number that tells the commands of two releases apart."""
+    return os.open(PATH, os.O_WRONLY | os.O_APPEND | os.O_CREAT, 0o600), zlib.crc32(ascii([os.getcwd(), sys.argv]).encode())

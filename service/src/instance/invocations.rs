@@ -1,0 +1,72 @@
+//! Notes what handlers, routes and folds do, for the story of a simulated run. In production nothing is noted.
+
+use std::{panic::Location, path::Path};
+
+use dacapo_core::{
+    Event, EventType, Key,
+    finding::Source,
+    invocation::{self, Failure, Kind, Stack},
+};
+
+use super::{Instance, context::HandlerRun};
+use crate::service::Service;
+
+impl<S: Service> Instance<S> {
+    pub(super) fn begin_invocation(&self, kind: Kind, event: Option<&Event>) {
+        invocation::begin(|begun| {
+            (begun.host, begun.service) = (self.config.name.to_string(), self.name.to_string());
+            (begun.kind, begun.release, begun.rust_type) = (kind, self.service.code(), std::any::type_name::<S>());
+            if let Some(event) = event {
+                (begun.position, begun.key, begun.version) = (event.position, event.key.to_string(), event.version);
+            }
+        });
+    }
+
+    /// Ends the invocation of a handler or route. The states that it has read have not changed since.
+    pub(super) fn end_invocation(&self, ran: &HandlerRun, error: Option<&str>) {
+        invocation::note(|open| {
+            for (key, version) in &ran.reads {
+                let Some(read) = open.reads.iter_mut().find(|read| read.key == key.as_str()) else { continue };
+                read.version = Some(*version);
+                if read.state.is_none()
+                    && let Some(Ok(state)) = self.states.get(key).map(|entry| serde_json::to_string(&entry.state))
+                {
+                    read.set_state(&state);
+                }
+            }
+            if let Some(error) = error {
+                open.failure.get_or_insert_with(|| Failure::new(error, Stack::new()));
+            }
+        });
+        invocation::end();
+    }
+}
+
+#[track_caller]
+pub(super) fn note_read(key: &Key) {
+    let caller = Location::caller();
+    invocation::note(|open| {
+        if let Some(stack) = of_application(caller) {
+            open.add_read(key.as_str(), None, None, stack);
+        }
+    });
+}
+
+#[track_caller]
+pub(super) fn note_emit(event_type: &EventType, key: &Key) {
+    let caller = Location::caller();
+    invocation::note(|open| {
+        if let Some(stack) = of_application(caller) {
+            open.add_emit(event_type.as_str(), key.as_str(), stack);
+        }
+    });
+}
+
+/// Returns none for a caller in this crate, such as the host of scripts, which notes the script's lines itself.
+fn of_application(caller: &Location<'_>) -> Option<Stack> {
+    let own_sources = Path::new(file!()).parent()?.parent()?;
+    if Path::new(caller.file()).starts_with(own_sources) {
+        return None;
+    }
+    Some(vec![Source::new(caller.file(), caller.line(), "", "")])
+}

@@ -1,0 +1,64 @@
+/** The application's lines in the stack of an error. Compiled code is traced back by its source map. */
+
+import { readFileSync } from "node:fs";
+import { SourceMap, type SourceMapPayload } from "node:module";
+import { dirname, resolve } from "node:path";
+import { fileURLToPath } from "node:url";
+
+export interface Place {
+  path: string;
+  line: number;
+}
+
+const FRAME = /^\s+at (?:async )?(?:.*? \()?((?:file:\/\/)?\/.*):(\d+):(\d+)\)?$/gm;
+
+const maps = new Map<string, { map: SourceMap; folder: string } | undefined>();
+let clientFolder: string | undefined;
+
+/** The innermost come first. */
+export function placesOf(error: unknown, most: number): Place[] {
+  clientFolder ??= dirname(framesOf(new Error()).next().value?.path ?? "");
+  const places: Place[] = [];
+  for (const place of framesOf(error)) {
+    if (dirname(place.path) !== clientFolder && !isInstalled(place.path)) places.push(place);
+    if (places.length === most) break;
+  }
+  return places;
+}
+
+function* framesOf(error: unknown): Generator<Place, undefined> {
+  for (const [, file = "", line, column] of String(error instanceof Error && error.stack).matchAll(FRAME)) {
+    yield original(pathOf(file), Number(line), Number(column));
+  }
+}
+
+function original(path: string, line: number, column: number): Place {
+  if (!maps.has(path)) maps.set(path, isInstalled(path) ? undefined : readMap(path));
+  const found = maps.get(path);
+  if (!found) return { path, line };
+  const entry = found.map.findEntry(line - 1, column - 1);
+  if (!("originalSource" in entry) || !entry.originalSource || entry.generatedLine !== line - 1) return { path, line };
+  return { path: resolve(found.folder, pathOf(entry.originalSource)), line: entry.originalLine + 1 };
+}
+
+function readMap(path: string): { map: SourceMap; folder: string } | undefined {
+  try {
+    const address = /^\/\/# sourceMappingURL=(.+)$/m.exec(readFileSync(path, "utf8"))?.[1];
+    if (!address) return undefined;
+    const inline = /^data:.*?base64,(.*)/.exec(address)?.[1];
+    const file = inline ? path : resolve(dirname(path), decodeURI(address));
+    const payload = JSON.parse((inline ? Buffer.from(inline, "base64") : readFileSync(file)).toString()) as SourceMapPayload;
+    return { map: new SourceMap(payload), folder: resolve(dirname(file), payload.sourceRoot || "") };
+  } catch {
+    // Without a map, the compiled line is named.
+    return undefined;
+  }
+}
+
+function isInstalled(path: string): boolean {
+  return path.includes("/node_modules/");
+}
+
+function pathOf(file: string): string {
+  return file.startsWith("file:///") ? fileURLToPath(file) : file;
+}

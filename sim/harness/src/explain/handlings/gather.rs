@@ -1,0 +1,175 @@
+//! Makes handlings of the records and the invocations of a run.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use dacapo_core::{
+    Event, EventId, Expectation, NodeName, Position,
+    invocation::{Failure, Invocation, Kind, Stack},
+    store::{Commit, Ended},
+    trace::{Frame, Record, What},
+    wire::{FromBus, ToBus},
+};
+
+use super::{Attempt, Handling, Handlings, Loss};
+use crate::explain::{Past, calls::is_call};
+
+impl<'a> Handlings<'a> {
+    pub(super) fn of(past: &'a Past<'a>) -> Self {
+        let (noted, last_step) = (&past.detail.invocations, past.violation.step);
+        let invocations = &noted[..noted.partition_point(|run| last_step == 0 || run.step < last_step)];
+        let reporting = noted.iter().filter(|run| run.kind != Kind::Fold).map(|run| run.service.as_str()).collect();
+        let mut gathering = Gathering { reporting, ..Gathering::default() };
+        let mut pending = invocations.iter().peekable();
+        for record in past.records {
+            gathering.take_record(record);
+            while let Some(run) = pending.next_if(|run| run.step <= record.step) {
+                if !matches!(run.kind, Kind::Fold | Kind::Decision) {
+                    gathering.take_attempt(run.clone());
+                }
+            }
+        }
+        let Gathering { log, handlings, .. } = gathering;
+        let by_id = log.values().map(|(event, _)| (&event.id, *event)).collect();
+        let mut gathered = Self { past, invocations, all: Vec::new(), log, by_id };
+        gathered.all = gathered.of_handlers(handlings.into_values().collect());
+        gathered.all.sort_by_key(|handling| (handling.deciding().step, handling.event.position));
+        gathered
+    }
+
+    /// Leaves out the types that a service only folds, and the events that a restore has lost.
+    fn of_handlers(&self, mut handlings: Vec<Handling<'a>>) -> Vec<Handling<'a>> {
+        let mut handled = BTreeSet::new();
+        for handling in &handlings {
+            let is_at_work = |it: &Attempt| it.run.kind == Kind::Handler || !it.run.reads.is_empty();
+            let is_outcome = self.cause_of(handling.event).is_some_and(is_call);
+            if is_outcome || !handling.emitted.is_empty() || handling.attempts.iter().any(is_at_work) {
+                handled.insert((handling.service().to_owned(), &handling.event.event_type));
+            }
+        }
+        handlings.retain(|it| {
+            let has_erred = it.failure().is_some() || it.deciding().flaw.is_some();
+            let has_handler = handled.contains(&(it.service().to_owned(), &it.event.event_type));
+            (has_erred || has_handler) && self.by_id.contains_key(&it.event.id)
+        });
+        handlings
+    }
+}
+
+#[derive(Default)]
+struct Gathering<'a> {
+    /// The services that have invocations.
+    reporting: BTreeSet<&'a str>,
+    /// The service of each connection of a host.
+    services: BTreeMap<(&'a NodeName, u64), &'a str>,
+    log: BTreeMap<Position, (&'a Event, &'a Record)>,
+    /// By event, service, and whether a read model does it. After a restore, a position means another event.
+    handlings: BTreeMap<(&'a EventId, String, bool), Handling<'a>>,
+}
+
+impl<'a> Gathering<'a> {
+    fn take_record(&mut self, record: &'a Record) {
+        match &record.what {
+            What::CommitDurable { commit } | What::Found { commit } => self.take_commit(record, commit),
+            What::LogReplaced { as_of, position } => {
+                self.log.retain(|kept, _| kept <= position);
+                for handling in self.handlings.values_mut() {
+                    if let Some((place, _)) = handling.completed.take_if(|(_, step)| *step > *as_of) {
+                        handling.attempts[place].loss = Some(Loss::Restore);
+                        handling.emitted.clear();
+                    }
+                }
+            }
+            What::Stopped { .. } => self.lose(record, None, Loss::HostStopped),
+            What::FrameReceived { frame: Frame::FromBus(frame), .. } => {
+                if let FromBus::Conflict(conflict) = &**frame {
+                    self.lose(record, Some(conflict.position), Loss::Conflict);
+                }
+            }
+            What::FrameSent { connection, frame: Frame::ToBus(frame) } => self.take_frame(record, *connection, frame),
+            _ => {}
+        }
+    }
+
+    fn take_commit(&mut self, record: &'a Record, commit: &'a Commit) {
+        for event in &commit.events {
+            self.log.entry(event.position).or_insert((&**event, record));
+        }
+        for completion in commit.completions.iter().filter(|completion| completion.ended != Ended::Skipped) {
+            let Some(&(event, _)) = self.log.get(&completion.position) else { continue };
+            let name = (&event.id, completion.service.to_string(), false);
+            let Some(handling) = self.handlings.get_mut(&name).filter(|it| it.completed.is_none()) else { continue };
+            // An instance that was replaced may have run later. By default, the name of an instance begins with its host.
+            let instance = completion.instance.as_ref().map_or("", |name| name.as_str());
+            let place = handling.attempts.iter().rposition(|attempt| instance.starts_with(&attempt.run.host));
+            handling.completed = Some((place.unwrap_or(handling.attempts.len() - 1), record.step));
+            handling.emitted = completion.produced.iter().filter_map(|it| Some(self.log.get(it)?.0)).collect();
+        }
+    }
+
+    /// The answer to a delivery stands for an attempt, unless its service reports those.
+    fn take_frame(&mut self, record: &'a Record, connection: u64, frame: &'a ToBus) {
+        if let ToBus::Hello(hello) = frame {
+            self.services.insert((&record.node, connection), hello.service.as_str());
+        }
+        let Some(&service) = self.services.get(&(&record.node, connection)) else { return };
+        if self.reporting.contains(service) {
+            return;
+        }
+        let mut run = Invocation::default();
+        let token = match frame {
+            ToBus::Nack(nack) => {
+                (run.position, run.failure) = (nack.position, Some(Failure::new(&nack.reason, Stack::new())));
+                nack.token
+            }
+            ToBus::Complete(complete) => {
+                run.position = complete.position;
+                for event in &complete.events {
+                    if let Expectation::Version(version) = event.expectation {
+                        run.add_read(event.key.as_str(), Some(version), None, Stack::new());
+                    }
+                }
+                for guard in complete.guards.iter().filter(|it| self.log.values().any(|(own, _)| own.key == it.key)) {
+                    run.add_read(guard.key.as_str(), Some(guard.version), None, Stack::new());
+                }
+                complete.token
+            }
+            _ => return,
+        };
+        (run.step, run.at, run.host, run.service) = (record.step, record.at, record.node.to_string(), service.into());
+        // A completion that is only sent again has the same token.
+        (run.kind, run.has_ended, run.id) = (Kind::Delivery, true, dacapo_core::digest::digest_of(0, &token));
+        self.take_attempt(run);
+    }
+
+    fn take_attempt(&mut self, run: Invocation) {
+        let Some(&(event, _)) = self.log.get(&run.position).filter(|(event, _)| !is_call(event)) else { return };
+        let name = (&event.id, run.service.clone(), run.kind == Kind::ReadModel);
+        let new = || Handling { event, attempts: Vec::new(), completed: None, emitted: Vec::new() };
+        let handling = self.handlings.entry(name).or_insert_with(new);
+        handling.event = event;
+        let until = run.has_ended.then_some(run.at);
+        let is_open = |it: &&mut Attempt| it.run.host == run.host && it.loss.is_none() && it.run.failure.is_none();
+        match handling.attempts.iter_mut().rfind(is_open) {
+            // A program reports the beginning, the end and the failure of one attempt apart.
+            Some(begun) if run.id != 0 && run.id == begun.run.id => {
+                let began = begun.run.at;
+                (begun.run, begun.until) = (run, until);
+                begun.run.at = began;
+            }
+            Some(ended) if run.failure.is_some() && !run.has_ended => ended.run.failure = run.failure,
+            _ => handling.attempts.push(Attempt { run, until, loss: None }),
+        }
+    }
+
+    /// Marks the open attempts of a record's host, at one event or at all.
+    fn lose(&mut self, record: &Record, position: Option<Position>, loss: Loss) {
+        for handling in self.handlings.values_mut() {
+            let is_open = handling.completed.is_none() && position.is_none_or(|it| it == handling.event.position);
+            if is_open && let Some(last) = handling.attempts.iter_mut().rfind(|it| it.run.host == record.node.as_str())
+            {
+                last.loss.get_or_insert(loss);
+                last.until.get_or_insert(record.at);
+            }
+        }
+    }
+}

@@ -1,0 +1,162 @@
+//! How the events of a run were handled: by whom, how often, on which states, and with what result.
+//!
+//! The trace says what was committed. [Invocations](dacapo_core::invocation) add lines and states, and attempts that a crash has ended.
+//! Of a service that reports none, only the answers to its deliveries are known.
+//!
+//! | module | content |
+//! |---|---|
+//! | `gather` | makes the handlings of records and invocations |
+//! | `order` | which event came late, and which too early |
+//! | `signs` | which handling decides a violation, and the name of its mistake |
+//! | `story`, `words` | what is told, and in which sentences |
+//! | `sources` | the text of lines in Rust and Lua |
+
+mod gather;
+mod order;
+mod signs;
+pub(crate) mod sources;
+pub(super) mod story;
+mod words;
+
+use std::collections::BTreeMap;
+
+use dacapo_core::{
+    Event, EventId, Position, Timestamp,
+    finding::Source,
+    invocation::{Failure, Invocation, Kind, Read},
+    timer,
+    trace::Record,
+};
+
+use super::Past;
+
+/// All handlings of a run up to its violation.
+struct Handlings<'a> {
+    past: &'a Past<'a>,
+    invocations: &'a [Invocation],
+    /// In the order of their deciding attempts.
+    all: Vec<Handling<'a>>,
+    /// The events of the present log, each with the record of its commit.
+    log: BTreeMap<Position, (&'a Event, &'a Record)>,
+    by_id: BTreeMap<&'a EventId, &'a Event>,
+}
+
+/// All that one service did about one event.
+struct Handling<'a> {
+    event: &'a Event,
+    /// Never empty.
+    attempts: Vec<Attempt>,
+    /// The place of the attempt that was committed, and the step of that commit.
+    completed: Option<(usize, u64)>,
+    emitted: Vec<&'a Event>,
+}
+
+/// One run of a handler.
+struct Attempt {
+    run: Invocation,
+    /// When it ended, or else was lost.
+    until: Option<Timestamp>,
+    loss: Option<Loss>,
+}
+
+/// Why an attempt has no effect in the log.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Loss {
+    Conflict,
+    HostStopped,
+    Restore,
+}
+
+impl Handling<'_> {
+    /// The attempt that was committed, or else the last that failed, or else the last.
+    fn deciding(&self) -> &Invocation {
+        let failed = || self.attempts.iter().rposition(|attempt| attempt.run.failure.is_some());
+        let place = self.completed.map(|(place, _)| place).or_else(failed);
+        &self.attempts[place.unwrap_or(self.attempts.len() - 1)].run
+    }
+
+    fn service(&self) -> &str {
+        &self.attempts[0].run.service
+    }
+
+    /// Its last failure, even if a later attempt has succeeded.
+    fn failure(&self) -> Option<(&Invocation, &Failure)> {
+        self.attempts.iter().rev().find_map(|attempt| Some((&attempt.run, attempt.run.failure.as_ref()?)))
+    }
+
+    /// Whether it was completed, and nothing can follow from it.
+    fn is_silent(&self) -> bool {
+        self.completed.is_some() && self.emitted.iter().all(|event| event.event_type.as_str() == timer::CANCELLED)
+    }
+
+    fn is_of_read_model(&self) -> bool {
+        self.attempts[0].run.kind == Kind::ReadModel
+    }
+
+    fn read_of(&self, key: &str) -> Option<&Read> {
+        self.deciding().reads.iter().find(|read| read.key == key)
+    }
+
+    fn has_emitted(&self, event: &Event) -> bool {
+        self.emitted.iter().any(|own| own.id == event.id)
+    }
+}
+
+impl<'a> Handlings<'a> {
+    fn events(&self) -> impl DoubleEndedIterator<Item = &'a Event> {
+        self.log.values().map(|(event, _)| *event)
+    }
+
+    fn commit_of(&self, event: &Event) -> Option<&'a Record> {
+        self.log.get(&event.position).map(|(_, record)| *record)
+    }
+
+    fn cause_of(&self, event: &Event) -> Option<&'a Event> {
+        self.by_id.get(event.causation.as_ref()?).copied().filter(|cause| cause.position < event.position)
+    }
+
+    fn producer_of(&self, event: &Event) -> Option<&Handling<'a>> {
+        self.all.iter().find(|handling| handling.has_emitted(event))
+    }
+
+    /// The run of a handler or route that has emitted an event.
+    fn emitter_of(&self, event: &Event) -> Option<&Invocation> {
+        if let Some(handling) = self.producer_of(event) {
+            return Some(handling.deciding());
+        }
+        let sending = self.past.writes.sending(event)?;
+        self.invocations.iter().rfind(|run| {
+            let is_of_sender = run.kind == Kind::Decision && run.host == sending.node.as_str() && run.at <= sending.at;
+            is_of_sender && !emit_lines(run, event).is_empty()
+        })
+    }
+
+    /// The line that has emitted an event.
+    fn line_of(&self, event: &Event) -> Option<&Source> {
+        let alike_before = self.past.writes.sending(event).map_or(0, |sending| sending.alike_before(event));
+        *emit_lines(self.emitter_of(event)?, event).get(alike_before)?
+    }
+
+    /// The folds that have made a state which a run has read, the latest first.
+    fn folds_behind(&self, run: &Invocation, read: &Read) -> Vec<&'a Invocation> {
+        let is_behind = |fold: &&Invocation| {
+            let is_own = fold.kind == Kind::Fold && fold.host == run.host && fold.service == run.service;
+            is_own && fold.key == read.key && fold.step <= run.step && Some(fold.version) <= read.version
+        };
+        let mut folds: Vec<&Invocation> = self.invocations.iter().rev().filter(is_behind).collect();
+        folds.sort_by_key(|fold| std::cmp::Reverse(fold.version));
+        folds.dedup_by_key(|fold| fold.version);
+        folds
+    }
+}
+
+/// The lines at which a run has emitted events with the type and the key of this one.
+fn emit_lines<'r>(run: &'r Invocation, event: &Event) -> Vec<Option<&'r Source>> {
+    let alike =
+        run.emits.iter().filter(|it| it.event_type == event.event_type.as_str() && it.key == event.key.as_str());
+    alike.map(|emit| emit.stack.first()).collect()
+}
+
+fn is_of_timer(event: &Event) -> bool {
+    event.id.as_str().starts_with(timer::ID_PREFIX)
+}

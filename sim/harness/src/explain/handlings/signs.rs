@@ -1,0 +1,260 @@
+//! Which handling decides a violation, and the name of its mistake. That changes no verdict, and a title says only what happened.
+//!
+//! * If the violation is about a failed handler, that one decides.
+//! * If an event violates, its producer decides, or a near cause that has a sign.
+//! * Otherwise all handlings around the named key compete. The first [`Sign`] wins, and of equal ones the latest.
+//! * A timer that finds nothing to do is the usual case, so its silence is no sign.
+
+use dacapo_core::{
+    Event, Key,
+    call::{CallRequest, Served},
+    finding::{Line, LineKind},
+    invocation::Kind,
+    trace::{Record, What},
+};
+use dacapo_service::outside::Outcome;
+use serde_json::Value;
+
+use super::{Handling, Handlings, is_of_timer};
+use crate::explain::calls::is_call;
+
+/// So many handlings are looked at on the way back from an event that violates.
+const CAUSES_MAX: usize = 3;
+/// A host that stops later than this after a handling has hardly interrupted its work.
+const STOPS_WITHIN_US: u64 = 10_000_000;
+/// A message that has this much of an error is about it.
+const QUOTED_CHARS: usize = 40;
+
+/// What is remarkable about a handling, the strongest evidence first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Sign {
+    Failed,
+    Flawed,
+    CallRepeated,
+    Early,
+    FailureIgnored,
+    LateIgnored,
+    Abandoned,
+    Repeated,
+    OtherRelease,
+    Late,
+    Silent,
+    None,
+}
+
+/// The handling that decides a violation.
+#[derive(Clone, Copy)]
+pub(super) struct Suspect<'h, 'a> {
+    pub(super) handling: &'h Handling<'a>,
+    pub(super) sign: Sign,
+    /// The event of it that has led to the violation.
+    pub(super) wrong: Option<&'a Event>,
+}
+
+impl<'a> Handlings<'a> {
+    /// The handling whose error or flaw the violation quotes.
+    pub(super) fn quoted(&self) -> Option<Suspect<'_, 'a>> {
+        let is_quoted = |error: &str| {
+            let beginning: String = error.chars().take(QUOTED_CHARS).collect();
+            !beginning.is_empty() && self.past.violation.message.contains(&beginning)
+        };
+        let mut suspects = Vec::new();
+        for handling in &self.all {
+            if handling.failure().is_some_and(|(_, failure)| is_quoted(&failure.error)) {
+                suspects.push(Suspect { handling, sign: Sign::Failed, wrong: None });
+            } else if handling.deciding().flaw.as_ref().is_some_and(|flaw| is_quoted(&flaw.error)) {
+                suspects.push(Suspect { handling, sign: Sign::Flawed, wrong: None });
+            }
+        }
+        suspects.iter().find(|it| self.past.names(it.handling.event.key.as_str())).or(suspects.first()).copied()
+    }
+
+    /// The failure of a read model that is still stuck at the end. It concerns all keys.
+    pub(super) fn dead_read_model(&self) -> Option<Suspect<'_, 'a>> {
+        let is_dead = |handling: &&Handling<'_>| {
+            let run = handling.deciding();
+            let is_restart = |it: &Record| {
+                it.step > run.step && it.node.as_str() == run.host && matches!(it.what, What::Started { .. })
+            };
+            handling.is_of_read_model() && !self.past.records.iter().any(is_restart)
+        };
+        self.all.iter().rfind(is_dead).map(|handling| Suspect { handling, sign: Sign::Failed, wrong: None })
+    }
+
+    pub(super) fn behind(&self, violating: &'a Event) -> Option<Suspect<'_, 'a>> {
+        let mut wrong = violating;
+        for _ in 0..CAUSES_MAX {
+            let Some(handling) = self.producer_of(wrong) else { break };
+            let sign = self.sign_of_producer(handling);
+            if sign != Sign::None {
+                return Some(Suspect { handling, sign, wrong: Some(wrong) });
+            }
+            wrong = handling.event;
+        }
+        Some(Suspect { handling: self.producer_of(violating)?, sign: Sign::None, wrong: Some(violating) })
+    }
+
+    pub(super) fn suspect<'h>(&self, handling: &'h Handling<'a>) -> Suspect<'h, 'a> {
+        let wrong = handling.emitted.iter().copied().find(|event| self.repeats_call(event));
+        let sign = if wrong.is_some() { Sign::CallRepeated } else { self.sign_of(handling) };
+        Suspect { handling, sign, wrong }
+    }
+
+    fn sign_of_producer(&self, handling: &Handling<'a>) -> Sign {
+        if self.of_other_release(handling).is_some() {
+            Sign::OtherRelease
+        } else if self.overtaker(handling).is_some() {
+            Sign::Late
+        } else if may_repeat_effects(handling) {
+            Sign::Repeated
+        } else {
+            Sign::None
+        }
+    }
+
+    fn sign_of(&self, handling: &Handling<'a>) -> Sign {
+        if handling.completed.is_none() {
+            let is_stuck = handling.failure().is_some() && !handling.is_of_read_model();
+            return if is_stuck { Sign::Failed } else { Sign::None };
+        }
+        let is_silent = handling.is_silent() && !is_of_timer(handling.event);
+        let is_seen =
+            |it: &Event| handling.read_of(it.key.as_str()).is_some() && self.is_folded(it, handling.service());
+        if self.missed(handling).is_some() {
+            Sign::Early
+        } else if is_silent && self.is_failed_call(handling.event) {
+            Sign::FailureIgnored
+        } else if is_silent && self.overtaker(handling).is_some_and(is_seen) {
+            Sign::LateIgnored
+        } else if self.stop_after(handling).is_some() {
+            Sign::Abandoned
+        } else if may_repeat_effects(handling) {
+            Sign::Repeated
+        } else if !handling.is_silent() {
+            self.sign_of_producer(handling)
+        } else if self.of_other_release(handling).is_some() {
+            Sign::OtherRelease
+        } else if is_silent {
+            Sign::Silent
+        } else {
+            Sign::None
+        }
+    }
+
+    /// The stop of a program soon after a handling of which nothing has followed. Only programs can work in the background.
+    pub(super) fn stop_after(&self, handling: &Handling<'a>) -> Option<&'a Record> {
+        let (run, last) = (handling.deciding(), handling.emitted.last().copied().unwrap_or(handling.event));
+        let follows =
+            |it: &Event| it.position > last.position && (it.key == last.key || it.correlation == last.correlation);
+        let is_taken_up = self.all.iter().any(|other| handling.has_emitted(other.event));
+        if !is_of_program(handling) || handling.is_silent() || is_taken_up || self.events().any(follows) {
+            return None;
+        }
+        let soon = self.past.records.iter().filter(|it| it.step > run.step && it.at.0 <= run.at.0 + STOPS_WITHIN_US);
+        soon.into_iter().find(|it| it.node.as_str() == run.host && matches!(it.what, What::Stopped { .. }))
+    }
+
+    fn is_failed_call(&self, event: &Event) -> bool {
+        let has_failed = |outcome: Outcome| outcome.status.is_none_or(|status| status >= 400);
+        self.cause_of(event).is_some_and(is_call) && event.data.to().is_ok_and(has_failed)
+    }
+
+    /// Whether an event asks for a call that the external service takes for a new one, although it has had it before.
+    fn repeats_call(&self, event: &Event) -> bool {
+        let Some(request) = request_of(event).filter(|request| request.method != "GET") else { return false };
+        let is_same =
+            |it: &CallRequest| (&it.method, &it.path, &it.body) == (&request.method, &request.path, &request.body);
+        if let Some(mut served) = self.served_for(&event.key) {
+            served.retain(|other| is_same(other));
+            return served.iter().any(|other| other.idempotency_key != served[0].idempotency_key);
+        }
+        // A call without a key of its own gets a new one.
+        let has_other_key =
+            |it: &CallRequest| it.idempotency_key.is_empty() || it.idempotency_key != request.idempotency_key;
+        let earlier = self.events().filter(|other| other.position < event.position && other.key == event.key);
+        earlier.filter_map(request_of).any(|other| is_same(&other) && has_other_key(&other))
+    }
+
+    /// The calls of a key that mocks have carried out or objected to. Returns none if no mock has seen any.
+    fn served_for(&self, key: &Key) -> Option<Vec<&'a CallRequest>> {
+        let mut served: Option<Vec<&CallRequest>> = None;
+        for record in self.past.records {
+            if let What::Called { called } = &record.what
+                && called.key == *key
+            {
+                let served = served.get_or_insert_default();
+                if matches!(called.served, Served::Answered(..400, _) | Served::Objected(_)) {
+                    served.push(&called.request);
+                }
+            }
+        }
+        served
+    }
+
+    /// The title of the mistake, and its usual remedy.
+    pub(super) fn pattern(&self, Suspect { handling, sign, wrong }: Suspect<'_, 'a>) -> (String, Option<&'static str>) {
+        let (handled, service) = (&handling.event.event_type, handling.service());
+        let type_of = |event: Option<&Event>| event.map(|event| event.event_type.to_string()).unwrap_or_default();
+        let (title, remedy) = match sign {
+            Sign::Failed if handling.is_of_read_model() => (format!("Read model fails at {handled}"), None),
+            Sign::Failed => (format!("{handled} cannot be handled"), None),
+            Sign::Flawed => (format!("Handling of {handled} cannot be repeated or rebuilt"), None),
+            Sign::CallRepeated => (format!("Call repeated under a new key after {handled}"), Some(NEW_KEY)),
+            Sign::Early => (format!("{handled} is ignored before {}", type_of(self.missed(handling))), Some(EARLY)),
+            Sign::FailureIgnored => (format!("Failed call is ignored at {handled}"), Some(FAILED_CALL)),
+            Sign::LateIgnored => {
+                (format!("Late {handled} is ignored after {}", type_of(self.overtaker(handling))), Some(LATE))
+            }
+            Sign::Late => {
+                (format!("Late {handled} is handled after {}", type_of(self.overtaker(handling))), Some(LATE))
+            }
+            Sign::Abandoned => (
+                format!("Nothing follows {} after a stop", type_of(handling.emitted.last().copied())),
+                Some(BACKGROUND),
+            ),
+            Sign::Repeated => (format!("{handled} is handled more than once"), Some(REPEATED)),
+            Sign::OtherRelease => {
+                let event = self.of_other_release(handling).map(|(event, _)| event);
+                (format!("{} of another release is read", type_of(event)), Some(FORM))
+            }
+            Sign::Silent => (format!("Nothing is emitted for {handled}"), None),
+            Sign::None if wrong.is_some() => (format!("{} is emitted for {handled}", type_of(wrong)), None),
+            Sign::None => (format!("Wrong outcome after {handled}"), None),
+        };
+        (format!("{title} in {service}"), remedy)
+    }
+}
+
+const NEW_KEY: &str = "a call without a response may have taken effect. Repeat it under the same idempotency key.";
+const EARLY: &str = "events of different keys or services come in any order. Decide at whichever comes last.";
+const FAILED_CALL: &str = "the outcome of a call comes once. If it is a failure, call again or compensate.";
+const LATE: &str = "the state may change while an event is on its way. Read it, and handle that case too.";
+const BACKGROUND: &str = "work that outlives its handler ends with its process. Do it within a handler.";
+const REPEATED: &str =
+    "a handler may run again, and only what it emits counts once. Make its other effects idempotent.";
+const FORM: &str = "the log keeps the events of all releases. Add a form that reads both shapes.";
+
+/// Gives a story its title, and ends it with the remedy.
+pub(super) fn conclude(story: &mut Vec<Line>, (title, remedy): (String, Option<&str>)) {
+    story.extend(remedy.map(|remedy| LineKind::Pattern.line(format!("Pattern: {remedy}"))));
+    if let Some(last) = story.last_mut() {
+        last.mistake = Some(title);
+    }
+}
+
+fn is_of_program(handling: &Handling<'_>) -> bool {
+    handling.deciding().id != 0
+}
+
+/// A listener of a script has no effects but its events.
+fn may_repeat_effects(handling: &Handling<'_>) -> bool {
+    handling.attempts.len() > 1 && (is_of_program(handling) || handling.deciding().kind != Kind::Handler)
+}
+
+/// The request of an event that asks for a call.
+pub(super) fn request_of(event: &Event) -> Option<CallRequest> {
+    if !is_call(event) {
+        return None;
+    }
+    serde_json::from_value(event.data.to::<Value>().ok()?.pointer_mut("/call/request")?.take()).ok()
+}

@@ -1,0 +1,237 @@
+//! Handlings in sentences, with their lines.
+
+use dacapo_core::{
+    Event, Version,
+    bookkeeping::is_bookkeeping,
+    finding::{Line, LineKind, Role, Source},
+    invocation::{Invocation, Read},
+    timer::{self, Change},
+};
+use dacapo_picture::{
+    detail::{Action, Effect, Kind},
+    words::{clipped, shortened, span},
+};
+
+use super::{
+    Attempt, Handling, Handlings, Loss, is_of_timer,
+    signs::{Sign, Suspect, request_of},
+};
+use crate::explain::{calls, cause::ERROR_CHARS_MAX};
+
+/// So many reads of one handling are told, and so many of its events.
+const DEEDS_MAX: usize = 4;
+/// So many attempts are told beside the deciding one.
+const ATTEMPTS_MAX: usize = 2;
+/// A state or a statement is cut at this length.
+const VALUE_CHARS_MAX: usize = 120;
+
+impl<'a> Handlings<'a> {
+    pub(super) fn in_brief(&self, handling: &Handling<'a>) -> Line {
+        let run = handling.deciding();
+        let mut deeds: Vec<String> = Vec::new();
+        if let Some(failure) = &run.failure {
+            deeds.push(format!("fails: {}", shortened(&failure.error, VALUE_CHARS_MAX)));
+        } else if handling.completed.is_none() {
+            deeds.push("has not completed it".to_owned());
+        } else if handling.emitted.is_empty() {
+            deeds.push("emits nothing".to_owned());
+        }
+        deeds.extend(told_events(handling).map(|event| self.deed(event, Some(handling.event))));
+        if deeds.len() > DEEDS_MAX {
+            let more = deeds.split_off(DEEDS_MAX - 1).len();
+            deeds.push(format!("emits {more} more"));
+        }
+        let overtaker = self.overtaker(handling).filter(|event| event.key == handling.event.key);
+        let late = overtaker.map(|event| format!(" after {}", event.event_type)).unwrap_or_default();
+        let text = format!("{}{late}: it {}.", head(handling, run), deeds.join(", "));
+        placed(LineKind::Sentence.line(text), run.stack.first())
+    }
+
+    /// The attempts of the deciding handling, each with its step.
+    pub(super) fn in_full(&self, suspect: Suspect<'_, 'a>) -> Vec<(u64, Vec<Line>)> {
+        let Suspect { handling, sign, .. } = suspect;
+        let failed = if sign == Sign::Failed { handling.failure() } else { None };
+        let run = failed.map_or_else(|| handling.deciding(), |(run, _)| run);
+        let mut told = Vec::new();
+        if sign == Sign::Repeated {
+            let others = handling.attempts.iter().filter(|attempt| !std::ptr::eq(&raw const attempt.run, run));
+            told.extend(others.take(ATTEMPTS_MAX).map(|attempt| (attempt.run.step, self.lost(handling, attempt))));
+        }
+        let head = LineKind::Sentence.line(format!("{}.", head(handling, run)));
+        let mut lines = vec![deciding(head, run.stack.first(), Some(Role::Handler))];
+        lines.extend(self.ground(suspect, run));
+        lines.extend(self.result(suspect, run));
+        told.push((run.step, lines));
+        if sign == Sign::Abandoned
+            && let Some(stop) = self.stop_after(handling)
+        {
+            let text =
+                format!("At {} {} stops. The event was completed, so no instance gets it again.", stop.at, stop.node);
+            told.push((stop.step, vec![LineKind::Sentence.line(text)]));
+        }
+        told
+    }
+
+    /// An event that no handler has emitted.
+    pub(super) fn written(&self, event: &Event) -> String {
+        if let Some(outcome) = calls::outcome(self.past, event) {
+            return outcome;
+        }
+        if is_of_timer(event) {
+            return format!("a timer appends {}", self.named(event));
+        }
+        let writer = self.past.writes.sending(event).map_or(event.source.as_str(), |sending| sending.node.as_str());
+        format!("{writer} {}", self.deed(event, None))
+    }
+
+    pub(super) fn named(&self, event: &Event) -> String {
+        let own_words = self.past.writes.own_words(self.past.scenario, event);
+        format!("{} on {}{}", event.event_type, event.key, own_words.map(|it| format!(" ({it})")).unwrap_or_default())
+    }
+
+    pub(super) fn read_line(&self, run: &Invocation, read: &Read, role: Option<Role>) -> Line {
+        let state = read.state.as_deref().or_else(|| self.folds_behind(run, read).first()?.state.as_deref());
+        let version = match read.version {
+            Some(Version::ZERO) => ", which has no events".to_owned(),
+            Some(version) => format!("@{version}"),
+            None => String::new(),
+        };
+        let state = state.map(|state| format!(": {}", shortened(state, VALUE_CHARS_MAX))).unwrap_or_default();
+        let line = LineKind::Detail.line(format!("It reads {}{version}{state}.", read.key));
+        deciding(line, read.stack.first(), role)
+    }
+
+    /// What the deciding attempt was given.
+    fn ground(&self, Suspect { handling, sign, .. }: Suspect<'_, 'a>, run: &Invocation) -> Vec<Line> {
+        let (overtaker, missed) = (self.overtaker(handling), self.missed(handling));
+        let mut lines = Vec::new();
+        if let Some(event) = overtaker
+            && (sign != Sign::Failed || !run.reads.is_empty())
+            && sign != Sign::Early
+        {
+            lines.push(LineKind::Detail.line(format!("It comes late: {} has overtaken it.", self.named(event))));
+        }
+        let changed = missed.or(overtaker).map(|event| event.key.as_str());
+        let mut reads: Vec<&Read> = run.reads.iter().collect();
+        reads.sort_by_key(|read| Some(read.key.as_str()) != changed);
+        for read in reads.into_iter().take(DEEDS_MAX) {
+            let decides = Some(read.key.as_str()) == changed || (changed.is_none() && handling.is_silent());
+            lines.push(self.read_line(run, read, decides.then_some(Role::DecidingRead)));
+        }
+        if sign == Sign::Late && run.reads.is_empty() {
+            lines.push(LineKind::Detail.line("It reads no state."));
+        }
+        if let Some(event) = missed {
+            lines.push(LineKind::Detail.line(format!("It comes early: {} is still on its way.", self.named(event))));
+        }
+        if let Some((event, fold)) = self.of_other_release(handling) {
+            let text = format!("Another release has written {}.", self.past.writes.words(self.past.scenario, event));
+            lines.push(deciding(LineKind::Detail.line(text), fold.and_then(|it| it.stack.first()), Some(Role::Fold)));
+        }
+        lines
+    }
+
+    /// What came of the deciding attempt.
+    fn result(&self, Suspect { handling, sign, wrong }: Suspect<'_, 'a>, run: &Invocation) -> Vec<Line> {
+        if let Some(failure) = &run.failure {
+            let line = LineKind::Detail.line(format!("It fails: {}", shortened(&failure.error, ERROR_CHARS_MAX)));
+            return vec![deciding(line, failure.stack.first(), Some(Role::Failure))];
+        }
+        if let Some(flaw) = &run.flaw {
+            let line = LineKind::Detail.line("A second run or a rebuild does not do the same.");
+            return vec![deciding(line, flaw.stack.first(), Some(Role::WrongWrite))];
+        }
+        let mut lines = Vec::new();
+        for (place, event) in told_events(handling).enumerate() {
+            let is_wrong = wrong.map_or(sign == Sign::Late, |wrong| wrong.id == event.id);
+            let role = if sign == Sign::CallRepeated { Role::RepeatedCall } else { Role::Emit };
+            if is_wrong || place < DEEDS_MAX {
+                let line = LineKind::Detail.line(format!("It {}.", self.deed(event, None)));
+                lines.push(deciding(line, self.line_of(event), is_wrong.then_some(role)));
+            }
+        }
+        if handling.is_silent() {
+            lines.push(LineKind::Detail.line("It emits nothing."));
+        }
+        lines
+    }
+
+    /// An attempt that has no effect in the log.
+    fn lost(&self, handling: &Handling<'_>, attempt: &Attempt) -> Vec<Line> {
+        let head = LineKind::Sentence.line(format!("{}.", head(handling, &attempt.run)));
+        let mut lines = vec![placed(head, attempt.run.stack.first())];
+        if let Some(action) = self.side_effect(attempt) {
+            let line = LineKind::Detail.line(format!("Outside the bus: {}", clipped(&action.words(), VALUE_CHARS_MAX)));
+            lines.push(deciding(line, action.source.as_deref(), Some(Role::SideEffect)));
+        }
+        lines.push(LineKind::Detail.line(match (&attempt.run.failure, attempt.loss) {
+            (Some(failure), _) => format!("It fails: {}", shortened(&failure.error, ERROR_CHARS_MAX)),
+            (_, Some(Loss::Conflict)) => "A state that it has read has changed, so it runs again.".to_owned(),
+            (_, Some(Loss::HostStopped)) => {
+                "Its host stops before the completion, so the event is delivered again.".to_owned()
+            }
+            (_, Some(Loss::Restore)) => "A restore loses its completion, so the event is delivered again.".to_owned(),
+            (None, None) => "Its completion does not reach the log.".to_owned(),
+        }));
+        lines
+    }
+
+    /// The first write to a file or another host that was made with the handler on the stack.
+    fn side_effect(&self, Attempt { run, until, .. }: &Attempt) -> Option<&'a Action> {
+        let handler = &run.stack.first()?.function;
+        self.past.detail.actions.iter().find(|action| {
+            let is_during = action.host == run.host && action.at >= run.at && until.is_none_or(|end| action.at <= end);
+            let writes = action.effect == Effect::Write && matches!(action.kind, Kind::File | Kind::Call);
+            is_during && writes && action.meaning.stack.iter().any(|frame| frame.function == *handler)
+        })
+    }
+
+    /// `emits Paid {} on order-3`. Beside the event that has caused it, it has no data, and only a key that differs.
+    fn deed(&self, event: &Event, cause: Option<&Event>) -> String {
+        if let Some(request) = request_of(event) {
+            let key = if request.idempotency_key.is_empty() { "" } else { " under the key " };
+            return format!("asks for the call {} {}{key}{}", request.method, request.path, request.idempotency_key);
+        }
+        if timer::is_request(&event.event_type)
+            && let Some(Change { timer, due, .. }) = Change::of(event)
+        {
+            return match due {
+                Some(due) => format!("sets the timer {} to {}", timer.name, span(due.0.saturating_sub(event.time.0))),
+                None => format!("cancels the timer {}", timer.name),
+            };
+        }
+        let has_own_words = self.past.writes.own_words(self.past.scenario, event).is_some();
+        match cause {
+            Some(cause) if cause.key == event.key && !has_own_words => format!("emits {}", event.event_type),
+            None if !has_own_words => format!("emits {}", self.past.writes.words(self.past.scenario, event)),
+            _ => format!("emits {}", self.named(event)),
+        }
+    }
+}
+
+/// A line of the story that names its source.
+pub(super) fn placed(mut line: Line, source: Option<&Source>) -> Line {
+    line.source = source.cloned().map(Box::new);
+    line
+}
+
+/// A line of the story that shows its code if it has a role.
+pub(in crate::explain) fn deciding(mut line: Line, source: Option<&Source>, role: Option<Role>) -> Line {
+    line.is_deciding = role.is_some() && source.is_some_and(|source| !source.text.is_empty());
+    line.role = role;
+    placed(line, source)
+}
+
+/// `At 3.200s shop-1 handles Paid on order-3 again (attempt 2)`
+fn head(handling: &Handling<'_>, run: &Invocation) -> String {
+    let who = if handling.is_of_read_model() { "a read model of " } else { "" };
+    let again = match handling.attempts.iter().position(|attempt| std::ptr::eq(&raw const attempt.run, run)) {
+        Some(earlier @ 1..) => format!(" again (attempt {})", earlier + 1),
+        _ => String::new(),
+    };
+    format!("At {} {who}{} handles {} on {}{again}", run.at, run.host, handling.event.event_type, handling.event.key)
+}
+
+fn told_events<'a>(handling: &Handling<'a>) -> impl Iterator<Item = &'a Event> {
+    handling.emitted.iter().copied().filter(|it| timer::is_request(&it.event_type) || !is_bookkeeping(&it.event_type))
+}

@@ -1,0 +1,68 @@
+//! The invocations that programs on a bus report, and their lines in the checkout.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use dacapo_core::{
+    NodeName, Timestamp,
+    finding::Source,
+    invocation::{INVOCATIONS_MAX, Invocation},
+};
+use dacapo_harness::secrets::masked;
+use dacapo_picture::detail::meaning::Frame;
+use serde::Deserialize as _;
+use serde_json::Value;
+
+use super::{Checkout, checkout::Origin};
+
+/// The reports of steps and folds in a run.
+#[derive(Default)]
+pub(crate) struct Reported {
+    pub(crate) invocations: Vec<Invocation>,
+    /// The service of each cache of states, by host.
+    services: BTreeMap<(NodeName, Option<u64>), String>,
+}
+
+impl Reported {
+    /// Takes a line that came after a step. One that cannot be read is only missing from the story.
+    pub(crate) fn take(&mut self, step: u64, at: Timestamp, host: &NodeName, line: &str) {
+        let Ok(Value::Object(wrapped)) = serde_json::from_str(line) else { return };
+        let Some(report) = wrapped.values().next() else { return };
+        let cache = (host.clone(), report["cache"].as_u64());
+        if report["kind"] == "begun" {
+            self.services.insert(cache, report["service"].as_str().unwrap_or_default().to_owned());
+        } else if self.invocations.len() < INVOCATIONS_MAX
+            && let Ok(mut run) = Invocation::deserialize(report)
+        {
+            (run.step, run.at, run.host) = (step, at, host.to_string());
+            if let Some(service) = self.services.get(&cache) {
+                run.service.clone_from(service);
+            }
+            self.invocations.push(run);
+        }
+    }
+}
+
+/// Leaves each stack its innermost line of the application, and hides secrets.
+pub(crate) fn resolve(invocations: &mut [Invocation], checkout: &mut Checkout<'_>, secrets: &BTreeSet<String>) {
+    let mut known: BTreeMap<(String, Vec<Frame>), Option<Source>> = BTreeMap::new();
+    for run in invocations {
+        run.mask(&|text| masked(text, secrets));
+        let host = run.host.clone();
+        for stack in run.stacks_mut() {
+            let frames = stack.drain(..).map(|place| Frame::new(&place.path, place.line, &place.function)).collect();
+            let find = |(host, frames): &(String, Vec<Frame>)| own_line(checkout, host, frames, secrets);
+            stack.extend(known.entry((host.clone(), frames)).or_insert_with_key(find).clone());
+        }
+    }
+}
+
+fn own_line(checkout: &mut Checkout<'_>, host: &str, frames: &[Frame], secrets: &BTreeSet<String>) -> Option<Source> {
+    for frame in frames.iter().filter(|frame| frame.line > 0) {
+        match checkout.line_of(host, frame) {
+            Origin::Own(line) => return Some(checkout.show(&line, secrets)),
+            Origin::Library => {}
+            Origin::Outdated => return None,
+        }
+    }
+    None
+}
