@@ -4,7 +4,7 @@ import sqlite3
 from dataclasses import dataclass
 from typing import Self
 
-from dacapo import Appended, Bus, Change, Event, Forgotten, Replaced
+from dacapo import Appended, Change, Event, Forgotten, Replaced
 
 STATUSES = {"OrderPlaced": "placed", "PaymentBegun": "charging", "OrderPaid": "paid", "OrderCancelled": "cancelled"}
 
@@ -33,22 +33,20 @@ class OrderTable:
             CREATE TABLE IF NOT EXISTS orders (key TEXT PRIMARY KEY, status TEXT, pence INTEGER, customer TEXT, name TEXT);
             CREATE TABLE IF NOT EXISTS progress AS SELECT '' AS checkpoint;
         """)
+        self._empty_journal()
 
     def rows(self) -> list[dict[str, object]]:
         return [dict(row) for row in self._database.execute("SELECT key, status, pence, customer, name FROM orders ORDER BY key")]
 
-    async def follow(self, bus: Bus) -> None:
-        (checkpoint,) = self._database.execute("SELECT checkpoint FROM progress").fetchone()
-        self._empty_journal()
-        async for change in bus.changes(types=STATUSES, after=checkpoint):
-            self.take(change)
+    def checkpoint(self) -> str:
+        return str(self._database.execute("SELECT checkpoint FROM progress").fetchone()[0])
 
     def take(self, change: Change) -> None:
         """The rows and the checkpoint are one commit, so no crash makes it miss a change or take one twice."""
         with self._database as database:
             match change:
                 case Appended(event) if event.type == "OrderPlaced":
-                    it = Placed.of(event)
+                    it: Placed = event.data
                     database.execute("REPLACE INTO orders VALUES (?, 'placed', ?, ?, ?)", [event.key, it.pence, it.customer, it.name])
                 case Appended(event):
                     database.execute("UPDATE orders SET status = ? WHERE key = ?", [STATUSES[event.type], event.key])

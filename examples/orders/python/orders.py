@@ -48,13 +48,15 @@ async def place(key: str, placed: Placed, step: Step[Order]) -> None:
     step.schedule("PaymentOverdue", key, after=PAY_WITHIN)
 
 
-async def pay(key: str, step: Step[Order]) -> None:
+async def pay(key: str, step: Step[Order]) -> int:
+    """Returns the amount that will be charged."""
     order = await step.state(key)
     if order.status != "placed":
         raise Declined(f"this order is {order.status}", status=404 if order.status == "unknown" else 409)
     step.emit("PaymentBegun", key, order.pence)
     step.cancel(key, "PaymentOverdue")
     charge(key, order, 1, step)
+    return order.pence
 
 
 def charge(key: str, order: Order, round: int, step: Step[Order]) -> None:

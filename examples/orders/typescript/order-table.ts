@@ -1,6 +1,6 @@
 /** A read model: all orders in a table of SQLite. Each instance has a file of its own. */
 
-import type { Bus, Change, Event, Outcome } from "dacapo";
+import type { Change, Event, EventOf, Outcome } from "dacapo";
 import Database from "libsql";
 
 export interface Placed { pence: number; customer?: string; name?: string }
@@ -40,20 +40,19 @@ export class OrderTable {
       CREATE TABLE IF NOT EXISTS orders (key TEXT PRIMARY KEY, status TEXT, pence INTEGER, customer TEXT, name TEXT);
       CREATE TABLE IF NOT EXISTS progress AS SELECT '' AS checkpoint;
     `);
+    this.emptyJournal();
   }
 
   rows(): unknown[] {
     return this.database.prepare("SELECT key, status, pence, customer, name FROM orders ORDER BY key").all();
   }
 
-  async follow(bus: Bus<Events>): Promise<void> {
-    const { checkpoint } = this.database.prepare("SELECT checkpoint FROM progress").get() as { checkpoint: string };
-    this.emptyJournal();
-    for await (const change of bus.changes({ types: MOVES, after: checkpoint })) this.take(change);
+  checkpoint(): string {
+    return (this.database.prepare("SELECT checkpoint FROM progress").get() as { checkpoint: string }).checkpoint;
   }
 
   /** The rows and the checkpoint are one commit, so no crash makes it miss a change or take one twice. */
-  take(change: Change): void {
+  take(change: Change<EventOf<Events, Move>>): void {
     this.database.transaction(() => {
       if (change.kind === "appended") this.append(change.event);
       if (change.kind === "replaced") this.run("DELETE FROM orders");
@@ -66,9 +65,9 @@ export class OrderTable {
     if (change.kind !== "appended") this.emptyJournal();
   }
 
-  private append(event: Event): void {
-    if (event.type !== "OrderPlaced") return this.run("UPDATE orders SET status = ? WHERE key = ?", STATUSES[event.type as Move], event.key);
-    const { pence, customer = null, name = null } = placedOf(event);
+  private append(event: EventOf<Events, Move>): void {
+    if (event.type !== "OrderPlaced") return this.run("UPDATE orders SET status = ? WHERE key = ?", STATUSES[event.type], event.key);
+    const { pence, customer = null, name = null } = event.data;
     this.run("REPLACE INTO orders VALUES (?, 'placed', ?, ?, ?)", event.key, pence, customer, name);
   }
 

@@ -35,12 +35,14 @@ export async function place(key: string, placed: Placed, step: OrderStep): Promi
   step.schedule("PaymentOverdue", key, null, { afterMs: PAY_WITHIN_MS });
 }
 
-export async function pay(key: string, step: OrderStep): Promise<void> {
+/** Returns the amount that will be charged. */
+export async function pay(key: string, step: OrderStep): Promise<number> {
   const order = await step.state(key);
   if (order.status !== "placed") throw new Declined(`this order is ${order.status}`, { status: order.status === "unknown" ? 404 : 409 });
   step.emit("PaymentBegun", key, order.pence);
   step.cancel(key, "PaymentOverdue");
   charge(key, order, 1, step);
+  return order.pence;
 }
 
 function charge(key: string, order: Order, round: number, step: OrderStep): void {

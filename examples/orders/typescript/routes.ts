@@ -3,20 +3,23 @@
 import { Declined, Unanswered } from "dacapo";
 import express, { type ErrorRequestHandler, type Request } from "express";
 
-import { OrderTable } from "./order-table.js";
+import { MOVES, OrderTable } from "./order-table.js";
 import { type OrderStep, pay, place, service } from "./orders.js";
 
 const ID = /^[\w-]{1,64}$/;
 
 const table = new OrderTable(process.env.DATABASE ?? "orders.db");
+const readModel = service.readModel("table", { types: MOVES, checkpoint: () => table.checkpoint(), take: (change) => table.take(change) });
 
-async function decide(request: Request<{ id: string }>, decision: (key: string, step: OrderStep) => Promise<void>): Promise<void> {
+function decide<Result>(request: Request<{ id: string }>, route: string, status: number, decision: (key: string, step: OrderStep) => Result) {
   const [{ id }, key] = [request.params, request.get("Idempotency-Key")];
   if (!ID.test(id)) throw new Declined("this is no id of an order", { status: 400 });
   if (!key) throw new Declined("send an Idempotency-Key", { status: 400 });
-  const { reason } = service.health();
-  if (reason) throw new Unanswered(reason);
-  await service.decide((step) => decision(`order-${id}`, step), { id: `${request.path} ${key}` });
+  return service.decide((step) => decision(`order-${id}`, step), {
+    id: `${request.path} ${key}`,
+    request: { method: request.method, route, parameters: { id }, body: request.body, status },
+    traceparent: request.get("traceparent"),
+  });
 }
 
 const refuse: ErrorRequestHandler = (error, _, response, next) => {
@@ -32,16 +35,20 @@ app.put("/orders/:id", express.json({ type: () => true }), async (request, respo
   if (!isAmount || typeof customer !== "string" || !ID.test(customer) || typeof name !== "string") {
     throw new Declined("send pence, the customer's id and a name", { status: 400 });
   }
-  await decide(request, (key, step) => place(key, { pence, customer, name }, step));
+  await decide(request, "/orders/:id", 201, (key, step) => place(key, { pence, customer, name }, step));
   response.status(201).json("placed");
 });
 
 app.post("/orders/:id/pay", async (request, response) => {
-  await decide(request, pay);
-  response.status(202).json("charging");
+  const { result } = await decide(request, "/orders/:id/pay", 202, pay);
+  response.status(202).json({ charging: result ?? null });
 });
 
-app.get("/orders", (_, response) => response.json(table.rows()));
+app.get("/orders", async (_, response) => {
+  // A customer sees their order, whichever instance has taken it.
+  await readModel.reached();
+  response.json(table.rows());
+});
 
 app.get("/healthz", (_, response) => {
   const { isHealthy, reason = "ok" } = service.health();
@@ -49,6 +56,5 @@ app.get("/healthz", (_, response) => {
 });
 
 const server = app.use(refuse).listen(Number(process.env.PORT ?? 8080), process.env.HOST ?? "0.0.0.0");
-// If the table fails, the process ends, and does not serve old rows.
-await Promise.all([service.run(), table.follow(service)]);
+await service.run();
 server.close();

@@ -4,26 +4,41 @@ import { randomUUID } from "node:crypto";
 import { createServer, type IncomingMessage } from "node:http";
 import { json } from "node:stream/consumers";
 
+import { Declined, type Step } from "dacapo";
+
 import { type Events, service } from "./service.js";
 
-/** Returns the status of the response. */
-async function route(request: IncomingMessage): Promise<number> {
-  if (request.method !== "POST") return 404;
-  const { shelf, count } = (await json(request)) as Events["Ordered"];
-  if (request.url === "/deliveries") {
-    await service.publish({ type: "Added", key: shelf, data: { count } });
-  } else if (request.url === "/orders") {
-    await service.publish({ type: "Ordered", key: `order-${randomUUID()}`, data: { shelf, count } });
-  } else {
-    return 404;
-  }
-  return 202;
+function deliver({ shelf, count }: Events["Ordered"], step: Step<number, Events>): object {
+  step.emit("Added", shelf, { count });
+  return { shelf };
+}
+
+function order({ shelf, count }: Events["Ordered"], step: Step<number, Events>): object {
+  const key = `order-${randomUUID()}`;
+  step.emit("Ordered", key, { shelf, count });
+  return { order: key };
+}
+
+/** Returns the body of the response. */
+async function route(request: IncomingMessage): Promise<unknown> {
+  const { method, url = "", headers } = request;
+  const decision = { "/deliveries": deliver, "/orders": order }[url];
+  if (method !== "POST" || !decision) throw new Declined("there is no such route", { status: 404 });
+  const body = (await json(request)) as Events["Ordered"];
+  // A repeat with the same Idempotency-Key gets the first result, and has no effect.
+  const { result } = await service.decide((step) => decision(body, step), {
+    id: headers["idempotency-key"]?.toString(),
+    request: { method, route: url, body, status: 202 },
+    traceparent: headers.traceparent,
+  });
+  return result;
 }
 
 await service.start();
 createServer((request, response) => {
+  const respond = (status: number, body: unknown) => response.writeHead(status, { "content-type": "application/json" }).end(JSON.stringify(body));
   route(request).then(
-    (status) => response.writeHead(status).end(),
-    (error: unknown) => response.writeHead(500).end(String(error)),
+    (result) => respond(202, result),
+    (error: unknown) => respond(error instanceof Declined ? error.status : 500, { error: String(error) }),
   );
 }).listen(8080);
