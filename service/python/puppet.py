@@ -11,7 +11,7 @@ import time
 from pathlib import Path
 from typing import Any
 
-from dacapo import Appended, Bus, BusError, Change, Declined, Event, Forgotten, NewEvent, Outcome, Request, Service, Step, Tick, exact
+from dacapo import Appended, Bus, BusError, Change, Declined, Event, Fixture, Forgotten, NewEvent, Outcome, Request, Service, Step, Tick, exact
 
 Line = dict[str, Any]
 
@@ -238,6 +238,9 @@ async def do(line: Line) -> object:
             receipts = await accounts.decide(lambda step: carry_out(line["order"], step), id=line["id"], **line.get("trace", {}))
         case "keep":
             return await keep(line)
+        case "emit":
+            await (Fixture(accounts) if line["in_fixture"] else accounts).decide(lambda step: [step.emit(**it) for it in line["events"]])
+            return None
         case "reached":
             return await table.reached(line.get("position"), timeout=line["timeout"])
         case "state":

@@ -95,3 +95,27 @@ def a_read_model_starts_over_after_a_restore_without_values(world: World) -> Non
     same(changes(running, "bob")[0], ["ann", "replaced", "ann", "bob"])
     same(changes(follower(world, place), "bob")[0], ["replaced", "ann", "bob"])
     same(changes(follower(world), "bob")[0], ["ann", "bob"])
+
+
+@rule("decide")
+def a_fixture_refuses_what_the_bus_refuses(world):
+    """A test without a bus refuses the steps that a bus refuses, for the same reasons, and no others."""
+    world.serve()
+    service = world.service(personal=True)
+
+    def made(data=None, type="Made", key="k"):
+        return [{"type": type, "key": key, "data": data}]
+
+    def nested(depth):
+        return [nested(depth - 1)] if depth else 0
+
+    def of_types(count):
+        return [it for n in range(count) for it in made(type=f"T{n}", key=f"types-{count}")]
+
+    text = "x" * ((1 << 20) - 2)
+    taken = [made(text), made(nested(100)), made() * 1024, of_types(64), made({"name": "A", "user": [{"id": 7}]}, "Signed")]
+    refused = [made(f"{text}x"), made(nested(101)), made() * 1025, of_types(65), made({"name": "A", "user": True}, "Signed")]
+    refused += [made(key="$k"), made(type="$Made"), made("\ud83d"), made(10**400), made(text) * 4]
+    for events in taken + refused:
+        of_bus, of_fixture = (service.do("emit", events=events, in_fixture=it) for it in (False, True))
+        same((of_fixture, of_bus is None), (of_bus, events in taken))

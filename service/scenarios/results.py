@@ -82,3 +82,24 @@ def a_kept_result_is_forgotten_with_its_person(world):
     world.forget("ann")
     same([it["kept"] for it in (keep(service, "kept"), keep(service, "recorded", request=request))], ["none"] * 2)
     same(("Erika" in str(world.events()), len(world.decided())), (False, 2))
+
+
+@rule("decide")
+def only_a_recorded_request_can_be_rehearsed(world):
+    """Record a request so that a script can rehearse it. Of any other decision, `rehearse` cannot tell."""
+    world.serve()
+    service = world.service()
+    (world.folder / "accounts.lua").write_text("""
+        bus:register("accounts")
+        bus:add_rebuild_handler("Deposited", function() end)
+        bus:add_route("/accounts/{id}", POST, function() return HTTP_OK, {} end)""")
+
+    def rehearsed(since, code):
+        return world.dacapo("rehearse", "accounts.lua", "--db", "bus.db", "--since", str(since), code=code)
+
+    world.handled(world.publish(deposit(9)))
+    assert "no request and no emitted event" in rehearsed(0, code=3)
+    _, [position] = service.request("plain")
+    assert "Withdrawn: the request is not on record" in rehearsed(0, code=3)
+    keep(service, "recorded", request=post({}))
+    assert "not on record" not in rehearsed(position, code=5)

@@ -8,7 +8,7 @@ import { inspect } from "node:util";
 import { isMainThread } from "node:worker_threads";
 
 import { parse, stringify } from "./src/exact.js";
-import { Bus, BusError, Declined, Service, effectOf } from "./src/index.js";
+import { Bus, BusError, Declined, Fixture, Service, effectOf } from "./src/index.js";
 import type { Call, Change, Inconsistent, NewEventOf, Outcome, Refused, Request, SchedulingStep, Step } from "./src/index.js";
 
 interface Settings extends Partial<Record<"describe" | "rebuild" | "numbers" | "personal" | "forms" | "says_folds" | "by_hand" | "forks", true>> {
@@ -74,6 +74,7 @@ interface Line {
   order: unknown;
   live: boolean;
   slip: string;
+  in_fixture?: boolean;
   trace?: object;
   request?: Request;
   position?: number;
@@ -275,6 +276,11 @@ async function result(line: Line): Promise<unknown> {
       return accounts[line.do]();
     case "keep":
       return keep(line, order as Order);
+    case "emit": {
+      const emit = (step: Step<Account, Events>) => line.events.forEach((it) => step.emit(it.type, it.key, it.data));
+      await (line.in_fixture ? new Fixture(accounts).decide(emit) : accounts.decide(emit));
+      return;
+    }
     case "reached":
       return table?.reached(line.position, { timeoutMs: ms(line.timeout) });
     case "slip":

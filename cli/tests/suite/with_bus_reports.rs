@@ -148,6 +148,20 @@ fn a_tick_that_always_fails_is_a_violation_in_python_and_one_that_recovers_is_no
 }
 
 #[test]
+fn a_read_model_that_keeps_failing_or_hangs_is_a_violation_and_one_that_recovers_is_not() {
+    let Some(subject) = Subject::in_python("read-models") else { return };
+    let cases = [
+        ("1 / 0", 1, &["VIOLATED read_models_keep_up", "ZeroDivisionError"][..]),
+        ("asyncio.Event().wait()", 1, &["VIOLATED read_models_keep_up", "stays behind"]),
+        ("1 / (time.monotonic() > begun + 12)", 0, &["read_models_keep_up"]),
+    ];
+    for (take, code, words) in dacapo_testkit::repeats(&cases[..1], &cases) {
+        let model = format!("service.read_model('list', types='Asked', checkpoint=str, take=lambda _: {take})");
+        assert_prints(&subject.with("counts.py", "asyncio.run", &format!("{model}\nasyncio.run")), *code, words);
+    }
+}
+
+#[test]
 fn a_script_is_judged_beside_a_program_that_reports_nothing_and_the_summary_names_that_one() {
     let Some(subject) = Subject::in_python("silent") else { return };
     subject.trial.write("counts.py", &format!("import os; del os.environ['DACAPO_FOLDS']{PYTHON}"));

@@ -24,7 +24,7 @@ from uuid import UUID
 import pydantic
 from websockets.sync.server import serve
 
-from dacapo import Fixture, NewEvent, Outcome, Service, Unreadable, ids
+from dacapo import Fixture, Inconsistent, NewEvent, Outcome, Refused, Service, Unreadable, ids
 from dacapo.data import plain
 from dacapo.fold_report import canonical
 from dacapo.handlers import SLICE, Handlers
@@ -286,3 +286,19 @@ class Timers(unittest.IsolatedAsyncioTestCase):
         await fixture.handle(NewEvent("Due", "ann"))
         with self.assertRaisesRegex(ValueError, "again and again"):
             await fixture.advance(1)
+
+    async def test_a_fixture_keeps_the_rules_of_ids_and_expectations(self):
+        fixture, event = Fixture(Service("shop", int)), NewEvent("Placed", "k", 1, expectation=0)
+        self.assertEqual(fixture.given(event, event), fixture.events * 2)
+        self.assertRaises(Inconsistent, fixture.given, replace(event, id="other"))
+        for wrong in (replace(event, data=2), NewEvent("$Parked", "k"), NewEvent("Placed", "k", attributes={"Trace": ""})):
+            self.assertRaises(Refused, fixture.given, wrong)
+
+    async def test_a_fixture_returns_results_and_feeds_read_models(self):
+        fixture, taken = Fixture(service := Service("shop", int)), []
+        service.form("Placed")(lambda event: event.data * 100)
+        table = service.read_model("table", types="Placed", checkpoint=lambda: taken and taken[-1].checkpoint, take=taken.append)
+        for type in ("Placed", "Other", "Placed"):
+            self.assertEqual(await fixture.result_of(lambda step: (step.emit(type, "k", 2), date.min)), [None, "0001-01-01"])
+            await fixture.feed(table)
+        self.assertEqual([(it.event.position, it.event.data) for it in taken], [(1, 200), (3, 200)])

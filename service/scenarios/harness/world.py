@@ -41,9 +41,9 @@ class World(contextlib.ExitStack):
     def open_gate(self):
         Path(self.gate).touch()
 
-    def dacapo(self, *words):
+    def dacapo(self, *words, code=0):
         ran = subprocess.run([self.binary, *words], cwd=self.folder, env=self.variables, capture_output=True, text=True)
-        assert ran.returncode == 0, ran
+        assert ran.returncode == code, ran
         return ran.stdout
 
     def serve(self, *flags, **limits):

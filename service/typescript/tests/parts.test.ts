@@ -5,7 +5,7 @@ import { test } from "node:test";
 
 import { canonical } from "../src/fold-report.js";
 import { digest } from "../src/ids.js";
-import { type Call, Decimal, type Due, Fixture, type Numbers, type Outcome, Service, type Step } from "../src/index.js";
+import { type Call, type Change, Decimal, type Due, Fixture, type Numbers, type Outcome, Service, type Step } from "../src/index.js";
 import { READS, type Ticket, Turns, WRITES } from "../src/turns.js";
 
 function stored(data: unknown, numbers?: Numbers): unknown {
@@ -117,7 +117,27 @@ await test("a timer without a proper time fails its step, and one in a circle it
 });
 
 await test("a lone number stays exact on either side of the safe ones", () => {
-  for (const it of [2 ** 53 - 1, 2n ** 53n + 1n, -(2n ** 53n) - 1n, 10n ** 16n + 1n, new Decimal("1e400"), new Decimal("-0.10000000000000000001")]) {
+  for (const it of [2 ** 53 - 1, 2n ** 53n + 1n, -(2n ** 53n) - 1n, 10n ** 16n + 1n, new Decimal("1e-400"), new Decimal("-0.10000000000000000001")]) {
     for (const data of [it, [it], [0, it]]) assert.deepEqual(stored(data), data);
   }
+});
+
+await test("a fixture keeps the rules of ids and expectations", () => {
+  const [fixture, event] = [new Fixture(new Service("shop", () => 0)), { id: "a", type: "Placed", key: "k", data: 1, expectation: 0 }];
+  assert.deepEqual(fixture.given(event, event), [...fixture.events, ...fixture.events]);
+  assert.throws(() => fixture.given({ ...event, id: "other" }), { name: "Inconsistent" });
+  for (const wrong of [{ ...event, data: 2 }, { type: "$Parked", key: "k" }, { type: "Placed", key: "k", attributes: { Trace: "" } }]) {
+    assert.throws(() => fixture.given(wrong), { name: "Refused" });
+  }
+});
+
+await test("a fixture returns results and feeds read models", async () => {
+  const service = new Service("shop", () => 0).form("Placed", ({ data }) => Number(data) * 100);
+  const [fixture, taken] = [new Fixture(service), [] as Change[]];
+  const table = service.readModel("table", { types: ["Placed"], checkpoint: () => taken.at(-1)?.checkpoint, take: (it) => taken.push(it) });
+  for (const type of ["Placed", "Other", "Placed"]) {
+    assert.deepEqual(await fixture.resultOf((step) => [step.emit(type, "k", 2), new Set([1])]), [null, [1]]);
+    await fixture.feed(table);
+  }
+  assert.deepEqual(taken.map((it) => it.kind === "appended" && [it.event.position, it.event.data]), [[1, 200], [3, 200]]);
 });
