@@ -152,7 +152,7 @@ fn a_read_model_that_keeps_failing_or_hangs_is_a_violation_and_one_that_recovers
     let Some(subject) = Subject::in_python("read-models") else { return };
     let cases = [
         ("1 / 0", 1, &["VIOLATED read_models_keep_up", "ZeroDivisionError"][..]),
-        ("asyncio.Event().wait()", 1, &["VIOLATED read_models_keep_up", "stays behind"]),
+        ("asyncio.Event().wait()", 1, &["VIOLATED read_models_keep_up", "still busy with Asked"]),
         ("1 / (time.monotonic() > begun + 12)", 0, &["read_models_keep_up"]),
     ];
     for (take, code, words) in dacapo_testkit::repeats(&cases[..1], &cases) {

@@ -184,6 +184,8 @@ class Follower:
                 self._wake()
             if is_in_time:
                 await asyncio.sleep(self._spec.behind_max / 2)
+            else:
+                self._tell_simulator()
 
     def _condition(self) -> str:
         if self._failure:
@@ -204,8 +206,15 @@ class Follower:
             await asyncio.sleep(REPORTS_APART)
 
     def _tell_simulator(self, *, stopped: bool = False) -> None:
-        failure = self._failure.text if self._failure else None
-        report_read_model(service=self._instance.source, name=self._spec.name, position=self._position, failure=failure, stopped=stopped)
+        event = self._event_in_hand
+        report_read_model(
+            service=self._instance.source,
+            name=self._spec.name,
+            position=self._position,
+            failure=self._failure and self._failure.text,
+            taking=event and f"{event.type} of {event.key}",
+            stopped=stopped,
+        )
 
 
 async def awaited(result: Awaitable[T] | T) -> T:

@@ -205,6 +205,7 @@ export class Follower<State> {
         this.wake();
       }
       if (isInTime) await this.pause(this.spec.behindMaxMs / 2);
+      else this.tellSimulator();
     }
   }
 
@@ -227,7 +228,8 @@ export class Follower<State> {
   }
 
   private tellSimulator(): void {
-    const { name, position, failure, stopped } = this;
-    reportReadModel({ service: this.instance.source, name, position, failure: failure?.text, stopped: stopped.signal.aborted });
+    const { name, position, failure, eventInHand, stopped } = this;
+    const taking = eventInHand && `${eventInHand.type} of ${eventInHand.key}`;
+    reportReadModel({ service: this.instance.source, name, position, failure: failure?.text, taking, stopped: stopped.signal.aborted });
   }
 }

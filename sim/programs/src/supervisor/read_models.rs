@@ -43,6 +43,8 @@ struct Report {
     position: Position,
     /// What it fails at, and the error.
     failure: Option<String>,
+    /// The event that it is busy with.
+    taking: Option<String>,
     stopped: bool,
 }
 
@@ -72,9 +74,10 @@ impl ReadModel {
     }
 
     fn trouble(&self, end: Position) -> String {
-        match &self.report.failure {
-            Some(failure) => format!("keeps failing at {}", readable(failure)),
-            None => format!("stays behind at position {}, and the log ends at {end}", self.report.position),
+        match (&self.report.failure, &self.report.taking) {
+            (Some(failure), _) => format!("keeps failing at {}", readable(failure)),
+            (None, Some(event)) => format!("stays behind, and is still busy with {}", readable(event)),
+            (None, None) => format!("stays behind at position {}, and the log ends at {end}", self.report.position),
         }
     }
 }
