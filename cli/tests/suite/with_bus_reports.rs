@@ -47,8 +47,10 @@ await service.run();"#;
 const OUTAGE: &str = "assert event.key == 'k0' or time.monotonic() > begun + 20, 'the provider is down'; step.emit";
 
 const MISSED: [&str; 2] = ["VIOLATED no_duplicate_processing", "never went into that state"];
-const DOUBLED: [&str; 3] = ["VIOLATED rebuild_equals_live", "\"1\" at counts-", "\"2\" at counts-"];
-const IMPURE: [&str; 2] = ["VIOLATED rebuild_equals_live", "the state of k0 at version 1 of counts is \"0."];
+const DOUBLED: [&str; 4] =
+    ["VIOLATED rebuild_equals_live", "which folds the event", "\"1\" at counts-", "\"2\" at counts-"];
+const IMPURE: [&str; 3] =
+    ["which folds the event", "VIOLATED rebuild_equals_live", "the state of k0 at version 1 of counts is \"0."];
 
 /// A service with a copy of its client.
 struct Subject {
@@ -193,7 +195,7 @@ asyncio.run(service.run())"#;
     let never = r#"bus:invariant("stays_sold", function(event) return event.type ~= "Expired" end)"#;
     subject.trial.write("w.lua", &format!("{WORKLOAD}\n{never}"));
     let failed = subject.simulated(&[]);
-    assert_prints(&failed, 1, &["VIOLATED stays_sold", "in the same write"]);
+    assert_prints(&failed, 1, &["VIOLATED stays_sold", "cancels the timer Due", "in expire, which emits the event"]);
     assert!(!failed.1.contains("without what came after it"), "{}", failed.1);
 }
 
@@ -234,4 +236,38 @@ fn a_check_in_rust_warns_of_a_parked_key() {
         .lasting(Duration::from_secs(5))
         .strict()
         .check(seed(7));
+}
+
+#[test]
+fn a_second_delivery_is_told_with_its_lines_its_output_and_the_reported_states() {
+    const SERVICE: &str = r#"import asyncio, pathlib, dacapo
+service, tally = dacapo.Service("counts", lambda: 40), pathlib.Path("tally")
+service.fold("Asked")(lambda count, event: count + 1)
+@service.on("Asked")
+async def count(event, step):
+    is_repeat = tally.exists()
+    tally.write_text("x")
+    print("has counted", await step.state(event.key))
+    assert is_repeat, "the first attempt fails"
+    step.emit("Doubled", event.key)
+asyncio.run(service.run())"#;
+    let Some(subject) = Subject::in_python("twice") else { return };
+    subject.trial.write("counts.py", SERVICE);
+    let rule = r#"bus:at_most_one("once", "Asked", "Doubled")
+        bus:invariant("prints", function(seen) printed = printed or seen.type == "said" and seen.text == "has counted 41"
+          return printed or seen.type ~= "Doubled" end)"#;
+    subject.trial.write("w.lua", &format!("{}\n{rule}", WORKLOAD.replace("0, 5", "0, 0")));
+    let failed = subject.simulated(&[]);
+    let words = [
+        "Asked is handled more than once in counts",
+        "VIOLATED once",
+        "It reads k0@1: 41.",
+        "counts.py:4 in count, which begins the handler",
+        "counts.py:10 in count, which emits the event",
+    ];
+    assert_prints(&failed, 1, &words);
+    let page =
+        failed.1.split_whitespace().find(|word| word.contains("runs/") && word.contains(".html")).expect("is drawn");
+    let page = fs::read_to_string(subject.trial.scratch.join(page)).expect("is there");
+    assert!(page.contains("States that instances have reported") && page.contains(">41</td>"));
 }

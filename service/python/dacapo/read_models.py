@@ -14,6 +14,7 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from typing import Any, TypeVar
 
+from . import step_report
 from .changes import Appended, Change, Replaced, changes
 from .definition import ReadModelSpec
 from .errors import Behind, BusError, LogReplaced, described, log
@@ -170,6 +171,8 @@ class Follower:
         failure = _Failure(event.position if event else self._position + 1, f"{place}: {described(error)}")
         if failure != self._failure:
             log.error("%s fails at %s; it is tried again from its checkpoint", self._title, place, exc_info=error)
+            if event:
+                step_report.failed(self._instance.source, "read_model", event, error)
         self._failure = failure
         self._tell_simulator()
         self._wake()

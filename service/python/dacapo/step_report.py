@@ -67,7 +67,7 @@ def published(service: str, events: Iterable[NewEvent]) -> None:
         report.end()
 
 
-def failed(service: str, kind: str, event: Event, error: BaseException) -> None:
+def failed(service: str, kind: str, event: Event, error: BaseException, *, for_good: bool = False) -> None:
     """Reports that a `delivery` or a `read_model` has failed at an event."""
     if PATH:
         frames = [it for each in (error, error.__cause__) if each for it in traceback.walk_tb(each.__traceback__)]
@@ -75,7 +75,7 @@ def failed(service: str, kind: str, event: Event, error: BaseException) -> None:
         # Deep inside of a library, the application's frames are the outermost ones.
         del stack[FRAMES_MAX : -2 * FRAMES_MAX]
         failure = {"error": described(error)[:ERROR_CHARS_MAX], "stack": stack}
-        _write({"service": service, "kind": kind, "position": event.position, "failure": failure})
+        _write({"service": service, "kind": kind, "position": event.position, "failure": failure, "has_ended": for_good})
 
 
 def following(service: str, event: Event) -> None:
@@ -97,7 +97,7 @@ def definition_of(function: object) -> Stack:
 def _report_death(service: str, task: asyncio.Task[object]) -> None:
     # After a call of `exception()`, asyncio would not log an error that nobody awaits.
     if error := getattr(task, "_exception", None):
-        failed(service, "read_model", _followed[task], error)
+        failed(service, "read_model", _followed[task], error, for_good=True)
 
 
 def _caller() -> Stack:

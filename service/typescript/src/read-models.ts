@@ -15,6 +15,7 @@ import { type Event, newId } from "./events.js";
 import { reportReadModel } from "./fold-report.js";
 import { SLICE_MS } from "./handlers.js";
 import type { Instance } from "./instance.js";
+import { reportFailure } from "./step-report.js";
 import { timerMs, within } from "./waiting.js";
 
 // Between attempts.
@@ -190,6 +191,7 @@ export class Follower<State> {
     const place = event ? `${event.type} of ${event.key}` : "its checkpoint, a forgetting or a restore";
     const text = `${place}: ${described(error)}`;
     if (text !== this.failure?.text) this.instance.settings.warn(`${this.title} fails at ${place}; it is tried again from its checkpoint`, error);
+    if (event && text !== this.failure?.text) reportFailure(this.instance.source, "read_model", event, error);
     this.failure = { position: event?.position ?? this.position + 1, text };
     this.tellSimulator();
     this.wake();

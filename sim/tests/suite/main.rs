@@ -18,6 +18,7 @@ mod restore;
 mod search;
 mod shrink;
 mod simulation;
+mod stories;
 mod support;
 mod surgery;
 mod timers;

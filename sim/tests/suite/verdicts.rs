@@ -107,11 +107,18 @@ fn a_failure_is_told_in_the_words_of_the_test_and_its_page_says_the_same() {
         "the same state (version 0)",
         "neither decision demanded",
         "Then 2 people had it.",
+        "It reads ticket-1, which has no events: false.",
+        "sim/tests/suite/verdicts.rs:",
+        ": context.emit_as(",
     ] {
         assert!(story.contains(words), "{words}: {story}");
     }
     let page = fs::read_to_string(failure.picture.expect("is drawn")).expect("is there");
-    assert!(failure.told.iter().all(|sentence| page.contains(sentence)), "{story}");
+    assert!(
+        failure.told.iter().all(|sentence| page.contains(&sentence.replace('&', "&amp;").replace('"', "&quot;"))),
+        "{story}"
+    );
+    assert!(page.contains("Sold is decided on a stale state in tickets"), "{story}");
 }
 
 #[test]

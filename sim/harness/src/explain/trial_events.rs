@@ -7,12 +7,12 @@ use std::collections::BTreeSet;
 use dacapo_core::{
     Event,
     bookkeeping::is_bookkeeping,
-    finding::{Line, LineKind, Location},
+    finding::{Line, LineKind, Location, Role},
     trace::What,
 };
 use dacapo_picture::words::{clipped, count};
 
-use super::Past;
+use super::{Past, handlings};
 use crate::{
     plan::{Plan, Trial},
     secrets::masked,
@@ -35,9 +35,11 @@ pub(super) fn lines(past: &Past<'_>, plan: &Plan) -> Vec<Line> {
     let told = chosen(&events, &differs);
     let secrets = plan.details().trial.map(|trial| trial.secrets).unwrap_or_default();
     let mut lines = vec![LineKind::Heading.line("The log from that request on:")];
-    for event in &told {
+    for (event, source) in told.iter().zip(handlings::story::lines_of(past, &told)) {
         let mut line = LineKind::Detail.line(in_words(past, event, &secrets));
         line.is_deciding = differs(event);
+        line.role = (line.is_deciding && source.is_some()).then_some(Role::Emit);
+        line.source = source.map(Box::new);
         lines.push(line);
     }
     if told.len() < events.len() {

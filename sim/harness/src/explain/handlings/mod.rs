@@ -9,6 +9,7 @@
 //! | `order` | which event came late, and which too early |
 //! | `signs` | which handling decides a violation, and the name of its mistake |
 //! | `story`, `words` | what is told, and in which sentences |
+//! | `unpublished` | an event that a program has never got into the log |
 //! | `sources` | the text of lines in Rust and Lua |
 
 mod gather;
@@ -16,6 +17,7 @@ mod order;
 mod signs;
 pub(crate) mod sources;
 pub(super) mod story;
+mod unpublished;
 mod words;
 
 use std::collections::BTreeMap;

@@ -69,14 +69,14 @@ impl<'a> Handlings<'a> {
         suspects.iter().find(|it| self.past.names(it.handling.event.key.as_str())).or(suspects.first()).copied()
     }
 
-    /// The failure of a read model that is still stuck at the end. It concerns all keys.
+    /// The failure of a read model whose task has died, and was not started again. It concerns all keys.
     pub(super) fn dead_read_model(&self) -> Option<Suspect<'_, 'a>> {
         let is_dead = |handling: &&Handling<'_>| {
             let run = handling.deciding();
             let is_restart = |it: &Record| {
                 it.step > run.step && it.node.as_str() == run.host && matches!(it.what, What::Started { .. })
             };
-            handling.is_of_read_model() && !self.past.records.iter().any(is_restart)
+            handling.is_of_read_model() && run.has_ended && !self.past.records.iter().any(is_restart)
         };
         self.all.iter().rfind(is_dead).map(|handling| Suspect { handling, sign: Sign::Failed, wrong: None })
     }
@@ -150,8 +150,9 @@ impl<'a> Handlings<'a> {
         if !is_of_program(handling) || handling.is_silent() || is_taken_up || self.events().any(follows) {
             return None;
         }
-        let soon = self.past.records.iter().filter(|it| it.step > run.step && it.at.0 <= run.at.0 + STOPS_WITHIN_US);
-        soon.into_iter().find(|it| it.node.as_str() == run.host && matches!(it.what, What::Stopped { .. }))
+        let mut soon =
+            self.past.records.iter().filter(|it| it.step > run.step && it.at.0 <= run.at.0 + STOPS_WITHIN_US);
+        soon.find(|it| it.node.as_str() == run.host && matches!(it.what, What::Stopped { .. }))
     }
 
     fn is_failed_call(&self, event: &Event) -> bool {

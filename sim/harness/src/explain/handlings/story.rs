@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use dacapo_core::{
     Event, Key,
-    finding::{Line, LineKind, Role},
+    finding::{Line, LineKind, Role, Source},
     invocation::Kind,
     trace::{Record, What},
 };
@@ -17,6 +17,7 @@ use super::{
     Handling, Handlings,
     order::is_fact,
     signs::{Sign, Suspect, conclude},
+    unpublished,
     words::{deciding, placed},
 };
 use crate::{
@@ -53,7 +54,9 @@ pub(in crate::explain) fn of_key(past: &Past<'_>, plan: &Plan) -> Option<Vec<Lin
         return Some(handlings.story(plan, &suspect.handling.event.key, Some(suspect)));
     }
     let key_with_calls = calls::key_of(past);
-    let key = history.as_ref().map(History::key).or(key_with_calls)?;
+    let Some(key) = history.as_ref().map(History::key).or(key_with_calls) else {
+        return unpublished::story(past, false);
+    };
     let suspect = match violating {
         Some(event) => handlings.behind(event),
         None => handlings.likeliest_around(key),
@@ -65,6 +68,12 @@ pub(in crate::explain) fn of_key(past: &Past<'_>, plan: &Plan) -> Option<Vec<Lin
         }
         None => it.sign <= Sign::LateIgnored,
     });
+    if violating.is_none()
+        && !explains_more
+        && let Some(story) = unpublished::story(past, true)
+    {
+        return Some(story);
+    }
     let has_only_decisions = suspect.is_none() && key_with_calls.is_none();
     Some(match &history {
         Some(history) if has_only_decisions || (history.is_race() && !explains_more) => {
@@ -84,6 +93,12 @@ pub(in crate::explain) fn of_fold(past: &Past<'_>) -> Option<Line> {
     let mut line = deciding(line, Some(fold.stack.first()?), Some(Role::Fold));
     line.mistake = Some(format!("Wrong state after {event_type} in {service}"));
     Some(line)
+}
+
+/// The line that has emitted each of these events.
+pub(in crate::explain) fn lines_of(past: &Past<'_>, events: &[&Event]) -> Vec<Option<Source>> {
+    let handlings = Handlings::of(past);
+    events.iter().map(|event| handlings.line_of(event).cloned()).collect()
 }
 
 impl<'a> Handlings<'a> {

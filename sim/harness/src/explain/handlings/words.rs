@@ -160,10 +160,7 @@ impl<'a> Handlings<'a> {
     fn lost(&self, handling: &Handling<'_>, attempt: &Attempt) -> Vec<Line> {
         let head = LineKind::Sentence.line(format!("{}.", head(handling, &attempt.run)));
         let mut lines = vec![placed(head, attempt.run.stack.first())];
-        if let Some(action) = self.side_effect(attempt) {
-            let line = LineKind::Detail.line(format!("Outside the bus: {}", clipped(&action.words(), VALUE_CHARS_MAX)));
-            lines.push(deciding(line, action.source.as_deref(), Some(Role::SideEffect)));
-        }
+        lines.extend(self.side_effect(attempt).map(|action| side_effect_line(action, Role::SideEffect)));
         lines.push(LineKind::Detail.line(match (&attempt.run.failure, attempt.loss) {
             (Some(failure), _) => format!("It fails: {}", shortened(&failure.error, ERROR_CHARS_MAX)),
             (_, Some(Loss::Conflict)) => "A state that it has read has changed, so it runs again.".to_owned(),
@@ -181,8 +178,7 @@ impl<'a> Handlings<'a> {
         let handler = &run.stack.first()?.function;
         self.past.detail.actions.iter().find(|action| {
             let is_during = action.host == run.host && action.at >= run.at && until.is_none_or(|end| action.at <= end);
-            let writes = action.effect == Effect::Write && matches!(action.kind, Kind::File | Kind::Call);
-            is_during && writes && action.meaning.stack.iter().any(|frame| frame.function == *handler)
+            is_during && is_write(action) && action.meaning.stack.iter().any(|frame| frame.function == *handler)
         })
     }
 
@@ -216,10 +212,19 @@ pub(super) fn placed(mut line: Line, source: Option<&Source>) -> Line {
 }
 
 /// A line of the story that shows its code if it has a role.
-pub(in crate::explain) fn deciding(mut line: Line, source: Option<&Source>, role: Option<Role>) -> Line {
+pub(super) fn deciding(mut line: Line, source: Option<&Source>, role: Option<Role>) -> Line {
     line.is_deciding = role.is_some() && source.is_some_and(|source| !source.text.is_empty());
     line.role = role;
     placed(line, source)
+}
+
+pub(super) fn is_write(action: &Action) -> bool {
+    action.effect == Effect::Write && matches!(action.kind, Kind::File | Kind::Call)
+}
+
+pub(super) fn side_effect_line(action: &Action, role: Role) -> Line {
+    let text = format!("Outside the bus, {} {}.", action.host, clipped(&action.words(), VALUE_CHARS_MAX));
+    deciding(LineKind::Detail.line(text), action.source.as_deref(), Some(role))
 }
 
 /// `At 3.200s shop-1 handles Paid on order-3 again (attempt 2)`
