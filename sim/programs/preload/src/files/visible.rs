@@ -52,6 +52,10 @@ pub fn withheld(path: &[u8]) -> Option<&[u8]> {
     if processes::split(path).is_some_and(|(_, rest)| processes::has(rest) || matches!(rest, b"/cgroup" | b"/ctty")) {
         return None;
     }
+    // `ss -p` and `netstat -p` ask for each process's label of `SELinux`.
+    if path.ends_with(b"/attr/current") && crate::sockets::listing::is_on() {
+        return None;
+    }
     let is_withheld = is_system(path) && !is_visible(path) && !EXPECTED.iter().any(|known| is_in(path, known));
     // A number may be the kernel's, and differ from run to run.
     path.split(u8::is_ascii_digit).next().filter(|_| is_withheld)
