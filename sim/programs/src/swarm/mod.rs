@@ -166,7 +166,7 @@ fn draw_for_hosts(scenario: &dyn Scenario, hosts: &[HostSpec], seed: u64, profil
             && (family != Family::RollingRestart || !cast.programs.services.is_empty())
     };
     plan.mask.retain(|family, _| can_begin(*family) && !cast.servers().is_empty());
-    if style::splits_cluster(seed, cast) {
+    if !cast.clusters.is_empty() && style::nth_split(seed).is_some() {
         let mut split = with_splits(plan.clone(), cast, profile);
         leave_out(&mut split, hosts);
         if split.faults.iter().any(splits::is_split) {

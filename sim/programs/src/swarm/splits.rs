@@ -8,7 +8,7 @@ use dacapo_core::NodeName;
 use dacapo_harness::{Family, Fault, Harm, Plan, Profile, Trigger, draw::Stream, fault::points::Message};
 use dacapo_properties::Scenario;
 
-use super::{MS, hosts::Struck};
+use super::{MS, hosts::Struck, style::nth_split};
 
 pub(super) const KINDS: [Family; 3] = [Family::Partition, Family::PartitionOneWay, Family::Pause];
 
@@ -74,7 +74,7 @@ pub(super) fn draw(plan: &mut Plan, cast: &Struck, kinds: &[Family], may_lengthe
     // Few faults have to cover a very long run.
     let between_max_ms = (latest_ms / 4).min(BETWEEN_MS.1).max(latest_ms / FAULTS_MAX as u64 * 2);
     let mut at_ms = splits.stream.between(BEFORE_MS.0, BEFORE_MS.1).min(latest_ms / 6);
-    let round = splits.round(kinds);
+    let round = splits.round(nth_split(plan.seed).unwrap_or_default(), kinds);
     let count = if may_lengthen { round.len().min(FAULTS_MAX) } else { FAULTS_MAX };
     for shape in round.into_iter().cycle().take(count) {
         if at_ms >= latest_ms {
@@ -117,12 +117,12 @@ struct Splits<'a> {
 }
 
 impl Splits<'_> {
-    /// What a run does, in order.
-    fn round(&mut self, kinds: &[Family]) -> Vec<Shape> {
+    /// What a run does, in order. Seeds take turns, so that a short campaign has each shape.
+    fn round(&mut self, nth: u64, kinds: &[Family]) -> Vec<Shape> {
         use Shape::{Alone, Bridge, Minority, OneWay, PausedClient, PausedMember};
         let mut rounds = vec![
-            vec![Alone; self.members.len()],
             vec![Minority, Bridge, OneWay, PausedMember],
+            vec![Alone; self.members.len()],
             vec![PausedClient, PausedClient, PausedClient, PausedMember],
         ];
         for round in &mut rounds {
@@ -132,7 +132,7 @@ impl Splits<'_> {
         if rounds.is_empty() {
             return Vec::new();
         }
-        let mut round = self.stream.pick(&rounds).clone();
+        let mut round = rounds.swap_remove((nth % rounds.len() as u64) as usize);
         shuffle(&mut round, &mut self.stream);
         shuffle(&mut self.members, &mut self.stream);
         round

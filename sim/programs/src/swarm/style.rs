@@ -46,9 +46,11 @@ pub(super) fn has_styles(profile: &Profile) -> bool {
     is_default(&profile.name) && profile.family_permille < 1_000
 }
 
-/// Whether a seed splits a cluster.
-pub(super) fn splits_cluster(seed: u64, cast: &Struck) -> bool {
-    !cast.clusters.is_empty() && TURNS_OF_SPLITS.contains(&(seed % TURNS.len() as u64))
+/// If a seed is one that splits a cluster, how many lower ones do.
+pub(super) fn nth_split(seed: u64) -> Option<u64> {
+    let turns = TURNS.len() as u64;
+    let place = TURNS_OF_SPLITS.iter().position(|turn| *turn == seed % turns)?;
+    Some(seed / turns * TURNS_OF_SPLITS.len() as u64 + place as u64)
 }
 
 impl Style {
