@@ -152,6 +152,11 @@ pub trait Scenario: Send + Sync {
     fn untested(&self) -> Vec<String> {
         Vec::new()
     }
+    /// Whether a workflow that ends otherwise than in its baseline fails a campaign. By default that is a warning.
+    #[doc(hidden)]
+    fn demands_baseline_endings(&self) -> bool {
+        false
+    }
     /// Those of its programs that are clients: they bring the operations, and end when those are done.
     #[doc(hidden)]
     fn clients(&self) -> Vec<ServiceName> {

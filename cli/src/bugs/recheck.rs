@@ -12,6 +12,7 @@ use dacapo_harness::{
     campaign::{result::SeedResult, tally::Tally},
     finding::{Identity, Occurrence, State},
     report::Telling,
+    workflows::CommonBaselines,
 };
 
 use super::retrial::{FreshTrials, Retrial};
@@ -92,10 +93,9 @@ impl Recorded {
         let (runner, accepted) = (config.subject.runner()?, accepted::of(&config.subject)?);
         let (tester, mut tally) = (Tester::of(runner.scenario()), Tally::default());
         for &seed in &retrial.seeds {
-            let result = self
-                .results
-                .entry(seed)
-                .or_insert_with(|| run_seed(config, &*runner, &tester, Seed(seed), &accepted, &|_| {}));
+            let result = self.results.entry(seed).or_insert_with(|| {
+                run_seed(config, &*runner, &tester, &mut CommonBaselines::default(), Seed(seed), &accepted, &|_| {})
+            });
             // A place that no trial can see any more may have been renamed.
             let is_anywhere = identity.route.is_none() || retrial.unseen.is_some();
             if let Some((now, plan)) = result.occurrence_in_plan()

@@ -66,7 +66,8 @@ impl PlanArguments {
     fn drawn(&self, terminal: &Terminal, seed: Seed) -> anyhow::Result<(Subject, NamedPlan)> {
         let subject = self.run.subject(terminal, self.scenario.as_deref())?;
         let config = CampaignConfig::new(&subject, &self.run.profile_of(&subject), None, false)?.strict_if(self.strict);
-        let plan = config.plan(&*subject.scenario()?, seed)?;
+        let scenario = subject.scenario()?;
+        let plan = config.plan(&*scenario, seed)?;
         let mut named = NamedPlan { plan, known: None, found_on: None };
         let run = SeedRun {
             seed: seed.0,
@@ -77,11 +78,16 @@ impl PlanArguments {
             bug: self.bug.as_deref(),
         };
         run.check(terminal, self.scenario.is_none() && self.bug.is_none() && subject.is_example())?;
-        let is_on_bus = !subject.is_programs() || (!subject.has_test() && subject.scenario()?.has_programs_on_bus());
+        let engine = run.engine;
+        let is_on_bus = !subject.is_programs() || (!subject.has_test() && scenario.has_programs_on_bus());
         if is_on_bus && !matches!(subject, Subject::BuiltIn(_)) {
-            let engine = run.engine;
             let judged = named.plan.into_judged(&*subject.runner()?, engine);
             named.plan = judged.map_err(|error| Usage::error(error.to_string()))?;
+        }
+        if scenario.demands_baseline_endings()
+            && let Some(failing) = config.plan_of_ending(&named.plan, engine)?
+        {
+            named.plan = failing;
         }
         Ok((subject, named))
     }

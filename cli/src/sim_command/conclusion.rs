@@ -19,7 +19,7 @@ use dacapo_harness::{
 };
 use dacapo_reporting::run::Blamed;
 
-use super::{CampaignInfo, failed_seeds, picture, report_files, saved_run};
+use super::{CampaignInfo, failed_seeds, picture, report_files, saved_run, workflows};
 use crate::{
     bugs::{self, save, state::State},
     diagnose::blame,
@@ -86,9 +86,17 @@ pub(super) fn report(
     if !info.is_replay {
         failed_seeds::note(&tally.failed, info);
     }
+    let endings = workflows::conclude(terminal, saver.as_deref(), tally, info, directory);
     let found = by_bug(terminal, saver, tally, info);
     let learned = terminal.learned_lines();
-    let sources = Sources { tally, found: &found, info, learned: &learned, has_directory: directory.is_some() };
+    let sources = Sources {
+        tally,
+        found: &found,
+        endings: &endings,
+        info,
+        learned: &learned,
+        has_directory: directory.is_some(),
+    };
     let report = build::of_campaign(&sources);
 
     let page = match directory {

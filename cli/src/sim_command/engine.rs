@@ -5,14 +5,19 @@ use std::time::Duration;
 use dacapo_core::planted::{BUILT_IN, Bug};
 use dacapo_harness::{
     Runner, Tester,
-    campaign::{examination::Examination, pulse::Pulse, result::SeedResult},
+    campaign::{
+        examination::Examination,
+        pulse::Pulse,
+        result::{SeedFailure, SeedResult},
+    },
     cluster,
     report::Telling,
     simulation::Acceptance,
+    workflows::{CommonBaselines, WorkflowJudge},
 };
 use dacapo_properties::Scenario;
 use dacapo_sim::{
-    Engines, Plan, PlanError, Profile, RunOptions,
+    Engine, Engines, Plan, PlanError, Profile, RunOptions,
     marks::{Mark, Needs, Reach, Reached},
 };
 use serde::{Deserialize, Serialize};
@@ -127,6 +132,16 @@ impl CampaignConfig {
         Ok(if self.has_new_faults() { plan.with_strict_end(scenario) } else { plan })
     }
 
+    /// The plan with which a seed fails `ends_as_in_baseline`, if it does.
+    pub(crate) fn plan_of_ending(&self, plan: &Plan, engine: Engine) -> anyhow::Result<Option<Plan>> {
+        let (runner, accepted) = (self.subject.runner()?, super::accepted::of(&self.subject)?);
+        let (judge, options) = (WorkflowJudge::new(&*runner), RunOptions { engine, ..RunOptions::default() });
+        // The caller's own run tells what is wrong with the plan.
+        let Ok(mut ran) = Examination::PLAIN.run(&judge, plan, &options) else { return Ok(None) };
+        let draw = |seed| self.plan(runner.scenario(), Seed(seed)).ok();
+        Ok(judge.judge(&mut ran.result, &mut CommonBaselines::default(), &draw, &accepted))
+    }
+
     fn plan_from(&self, scenario: &dyn Scenario, seed: Seed, profile: &Profile) -> anyhow::Result<Plan> {
         let mut plan = self.subject.draw(scenario, seed.0, profile)?;
         if self.strict_folders {
@@ -166,6 +181,7 @@ pub(crate) fn run_seed(
     config: &CampaignConfig,
     runner: &dyn Runner,
     tester: &Tester,
+    baselines: &mut CommonBaselines,
     seed: Seed,
     accepted: &[Acceptance],
     tell: &(dyn Fn(Answer) + Sync),
@@ -174,11 +190,22 @@ pub(crate) fn run_seed(
         let options = RunOptions { engine: config.engines.of(seed.0), ..RunOptions::default() };
         let seen = &|result: &SeedResult| tell(Answer::Seen(result.clone()));
         let examination = Examination { twice: config.verify, telling: config.telling, accepted, seen };
-        let run = |options: &RunOptions| examination.run_drawn(runner, &plan, options, &trials::is_first_of_finding);
+        let judge = WorkflowJudge::new(runner);
+        let run = |options: &RunOptions| examination.run_drawn(&judge, &plan, options, &trials::is_first_of_finding);
         let ran = Pulse::during(seed.0, &tester.watching(options), (PULSE_EVERY, &|it| tell(Answer::Running(it))), run);
         let unusable = |error: PlanError| SeedResult::unusable(seed.0, config.engines.of(seed.0), error.to_string());
         let mut result = ran.map_or_else(unusable, |ran| ran.result).watched_by(tester);
-        try_new_faults(config, runner, accepted, &mut result)?;
+        try_new_faults(config, &judge, accepted, &mut result)?;
+        let draw = |seed| config.plan(runner.scenario(), Seed(seed)).ok();
+        if let Some(failing) = judge.judge(&mut result, baselines, &draw, accepted) {
+            let options = RunOptions { engine: result.engine, ..RunOptions::default() };
+            let again = examination.run(runner, &failing, &options)?.result;
+            if again.violated().is_none() {
+                let why = "a workflow ended otherwise than in its baseline, and in a second run it did not";
+                result.failure = Some(SeedFailure::Differs(why.to_owned()));
+            }
+            result.take_violation(again);
+        }
         Ok(result)
     });
     result.unwrap_or_else(|error| {

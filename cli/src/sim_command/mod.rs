@@ -33,6 +33,7 @@ mod saved_run;
 mod stale_report;
 pub(crate) mod trials;
 pub(crate) mod worker;
+mod workflows;
 
 use dacapo_core::trace::Record;
 use dacapo_harness::{Plan, campaign::result::SeedResult, report::FailureReport};

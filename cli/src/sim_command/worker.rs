@@ -14,6 +14,7 @@ use anyhow::Context as _;
 use dacapo_harness::{
     Tester,
     campaign::{pulse::Pulse, result::SeedResult},
+    workflows::CommonBaselines,
 };
 use serde::{Deserialize, Serialize};
 
@@ -59,10 +60,11 @@ pub(super) fn work(
     let runner = config.subject.runner()?;
     let tester = Tester::of(runner.scenario());
     let accepted = accepted::of(&config.subject)?;
+    let mut baselines = CommonBaselines::default();
     for seed in seeds {
         let seed = seed?;
         // If the campaign is gone, the last answer fails too.
-        let run = || run_seed(config, &*runner, &tester, seed, &accepted, &|answer| drop(send(answer)));
+        let run = || run_seed(config, &*runner, &tester, &mut baselines, seed, &accepted, &|answer| drop(send(answer)));
         send(Answer::Done(run_safely(config, seed, run)))?;
     }
     Ok(())

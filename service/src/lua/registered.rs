@@ -63,6 +63,8 @@ pub(super) struct Registered {
     pub(super) publishers: Vec<ServiceName>,
     /// Of a workload: types and paths that it leaves out on purpose.
     pub(super) untested: Vec<String>,
+    /// Whether `bus:ends_as_in_baseline` was called.
+    pub(super) baseline_endings: bool,
     /// Of a workload: what customers do.
     pub(super) workload: Option<Handler>,
     /// Of a workload for programs: what customers look at in the end.

@@ -239,6 +239,12 @@ impl LuaWorkload {
         self.vm.registered.untested.clone()
     }
 
+    /// Whether it calls `bus:ends_as_in_baseline`.
+    #[doc(hidden)]
+    pub fn demands_baseline_endings(&self) -> bool {
+        self.vm.registered.baseline_endings
+    }
+
     /// Whether it lets handlers fail (`bus:failing`).
     pub fn has_failing(&self) -> bool {
         self.vm.registered.failing.is_some()

@@ -13,6 +13,7 @@ use crate::{
     finding::{Identity, Occurrence},
     plan::Plan,
     report::Violated,
+    workflows,
 };
 
 /// The messages of these properties name a host and its error, which tells findings apart without a fault.
@@ -97,6 +98,9 @@ impl Acceptance {
     pub fn suggested(violated: &Violated, plan: &Plan, is_shrunk: bool) -> Option<Self> {
         if PROMISES.iter().any(|promise| promise.name == violated.property) {
             return None;
+        }
+        if violated.property == workflows::PROPERTY {
+            return workflows::acceptance_of(plan);
         }
         if let Some(own) = Self::of_finding(&Identity::of(plan, &violated.property, &violated.message)) {
             return Some(own);

@@ -86,6 +86,8 @@ pub mod simulation;
 pub mod swarm;
 pub mod tested;
 pub mod verify;
+#[doc(hidden)]
+pub mod workflows;
 
 pub use blame::{Blame, BlameError, BlameOptions, Share, blame};
 pub use bugbase::BugBase;

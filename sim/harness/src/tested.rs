@@ -55,7 +55,10 @@ pub use self::{
     routes::{RouteRow, Routes, TrialKind},
     warning::Warning,
 };
-use crate::{campaign::new_faults, cast::Cast, report::Printer, run::RunOptions, simulation::INSPECTIONS_FROM};
+use crate::{
+    campaign::new_faults, cast::Cast, report::Printer, run::RunOptions, simulation::INSPECTIONS_FROM,
+    workflows::WorkflowSummary,
+};
 
 /// The source of a property that only forbids a warning. It holds in a run that tests nothing, too.
 #[doc(hidden)]
@@ -113,6 +116,10 @@ pub struct Tested {
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Routes::is_empty")]
     pub routes: Routes,
+    /// How workflows have ended.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "WorkflowSummary::is_empty")]
+    pub workflows: WorkflowSummary,
     /// What faults have met, if that is known.
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -148,6 +155,7 @@ impl Tested {
         self.changed_keys.add(&other.changed_keys);
         self.new_faults.add(&other.new_faults);
         self.routes.add(&other.routes);
+        self.workflows.add(&other.workflows);
         self.warned.add(&other.warned);
         self.seen_in_log.add(&other.seen_in_log);
         self.calls_differ = self.calls_differ.take().or_else(|| other.calls_differ.clone());

@@ -132,6 +132,10 @@ impl Scenario for ProgramScenario {
         properties
     }
 
+    fn demands_baseline_endings(&self) -> bool {
+        self.workload.as_deref().is_some_and(Scenario::demands_baseline_endings)
+    }
+
     fn untested(&self) -> Vec<String> {
         self.of_workload(|it| it.untested())
     }

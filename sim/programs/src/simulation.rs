@@ -209,6 +209,13 @@ impl Simulation {
         self
     }
 
+    /// Fails the check if faults make a workflow on the bus end in a way that the code does not know, such as with a step
+    /// missing or doubled. By default that is a warning on stderr, also with [`strict`](Self::strict).
+    pub fn ends_as_in_baseline(mut self) -> Self {
+        self.definition.demands.baseline_endings = true;
+        self
+    }
+
     /// Paths whose requests are all meant to be refused; a `*` at the end stands for any rest. Otherwise a check is
     /// inconclusive if it has requests that change something, and none of them succeeds.
     pub fn untested<'a>(mut self, paths: impl IntoIterator<Item = &'a str>) -> Self {
@@ -447,6 +454,10 @@ impl Scenario for Composed {
 
     fn spared(&self) -> Vec<ServiceName> {
         program::names(&self.0.programs, |it| it.is_spared)
+    }
+
+    fn demands_baseline_endings(&self) -> bool {
+        self.0.definition.demands.baseline_endings
     }
 
     fn untested(&self) -> Vec<String> {

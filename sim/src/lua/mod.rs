@@ -362,6 +362,10 @@ impl Scenario for LuaScenario {
         self.former.iter().map(|(name, script)| self.spec(script, name)).collect()
     }
 
+    fn demands_baseline_endings(&self) -> bool {
+        self.workload.demands_baseline_endings()
+    }
+
     fn untested(&self) -> Vec<String> {
         self.workload.untested()
     }

@@ -111,6 +111,7 @@ impl Scenario for Connected<'_> {
         cast() -> Vec<(ServiceName, usize)>;
         clients() -> Vec<ServiceName>;
         spared() -> Vec<ServiceName>;
+        demands_baseline_endings() -> bool;
         has_programs_on_bus() -> bool;
         calls() -> Vec<(ServiceName, ServiceName)>;
         stand_in(outside: &ServiceName) -> Option<StandIn>;

@@ -123,6 +123,7 @@ impl Scenario for Recorded {
         cast() -> Vec<(ServiceName, usize)>;
         clients() -> Vec<ServiceName>;
         spared() -> Vec<ServiceName>;
+        demands_baseline_endings() -> bool;
         calls() -> Vec<(ServiceName, ServiceName)>;
         stand_in(outside: &ServiceName) -> Option<StandIn>;
         inspections(operations: &[Operation], first_id: u64) -> Vec<Operation>;

@@ -188,6 +188,13 @@ impl Simulation {
         self
     }
 
+    /// Fails the check if faults make a workflow on the bus end in a way that the code does not know, such as with a step
+    /// missing or doubled. By default that is a warning on stderr, also with [`strict`](Self::strict).
+    pub fn ends_as_in_baseline(mut self) -> Self {
+        self.definition.demands.baseline_endings = true;
+        self
+    }
+
     /// Events in the words of your domain, such as `ada booked seat 7`, for the story of a failure.
     pub fn words(mut self, tell: impl Fn(&Event) -> Option<String> + Send + Sync + 'static) -> Self {
         self.words.event = Some(Arc::new(tell));

@@ -71,6 +71,10 @@ impl Scenario for Composed {
         self.former.clone()
     }
 
+    fn demands_baseline_endings(&self) -> bool {
+        self.definition.demands.baseline_endings
+    }
+
     fn untested(&self) -> Vec<String> {
         self.untested.clone()
     }

@@ -69,6 +69,9 @@ fn tested(out: &Passage, sources: &Sources<'_>, detail: Detail) {
     } else {
         totals(out, sources);
         checked_properties(out, sources, detail);
+        if let Some(sentence) = tally.tested.workflows.sentence() {
+            out.status("workflows", sentence);
+        }
     }
     if detail == Detail::Stats {
         let reached = info.expected.iter().filter(|mark| tally.reached(mark.name)).count();

@@ -22,6 +22,7 @@ use dacapo_core::finding::{Diagnosis, Verdict};
 use dacapo_harness::{
     campaign::{tally::Tally, verdict::Conclusion},
     simulation::MergedCheck,
+    tested::Warning,
 };
 
 pub(crate) use self::{
@@ -40,6 +41,8 @@ use crate::{
 pub(crate) struct Sources<'a> {
     pub(crate) tally: &'a Tally,
     pub(crate) found: &'a [Found<'a>],
+    /// The warnings about workflows, each with the command that replays it.
+    pub(crate) endings: &'a [(Warning, Option<String>)],
     pub(crate) info: &'a CampaignInfo<'a>,
     /// What was learned of the test, each line behind its label.
     pub(crate) learned: &'a [(String, String)],

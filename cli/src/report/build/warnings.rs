@@ -3,7 +3,7 @@
 //! A warning with a story has an entry for each route. Any other is told once, and then only names its further routes.
 
 use dacapo_core::finding::{Severity, Verdict};
-use dacapo_harness::{Engine, finding::State, secrets::masked_flags, tested::Warning};
+use dacapo_harness::{Engine, finding::State, secrets::masked_flags, tested::Warning, workflows};
 
 use super::Sources;
 use crate::{
@@ -13,8 +13,16 @@ use crate::{
     sim_command::{CampaignInfo, failed_seeds::SeedRun, program},
 };
 
-pub(super) fn entries(&Sources { tally, info, .. }: &Sources<'_>) -> Vec<Entry> {
+pub(super) fn entries(&Sources { tally, info, endings, .. }: &Sources<'_>) -> Vec<Entry> {
     let mut entries = Vec::new();
+    for (warning, repeat) in endings {
+        let advice = match warning.severity {
+            Severity::IfStrict => "it needs a new kind of fault or the longer run; to fail for it, add --strict",
+            _ => "to fail for it, add `bus:ends_as_in_baseline()` to the workload",
+        };
+        entries.push(Entry { repeat: repeat.clone(), advice: Some(advice), ..of_warning(warning, &[], info) });
+    }
+    entries.extend(tally.tested.workflows.accepted().map(|(_, sentence)| accepted(workflows::PROPERTY, &sentence)));
     for alike in tally.tested.warnings().chunk_by(are_told_together) {
         entries.push(of_warning(&alike[0], &alike[1..], info));
     }

@@ -183,6 +183,15 @@ pub(super) fn bus(lua: &Lua, host: &Host) -> mlua::Result<Table> {
     method(
         lua,
         &bus,
+        "bus:ends_as_in_baseline()",
+        registering(|_, _, registered| {
+            registered.baseline_endings = true;
+            Ok(())
+        }),
+    )?;
+    method(
+        lua,
+        &bus,
         "bus:untested(name)",
         registering(|lua, arguments, registered| match arguments.json()? {
             serde_json::Value::String(name) => {

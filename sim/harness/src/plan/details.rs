@@ -88,6 +88,10 @@ pub struct PlanDetails {
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub couriers_doubt: bool,
+    /// The run violates `ends_as_in_baseline` if a workflow deviates in this way.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ending: Option<crate::workflows::Sought>,
     /// After the faults, time jumps from timer to timer until the workflows rest.
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]

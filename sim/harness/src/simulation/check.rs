@@ -18,6 +18,7 @@ use super::{
     part, picture, save,
     seen::INSPECTIONS_FROM,
     which::{Environment, Which},
+    workflows,
 };
 use crate::{
     acceptance::Acceptance,
@@ -39,11 +40,12 @@ use crate::{
     profile::Profile,
     recorder::Keep,
     recording,
-    report::{self, Plain, Telling, Violated},
+    report::{self, Layout, Plain, Printer as _, Telling, Violated},
     run::{Outcome, RunOptions, Runner},
     shrink::{Minimality, ShrinkError, ShrinkOptions, Shrunk, Watch, default_budget, shrink_watched},
     tested::{Tested, Tester},
     verify::{Audited, Compared, Difference, verify},
+    workflows::{CommonBaselines, WorkflowJudge},
 };
 
 /// Records that are told with a failure.
@@ -97,9 +99,19 @@ impl Check<'_> {
             (Some(share), Which::Seeds(seeds)) => Alarm::of_partition(share.second_journal()?, seeds.clone()),
             _ => Alarm::default(),
         };
-        let (first, latest, seeds, undecided) = Default::default();
-        let mut runs =
-            Runs { check: self, environment, tester, alarm, first, latest, seeds, undecided, regressions: 0 };
+        let (first, latest, seeds, undecided, baselines) = Default::default();
+        let mut runs = Runs {
+            check: self,
+            environment,
+            tester,
+            alarm,
+            first,
+            latest,
+            seeds,
+            undecided,
+            baselines,
+            regressions: 0,
+        };
         let mut tally = Tally::default();
         let folder = self.regressions.filter(|_| which == asked_for);
         let ran = folder.map_or(Ok(()), |folder| runs.regressions(folder, &mut tally));
@@ -131,6 +143,7 @@ impl Check<'_> {
         }
         summarise(&tally.tested);
         warn_of_programs(&tally.tested);
+        workflows::conclude(self, &tally);
         for sentence in tally.cut_short.sentences() {
             tell(&format!("accepted in {}: {sentence}", test().as_deref().unwrap_or("this check")));
         }
@@ -235,6 +248,9 @@ fn summarise(tested: &Tested) {
     let plain = Plain::default();
     tested.print_answers(&plain);
     tested.print_incidents(&plain);
+    if let Some(sentence) = tested.workflows.sentence() {
+        plain.print(Layout::Status("workflows"), &sentence);
+    }
     eprintln!("{}", plain.text());
 }
 
@@ -292,6 +308,7 @@ struct Runs<'a> {
     environment: Environment,
     tester: Tester,
     alarm: Alarm,
+    baselines: CommonBaselines,
     /// The runs that decide nothing, in sentences.
     undecided: Vec<String>,
     /// The first plan, and its run with all records.
@@ -314,14 +331,19 @@ impl Workers<CheckError> for Runs<'_> {
         if self.environment.names_one() {
             self.show(&plan, self.environment.wants_trace());
         }
-        let mut result = SeedResult { seed, ..self.one(&plan, Origin::Seed)? };
+        let (check, judge) = (self.check, WorkflowJudge::new(self.check.runner));
+        let mut result = SeedResult { seed, ..self.one(&judge, &plan, Origin::Seed)? };
         let Check { runner, profile, demands, .. } = self.check;
         if !demands.is_strict
             && let Some(profile) = result.second_profile(profile, runner.scenario())
         {
             let repeat = format!("add `.strict()` to the test, and run it with DACAPO_SEED={seed}");
             let plan = self.check.draw_from(seed, &profile)?.with_strict_end(runner.scenario());
-            result.try_new_faults(*runner, &plan, &demands.accepted, &repeat);
+            result.try_new_faults(&judge, &plan, &demands.accepted, &repeat);
+        }
+        let draw = |seed| check.draw(seed).ok();
+        if let Some(failing) = judge.judge(&mut result, &mut self.baselines, &draw, &demands.accepted) {
+            self.one(*runner, &failing, Origin::Seed)?;
         }
         self.latest = Some(result);
         Ok(())
@@ -409,7 +431,7 @@ impl Runs<'_> {
 
     /// Runs a saved plan. It has a purpose, which it misses if an accepted finding cuts it short.
     fn saved(&mut self, plan: &Plan, origin: Origin<'_>, tally: &mut Tally) -> Result<(), CheckError> {
-        let result = self.one(plan, origin)?;
+        let result = self.one(self.check.runner, plan, origin)?;
         if let Some(Acceptance { reason, .. }) = &result.accepted {
             let whose = origin.whose(plan);
             self.undecided
@@ -428,7 +450,7 @@ impl Runs<'_> {
         let may_fit =
             |it: &Acceptance| (other.has_trial() && it.property == property) || it.fits(&other, property, &message);
         if property == BEYOND_LIMITS || self.check.demands.accepted.iter().any(may_fit) {
-            return self.one(&other, origin).map(drop);
+            return self.one(self.check.runner, &other, origin).map(drop);
         }
         self.alarm.raise(self.check.plans, &other, property, &message);
         let wrong = |error| SetupError::Plan { whose: origin.whose(plan), error };
@@ -436,7 +458,7 @@ impl Runs<'_> {
     }
 
     /// Runs one plan, which must violate nothing but what is accepted.
-    fn one(&mut self, plan: &Plan, origin: Origin<'_>) -> Result<SeedResult, CheckError> {
+    fn one(&mut self, runner: &dyn Runner, plan: &Plan, origin: Origin<'_>) -> Result<SeedResult, CheckError> {
         let wrong = |error| SetupError::Plan { whose: origin.whose(plan), error };
         let is_first = self.first.is_none();
         let options = self.tester.watching(if is_first { self.keeping(plan) } else { self.options(plan) });
@@ -455,8 +477,8 @@ impl Runs<'_> {
             },
         };
         let run = |options: &RunOptions| match origin {
-            Origin::Seed => examination.run_drawn(self.check.runner, plan, options, &|_| true),
-            _ => examination.run(self.check.runner, plan, options),
+            Origin::Seed if !plan.seeks_ending() => examination.run_drawn(runner, plan, options, &|_| true),
+            _ => examination.run(runner, plan, options),
         };
         let ran = Pulse::during(plan.seed, &options, (PULSE_EVERY, &|pulse| tell(&pulse.to_string())), run);
         let FinishedRun { result, outcome, difference, calls } = ran.map_err(wrong)?;

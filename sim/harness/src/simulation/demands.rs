@@ -18,6 +18,9 @@ pub struct Demands {
     /// The kinds of faults that have to begin.
     #[doc(hidden)]
     pub faults: Vec<Family>,
+    /// Whether `ends_as_in_baseline` fails the check.
+    #[doc(hidden)]
+    pub baseline_endings: bool,
     pub(super) is_strict: bool,
     pub(super) accepted: Vec<Acceptance>,
 }

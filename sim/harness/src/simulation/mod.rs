@@ -40,6 +40,7 @@ mod shape;
 mod situation;
 mod type_rules;
 mod which;
+mod workflows;
 
 pub use self::{
     check::Check,

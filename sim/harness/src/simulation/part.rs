@@ -125,6 +125,9 @@ impl MergedCheck {
             ((tally.passed() as usize).saturating_sub(undecided.len()), verdict.warnings().to_vec());
         let untested = undecided.into_iter().cloned().chain(reasons(&verdict)).collect();
         let parked = tally.tested.parked();
+        let (mut accepted, mut suspicious) = (tally.cut_short.sentences(), tally.tested.suspicious());
+        accepted.extend(tally.tested.workflows.accepted().map(|(_, sentence)| sentence));
+        suspicious.extend(tally.tested.workflows.brief_warnings().map(|warning| warning.text));
         Ok(Self {
             test: whole.test,
             seeds,
@@ -133,8 +136,8 @@ impl MergedCheck {
             untested,
             warnings,
             parked,
-            accepted: tally.cut_short.sentences(),
-            suspicious: tally.tested.suspicious(),
+            accepted,
+            suspicious,
             conclusion,
         })
     }

@@ -17,6 +17,7 @@ use dacapo_harness::{
     recorder::Recorder,
     secrets::{masked, without},
     verify::Calls,
+    workflows::run_seeking,
 };
 use dacapo_picture::detail::{Action, Detail};
 use dacapo_properties::{Judged, Scenario, Violation};
@@ -49,12 +50,14 @@ impl<S: Scenario> Runner for TrialRunner<S> {
     }
 
     fn run(&self, plan: &Plan, options: &RunOptions) -> Result<Outcome, PlanError> {
-        self.judged(plan, options, Audit::None, &mut Calls::default())
+        run_seeking(self, plan, options, |options| self.judged(plan, options, Audit::None, &mut Calls::default()))
     }
 
     fn run_audited(&self, plan: &Plan, options: &RunOptions, calls: &mut Calls) -> Result<Outcome, PlanError> {
         let audit = if calls.wants_detail() { Audit::Detail } else { Audit::Hash };
-        self.judged(plan, options, if calls.wants_list() { Audit::List } else { audit }, calls)
+        run_seeking(self, plan, options, |options| {
+            self.judged(plan, options, if calls.wants_list() { Audit::List } else { audit }, calls)
+        })
     }
 }
 

@@ -1,0 +1,83 @@
+//! The workflows of a campaign at its end: the warnings about them, and the file of their variants.
+
+use std::{fs, path::Path, time::Duration};
+
+use anyhow::Context as _;
+use dacapo_core::workflow::ReachedVariants;
+use dacapo_harness::{
+    Engines, bugbase::saver::FailureSaver, campaign::tally::Tally, secrets::masked_flags, simulation::Acceptance,
+    tested::Warning, workflows::Teller,
+};
+
+use super::{
+    CampaignInfo, accepted,
+    commands::{engine_flag, program, word},
+    failed_seeds::SeedRun,
+};
+use crate::terminal::Terminal;
+
+const HOME: &str = ".dacapo";
+
+/// Saves the variants, and returns each warning with the command that replays it. `report` is the directory of `--report`.
+pub(super) fn conclude(
+    terminal: &Terminal,
+    saver: Option<&FailureSaver>,
+    tally: &Tally,
+    info: &CampaignInfo<'_>,
+    report: Option<&Path>,
+) -> Vec<(Warning, Option<String>)> {
+    let (summary, &CampaignInfo { subject, profile, bug, .. }) = (&tally.tested.workflows, info);
+    let accept = |acceptance: &Acceptance| match &accepted::lines(subject, acceptance)[..] {
+        [(_, how), (_, line)] => vec![format!("If it is right, {how}"), format!("  {line}")],
+        _ => Vec::new(),
+    };
+    let teller = Teller {
+        // Plans may have secrets, so they stay out of the report.
+        directory: &Path::new(HOME).join("workflows"),
+        replay_plan: &|file, plan, engine| {
+            let engine = engine_flag(subject, engine, Engines::of_plan(plan));
+            format!("{} replay {}{engine}", program(), word(file.display()))
+        },
+        replay_seed: &|it| {
+            let run = SeedRun { seed: it.seed, subject, profile, engine: it.engine, is_strict: it.is_strict, bug };
+            format!("{} replay {}{}", program(), it.seed, masked_flags(&run.flags().concat()))
+        },
+        accept: &accept,
+        // Beside a violation, nobody waits for a warning.
+        shrink_within: match saver {
+            Some(saver) if saver.shrinks() && tally.failed.is_empty() => Duration::MAX,
+            _ => Duration::ZERO,
+        },
+        jobs: saver.map_or(1, FailureSaver::jobs),
+    };
+    if let Err(error) = save_variants(&teller, tally, report) {
+        terminal.error(&error);
+    }
+    if !summary.has_findings() {
+        return Vec::new();
+    }
+    match subject.runner() {
+        Ok(runner) => teller.warnings(summary, &*runner),
+        // Partitions may be merged where the services are not.
+        Err(_) => summary.brief_warnings().map(|warning| (warning, None)).collect(),
+    }
+}
+
+fn save_variants(teller: &Teller<'_>, tally: &Tally, report: Option<&Path>) -> anyhow::Result<()> {
+    // A campaign that keeps its bugs elsewhere has no such directory.
+    let home = Path::new(HOME);
+    if !home.is_dir() && report.is_none() {
+        return Ok(());
+    }
+    let variants = teller.variants(&tally.tested.workflows, tally.seeds);
+    let Some(variants) = variants.with_context(|| format!("cannot save a plan in {}", teller.directory.display()))?
+    else {
+        return Ok(());
+    };
+    for directory in home.is_dir().then_some(home).into_iter().chain(report) {
+        let file = directory.join(ReachedVariants::FILE);
+        let written = fs::create_dir_all(directory).and_then(|()| fs::write(&file, variants.to_json()));
+        written.with_context(|| format!("cannot write {}", file.display()))?;
+    }
+    Ok(())
+}

@@ -1,0 +1,47 @@
+//! What a check says of its workflows when its seeds have passed, and the files that it leaves.
+
+use std::fs;
+
+use dacapo_core::workflow::ReachedVariants;
+
+use super::{
+    check::{Check, tell, test},
+    save,
+};
+use crate::{campaign::tally::Tally, workflows::Teller};
+
+pub(super) fn conclude(check: &Check<'_>, tally: &Tally) {
+    let (summary, test) = (&tally.tested.workflows, test());
+    let name = test.as_deref().unwrap_or(check.runner.scenario().name());
+    let directory = save::folder(None).join("workflows").join(save::safe(name));
+    let teller = Teller {
+        directory: &directory,
+        replay_plan: &|file, _, _| format!(".check(plan({:?}))", file.display().to_string()),
+        replay_seed: &|origin| {
+            format!("DACAPO_SEED={} cargo test {}", origin.seed, test.as_deref().unwrap_or_default())
+        },
+        accept: &|acceptance| vec![format!("If it is right, add this with a reason: {}", acceptance.to_rust())],
+        shrink_within: check.shrink_within,
+        jobs: check.jobs,
+    };
+    for (warning, repeat) in teller.warnings(summary, check.runner) {
+        let is_demanded = check.runner.scenario().demands_baseline_endings();
+        let setting = if is_demanded { ".strict()" } else { ".ends_as_in_baseline()" };
+        let repeat = repeat.map(|repeat| format!("\n  To repeat it: {repeat}")).unwrap_or_default();
+        tell(&format!("WARNING in {name}: {}{repeat}\n  To fail for it, add `{setting}`.", warning.text));
+    }
+    for (_, sentence) in summary.accepted() {
+        tell(&format!("accepted in {name}: {sentence}"));
+    }
+    // One seed is mostly the replay of a variant in this very file.
+    if tally.seeds > 1 {
+        let written = teller.variants(summary, tally.seeds).and_then(|variants| {
+            let Some(variants) = variants else { return Ok(()) };
+            fs::create_dir_all(&directory)?;
+            fs::write(directory.join(ReachedVariants::FILE), variants.to_json())
+        });
+        if let Err(error) = written {
+            tell(&format!("cannot save the variants in {}: {error}", directory.display()));
+        }
+    }
+}

@@ -1,0 +1,151 @@
+//! The plans of baselines. None has a fault, and all have a quick network and store, so that requests hardly overlap.
+//!
+//! Faults delay requests, and get some refused. That alone changes how workflows end, and is no mistake. So the baselines of a
+//! run send only the requests that took effect in it, one at a time, in the order that they had there.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use dacapo_core::workflow::StepKind;
+
+use super::run::{Run, TracedStep};
+use crate::{
+    fault::{Fault, Harm, Trigger},
+    plan::{Plan, Settings, StoreKind},
+};
+
+/// How long a message, a commit or a read takes.
+const QUICK_US: (u64, u64) = (100, 100);
+
+/// The least time between two requests. It is enough for a chain of some dozen handlings.
+pub(super) const GAP_US: u64 = 25_000;
+
+/// The longest that a request waits for the decision on the one before it.
+const WAIT_MAX_US: u64 = 3_000_000;
+
+/// Which baseline of a run.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Baseline {
+    /// All requests, at their planned times.
+    AsPlanned,
+    /// Each request when its first event was written.
+    AsArrived,
+    /// Each request when the run decided on it. Requests that compete for a key have the same winners then.
+    AsDecided,
+    /// As decided, a little later and with other random numbers. What differs between the two is noise.
+    Control,
+    /// As arrived, with the release from before a rolling update.
+    FormerRelease,
+}
+
+impl Baseline {
+    /// Its plan; none if the run has no such baseline.
+    pub(super) fn plan(self, plan: &Plan, run: &Run) -> Option<Plan> {
+        match self {
+            Self::AsPlanned => Some(without_faults(plan)),
+            Self::AsArrived => Some(retimed(plan, run, &BTreeMap::new())),
+            Self::AsDecided => Some(retimed(plan, run, &decisions(run))),
+            Self::Control => {
+                let mut control = Self::AsDecided.plan(plan, run)?;
+                control.seed = !control.seed;
+                control.settings.commit_us = (2 * QUICK_US.0, 3 * QUICK_US.1);
+                control.settings.duration_us += WAIT_MAX_US;
+                for operation in &mut control.operations {
+                    operation.at_us += WAIT_MAX_US / 2;
+                }
+                Some(control)
+            }
+            Self::FormerRelease => {
+                let update = plan.faults.iter().find(|it| matches!(it.what, Harm::RollingUpdate { .. }))?;
+                let mut former = Self::AsArrived.plan(plan, run)?;
+                let us = former.settings.duration_us + WAIT_MAX_US;
+                former.faults.push(Fault { trigger: Trigger::At { us }, ..update.clone() });
+                former.settings.duration_us = us + update.duration_us;
+                Some(former)
+            }
+        }
+    }
+}
+
+pub(super) fn without_faults(plan: &Plan) -> Plan {
+    let Settings { customers, duration_us, tick_us, reconcile_every_us, .. } = plan.settings;
+    let mut settings = Settings { customers, duration_us, tick_us, reconcile_every_us, ..Settings::plain() };
+    (settings.latency_us, settings.commit_us, settings.read_us) = (QUICK_US, QUICK_US, QUICK_US);
+    if plan.behaviour().costly_runs {
+        // Programs need the store and the deadlines that were chosen for them.
+        settings = Settings { latency_us: QUICK_US, commit_us: QUICK_US, read_us: QUICK_US, ..plan.settings.clone() };
+    } else {
+        // Nothing fails, so heartbeats would only cost time.
+        settings.limits.heartbeat_deadline = dacapo_core::Limits::default().heartbeat_deadline;
+        settings.store = StoreKind::Memory;
+    }
+    Plan { settings, faults: Vec::new(), mask: BTreeMap::new(), ..plan.clone() }.seeking(None).until_rest()
+}
+
+/// Whether an earlier or later request writes the type of this step on its key, too.
+pub(super) fn is_contested(run: &Run, step: &TracedStep) -> bool {
+    let only_asks = step.kind == StepKind::Published && step.effects.iter().any(|it| run.steps[*it].key == step.key);
+    step.is_decision()
+        && !only_asks
+        && run.on_key(&step.key).any(|it| it.event_type == step.event_type && it.request != step.request)
+}
+
+/// When the run decided on a request.
+struct Decision {
+    at_us: u64,
+    step: u64,
+    /// How long that takes without faults.
+    takes_us: u64,
+}
+
+fn decisions(run: &Run) -> BTreeMap<u64, Decision> {
+    let mut quickest_us = BTreeMap::new();
+    for step in &run.steps {
+        let least = quickest_us.entry(&step.event_type).or_insert(WAIT_MAX_US);
+        *least = step.at_us.saturating_sub(run.steps[step.root].at_us).min(*least);
+    }
+    let mut all = BTreeMap::new();
+    for request in run.by_request.keys() {
+        let contested = run.of_request(*request).find(|step| is_contested(run, step));
+        let at_once = run.of_request(*request).take_while(|step| step.is_decision()).last();
+        if let Some(step) = contested.or(at_once) {
+            let takes_us = contested.map_or(0, |step| quickest_us[&step.event_type]);
+            all.insert(*request, Decision { at_us: step.at_us, step: step.position.0, takes_us });
+        }
+    }
+    all
+}
+
+/// A request without a decision is sent as it arrived.
+fn retimed(plan: &Plan, run: &Run, decisions: &BTreeMap<u64, Decision>) -> Plan {
+    let mut baseline = without_faults(plan);
+    let awaited: BTreeSet<u64> = plan.operations.iter().flat_map(|it| &it.after).copied().collect();
+    // The time of a plan begins when its programs are ready.
+    let mut began_us = u64::MAX;
+    let mut order = Vec::new();
+    for operation in std::mem::take(&mut baseline.operations) {
+        let (id, first) = (operation.id, run.of_request(operation.id).next());
+        let Some(request) = run.requests.get(&id) else { continue };
+        began_us = began_us.min(request.sent_us.saturating_sub(operation.at_us));
+        let is_needed = request.is_confirmed_write() || (awaited.contains(&id) && request.status < 300);
+        let when = match (decisions.get(&id), first) {
+            (Some(decision), _) => (decision.at_us, decision.step),
+            (None, Some(first)) => (first.at_us.min(request.answered_us), first.position.0),
+            (None, None) if is_needed && !run.has_lost(id) => (request.answered_us, u64::MAX),
+            (None, None) => continue,
+        };
+        order.push((when, operation));
+    }
+    order.sort_by_key(|(when, _)| *when);
+    let mut free_us = 0;
+    for ((at_us, _), mut operation) in order {
+        operation.at_us = at_us.saturating_sub(began_us).max(free_us);
+        free_us = operation.at_us + GAP_US + decisions.get(&operation.id).map_or(0, |it| it.takes_us);
+        let uses_response = operation.path.contains("${") || operation.body.contains("${");
+        if !decisions.is_empty() && !uses_response {
+            operation.after.clear();
+        }
+        baseline.operations.push(operation);
+    }
+    baseline.settings.duration_us = baseline.settings.duration_us.max(free_us);
+    baseline
+}

@@ -1,0 +1,139 @@
+//! A workflow beside the workflow of the same requests in a baseline, with their steps matched.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use dacapo_core::{
+    readable::readable,
+    workflow::{Partition, StepKind},
+};
+
+use super::run::{NO_BASELINE, Obstacle, Run, TracedStep};
+
+/// The rows of a table above the step that differs, and all its rows.
+const ROWS_BEFORE_MAX: usize = 8;
+const ROWS_MAX: usize = 14;
+
+pub(super) struct Pair<'a> {
+    pub(super) run: &'a Run,
+    pub(super) baseline: &'a Run,
+    /// The workflows of the run. There are several if the baseline shows that they belong together.
+    pub(super) workflows: Vec<usize>,
+    pub(super) obstacle: Option<Obstacle>,
+    /// Each step of the run, with its match in the baseline.
+    pub(super) own: BTreeMap<usize, Option<usize>>,
+    /// Each step of the baseline, with its match in the run.
+    pub(super) expected: BTreeMap<usize, Option<usize>>,
+}
+
+impl<'a> Pair<'a> {
+    /// The pairs that have one of these workflows of the run.
+    pub(super) fn all(run: &'a Run, baseline: &'a Run, wanted: &BTreeSet<usize>) -> Vec<Self> {
+        let both = || run.workflows.iter().chain(&baseline.workflows).enumerate();
+        let (mut sets, mut firsts) = (Partition::new(both().count()), BTreeMap::new());
+        for (index, workflow) in both() {
+            for request in &workflow.requests {
+                sets.join(index, *firsts.entry(request).or_insert(index));
+            }
+        }
+        let mut pairs = BTreeMap::new();
+        for index in wanted {
+            let (workflows, obstacle, own, expected) = Default::default();
+            pairs.insert(sets.find(*index), Self { run, baseline, workflows, obstacle, own, expected });
+        }
+        for (index, workflow) in both() {
+            let Some(pair) = pairs.get_mut(&sets.find(index)) else { continue };
+            let steps = workflow.steps.iter().map(|step| (*step, None));
+            if index < run.workflows.len() {
+                pair.workflows.push(index);
+                pair.own.extend(steps);
+                pair.obstacle = pair.obstacle.or(workflow.obstacle);
+            } else {
+                pair.expected.extend(steps);
+                pair.obstacle = pair.obstacle.or(workflow.obstacle.and(Some(NO_BASELINE)));
+            }
+        }
+        pairs.into_values().map(Self::matched).collect()
+    }
+
+    /// The steps of some requests.
+    pub(super) fn of_requests(run: &'a Run, baseline: &'a Run, requests: &[u64]) -> Self {
+        let steps = |run: &Run| {
+            requests.iter().filter_map(|it| run.by_request.get(it)).flatten().map(|it| (*it, None)).collect()
+        };
+        Self { run, baseline, workflows: Vec::new(), obstacle: None, own: steps(run), expected: steps(baseline) }
+            .matched()
+    }
+
+    pub(super) fn own_steps(&self) -> impl DoubleEndedIterator<Item = &'a TracedStep> {
+        self.own.keys().map(|step| &self.run.steps[*step])
+    }
+
+    /// The steps that both have: that of the run, and that of the baseline.
+    pub(super) fn common(&self) -> impl DoubleEndedIterator<Item = (&'a TracedStep, &'a TracedStep)> {
+        self.own.iter().filter_map(|(own, other)| Some((&self.run.steps[*own], &self.baseline.steps[(*other)?])))
+    }
+
+    /// The decisions that only the run has.
+    pub(super) fn extra(&self) -> impl Iterator<Item = &'a TracedStep> {
+        unmatched(self.run, &self.own).filter(|step| step.is_decision())
+    }
+
+    /// The steps that only the baseline has, but for timers and responses that led to nothing.
+    pub(super) fn missing(&self) -> impl Iterator<Item = &'a TracedStep> {
+        unmatched(self.baseline, &self.expected).filter(|step| step.is_decision() || !step.effects.is_empty())
+    }
+
+    pub(super) fn is_extra(&self, step: usize) -> bool {
+        self.own.get(&step) == Some(&None)
+    }
+
+    /// Both side by side, each in the order of its log. A sign marks what only one has.
+    pub(super) fn table(&self) -> Vec<String> {
+        let (left, right) = (column(self.run, &self.own, '+'), column(self.baseline, &self.expected, '-'));
+        let alike = self.own.values().zip(self.expected.keys()).take_while(|(own, other)| **own == Some(**other));
+        let (first, rows) = (alike.count().saturating_sub(ROWS_BEFORE_MAX), left.len().max(right.len()));
+        let mut cells = vec![("  this run", "  its baseline")];
+        cells.extend((first > 0).then_some(("  …", "  …")));
+        for row in (first..rows).take(ROWS_MAX) {
+            cells.push((left.get(row).map_or("", String::as_str), right.get(row).map_or("", String::as_str)));
+        }
+        cells.extend((rows > first + ROWS_MAX).then_some(("  …", "  …")));
+        let width = cells.iter().map(|(left, _)| left.chars().count()).max().unwrap_or_default();
+        cells.iter().map(|(left, right)| format!("{left:width$}   {right}").trim_end().to_owned()).collect()
+    }
+
+    /// Matches steps of one type: first those of the same request and key, and at last any.
+    fn matched(mut self) -> Self {
+        for (by_request, by_key) in [(true, true), (true, false), (false, true), (false, false)] {
+            let likeness = |step: &'a TracedStep| {
+                (&step.event_type, by_request.then_some(step.request), by_key.then_some(&step.key))
+            };
+            let mut open: BTreeMap<_, BTreeSet<usize>> = BTreeMap::new();
+            for (own, _) in self.own.iter().filter(|(_, other)| other.is_none()) {
+                open.entry(likeness(&self.run.steps[*own])).or_default().insert(*own);
+            }
+            for (index, own) in self.expected.iter_mut().filter(|(_, own)| own.is_none()) {
+                let step = &self.baseline.steps[*index];
+                let Some(alike) = open.get_mut(&likeness(step)) else { continue };
+                // Of a call that was made again, the last response counts.
+                let is_retried = |own: &usize| matches!(self.run.steps[*own].kind, StepKind::Response(_) if self.run.steps[*own].kind != step.kind);
+                *own = if alike.first().is_some_and(is_retried) { alike.pop_last() } else { alike.pop_first() };
+                self.own.extend(own.map(|own| (own, Some(*index))));
+            }
+        }
+        self
+    }
+}
+
+fn unmatched<'a>(run: &'a Run, steps: &BTreeMap<usize, Option<usize>>) -> impl Iterator<Item = &'a TracedStep> {
+    steps.iter().filter(|(_, other)| other.is_none()).map(|(step, _)| &run.steps[*step])
+}
+
+fn column(run: &Run, steps: &BTreeMap<usize, Option<usize>>, sign: char) -> Vec<String> {
+    let mut cells = Vec::new();
+    for (step, other) in steps {
+        let (step, sign) = (&run.steps[*step], if other.is_some() { ' ' } else { sign });
+        cells.push(readable(&format!("{sign} {} on {}", step.name(), step.key)).into_owned());
+    }
+    cells
+}

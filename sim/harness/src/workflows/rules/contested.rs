@@ -1,0 +1,144 @@
+//! Requests compete for a key, and more of them win than could one after another. Each workflow alone looks right.
+//!
+//! The baseline sends the requests in the order in which the run decided on them. A request that wins in the run must win there
+//! too, if it finds the same history on its keys. After the first difference on a key, nothing follows from later ones.
+
+use std::collections::BTreeSet;
+
+use dacapo_core::{
+    EventType, Key,
+    workflow::{CallResult, StepKind},
+};
+use serde_json::Value;
+
+use super::{Deviation, final_state::is_noise, knows_the_case};
+use crate::workflows::{
+    baselines::is_contested,
+    pair::Pair,
+    run::{Run, TracedStep},
+    usual::Usual,
+};
+
+pub(in crate::workflows) fn find(run: &Run, baseline: &Run, usual: &Usual) -> Vec<Deviation> {
+    run.by_key.keys().filter_map(|key| on_key(run, baseline, usual, key)).collect()
+}
+
+/// The requests that, only in the baseline, take a step that a key has once, such as the last of many which completes a batch.
+pub(in crate::workflows) fn lacking_single_steps(run: &Run, baseline: &Run, usual: &Usual) -> BTreeSet<u64> {
+    let mut requests = BTreeSet::new();
+    for step in baseline.steps.iter().filter(|it| it.kind == StepKind::Emitted && usual.is_once_a_key(it)) {
+        if run.on_key(&step.key).all(|it| it.event_type != step.event_type)
+            && run.on_key(&step.key).any(|it| is_contested(run, it))
+        {
+            requests.extend(run.on_key(&step.key).filter_map(|it| it.request));
+        }
+    }
+    requests
+}
+
+fn on_key(run: &Run, baseline: &Run, usual: &Usual, key: &Key) -> Option<Deviation> {
+    let mut earlier: Vec<&TracedStep> = Vec::new();
+    for step in run.on_key(key).filter(|step| step.is_decision()) {
+        let expected = baseline.on_key(key).find(|it| identity(it) == identity(step));
+        let is_rival = |it: &&TracedStep| it.event_type == step.event_type && it.request != step.request;
+        let (rival, what) = match expected {
+            Some(expected) if amounts(expected) == amounts(step) => {
+                earlier.push(step);
+                continue;
+            }
+            Some(expected) => {
+                let rival = *earlier.last()?;
+                let field = lost_update(step, expected, rival)?;
+                (rival, format!("{field} of {} misses the step before it", step.name()))
+            }
+            None => {
+                let rival = earlier.iter().copied().rfind(is_rival).or_else(|| run.on_key(key).find(is_rival))?;
+                let count = |run: &Run| run.on_key(key).filter(|it| it.event_type == step.event_type).count();
+                if count(baseline) == 0 || (rival.position > step.position && !usual.is_once_a_key(step)) {
+                    return None;
+                }
+                (rival, format!("{} happens once too often on a key", step.name()))
+            }
+        };
+        let pair = Pair::of_requests(run, baseline, &[rival.request?, step.request?]);
+        let is_second_of_one =
+            expected.is_none() && usual.is_once_a_key(step) && has_no_other_extra(run, baseline, step);
+        let is_wrong = (is_second_of_one || finds_same_history(run, baseline, step))
+            && !knows_the_case(&pair, usual)
+            && !is_excused(&pair, step);
+        return is_wrong.then(|| Deviation::at(step, &pair, what));
+    }
+    None
+}
+
+fn identity(step: &TracedStep) -> (Option<u64>, &EventType) {
+    (step.request, &step.event_type)
+}
+
+/// Whether nothing that only the run has, such as a release, comes before the last step of this type.
+fn has_no_other_extra(run: &Run, baseline: &Run, step: &TracedStep) -> bool {
+    let before_last = run.on_key(&step.key).rev().skip_while(|it| it.event_type != step.event_type);
+    let mut others = before_last.filter(|it| it.event_type != step.event_type);
+    others.all(|it| {
+        let is_alike = |other: &TracedStep| other.event_type == it.event_type && other.request == step.request;
+        let is_before_first =
+            run.on_key(&step.key).all(|own| own.event_type != step.event_type || own.position > it.position);
+        is_before_first || baseline.on_key(&step.key).any(is_alike)
+    })
+}
+
+/// Whether other requests have written the same on the keys of the step's request, when the run and the baseline decide on it.
+fn finds_same_history(run: &Run, baseline: &Run, step: &TracedStep) -> bool {
+    let Some((id, request)) = step.request.and_then(|id| Some((id, baseline.requests.get(&id)?))) else { return false };
+    let expected = baseline.of_request(id).find(|it| it.key == step.key && it.event_type == step.event_type);
+    let decided = expected.or_else(|| baseline.of_request(id).rfind(|it| it.is_decision()));
+    let decided_us = decided.map_or(request.answered_us, |it| it.at_us);
+    let history = |run: &Run, key: &Key, is_before: &dyn Fn(&TracedStep) -> bool| {
+        // A request that only asks has changed nothing yet.
+        let only_asks = |it: &TracedStep| {
+            it.cause.is_none()
+                && decided.is_some_and(|own| {
+                    baseline.steps[own.root].event_type == it.event_type && it.event_type != step.event_type
+                })
+        };
+        let steps = run.on_key(key).filter(|it| it.request != step.request && is_before(it) && !only_asks(it));
+        steps.map(|it| (it.request, it.event_type.clone())).collect::<BTreeSet<_>>()
+    };
+    run.of_request(id).filter(|own| own.record <= step.record).all(|own| {
+        let found = history(run, &own.key, &|it| it.position < step.position);
+        found == history(baseline, &own.key, &|it| it.at_us <= request.sent_us)
+            && found == history(baseline, &own.key, &|it| it.at_us <= decided_us)
+    })
+}
+
+/// Whether the request wins for another reason than its rival's, or gives back what it has won.
+fn is_excused(pair: &Pair<'_>, step: &TracedStep) -> bool {
+    let is_declined = |it: &TracedStep| matches!(it.kind, StepKind::Response(result) if result != CallResult::Done);
+    let of_rival = |it: &TracedStep| pair.common().any(|(own, _)| own.event_type == it.event_type);
+    let is_after_deadline =
+        pair.run.lineage(step).any(|it| it.kind == StepKind::Timer) && pair.missing().next().is_none();
+    is_after_deadline
+        || pair.own_steps().any(is_declined)
+        || pair.expected.keys().any(|it| is_declined(&pair.baseline.steps[*it]))
+        || pair.extra().any(|it| it.key == step.key && it.record > step.record && !of_rival(it))
+}
+
+/// The whole numbers of an event, by their fields.
+fn amounts(step: &TracedStep) -> Vec<(String, i64)> {
+    let Value::Object(fields) = step.data() else { return Vec::new() };
+    let amounts = fields.into_iter().filter(|(name, value)| !is_noise(name, value));
+    amounts.filter_map(|(name, value)| Some((name, value.as_i64()?))).collect()
+}
+
+/// The field that was computed as if the rival's step had not happened: it repeats the rival's, or is off by its amount.
+fn lost_update(step: &TracedStep, expected: &TracedStep, rival: &TracedStep) -> Option<String> {
+    let of_rival = amounts(rival);
+    for ((field, own), (_, expected)) in amounts(step).into_iter().zip(amounts(expected)) {
+        let Some((_, former)) = of_rival.iter().find(|(name, _)| *name == field) else { continue };
+        let is_off_by_rival = of_rival.iter().any(|(_, amount)| amount.unsigned_abs() == own.abs_diff(expected));
+        if own != expected && expected != *former && (own == *former || is_off_by_rival) {
+            return Some(field);
+        }
+    }
+    None
+}

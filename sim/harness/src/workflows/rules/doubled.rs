@@ -1,0 +1,91 @@
+//! A step or a call takes effect more often than in the baseline.
+//!
+//! Asking again is no mistake: a timer, a failed call or a publisher may repeat a step that others handle. What these handlers
+//! make of it must not be repeated. Nor is it a mistake if something else lies between the two, such as a release.
+
+use dacapo_core::workflow::{CallResult, StepKind};
+
+use super::{Deviation, final_state::values_of, follows_deadline};
+use crate::workflows::{pair::Pair, run::TracedStep};
+
+/// A mock has carried out one request under two idempotency keys, and no other call has undone that.
+pub(super) fn call(pair: &Pair<'_>) -> Option<Deviation> {
+    let asked = |step: &TracedStep| {
+        let request = &step.data()["call"]["request"];
+        (request["path"].clone(), request["body"].clone())
+    };
+    for step in pair.own_steps().rev() {
+        let Some(route) = &step.carried_out else { continue };
+        let is_of_route = |it: &&TracedStep| it.carried_out == step.carried_out;
+        let expected = pair.expected.keys().map(|it| &pair.baseline.steps[*it]).filter(is_of_route).count();
+        let own = pair.own_steps().filter(is_of_route).filter(|it| asked(it) == asked(step)).count();
+        let calls = pair.own_steps().filter(|it| it.carried_out.is_some()).count();
+        let expected_calls = pair.expected.keys().filter(|it| pair.baseline.steps[**it].carried_out.is_some()).count();
+        if expected == 1 && own > 1 && calls - own < expected_calls {
+            return Some(Deviation::at(step, pair, format!("{route} takes effect twice")));
+        }
+    }
+    None
+}
+
+pub(super) fn step(pair: &Pair<'_>) -> Option<Deviation> {
+    let is_of_new_type = |step: &TracedStep| pair.common().all(|(own, _)| own.event_type != step.event_type);
+    // A request that the baseline refused has its own steps.
+    let is_unasked = |step: &TracedStep| step.request.is_some_and(|id| !pair.baseline.by_request.contains_key(&id));
+    let has_other_way = pair.missing().next().is_some() || pair.extra().any(is_unasked);
+    if pair.extra().any(is_of_new_type) {
+        return None;
+    }
+    for step in pair.extra().filter(|step| step.kind != StepKind::Call) {
+        for (first, expected) in pair.common().filter(|(own, _)| own.event_type == step.event_type) {
+            if first.cause == step.cause && first.record == step.record {
+                // One handling has emitted more, so its fan-out depends on data.
+                return None;
+            }
+            let is_same = if first.request == step.request {
+                first.key == step.key || first.root != step.root || pair.baseline.on_key(&step.key).next().is_none()
+            } else {
+                first.key == step.key && !has_other_way && !follows_deadline(pair, step)
+            };
+            if is_same
+                && says_the_same(first, step)
+                && !is_meant(pair, [first, step], expected)
+                && pair.run.count_like(step) > pair.baseline.count_like(step)
+            {
+                let second = if first.position > step.position { first } else { step };
+                return Some(Deviation::at(second, pair, format!("{} happens twice", step.name())));
+            }
+        }
+    }
+    None
+}
+
+/// Numbers may differ, as a new balance does. Other words make it another step, as in a change of status.
+fn says_the_same(one: &TracedStep, other: &TracedStep) -> bool {
+    let words = |step: &TracedStep| {
+        let mut values = values_of(step.event.data.as_str());
+        values.retain(|_, values| values.iter().all(|value| value.parse::<i64>().is_err()));
+        values
+    };
+    words(one) == words(other)
+}
+
+/// Whether one of the two asks again, or both are turns of a timer that renews itself.
+fn is_meant(pair: &Pair<'_>, both: [&TracedStep; 2], expected: &TracedStep) -> bool {
+    let run = pair.run;
+    let asks_again = |step: &TracedStep| {
+        let cause = step.cause.map(|cause| run.steps[cause].kind);
+        matches!(cause, None | Some(StepKind::Timer | StepKind::Response(CallResult::Failed | CallResult::Refused)))
+    };
+    let comes_with_call = |step: &TracedStep| {
+        step.cause.is_some_and(|cause| run.steps[cause].effects.iter().any(|it| run.steps[*it].kind == StepKind::Call))
+    };
+    let is_handled = expected.effects.iter().any(|it| pair.baseline.steps[*it].is_decision());
+    let [one, other] = both.map(|step| run.lineage(step).find(|it| it.kind == StepKind::Timer));
+    let is_periodic = one.zip(other).is_some_and(|(one, other)| {
+        one.event_type == other.event_type && run.lineage(other).skip(1).any(|it| it.position == one.position)
+    });
+    is_periodic
+        || both.iter().all(|step| step.request.is_none())
+        || both.iter().any(|step| asks_again(step) && (is_handled || comes_with_call(step)))
+}

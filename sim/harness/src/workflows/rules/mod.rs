@@ -1,0 +1,122 @@
+//! Which differences from a baseline are findings.
+//!
+//! A workflow may take another way than its baseline, as when an order is declined. It is right, too, if a handler writes a type
+//! that no baseline has, such as a refund: the code knows the case. What a deadline leads to shows only that the code knows of
+//! the deadline, and not of what comes too late.
+//!
+//! | rule | its finding |
+//! |---|---|
+//! | `doubled` | a step or a call takes effect twice |
+//! | `stuck` | a step is missing, and nothing is in its place |
+//! | `two_endings` | the workflow has all its steps, and one that excludes them |
+//! | `overwritten` | a late step undoes a newer one |
+//! | `lacks_field` | an event has lost a field |
+//! | `contested` | two requests get what only one can have |
+//! | `final_state` | the logs agree, and the reads or the mocks do not |
+
+pub(super) mod contested;
+mod doubled;
+pub(super) mod final_state;
+mod overwritten;
+mod stuck;
+mod two_endings;
+
+use dacapo_core::{personal::FORGOTTEN, workflow::StepKind};
+
+use super::{
+    pair::Pair,
+    run::{Obstacle, TracedStep},
+    usual::Usual,
+};
+
+/// A difference that is a finding.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Deviation {
+    /// What differs, without ids. It is counted, sought and accepted by this.
+    pub(super) what: String,
+    /// The key or the request that shows it.
+    pub(super) place: String,
+    /// The run beside its baseline.
+    pub(super) lines: Vec<String>,
+    /// The commits of its steps, and last that of the handling that differs.
+    pub(super) records: Vec<u64>,
+    pub(super) requests: Vec<u64>,
+}
+
+impl Deviation {
+    /// One that the handling which wrote this step has brought about.
+    fn at(step: &TracedStep, pair: &Pair<'_>, what: String) -> Self {
+        let handling = match step.cause.map(|cause| &pair.run.steps[cause]) {
+            Some(cause) => format!("handles {} on {}, and emits", cause.name(), cause.key),
+            None => "publishes".to_owned(),
+        };
+        let difference = format!("{} {handling} {}", step.source, step.name());
+        Self::new(pair, what, step.key.to_string(), &difference, Some(step.record))
+    }
+
+    fn new(pair: &Pair<'_>, what: String, place: String, difference: &str, record: Option<u64>) -> Self {
+        let mut lines = pair.table();
+        lines.push(format!("They part where {difference}"));
+        let earlier = pair.own_steps().map(|step| step.record).filter(|it| record.is_none_or(|last| *it < last));
+        let mut records: Vec<u64> = earlier.chain(record).collect();
+        records.dedup();
+        let mut requests: Vec<u64> = pair.own_steps().filter_map(|step| step.request).collect();
+        requests.extend(pair.workflows.iter().flat_map(|it| &pair.run.workflows[*it].requests));
+        Self { what, place, lines, records, requests }
+    }
+}
+
+/// Judges one workflow.
+pub(super) fn judge(pair: &Pair<'_>, usual: &Usual) -> Result<Option<Deviation>, Obstacle> {
+    if let Some(obstacle) = pair.obstacle {
+        return Err(obstacle);
+    }
+    if let Some(deviation) = doubled::call(pair) {
+        return Ok(Some(deviation));
+    }
+    if knows_the_case(pair, usual) {
+        return Ok(None);
+    }
+    Ok(stuck::find(pair)?
+        .or_else(|| doubled::step(pair))
+        .or_else(|| two_endings::find(pair, usual))
+        .or_else(|| overwritten::find(pair))
+        .or_else(|| lacks_field(pair, usual)))
+}
+
+fn knows_the_case(pair: &Pair<'_>, usual: &Usual) -> bool {
+    pair.extra().any(|step| !usual.has_type(step) && !follows_deadline(pair, step))
+}
+
+/// Whether the steps that only the run has, up to this one, begin with a timer or a tick.
+fn follows_deadline(pair: &Pair<'_>, step: &TracedStep) -> bool {
+    let mut cause = step.cause;
+    while let Some(index) = cause {
+        if pair.run.steps[index].kind == StepKind::Timer {
+            return true;
+        }
+        if !pair.is_extra(index) {
+            return false;
+        }
+        cause = pair.run.steps[index].cause;
+    }
+    step.request.is_none()
+}
+
+/// An event lacks a field that its type always has, and has no other in its place.
+fn lacks_field(pair: &Pair<'_>, usual: &Usual) -> Option<Deviation> {
+    let has_other_way =
+        pair.extra().chain(pair.missing()).next().is_some() || pair.common().any(|(a, b)| a.kind != b.kind);
+    if has_other_way || pair.own_steps().any(|step| step.event.attributes.get(FORGOTTEN).is_some()) {
+        return None;
+    }
+    for (own, expected) in pair.common().filter(|(own, _)| own.is_decision()) {
+        let (fields, expected) = (own.fields(), expected.fields());
+        if fields.is_subset(&expected)
+            && let Some(field) = expected.difference(&fields).find(|field| usual.always_has_field(own, field))
+        {
+            return Some(Deviation::at(own, pair, format!("{} lacks its field {field}", own.name())));
+        }
+    }
+    None
+}

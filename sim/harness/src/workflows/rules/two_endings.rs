@@ -1,0 +1,41 @@
+//! A workflow has all steps of its baseline, and also one that no baseline has together with them: it is paid and cancelled.
+//!
+//! It is right if a further step follows both, which settles the matter. A timer's step is no ending if another timer still
+//! waits, as after a reminder, or if it repeats a request.
+
+use dacapo_core::workflow::StepKind;
+
+use super::{Deviation, follows_deadline};
+use crate::workflows::{pair::Pair, run::TracedStep, usual::Usual};
+
+pub(super) fn find(pair: &Pair<'_>, usual: &Usual) -> Option<Deviation> {
+    let is_repeated = |step: &TracedStep| pair.common().any(|(own, _)| own.event_type == step.event_type);
+    if pair.missing().next().is_some() {
+        return None;
+    }
+    for step in pair.extra().filter(|step| step.kind != StepKind::Call && !is_repeated(step)) {
+        let mut endings: Vec<(&TracedStep, &TracedStep)> = pair.common().collect();
+        endings.retain(|(own, _)| {
+            let has_led_to_it = pair.run.lineage(step).any(|it| it.record == own.record);
+            own.is_decision() && own.kind != StepKind::Call && !has_led_to_it && !usual.has_together(step, own)
+        });
+        let rank = |(own, expected): &(&TracedStep, &TracedStep)| {
+            (own.key == step.key, own.cause.is_some(), expected.position)
+        };
+        let Some((ending, _)) = endings.into_iter().max_by_key(rank) else { continue };
+        let second = if ending.position > step.position { ending } else { step };
+        let is_settled = pair.extra().any(|it| {
+            let goes_on_from_step = pair.run.lineage(it).any(|cause| cause.record == step.record);
+            it.record >= second.record && !(goes_on_from_step && second.record == step.record)
+        });
+        let asks_again = pair.extra().any(|it| it.record == step.record && is_repeated(it) && !it.effects.is_empty());
+        let is_interim = follows_deadline(pair, step) && step.position < ending.position && step.leaves_timer;
+        if is_settled || asks_again || is_interim || pair.run.count_like(step) <= pair.baseline.count_like(step) {
+            return None;
+        }
+        let mut names = [step.name(), ending.name()];
+        names.sort();
+        return Some(Deviation::at(second, pair, format!("{} and {} both happen", names[0], names[1])));
+    }
+    None
+}

@@ -1,0 +1,386 @@
+//! What is kept of a run: its steps and their requests, handlings, states, calls and final reads.
+//!
+//! Its workflows are those of the log, joined where one request began several, and along `after`.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::Deref,
+    sync::{Arc, Mutex, PoisonError},
+};
+
+use dacapo_core::{
+    CorrelationId, Event, Key, Position, ServiceName, Version,
+    call::{Called, Served},
+    details::is_safe,
+    recorded::Answered,
+    store::Ended,
+    timer::Change,
+    trace::{Record, What},
+    workflow::{Partition, Step, StepKind, Steps, Variant, Workflow},
+};
+use serde_json::Value;
+
+use super::requests::{self, Candidates, Request};
+use crate::{
+    campaign::pulse::tapped,
+    plan::{Plan, PlanError},
+    run::{Outcome, RunOptions},
+};
+
+/// A request that more wait for prepares many workflows, as a sign-up does for orders.
+const FOLLOWERS_MAX: usize = 3;
+
+/// Why a workflow cannot be judged, to follow a number.
+pub(super) type Obstacle = &'static str;
+pub(super) const WAITING: Obstacle = "still waiting for a timer or a call";
+pub(super) const UNHANDLED: Obstacle = "with a skipped or parked event";
+pub(super) const NO_BASELINE: Obstacle = "without a baseline that ends";
+const RESTORED: Obstacle = "touched by a restore";
+const UNASKED: Obstacle = "begun by no request of the workload";
+
+/// A step, with what only a simulation knows of it.
+pub(super) struct TracedStep {
+    step: Step,
+    pub(super) event: Arc<Event>,
+    /// The number of its commit's record.
+    pub(super) record: u64,
+    pub(super) at_us: u64,
+    pub(super) request: Option<u64>,
+    /// The steps that it caused.
+    pub(super) effects: Vec<usize>,
+    /// A timer of its key waited after its commit.
+    pub(super) leaves_timer: bool,
+    /// Of a call that writes: its route, if the mock has carried it out under a new idempotency key.
+    pub(super) carried_out: Option<String>,
+}
+
+impl Deref for TracedStep {
+    type Target = Step;
+
+    fn deref(&self) -> &Step {
+        &self.step
+    }
+}
+
+impl TracedStep {
+    pub(super) fn data(&self) -> Value {
+        self.event.data.to().unwrap_or_default()
+    }
+
+    /// The names of its fields that have a value.
+    pub(super) fn fields(&self) -> BTreeSet<String> {
+        let Value::Object(fields) = self.data() else { return BTreeSet::new() };
+        fields.into_iter().filter(|(_, value)| !value.is_null()).map(|(name, _)| without_ids(&name)).collect()
+    }
+
+    /// Whether a service or a publisher decided on it, and neither the clock nor an external service.
+    pub(super) fn is_decision(&self) -> bool {
+        !matches!(self.kind, StepKind::Timer | StepKind::Response(_))
+    }
+}
+
+/// A workflow with its requests. It has no step if these wrote nothing.
+#[derive(Default)]
+pub(super) struct TracedWorkflow {
+    pub(super) steps: Vec<usize>,
+    pub(super) requests: BTreeSet<u64>,
+    pub(super) obstacle: Option<Obstacle>,
+}
+
+/// The digests of a service's state of a key, by the version of the event that was folded last.
+pub(super) type States = BTreeMap<Version, u64>;
+
+#[derive(Default)]
+pub(super) struct Run {
+    pub(super) steps: Vec<TracedStep>,
+    pub(super) by_key: BTreeMap<Key, Vec<usize>>,
+    pub(super) by_request: BTreeMap<u64, Vec<usize>>,
+    pub(super) workflows: Vec<TracedWorkflow>,
+    /// As the log alone shows them, with their counts.
+    pub(super) variants: BTreeMap<Variant, u64>,
+    pub(super) requests: BTreeMap<u64, Request>,
+    pub(super) final_reads: Vec<Request>,
+    pub(super) states: BTreeMap<Key, BTreeMap<ServiceName, States>>,
+    /// How often mocks have carried out each route, for calls that the log does not have.
+    pub(super) direct_calls: BTreeMap<String, usize>,
+    /// When the log was last replaced.
+    pub(super) restored_us: Option<u64>,
+    /// Who completed each event, how, and in which record.
+    completions: BTreeMap<Position, Vec<(ServiceName, Ended, u64)>>,
+    lost_keys: BTreeSet<Key>,
+}
+
+/// An event, with the record of its commit.
+type Committed<'a> = (&'a Arc<Event>, &'a Record);
+
+/// Makes a run, and returns the records that [`Run::of`] needs.
+pub(super) fn recording(
+    options: &RunOptions,
+    run: impl FnOnce(&RunOptions) -> Result<Outcome, PlanError>,
+) -> Result<(Outcome, Vec<Record>), PlanError> {
+    let kept = Arc::new(Mutex::new(Vec::new()));
+    let of_tap = Arc::clone(&kept);
+    let outcome = run(&tapped(options, move |record| {
+        let records = || of_tap.lock().unwrap_or_else(PoisonError::into_inner);
+        // A runner may repeat a run, and the last one counts.
+        if record.step == 1 {
+            records().clear();
+        }
+        if let What::OperationSent { .. }
+        | What::OperationAnswered { .. }
+        | What::CommitDurable { .. }
+        | What::LogReplaced { .. }
+        | What::Applied { .. }
+        | What::Called { .. } = record.what
+        {
+            records().push(record.clone());
+        }
+    }))?;
+    let records = std::mem::take(&mut *kept.lock().unwrap_or_else(PoisonError::into_inner));
+    Ok((outcome, records))
+}
+
+/// A path or a name with a star for each part that has a digit.
+pub(super) fn without_ids(text: &str) -> String {
+    let parts: Vec<&str> =
+        text.split('/').map(|part| if part.contains(char::is_numeric) { "*" } else { part }).collect();
+    parts.join("/")
+}
+
+impl Run {
+    pub(super) fn of(plan: &Plan, records: &[Record]) -> Self {
+        let (mut run, mut log) = (Self::default(), Vec::new());
+        for record in records {
+            run.observe(record, &mut log);
+        }
+        let last_operation = plan.operations.iter().map(|it| it.id).max().unwrap_or_default();
+        run.final_reads = run.requests.split_off(&last_operation.saturating_add(1)).into_values().collect();
+        let steps = run.take_steps(&log);
+        run.find_requests(&log);
+        let mut used_keys = BTreeSet::new();
+        for record in records {
+            if let What::Called { called } = &record.what {
+                run.take_call(called, &mut used_keys);
+            }
+        }
+        let of_log = steps.workflows();
+        run.workflows = run.joined(plan, &of_log);
+        for workflow in &of_log {
+            // A restore leaves halves of workflows, which no code has brought about.
+            if !workflow.is_partial && !run.lost_keys.contains(&run.steps[workflow.steps[0]].key) {
+                *run.variants.entry(steps.variant(workflow)).or_default() += 1;
+            }
+        }
+        run
+    }
+
+    /// The record in which a service completed a step.
+    pub(super) fn completion(&self, step: usize, service: &str) -> Option<u64> {
+        let all = self.completions.get(&self.steps[step].position)?;
+        all.iter().rfind(|(name, ..)| name.as_str() == service).map(|(.., record)| *record)
+    }
+
+    pub(super) fn on_key(&self, key: &Key) -> impl DoubleEndedIterator<Item = &TracedStep> + use<'_> {
+        self.by_key.get(key).into_iter().flatten().map(|step| &self.steps[*step])
+    }
+
+    pub(super) fn of_request(&self, request: u64) -> impl DoubleEndedIterator<Item = &TracedStep> {
+        self.by_request.get(&request).into_iter().flatten().map(|step| &self.steps[*step])
+    }
+
+    /// A step, its cause, the cause of that, and so on.
+    pub(super) fn lineage<'a>(&'a self, step: &'a TracedStep) -> impl Iterator<Item = &'a TracedStep> {
+        std::iter::successors(Some(step), |step| Some(&self.steps[step.cause?]))
+    }
+
+    /// How many steps have the type of this one.
+    pub(super) fn count_like(&self, step: &TracedStep) -> usize {
+        self.steps.iter().filter(|it| it.event_type == step.event_type).count()
+    }
+
+    /// Whether a restore may have taken all that a request wrote.
+    pub(super) fn has_lost(&self, request: u64) -> bool {
+        !self.by_request.contains_key(&request) && self.restored_us >= Some(self.requests[&request].sent_us)
+    }
+
+    fn observe<'a>(&mut self, record: &'a Record, log: &mut Vec<Committed<'a>>) {
+        match &record.what {
+            What::OperationSent { operation, attempt, service, method, path, body } => {
+                let request = self.requests.entry(*operation).or_insert_with(|| Request {
+                    service: service.to_string(),
+                    method: method.clone(),
+                    path: path.clone(),
+                    body: body.clone(),
+                    sent_us: record.at.0,
+                    answered_us: record.at.0,
+                    ..Request::default()
+                });
+                request.attempts = *attempt;
+            }
+            What::OperationAnswered { operation, status, body, .. } => {
+                let request = self.requests.entry(*operation).or_default();
+                (request.answered_us, request.status) = (record.at.0, *status);
+                request.response.clone_from(body);
+            }
+            What::CommitDurable { commit } => {
+                log.extend(
+                    commit.events.iter().filter(|it| !requests::is_of_stranger(it)).map(|event| (event, record)),
+                );
+                for it in &commit.completions {
+                    self.completions.entry(it.position).or_default().push((it.service.clone(), it.ended, record.step));
+                }
+            }
+            What::LogReplaced { position, .. } => {
+                let kept = log.partition_point(|(event, _)| event.position <= *position);
+                self.lost_keys.extend(log.drain(kept..).map(|(event, _)| event.key.clone()));
+                self.completions.retain(|completed, _| completed <= position);
+                self.restored_us = Some(record.at.0);
+            }
+            What::Applied { service, key, version, digest, .. } => {
+                self.states
+                    .entry(key.clone())
+                    .or_default()
+                    .entry(service.clone())
+                    .or_default()
+                    .insert(*version, *digest);
+            }
+            _ => {}
+        }
+    }
+
+    fn take_steps(&mut self, log: &[Committed<'_>]) -> Steps {
+        let mut steps = Steps::default();
+        let mut timers: BTreeMap<Key, BTreeSet<_>> = BTreeMap::new();
+        for commit in log.chunk_by(|one, next| one.1.step == next.1.step) {
+            for Change { timer, due, .. } in commit.iter().filter_map(|(event, _)| Change::of(event)) {
+                let of_key = timers.entry(timer.key.clone()).or_default();
+                of_key.remove(&timer);
+                of_key.extend(due.map(|_| timer));
+            }
+            for (event, record) in commit {
+                let Some(index) = steps.push(event) else { continue };
+                let step = steps.all()[index].clone();
+                if let Some(cause) = step.cause {
+                    self.steps[cause].effects.push(index);
+                }
+                self.by_key.entry(event.key.clone()).or_default().push(index);
+                self.steps.push(TracedStep {
+                    step,
+                    event: Arc::clone(event),
+                    record: record.step,
+                    at_us: record.at.0,
+                    request: None,
+                    effects: Vec::new(),
+                    leaves_timer: timers.get(&event.key).is_some_and(|of_key| !of_key.is_empty()),
+                    carried_out: None,
+                });
+            }
+        }
+        steps
+    }
+
+    fn find_requests(&mut self, log: &[Committed<'_>]) {
+        // None for a tick.
+        let mut kept: BTreeMap<&CorrelationId, Option<u64>> = BTreeMap::new();
+        for (event, _) in log {
+            let Some(recorded) = Answered::of(event).and_then(|it| it.request) else { continue };
+            let request = requests::named_in(&recorded).filter(|id| self.requests.contains_key(id));
+            if request.is_some() || recorded.is_timer() {
+                kept.insert(&event.correlation, request);
+            }
+        }
+        let mut served: BTreeSet<u64> = kept.values().flatten().copied().collect();
+        let mut candidates = None;
+        for index in 0..self.steps.len() {
+            let step = &self.steps[index];
+            let origin = &self.steps[step.cause.unwrap_or(step.root)];
+            // Requests may share a correlation that their publisher has chosen.
+            let request = if step.cause.is_some() || (step.root != index && origin.record == step.record) {
+                origin.request
+            } else if let Some(request) = kept.get(&step.correlation) {
+                *request
+            } else {
+                candidates.get_or_insert_with(|| Candidates::of(&self.requests)).behind(
+                    &step.event,
+                    step.at_us,
+                    &served,
+                )
+            };
+            self.steps[index].request = request;
+            if let Some(request) = request {
+                served.insert(request);
+                self.by_request.entry(request).or_default().push(index);
+            }
+        }
+    }
+
+    fn take_call<'a>(&mut self, called: &'a Called, used_keys: &mut BTreeSet<(String, &'a str)>) {
+        let Called { outside, key, request, served: Served::Answered(200..300, _), .. } = called else { return };
+        let path = request.path.split('?').next().unwrap_or_default();
+        let route = format!("{} {} of {outside}", request.method, without_ids(path));
+        let used_key = request.idempotency_key.as_str();
+        if is_safe(&request.method) || (!used_key.is_empty() && !used_keys.insert((route.clone(), used_key))) {
+            return;
+        }
+        let is_its_call = |step: &TracedStep| {
+            step.kind == StepKind::Call
+                && step.carried_out.is_none()
+                && step.data()["call"]["request"]["path"] == request.path.as_str()
+        };
+        match self.by_key.get(key).into_iter().flatten().find(|step| is_its_call(&self.steps[**step])) {
+            Some(step) => self.steps[*step].carried_out = Some(route),
+            None => *self.direct_calls.entry(route).or_default() += 1,
+        }
+    }
+
+    fn joined(&self, plan: &Plan, of_log: &[Workflow]) -> Vec<TracedWorkflow> {
+        let member_of: BTreeMap<u64, usize> = self.requests.keys().copied().zip(of_log.len()..).collect();
+        let mut sets = Partition::new(of_log.len() + member_of.len());
+        for (index, workflow) in of_log.iter().enumerate() {
+            for request in workflow.steps.iter().filter_map(|step| self.steps[*step].request) {
+                sets.join(index, member_of[&request]);
+            }
+        }
+        let mut followers: BTreeMap<u64, Vec<u64>> = BTreeMap::new();
+        for operation in &plan.operations {
+            for earlier in &operation.after {
+                followers.entry(*earlier).or_default().push(operation.id);
+            }
+        }
+        for (earlier, later) in followers.iter().filter(|(_, later)| later.len() <= FOLLOWERS_MAX) {
+            for (one, other) in later.iter().filter_map(|id| member_of.get(earlier).zip(member_of.get(id))) {
+                sets.join(*one, *other);
+            }
+        }
+        let mut all: BTreeMap<usize, TracedWorkflow> = BTreeMap::new();
+        for (index, workflow) in of_log.iter().enumerate() {
+            let joined = all.entry(sets.find(index)).or_default();
+            joined.steps.extend(&workflow.steps);
+            if !workflow.waits_for.is_empty() {
+                joined.obstacle = Some(WAITING);
+            }
+        }
+        for (id, request) in &self.requests {
+            if request.is_confirmed_write() || self.by_request.contains_key(id) {
+                all.entry(sets.find(member_of[id])).or_default().requests.insert(*id);
+            }
+        }
+        for workflow in all.values_mut() {
+            workflow.steps.sort_unstable();
+            workflow.obstacle = self.obstacle_of(workflow).or(workflow.obstacle);
+        }
+        all.into_values().collect()
+    }
+
+    fn obstacle_of(&self, workflow: &TracedWorkflow) -> Option<Obstacle> {
+        let steps = || workflow.steps.iter().map(|step| &self.steps[*step]);
+        let mut completions = steps().filter_map(|step| self.completions.get(&step.position)).flatten();
+        if steps().any(|it| self.lost_keys.contains(&it.key)) || workflow.requests.iter().any(|it| self.has_lost(*it)) {
+            Some(RESTORED)
+        } else if workflow.requests.is_empty() {
+            Some(UNASKED)
+        } else {
+            completions.any(|(_, ended, _)| *ended == Ended::Skipped).then_some(UNHANDLED)
+        }
+    }
+}

@@ -1,0 +1,187 @@
+//! The workflows of one seed or many: how many were judged, their variants, and what was found.
+//!
+//! Seeds are added in their order, and the first example of anything stays.
+
+use std::collections::BTreeMap;
+
+use dacapo_core::{finding::Severity, readable::readable, workflow::Variant};
+use dacapo_picture::words::count;
+use serde::{Deserialize, Serialize};
+
+use super::{PROPERTY, comparison::Judgement, run::Run};
+use crate::{acceptance::Acceptance, engine::Engine, plan::Plan, tested::Warning};
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct WorkflowSummary {
+    judged: u64,
+    /// By the reason.
+    unjudged: BTreeMap<String, u64>,
+    /// The runs that have final reads, and those in which these were compared.
+    with_reads: u64,
+    with_compared_reads: u64,
+    /// Sorted.
+    pub(super) variants: Vec<(Variant, Reach)>,
+    /// By what differs.
+    pub(super) found: BTreeMap<String, Found>,
+    accepted: Vec<(Acceptance, u64)>,
+}
+
+/// The run of a seed.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Origin {
+    pub seed: u64,
+    pub engine: Engine,
+    /// Only a strict campaign draws its plan.
+    pub is_strict: bool,
+}
+
+/// Where a variant was reached.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Reach {
+    pub(super) count: u64,
+    pub(super) in_baseline: bool,
+    pub(super) origin: Option<Origin>,
+    /// The plan of a baseline that has it, unless a seed has.
+    pub(super) plan: Option<String>,
+}
+
+/// A deviation, and its first example.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Found {
+    pub(super) times: u64,
+    pub(super) seeds: u64,
+    pub(super) origin: Origin,
+    pub(super) plan: String,
+    pub(super) requests: Vec<u64>,
+}
+
+impl Origin {
+    pub(super) fn of(plan: &Plan, seed: u64, engine: Engine) -> Self {
+        let details = plan.details();
+        let is_strict = details.strict_keys || details.strict_folders || plan.has_strict_end();
+        Self { seed, engine, is_strict: is_strict || plan.new_faults().next().is_some() }
+    }
+}
+
+impl Found {
+    pub(super) fn new(origin: Origin, plan: &Plan, requests: &[u64]) -> Self {
+        Self { times: 0, seeds: 1, origin, plan: compact(plan), requests: requests.to_vec() }
+    }
+
+    /// `… (7 times in 3 seeds, first in seed 2)`
+    pub(super) fn heading(&self, what: &str) -> String {
+        let (times, seeds) = (count(self.times, "time", "times"), count(self.seeds, "seed", "seeds"));
+        let what = readable(what);
+        format!("{PROPERTY}: only under faults, {what} ({times} in {seeds}, first in seed {})", self.origin.seed)
+    }
+}
+
+impl WorkflowSummary {
+    pub fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+
+    /// Says how much was judged, if there were workflows under faults.
+    pub fn sentence(&self) -> Option<String> {
+        let all = self.judged + self.unjudged.values().sum::<u64>();
+        let variants = count(self.variants.len() as u64, "variant", "variants");
+        let mut parts = vec![format!("{} of {all} compared with baselines, {variants}", self.judged)];
+        if self.with_reads > 0 {
+            parts.push(format!(
+                "final reads in {} of {}",
+                self.with_compared_reads,
+                count(self.with_reads, "run", "runs")
+            ));
+        }
+        if !self.unjudged.is_empty() {
+            let reasons: Vec<String> = self.unjudged.iter().map(|(why, number)| format!("{number} {why}")).collect();
+            parts.push(format!("not judged: {}", reasons.join(", ")));
+        }
+        (all > 0).then(|| parts.join("; "))
+    }
+
+    pub fn has_findings(&self) -> bool {
+        !self.found.is_empty()
+    }
+
+    /// A line for each finding, where no further run can tell more.
+    pub fn brief_warnings(&self) -> impl Iterator<Item = Warning> {
+        self.found.iter().map(|(what, found)| Warning::new(PROPERTY, Severity::Warning, found.heading(what)))
+    }
+
+    /// The acceptances that have covered something, each with a sentence.
+    pub fn accepted(&self) -> impl Iterator<Item = (&Acceptance, String)> {
+        self.accepted.iter().map(|(it, times)| {
+            let (what, times) = (it.message.trim_end_matches("; **"), count(*times, "time", "times"));
+            (it, format!("{PROPERTY}: {what}, {times}: {}", it.reason))
+        })
+    }
+
+    pub(crate) fn add(&mut self, other: &Self) {
+        self.judged += other.judged;
+        self.with_reads += other.with_reads;
+        self.with_compared_reads += other.with_compared_reads;
+        for (why, number) in &other.unjudged {
+            *self.unjudged.entry(why.clone()).or_default() += number;
+        }
+        for (variant, reach) in &other.variants {
+            self.add_reach(variant, reach.clone());
+        }
+        for (what, more) in &other.found {
+            let sum = self.found.entry(what.clone()).or_insert_with(|| Found { times: 0, seeds: 0, ..more.clone() });
+            sum.times += more.times;
+            sum.seeds += more.seeds;
+        }
+        for (acceptance, times) in &other.accepted {
+            self.add_accepted(acceptance, *times);
+        }
+    }
+
+    pub(super) fn add_variants(&mut self, run: &Run, origin: &Origin, had_faults: bool) {
+        for (variant, &count) in &run.variants {
+            self.add_reach(
+                variant,
+                Reach { count, in_baseline: !had_faults, origin: Some(origin.clone()), plan: None },
+            );
+        }
+    }
+
+    pub(super) fn add_of_baseline(&mut self, variant: &Variant, plan: &Plan) {
+        self.add_reach(variant, Reach { in_baseline: true, plan: Some(compact(plan)), ..Reach::default() });
+    }
+
+    pub(super) fn add_judgement(&mut self, run: &Run, judgement: &Judgement) {
+        self.judged += (run.workflows.len() - judgement.unjudged.len()) as u64;
+        self.with_reads += u64::from(!run.final_reads.is_empty());
+        self.with_compared_reads += u64::from(!run.final_reads.is_empty() && judgement.has_compared_reads);
+        for why in judgement.unjudged.values() {
+            *self.unjudged.entry((*why).to_owned()).or_default() += 1;
+        }
+    }
+
+    pub(super) fn add_accepted(&mut self, acceptance: &Acceptance, times: u64) {
+        match self.accepted.iter_mut().find(|(known, _)| known == acceptance) {
+            Some((_, sum)) => *sum += times,
+            None => self.accepted.push((acceptance.clone(), times)),
+        }
+    }
+
+    fn add_reach(&mut self, variant: &Variant, more: Reach) {
+        match self.variants.binary_search_by(|(known, _)| known.cmp(variant)) {
+            Err(index) => self.variants.insert(index, (variant.clone(), more)),
+            Ok(index) => {
+                let sum = &mut self.variants[index].1;
+                sum.count += more.count;
+                sum.in_baseline |= more.in_baseline;
+                sum.origin = sum.origin.take().or(more.origin);
+                sum.plan = if sum.origin.is_some() { None } else { sum.plan.take().or(more.plan) };
+            }
+        }
+    }
+}
+
+fn compact(plan: &Plan) -> String {
+    serde_json::to_string(plan).expect("plans are plain data")
+}

@@ -1,0 +1,157 @@
+//! The end of a campaign: each finding is shrunk, saved and told once, and the variants get their commands.
+
+use std::{
+    fs, io,
+    path::{Path, PathBuf},
+    time::Duration,
+};
+
+use dacapo_core::{
+    digest::digest_of,
+    finding::Severity,
+    workflow::{ReachedVariant, ReachedVariants},
+};
+
+use super::{
+    PROPERTY,
+    sought::acceptance_of,
+    summary::{Found, Origin, WorkflowSummary},
+};
+use crate::{
+    acceptance::Acceptance,
+    campaign::result::explained,
+    engine::Engine,
+    plan::{Plan, PlanError},
+    report::size,
+    run::{RunOptions, Runner},
+    shrink::{ShrinkOptions, shrink},
+    tested::Warning,
+};
+
+/// How long one finding is shrunk at most. It only warns, so nobody wants to wait long; `dacapo shrink` goes on.
+const SHRINK_MAX: Duration = Duration::from_secs(10);
+const SHRINK_OF_PROGRAMS_MAX: Duration = Duration::from_secs(45);
+
+/// More findings share the time of so many.
+const FULLY_SHRUNK_MAX: u32 = 4;
+
+/// A plan with more faults is not shrunk, and most of them do not matter.
+const FAULTS_NAMED_MAX: usize = 4;
+
+/// What `dacapo sim` and a test do in different ways.
+pub struct Teller<'a> {
+    /// Where plans are saved.
+    pub directory: &'a Path,
+    /// The command that runs a saved plan.
+    pub replay_plan: &'a dyn Fn(&Path, &Plan, Engine) -> String,
+    /// The command that runs a seed.
+    pub replay_seed: &'a dyn Fn(&Origin) -> String,
+    /// The lines that say how to accept a finding.
+    pub accept: &'a dyn Fn(&Acceptance) -> Vec<String>,
+    pub shrink_within: Duration,
+    /// Plans that are tried at once.
+    pub jobs: usize,
+}
+
+impl Teller<'_> {
+    /// A warning for each finding, with the command that replays it.
+    pub fn warnings(&self, summary: &WorkflowSummary, runner: &dyn Runner) -> Vec<(Warning, Option<String>)> {
+        // Where the property is demanded, only new kinds of faults leave a warning.
+        let severity =
+            if runner.scenario().demands_baseline_endings() { Severity::IfStrict } else { Severity::Warning };
+        let mut all = Vec::new();
+        for (what, found) in &summary.found {
+            let mut warning = Warning::new(PROPERTY, severity, found.heading(what));
+            let told = self.tell(&mut warning, found, summary.found.len() as u32, runner);
+            if let Err(error) = &told {
+                warning.text.extend(["\n  ", &error.to_string()]);
+            }
+            all.push((warning, told.ok()));
+        }
+        all
+    }
+
+    /// The file of variants; none if there are none. Saves the plans of those that only baselines have.
+    pub fn variants(&self, summary: &WorkflowSummary, seeds: u64) -> io::Result<Option<ReachedVariants>> {
+        let mut variants = Vec::new();
+        for (variant, reach) in &summary.variants {
+            let (seed, replay) = if let Some(origin) = &reach.origin {
+                (origin.seed, (self.replay_seed)(origin))
+            } else {
+                let plan = Plan::from_json(reach.plan.as_deref().unwrap_or_default()).map_err(io::Error::other)?;
+                let file = self.save("baseline", digest_of(0, variant), &plan)?;
+                (plan.seed, (self.replay_plan)(&file, &plan, Engine::Event))
+            };
+            let mut reached = ReachedVariant::new(variant.clone(), seed, replay);
+            (reached.count, reached.in_baseline) = (reach.count, reach.in_baseline);
+            variants.push(reached);
+        }
+        Ok((!variants.is_empty()).then(|| ReachedVariants::new(seeds, variants)))
+    }
+
+    /// Adds the story to a warning, and returns the command.
+    fn tell(
+        &self,
+        warning: &mut Warning,
+        found: &Found,
+        findings: u32,
+        runner: &dyn Runner,
+    ) -> Result<String, PlanError> {
+        let (whole, engine) = (Plan::from_json(&found.plan)?, found.origin.engine);
+        let plan = self.smaller(&whole, found, findings, runner);
+        let result = explained(runner, &plan, engine)?;
+        let (Some(violated), Some(acceptance)) = (result.violated(), acceptance_of(&plan)) else {
+            return Err(PlanError::Malformed(
+                "a second run does not show it; check that runs are deterministic".to_owned(),
+            ));
+        };
+        let diagnosis = result.diagnosis();
+        let mut lines = Vec::from_iter(diagnosis.title.clone());
+        lines.extend(violated.message.lines().skip(2).map(str::to_owned));
+        lines.extend(violated.told.iter().cloned());
+        lines.extend(diagnosis.suspects.iter().map(|suspect| format!("look at {suspect}")));
+        let shrunk = if plan == whole { String::new() } else { format!(", shrunk from {}", size(&whole)) };
+        lines.push(format!("The plan has {}{shrunk}.", size(&plan)));
+        if plan.faults.len() <= FAULTS_NAMED_MAX {
+            lines.extend(plan.faults.iter().map(|fault| format!("  {}", fault.describe())));
+        }
+        lines.extend((self.accept)(&acceptance));
+        for line in &lines {
+            warning.text.extend(["\n  ", line]);
+        }
+        warning.diagnosis = Some(diagnosis);
+        match self.save("ending", digest_of(0, &acceptance.message), &plan) {
+            Ok(file) => Ok((self.replay_plan)(&file, &plan, engine)),
+            Err(error) => {
+                Err(PlanError::Malformed(format!("cannot save its plan in {}: {error}", self.directory.display())))
+            }
+        }
+    }
+
+    fn smaller(&self, whole: &Plan, found: &Found, findings: u32, runner: &dyn Runner) -> Plan {
+        if self.shrink_within.is_zero() {
+            return whole.clone();
+        }
+        let most = if whole.behaviour().costly_runs { SHRINK_OF_PROGRAMS_MAX } else { SHRINK_MAX };
+        let budget = self.shrink_within.min(most) * FULLY_SHRUNK_MAX / findings.max(FULLY_SHRUNK_MAX);
+        let options = ShrinkOptions::within(budget, found.origin.engine, self.jobs);
+        // Mostly the requests of the one workflow are enough.
+        let mut alone = whole.clone();
+        alone.operations.retain(|operation| found.requests.contains(&operation.id));
+        let is_sendable = alone.operations.iter().flat_map(|it| &it.after).all(|id| found.requests.contains(id));
+        let start = if is_sendable && shows_it(runner, &alone, &options.run) { &alone } else { whole };
+        shrink(runner, start, &options).map_or_else(|_| whole.clone(), |shrunk| shrunk.plan)
+    }
+
+    /// A later campaign replaces the file of the same finding or variant.
+    fn save(&self, kind: &str, about: u64, plan: &Plan) -> io::Result<PathBuf> {
+        let file = self.directory.join(format!("{kind}-{:08x}.json", digest_of(about, &plan.scenario) >> 32));
+        fs::create_dir_all(self.directory)?;
+        fs::write(&file, plan.to_json())?;
+        Ok(file)
+    }
+}
+
+fn shows_it(runner: &dyn Runner, plan: &Plan, options: &RunOptions) -> bool {
+    runner.run(plan, options).is_ok_and(|outcome| outcome.violation.is_some_and(|it| it.property == PROPERTY))
+}

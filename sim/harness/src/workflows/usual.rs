@@ -1,0 +1,89 @@
+//! What baselines have shown. The plan of a finding keeps it, so it has only names and digests.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use dacapo_core::{EventType, digest::digest_of, workflow::StepKind};
+use serde::{Deserialize, Serialize};
+
+use super::run::{Run, TracedStep, TracedWorkflow, without_ids};
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Usual {
+    /// The [shape](shape_of) of each workflow that has ended.
+    shapes: BTreeSet<String>,
+    /// The types that one workflow has had together.
+    together: BTreeSet<BTreeSet<EventType>>,
+    /// The types that a key has had more than once.
+    repeated: BTreeSet<EventType>,
+    /// The fields that all events of a type have had.
+    fields: BTreeMap<EventType, BTreeSet<String>>,
+}
+
+impl Usual {
+    pub(super) fn learn(&mut self, baseline: &Run) {
+        let ended = baseline.workflows.iter().filter(|workflow| workflow.obstacle.is_none());
+        self.shapes.extend(ended.map(|workflow| shape_of(baseline, workflow)));
+        self.learn_types(baseline);
+    }
+
+    /// Learns all but the shapes.
+    pub(super) fn learn_types(&mut self, baseline: &Run) {
+        for workflow in &baseline.workflows {
+            self.together.insert(workflow.steps.iter().map(|step| baseline.steps[*step].event_type.clone()).collect());
+        }
+        let mut seen = BTreeSet::new();
+        for step in &baseline.steps {
+            if !seen.insert((&step.key, &step.event_type)) {
+                self.repeated.insert(step.event_type.clone());
+            }
+            let own = step.fields();
+            self.fields.entry(step.event_type.clone()).or_insert_with(|| own.clone()).retain(|it| own.contains(it));
+        }
+    }
+
+    pub(super) fn has_shape(&self, shape: &str) -> bool {
+        self.shapes.contains(shape)
+    }
+
+    pub(super) fn has_type(&self, step: &TracedStep) -> bool {
+        self.fields.contains_key(&step.event_type)
+    }
+
+    pub(super) fn has_together(&self, one: &TracedStep, other: &TracedStep) -> bool {
+        self.together.iter().any(|types| types.contains(&one.event_type) && types.contains(&other.event_type))
+    }
+
+    pub(super) fn is_once_a_key(&self, step: &TracedStep) -> bool {
+        !self.repeated.contains(&step.event_type)
+    }
+
+    pub(super) fn always_has_field(&self, step: &TracedStep, field: &str) -> bool {
+        self.fields.get(&step.event_type).is_some_and(|fields| fields.contains(field))
+    }
+}
+
+/// A digest of all that the rules look at in a workflow: what each request led to, and how each key ended.
+pub(super) fn shape_of(run: &Run, workflow: &TracedWorkflow) -> String {
+    let mut of_requests: BTreeMap<Option<u64>, Vec<_>> = BTreeMap::new();
+    let mut of_keys: BTreeMap<_, Vec<&TracedStep>> = BTreeMap::new();
+    for step in workflow.steps.iter().map(|step| &run.steps[*step]).filter(|step| step.kind != StepKind::Timer) {
+        of_requests.entry(step.request).or_default().push((step.name(), step.fields(), step.carried_out.is_some()));
+        of_keys.entry(&step.key).or_default().push(step);
+    }
+    let mut parts = Vec::new();
+    for id in workflow.requests.iter().filter(|id| !of_requests.contains_key(&Some(**id))) {
+        parts.push(digest_of(0, &without_ids(&run.requests[id].path)));
+    }
+    for mut steps in of_requests.into_values() {
+        steps.sort();
+        parts.push(digest_of(1, &steps));
+    }
+    for steps in of_keys.values() {
+        if let [earlier @ .., last] = &steps[..] {
+            let was_overtaken = earlier.iter().any(|step| step.root > last.root);
+            parts.push(digest_of(2, &(last.name(), was_overtaken)));
+        }
+    }
+    parts.sort_unstable();
+    format!("{:016x}", digest_of(0, &parts))
+}
