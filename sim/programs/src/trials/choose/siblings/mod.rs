@@ -2,7 +2,7 @@
 //!
 //! Two equal writes hide each other, since each stores what the other would have stored. So a target also races with one sibling
 //! for each set of fields that its route gets, from any case of the test. Those with other fields than its own come first.
-//! A sibling is left out if the two race anyway, as a pair on one path.
+//! A sibling is left out if the two race anyway, as a pair on one object.
 //!
 //! If no different request races with a target, and its copy changes nothing, a lost update cannot show. The ledger then says that
 //! it is not raced, and which request would help. That is not said of a request that cannot lose one: it writes without reading
@@ -30,7 +30,7 @@ use super::{
     targets::message,
 };
 use crate::{
-    observe::protocols::secrets::{is_secret, masked},
+    observe::protocols::secrets::{is_secret, is_secret_column, masked},
     script::{Answer, Footprint, Part, Way, request},
     trials::compare::{Change, Difference, Origin, Rules},
 };
@@ -40,6 +40,9 @@ pub(super) const SIBLINGS_MAX: usize = 12;
 
 /// So many requests with the same fields are sent in search of one that the object accepts.
 const CANDIDATES_MAX: usize = 3;
+
+/// A request with a password and more fields than this is no log-in.
+const LOG_IN_FIELDS_MAX: usize = 4;
 
 /// A target, and the requests of which the first that works is its sibling.
 pub(super) struct Siblings {
@@ -58,7 +61,7 @@ impl Suite {
         for &(target, Survey { trial, .. }) in surveys {
             let tried = trial.tried[0];
             for ids in self.pairs_within(&trial.route) {
-                let [one, other] = ids.map(|id| request::plain(&learned.request(id).path));
+                let [one, other] = ids.map(|id| moving::address(learned.request(id)));
                 if one == other {
                     met.insert(BTreeSet::from(ids.map(fields)));
                 }
@@ -104,7 +107,10 @@ impl Suite {
 
     /// Why a target counts as not raced, if its route has only copies of it, and those change nothing.
     pub(super) fn why_not_raced(&self, survey: &Survey) -> Result<Option<Reason>, String> {
-        if !self.different_requests(&survey.trial).is_empty() || !self.pairs_within(&survey.trial.route).is_empty() {
+        // Requests without a body differ by their paths or users, and race as pairs.
+        let has_body = !self.surveyor.learned.request(survey.trial.tried[0]).body.is_empty();
+        let has_pair = !has_body && !self.pairs_within(&survey.trial.route).is_empty();
+        if has_pair || !self.different_requests(&survey.trial).is_empty() {
             return Ok(None);
         }
         Ok(self.missing_request(survey)?.map(|how| Reason::only_copy(&how)))
@@ -155,14 +161,15 @@ impl Suite {
             return Ok(None);
         }
         let sent = message(self.surveyor.learned.request(single.tried[0]));
-        let names: Vec<String> = request::fields_with_uploads(&sent).into_iter().map(|(name, _)| name).collect();
+        let mut names: Vec<String> = request::fields_with_uploads(&sent).into_iter().map(|(name, _)| name).collect();
+        names.retain(|name| !moving::is_token_of_form(name));
         // A log-in has only one right content.
-        if names.iter().any(|name| is_secret(name) && !moving::is_token_of_form(name)) {
+        if names.len() <= LOG_IN_FIELDS_MAX
+            && names.iter().any(|name| is_secret(name) || is_secret_column(request::last_word(name)))
+        {
             return Ok(None);
         }
-        let how = if let Some(name) =
-            names.iter().filter(|it| !moving::is_token_of_form(it)).min_by_key(|it| request::is_hint(it))
-        {
+        let how = if let Some(name) = names.iter().min_by_key(|it| request::is_hint(it)) {
             let name = masked(name.trim_start_matches('.'), &request::secrets_in(&single.requests));
             format!("with another field, or another value of `{name}`")
         } else if effects.iter().any(|it| is_update(it) && matches!(it.change, Change::Items { .. })) {

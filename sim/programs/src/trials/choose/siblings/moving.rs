@@ -6,7 +6,8 @@
 use dacapo_harness::plan::{Piece, Trial, TrialRequest};
 
 use crate::{
-    script::request::{encoded, fields_with_uploads, is_hint, last_word, plain},
+    observe::protocols::secrets::is_secret,
+    script::request::{encoded, fields_with_uploads, is_hint, last_word, path, plain},
     trials::choose::{repetition::split_path, targets::message},
 };
 
@@ -36,6 +37,15 @@ pub(super) fn to_object(request: &TrialRequest, single: &Trial) -> Option<TrialR
         }
     }
     None
+}
+
+/// All by which a request may name its object: its path, the ids in its fields, and its credentials.
+pub(super) fn address(request: &TrialRequest) -> (String, Vec<(String, String)>) {
+    let sent = message(request);
+    let mut marks = fields_with_uploads(&sent);
+    marks.retain(|(name, _)| is_hint(name));
+    marks.extend(sent.headers.iter().filter(|(name, _)| is_secret(name)).cloned());
+    (path(&sent).to_owned(), marks)
 }
 
 /// Whether a field belongs to the session of its sender.
