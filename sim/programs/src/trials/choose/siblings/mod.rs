@@ -30,7 +30,7 @@ use super::{
     targets::message,
 };
 use crate::{
-    observe::protocols::secrets::{is_secret, is_secret_column, masked},
+    observe::protocols::secrets::{is_secret, masked},
     script::{Answer, Footprint, Part, Way, request},
     trials::compare::{Change, Difference, Origin, Rules},
 };
@@ -164,9 +164,7 @@ impl Suite {
         let mut names: Vec<String> = request::fields_with_uploads(&sent).into_iter().map(|(name, _)| name).collect();
         names.retain(|name| !moving::is_token_of_form(name));
         // A log-in has only one right content.
-        if names.len() <= LOG_IN_FIELDS_MAX
-            && names.iter().any(|name| is_secret(name) || is_secret_column(request::last_word(name)))
-        {
+        if names.len() <= LOG_IN_FIELDS_MAX && names.iter().any(|name| is_secret(request::last_word(name))) {
             return Ok(None);
         }
         let how = if let Some(name) = names.iter().min_by_key(|it| request::is_hint(it)) {
