@@ -129,7 +129,11 @@ pub(crate) fn explain_with(
         return made_readable(story);
     }
     if !past.is_about_events() {
-        return made_readable(Timeline::of(&past, plan).story());
+        let mut story = Timeline::of(&past, plan).story();
+        if past.has_bus {
+            story.extend(time::sentences(&past, plan).into_iter().map(|text| LineKind::Sentence.line(text)));
+        }
+        return made_readable(story);
     }
     let mut promises = PROMISES.iter().chain(cluster::PROMISES).chain(of_programs::PROMISES);
     let is_of_bus = promises.any(|promise| promise.name == violation.property);

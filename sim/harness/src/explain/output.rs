@@ -103,10 +103,11 @@ fn in_short(line: &str) -> String {
     if tells_of_error(line) { shortened(line, ERROR_CHARS_MAX) } else { clipped(line, LINE_CHARS_MAX) }
 }
 
-/// The line of a record, unless it only repeats a request, or is a part of a backtrace that names nothing of the program.
+/// The line of a record, unless it only repeats a request or a jump, or is a part of a backtrace that names nothing of the program.
 pub(super) fn written(record: &Record) -> Option<&str> {
     let What::Said { text } = &record.what else { return None };
     let is_noise = text.contains(" HTTP/1.")
+        || crate::plan::time_jump::recorded(record).is_some()
         || text.contains("node:")
         || text.starts_with("Node.js v")
         || !text.contains(char::is_alphanumeric);

@@ -1,5 +1,7 @@
 //! What a story says of time: the jumps of the clocks, and the timers that still wait at the end.
 
+use std::cmp::Reverse;
+
 use dacapo_core::{Event, Key, trace::What};
 use dacapo_picture::words::count;
 
@@ -14,7 +16,7 @@ const TOLD_MAX: usize = 3;
 
 pub(super) fn sentences(past: &Past<'_>, plan: &Plan) -> Vec<String> {
     let end_us = past.records.last().map_or(0, |record| record.at.0);
-    let mut sentences = jumps(past);
+    let mut sentences = jumps(past, plan);
     sentences.extend(plan.tell_time_jumps(end_us));
     if past.violation.step == 0 {
         sentences.extend(waiting_timers(past));
@@ -22,17 +24,20 @@ pub(super) fn sentences(past: &Past<'_>, plan: &Plan) -> Vec<String> {
     sentences
 }
 
-/// The first jumps, since those of faults come before those at the end.
-fn jumps(past: &Past<'_>) -> Vec<String> {
-    let mut sentences = Vec::new();
-    for record in past.records {
-        if let Some(jump) = time_jump::recorded(record) {
-            sentences.push(format!("At {} the simulator {jump}.", record.at));
-        }
-    }
-    if sentences.len() > TOLD_MAX {
-        let others = sentences.split_off(TOLD_MAX).len() as u64;
-        sentences.push(format!("Later the clocks make {}.", count(others, "more jump", "more jumps")));
+/// Jumps for the keys that the violation names matter most, then those of faults, then the latest.
+fn jumps(past: &Past<'_>, plan: &Plan) -> Vec<String> {
+    let mut jumps: Vec<_> = past.records.iter().filter_map(|it| Some((it.at, time_jump::recorded(it)?))).collect();
+    jumps.sort_by_cached_key(|(at, words)| {
+        let is_key = |word: &&str| word.contains(char::is_alphabetic) && word.contains(char::is_numeric);
+        let is_named = words.split([' ', ',']).filter(is_key).any(|key| past.names(key));
+        Reverse((is_named, at.0 < plan.settings.duration_us, *at))
+    });
+    let others = jumps.split_off(TOLD_MAX.min(jumps.len())).len() as u64;
+    jumps.sort_unstable();
+    let mut sentences: Vec<String> =
+        jumps.iter().map(|(at, words)| format!("At {at} the simulator {words}.")).collect();
+    if others > 0 {
+        sentences.push(format!("The clocks make {}.", count(others, "other jump", "other jumps")));
     }
     sentences
 }

@@ -17,8 +17,11 @@ use std::{
 };
 
 use dacapo_core::{
-    Event, EventType, Key, NodeName, Position, ServiceName, WallTime, bookkeeping::CALL_REQUESTED, store::Commit,
-    timer::TimerId, trace::What,
+    Event, EventType, Key, NodeName, Position, ServiceName, WallTime,
+    bookkeeping::CALL_REQUESTED,
+    store::Commit,
+    timer::{self, TimerId},
+    trace::What,
 };
 use serde::Deserialize;
 
@@ -43,6 +46,8 @@ pub(super) struct Deadlines {
     types: BTreeMap<ServiceName, Vec<EventType>>,
     /// The operations that have an `after`.
     followers: BTreeSet<u64>,
+    /// The keys that have ever had a timer.
+    timed_keys: BTreeSet<Key>,
 }
 
 /// Where a fault may begin.
@@ -127,12 +132,15 @@ impl Deadlines {
         for service in &commit.services {
             self.types.insert(service.name.clone(), service.types.iter().map(|it| it.event_type.clone()).collect());
         }
+        let sets = commit.events.iter().filter(|event| event.event_type.as_str() == timer::SET);
+        self.timed_keys.extend(sets.map(|event| event.key.clone()));
         let events = commit.events.iter().filter(|event| !event.event_type.is_reserved());
         self.occasions.extend(events.cloned().map(Occasion::Event));
     }
 
+    /// A later attempt is no occasion, since it would mostly meet the timer that its first one has set.
     pub(super) fn observe_request(&mut self, customer: &NodeName, what: &What) {
-        if let What::OperationSent { operation, method, path, body, .. } = what
+        if let What::OperationSent { operation, attempt: 1, method, path, body, .. } = what
             && !self.pending.is_empty()
             && method != "GET"
         {
@@ -215,7 +223,7 @@ impl Deadlines {
                 }
                 let mut workflow = workflow.clone();
                 if self.followers.contains(operation) {
-                    workflow = workflow.or_latest(timers, bus_time);
+                    workflow = workflow.or_latest(&self.timed_keys, timers, bus_time);
                 }
                 Some((held.clone(), Active { swaps_hold: !handled, ..active(workflow, 1, *lag_us) }))
             }
@@ -234,7 +242,14 @@ impl Deadlines {
                 let service = takers.find(|(service, _)| meets(service))?.0.clone();
                 let held =
                     if *waits == Waits::Key { Held::Lane(service, event.key.clone()) } else { Held::Service(service) };
-                Some((held, active(Workflow::of_event(event).or_latest(timers, bus_time), *deadlines, *lag_us)))
+                Some((
+                    held,
+                    active(
+                        Workflow::of_event(event).or_latest(&self.timed_keys, timers, bus_time),
+                        *deadlines,
+                        *lag_us,
+                    ),
+                ))
             }
             _ => None,
         }

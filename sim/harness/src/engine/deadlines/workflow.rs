@@ -40,10 +40,13 @@ impl Workflow {
         own.into_iter().min().map(|(_, due, timer)| (timer.clone(), due))
     }
 
-    /// If it has no timer, takes the one that was set last for its own. Older timers of that length are due before it.
-    pub(super) fn or_latest(self, timers: &WaitingTimers, now: WallTime) -> Self {
+    /// If nothing links it to a timer, present or past, takes the one that was set last for its own. Older timers of that
+    /// length are due before it.
+    pub(super) fn or_latest(self, timed_keys: &BTreeSet<Key>, timers: &WaitingTimers, now: WallTime) -> Self {
+        let is_linked =
+            timed_keys.iter().any(|key| mentions(&self.name, key)) || self.next_timer(timers, now).is_some();
         match timers.set_last() {
-            Some(timer) if self.next_timer(timers, now).is_none() => Self::of_texts(timer.key.as_str(), ""),
+            Some(timer) if !is_linked => Self::of_texts(timer.key.as_str(), ""),
             _ => self,
         }
     }

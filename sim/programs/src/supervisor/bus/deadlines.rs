@@ -84,9 +84,9 @@ impl Run<'_> {
 }
 
 impl HostSpec {
-    /// Whether it refuses connections while this external service is kept waiting.
+    /// Whether it refuses connections while this external service is kept waiting. Mocks are among the spared.
     pub(in crate::supervisor) fn refuses_as(&self, outside: &ServiceName) -> bool {
-        self.service == *outside && self.mock.is_none() && !self.without.contains(&Family::Refuse)
+        self.service == *outside && !self.is_spared && !self.without.contains(&Family::Refuse)
     }
 }
 
