@@ -11,6 +11,7 @@ mod clients;
 mod compose;
 mod compose_network;
 mod conformance;
+mod deadlines;
 mod deployments;
 mod elsewhere;
 mod engines;

@@ -103,3 +103,19 @@ bus:sometimes("due", function(event) return event.type == "Due" end)"#;
     let Some(passed) = simulated_with(&trial, &[WORKLOAD, MONTH].concat(), &flags) else { return };
     assert_prints(&passed, 0, &["WARNING", "a tick of the timer sweep of later failed in its handler"]);
 }
+
+#[test]
+fn time_jumps_to_a_timer_among_programs() {
+    const SCRIPT: &str = r#"bus:register("later")
+bus:add_event_listener("Asked", function(_, key) bus:schedule("Echoed", "of-" .. key, {}, { after = 900 }) end)
+bus:add_event_listener("Answered", function() end)"#;
+    const FAULT: &str = r#"
+bus:faults({ { at = 0, lasting = 6,
+  harm = { kind = "deadline_passes", waits = "service", share_permille = 1000, lag_us = 300000, deadlines = 1 } } })"#;
+    let trial = Trial::of("bus-deadline");
+    std::fs::create_dir(trial.scratch.join("services")).expect("can be made");
+    trial.write("services/later.lua", SCRIPT);
+    let flags = ["--services", "services", "--profile", "calm", "--seeds", "1"];
+    let Some(found) = simulated_with(&trial, &[WORKLOAD, FAULT].concat(), &flags) else { return };
+    assert_prints(&found, 1, &["VIOLATED nothing_is_echoed", "moves all clocks ahead by 14 min"]);
+}

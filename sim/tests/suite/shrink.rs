@@ -82,6 +82,18 @@ fn several_operations_that_are_needed_together_are_all_kept() {
 }
 
 #[test]
+fn an_operation_keeps_those_that_must_come_first() {
+    let scenario = JudgedTally::by(|_, record| {
+        matches!(record.map(|record| &record.what), Some(What::OperationSent { operation: 777, .. }))
+    });
+    let mut plan = Plan::draw(&scenario, 5, &Profile { families: [].into(), ..short() });
+    let mut follower = plan.operations[0].clone();
+    (follower.id, follower.after) = (777, vec![follower.id]);
+    plan.operations.push(follower);
+    assert_eq!(shrink(&scenario, &plan, &options()).expect("it fails").plan.operations.len(), 2);
+}
+
+#[test]
 fn what_fails_at_its_end_shrinks_as_well() {
     let scenario = JudgedTally::by(|seen, record| {
         let stopped = |what: &What| matches!(what, What::Stopped { .. });

@@ -1,0 +1,123 @@
+//! Deadlines that pass by themselves, and runs that go on until their workflows rest.
+
+#![cfg(target_os = "linux")]
+
+use crate::support::trial::{Trial, assert_prints, printed};
+
+const WORKLOAD: &str = r#"
+local others = {}
+bus:workload(function()
+  local list = { table.unpack(others) }
+  for n = 1, 8 do list[#list + 1] = { at = (n + 1) // 2 / 2, customer = n % 2, service = "shop", path = "/orders/" .. n } end
+  return list
+end)
+bus:invariant("nothing_is_lost", function(event) return event.type ~= "Lost" end)
+"#;
+
+const SHOP: &str = r#"
+bus:register("shop")
+bus:add_route("/orders/{id}", POST, function(_, _, args)
+  bus:send("Placed", "order-" .. args.id, false, nil, {})
+  return HTTP_CREATED
+end)
+"#;
+
+const EXPIRES: &str = r#"
+bus:add_event_listener("Placed", function(_, key) bus:schedule("Due", key, {}, { after = 900 }) end)
+bus:add_event_listener("Due", function(_, key) bus:send("Lost", key, false, nil, {}) end)"#;
+
+const CALM: [&str; 2] = ["--profile", "calm"];
+
+fn simulated(service: &str, workload: &str, flags: &[&str]) -> (i32, String) {
+    let trial = Trial::of("deadlines");
+    std::fs::create_dir(trial.scratch.join("services")).expect("can be made");
+    trial.write("services/shop.lua", &[SHOP, service].concat());
+    trial.write("w.lua", &[WORKLOAD, workload].concat());
+    let own = ["sim", "--services", "services", "--workload", "w.lua", "--lasting", "3s", "-n1", "-j1", "--no-shrink"];
+    printed(&trial, &[&own[..], flags].concat())
+}
+
+fn waiting(what: &str) -> String {
+    let harm =
+        format!("kind = 'deadline_passes', waits = {what}, share_permille = 1000, lag_us = 300000, deadlines = 1");
+    format!("bus:faults({{ {{ at = 0, lasting = 4, harm = {{ {harm} }} }} }})\n")
+}
+
+#[test]
+fn a_timer_of_a_month_overtakes_its_reply_on_every_engine() {
+    let service = r#"
+bus:add_rebuild_handler("Expired", function(_, key) redis:set(key, "expired") end)
+bus:add_event_listener("Placed", function(_, key)
+  bus:schedule("Due", key, {}, { after = 30 * 86400 })
+  bus:send("Charged", "card-of-" .. key, false, nil, { order = key })
+end)
+bus:add_event_listener("Due", function(_, key) bus:send("Expired", key, false, nil, {}) end)
+bus:add_event_listener("Charged", function(_, _, _, data)
+  bus:send(redis:get(data.order) and "Lost" or "Paid", data.order, false, nil, {})
+end)"#;
+    for engine in ["event", "stack", "turmoil"] {
+        let found = simulated(service, &waiting("'key'"), &["--profile", "calm", "--engine", engine]);
+        assert_prints(&found, 1, &["VIOLATED nothing_is_lost", "ahead by 30 days"]);
+    }
+}
+
+#[test]
+fn a_call_reaches_its_default_deadline() {
+    let service = r#"
+bus:outside("cards")
+bus:add_event_listener("Placed", function(_, key) bus:call("cards", key, { path = "/charges", answer = "Charged" }) end)
+bus:add_event_listener("Charged", function(_, key, _, it) bus:send(it.status and "Paid" or "Lost", key, false, nil, {}) end)"#;
+    let workload = waiting("{ outside = 'cards' }") + "bus:outside('cards', function() return HTTP_OK, {} end)";
+    assert_prints(&simulated(service, &workload, &CALM), 1, &["VIOLATED nothing_is_lost", "while cards waits"]);
+}
+
+#[test]
+fn a_violation_that_needs_the_longer_run_fails_only_if_strict() {
+    assert_prints(&simulated(EXPIRES, "", &CALM), 0, &["nothing_is_lost", "--strict"]);
+    assert_prints(&simulated(EXPIRES, "", &["--profile", "calm", "--strict"]), 1, &["VIOLATED nothing_is_lost"]);
+}
+
+#[test]
+fn a_saga_gets_its_time_and_an_endless_one_is_told_with_its_timers() {
+    let service = r#"
+bus:add_event_listener("Placed", function(_, key) bus:schedule("Due", key, { step = 1 }, { after = 3600 }) end)
+bus:add_event_listener("Due", function(_, key, _, data)
+  if data.step == LAST or key ~= "order-1" then return bus:send("Ended", key, false, nil, {}) end
+  bus:schedule("Due", key, { step = data.step + 1 }, { after = 3600 })
+end)"#;
+    let ends = "bus:followed_by('sagas_end', 'Placed', 'Ended')";
+    assert_prints(&simulated(&service.replace("LAST", "5"), ends, &CALM), 0, &["passed"]);
+    let endless = simulated(&service.replace("LAST", "0"), ends, &CALM);
+    assert_prints(&endless, 1, &["VIOLATED sagas_end", "1 timer still waits: Due of order-1"]);
+}
+
+#[test]
+fn a_lease_that_a_periodic_job_renews_does_not_expire() {
+    let service = r#"
+bus:every(60, "renew", function() bus:schedule("Lost", "lease", {}, { after = 180 }) end)
+bus:add_event_listener("Placed", function(_, key) bus:schedule("Due", key, {}, { after = 86400 }) end)"#;
+    assert_prints(&simulated(service, "", &["--profile", "calm", "--strict"]), 0, &["passed"]);
+}
+
+#[test]
+fn a_session_that_a_jump_has_ended_accuses_nobody() {
+    let service = r#"
+bus:add_rebuild_handler("LoggedOut", function(_, key) redis:set(key, "over") end)
+bus:add_route("/{user}/login", POST, function(_, _, args)
+  bus:send("LoggedIn", args.user, false, nil, {})
+  bus:schedule("LoggedOut", args.user, {}, { after = 3600 })
+  return HTTP_OK
+end)
+bus:add_route("/{user}/buy", POST, function(_, _, args)
+  if redis:get(args.user) then return STATUS end
+  bus:send("Bought", args.user, false, nil, {})
+  return HTTP_OK
+end)"#;
+    let workload = r#"
+others = { { at = 0, service = "shop", path = "/ann/login" }, { at = 1, service = "shop", path = "/ann/buy" } }
+bus:faults({ { at = 0, lasting = 4, harm = { kind = "timer_first", share_permille = 1000, lag_us = 300000, handled = true } } })
+bus:followed_by("all_buy", "LoggedIn", "Bought")"#;
+    for (status, code) in [("401", 0), ("404", 1)] {
+        assert_prints(&simulated(&service.replace("STATUS", status), workload, &CALM), code, &["all_buy"]);
+    }
+}
