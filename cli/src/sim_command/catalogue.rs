@@ -45,7 +45,7 @@ pub(crate) fn faults() -> Vec<Item> {
 fn applies_to(family: Family) -> &'static [&'static str] {
     match family {
         _ if family.is_of_programs() => &["programs"],
-        _ if programs::can_meet(family) => &["bus", "programs"],
+        _ if programs::can_meet(family) || family == Family::RollingUpdate => &["bus", "programs"],
         _ => &["bus"],
     }
 }

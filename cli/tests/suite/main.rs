@@ -78,5 +78,6 @@ mod verdicts;
 mod viewer;
 mod why;
 mod with_bus;
+mod with_bus_operations;
 mod with_bus_reports;
 mod workers;

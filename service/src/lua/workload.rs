@@ -126,6 +126,16 @@ impl LuaWorkload {
                 inspect.line
             )));
         }
+        self.without_programs_as_mocks()
+    }
+
+    fn without_programs_as_mocks(self) -> Result<Self, ScriptError> {
+        if let Some(name) = self.outsides().into_iter().find(|name| !self.serves(name)) {
+            return Err(ScriptError::Broken(format!(
+                "{} has no function for {name}, and a program is a mock only with --with-bus; write bus:outside(name, function)",
+                self.script.file()
+            )));
+        }
         Ok(self)
     }
 
@@ -145,7 +155,7 @@ impl LuaWorkload {
             (!registered.type_rules.is_empty(), "bus:followed_by or bus:at_most_one"),
         ];
         match registered.of_a_service().or_else(|| of_events.into_iter().find_map(|(is, call)| is.then_some(call))) {
-            None => Ok(workload),
+            None => workload.without_programs_as_mocks(),
             Some(call) => Err(ScriptError::Broken(format!(
                 "{} calls {call}, but programs are simulated without a bus, so there are no events and no services in \
                  Lua; add --with-bus, or judge the programs' responses with bus:invariant",

@@ -47,6 +47,9 @@ pub(super) fn bus(lua: &Lua, host: &Host) -> mlua::Result<Table> {
         "bus:register(name)",
         registering(|lua, arguments, registered| {
             let name = arguments.name(ServiceName::new)?;
+            if registered.name.is_none() && registered.outsides.values().any(Option::is_none) {
+                return fail(lua, "a service calls bus:outside(name) after bus:register");
+            }
             match registered.name.replace(name) {
                 None => Ok(()),
                 Some(former) => fail(lua, format!("this service is registered as {former} already; register once")),

@@ -56,6 +56,8 @@ pub(super) fn install(lua: &Lua, bus: &Table, host: &Host) -> mlua::Result<()> {
         let mut registered = at.registered.lock().unwrap_or_else(PoisonError::into_inner);
         let stand_in = match (arguments.value(), &registered.name) {
             (LuaValue::Function(function), None) => Some(Handler { function, line: line(lua) }),
+            // In a workload, this names a program as the mock.
+            (LuaValue::Nil, None) => None,
             (LuaValue::Nil, Some(service)) => {
                 courier_name(service, &name).map_or_else(|no| fail(lua, no), |_| Ok(None))?
             }

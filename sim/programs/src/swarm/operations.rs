@@ -74,3 +74,25 @@ fn updated_hosts(hosts: &[HostSpec]) -> Vec<NodeName> {
     updated.sort_by_key(|host| host.former.as_ref().map(|former| former.turn));
     updated.into_iter().map(|host| host.name.clone()).collect()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{ProgramScenario, program};
+
+    #[test]
+    fn a_mock_is_spared_and_the_faults_of_its_calls_are_new() {
+        let programs = [program("shop", 2, || ()), program("psp", 1, || ()).mock()];
+        let scenario = ProgramScenario::of("test", &programs, &[], None);
+        let strict = Profile::swarm().with_new_faults(&scenario).unwrap();
+        let mut kinds = std::collections::BTreeSet::new();
+        for seed in 0..20 {
+            let draw = |profile| crate::try_draw(&scenario, &programs, seed, &profile).unwrap().unwrap();
+            let (usual, wider) = (draw(Profile::swarm()), draw(strict.clone()));
+            assert!(usual.faults.iter().chain(wider.new_faults()).eq(&wider.faults));
+            assert!(!wider.faults.iter().any(|fault| fault.what.takes_down(&NodeName::of("psp-0"))));
+            kinds.extend(wider.new_faults().map(|fault| fault.family));
+        }
+        assert!(kinds.iter().eq(Family::ALL.iter().filter(|kind| kind.is_of_outsides())));
+    }
+}

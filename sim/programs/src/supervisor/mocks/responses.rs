@@ -47,7 +47,7 @@ impl Run<'_> {
         if is_deferred || fate == Fate::Copy {
             return Ok(());
         }
-        let retry_after = attempt.call.as_ref().and_then(|call| self.retry_after(call, &returned));
+        let retry_after = attempt.call.as_ref().and_then(|call| self.retry_after(call, fate, &returned));
         let (takes_us, mut response) = match returned {
             Returned::OfMock(reply) => (attempt.way_us, of_mock.or_else(|| Some(message_of(reply)))),
             Returned::OfFault(reply) => (attempt.way_us, Some(message_of(reply))),
@@ -79,10 +79,10 @@ impl Run<'_> {
     }
 
     /// The pause that a response asks a courier for, unless that is left to the mock.
-    fn retry_after(&mut self, call: &Call, returned: &Returned) -> Option<Duration> {
+    fn retry_after(&mut self, call: &Call, fate: Fate, returned: &Returned) -> Option<Duration> {
         let healed_us = self.request.plan.settings.duration_us;
         match returned {
-            Returned::OfFault(_) if self.faults.is_healed() => {
+            Returned::OfFault(_) if self.faults.is_healed() && fate == Fate::Answered => {
                 if self.mocks.calls.repeats_since(call, healed_us) > HOPELESS_CALLS_MAX {
                     self.end(Ending::CallsForEver(format!(
                         "{} keeps asking for {} {} for {} under an idempotency key for which {} has stored an error; limit \
