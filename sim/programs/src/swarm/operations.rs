@@ -4,20 +4,29 @@
 //! * **Faults of calls** need a mock. All are new kinds for programs, so a profile has them only if it names them, or if it has
 //!   been given the new kinds.
 //! * **Faults that let deadlines pass** need a bus.
-//! * **A restore** needs a bus, and a profile that names it. It loses events, which few workloads allow for.
-//! * **A rolling update** needs a former release. It is then in every run with faults, unless other kinds are named. Some of
-//!   these runs have no faults of hosts and links, since those excuse a parked key.
+//! * **A restore** needs a bus, and a profile that names it. It loses events, which few workloads allow for. Its backup is made
+//!   just before a request, so that there is something to lose.
+//! * **A rolling update** needs a former release. It is then in every run with faults, unless other kinds are named.
+//! * Some runs with a restore or an update have no faults of hosts and links. Those would restart the instances that are to live
+//!   through a restore, and they excuse a parked key.
 
 use std::collections::BTreeMap;
 
 use dacapo_core::NodeName;
-use dacapo_harness::{Family, Harm, Plan, Profile, Settings, cast::Cast, simulation::planned, swarm};
+use dacapo_harness::{
+    Family, Fault, Harm, Plan, Profile, Settings, Trigger, cast::Cast, draw::Stream, simulation::planned, swarm,
+};
 use dacapo_properties::Scenario;
 
+use super::MS;
 use crate::{left_out, system::HostSpec};
 
-/// One in so many seeds has an undisturbed update.
+/// One in so many seeds has an undisturbed restore or update.
 const UNDISTURBED_EVERY: u64 = 3;
+
+/// A backup is made up to so long before its request, and is restored so much later than drawn, when that has had its effects.
+const BEFORE_REQUEST_MS: u64 = 300;
+const EFFECTS_US: u64 = 1_000 * MS;
 
 /// Whether runs of this profile may have a fault of such a kind.
 pub(crate) fn is_met(family: Family, scenario: &dyn Scenario, hosts: &[HostSpec], profile: &Profile) -> bool {
@@ -25,7 +34,7 @@ pub(crate) fn is_met(family: Family, scenario: &dyn Scenario, hosts: &[HostSpec]
     match family {
         Family::Restore => is_named && scenario.has_programs_on_bus(),
         Family::RollingUpdate => {
-            let is_implied = !profile.families.is_empty() && !profile.name.contains(":faults=");
+            let is_implied = !profile.families.is_empty() && !names_kinds(profile);
             (is_named || is_implied) && !updated_hosts(hosts).is_empty()
         }
         _ if family.is_of_deadlines() => scenario.has_programs_on_bus(),
@@ -46,10 +55,8 @@ pub(super) fn add(plan: &mut Plan, scenario: &dyn Scenario, hosts: &[HostSpec], 
         mask.insert(Family::RollingUpdate, 1);
     }
     mask.retain(|family, _| is_met(*family, scenario, hosts, profile));
-    if mask.contains_key(&Family::RollingUpdate)
-        && profile.family_permille < 1_000
-        && plan.seed % UNDISTURBED_EVERY == 1
-    {
+    let has_operation = mask.contains_key(&Family::RollingUpdate) || mask.contains_key(&Family::Restore);
+    if has_operation && !names_kinds(profile) && plan.seed % UNDISTURBED_EVERY == 1 {
         plan.faults.retain(|fault| planned::is_planned(fault) || !super::disturbs_hosts(fault.family));
         plan.mask.retain(|family, _| !super::disturbs_hosts(*family));
     }
@@ -59,12 +66,33 @@ pub(super) fn add(plan: &mut Plan, scenario: &dyn Scenario, hosts: &[HostSpec], 
         if let Harm::RollingUpdate { hosts: updated, .. } = &mut fault.what {
             *updated = updated_hosts(hosts);
         }
+        if fault.family == Family::Restore {
+            aim_at_request(&mut fault, plan);
+        }
         if left_out::narrow(&mut fault, hosts) {
             *plan.mask.entry(fault.family).or_default() += 1;
             plan.faults.push(fault);
         }
     }
     plan.name_waiting_outsides(scenario);
+}
+
+/// Whether the user has listed the kinds of faults, at the command line or in Rust.
+fn names_kinds(profile: &Profile) -> bool {
+    let built_in = profile.name.split([':', '-']).next().and_then(Profile::named);
+    built_in.is_none() || profile.name.contains(":faults=")
+}
+
+fn aim_at_request(restore: &mut Fault, plan: &Plan) {
+    let mut times_us: Vec<u64> = plan.operations.iter().map(|operation| operation.at_us).collect();
+    times_us.retain(|at_us| at_us + EFFECTS_US < plan.settings.duration_us);
+    if times_us.is_empty() {
+        return;
+    }
+    let mut stream = Stream::new(plan.seed, &format!("restore {}", restore.id));
+    let request_us = *stream.pick(&times_us);
+    restore.trigger = Trigger::At { us: request_us.saturating_sub(stream.between(0, BEFORE_REQUEST_MS) * MS) };
+    restore.duration_us += EFFECTS_US;
 }
 
 /// The hosts with a former release, in the order of their turns.
