@@ -230,7 +230,10 @@ impl Deadlines {
             (Harm::DeadlinePasses { waits, share_permille, lag_us, deadlines }, Occasion::Event(event)) => {
                 let meets = |name: &ServiceName| {
                     let identity = (fault.id, name, &event.key, &event.event_type);
-                    chance.happens("deadline passes", &identity, *share_permille)
+                    // A service mostly just folds its own events on a timer's key, so those are met less often.
+                    let is_own = name.as_str() == event.source.as_str() && self.timed_keys.contains(&event.key);
+                    let draws: u32 = if is_own { 3 } else { 1 };
+                    (0..draws).all(|draw| chance.happens("deadline passes", &(identity, draw), *share_permille))
                 };
                 if let Waits::Outside(_) = waits {
                     let (outside, call) = Call::of(event).filter(|(to, _)| waits.is_outside(to) && meets(to))?;
