@@ -71,7 +71,7 @@ fn races_of_cards(name: &str, mode: &str, paths: &str) -> Option<(i32, String)> 
     let (trial, python) = (Trial::of(&format!("cards-{name}-{mode}")), python()?);
     trial.write("cards.py", include_str!("programs/cards.py"));
     trial.write("compose.yaml", &format!("services: {{ app: {{ command: {python} -S cards.py {mode} }} }}"));
-    let test = format!("curl -sX POST 'app/{{{paths}}}'");
+    let test = format!("curl -sX POST 'app/{{{paths}}}'; curl -s app/show/1");
     Some(printed(&trial, &["sim", "--profile", "calm", "--no-shrink", "--test", &test]))
 }
 

@@ -7,7 +7,7 @@ import os
 import sys
 
 
-def handle(target: str) -> int:
+def handle(target: str) -> tuple[int, str]:
     path, _, query = target.partition("?")
     _, action, number = path.split("/")
     db = _sqlite3.connect("cards.db", isolation_level=None)
@@ -15,6 +15,9 @@ def handle(target: str) -> int:
         db.execute("begin immediate")
     [row] = db.execute("select * from cards where id = ?", [number]).fetchall()
     card = dict(zip(["id", "name", "colour", "failures"], row, strict=True))
+    if action == "show":
+        db.close()
+        return 200, str(card)
     if action == "unlock":
         card["failures"] = 0 if query == "pin=4711" else card["failures"] + 1
     else:
@@ -22,12 +25,13 @@ def handle(target: str) -> int:
     db.execute("update cards set name = :name, colour = :colour, failures = :failures where id = :id", card)
     db.commit()
     db.close()
-    return 401 if card["failures"] else 200
+    return 401 if card["failures"] else 200, ""
 
 
 def serve(descriptor: int) -> None:
     if words := os.read(descriptor, 9999).decode().split():
-        os.write(descriptor, f"HTTP/1.0 {handle(words[1])} -\r\nContent-Length: 0\r\n\r\n".encode())
+        status, body = handle(words[1])
+        os.write(descriptor, f"HTTP/1.0 {status} -\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode())
     os.close(descriptor)
 
 

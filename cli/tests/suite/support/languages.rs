@@ -73,6 +73,6 @@ pub(crate) fn follow_readme(language: &str, file: &str, mistake: [&str; 2]) {
     assert_prints(
         &in_shell(&folder, "", &with_test),
         1,
-        &["`log.Taken` has two events", "The log from that request on"],
+        &["`log.Confirmed` has two events", "The log from that request on"],
     );
 }
