@@ -78,7 +78,7 @@ fn races_of_cards(name: &str, mode: &str, paths: &str) -> Option<(i32, String)> 
 #[test]
 fn edits_of_two_objects_meet_at_one_of_them() {
     let modes = [("plain", 1, &["Lost update of cards."][..]), ("locked", 0, &[])];
-    for &(mode, code, told) in repeats(&modes[..1], &modes) {
+    for (mode, code, told) in modes {
         let Some(found) = races_of_cards("edits", mode, r#"cards/1?name="ann",cards/2?colour=red"#) else { return };
         assert_prints(&found, code, told);
     }

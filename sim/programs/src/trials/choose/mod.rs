@@ -307,7 +307,7 @@ impl Suite {
                     linux.file_call_us = 0;
                 }
                 // Replicas share a database, and the threads of one share their memory too.
-                let service = &learned.request(trial.tried[0]).service;
+                let service = &trial.request(trial.tried[0]).expect("a trial has the requests that it sends").service;
                 let instances = runs.hosts.iter().filter(|host| host.service == *service).count();
                 trial.asks_one_instance |= instances > 1 && TIMINGS_OF_THREADS.contains(&nth);
             }
