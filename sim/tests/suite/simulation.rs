@@ -286,10 +286,18 @@ fn a_broken_promise_panics_with_its_story() {
     let message = message.replace(&folder.display().to_string(), "FOLDER");
     expect![[r#"
 
+        Said is emitted for a request in boards
         VIOLATED said_once: what is said once stands on its board once
 
           Said [9,"op-9"] on board-9 (boards-9 demanded version 9).
           Said [9,"op-9"] on board-9, in the same write.
+          At 9.9s boards-9 has decided that for a request.
+              It reads board-9, which has no events: 9.
+                   sim/tests/suite/simulation.rs:9: let said = *context.state(&board)?;
+              It emits Said.
+                   sim/tests/suite/simulation.rs:9: context.emit(EventType::of("Said"), board.clone(), &(number, request.idempotency_key.as_deref()));
+        look at    sim/tests/suite/simulation.rs:9, which emits the event
+                   sim/tests/suite/simulation.rs:9, which reads the state that decides
 
         board-9 has it twice: as 9 and as 9 (at step 9, 9.9s, of seed 9)
           step …

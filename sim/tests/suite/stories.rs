@@ -4,9 +4,10 @@
 use dacapo_harness::recording::run_in_detail;
 use dacapo_service::lua::Script;
 use dacapo_sim::{
-    Engine, Plan, Profile, RunOptions,
+    Plan, Profile, RunOptions,
     dacapo_core::finding::{Diagnosis, as_text},
     lua::LuaScenario,
+    prelude::*,
     run,
     run::Simulator,
 };
@@ -107,4 +108,54 @@ fn a_rule_that_cannot_work_is_refused() {
     ] {
         assert_has(&load(post, rules).err().expect("is refused"), &[words]);
     }
+}
+
+/// Ships an order if it is paid, which none ever is.
+#[derive(Clone)]
+struct Shipping;
+
+impl Service for Shipping {
+    type State = bool;
+
+    fn name(&self) -> ServiceName {
+        ServiceName::of("shipping")
+    }
+
+    fn types(&self) -> Vec<EventType> {
+        vec![EventType::of("Ordered")]
+    }
+
+    fn apply(&self, _: &Key, _: &mut bool, _: &Event) {}
+
+    fn handle(&self, event: &Event, context: &mut Context<'_, bool>) -> Result<(), Interrupt> {
+        if *context.state(&event.key)? {
+            context.emit(EventType::of("Shipped"), event.key.clone(), &());
+        }
+        Ok(())
+    }
+
+    fn routes(&self) -> Vec<Route> {
+        vec![Route { method: Method::Post, path: "/orders" }]
+    }
+
+    fn request(&self, _: &Request, context: &mut Context<'_, bool>) -> Result<Response, Interrupt> {
+        context.emit(EventType::of("Ordered"), Key::of("order-1"), &());
+        Ok(Response::json(200, &()))
+    }
+}
+
+#[test]
+fn a_test_in_rust_is_told_the_handler_that_emits_nothing() {
+    let simulation = Simulation::of([service(Shipping, 1)])
+        .workload(|_, _| vec![Operation::post("shipping", "/orders")])
+        .always(at_most_one("ordered_once", &["Ordered"]))
+        .eventually(followed_by("orders_ship", "Ordered", &["Shipped"]))
+        .faults(Faults::calm());
+    let expected = [
+        "Nothing is emitted for Ordered in shipping\nVIOLATED orders_ship: each Ordered is followed by Shipped",
+        "It reads order-1@1: false.",
+        ": if *context.state(&event.key)? {",
+        " in handle, which begins the handler",
+    ];
+    assert_has(&simulation.try_check(seeds(1)).expect_err("nothing is shipped").to_string(), &expected);
 }

@@ -107,7 +107,6 @@ fn a_failure_is_told_in_the_words_of_the_test_and_its_page_says_the_same() {
         "the same state (version 0)",
         "neither decision demanded",
         "Then 2 people had it.",
-        "It reads ticket-1, which has no events: false.",
         "sim/tests/suite/verdicts.rs:",
         ": context.emit_as(",
     ] {

@@ -68,9 +68,9 @@ fn the_planted_overdraft_is_told_as_it_is_shown() {
     }
     let printed = stdout(&run_here(&Scratch::new("readme-overdraft"), &arguments(FAILURE)));
     assert!(printed.lines().count() <= 30, "a finding is short: {printed}");
-    let parts: Vec<&str> =
-        printed.split("\n\n").skip_while(|part| !part.starts_with(super::VIOLATED)).take(2).collect();
-    let property_and_story = parts.join("\n\n") + "\n…";
+    // The rest of the story has line numbers, which any edit of the bank moves.
+    let beginning: Vec<&str> = printed.trim_start().lines().take_while(|line| !line.contains("has decided")).collect();
+    let property_and_story = beginning.join("\n") + "\n…";
     readme().update("failure in short", FAILURE, &property_and_story);
     assert_eq!(shown("failure in short"), property_and_story);
     assert!(printed.contains("80 operations, 50 faults"), "the README has these numbers: {printed}");

@@ -89,7 +89,9 @@ impl<'a> Handlings<'a> {
     fn way_of(&self, event: &'a Event, service: &str) -> Vec<&'a Event> {
         let (mut way, mut last) = (vec![event], event);
         while let Some(cause) = self.cause_of(last) {
-            if is_of_timer(last) || (last.source.as_str() == service && !is_call(cause)) {
+            // An outcome is on its way since the first of the calls that have followed each other.
+            let is_within_calls = is_call(cause) || (is_call(last) && self.cause_of(cause).is_some_and(is_call));
+            if is_of_timer(last) || (last.source.as_str() == service && !is_within_calls) {
                 break;
             }
             way.push(cause);

@@ -6,7 +6,7 @@
 //! * A timer that finds nothing to do is the usual case, so its silence is no sign.
 
 use dacapo_core::{
-    Event, Key,
+    Event, Key, Position,
     call::{CallRequest, Served},
     finding::{Line, LineKind},
     invocation::Kind,
@@ -15,7 +15,7 @@ use dacapo_core::{
 use dacapo_service::outside::Outcome;
 use serde_json::Value;
 
-use super::{Handling, Handlings, is_of_timer};
+use super::{Attempt, Handling, Handlings, Loss, is_of_timer};
 use crate::explain::calls::is_call;
 
 /// So many handlings are looked at on the way back from an event that violates.
@@ -105,7 +105,7 @@ impl<'a> Handlings<'a> {
             Sign::OtherRelease
         } else if self.overtaker(handling).is_some() {
             Sign::Late
-        } else if may_repeat_effects(handling) {
+        } else if self.may_repeat_effects(handling) {
             Sign::Repeated
         } else {
             Sign::None
@@ -120,7 +120,7 @@ impl<'a> Handlings<'a> {
         let is_silent = handling.is_silent() && !is_of_timer(handling.event);
         let is_seen =
             |it: &Event| handling.read_of(it.key.as_str()).is_some() && self.is_folded(it, handling.service());
-        if self.missed(handling).is_some() {
+        if is_silent && self.missed(handling).is_some() {
             Sign::Early
         } else if is_silent && self.is_failed_call(handling.event) {
             Sign::FailureIgnored
@@ -128,7 +128,7 @@ impl<'a> Handlings<'a> {
             Sign::LateIgnored
         } else if self.stop_after(handling).is_some() {
             Sign::Abandoned
-        } else if may_repeat_effects(handling) {
+        } else if self.may_repeat_effects(handling) {
             Sign::Repeated
         } else if !handling.is_silent() {
             self.sign_of_producer(handling)
@@ -153,6 +153,20 @@ impl<'a> Handlings<'a> {
         let mut soon =
             self.past.records.iter().filter(|it| it.step > run.step && it.at.0 <= run.at.0 + STOPS_WITHIN_US);
         soon.find(|it| it.node.as_str() == run.host && matches!(it.what, What::Stopped { .. }))
+    }
+
+    /// A listener of a script has no effects but its events. Conflicts are common, so they count only with an effect that was seen.
+    fn may_repeat_effects(&self, handling: &Handling<'_>) -> bool {
+        let is_of_script = !is_of_program(handling) && handling.deciding().kind == Kind::Handler;
+        let counts = |it: &&Attempt| it.loss != Some(Loss::Conflict) || self.side_effect(it).is_some();
+        !is_of_script && handling.attempts.iter().filter(counts).count() > 1
+    }
+
+    /// Where the log first asks for the same call. Of two repeated calls, the later one may only compensate the earlier.
+    pub(super) fn first_asked(&self, call: &Event) -> Option<Position> {
+        let path = request_of(call)?.path;
+        let mut of_key = self.events().filter(|event| event.key == call.key);
+        of_key.find(|event| request_of(event).is_some_and(|it| it.path == path)).map(|event| event.position)
     }
 
     fn is_failed_call(&self, event: &Event) -> bool {
@@ -245,11 +259,6 @@ pub(super) fn conclude(story: &mut Vec<Line>, (title, remedy): (String, Option<&
 
 fn is_of_program(handling: &Handling<'_>) -> bool {
     handling.deciding().id != 0
-}
-
-/// A listener of a script has no effects but its events.
-fn may_repeat_effects(handling: &Handling<'_>) -> bool {
-    handling.attempts.len() > 1 && (is_of_program(handling) || handling.deciding().kind != Kind::Handler)
 }
 
 /// The request of an event that asks for a call.

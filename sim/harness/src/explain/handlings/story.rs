@@ -115,7 +115,10 @@ impl<'a> Handlings<'a> {
     fn likeliest_around(&self, key: &Key) -> Option<Suspect<'_, 'a>> {
         let suspects = self.around(key).into_iter().rev().map(|handling| self.suspect(handling));
         // Only a strong sign outweighs the property's own word.
-        suspects.min_by_key(|it| (it.sign.min(Sign::Repeated), !self.is_pointed_at(it.handling), it.sign))
+        suspects.min_by_key(|it| {
+            let first_asked = it.wrong.and_then(|call| self.first_asked(call));
+            (it.sign.min(Sign::Repeated), first_asked, !self.is_pointed_at(it.handling), it.sign)
+        })
     }
 
     /// Whether a handling is the first in which a workflow differs from its baseline.
@@ -140,11 +143,15 @@ impl<'a> Handlings<'a> {
             (format!("{event_type} is emitted for a request in {source}"), Role::Emit)
         };
         if let Some((run, line)) = self.emitter_of(last).zip(self.line_of(last)) {
-            let cause = self.producer_of(last).map_or("a request".to_owned(), |it| self.named(it.event));
+            let cause = self
+                .producer_of(last)
+                .map_or("a request".to_owned(), |it| format!("{} on {}", it.event.event_type, it.event.key));
             let head = LineKind::Sentence.line(format!("At {} {} has decided that for {cause}.", run.at, run.host));
             story.push(placed(head, run.stack.first()));
-            let read = run.reads.iter().find(|read| read.key == key.as_str());
-            story.extend(read.map(|read| self.read_line(run, read, Some(Role::DecidingRead))));
+            let is_state_told = history.race().is_some_and(|race| race.before.is_some());
+            if !is_state_told && let Some(read) = run.reads.iter().find(|read| read.key == key.as_str()) {
+                story.push(self.read_line(run, read, Some(Role::DecidingRead)));
+            }
             story.push(deciding(LineKind::Detail.line(format!("It emits {event_type}.")), Some(line), Some(role)));
         }
         conclude(&mut story, (title, None));

@@ -61,6 +61,9 @@ impl<'a> Handlings<'a> {
         let mut lines = vec![deciding(head, run.stack.first(), Some(Role::Handler))];
         lines.extend(self.ground(suspect, run));
         lines.extend(self.result(suspect, run));
+        if lines[1..].iter().any(|line| line.role.is_some() && line.source == lines[0].source) {
+            lines[0].role = None;
+        }
         told.push((run.step, lines));
         if sign == Sign::Abandoned
             && let Some(stop) = self.stop_after(handling)
@@ -96,9 +99,12 @@ impl<'a> Handlings<'a> {
             Some(version) => format!("@{version}"),
             None => String::new(),
         };
-        let state = state.map(|state| format!(": {}", shortened(state, VALUE_CHARS_MAX))).unwrap_or_default();
+        let state = state.map(|state| format!(": {}", clipped(state, VALUE_CHARS_MAX))).unwrap_or_default();
         let line = LineKind::Detail.line(format!("It reads {}{version}{state}.", read.key));
-        deciding(line, read.stack.first(), role)
+        // A line above the handler or in another file is that of a helper, which serves correct handlers too.
+        let places = read.stack.first().zip(run.stack.first());
+        let is_in_helper = places.is_some_and(|(read, handler)| read.path != handler.path || read.line < handler.line);
+        deciding(line, read.stack.first(), if is_in_helper { None } else { role })
     }
 
     /// What the deciding attempt was given.
@@ -174,8 +180,8 @@ impl<'a> Handlings<'a> {
     }
 
     /// The first write to a file or another host that was made with the handler on the stack.
-    fn side_effect(&self, Attempt { run, until, .. }: &Attempt) -> Option<&'a Action> {
-        let handler = &run.stack.first()?.function;
+    pub(super) fn side_effect(&self, Attempt { run, until, .. }: &Attempt) -> Option<&'a Action> {
+        let handler = &run.stack.first().filter(|handler| !handler.function.is_empty())?.function;
         self.past.detail.actions.iter().find(|action| {
             let is_during = action.host == run.host && action.at >= run.at && until.is_none_or(|end| action.at <= end);
             is_during && is_write(action) && action.meaning.stack.iter().any(|frame| frame.function == *handler)
