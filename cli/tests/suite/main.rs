@@ -81,3 +81,4 @@ mod with_bus;
 mod with_bus_operations;
 mod with_bus_reports;
 mod workers;
+mod workflows;

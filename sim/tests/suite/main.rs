@@ -23,3 +23,4 @@ mod support;
 mod surgery;
 mod timers;
 mod verdicts;
+mod workflows;

@@ -224,7 +224,7 @@ impl Run {
             }
             What::CommitDurable { commit } => {
                 log.extend(
-                    commit.events.iter().filter(|it| !requests::is_of_stranger(it)).map(|event| (event, record)),
+                    commit.events.iter().filter(|it| !requests::is_of_simulator(it)).map(|event| (event, record)),
                 );
                 for it in &commit.completions {
                     self.completions.entry(it.position).or_default().push((it.service.clone(), it.ended, record.step));

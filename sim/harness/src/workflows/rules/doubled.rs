@@ -42,6 +42,9 @@ pub(super) fn step(pair: &Pair<'_>) -> Option<Deviation> {
                 // One handling has emitted more, so its fan-out depends on data.
                 return None;
             }
+            if first.request == step.request && only_confirms(pair, first, step) {
+                continue;
+            }
             let is_same = if first.request == step.request {
                 first.key == step.key || first.root != step.root || pair.baseline.on_key(&step.key).next().is_none()
             } else {
@@ -58,6 +61,17 @@ pub(super) fn step(pair: &Pair<'_>) -> Option<Deviation> {
         }
     }
     None
+}
+
+/// Whether a handler has left out a step the second time, and so knows that it is asked again.
+fn only_confirms(pair: &Pair<'_>, first: &TracedStep, second: &TracedStep) -> bool {
+    let steps = &pair.run.steps;
+    let (Some(one), Some(other)) = (first.cause, second.cause) else { return false };
+    let emitted = |cause: usize| {
+        let effects = steps[cause].effects.iter().map(|it| &steps[*it]);
+        effects.filter(|it| it.source == first.source && it.is_decision()).count()
+    };
+    steps[one].event_type == steps[other].event_type && emitted(other) < emitted(one)
 }
 
 /// Numbers may differ, as a new balance does. Other words make it another step, as in a change of status.

@@ -4,13 +4,13 @@
 //!
 //! * It came *early*: what it had seen in the baseline was written only afterwards, and nobody looked again. That is a finding.
 //! * It came *late*: it saw something newer, such as a cancellation. Doing nothing is right then, unless it ignores a call that
-//!   took effect.
+//!   took effect, or a reply that its own deadline has overtaken.
 //! * It emitted something else, or an external service declined. That is another way, and explains what else is missing.
 //! * Otherwise the step was lost, as after a crash or a failed call. That is a finding.
 
 use dacapo_core::workflow::{CallResult, StepKind};
 
-use super::{Deviation, final_state::values_of};
+use super::{Deviation, final_state::values_of, follows_deadline};
 use crate::workflows::{
     pair::Pair,
     run::{Obstacle, TracedStep, UNHANDLED},
@@ -20,14 +20,16 @@ use crate::workflows::{
 enum Absence {
     /// It is wrong, whatever else has happened.
     Wrong,
+    /// It is wrong, unless an earlier step was rightly left out: what was never reserved needs no release.
+    Early,
     /// It is wrong, unless the workflow took another way elsewhere.
     Unexplained,
     Explained,
 }
 
 pub(super) fn find(pair: &Pair<'_>) -> Result<Option<Deviation>, Obstacle> {
-    let mut has_other_way = pair.extra().any(|it| pair.common().all(|(own, _)| own.event_type != it.event_type));
-    let mut unexplained = None;
+    let has_other_way = pair.extra().any(|it| pair.common().all(|(own, _)| own.event_type != it.event_type));
+    let (mut unexplained, mut has_left_out) = (None, false);
     for step in pair.missing() {
         let (cause, absence) = match step.cause.map(|cause| pair.expected.get(&cause).copied().flatten()) {
             None => (None, of_published(pair, step)),
@@ -36,14 +38,14 @@ pub(super) fn find(pair: &Pair<'_>) -> Result<Option<Deviation>, Obstacle> {
         };
         // Another workflow may have taken the step, such as the one that crosses a threshold.
         if absence == Absence::Explained || pair.run.count_like(step) >= pair.baseline.count_like(step) {
-            has_other_way = true;
-        } else if absence == Absence::Wrong {
+            has_left_out = true;
+        } else if absence == Absence::Wrong || (absence == Absence::Early && !has_left_out) {
             return Ok(Some(deviation(pair, step, cause)));
         } else {
             unexplained.get_or_insert((step, cause));
         }
     }
-    Ok(if has_other_way { None } else { unexplained.map(|(step, cause)| deviation(pair, step, cause)) })
+    Ok(if has_other_way || has_left_out { None } else { unexplained.map(|(step, cause)| deviation(pair, step, cause)) })
 }
 
 fn of_published(pair: &Pair<'_>, step: &TracedStep) -> Absence {
@@ -78,7 +80,7 @@ fn of_caused(pair: &Pair<'_>, step: &TracedStep, cause_index: usize) -> Result<A
     if emitted.any(is_in_its_place) || cause.kind == StepKind::Response(CallResult::Refused) {
         return Ok(Absence::Explained);
     }
-    if ignores_call(pair, cause) {
+    if ignores_call(pair, cause) || ignores_reply(pair, cause, step) {
         return Ok(Absence::Wrong);
     }
     let (mut is_early, mut is_late) = (false, false);
@@ -101,7 +103,7 @@ fn of_caused(pair: &Pair<'_>, step: &TracedStep, cause_index: usize) -> Result<A
     });
     Ok(match (is_early, is_late) {
         (_, true) => Absence::Explained,
-        (true, false) => Absence::Wrong,
+        (true, false) => Absence::Early,
         (false, false) => Absence::Unexplained,
     })
 }
@@ -112,6 +114,18 @@ fn ignores_call(pair: &Pair<'_>, response: &TracedStep) -> bool {
     call.carried_out.is_some()
         && response.effects.is_empty()
         && !pair.own_steps().any(|it| it.kind == StepKind::Call && it.position > call.position)
+}
+
+/// Whether a service has given up at its deadline, another has done its part all the same, and neither acts on that.
+fn ignores_reply(pair: &Pair<'_>, reply: &TracedStep, missing: &TracedStep) -> bool {
+    let gives_up =
+        |it: &TracedStep| it.source == missing.source && it.position < reply.position && follows_deadline(pair, it);
+    let undoes = |it: &TracedStep| it.source == reply.source && it.position > reply.position;
+    reply.is_decision()
+        && reply.source != missing.source
+        && reply.effects.is_empty()
+        && pair.extra().any(gives_up)
+        && !pair.extra().any(undoes)
 }
 
 fn deviation(pair: &Pair<'_>, step: &TracedStep, cause: Option<usize>) -> Deviation {

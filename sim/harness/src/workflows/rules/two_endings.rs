@@ -1,7 +1,7 @@
 //! A workflow has all steps of its baseline, and also one that no baseline has together with them: it is paid and cancelled.
 //!
-//! It is right if a further step follows both, which settles the matter. A timer's step is no ending if another timer still
-//! waits, as after a reminder, or if it repeats a request.
+//! It is right if a further step follows both, which settles the matter, or if the step has led to the usual ending. A timer's
+//! step is no ending if another timer still waits, as after a reminder, or if it repeats a request.
 
 use dacapo_core::workflow::StepKind;
 
@@ -30,7 +30,13 @@ pub(super) fn find(pair: &Pair<'_>, usual: &Usual) -> Option<Deviation> {
         });
         let asks_again = pair.extra().any(|it| it.record == step.record && is_repeated(it) && !it.effects.is_empty());
         let is_interim = follows_deadline(pair, step) && step.position < ending.position && step.leaves_timer;
-        if is_settled || asks_again || is_interim || pair.run.count_like(step) <= pair.baseline.count_like(step) {
+        let is_detour = pair.run.lineage(ending).skip(1).any(|it| it.position == step.position);
+        if is_settled
+            || is_detour
+            || asks_again
+            || is_interim
+            || pair.run.count_like(step) <= pair.baseline.count_like(step)
+        {
             return None;
         }
         let mut names = [step.name(), ending.name()];
