@@ -25,13 +25,22 @@ pub(super) struct Reporting {
     file: Arc<File>,
     outputs: VecDeque<Output>,
     has_begun: bool,
+    reports_steps: bool,
     forgetting: Position,
 }
 
 impl Reporting {
     /// The machine has to make records.
     pub(super) fn new(machine: Box<dyn Machine>, file: File) -> Self {
-        Self { machine, file: Arc::new(file), outputs: VecDeque::new(), has_begun: false, forgetting: Position::ZERO }
+        let reports_steps = std::env::var_os("DACAPO_STEPS").is_some();
+        Self {
+            machine,
+            file: Arc::new(file),
+            outputs: VecDeque::new(),
+            has_begun: false,
+            reports_steps,
+            forgetting: Position::ZERO,
+        }
     }
 
     fn report_step(&mut self, mut run: Invocation) {
@@ -79,9 +88,13 @@ impl Machine for Reporting {
             self.forgetting = latest.map_or(Position::ZERO, |event| event.position);
         }
         underway::keeping_values(|| {
-            let ((), invocations) = invocation::collecting(|| self.machine.handle_input(now, input));
-            for run in invocations.into_iter().filter(|run| run.kind != Kind::Fold) {
-                self.report_step(run);
+            if self.reports_steps {
+                let ((), invocations) = invocation::collecting(|| self.machine.handle_input(now, input));
+                for run in invocations.into_iter().filter(|run| run.kind != Kind::Fold) {
+                    self.report_step(run);
+                }
+            } else {
+                self.machine.handle_input(now, input);
             }
             while let Some(output) = self.machine.poll_output() {
                 if let Some(mut report) = self.report(&output) {

@@ -95,6 +95,8 @@ pub struct Behaviour {
 
     /// Neither the project's directory nor the machine's time zone reaches a draw or the fingerprint.
     pub portable: bool,
+    /// Services on a bus report what their handlers do.
+    pub step_reports: bool,
     /// The time of the plan begins when the jobs have ended on which clients depend.
     pub waits_for_jobs: bool,
     /// Installed programs find their sockets in `/proc/net`, and all find the processes that have them.
@@ -161,6 +163,7 @@ impl Plan {
             container_facts: revision_2,
             compose_keys: revision_2,
             portable: details.revision >= 3,
+            step_reports: details.revision >= 3,
             waits_for_jobs: details.revision >= 3,
             visible_sockets: details.revision >= 3,
         }

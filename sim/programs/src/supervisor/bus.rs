@@ -118,7 +118,7 @@ impl Run<'_> {
             spec.variables.extend(waits.then(|| (COMMIT_WAIT_VARIABLE.into(), kind.into())));
             return;
         }
-        for (ours, value) in [BUS_ADDRESS, FOLDS, STEPS] {
+        for (ours, value) in [BUS_ADDRESS, FOLDS].into_iter().chain(self.behaviour.step_reports.then_some(STEPS)) {
             if spec.variables.iter().all(|(name, _)| name != ours) {
                 spec.variables.push((ours.into(), value.into()));
             }
