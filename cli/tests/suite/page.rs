@@ -6,6 +6,7 @@ mod parked;
 mod person;
 mod questions;
 mod theft;
+mod workflows;
 
 use std::time::Duration;
 

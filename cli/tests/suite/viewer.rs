@@ -173,6 +173,7 @@ fn a_run_is_stepped_through_and_its_pages_are_sound() {
             format!("{log}/overview"),
             format!("{log}/events"),
             format!("{log}/map"),
+            format!("{log}/workflows"),
             format!("{log}/service/accounts"),
             format!("{log}/trace-money"),
             format!("{}/help", viewer.url),

@@ -42,7 +42,7 @@ fn a_forged_payment_shows_as_soon_as_it_is_in_the_log_and_wherever_its_events_do
     }
     assert!(!page(&mut site, &format!("/event/e-{proper}")).contains("id=\"forgery\""));
     assert_eq!(page(&mut site, "/key/acc-ada").matches("no request").count(), 1, "one of its two debits");
-    assert!(page(&mut site, "/map").contains("1 with no request"));
+    assert!(page(&mut site, "/map/services").contains("1 with no request"));
     for view in ["", "?view=lanes", "?view=timeline", "?as=dot"] {
         for (payment, is_marked) in [(forged, true), (proper, false)] {
             let text = page(&mut site, &format!("/correlation/c-{}{view}", payment - 1));

@@ -10,3 +10,4 @@ mod programs;
 mod runs;
 mod support;
 mod tokens;
+mod workflows;

@@ -1,0 +1,103 @@
+//! A shop's workflows in the viewer, beside those of its campaign.
+
+use std::{fs, path::Path};
+
+use dacapo_core::{EventId, EventType, store::Query};
+use dacapo_service::Client;
+use serde_json::{Value, json};
+
+use super::{questions::event, with_people};
+use crate::support::{Running, browser::Browser, code, run, stdout};
+
+const SHOP: &str = r#"
+bus:register("shop")
+bus:add_event_listener("Placed", function(_, key) bus:send("Paid", key, false, nil, {}) end)
+"#;
+const WORKLOAD: &str = r#"
+bus:publisher("till")
+bus:workload(function() return { { at = 0, event = { type = "Placed", key = "order-1", data = {} } } } end)
+"#;
+/// A key with all that means something in a path or in a page.
+const STRANDED: &str = "zoë/a b?c#<i>e</i>";
+const ADDRESS: &str = "ann@example.com";
+
+/// Ten orders are paid, and one is not. Forty other types cause each other.
+async fn publish(bus: &Client) {
+    let mut events = vec![event("stranded", "Placed", STRANDED, &json!({"email": ADDRESS, "note": "<i>x</i>"}))];
+    for number in 0..10 {
+        let key = format!("order-{number}");
+        events.push(event(&key, "Placed", &key, &json!({})));
+        events.push(event(&format!("paid-{number}"), "Paid", &key, &json!({})).with_causation(EventId::of(&*key)));
+    }
+    for number in 0..40 {
+        let mut step = event(&format!("s{number}"), &format!("<i>Step{number}"), "import", &json!({}));
+        step.causation = (number > 0).then(|| EventId::of(format!("s{}", (number - 1) / 3)));
+        events.push(step);
+    }
+    // The roots of one batch would share a correlation.
+    for batch in events.chunk_by(|_, next| next.causation.is_some()) {
+        bus.publish_all(batch.to_vec()).await.expect("is taken");
+    }
+    bus.query(&Query { types: vec![EventType::of("Paid")], ..Query::default() }).await.expect("is answered");
+}
+
+fn succeeds(here: &Path, arguments: &[&str]) {
+    let output = run(here, arguments);
+    assert_eq!(code(&output), 0, "{}{}", stdout(&output), String::from_utf8_lossy(&output.stderr));
+}
+
+/// Follows a link, and sees that its page fits, keeps text as text, and has no forgotten value.
+async fn open(browser: &mut Browser, link: &str) {
+    browser.click(link).await;
+    browser.loaded().await;
+    browser.fits("main").await;
+    let is_wrong = format!("!!document.querySelector('i') || document.body.innerHTML.includes({ADDRESS:?})");
+    assert_eq!(browser.eval(&is_wrong).await, json!(false), "{link}");
+}
+
+#[test]
+fn a_stranded_order_is_found_and_was_never_simulated() {
+    with_people("page-workflows", async |scratch, [mut browser]| {
+        let here = scratch.path();
+        fs::create_dir(here.join("services")).expect("can be made");
+        fs::write(here.join("services/shop.lua"), SHOP).expect("can be written");
+        fs::write(here.join("workload.lua"), WORKLOAD).expect("can be written");
+        succeeds(here, &["sim", "--services", "services", "--workload", "workload.lua", "--seeds", "1"]);
+        let mut serve = Running::start(here, &["serve", "--db", "bus.db", "--listen", "127.0.0.1:0"]);
+        let url = serve.line()["bus"].as_str().expect("an address").to_owned();
+        succeeds(here, &["personal", "Placed", "email", "--bus", &url]);
+        publish(&Client::builder(&url).connect().await.expect("is there")).await;
+        succeeds(here, &["forget", STRANDED, "--bus", &url]);
+        let mut view = Running::start(here, &["view", "bus.db", "--bus", &url, "--listen", "127.0.0.1:0"]);
+        let viewer = view.line()["viewer"].as_str().expect("an address").to_owned();
+
+        let looks = [(390, true), (1_440, false)];
+        for &(width, is_dark) in dacapo_testkit::repeats(&looks[..1], &looks) {
+            browser.look(width, 900, is_dark).await;
+            browser.go(&format!("{viewer}workflows")).await;
+            open(&mut browser, ".card.bad .examples a").await;
+            browser.shows("h1", STRANDED).await;
+            browser.shows("#verdict", "Stopped at Placed").await;
+            browser.shows(".simulation", "Never simulated").await;
+            browser.shows(".usual .differs", "Paid").await;
+            open(&mut browser, ".usual th a").await;
+            browser.shows(".simulation.good code", "dacapo replay").await;
+            open(&mut browser, ".crumbs a").await;
+            browser.keep(&format!("workflows-{width}")).await;
+            open(&mut browser, ".top a[href='/map']").await;
+            browser.shows(".flow .reader", "read model of 1 type").await;
+            browser.until("document.querySelector('.flow').viewBox.baseVal.width < 1440").await;
+            browser.click(".flow .node.wrong").await;
+            browser.shows("#beside", "1 stopped").await;
+        }
+        assert_eq!(browser.errors(), Vec::<String>::new());
+
+        succeeds(here, &["export", "bus.db", "-o", "variants.json"]);
+        succeeds(here, &["export", "bus.db", "--map", "-o", "map.svg"]);
+        let read = |name: &str| fs::read_to_string(here.join(name)).expect("is written");
+        let exported: Value = serde_json::from_str(&read("variants.json")).expect("is JSON");
+        assert_eq!([0, 1].map(|row| &exported["variants"][row]["simulated"]), ["reached", "never"]);
+        assert!(read("map.svg").contains("1 stopped"));
+        assert_eq!(code(&run(here, &["export", "bus.db", "-o", "other.json", "--variants", "map.svg"])), 2);
+    });
+}
