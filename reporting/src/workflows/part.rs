@@ -14,8 +14,10 @@ use crate::{
     words::{count, grouped},
 };
 
-/// Events of one part: a few thousand workflows, which take a fraction of a second.
-const EVENTS_MAX: usize = 32_000;
+/// A span of so many events is read whole. That takes most of the second that a page may take.
+const WHOLE_EVENTS_MAX: usize = 30_000;
+/// Events of one part of a longer span. It is smaller, since its workflows may have to be followed beyond it.
+const PART_EVENTS: usize = 12_000;
 
 /// What is asked for. Positions and `until` are exclusive.
 #[derive(Debug, Clone, Copy, Default)]
@@ -48,7 +50,7 @@ impl Part {
             last = last.min(last_before(log, until, log_end)?);
         }
         let in_span = last.0.saturating_sub(after.0) as usize;
-        let wanted = in_span.min(EVENTS_MAX);
+        let wanted = if in_span <= WHOLE_EVENTS_MAX { in_span } else { PART_EVENTS };
         let (mut events, mut bytes, mut first) = (Vec::new(), 0, last.next());
         while events.len() < wanted && bytes < PAYLOAD_BYTES_MAX {
             let limit = PAGE_EVENTS_MAX.min(wanted - events.len());
