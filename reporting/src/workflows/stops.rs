@@ -29,6 +29,8 @@ pub(crate) struct Stop {
     /// Their commonest next step.
     pub(crate) expected: String,
     pub(crate) expected_from: Source,
+    /// That step has no cause.
+    pub(crate) awaits_request: bool,
     pub(crate) went_on: usize,
     #[serde(skip)]
     patience_us: u64,
@@ -41,7 +43,7 @@ impl Stop {
     }
 
     pub(super) fn concerns(&self, workflow: &Workflow, now: WallTime) -> bool {
-        now.0.saturating_sub(workflow.last().time.0) >= self.patience_us
+        !self.awaits_request || now.0.saturating_sub(workflow.last().time.0) >= self.patience_us
     }
 
     pub(super) fn is_rare(&self, stopped: usize) -> bool {
@@ -85,6 +87,7 @@ impl<'a> Peers<'a> {
                 at: steps[steps[next].cause.unwrap_or(next.saturating_sub(1))].name.clone(),
                 expected: steps[next].name.clone(),
                 expected_from: row.example().events[next].source.clone(),
+                awaits_request: steps[next].cause.is_none(),
                 went_on: 0,
                 patience_us: self.pauses_us.get(steps[next].name.as_str()).map_or(0, |pause| pause.saturating_mul(2)),
             });

@@ -66,7 +66,7 @@ impl Pages<'_> {
         html! { @match self.campaigns.judge(workflow) {
             Simulated::Unknown | Simulated::NotEnded => {}
             Simulated::Reached(reached) => div.card.good.simulation {
-                h3 { "Reached in simulation" @if !reached.in_baseline { ", only under faults" } }
+                h3 { "Reached in simulation" }
                 p { "Seed " (reached.seed) " has a workflow with the same steps and the same ending." }
                 (command(reached))
             },

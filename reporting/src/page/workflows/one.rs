@@ -65,7 +65,7 @@ pub(crate) fn show(
     let (pages, first) = (Pages { context, ask, campaigns }, workflow.first());
     let body = html! {
         (pages.crumbs("One workflow"))
-        h1.mono { (first.key) }
+        h1 { (first.key) }
         @if workflow.is_partial || workflow.has_more { p.alert { "Only a part of this workflow was read. The pages of its key and its correlations have the rest." } }
         div.cards {
             (verdict(&pages, &census, workflow, &outcomes))
@@ -90,7 +90,7 @@ fn verdict(pages: &Pages<'_>, census: &Census, workflow: &Workflow, outcomes: &O
     html! { div.card.bad[is_stuck].warn[!is_stuck && progress != Progress::Completed] #verdict {
         p.answer { (title(workflow, stop.as_ref())) " " (state_chip(progress, stop.as_ref())) }
         @if let Some(stop) = &stop {
-            (silent_handlers(workflow, stop, outcomes))
+            (expected_service(workflow, stop, outcomes))
             p { (why_stopped(stop)) }
         } @else if let Some(obstacle) = &workflow.obstacle {
             p { (state::obstacle(obstacle)) }
@@ -107,15 +107,17 @@ fn verdict(pages: &Pages<'_>, census: &Census, workflow: &Workflow, outcomes: &O
     } }
 }
 
-/// Who has handled the step at which a workflow stopped, without emitting anything.
-fn silent_handlers(workflow: &Workflow, stop: &Stop, outcomes: &Outcomes) -> Markup {
+/// Who usually takes the next step, and whether it has handled the last one.
+fn expected_service(workflow: &Workflow, stop: &Stop, outcomes: &Outcomes) -> Markup {
     let Some(event) = stop.event_in(workflow) else { return html! {} };
-    let silent = outcomes.of(event.position).iter().filter(|handling| emitted(handling) == Some(0));
-    let names: Vec<&str> = silent.map(|handling| handling.service.as_str()).collect();
-    html! {
-        @if !names.is_empty() { p { strong { (names.join(" and ")) } " completed that event, and emitted nothing." } }
-        p { "The next step usually comes from " strong { (stop.expected_from) } "." }
-    }
+    let service = stop.expected_from.as_str();
+    let handling = outcomes.of(event.position).iter().find(|handling| handling.service.as_str() == service);
+    html! { p {
+        "The next step usually comes from " strong { (service) }
+        @if stop.awaits_request { ", with a further request" }
+        @else if handling.and_then(emitted) == Some(0) { ", which has completed that event and " strong { "emitted nothing" } }
+        "."
+    } }
 }
 
 /// What the last event says, and what caused it.
