@@ -44,7 +44,7 @@ pub(super) fn reached(called: &Called, before: Option<&Called>) -> String {
     let Some(before) = before.filter(|before| before.outside == called.outside) else { return called.to_string() };
     let (this, that) = (&called.request, &before.request);
     if before == called {
-        "the same happens again".to_owned()
+        format!("{} gets that request again, with the same result", called.outside)
     } else if (&this.path, &this.body) == (&that.path, &that.body) && this.idempotency_key != that.idempotency_key {
         format!("the same request comes under another idempotency key: {called}")
     } else {

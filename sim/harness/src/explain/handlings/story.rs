@@ -25,8 +25,10 @@ use crate::{
     plan::Plan,
 };
 
-/// So many things are told beside those that decide, and twice as many of a key with calls.
-const ITEMS_MAX: usize = 7;
+/// So many things are told beside those that decide.
+const ITEMS_MAX: usize = 5;
+/// So many calls are told besides: the first ones that differ in their requests or results.
+const CALLS_MAX: usize = 4;
 /// The correlations of so many last events of a key belong to its story.
 const LAST_EVENTS: usize = 8;
 
@@ -182,8 +184,7 @@ impl<'a> Handlings<'a> {
         }
         items.sort_by_key(|item| item.step);
         let events: Vec<&Event> = self.events().filter(|event| event.key == *key).collect();
-        let room = if events.iter().any(|event| calls::is_call(event)) { 2 * ITEMS_MAX } else { ITEMS_MAX };
-        let mut story = abridged(items, room, suspect.map_or(u64::MAX, |it| it.handling.deciding().step));
+        let mut story = abridged(items, suspect.map_or(u64::MAX, |it| it.handling.deciding().step));
         let state = self.past.scenario.tell_state(key, &events);
         story.extend(state.map(|state| LineKind::Sentence.line(format!("Then {state}."))));
         if let Some(suspect) = suspect {
@@ -205,6 +206,7 @@ impl<'a> Handlings<'a> {
     fn of_records(&self, plan: &Plan, key: &Key, evidence: &[&Event], told: &[&Handling<'_>]) -> Vec<Item> {
         let faults = self.past.records.iter().filter(|record| matches!(record.what, What::FaultBegun { .. })).count();
         let (mut items, mut last_call, mut last_words) = (Vec::new(), None, String::new());
+        let mut distinct_calls = Vec::new();
         for Record { step, at, what, .. } in self.past.records {
             let mut tell = |words: String, is_needed: bool, event: Option<&Event>| {
                 if event.is_some() || words != last_words {
@@ -233,7 +235,12 @@ impl<'a> Handlings<'a> {
                     }
                 }
                 What::Called { called } if called.key == *key => {
-                    tell(calls::reached(called, last_call.replace(&**called)), false, None);
+                    let is_new = distinct_calls.len() < CALLS_MAX && !distinct_calls.contains(&called);
+                    if is_new {
+                        distinct_calls.push(called);
+                    }
+                    let is_needed = is_new || *step == self.past.violation.step;
+                    tell(calls::reached(called, last_call.replace(&**called)), is_needed, None);
                 }
                 _ => {}
             }
@@ -242,12 +249,12 @@ impl<'a> Handlings<'a> {
     }
 }
 
-/// Keeps the needed items, and so many others: those nearest to a step.
-fn abridged(items: Vec<Item>, room: usize, step: u64) -> Vec<Line> {
+/// Keeps the needed items, and the others that are nearest to a step.
+fn abridged(items: Vec<Item>, step: u64) -> Vec<Line> {
     let middle = items.partition_point(|item| item.step < step);
     let mut optional: Vec<usize> = (0..items.len()).filter(|place| !items[*place].is_needed).collect();
     optional.sort_by_key(|place| place.abs_diff(middle));
-    let left_out: BTreeSet<usize> = optional.into_iter().skip(room).collect();
+    let left_out: BTreeSet<usize> = optional.into_iter().skip(ITEMS_MAX).collect();
     let mut story = Vec::new();
     for (place, item) in items.into_iter().enumerate() {
         if !left_out.contains(&place) {
