@@ -10,12 +10,13 @@ const SHOP: &str = include_str!("workflows/shop.lua");
 const FLAGS: &str = "--services services --workload workload.lua --profile calm --lasting 4s --engine event";
 const DEMAND: &str = "bus:ends_as_in_baseline()\n";
 
-const FINDINGS: [&str; 8] = [
+const FINDINGS: [&str; 9] = [
     "Cancelled and Confirmed both happen",
     "Charged happens twice",
     "Enrolled is not followed by Welcomed",
     "Funded is not followed by Won",
     "Indexed comes after a newer Indexed",
+    "Renewal never stops",
     "Running comes after Succeeded",
     "Taken happens once too often on a key",
     "number of Numbered misses the step before it",

@@ -5,7 +5,7 @@ bus:register("shop")
 local function on(event_type, handle) bus:add_event_listener(event_type, function(_, key, _, data) handle(key, data) end) end
 local function send(event_type, key, data) bus:send(event_type, key, false, nil, data or {}) end
 local function after_a_second(event_type, key) bus:schedule(event_type, key, {}, { after = 1 }) end
-for _, status in ipairs({ "Opened", "Running", "Succeeded", "Confirmed", "Cancelled", "Charged", "Taken", "Won", "Lapsed" }) do
+for _, status in ipairs({ "Opened", "Running", "Succeeded", "Confirmed", "Cancelled", "Charged", "Taken", "Won", "Lapsed", "Left" }) do
   bus:add_rebuild_handler(status, function(_, key) redis:set(key, status) end)
 end
 for _, event_type in ipairs({ "Indexed", "Numbered" }) do
@@ -65,6 +65,14 @@ end)
 local function next_number() return { number = (redis:get("numbers") or 0) + 1 } end
 on("Invoiced", function(key) send("Counted", key, next_number()) end)
 on("Countable", function(_, data) send("Numbered", "numbers", FIXED and next_number() or data) end)
+
+-- A timer is cancelled before it is set.
+local function renew(key)
+  if not (FIXED and redis:get(key)) then bus:schedule("Renewal", key, {}, { after = 86400 }) end
+end
+on("Activated", renew)
+on("Renewal", renew)
+on("Left", function(key) bus:cancel(key, "Renewal") end)
 
 -- No mistake: nothing depends on whether the mail comes before the parcel.
 on("Packed", function(key) send("Shipped", key) end)

@@ -30,8 +30,10 @@ use crate::{
 const COMMON_SEEDS: usize = 3;
 const COMMON_SEEDS_OF_PROGRAMS: usize = 1;
 
-/// One of so many seeds is judged for shared keys and final reads, which takes a baseline of its own.
-const THOROUGH_EVERY: u64 = 2;
+/// One of so many seeds is judged for shared keys and final reads, which takes a baseline of its own. That costs a third of a
+/// seed. Campaigns of programs have fewer seeds, and their read models lie outside the log.
+const THOROUGH_EVERY: u64 = 4;
+const THOROUGH_OF_PROGRAMS_EVERY: u64 = 2;
 
 /// A seed runs as drawn, and perhaps again with the new kinds of faults.
 const RUNS_MAX: usize = 2;
@@ -95,7 +97,7 @@ impl<'a> WorkflowJudge<'a> {
         if result.failure.is_some() || result.accepted.is_some() {
             return None;
         }
-        let (runner, mut failing) = (self.runner, None);
+        let runner = self.runner;
         let passed = self.passed.into_inner().unwrap_or_else(PoisonError::into_inner);
         for (index, Passed { plan, records, had_faults }) in passed.into_iter().enumerate() {
             let (run, summary) = (Run::of(&plan, &records), &mut result.tested.workflows);
@@ -104,9 +106,12 @@ impl<'a> WorkflowJudge<'a> {
             if !had_faults || run.steps.is_empty() {
                 continue;
             }
-            let thorough = index == 0 && result.seed % THOROUGH_EVERY == 1;
+            let every = if plan.behaviour().costly_runs { THOROUGH_OF_PROGRAMS_EVERY } else { THOROUGH_EVERY };
+            let thorough = index == 0 && result.seed % every == 1;
             let (judgement, usual) = common.judge(runner, (&plan, &run), thorough, draw, summary);
             summary.add_judgement(&run, &judgement);
+            // A second run mostly shows the same again.
+            let of_first_run: Vec<String> = summary.found.keys().cloned().collect();
             for deviation in &judgement.deviations {
                 if let Some(acceptance) = accepted.iter().find(|it| it.fits(&plan, PROPERTY, &message(deviation))) {
                     summary.add_accepted(acceptance, 1);
@@ -116,14 +121,15 @@ impl<'a> WorkflowJudge<'a> {
                 let seeking =
                     || plan.clone().seeking(Some(Sought { what: what.clone(), thorough, usual: usual.clone() }));
                 if index == 0 && runner.scenario().demands_baseline_endings() {
-                    failing.get_or_insert_with(seeking);
-                } else {
+                    return Some(seeking());
+                }
+                if !of_first_run.contains(what) {
                     let first = || Found::new(origin.clone(), &seeking(), &deviation.requests);
                     summary.found.entry(what.clone()).or_insert_with(first).times += 1;
                 }
             }
         }
-        failing
+        None
     }
 
     fn keeping(

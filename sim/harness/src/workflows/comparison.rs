@@ -14,6 +14,7 @@ use super::{
 };
 use crate::{
     engine::Engine,
+    fault::Harm,
     plan::Plan,
     run::{End, RunOptions, Runner},
 };
@@ -48,7 +49,7 @@ pub(super) fn run_baseline(runner: &dyn Runner, plan: &Plan) -> Option<Run> {
 
 impl<'a> Comparison<'a> {
     pub(super) fn new(runner: &'a dyn Runner, plan: &'a Plan, run: &'a Run) -> Self {
-        let ended = run.workflows.iter().enumerate().filter(|(_, workflow)| workflow.obstacle.is_none());
+        let ended = run.workflows.iter().enumerate().filter(|(_, workflow)| workflow.is_final());
         let shapes = ended.map(|(index, workflow)| (index, shape_of(run, workflow))).collect();
         Self { runner, plan, run, shapes, baselines: BTreeMap::new() }
     }
@@ -65,10 +66,8 @@ impl<'a> Comparison<'a> {
         if first.deviations.is_empty() {
             return first;
         }
-        // Before anything is accused, further baselines may show that it needs no fault.
-        for kind in [Baseline::AsPlanned, Baseline::FormerRelease] {
-            self.learn(kind, &mut usual);
-        }
+        // Before anything is accused, a further baseline may show that it needs no fault.
+        self.learn(Baseline::AsPlanned, &mut usual);
         self.apply_rules(&mut usual, is_thorough)
     }
 
@@ -79,8 +78,16 @@ impl<'a> Comparison<'a> {
         }
         let is_whole = run.restored_us.is_none() && !judgement.unjudged.values().any(|it| *it == UNHANDLED);
         let (mut suspects, mut of_keys) = (BTreeSet::new(), Vec::new());
-        if is_thorough && is_whole {
+        // Rivals within one workflow make it unusual, so they need not wait for a thorough seed.
+        let has_rivals = |index: usize| {
+            let (workflow, mut seen) = (&run.workflows[index], BTreeSet::new());
+            let mut contested = workflow.steps.iter().map(|it| &run.steps[*it]).filter(|it| is_contested(run, it));
+            contested.any(|step| !seen.insert((&step.key, &step.event_type)))
+        };
+        if is_whole && (is_thorough || self.unusual(usual).into_iter().any(has_rivals)) {
             (suspects, of_keys) = self.judge_shared_keys(usual);
+        }
+        if is_whole && is_thorough {
             self.judge_final_state(&mut judgement);
         }
         if !suspects.is_empty() || !self.unusual(usual).is_empty() {
@@ -94,11 +101,12 @@ impl<'a> Comparison<'a> {
     }
 
     fn judge_workflows(&mut self, mut suspects: BTreeSet<usize>, usual: &mut Usual, judgement: &mut Judgement) {
-        // Requests that faults have bunched up may race in this baseline, too. So its shapes excuse no other workflow.
+        self.learn(Baseline::FormerRelease, usual);
         suspects.extend(self.unusual(usual));
         let Some(baseline) = self.baseline(Baseline::AsArrived) else {
             return judgement.unjudged.extend(suspects.into_iter().map(|index| (index, NO_BASELINE)));
         };
+        // Requests that faults have bunched up may race in this baseline, too. So its shapes excuse no other workflow.
         usual.learn_types(&baseline);
         for pair in Pair::all(self.run, &baseline, &suspects) {
             match rules::judge(&pair, usual) {
@@ -148,7 +156,7 @@ impl<'a> Comparison<'a> {
     }
 
     fn has_update(&self) -> bool {
-        self.plan.faults.iter().any(|fault| matches!(fault.what, crate::fault::Harm::RollingUpdate { .. }))
+        self.plan.faults.iter().any(|fault| matches!(fault.what, Harm::RollingUpdate { .. }))
     }
 
     fn learn(&mut self, kind: Baseline, usual: &mut Usual) {

@@ -19,6 +19,7 @@ pub(super) struct Pair<'a> {
     /// The workflows of the run. There are several if the baseline shows that they belong together.
     pub(super) workflows: Vec<usize>,
     pub(super) obstacle: Option<Obstacle>,
+    pub(super) baseline_rests: bool,
     /// Each step of the run, with its match in the baseline.
     pub(super) own: BTreeMap<usize, Option<usize>>,
     /// Each step of the baseline, with its match in the run.
@@ -38,7 +39,10 @@ impl<'a> Pair<'a> {
         let mut pairs = BTreeMap::new();
         for index in wanted {
             let (workflows, obstacle, own, expected) = Default::default();
-            pairs.insert(sets.find(*index), Self { run, baseline, workflows, obstacle, own, expected });
+            pairs.insert(
+                sets.find(*index),
+                Self { run, baseline, workflows, obstacle, baseline_rests: true, own, expected },
+            );
         }
         for (index, workflow) in both() {
             let Some(pair) = pairs.get_mut(&sets.find(index)) else { continue };
@@ -49,6 +53,7 @@ impl<'a> Pair<'a> {
                 pair.obstacle = pair.obstacle.or(workflow.obstacle);
             } else {
                 pair.expected.extend(steps);
+                pair.baseline_rests &= workflow.obstacle.is_none();
                 pair.obstacle = pair.obstacle.or(workflow.obstacle.and(Some(NO_BASELINE)));
             }
         }
@@ -60,8 +65,16 @@ impl<'a> Pair<'a> {
         let steps = |run: &Run| {
             requests.iter().filter_map(|it| run.by_request.get(it)).flatten().map(|it| (*it, None)).collect()
         };
-        Self { run, baseline, workflows: Vec::new(), obstacle: None, own: steps(run), expected: steps(baseline) }
-            .matched()
+        Self {
+            run,
+            baseline,
+            workflows: Vec::new(),
+            obstacle: None,
+            baseline_rests: true,
+            own: steps(run),
+            expected: steps(baseline),
+        }
+        .matched()
     }
 
     pub(super) fn own_steps(&self) -> impl DoubleEndedIterator<Item = &'a TracedStep> {

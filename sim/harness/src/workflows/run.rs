@@ -30,6 +30,9 @@ use crate::{
 /// A request that more wait for prepares many workflows, as a sign-up does for orders.
 const FOLLOWERS_MAX: usize = 3;
 
+/// A timer that has fallen due so often, and waits again, renews itself.
+pub(super) const RENEWALS_MIN: usize = 4;
+
 /// Why a workflow cannot be judged, to follow a number.
 pub(super) type Obstacle = &'static str;
 pub(super) const WAITING: Obstacle = "still waiting for a timer or a call";
@@ -85,6 +88,15 @@ pub(super) struct TracedWorkflow {
     pub(super) steps: Vec<usize>,
     pub(super) requests: BTreeSet<u64>,
     pub(super) obstacle: Option<Obstacle>,
+    /// Its timers have kept falling due, although the run went on for it to rest.
+    pub(super) is_endless: bool,
+}
+
+impl TracedWorkflow {
+    /// Whether more time would show nothing new of it.
+    pub(super) fn is_final(&self) -> bool {
+        self.obstacle.is_none() || self.is_endless
+    }
 }
 
 /// The digests of a service's state of a key, by the version of the event that was folded last.
@@ -365,9 +377,12 @@ impl Run {
                 all.entry(sets.find(member_of[id])).or_default().requests.insert(*id);
             }
         }
+        let goes_on = plan.details().until_rest.is_some();
         for workflow in all.values_mut() {
             workflow.steps.sort_unstable();
             workflow.obstacle = self.obstacle_of(workflow).or(workflow.obstacle);
+            let timers = workflow.steps.iter().filter(|it| self.steps[**it].kind == StepKind::Timer).count();
+            workflow.is_endless = goes_on && workflow.obstacle == Some(WAITING) && timers >= RENEWALS_MIN;
         }
         all.into_values().collect()
     }

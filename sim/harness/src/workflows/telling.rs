@@ -19,10 +19,11 @@ use super::{
 };
 use crate::{
     acceptance::Acceptance,
-    campaign::result::explained,
+    campaign::result::run_plan,
     engine::Engine,
     plan::{Plan, PlanError},
-    report::size,
+    recorder::Keep,
+    report::{Telling, size},
     run::{RunOptions, Runner},
     shrink::{ShrinkOptions, shrink},
     tested::Warning,
@@ -99,7 +100,8 @@ impl Teller<'_> {
     ) -> Result<String, PlanError> {
         let (whole, engine) = (Plan::from_json(&found.plan)?, found.origin.engine);
         let plan = self.smaller(&whole, found, findings, runner);
-        let result = explained(runner, &plan, engine)?;
+        let options = RunOptions { engine, keep: Keep::All, ..RunOptions::default() };
+        let result = run_plan(runner, &plan, false, Telling::Story, &options)?.result;
         let (Some(violated), Some(acceptance)) = (result.violated(), acceptance_of(&plan)) else {
             return Err(PlanError::Malformed(
                 "a second run does not show it; check that runs are deterministic".to_owned(),

@@ -21,7 +21,7 @@ pub(super) struct Usual {
 
 impl Usual {
     pub(super) fn learn(&mut self, baseline: &Run) {
-        let ended = baseline.workflows.iter().filter(|workflow| workflow.obstacle.is_none());
+        let ended = baseline.workflows.iter().filter(|workflow| workflow.is_final());
         self.shapes.extend(ended.map(|workflow| shape_of(baseline, workflow)));
         self.learn_types(baseline);
     }
@@ -64,6 +64,10 @@ impl Usual {
 
 /// A digest of all that the rules look at in a workflow: what each request led to, and how each key ended.
 pub(super) fn shape_of(run: &Run, workflow: &TracedWorkflow) -> String {
+    if workflow.is_endless {
+        let names: BTreeSet<String> = workflow.steps.iter().map(|step| run.steps[*step].name()).collect();
+        return format!("{:016x}", digest_of(1, &names));
+    }
     let mut of_requests: BTreeMap<Option<u64>, Vec<_>> = BTreeMap::new();
     let mut of_keys: BTreeMap<_, Vec<&TracedStep>> = BTreeMap::new();
     for step in workflow.steps.iter().map(|step| &run.steps[*step]).filter(|step| step.kind != StepKind::Timer) {

@@ -11,6 +11,7 @@
 //! | `two_endings` | the workflow has all its steps, and one that excludes them |
 //! | `overwritten` | a late step undoes a newer one |
 //! | `lacks_field` | an event has lost a field |
+//! | `never_rests` | a timer renews itself for ever |
 //! | `contested` | two requests get what only one can have |
 //! | `final_state` | the logs agree, and the reads or the mocks do not |
 
@@ -25,7 +26,7 @@ use dacapo_core::{personal::FORGOTTEN, workflow::StepKind};
 
 use super::{
     pair::Pair,
-    run::{Obstacle, TracedStep},
+    run::{Obstacle, RENEWALS_MIN, TracedStep},
     usual::Usual,
 };
 
@@ -69,7 +70,7 @@ impl Deviation {
 /// Judges one workflow.
 pub(super) fn judge(pair: &Pair<'_>, usual: &Usual) -> Result<Option<Deviation>, Obstacle> {
     if let Some(obstacle) = pair.obstacle {
-        return Err(obstacle);
+        return never_rests(pair).map(Some).ok_or(obstacle);
     }
     if let Some(deviation) = doubled::call(pair) {
         return Ok(Some(deviation));
@@ -85,7 +86,10 @@ pub(super) fn judge(pair: &Pair<'_>, usual: &Usual) -> Result<Option<Deviation>,
 }
 
 fn knows_the_case(pair: &Pair<'_>, usual: &Usual) -> bool {
-    pair.extra().any(|step| !usual.has_type(step) && !follows_deadline(pair, step))
+    // That a request succeeds which the baseline refuses, such as a late cancellation, is the case and not its remedy.
+    let is_refused = |id: u64| pair.baseline.requests.get(&id).is_some_and(|it| !it.is_confirmed_write());
+    let is_the_case = |step: &TracedStep| step.cause.is_none() && step.request.is_some_and(is_refused);
+    pair.extra().any(|step| !usual.has_type(step) && !is_the_case(step) && !follows_deadline(pair, step))
 }
 
 /// Whether the steps that only the run has, up to this one, begin with a timer or a tick.
@@ -101,6 +105,20 @@ fn follows_deadline(pair: &Pair<'_>, step: &TracedStep) -> bool {
         cause = pair.run.steps[index].cause;
     }
     step.request.is_none()
+}
+
+/// A timer has renewed itself to the end of the run, whereas the same requests come to rest in the baseline.
+fn never_rests(pair: &Pair<'_>) -> Option<Deviation> {
+    let is_endless = pair.workflows.iter().all(|it| pair.run.workflows[*it].is_endless);
+    let renewals = pair.own.keys().filter(|it| pair.is_extra(**it) && pair.run.steps[**it].kind == StepKind::Timer);
+    let timer = &pair.run.steps[*renewals.clone().next()?];
+    // Another way, such as that of a payment which only the baseline declines, may be meant to last.
+    let has_other_way = pair.missing().next().is_some() && pair.extra().any(|it| !follows_deadline(pair, it));
+    if !is_endless || !pair.baseline_rests || renewals.count() < RENEWALS_MIN || has_other_way {
+        return None;
+    }
+    let difference = format!("{} of {} falls due, and is set again", timer.name(), timer.source);
+    Some(Deviation::new(pair, format!("{} never stops", timer.name()), timer.key.to_string(), &difference, None))
 }
 
 /// An event lacks a field that its type always has, and has no other in its place.
