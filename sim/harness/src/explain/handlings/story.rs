@@ -55,6 +55,10 @@ pub(in crate::explain) fn of_key(past: &Past<'_>, plan: &Plan) -> Option<Vec<Lin
     {
         return Some(handlings.story(plan, &suspect.handling.event.key, Some(suspect)));
     }
+    // No handler is the cause of a read model that hangs.
+    if past.violation.property == "read_models_keep_up" {
+        return None;
+    }
     let key_with_calls = calls::key_of(past);
     let Some(key) = history.as_ref().map(History::key).or(key_with_calls) else {
         return unpublished::story(past, false);
