@@ -17,7 +17,7 @@ use dacapo_core::{
     trace::{self, Record, What},
 };
 
-use dacapo_picture::detail::STORY;
+use dacapo_picture::detail::STATES, STORY;
 #[doc(hidden)]
 pub use dacapo_picture::detail::{DETAIL, Detail, PACKETS};
 pub use dacapo_picture::run::*;
@@ -71,7 +71,7 @@ fn take_place(own: &Path, path: &Path) -> io::Result<()> {
     for entry in fs::read_dir(path)? {
         let file = entry?.path();
         let name = file.file_name().unwrap_or_default().to_string_lossy();
-        if [MANIFEST, DETAIL, STORY, PACKETS].contains(&&*name)
+        if [MANIFEST, DETAIL, STATES, STORY, PACKETS].contains(&&*name)
             || name.strip_prefix(LOG).is_some_and(|rest| !rest.is_empty() || !has_log)
         {
             match fs::remove_file(&file) {
@@ -81,7 +81,7 @@ fn take_place(own: &Path, path: &Path) -> io::Result<()> {
             }
         }
     }
-    let mut names = [LOG, TRACE, DETAIL, STORY, PACKETS, MANIFEST].into_iter().filter(|name| own.join(name).exists());
+    let mut names = [LOG, TRACE, DETAIL, STATES, STORY, PACKETS, MANIFEST].into_iter().filter(|name| own.join(name).exists());
     names.try_for_each(|name| fs::rename(own.join(name), path.join(name)))
 }
 

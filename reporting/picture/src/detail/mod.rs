@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::{
     request::Request,
-    stored::{DETAIL, PACKETS, STORY},
+    stored::{DETAIL, PACKETS, STATES, STORY},
 };
 use crate::words::shortened;
 

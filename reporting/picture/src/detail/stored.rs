@@ -19,7 +19,8 @@ pub const PACKETS: &str = "packets.pcapng";
 #[doc(hidden)]
 pub const STORY: &str = "story.json";
 /// The one with a state that a program has reported in each line.
-const STATES: &str = "states.jsonl";
+#[doc(hidden)]
+pub const STATES: &str = "states.jsonl";
 
 impl Detail {
     /// The actions of a recorded run. If they cannot be read, a note stands in their place.
