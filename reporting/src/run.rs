@@ -17,9 +17,9 @@ use dacapo_core::{
     trace::{self, Record, What},
 };
 
-use dacapo_picture::detail::STATES, STORY;
 #[doc(hidden)]
 pub use dacapo_picture::detail::{DETAIL, Detail, PACKETS};
+use dacapo_picture::detail::{STATES, STORY};
 pub use dacapo_picture::run::*;
 
 /// Writes a run into a directory, in place of one that is there.
@@ -81,7 +81,8 @@ fn take_place(own: &Path, path: &Path) -> io::Result<()> {
             }
         }
     }
-    let mut names = [LOG, TRACE, DETAIL, STATES, STORY, PACKETS, MANIFEST].into_iter().filter(|name| own.join(name).exists());
+    let mut names =
+        [LOG, TRACE, DETAIL, STATES, STORY, PACKETS, MANIFEST].into_iter().filter(|name| own.join(name).exists());
     names.try_for_each(|name| fs::rename(own.join(name), path.join(name)))
 }
 
