@@ -61,7 +61,7 @@ pub enum CallResult {
 /// The steps of a stretch of a log.
 #[derive(Default)]
 pub struct Steps {
-    steps: Vec<Step>,
+    all: Vec<Step>,
     /// For each event, the step that is the cause of what it causes.
     causes: Unordered<EventId, Option<usize>>,
     roots: Unordered<CorrelationId, usize>,
@@ -101,10 +101,10 @@ impl Steps {
             self.causes.insert(event.id.clone(), cause_or_root);
             return None;
         }
-        let index = self.steps.len();
+        let index = self.all.len();
         let kind = self.kind_of(event, cause);
         self.causes.insert(event.id.clone(), Some(index));
-        self.steps.push(Step {
+        self.all.push(Step {
             position: event.position,
             time: event.time,
             event_type: event.event_type.clone(),
@@ -121,7 +121,7 @@ impl Steps {
 
     /// All steps, in the order of the log.
     pub fn all(&self) -> &[Step] {
-        &self.steps
+        &self.all
     }
 
     fn follow_timers(&mut self, event: &Event, cause: Option<usize>) {
@@ -137,7 +137,7 @@ impl Steps {
             StepKind::Timer
         } else if event.event_type.as_str().starts_with(CALL_REQUESTED) {
             StepKind::Call
-        } else if cause.is_some_and(|cause| self.steps[cause].kind == StepKind::Call) {
+        } else if cause.is_some_and(|cause| self.all[cause].kind == StepKind::Call) {
             StepKind::Response(result_of(event))
         } else if event.causation.is_some() {
             StepKind::Emitted
@@ -149,7 +149,7 @@ impl Steps {
 
 impl std::fmt::Debug for Steps {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_list().entries(&self.steps).finish()
+        f.debug_list().entries(&self.all).finish()
     }
 }
 

@@ -203,7 +203,7 @@ impl<S: Scenario> Engine<S> {
                     }
                 }
                 Line::Step(at_us, host, text) => {
-                    reported.take(recorder.step(), Timestamp(at_us), &hosts[host].name, &text)
+                    reported.take(recorder.step(), Timestamp(at_us), &hosts[host].name, &text);
                 }
                 Line::Fold(at_us, host, text) => {
                     if observer.is_some() {

@@ -106,7 +106,7 @@ fn a_rule_that_cannot_work_is_refused() {
         (LATE, r#"bus:at_most_one("a", "Booked") bus:at_most_one("a", "Weighed")"#, "choose another name"),
         (r#"bus:register("post") bus:at_most_one("a", "Booked")"#, "", "belongs into a workload"),
     ] {
-        assert_has(&load(post, rules).err().expect("is refused"), &[words]);
+        assert_has(&load(post, rules).expect_err("is refused"), &[words]);
     }
 }
 

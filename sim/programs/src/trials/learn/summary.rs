@@ -122,7 +122,7 @@ impl Learned {
                 Resource::Key(_) => remarks.push(("stores", "Redis".to_owned())),
                 Resource::File(_) => remarks.push(("stores", "files".to_owned())),
                 Resource::Opaque(service) if self.bus.as_ref() != Some(service) => {
-                    remarks.push(("stores", service.to_string()))
+                    remarks.push(("stores", service.to_string()));
                 }
                 Resource::Opaque(_) | Resource::Table(_) | Resource::Provider(_) => {}
             }
