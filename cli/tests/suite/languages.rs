@@ -18,7 +18,7 @@ const SOURCE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../service");
 
 /// Runs the scenarios but those that need a capability which the language is documented to lack.
 ///
-/// CI runs only `part` of them. Rust has all, and the other three languages each have another third.
+/// CI runs only `part` of them. Rust has all, and the other three languages each have another sixth.
 fn scenarios(python: &str, puppet: &[&str], language: &str, part: &str) {
     let row = RULES.lines().find_map(|line| line.strip_prefix(&format!("| {language} | *")));
     let lacks =
@@ -56,7 +56,7 @@ fn the_crate_for_rust_meets_the_scenarios() {
 #[test]
 fn a_script_in_lua_meets_the_scenarios() {
     let Some(python) = python_with(&["json"]) else { return };
-    scenarios(&python, &[&python, "-S", &format!("{SOURCE}/lua/puppet.py")], "Lua", "1/3");
+    scenarios(&python, &[&python, "-S", &format!("{SOURCE}/lua/puppet.py")], "Lua", "1/6");
 }
 
 #[test]
@@ -64,13 +64,13 @@ fn the_client_for_python_meets_the_scenarios() {
     let Some(python) = python_with(&["websockets"]) else { return };
     // The puppet starts over a hundred times, so its bytecode is kept, outside of the checkout.
     let cache = concat!("pycache_prefix=", env!("CARGO_TARGET_TMPDIR"), "/bytecode");
-    scenarios(&python, &[&python, "-X", cache, &format!("{SOURCE}/python/puppet.py")], "Python", "2/3");
+    scenarios(&python, &[&python, "-X", cache, &format!("{SOURCE}/python/puppet.py")], "Python", "2/6");
 }
 
 #[test]
 fn the_client_for_typescript_meets_the_scenarios() {
     let (Some(python), Some(built)) = (python_with(&["json"]), built()) else { return };
-    scenarios(&python, &["node", &format!("{built}/typescript/dist/puppet.js")], "TypeScript", "3/3");
+    scenarios(&python, &["node", &format!("{built}/typescript/dist/puppet.js")], "TypeScript", "3/6");
 }
 
 #[test]

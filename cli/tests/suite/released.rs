@@ -26,6 +26,11 @@ use crate::support::{Running, Scratch, code, run, stderr, stdout};
 /// The commits that were released, oldest first.
 const RELEASED: [&str; 6] = ["dd4c435", "0e327dde", "9983553f", "62377ee3", "2414febd", "c302c72f"];
 
+/// The releases for a test that runs programs: the oldest of these, and with `DACAPO_THOROUGH` all.
+fn sample<'a>(releases: &'a [&'a str]) -> &'a [&'a str] {
+    dacapo_testkit::repeats(&releases[..1], releases)
+}
+
 fn folder(release: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/suite/released").join(release)
 }

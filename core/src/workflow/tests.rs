@@ -1,3 +1,5 @@
+//! Workflows and variants of made-up logs.
+
 use super::*;
 use crate::{Event, EventId, EventType, Key, NewEvent, Position, Source, Version, WallTime};
 

@@ -4,7 +4,7 @@
 
 use std::fs;
 
-use super::{RELEASED, flags_when_fixed, open_run, put, put_bug, put_text};
+use super::{RELEASED, flags_when_fixed, open_run, put, put_bug, put_text, sample};
 use crate::support::{
     code,
     programs::{compiled, scratch},
@@ -50,12 +50,12 @@ fn failures_of_a_program_keep_their_verdicts() {
 
 #[test]
 fn failures_of_a_compose_file_keep_their_verdicts() {
-    keep_their_verdicts("compose", &RELEASED[2..]);
+    keep_their_verdicts("compose", sample(&RELEASED[2..]));
 }
 
 #[test]
 fn failures_of_a_prepared_program_keep_their_verdicts() {
-    keep_their_verdicts("prepared", &RELEASED[2..]);
+    keep_their_verdicts("prepared", sample(&RELEASED[2..]));
 }
 
 #[test]

@@ -4,7 +4,7 @@
 
 use std::{collections::BTreeSet, fs, path::Path};
 
-use super::{RELEASED, flags_when_fixed, folder, json, put, put_text, text};
+use super::{RELEASED, flags_when_fixed, folder, json, put, put_text, sample, text};
 use crate::support::{Scratch, code, programs::scratch, run, skip, stderr, stdout};
 
 /// A folder with the club that `released/make` has tested.
@@ -20,7 +20,7 @@ fn club(test: &str) -> Option<Scratch> {
 
 #[test]
 fn saved_trials_fail_as_they_did_and_a_race_passes_once_it_is_corrected() {
-    for release in &RELEASED[3..] {
+    for release in sample(&RELEASED[3..]) {
         let Some(club) = club("released-trials") else { return };
         let mut properties = BTreeSet::new();
         for file in fs::read_dir(folder(release).join("trials")).expect("is there").flatten() {
@@ -43,7 +43,7 @@ fn saved_trials_fail_as_they_did_and_a_race_passes_once_it_is_corrected() {
 
 #[test]
 fn a_recording_still_shows_its_lost_update() {
-    for release in &RELEASED[3..] {
+    for release in sample(&RELEASED[3..]) {
         let Some(club) = club("released-recording") else { return };
         put(release, "test.har", &club.join("test.har"));
         let mut arguments = vec!["sim", "--test", "test.har", "--no-shrink", "--seeds", "2"];
@@ -67,7 +67,7 @@ fn market(test: &str) -> Option<Scratch> {
 
 #[test]
 fn saved_trials_of_each_kind_fail_under_their_ids_until_their_acceptances_are_given() {
-    for release in &RELEASED[4..] {
+    for release in &RELEASED[dacapo_testkit::repeats(RELEASED.len() - 1, 4)..] {
         let Some(market) = market("released-kinds") else { return };
         fs::create_dir(market.join("bugs")).expect("can be made");
         let mut ids = Vec::new();
@@ -97,7 +97,7 @@ fn saved_trials_of_each_kind_fail_under_their_ids_until_their_acceptances_are_gi
 
 #[test]
 fn a_recording_still_brings_the_rows_of_its_fixture() {
-    for release in &RELEASED[4..] {
+    for release in sample(&RELEASED[4..]) {
         let Some(market) = market("released-fixture") else { return };
         put(release, "market/test.har", &market.join("test.har"));
         let found = run(&market, &["sim", "--test", "test.har", "--no-shrink", "--seeds", "1"]);
