@@ -29,4 +29,6 @@ mod scheduled_jobs;
 #[path = "../suite/support/mod.rs"]
 #[expect(dead_code, reason = "the suite uses the rest")]
 mod support;
+mod with_bus_operations;
+mod with_bus_reports;
 mod workers;

@@ -1,22 +1,11 @@
-//! Programs on the simulated bus meet the faults of calls, rolling updates and restores.
+//! Programs on the simulated bus meet the faults of calls, and restores.
 
 #![cfg(target_os = "linux")]
 
 use crate::support::{
-    programs::python_with,
-    trial::{Trial, assert_prints, printed},
+    shop_on_bus::simulated,
+    trial::{Trial, assert_prints},
 };
-
-const ORDERS: &str = r#"
-bus:workload(function(customers)
-  local list = {}
-  for n = 1, 10 do
-    local event = { id = "e" .. n, source = "desk", type = "Ordered", key = "order-" .. n }
-    list[n] = { customer = n % customers, at = n * 0.3, service = "bus", path = "/v1/events", body = event }
-  end
-  return list
-end)
-"#;
 
 const MOCK: &str = r#"
 local keys = {}
@@ -51,37 +40,6 @@ class Provider(BaseHTTPRequestHandler):
         self.wfile.write(b"HTTP/1.0 201 Created\r\n\r\n" + body)
 HTTPServer(("", 8090), Provider).serve_forever()"#;
 
-/// Release 1 knows only `pounds`. Release 2 also reads `pence`. Release 3 writes that, has other states, and drops a type.
-const PRICES: &str = r#"
-import asyncio, sys, dacapo
-release = int(sys.argv[1])
-service = dacapo.Service("shop", lambda: 0)
-service.fold("Ordered")(lambda state, event: release)
-@service.on("Ordered")
-async def price(event, step):
-    await step.state("order-1")
-    for part in "ab":
-        step.emit("Priced", event.key + part, {"pence": 100} if release == 3 else {"pounds": 1})
-@service.on("Priced")
-def bill(event, step):
-    step.emit("Billed", event.key, event.data["pounds"] if release == 1 else 1)
-if release < 3:
-    service.on("Billed")(lambda event, step: None)
-asyncio.run(service.run())"#;
-
-/// Runs one seed. `PYTHON` in a flag stands for the interpreter.
-fn simulated(trial: &Trial, service: &str, workload: &str, flags: &[&str]) -> Option<(i32, String)> {
-    trial.write("w.lua", &[ORDERS, workload].concat());
-    trial.write("shop.py", service);
-    let python = format!("{} -B", python_with(&["websockets"])?);
-    let flags: Vec<String> = flags.iter().map(|flag| flag.replace("PYTHON", &python)).collect();
-    let client = concat!("shop:PYTHONPATH=", env!("CARGO_MANIFEST_DIR"), "/../service/python");
-    let mut words = vec!["sim", "--with-bus", "--variable", client, "--workload", "w.lua", "--lasting", "4s"];
-    words.extend(["--settling", "1s", "--seeds", "1", "-j1", "--no-shrink", "--stats"]);
-    words.extend(flags.iter().map(String::as_str));
-    Some(printed(trial, &words))
-}
-
 #[test]
 fn a_mock_in_lua_sees_the_second_key_after_a_lost_response() {
     let flags = ["--program", "shop=PYTHON shop.py", "--faults", "outside-answer-lost"];
@@ -99,22 +57,4 @@ bus:sometimes("a replaced log", function(it) return it.type == "said" and it.tex
     let flags = [&programs[..], &["--faults", "restore,outside-throttles", "--strict"]].concat();
     let Some(passed) = simulated(&trial, CHARGES, WORKLOAD, &flags) else { return };
     assert_prints(&passed, 0, &["one_key_per_intent", "refusal_is_certain"]);
-}
-
-fn updated_from(release: u32) -> Option<(i32, String)> {
-    let former = format!("shop=PYTHON shop.py {release}");
-    let flags = ["--program", "shop:2=PYTHON shop.py 3", "--former", &former, "--faults", "rolling-update"];
-    simulated(&Trial::of(&format!("bus-update-{release}")), PRICES, "", &flags)
-}
-
-#[test]
-fn a_shape_that_the_former_release_cannot_read_parks_a_key() {
-    let Some(found) = updated_from(1) else { return };
-    assert_prints(&found, 1, &["VIOLATED update_parks_no_key", "KeyError"]);
-}
-
-#[test]
-fn an_update_passes_with_other_states_and_a_dropped_type() {
-    let Some(passed) = updated_from(2) else { return };
-    assert_prints(&passed, 0, &["update_parks_no_key"]);
 }

@@ -9,33 +9,12 @@ use serde_json::json;
 
 use crate::support::{
     code,
+    counts::{PYTHON, Subject, WORKLOAD},
     languages::built,
     programs::python_with,
     stderr,
-    trial::{Trial, assert_prints, printed},
+    trial::assert_prints,
 };
-
-const WORKLOAD: &str = r#"
-bus:workload(function()
-  local list = {}
-  for n = 0, 5 do
-    local event = { id = "e" .. n, type = "Asked", key = "k" .. n % 2, source = "test" }
-    list[n + 1] = { at = 1 + n // 2 / 2, customer = n % 2, service = "bus", method = "POST", path = "/v1/events", body = { events = { event } } }
-  end
-  return list
-end)
-bus:invariant("reports_are_no_output", function(seen) return not (seen.text or ""):find("dacapo_fold") end)"#;
-
-/// The instance that owns `k0` folds it live, and the other one reads it from the log.
-const PYTHON: &str = r#"
-import asyncio, random, time, dacapo
-service, begun = dacapo.Service("counts", lambda: 0), time.monotonic()
-service.fold("Asked")(lambda count, event: count + 1)
-@service.on("Asked")
-async def answer(event, step):
-    print("half a line", end="", flush=True)
-    step.emit("Counted", "of-" + event.key, await step.state("k0"))
-asyncio.run(service.run())"#;
 
 const JAVASCRIPT: &str = r#"
 import { Service } from "./src/index.js";
@@ -51,55 +30,6 @@ const DOUBLED: [&str; 4] =
     ["VIOLATED rebuild_equals_live", "which folds the event", "\"1\" at counts-", "\"2\" at counts-"];
 const IMPURE: [&str; 3] =
     ["which folds the event", "VIOLATED rebuild_equals_live", "the state of k0 at version 1 of counts is \"0."];
-
-/// A service with a copy of its client.
-struct Subject {
-    trial: Trial,
-    command: String,
-}
-
-impl Subject {
-    fn of(test: &str, copied: &[&str], command: String) -> Self {
-        let trial = Trial::of(&format!("reports-{test}"));
-        trial.write("w.lua", WORKLOAD);
-        for folder in copied {
-            assert!(
-                Command::new("cp").args(["-r", folder]).arg(trial.scratch.path()).status().expect("starts").success()
-            );
-        }
-        Self { trial, command }
-    }
-
-    fn in_python(test: &str) -> Option<Self> {
-        let client = concat!(env!("CARGO_MANIFEST_DIR"), "/../service/python/dacapo");
-        let subject = Self::of(test, &[client], format!("{} -B counts.py", python_with(&["websockets"])?));
-        subject.trial.write("counts.py", PYTHON);
-        Some(subject)
-    }
-
-    fn simulated(&self, flags: &[&str]) -> (i32, String) {
-        let program = format!("counts:2={}", self.command);
-        let own = ["sim", "--with-bus", "--program", &program, "--directory", "counts:.", "--workload", "w.lua"];
-        let plan = ["--seed", "1", "--profile", "calm", "--lasting", "5s", "--no-shrink", "--strict"];
-        printed(&self.trial, &[&own[..], &plan, flags].concat())
-    }
-
-    /// Simulates it with a change in a file.
-    fn with(&self, file: &str, right: &str, wrong: &str) -> (i32, String) {
-        let text = fs::read_to_string(self.trial.scratch.join(file)).expect("is there");
-        assert!(text.contains(right), "{file} no longer has {right:?}");
-        self.trial.write(file, &text.replace(right, wrong));
-        let said = self.simulated(&[]);
-        self.trial.write(file, &text);
-        said
-    }
-
-    fn passes_with_all_judged(&self) {
-        let passed = self.simulated(&[]);
-        assert_prints(&passed, 0, &["no_duplicate_processing", "rebuild_equals_live"]);
-        assert!(!passed.1.contains("not judged") && !passed.1.contains("WARNING"), "{}", passed.1);
-    }
-}
 
 #[test]
 fn a_missed_event_a_doubled_event_and_an_impure_fold_are_found_in_python() {
@@ -147,20 +77,6 @@ fn a_tick_that_always_fails_is_a_violation_in_python_and_one_that_recovers_is_no
     };
     assert_prints(&with_tick("1 / 0"), 1, &["VIOLATED ticks_succeed", "the timer sweep of counts"]);
     assert_prints(&with_tick("1 / next(ticks)"), 0, &["WARNING", "the timer sweep of counts"]);
-}
-
-#[test]
-fn a_read_model_that_keeps_failing_or_hangs_is_a_violation_and_one_that_recovers_is_not() {
-    let Some(subject) = Subject::in_python("read-models") else { return };
-    let cases = [
-        ("1 / 0", 1, &["VIOLATED read_models_keep_up", "ZeroDivisionError"][..]),
-        ("asyncio.Event().wait()", 1, &["VIOLATED read_models_keep_up", "still busy with Asked"]),
-        ("1 / (time.monotonic() > begun + 12)", 0, &["read_models_keep_up"]),
-    ];
-    for (take, code, words) in dacapo_testkit::repeats(&cases[..1], &cases) {
-        let model = format!("service.read_model('list', types='Asked', checkpoint=str, take=lambda _: {take})");
-        assert_prints(&subject.with("counts.py", "asyncio.run", &format!("{model}\nasyncio.run")), *code, words);
-    }
 }
 
 #[test]
@@ -236,38 +152,4 @@ fn a_check_in_rust_warns_of_a_parked_key() {
         .lasting(Duration::from_secs(5))
         .strict()
         .check(seed(7));
-}
-
-#[test]
-fn a_second_delivery_is_told_with_its_lines_its_output_and_the_reported_states() {
-    const SERVICE: &str = r#"import asyncio, pathlib, dacapo
-service, tally = dacapo.Service("counts", lambda: 40), pathlib.Path("tally")
-service.fold("Asked")(lambda count, event: count + 1)
-@service.on("Asked")
-async def count(event, step):
-    is_repeat = tally.exists()
-    tally.write_text("x")
-    print("has counted", await step.state(event.key))
-    assert is_repeat, "the first attempt fails"
-    step.emit("Doubled", event.key)
-asyncio.run(service.run())"#;
-    let Some(subject) = Subject::in_python("twice") else { return };
-    subject.trial.write("counts.py", SERVICE);
-    let rule = r#"bus:at_most_one("once", "Asked", "Doubled")
-        bus:invariant("prints", function(seen) printed = printed or seen.type == "said" and seen.text == "has counted 41"
-          return printed or seen.type ~= "Doubled" end)"#;
-    subject.trial.write("w.lua", &format!("{}\n{rule}", WORKLOAD.replace("0, 5", "0, 0")));
-    let failed = subject.simulated(&[]);
-    let words = [
-        "Asked is handled more than once in counts",
-        "VIOLATED once",
-        "It reads k0@1: 41.",
-        "counts.py:4 in count, which begins the handler",
-        "counts.py:10 in count, which emits the event",
-    ];
-    assert_prints(&failed, 1, &words);
-    let page =
-        failed.1.split_whitespace().find(|word| word.contains("runs/") && word.contains(".html")).expect("is drawn");
-    let page = fs::read_to_string(subject.trial.scratch.join(page)).expect("is there");
-    assert!(page.contains("States that instances have reported") && page.contains(">41</td>"));
 }

@@ -61,7 +61,8 @@ pub(crate) fn follow_readme(language: &str, file: &str, mistake: [&str; 2]) {
     assert_prints(&simulate("", "--seeds 2 --no-shrink"), 0, &["no_shelf_is_below_zero", "lane_order"]);
 
     let with_test = commands(&readme, "Simulate it with a test") + " --seed 2 --no-shrink";
-    if repeats(false, true) {
+    let tries_test = repeats(false, true);
+    if tries_test {
         assert_prints(&in_shell(&folder, "", &with_test), 0, &[]);
     }
 
@@ -70,9 +71,8 @@ pub(crate) fn follow_readme(language: &str, file: &str, mistake: [&str; 2]) {
     fs::write(folder.join(file), careful.replace(mistake[0], mistake[1])).expect("can be written");
     let found = simulate("node_modules/.bin/tsc\n", "--seeds 20 --no-shrink -j1");
     assert_prints(&found, 1, &["VIOLATED no_shelf_is_below_zero", "Taken"]);
-    assert_prints(
-        &in_shell(&folder, "", &with_test),
-        1,
-        &["`log.Confirmed` has two events", "The log from that request on"],
-    );
+    if tries_test {
+        let words = ["`log.Confirmed` has two events", "The log from that request on"];
+        assert_prints(&in_shell(&folder, "", &with_test), 1, &words);
+    }
 }

@@ -3,12 +3,14 @@
 pub(crate) mod apps;
 pub(crate) mod browser;
 pub(crate) mod clients;
+pub(crate) mod counts;
 pub(crate) mod http;
 pub(crate) mod languages;
 pub(crate) mod planted;
 pub(crate) mod postgres;
 pub(crate) mod process;
 pub(crate) mod programs;
+pub(crate) mod shop_on_bus;
 pub(crate) mod traffic;
 pub(crate) mod trial;
 
