@@ -117,7 +117,30 @@ end)"#;
 others = { { at = 0, service = "shop", path = "/ann/login" }, { at = 1, service = "shop", path = "/ann/buy" } }
 bus:faults({ { at = 0, lasting = 4, harm = { kind = "timer_first", share_permille = 1000, lag_us = 300000, handled = true } } })
 bus:followed_by("all_buy", "LoggedIn", "Bought")"#;
-    for (status, code) in [("401", 0), ("404", 1)] {
-        assert_prints(&simulated(&service.replace("STATUS", status), workload, &CALM), code, &["all_buy"]);
+    for (status, code, words) in
+        [("401", 0, "expired session (first in seed 1): all_buy"), ("404", 1, "VIOLATED all_buy")]
+    {
+        assert_prints(&simulated(&service.replace("STATUS", status), workload, &CALM), code, &[words]);
     }
+    // Without the jump, a saga still gets its time.
+    let with_saga = service.replace("STATUS", "401") + &EXPIRES.replace("Lost", "Ended");
+    let workload = [workload, "bus:followed_by('sagas_end', 'Placed', 'Ended')"].join("\n");
+    assert_prints(&simulated(&with_saga, &workload, &CALM), 0, &["expired session"]);
+}
+
+#[test]
+fn a_403_for_a_late_request_does_not_hide_a_dropped_reply() {
+    let service = r#"
+bus:add_rebuild_handler("Due", function() redis:set("sale", "over") end)
+bus:add_event_listener("Placed", function(_, key)
+  bus:schedule("Due", "sale", {}, { after = 900 })
+  bus:send("Charged", "card-of-" .. key, false, nil, { order = key })
+end)
+bus:add_event_listener("Charged", function(_, _, _, data)
+  if not redis:get("sale") then bus:send("Paid", data.order, false, nil, {}) end
+end)
+bus:add_route("/coupon", POST, function() return redis:get("sale") and 403 or HTTP_OK end)"#;
+    let late = r#"others = { { at = 2.8, service = "shop", path = "/coupon" } }
+bus:followed_by("all_are_paid", "Placed", "Paid")"#;
+    assert_prints(&simulated(service, &(waiting("'key'") + late), &CALM), 1, &["VIOLATED all_are_paid"]);
 }

@@ -127,6 +127,9 @@ pub struct Tested {
     /// The first two runs of a plan that had equal traces and different system calls, in words.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) calls_differ: Option<String>,
+    /// The lowest seed whose violation was put down to an expired session, and that violation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) expired_session: Option<(u64, String)>,
 }
 
 impl Tested {
@@ -159,6 +162,7 @@ impl Tested {
         self.warned.add(&other.warned);
         self.seen_in_log.add(&other.seen_in_log);
         self.calls_differ = self.calls_differ.take().or_else(|| other.calls_differ.clone());
+        self.expired_session = self.expired_session.take().into_iter().chain(other.expired_session.clone()).min();
     }
 
     /// Says which seed its one run had.
@@ -190,6 +194,13 @@ impl Tested {
         all.extend(self.seen_in_log.sentences().map(named("ticks_and_calls")));
         if let Some(text) = self.changed_keys.sentence() {
             all.push(Warning::new(one_key_per_intent::PROMISE.name, Severity::IfStrict, text));
+        }
+        if let Some((seed, violation)) = &self.expired_session {
+            let text = format!(
+                "a violation was not counted, since 401 or 403 after a jump of time may be an expired session \
+                 (first in seed {seed}): {violation}"
+            );
+            all.push(Warning::new("expired_session", Severity::Warning, text));
         }
         for (property, text) in self.new_faults.properties().zip(self.new_faults.texts()) {
             all.push(Warning::new(property, Severity::IfStrict, text));

@@ -78,7 +78,7 @@ impl Examination<'_> {
     ) -> Result<FinishedRun, PlanError> {
         let (timing, with_timing) = TimingTap::on(options);
         let first = self.first(runner, plan, &with_timing)?;
-        let timing = timing.take();
+        let mut timing = timing.take();
         let other = timing.other_plan(runner, plan, options.engine, &first.run.outcome)?;
         let mut run = match &other {
             Some(other) => self.run_without(&[], runner, other, options, explains)?,

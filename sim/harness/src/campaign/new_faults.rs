@@ -120,6 +120,9 @@ impl SeedResult {
             Err(error) => Self::unusable(self.seed, self.engine, error.to_string()),
         };
         let property = tried.failed().unwrap_or_default().to_owned();
+        if let Some(words) = &tried.local.timing.excused {
+            self.tested.expired_session = Some((self.seed, words.clone()));
+        }
         self.accepted_warning = self.accepted_warning.take().or(tried.accepted);
         let report = match tried.failure {
             None => return,

@@ -203,6 +203,7 @@ impl SeedResult {
         let has_failed = self.violated().is_some();
         self.tested.routes.count(self.local.trial_kind, has_failed);
         self.tested.calls_differ = calls_differ;
+        self.tested.expired_session = self.local.timing.excused.take().map(|words| (self.seed, words));
         self
     }
 

@@ -3,7 +3,9 @@
 //! * **The run ended too soon.** If a run with timers has a violation at its end, it goes on until its workflows rest. That
 //!   plan is also the one that is shrunk, so that no smaller plan fails just by ending sooner.
 //! * **A session expired.** A person would log in again, and a workload cannot. So a violation by a response or at the end
-//!   does not count if a request got 401 or 403 only because time has jumped. The seed runs without the jumps.
+//!   does not count if a request got 401 or 403 only because time has jumped. The seed runs without the jumps, and a warning
+//!   quotes the violation, since 403 may as well mean "too late".
+//! * It does count if the jumps cause it without those requests, and their absence alone does not.
 
 use std::{
     collections::BTreeSet,
@@ -19,6 +21,7 @@ use dacapo_core::{
 use super::pulse::tapped;
 use crate::{
     engine::Engine,
+    fault::Fault,
     plan::{Plan, PlanError, rest::has_bus, time_jump},
     run::{End, Outcome, RunOptions, Runner},
 };
@@ -33,6 +36,8 @@ pub(crate) struct Timing {
     unauthorized: BTreeSet<u64>,
     /// The step of the last response.
     answered_at: u64,
+    /// The violation that was put down to an expired session, in words.
+    pub(super) excused: Option<String>,
 }
 
 /// Gathers the [`Timing`] of one run.
@@ -89,7 +94,7 @@ impl Timing {
 
     /// The plan that is judged in place of the one that had this run; none if its own verdict stands.
     pub(super) fn other_plan(
-        &self,
+        &mut self,
         runner: &dyn Runner,
         plan: &Plan,
         engine: Engine,
@@ -102,20 +107,51 @@ impl Timing {
         let is_at_end = violation.step == 0;
         let may_be_of_response = is_at_end || violation.step == self.answered_at;
         if may_be_of_response && self.has_jumped && !self.unauthorized.is_empty() {
-            let mut without_jumps = plan.clone().with_rest(None);
-            without_jumps.faults.retain(|fault| !fault.awaits_workflow());
-            let (other, _) = Self::of_run(runner, &without_jumps, engine)?;
-            if !self.unauthorized.is_subset(&other.unauthorized) {
-                return Ok(Some(without_jumps));
+            let plain = without_deadline_faults(plan).with_rest(None);
+            let (mut other, of_plain) = Self::of_run(runner, &plain, engine)?;
+            let refused = &self.unauthorized - &other.unauthorized;
+            if !refused.is_empty() {
+                let fewer = plan.without_operations(&refused).until_rest();
+                if other.fails_by_jumps_alone(runner, &fewer, engine)? {
+                    return Ok(Some(fewer));
+                }
+                let message = violation.message.lines().next().unwrap_or_default();
+                self.excused = Some(format!("{}: {message}", violation.property));
+                // If a fault has ended the session, the workflows may still need the longer run.
+                if plain.faults.len() < plan.faults.len() {
+                    return Ok(Some(other.other_plan(runner, &plain, engine, &of_plain)?.unwrap_or(plain)));
+                }
+                return Ok(Some(plain));
             }
         }
         if !is_at_end || !self.has_timers || plan.details().until_rest.is_some() {
             return Ok(None);
         }
         let longer = plan.clone().until_rest();
-        let (timing, outcome) = Self::of_run(runner, &longer, engine)?;
-        Ok(Some(timing.other_plan(runner, &longer, engine, &outcome)?.unwrap_or(longer)))
+        let (mut timing, outcome) = Self::of_run(runner, &longer, engine)?;
+        let other = timing.other_plan(runner, &longer, engine, &outcome)?;
+        self.excused = timing.excused;
+        Ok(Some(other.unwrap_or(longer)))
     }
+
+    /// Whether a plan fails only with its faults of deadlines, and with no 401 or 403 but those of this run.
+    fn fails_by_jumps_alone(&self, runner: &dyn Runner, plan: &Plan, engine: Engine) -> Result<bool, PlanError> {
+        if plan.operations.is_empty() || !plan.faults.iter().any(Fault::awaits_workflow) {
+            return Ok(false);
+        }
+        let (timing, outcome) = Self::of_run(runner, plan, engine)?;
+        if outcome.end != End::Violated || !timing.unauthorized.is_subset(&self.unauthorized) {
+            return Ok(false);
+        }
+        let (_, outcome) = Self::of_run(runner, &without_deadline_faults(plan), engine)?;
+        Ok(outcome.violation.is_none())
+    }
+}
+
+fn without_deadline_faults(plan: &Plan) -> Plan {
+    let mut plan = plan.clone();
+    plan.faults.retain(|fault| !fault.awaits_workflow());
+    plan
 }
 
 impl Plan {
@@ -125,7 +161,7 @@ impl Plan {
         if !has_bus(runner.scenario()) || self.has_trial() {
             return Ok(self);
         }
-        let (timing, outcome) = Timing::of_run(runner, &self, engine)?;
+        let (mut timing, outcome) = Timing::of_run(runner, &self, engine)?;
         Ok(timing.other_plan(runner, &self, engine, &outcome)?.unwrap_or(self))
     }
 }

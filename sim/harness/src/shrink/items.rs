@@ -63,6 +63,16 @@ pub(super) fn with_only_operations(plan: &Plan, mut wanted: Vec<u64>) -> Plan {
     with_only(plan, &kept.into_iter().collect::<Vec<_>>())
 }
 
+impl Plan {
+    /// The same plan without these operations, and without those that wait for them.
+    pub(crate) fn without_operations(&self, ids: &BTreeSet<u64>) -> Self {
+        let mut plan = self.clone();
+        plan.operations.retain(|operation| !ids.contains(&operation.id));
+        drop_dangling(&mut plan);
+        plan
+    }
+}
+
 /// Takes out whatever waits for an operation that is not in the plan: it would be skipped.
 fn drop_dangling(plan: &mut Plan) {
     loop {
