@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use dacapo_core::{
-    Now, ServiceName, Timestamp,
+    Attributes, Now, ServiceName, Timestamp,
     personal::NOTICE,
     wire::{Deliver, FromBus},
 };
@@ -79,6 +79,10 @@ impl Machine for Holding {
 
     fn allow_narrow_guards(&mut self) {
         self.machine.allow_narrow_guards();
+    }
+
+    fn trace_request(&mut self, id: u64, trace: Attributes) {
+        self.machine.trace_request(id, trace);
     }
 
     fn routes(&self) -> Vec<Route> {
