@@ -105,33 +105,34 @@ impl Timing {
             return Ok(None);
         }
         let is_at_end = violation.step == 0;
-        let may_be_of_response = is_at_end || violation.step == self.answered_at;
-        if may_be_of_response && self.has_jumped && !self.unauthorized.is_empty() {
-            let plain = without_deadline_faults(plan).with_rest(None);
-            let (mut other, of_plain) = Self::of_run(runner, &plain, engine)?;
-            let refused = &self.unauthorized - &other.unauthorized;
-            if !refused.is_empty() {
-                let fewer = plan.without_operations(&refused).until_rest();
-                if other.fails_by_jumps_alone(runner, &fewer, engine)? {
-                    return Ok(Some(fewer));
-                }
-                let message = violation.message.lines().next().unwrap_or_default();
-                self.excused = Some(format!("{}: {message}", violation.property));
-                // If a fault has ended the session, the workflows may still need the longer run.
-                if plain.faults.len() < plan.faults.len() {
-                    return Ok(Some(other.other_plan(runner, &plain, engine, &of_plain)?.unwrap_or(plain)));
-                }
-                return Ok(Some(plain));
-            }
+        if is_at_end && self.has_timers && plan.details().until_rest.is_none() {
+            let longer = plan.clone().until_rest();
+            let (mut timing, outcome) = Self::of_run(runner, &longer, engine)?;
+            let other = timing.other_plan(runner, &longer, engine, &outcome)?;
+            self.excused = timing.excused;
+            return Ok(Some(other.unwrap_or(longer)));
         }
-        if !is_at_end || !self.has_timers || plan.details().until_rest.is_some() {
+        let may_be_of_response = is_at_end || violation.step == self.answered_at;
+        if !may_be_of_response || !self.has_jumped || self.unauthorized.is_empty() {
             return Ok(None);
         }
-        let longer = plan.clone().until_rest();
-        let (mut timing, outcome) = Self::of_run(runner, &longer, engine)?;
-        let other = timing.other_plan(runner, &longer, engine, &outcome)?;
-        self.excused = timing.excused;
-        Ok(Some(other.unwrap_or(longer)))
+        let plain = without_deadline_faults(plan).with_rest(None);
+        let (mut other, of_plain) = Self::of_run(runner, &plain, engine)?;
+        let refused = &self.unauthorized - &other.unauthorized;
+        if refused.is_empty() {
+            return Ok(None);
+        }
+        let fewer = plan.without_operations(&refused).until_rest();
+        if other.fails_by_jumps_alone(runner, &fewer, engine)? {
+            return Ok(Some(fewer));
+        }
+        let message = violation.message.lines().next().unwrap_or_default();
+        self.excused = Some(format!("{}: {message}", violation.property));
+        // If a fault has ended the session, the workflows may still need the longer run.
+        if plain.faults.len() < plan.faults.len() {
+            return Ok(Some(other.other_plan(runner, &plain, engine, &of_plain)?.unwrap_or(plain)));
+        }
+        Ok(Some(plain))
     }
 
     /// Whether a plan fails only with its faults of deadlines, and with no 401 or 403 but those of this run.
