@@ -19,7 +19,8 @@ pub(super) fn find<'a>(evidence: &Evidence<'a, '_>) -> Option<Decision<'a>> {
         |touch| evidence.beside(touch).find(|it| it.is_call() && it.changes() && evidence.is_surplus(*it));
     let mut changes: Vec<_> =
         evidence.all().filter(|it| it.changes() && !it.is_call() && !evidence.is_bookkeeping(*it)).collect();
-    changes.sort_by_key(|change| change.access.operation == Operation::Insert);
+    changes
+        .sort_by_cached_key(|change| (comes_second(evidence, *change), change.access.operation == Operation::Insert));
     for change in changes {
         let Some((check, commit)) = evidence.read_before(change).zip(evidence.facts.commit_of(change.action)) else {
             continue;
@@ -40,6 +41,12 @@ pub(super) fn find<'a>(evidence: &Evidence<'a, '_>) -> Option<Decision<'a>> {
         return Some(named(decision.blaming(change.action, Role::StaleWrite), change));
     }
     None
+}
+
+/// Whether another has changed the same data before. Only that first change could have stopped anybody.
+fn comes_second<'a>(evidence: &Evidence<'a, '_>, change: Touch<'a>) -> bool {
+    let mut earlier = evidence.all().filter(|it| it.changes() && it.is_before(change));
+    earlier.any(|it| it.may_meet(change) && !is_same_work(it.action, change.action))
 }
 
 /// Both mark a row that both have read, and then each inserts a row of which there is one too many.
