@@ -23,7 +23,7 @@ use crate::{
     entry::{self, AnyError},
     error::ForkServerError,
     program::{self, Program},
-    swarm::{BUILT_RUN_US, LASTING, USUAL_RUN_US, clusters},
+    swarm::{LASTING, USUAL_RUN_US},
     system::SystemSpec,
     trials::{Test, TrialRunner},
 };
@@ -64,7 +64,7 @@ impl Simulation {
             programs: programs.into_iter().collect(),
             settle: SETTLE,
             recovery: Duration::ZERO,
-            may_lengthen: true,
+            may_lengthen: false,
             without: Vec::new(),
             client: None,
             details: PlanDetails::default(),
@@ -288,15 +288,8 @@ impl Simulation {
         self
     }
 
-    /// Whether runs of its length are lengthened unless the name of their profile forbids that.
-    fn has_usual_length(&self) -> bool {
-        let hosts: Vec<_> = self.programs.iter().flat_map(Program::hosts).collect();
-        let duration_us = self.definition.profile.duration_us;
-        duration_us == USUAL_RUN_US || (duration_us == BUILT_RUN_US && !clusters(&hosts).is_empty())
-    }
-
     /// The time in which faults occur. The default is 5 simulated seconds; for a compose file it is 12, and longer in the runs
-    /// with a long outage. Unless it is set, the runs that split a cluster are longer too.
+    /// with a long outage or a split cluster. No partition outlasts it, so set a minute or more for a cluster without such a file.
     /// Customers start their operations in the first three quarters; what is left over is completed afterwards.
     pub fn lasting(mut self, duration: Duration) -> Self {
         (self.definition.profile.duration_us, self.may_lengthen) = (duration.as_micros() as u64, false);
@@ -363,8 +356,8 @@ impl Simulation {
             self.programs.iter().map(|program| (&program.spec.service, program.spec.instances)).collect();
         let mut definition = self.definition.clone();
         let mut profile = definition.profile.clone();
-        if self.has_usual_length() && !(self.may_lengthen && definition.planned.is_empty()) {
-            profile.name = format!("{}{LASTING}{}ms", profile.name, profile.duration_us / 1_000);
+        if profile.duration_us == USUAL_RUN_US && !(self.may_lengthen && definition.planned.is_empty()) {
+            profile.name = format!("{}{LASTING}{}ms", profile.name, USUAL_RUN_US / 1_000);
         }
         if self.test.is_named() || self.programs.iter().any(|program| program.spec.is_client) {
             definition.workload.get_or_insert_with(|| Arc::new(|_, _| Vec::new()));

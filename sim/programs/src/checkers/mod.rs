@@ -36,7 +36,7 @@ use dacapo_harness::{engine::phases::beyond_limits, simulation::Eventually};
 use dacapo_properties::{Property, Verdict, Violation};
 
 use self::delays::Delays;
-use crate::{swarm::BUILT_RUN_US, warning::Warning};
+use crate::{swarm::USUAL_RUN_US, warning::Warning};
 
 /// A property of the history that [clients](crate::Program::client) print. Each key is judged by itself.
 ///
@@ -290,7 +290,7 @@ impl Checking {
             let of = name.map(|name| format!(" of {}", told(name))).unwrap_or_default();
             let healed = history.healed.unwrap_or(u64::MAX);
             let last_read = operations.iter().rfind(|it| ["read", "dequeue", "drain"].iter().any(|f| it.is(f)));
-            let is_early = last_read.is_some_and(|read| read.began.at.0 >= BUILT_RUN_US && read.began.step < healed);
+            let is_early = last_read.is_some_and(|read| read.began.at.0 >= USUAL_RUN_US && read.began.step < healed);
             let has_read_early = self.has_read_early && is_early;
             match checker.judge(&Key { of, operations, healed, has_read_early, delays }) {
                 Ok(more) => checks += more,

@@ -14,7 +14,12 @@ use dacapo_core::{
 };
 
 use super::{Run, SECOND_NS, US_NS};
-use crate::{checkers::lines::entries, run_request::Ending, swarm::added_us, warning::Warning};
+use crate::{
+    checkers::lines::entries,
+    run_request::Ending,
+    swarm::{USUAL_RUN_US, is_lengthened},
+    warning::Warning,
+};
 
 /// A client that still runs so many times the time of recovery after the faults is taken to run for ever.
 const RECOVERIES_MAX: u64 = 10;
@@ -188,12 +193,12 @@ impl Run<'_> {
 
     /// All clients are done. One that waits for the faults of a usual run, and not for those of its own, has read too early.
     pub(super) fn warn_of_early_read(&mut self) -> io::Result<()> {
-        let added_us = added_us(&self.request.plan);
+        let plan = &self.request.plan;
         let keys = self.clients.values().flat_map(|client| &client.filled);
         let early = keys
             .filter_map(|key| self.clients.iter().filter_map(|(n, client)| Some((*client.read_us.get(key)?, *n))).max())
-            .find(|(read_us, _)| added_us.contains(read_us));
-        match early {
+            .find(|(read_us, _)| (USUAL_RUN_US..plan.settings.duration_us).contains(read_us));
+        match early.filter(|_| is_lengthened(plan)) {
             Some((_, n)) => {
                 let text = "read last before the faults were over, so losses went unjudged; wait for DACAPO_SECONDS";
                 self.warn(n, Warning::EarlyRead, text.to_owned())

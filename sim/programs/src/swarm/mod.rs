@@ -21,8 +21,6 @@ mod style;
 #[cfg(test)]
 mod tests;
 
-use std::ops::Range;
-
 use dacapo_harness::{
     Family, Fault, Harm, Plan, Profile, Trigger,
     draw::Stream,
@@ -32,7 +30,6 @@ use dacapo_harness::{
 };
 use dacapo_properties::Scenario;
 
-pub(crate) use self::peers::clusters;
 use self::{
     drawing::{AIMED_ID, Drawing},
     hosts::Struck,
@@ -48,9 +45,6 @@ pub(crate) const POINTS: [&str; 4] = ["call", "write", "sync", "rename"];
 
 /// How long faults last under the default profile, but for a long outage.
 pub(crate) const USUAL_RUN_US: u64 = 12_000 * MS;
-
-/// How long they last in a simulation that is built in Rust, but for the splits of a cluster.
-pub(crate) const BUILT_RUN_US: u64 = 5_000 * MS;
 
 /// What stands in the name of a profile whose user has said how long runs last.
 pub(crate) const LASTING: &str = ":lasting=";
@@ -101,17 +95,11 @@ pub(crate) fn is_default(profile: &str) -> bool {
     profile.split([':', '-']).next() == Some("swarm")
 }
 
-/// The time of a run that may have been added to it although nobody has asked for that.
-pub(crate) fn added_us(plan: &Plan) -> Range<u64> {
-    if plan.profile_name().contains(LASTING) || !plan.behaviour().long_outages {
-        0..0
-    } else if plan.faults.iter().any(splits::is_split) {
-        BUILT_RUN_US..plan.settings.duration_us
-    } else if is_default(plan.profile_name()) {
-        USUAL_RUN_US..plan.settings.duration_us
-    } else {
-        0..0
-    }
+/// Whether a run is longer than usual although nobody has asked for that.
+pub(crate) fn is_lengthened(plan: &Plan) -> bool {
+    let is_longer = plan.behaviour().long_outages && plan.settings.duration_us > USUAL_RUN_US;
+    let may_grow = is_default(plan.profile_name()) || plan.faults.iter().any(splits::is_split);
+    is_longer && may_grow && !plan.profile_name().contains(LASTING)
 }
 
 /// Whether somebody cannot be reached while it lasts.
@@ -206,7 +194,7 @@ fn is_end_free(plan: &Plan) -> bool {
 
 /// Gives a plan the faults that split a cluster. Unless the profile is the default one, its other kinds occur beside them.
 fn with_splits(mut plan: Plan, cast: &Struck, profile: &Profile) -> Plan {
-    let may_lengthen = is_end_free(&plan) && [USUAL_RUN_US, BUILT_RUN_US].contains(&profile.duration_us);
+    let may_lengthen = is_end_free(&plan) && profile.duration_us == USUAL_RUN_US;
     let mut faults;
     if style::has_styles(profile) {
         faults = splits::draw(&mut plan, cast, &splits::KINDS, may_lengthen);

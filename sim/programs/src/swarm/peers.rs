@@ -30,7 +30,7 @@ const ROLES: &[&str] = &["replica", "standby", "follower", "secondary", "slave",
 const PRESUMED_MIN: usize = 3;
 
 /// The members of each cluster that faults may name. Each has at least two.
-pub(crate) fn clusters(hosts: &[HostSpec]) -> Vec<Vec<NodeName>> {
+pub(super) fn clusters(hosts: &[HostSpec]) -> Vec<Vec<NodeName>> {
     let is_job = |host: &HostSpec| {
         let completed = (host.service.clone(), Condition::Completed);
         hosts.iter().any(|other| other.needs.contains(&completed))

@@ -181,7 +181,7 @@ fn servers(text: &str) -> Vec<Program> {
 
 fn members(programs: &[Program]) -> String {
     let hosts: Vec<HostSpec> = programs.iter().flat_map(Program::hosts).collect();
-    clusters(&hosts).iter().flatten().map(NodeName::as_str).collect::<Vec<_>>().join(" ")
+    peers::clusters(&hosts).iter().flatten().map(NodeName::as_str).collect::<Vec<_>>().join(" ")
 }
 
 fn five_peers() -> Vec<Program> {

@@ -17,6 +17,8 @@ use dacapo_programs::{Checker, Compose, prelude::*};
 
 /// Keeps a number, and sends it to its peer each second. It acknowledges a write although the peer may never hear of it.
 fn member() {
+    // Clients start as soon as any port is open.
+    let listener = TcpListener::bind("0.0.0.0:70").expect("the port is free");
     let socket = UdpSocket::bind("0.0.0.0:70").expect("the port is free");
     let (sender, peer) = (socket.try_clone().expect("can be cloned"), env::var("PEER").expect("is set"));
     let number = &*Box::leak(Box::new(std::sync::atomic::AtomicU8::new(0)));
@@ -33,7 +35,7 @@ fn member() {
             sleep(Duration::from_secs(1));
         }
     });
-    for mut stream in TcpListener::bind("0.0.0.0:70").expect("the port is free").incoming().flatten() {
+    for mut stream in listener.incoming().flatten() {
         let mut byte = [0];
         let _ = stream.read_exact(&mut byte).and_then(|()| stream.write_all(&[raise(byte[0])]));
     }
@@ -66,8 +68,9 @@ fn a_long_partition_between_peers_shows_a_stale_read_and_its_story_names_both_si
     .faults(Faults::only([Family::Partition]))
     .eventually(Checker::Register)
     .shrink_within(Duration::ZERO);
-    simulation.clone().lasting(Duration::from_secs(5)).check(seeds(10));
-    let report = simulation.try_check(seeds(10)).expect_err("b lags behind").to_string();
+    simulation.check(seeds(10));
+    let report =
+        simulation.lasting(Duration::from_secs(50)).try_check(seeds(10)).expect_err("b lags behind").to_string();
     for words in ["→ ok, acknowledged by a-0 at", "between them, fault #", "client-0: read, served by b-0 at"] {
         assert!(report.contains(words), "{report}");
     }
@@ -83,6 +86,9 @@ fn looks_at_sockets() {
     let link = Command::new("/bin/readlink").arg(&path).output().expect("starts").stdout;
     assert_eq!(String::from_utf8_lossy(&link), format!("socket:[{}]\n", cells[9]));
     assert_eq!(fs::metadata(path).expect("is there").ino().to_string(), cells[9]);
+    // The other host has a listener, which the table did not show.
+    let mut stream = TcpStream::connect("a:70").expect("a listens");
+    stream.write_all(&[0]).and_then(|()| stream.read_exact(&mut [0])).expect("a responds");
 }
 
 #[test]
