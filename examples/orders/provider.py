@@ -1,6 +1,7 @@
 """Stands in for a payment provider. It obeys idempotency keys, and declines 50 pounds or more.
 
 POST /charges charges an order. DELETE /charges/ORDER pays back what was charged for it, and declines it from then on.
+That includes the repeat of a charge that was made: only so does a service learn of a void that its restored log has lost.
 GET /charges lists the order of each charge that stands.
 """
 
