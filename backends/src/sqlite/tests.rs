@@ -242,13 +242,13 @@ fn a_correlation_that_bears_the_id_of_its_first_event_is_found_like_any_other() 
 }
 
 #[test]
-fn a_page_of_a_long_key_costs_little_wherever_its_cursor_is() {
+fn a_page_of_a_long_key_or_of_common_types_costs_little_wherever_its_cursor_is() {
     const EVENTS: u64 = 20_000;
     let mut store = SqliteStore::open_in_memory().unwrap();
     let term = store.recover().unwrap().term;
     let event = |position: u64| {
-        let key = Key::of(if position % 2 == 1 { "odd" } else { "even" });
-        let event = NewEvent::new(EventId::of(position.to_string()), EventType::of("Noted"), key, "");
+        let name = if position % 2 == 1 { "odd" } else { "even" };
+        let event = NewEvent::new(EventId::of(position.to_string()), EventType::of(name), Key::of(name), "");
         Arc::new(event.accepted(Position(position), Version(position.div_ceil(2)), WallTime(1)))
     };
     store
@@ -258,6 +258,10 @@ fn a_page_of_a_long_key_costs_little_wherever_its_cursor_is() {
     let counted = Arc::clone(&steps);
     let count = move || counted.fetch_add(1, Ordering::Relaxed) == u64::MAX;
     store.db.lock().connection.progress_handler(1, Some(count)).unwrap();
+    let assert_cheap = |query: &Query| {
+        let steps = steps.swap(0, Ordering::Relaxed);
+        assert!(steps < 2_000, "{steps} steps of SQLite for {query:?}");
+    };
     for cursor in [0, 1, 2, 9_999, 10_000, EVENTS - 1, EVENTS, u64::MAX] {
         for newest_first in [false, true] {
             let query = Query {
@@ -270,8 +274,13 @@ fn a_page_of_a_long_key_costs_little_wherever_its_cursor_is() {
             let found = store.query(&query).unwrap().events.first().map(|event| event.position.0);
             let mut odd = (1..=EVENTS).filter(|position| position % 2 == 1);
             assert_eq!(found, if newest_first { odd.rfind(|it| *it < cursor) } else { odd.find(|it| *it > cursor) });
-            let steps = steps.swap(0, Ordering::Relaxed);
-            assert!(steps < 2_000, "{steps} steps of SQLite for {query:?}");
+            assert_cheap(&query);
+
+            let query = Query { key: None, types: ["even", "odd"].map(EventType::of).to_vec(), ..query };
+            let found = store.query(&query).unwrap().events.first().map(|event| event.position.0);
+            let mut all = 1..=EVENTS;
+            assert_eq!(found, if newest_first { all.rfind(|it| *it < cursor) } else { all.find(|it| *it > cursor) });
+            assert_cheap(&query);
         }
     }
 }

@@ -161,12 +161,17 @@ impl Snapshot<'_> {
     ) -> Result<Vec<Position>, StoreError> {
         let mut merged: Vec<Position> = Vec::new();
         for (number, since) in &types.0 {
+            let furthest = merged.last().copied().filter(|_| merged.len() == limit);
+            // Of two lower bounds, only one would end SQLite's walk.
+            let (after, before) = match scan.order {
+                Order::Oldest => (*since, furthest),
+                Order::Newest => (furthest.map_or(*since, |furthest| furthest.max(*since)), None),
+            };
             let mut scan = Scan { lead: "INDEXED BY events_type", ..scan.clone() }
                 .and("events.type = ?", *number)
-                .and("events.position > ?", int(since.0));
-            if let Some(last) = merged.last().filter(|_| merged.len() == limit) {
-                let nearer = if scan.order == Order::Newest { "events.position > ?" } else { "events.position < ?" };
-                scan = scan.and(nearer, int(last.0));
+                .and("events.position > ?", int(after.0));
+            if let Some(before) = before {
+                scan = scan.and("events.position < ?", int(before.0));
             }
             merged.extend(self.positions(&scan, limit)?);
             match scan.order {
