@@ -216,7 +216,9 @@ fn a_run_shows_what_writes_demanded_what_was_checked_and_every_way_of_its_money(
             browser.go(&format!("{log}/events?q=debit%20why=transfer")).await;
             let account = browser.eval("document.querySelector('#rows a[href*=\"/key/\"]').title").await;
             let money = format!("trace-money?account={}", account.as_str().expect("a key"));
-            for (name, page) in [("from", format!("{money}&way=backwards")), ("to", money), ("map", "map".to_owned())] {
+            for (name, page) in
+                [("from", format!("{money}&way=backwards")), ("to", money), ("map", "map/services".to_owned())]
+            {
                 browser.go(&format!("{log}/{page}")).await;
                 browser.sees_every_edge().await;
                 assert_eq!(number(browser, ".chip.bad").await, 0, "customers have ordered every payment");

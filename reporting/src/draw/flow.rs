@@ -20,6 +20,8 @@ const HEIGHT: i32 = 62;
 const COLUMN: i32 = WIDTH + 38;
 const ROW: i32 = HEIGHT + 56;
 const MARGIN: i32 = 16;
+/// Four lines fit between two columns. Lines that find no gap go around the map, and widen it.
+const LINES_APART: i32 = 6;
 const NAME_CHARS_MAX: usize = 24;
 const SERVICES_CHARS_MAX: usize = 30;
 
@@ -39,7 +41,7 @@ pub(crate) fn draw(flow: &Flow, caption: Option<&str>, link: &dyn Fn(&Node) -> O
     reading_order.sort_by_key(|node| cells[*node]);
     let edges: Vec<_> = flow.arrows.iter().map(|arrow| (arrow.from, arrow.to)).collect();
     let labels: Vec<String> = flow.arrows.iter().map(label).collect();
-    let (routes, mut all) = routes::between(&boxes, &edges, &labels);
+    let (routes, mut all) = routes::between(&boxes, &edges, &labels, LINES_APART);
     if let Some(caption) = caption {
         all.height += 2 * MARGIN;
         all.width = all.width.max(text_width(caption) as i32);

@@ -17,6 +17,7 @@ use crate::{
 /// The height of a box.
 const HEIGHT: i32 = 52;
 const MARGIN: i32 = 20;
+const LINES_APART: i32 = 12;
 /// More lines cannot be told apart, and each is routed around all others.
 const EDGES_MAX: usize = 400;
 
@@ -112,7 +113,7 @@ fn drawn(
         shown(types.values().sum()) + &look.mark.as_ref().map(|mark| format!(" · {mark}")).unwrap_or_default()
     };
     let totals: Vec<String> = flows.values().zip(&looks).map(total).collect();
-    let (routes, all) = routes::between(&boxes, &edges(flows, names), &totals);
+    let (routes, all) = routes::between(&boxes, &edges(flows, names), &totals, LINES_APART);
     let (width, height) = (all.width + 2 * MARGIN, all.height + 2 * MARGIN);
     html! {
         svg.map xmlns="http://www.w3.org/2000/svg" width=(width) height=(height)

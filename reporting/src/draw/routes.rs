@@ -5,8 +5,6 @@ use std::{collections::BTreeSet, fmt::Write as _};
 
 use super::text_width;
 
-/// Between lines that cross a row side by side, and between them and its boxes.
-const APART: i32 = 12;
 /// How far a line between boxes of one row is pulled below it; less than there is between rows.
 const DIP: i32 = 64;
 const LABEL_HEIGHT: i32 = 18;
@@ -32,11 +30,18 @@ pub(super) struct Route {
     pub(super) label: Option<Rectangle>,
 }
 
-/// A line for each edge, and the rectangle that holds boxes, lines and labels.
-pub(super) fn between(boxes: &[Rectangle], edges: &[(usize, usize)], labels: &[String]) -> (Vec<Route>, Rectangle) {
+/// A line for each edge, and the rectangle that holds boxes, lines and labels. Lines that cross a row keep `apart` from
+/// each other and from its boxes.
+pub(super) fn between(
+    boxes: &[Rectangle],
+    edges: &[(usize, usize)],
+    labels: &[String],
+    apart: i32,
+) -> (Vec<Route>, Rectangle) {
     let (mut crossings, mut covered) = (BTreeSet::new(), boxes.to_vec());
     let (mut routes, mut passed) = (Vec::new(), Vec::new());
-    let lines: Vec<Vec<Curve>> = (0..edges.len()).map(|edge| curves(boxes, edges, edge, &mut crossings)).collect();
+    let lines: Vec<Vec<Curve>> =
+        (0..edges.len()).map(|edge| curves(boxes, edges, edge, apart, &mut crossings)).collect();
     let mut points = BTreeSet::new();
     for (edge, curves) in lines.iter().enumerate() {
         points.extend(
@@ -72,7 +77,13 @@ pub(super) fn between(boxes: &[Rectangle], edges: &[(usize, usize)], labels: &[S
 }
 
 /// The bends of an edge, one between each two rows. `crossings` are the places where lines cross rows.
-fn curves(boxes: &[Rectangle], edges: &[(usize, usize)], edge: usize, crossings: &mut BTreeSet<Point>) -> Vec<Curve> {
+fn curves(
+    boxes: &[Rectangle],
+    edges: &[(usize, usize)],
+    edge: usize,
+    apart: i32,
+    crossings: &mut BTreeSet<Point>,
+) -> Vec<Curve> {
     let (from, to) = (boxes[edges[edge].0], boxes[edges[edge].1]);
     let [start, end] = [0, 1].map(|end| port(boxes, edges, edge, end));
     if from.y == to.y {
@@ -82,12 +93,12 @@ fn curves(boxes: &[Rectangle], edges: &[(usize, usize)], edge: usize, crossings:
     let rows: BTreeSet<i32> = boxes.iter().map(|one| one.y).filter(|y| (top.1..bottom.1).contains(y)).collect();
     let mut points = vec![top];
     for y in rows {
-        let wanted = points[points.len() - 1].0.midpoint(bottom.0) / APART * APART;
+        let wanted = points[points.len() - 1].0.midpoint(bottom.0) / apart * apart;
         let is_free = |x: &i32| {
-            let way = Rectangle { x: x - APART, y, width: 2 * APART, height: from.height };
+            let way = Rectangle { x: x - apart, y, width: 2 * apart, height: from.height };
             !crossings.contains(&(*x, y)) && !boxes.iter().any(|one| one.overlaps(way))
         };
-        let mut near = (0..i32::MAX / 2).step_by(APART as usize).flat_map(|away| [wanted + away, wanted - away]);
+        let mut near = (0..i32::MAX / 2).step_by(apart as usize).flat_map(|away| [wanted + away, wanted - away]);
         let x = near.find(is_free).unwrap_or(wanted);
         crossings.insert((x, y));
         points.extend([(x, y), (x, y + from.height)]);

@@ -168,8 +168,10 @@ fn a_search_goes_on_until_its_page_is_full_and_the_viewer_is_quiet_in_the_termin
         let order = json!({"from": "nobody-a", "to": "nobody-b", "pence": 1});
         bus.publish(event("x", "PendingTransaction", "trans-x", &order)).await.expect("is taken");
         let before = fs::read_to_string(&log).expect("is there");
-        browser.go(&format!("{viewer}map")).await;
-        browser.sees_every_edge().await;
+        for map in ["map", "map/services"] {
+            browser.go(&format!("{viewer}{map}")).await;
+            browser.sees_every_edge().await;
+        }
         assert_eq!(fs::read_to_string(&log).expect("is there"), before, "drawing logs nothing");
     });
 }
