@@ -186,13 +186,13 @@ pub(crate) fn run_seed(
     accepted: &[Acceptance],
     tell: &(dyn Fn(Answer) + Sync),
 ) -> SeedResult {
-    let result = config.plan(runner.scenario(), seed).and_then(|plan| {
+    let run = |runner: &dyn Runner| -> anyhow::Result<SeedResult> {
+        let plan = config.plan(runner.scenario(), seed)?;
         let options = RunOptions { engine: config.engines.of(seed.0), ..RunOptions::default() };
         let seen = &|result: &SeedResult| tell(Answer::Seen(result.clone()));
         let examination = Examination { twice: config.verify, telling: config.telling, accepted, seen };
         let judge = WorkflowJudge::new(runner);
-        let run = |options: &RunOptions| examination.run_drawn(&judge, &plan, options, &trials::is_first_of_finding);
-        let ran = Pulse::during(seed.0, &tester.watching(options), (PULSE_EVERY, &|it| tell(Answer::Running(it))), run);
+        let ran = examination.run_drawn(&judge, &plan, &tester.watching(options), &trials::is_first_of_finding);
         let unusable = |error: PlanError| SeedResult::unusable(seed.0, config.engines.of(seed.0), error.to_string());
         let mut result = ran.map_or_else(unusable, |ran| ran.result).watched_by(tester);
         try_new_faults(config, &judge, accepted, &mut result)?;
@@ -207,7 +207,8 @@ pub(crate) fn run_seed(
             result.take_violation(again);
         }
         Ok(result)
-    });
+    };
+    let result = Pulse::during_runs(seed.0, runner, (PULSE_EVERY, &|it| tell(Answer::Running(it))), run);
     result.unwrap_or_else(|error| {
         let failed = if error.is::<Usage>() { SeedResult::unusable } else { SeedResult::harness };
         failed(seed.0, config.engines.of(seed.0), format!("{error:#}"))

@@ -12,9 +12,16 @@ use std::{
 };
 
 use dacapo_core::{Timestamp, trace::Record};
+use dacapo_properties::Scenario;
 use serde::{Deserialize, Serialize};
 
-use crate::run::RunOptions;
+use crate::{
+    plan::{Plan, PlanError},
+    recorder::Tap,
+    run::{Outcome, RunOptions, Runner},
+    tested::ledger::Claims,
+    verify::Calls,
+};
 
 /// Where a run stands.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
@@ -54,6 +61,19 @@ impl Pulse {
         })
     }
 
+    /// Like [`during`](Self::during), for all runs that `work` makes with the runner that it is given.
+    #[doc(hidden)]
+    pub fn during_runs<T>(
+        seed: u64,
+        runner: &dyn Runner,
+        telling: (Duration, &(dyn Fn(Self) + Sync)),
+        work: impl FnOnce(&dyn Runner) -> T,
+    ) -> T {
+        Self::during(seed, &RunOptions::default(), telling, |options| {
+            work(&Followed { runner, tap: options.tap.clone() })
+        })
+    }
+
     /// Says where it stands, with this word for a run.
     #[doc(hidden)]
     pub fn sentence_about(&self, run: &str) -> String {
@@ -65,6 +85,37 @@ impl Pulse {
 impl fmt::Display for Pulse {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.sentence_about("seed"))
+    }
+}
+
+/// A runner whose runs have one more observer.
+struct Followed<'a> {
+    runner: &'a dyn Runner,
+    tap: Option<Tap>,
+}
+
+impl Followed<'_> {
+    fn following(&self, options: &RunOptions) -> RunOptions {
+        let Some(tap) = self.tap.clone() else { return options.clone() };
+        tapped(options, move |record| tap(record))
+    }
+}
+
+impl Runner for Followed<'_> {
+    fn scenario(&self) -> &dyn Scenario {
+        self.runner.scenario()
+    }
+
+    fn run(&self, plan: &Plan, options: &RunOptions) -> Result<Outcome, PlanError> {
+        self.runner.run(plan, &self.following(options))
+    }
+
+    fn run_audited(&self, plan: &Plan, options: &RunOptions, calls: &mut Calls) -> Result<Outcome, PlanError> {
+        self.runner.run_audited(plan, &self.following(options), calls)
+    }
+
+    fn claims(&self) -> Option<Claims> {
+        self.runner.claims()
     }
 }
 
