@@ -15,6 +15,7 @@ mod ledger;
 mod lua;
 mod own_cluster;
 mod own_servers;
+mod packages;
 mod planted;
 mod programs;
 mod recorded_builds;

@@ -47,3 +47,9 @@ fn a_job_must_not_repeat_the_call_of_its_request_but_a_reminder_or_a_heartbeat_m
 fn a_job_that_is_killed_between_its_claim_and_its_call_only_warns() {
     assert_campaign("claim-pair 3600", KILLS, 0, &["WARNING call_in_doubt"]);
 }
+
+#[test]
+fn an_hourly_job_is_held_until_its_peer_has_run() {
+    assert_campaign("tell-pair 3600", CALM, 1, &["VIOLATED job_runs_once", "two runs of a scheduled job"]);
+    assert_campaign("tell-pair-keyed 3600", CALM, 0, &[]);
+}

@@ -67,29 +67,6 @@ fn a_lost_update_is_found_shrunk_replayed_and_mended_and_no_page_has_the_passwor
 }
 
 #[test]
-fn each_property_finds_its_mistake_and_none_accuses_the_corrected_twin() {
-    const SCRIPT: &str = r#"ask /seats/$(ask /seats -d '' | cut -d'"' -f4) -d ''; ask /chair -d ''; ask /reports -d ''
-        printf '\377\000\377\000\377\000' > /logo; ask /logo -X PUT -F logo=@/logo; sleep 1; ask /club"#;
-    let Some(trial) = club("test-properties", SCRIPT) else { return };
-    let flags = ["-n", "20", "--no-shrink", "--faults", "crash-instance"];
-    let told = [
-        "id of POST /seats",
-        "app was killed after its first file rename or deletion (in SQLite, a commit)",
-        "GET /club: free is 8, expected 9 if the request never arrives",
-        "POST /chair (created_twice)",
-        "POST /reports (works_again)",
-        "POST /seats (all_or_nothing)",
-        "PUT /logo (confirmed_is_done)",
-    ];
-    assert_prints(&sim(&trial, &[&flags[..], &["--stats"]].concat()), 1, &told);
-    trial.write("docker-compose.override.yml", "services: { app: { environment: [CAREFUL=1] } }");
-    // Otherwise the routes that have changed most would take all 20 trials.
-    fs::remove_file(trial.scratch.join(".dacapo/routes.json")).expect("is written");
-    let from_har = [&["sim", "--test", ".dacapo/test.har", "--test-read", "/login"], &flags[..]].concat();
-    assert_prints(&printed(&trial, &from_har), 0, &["1 route of 5 untested", "no violation in 20 trials"]);
-}
-
-#[test]
 fn what_memory_or_a_power_cut_loses_is_a_warning_unless_power_cuts_are_named() {
     let Some(trial) = club("test-warnings", "ask /online -d ''; ask /votes -d ''; ask /club") else { return };
     make_careful(&trial);

@@ -7,12 +7,6 @@
 use crate::support::apps::library::{CALM, KILLS, NO_FAULTS, assert_campaign};
 
 #[test]
-fn an_hourly_job_is_held_until_its_peer_has_run() {
-    assert_campaign("tell-pair 3600", CALM, 1, &["VIOLATED job_runs_once", "two runs of a scheduled job"]);
-    assert_campaign("tell-pair-keyed 3600", CALM, 0, &[]);
-}
-
-#[test]
 fn a_token_that_is_kept_for_hours_is_found() {
     let told = ["VIOLATED works_hours_later", "a token of an external service"];
     assert_campaign("token 60", &format!("{NO_FAULTS} --seed=8"), 1, &told);

@@ -6,8 +6,9 @@ use dacapo_example_mistakes::{MISTAKES, Mistake, Topic};
 use dacapo_example_stacks::SetupError;
 use dacapo_programs::{dacapo_harness::Plan, prelude::*};
 
+/// Replays every third mistake of a topic, and with `DACAPO_THOROUGH` all.
 fn replay(topic: Topic) {
-    for mistake in MISTAKES.iter().filter(|mistake| mistake.topic == topic) {
+    for mistake in MISTAKES.iter().filter(|mistake| mistake.topic == topic).step_by(dacapo_testkit::repeats(3, 1)) {
         let [made, twin] = match [true, false].map(|is_made| mistake.simulation(is_made)) {
             [Ok(made), Ok(twin)] => [made, twin].map(|simulation| simulation.try_check(plan(mistake.plan()))),
             [Err(missing @ SetupError::NotInstalled(_)), _] => {

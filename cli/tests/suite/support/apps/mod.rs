@@ -14,5 +14,4 @@ pub(crate) mod own_server;
 pub(crate) mod paper;
 pub(crate) mod shelf;
 pub(crate) mod society;
-pub(crate) mod tallies;
 pub(crate) mod workers;
