@@ -3,6 +3,7 @@
 //! The state must be that of some order. Only then do the racers' own responses matter.
 
 use dacapo_harness::plan::{Piece, TrialRequest};
+use serde_json::Value;
 
 use super::{
     Conditions, IN_ORDER, Judge, Judgement, Mismatch, ONLY_FIRST, REVERSED, Ruling, Severity, TrialKind, Verdict,
@@ -10,7 +11,7 @@ use super::{
     weight::{Fit, excess_of, is_of_response},
 };
 use crate::{
-    script::{Heard, Part, Played, Way, shape},
+    script::{Answer, Heard, Part, Played, Way, shape},
     trials::compare::{CallExcess, Difference},
 };
 
@@ -263,7 +264,10 @@ impl Judge<'_> {
             return Ok(true);
         }
         // A 200 after a 201 says that the object exists, and two pages differ for many reasons.
-        let is_success_too = confirmation.status == 201 || confirmation.is_page() || repeat.has_shape_of(confirmation);
+        let is_success_too = confirmation.status == 201
+            || confirmation.is_page()
+            || repeat.has_shape_of(confirmation)
+            || confirms_again(repeat, confirmation);
         Ok(!is_success_too && matches!(self.best_fit(&in_turn, &[ONLY_FIRST])?, Fit::Explains(_)))
     }
 
@@ -293,6 +297,15 @@ impl Search {
 
 pub(super) fn racer(run: &Played, place: usize) -> Option<&Heard> {
     run.of(Part::Tried(place)).next()
+}
+
+/// Whether the response to a repeat says all that the confirmation says, and only adds a remark such as `"already": true`.
+fn confirms_again(repeat: &Answer, confirmation: &Answer) -> bool {
+    let (Some(Value::Object(again)), Some(Value::Object(first))) = (repeat.json(), confirmation.json()) else {
+        return false;
+    };
+    let adds_error = again.keys().any(|name| !first.contains_key(name) && name.to_lowercase().starts_with("err"));
+    !first.is_empty() && !adds_error && first.iter().all(|(name, value)| again.get(name) == Some(value))
 }
 
 /// When the later of the racers has got its response.

@@ -428,6 +428,21 @@ fn two_confirmed_copies_are_a_finding_if_the_second_is_refused_in_turn() {
 }
 
 #[test]
+fn a_repeat_that_is_confirmed_with_a_remark_is_no_refusal() {
+    const LIKED: &str = r#"{"liked":true}"#;
+    let copies = |second: &str| {
+        showing(1).with_response(Part::Tried(0), 1, 200, LIKED).with_response(Part::Tried(1), 1, 200, second)
+    };
+    for (repeat, expected) in [
+        (r#"{"liked":true,"already":true}"#, Verdict::AnswersOnly),
+        (r#"{"liked":true,"error":"twice"}"#, Verdict::OneIsRefused),
+        (r#"{"liked":false}"#, Verdict::OneIsRefused),
+    ] {
+        assert_eq!(verdict(&trying(&[1, 1], None), || copies(LIKED), |_| copies(repeat)), Some(expected), "{repeat}");
+    }
+}
+
+#[test]
 fn an_event_too_many_is_a_violation_unless_time_alone_keeps_bringing_its_type() {
     let with_events = |number: u64| {
         let rows = vec![json!(["pen", 1]); number as usize];
