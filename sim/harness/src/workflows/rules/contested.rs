@@ -47,7 +47,7 @@ fn on_key(run: &Run, baseline: &Run, usual: &Usual, key: &Key) -> Option<Deviati
                 continue;
             }
             Some(expected) => {
-                let rival = earlier.iter().copied().rfind(|it| it.request != step.request)?;
+                let rival = *earlier.last().filter(|it| it.request != step.request)?;
                 let field = lost_update(step, expected, rival)?;
                 (rival, format!("{field} of {} misses the step before it", step.name()))
             }
