@@ -5,7 +5,7 @@ bus:register("relay")
 local REPLIES = {
   SignedUp = "Opened", Started = "Alive", Placed = "Approved",
   Checked = "Paid", Edited = "Indexable", Counted = "Countable", Booked = "Mailed", Bid = "Funded",
-  Subscribed = "Activated",
+  Subscribed = "Activated", Typed = "Parsed", Parsed = "Changed", Pasted = "Changed",
 }
 for asked, reply in pairs(REPLIES) do
   bus:add_event_listener(asked, function(_, key, _, data) bus:send(reply, key, true, nil, data) end)

@@ -76,3 +76,7 @@ on("Left", function(key) bus:cancel(key, "Renewal") end)
 
 -- No mistake: nothing depends on whether the mail comes before the parcel.
 on("Packed", function(key) send("Shipped", key) end)
+
+-- No mistake: changes that come together are saved once.
+on("Changed", function(key) bus:schedule("Quiet", key, {}, { after = 0.5 }) end)
+on("Quiet", function(key) send("Saved", key) end)

@@ -68,7 +68,11 @@ fn of_caused(pair: &Pair<'_>, step: &TracedStep, cause_index: usize) -> Result<A
     if !step.is_decision() {
         // Whatever came first may have cancelled the timer.
         let was_overtaken = pair.common().any(|(_, expected)| expected.record > step.record);
-        return Ok(if was_overtaken { Absence::Explained } else { Absence::Unexplained });
+        return Ok(if was_overtaken || was_replaced(pair, step, cause) {
+            Absence::Explained
+        } else {
+            Absence::Unexplained
+        });
     }
     let handled = run.completion(cause_index, step.source.as_str()).ok_or(UNHANDLED)?;
     let mut emitted = cause.effects.iter().filter(|it| run.steps[**it].source == step.source);
@@ -106,6 +110,14 @@ fn of_caused(pair: &Pair<'_>, step: &TracedStep, cause_index: usize) -> Result<A
         (true, false) => Absence::Early,
         (false, false) => Absence::Unexplained,
     })
+}
+
+/// Whether another request sets this timer too, and it has fallen due for both at once. Setting a timer replaces one that waits.
+fn was_replaced(pair: &Pair<'_>, timer: &TracedStep, cause: &TracedStep) -> bool {
+    let is_alike = |it: &TracedStep| it.kind == StepKind::Timer && it.event_type == timer.event_type;
+    let asked = pair.run.steps[cause.root].position;
+    pair.baseline.on_key(&timer.key).any(|it| is_alike(it) && it.request != timer.request)
+        && pair.own_steps().chain(pair.run.on_key(&timer.key)).any(|it| is_alike(it) && it.position > asked)
 }
 
 /// Whether this is the response to a call that has changed something, and neither a step nor another call follows.
