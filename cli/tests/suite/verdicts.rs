@@ -160,7 +160,11 @@ fn the_story_is_the_same_everywhere_and_fits_a_terminal() {
         has(&project.says(&format!("{verb} {id}"), exit), &[story]);
     }
     let page = fs::read_to_string(project.0.path().join(format!(".dacapo/runs/{id}.html"))).expect("is drawn");
-    has(&page, &story.lines().map(str::trim).collect::<Vec<_>>());
+    // The page has markup in place of the brackets, and marks the lines to look at in their code.
+    let (told, _) = story.split_once("\nlook at").expect("a line is named");
+    let marked = told.replace('"', "&quot;").replace(" [", r#" <span class="faint mono">"#).replace("]\n", "</span>\n");
+    has(&page, &marked.lines().map(str::trim).collect::<Vec<_>>());
+    has(&page, &["This acts on the stale read."]);
 
     let narrow = dacapo(project.0.path()).args(shrinking().split(' ')).env("COLUMNS", "80").output().expect("runs");
     // Commands and acceptances stay in one line, to be copied.

@@ -159,7 +159,9 @@ impl<'a> FailureReport<'a> {
         self.print_beginning(out, finding, &diagnosis_of(finding));
     }
 
-    fn print_beginning(&self, out: &dyn Printer, finding: Option<&Finding>, diagnosis: &Diagnosis) {
+    /// Prints the title, the story and the lines to look at.
+    #[doc(hidden)]
+    pub fn print_beginning(&self, out: &dyn Printer, finding: Option<&Finding>, diagnosis: &Diagnosis) {
         let Violated { step, at_us, told, story, .. } = self.violated;
         print_title(out, diagnosis);
         let seen = self.print_headline(out, finding, "");
