@@ -76,7 +76,7 @@ fn calls_that_would_reach_the_machine_are_simulated_or_refused_by_name() {
         "fcntl = EINVAL",
         "prctl = EINVAL",
         "interfaces = ('127.0.0.1', '10.0.1.0')",
-        "proc = ['1', 'cpuinfo', 'filesystems', 'loadavg', 'meminfo', 'mounts', 'self', 'stat', 'sys', 'uptime', 'version']",
+        "proc = ['1', 'cpuinfo', 'filesystems', 'loadavg', 'meminfo', 'mounts', 'net', 'self', 'stat', 'sys', 'uptime', 'version']",
         "withheld = ENOENT",
         "the real machine's /proc/net/dev",
         "hidden = [False, False, False, False]",
