@@ -133,7 +133,7 @@ fn a_403_for_a_late_request_does_not_hide_a_dropped_reply() {
     let service = r#"
 bus:add_rebuild_handler("Due", function() redis:set("sale", "over") end)
 bus:add_event_listener("Placed", function(_, key)
-  bus:schedule("Due", "sale", {}, { after = 900 })
+  if key == "order-1" then bus:schedule("Due", "sale", {}, { after = 900 }) end
   bus:send("Charged", "card-of-" .. key, false, nil, { order = key })
 end)
 bus:add_event_listener("Charged", function(_, _, _, data)
