@@ -1,0 +1,1 @@
+bus:outside("analyser", function() return HTTP_OK, { language = "en" } end)
