@@ -71,9 +71,7 @@ pub(crate) fn follow_readme(language: &str, file: &str, mistake: [&str; 2]) {
     fs::write(folder.join(file), careful.replace(mistake[0], mistake[1])).expect("can be written");
     let found = simulate("node_modules/.bin/tsc\n", "--seeds 20 --no-shrink -j1");
     assert_prints(&found, 1, &["VIOLATED no_shelf_is_below_zero", "Taken"]);
-    // Handlers meet only by timing in a trial. Those of TypeScript's template do not in this one,
-    // and its README promises no finding.
-    if tries_test && language == "python" {
+    if tries_test {
         let words = ["`log.Confirmed` has two events", "The log from that request on"];
         assert_prints(&in_shell(&folder, "", &with_test), 1, &words);
     }
