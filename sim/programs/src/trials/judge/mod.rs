@@ -23,7 +23,8 @@
 //!
 //! **Some findings fail only a strict campaign** (`verdict`): a 500 or a missing response that only a race causes; two requests that are both
 //! confirmed, although they exclude each other; a host that never starts after a power cut; a call without a timeout; a failed
-//! call that is dropped; rows that differ in a table whose reads cannot be seen; a race of a refused request that writes.
+//! call that is dropped; rows that differ in a table whose reads cannot be seen; events that may be a detour (`detours`);
+//! a race of a refused request that writes.
 //!
 //! **A 5xx of a calm run is no yardstick**, and is reported itself (`server_errors`). **A session only warns** (`sessions`).
 //!
@@ -37,6 +38,7 @@
 //!
 //! A finding belongs to the route whose work was held or struck.
 
+mod detours;
 mod leases;
 mod providers;
 mod race;
@@ -298,7 +300,11 @@ impl Judge<'_> {
         }
         let always_fails =
             ruling.verdict != Verdict::NoCallDropped && severity_of(ruling.verdict, self.trial) == Severity::Violation;
-        if always_fails && ruling.verdict.may_mend() && self.rests_on_doubtful_tables(&ruling) {
+        if always_fails
+            && ruling.verdict.may_mend()
+            && self.rests_on_doubtful_tables(&ruling)
+            && !self.lacks_outcome(run, &ruling)?
+        {
             ruling.verdict = Verdict::NoRowDiffers;
         }
         self.unless_it_hides_a_repeated_call(run, ruling).map(Some)

@@ -443,12 +443,34 @@ fn a_repeat_that_is_confirmed_with_a_remark_is_no_refusal() {
 }
 
 #[test]
-fn an_event_too_many_is_a_violation_unless_time_alone_keeps_bringing_its_type() {
+fn events_fail_every_campaign_only_if_an_outcome_is_missing() {
+    let logged = |counts: [usize; 3]| {
+        let mut tables = Vec::new();
+        for (event_type, count) in ["Taken", "Rejected", "Released"].into_iter().zip(counts) {
+            let rows = vec![json!(["pen", 1]); count];
+            tables.push(table(&Trial::table_of_events(event_type), "key data", rows.into()));
+        }
+        Played { readings: vec![Reading { part: Part::Look, tables, unread: Vec::new() }], ..counting(IN_ORDER) }
+    };
+    // An earlier request has released something.
+    let baseline = |way| logged(if way == Way::InTurn(&[]) { [0, 0, 1] } else { [1, 1, 1] });
+    for (counts, expected) in [
+        ([2, 0, 1], Verdict::AsIfInTurn),
+        ([2, 0, 2], Verdict::NoRowDiffers),
+        ([2, 1, 1], Verdict::NoRowDiffers),
+        ([1, 0, 1], Verdict::NoRowDiffers),
+    ] {
+        assert_eq!(verdict(&trying(&[1, 2], None), || logged(counts), baseline), Some(expected), "{counts:?}");
+    }
+}
+
+#[test]
+fn an_event_too_many_is_a_finding_unless_time_alone_keeps_bringing_its_type() {
     let with_events = |number: u64| {
         let rows = vec![json!(["pen", 1]); number as usize];
         counting(IN_ORDER).with_rows(Part::Look, &Trial::table_of_events("Taken"), rows.into())
     };
-    for (most_by_time, expected) in [(0, Some(Verdict::AsIfInTurn)), (1, Some(Verdict::AsIfInTurn)), (2, None)] {
+    for (most_by_time, expected) in [(0, Some(Verdict::NoRowDiffers)), (1, Some(Verdict::NoRowDiffers)), (2, None)] {
         let play = &|conditions, _, rest_us: u64| {
             let of_requests = if conditions == Conditions::OfTrial { 2 } else { 1 };
             Ok(Arc::new(with_events(of_requests + (rest_us / LONG_REST_US).min(most_by_time))))

@@ -71,7 +71,8 @@ pub(crate) fn checked_properties(trial: &Trial, run: &Played) -> impl Iterator<I
     };
     let is_checked = kind.is_race() || kind == TrialKind::Circumstance || run.struck.is_some();
     let judged = judged.iter().copied().chain(trial.circumstance().map(Circumstance::property));
-    let judged = judged.chain((!trial.doubtful_tables.is_empty()).then_some(V::NoRowDiffers));
+    let has_events = run.readings.iter().flat_map(|it| &it.tables).any(|it| Trial::event_type_in(&it.name).is_some());
+    let judged = judged.chain((has_events || !trial.doubtful_tables.is_empty()).then_some(V::NoRowDiffers));
     // A strike also finds the harm of a restart, and so must be able to call it fixed.
     let is_strike = kind == TrialKind::Strike && trial.revision >= 2 && trial.job.is_none();
     let has_restarted = run.hosts.iter().any(|host| host.role != HostRole::Store && host.starts > 1);

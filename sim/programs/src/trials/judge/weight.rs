@@ -4,7 +4,7 @@
 //!   Such a table stays state if more routes exist only to write it than write it when they refuse. It is also state
 //!   in the race of such a refusal, unless several other routes write it, as they do that of a rate limiter.
 //! * A table is *doubtful* if neither traffic nor counters tell whether a request reads it. It is judged as state, but a violation
-//!   that rests on such tables alone fails only a strict campaign.
+//!   that rests on such tables alone fails only a strict campaign. The log's tables are doubtful too; `detours` has the exception.
 //! * Rows are *repaired* if their table is right at the end of the test, and not because their object was deleted.
 //! * A call is *in doubt* if a fault kept its outcome from the caller. No caller can make it exactly once without a key. A 503
 //!   leaves no doubt.
@@ -148,9 +148,14 @@ impl Judge<'_> {
 
     /// Whether a calm run would explain the trial if the doubtful tables were bookkeeping.
     pub(super) fn rests_on_doubtful_tables(&self, ruling: &Ruling) -> bool {
-        let is_doubtful =
-            |it: &Difference| table_of(it).is_some_and(|table| self.trial.doubtful_tables.contains(table));
-        ruling.mismatches.iter().any(|it| !it.differences.is_empty() && it.differences.iter().all(is_doubtful))
+        ruling.mismatches.iter().any(|mismatch| self.is_doubtful(mismatch))
+    }
+
+    pub(super) fn is_doubtful(&self, mismatch: &Mismatch) -> bool {
+        let is_doubtful = |it: &Difference| {
+            it.event_type().is_some() || table_of(it).is_some_and(|table| self.trial.doubtful_tables.contains(table))
+        };
+        !mismatch.differences.is_empty() && mismatch.differences.iter().all(is_doubtful)
     }
 
     /// The warning that a difference is, unless it counts.

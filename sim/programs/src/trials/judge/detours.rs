@@ -1,0 +1,49 @@
+//! Which differences in the log fail every campaign.
+//!
+//! A correct workflow may take a *detour* that no baseline takes: it reserves and releases, or checks twice. The log keeps those
+//! steps, although the state is right in the end. So events alone fail only a strict campaign, unless an *outcome is missing*:
+//!
+//! * The trial has fewer events of some type than each baseline.
+//! * It has no events of a type that the tried requests bring in no baseline. Those may be another ending.
+//! * A race also has more events of some type, as when both get the last item. Two jobs may rightly be merged into one.
+
+use super::{Judge, Mismatch, Ruling, weight::table_of};
+use crate::{script::Played, trials::compare::Difference};
+
+impl Judge<'_> {
+    /// Whether a ruling rests on events of which an outcome is missing.
+    pub(super) fn lacks_outcome(&self, run: &Played, ruling: &Ruling) -> Result<bool, String> {
+        for Mismatch { way, differences } in ruling.mismatches.iter().filter(|it| self.is_doubtful(it)) {
+            let baseline = self.calm(*way)?;
+            let (mut has_fewer, mut has_more) = (false, false);
+            for difference in differences.iter().filter(|it| it.event_type().is_some()) {
+                let (here, usual) = (count_of_type(run, difference), count_of_type(&baseline, difference));
+                if here > usual && !self.is_brought_in_a_baseline(difference, ruling)? {
+                    return Ok(false);
+                }
+                has_fewer |= here < usual;
+                has_more |= here > usual;
+            }
+            if !has_fewer || (self.trial.tried.len() == 2 && !has_more) {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    fn is_brought_in_a_baseline(&self, difference: &Difference, ruling: &Ruling) -> Result<bool, String> {
+        let without_requests = count_of_type(&*self.calm(self.omitted())?, difference);
+        for mismatch in &ruling.mismatches {
+            if count_of_type(&*self.calm(mismatch.way)?, difference) > without_requests {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+}
+
+/// How many events of a difference's type a run has, at the reading that has shown the difference.
+fn count_of_type(run: &Played, difference: &Difference) -> usize {
+    let mut tables = run.readings.iter().filter(|it| it.part == difference.part).flat_map(|it| &it.tables);
+    tables.find(|table| Some(table.name.as_str()) == table_of(difference)).map_or(0, |table| table.added.len())
+}
