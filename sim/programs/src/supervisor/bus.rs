@@ -4,6 +4,7 @@
 //! the bus sends is recorded as received when the network has carried its bytes there.
 
 mod deadlines;
+mod lockstep;
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
@@ -20,6 +21,7 @@ use dacapo_harness::engine::waiting_timers::WaitingTimers;
 use dacapo_preload::output::ASSERTIONS;
 use dacapo_properties::{Known, of_programs::oldest_work};
 
+use self::lockstep::Lockstep;
 use super::{Run, US_NS, host, read_models::ReadModels};
 use crate::{
     hosted::OfBus,
@@ -53,6 +55,7 @@ pub(super) struct Bus {
     /// The caches of states that programs have reported, each with its host.
     pub(super) caches: BTreeSet<(usize, u64)>,
     pub(super) read_models: ReadModels,
+    lockstep: Lockstep,
     /// Since when the run waits without a break for services to handle everything.
     busy_since_us: Option<u64>,
     /// When the run last began to wait for a timer that was not due.

@@ -20,6 +20,7 @@ const SHOWN_CHARS_MAX: usize = 240;
 impl Run<'_> {
     /// Programs report their steps in every run, so that the run which is told is the one that has failed.
     pub(super) fn take_step(&mut self, n: usize, line: String) -> io::Result<()> {
+        self.hold_emitted_events(n, &line);
         if self.request.audit != Audit::Detail || n >= self.specs.len() {
             return Ok(());
         }

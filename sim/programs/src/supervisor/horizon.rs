@@ -36,6 +36,7 @@ impl Run<'_> {
             && !self.faults.is_bus_time_stopped()
             && !self.request.prepares()
             && self.release_ns().is_none()
+            && self.round_ends_ns().is_none()
             && !(if self.request.is_of_test() { self.is_trying() } else { self.faults.waits_for_points() })
             && !self.starts.iter().any(Start::is_failing)
     }

@@ -363,6 +363,7 @@ impl<'a> Run<'a> {
         self.roll_update()?;
         self.move_hosts()?;
         self.release_if_due()?;
+        self.end_round_if_due();
         self.deliver()?;
         self.serve_mocks()?;
         self.take_turns()?;
@@ -409,6 +410,7 @@ impl<'a> Run<'a> {
         let mut next = self.until_ns.min(self.leaps.next_ns()).min(self.network.next_due_ns().unwrap_or(u64::MAX));
         next = next.min(self.awaits_servers_ns().unwrap_or(u64::MAX)).min(self.release_ns().unwrap_or(u64::MAX));
         next = next.min(self.mocks.next_ns(self.now_ns)).min(self.updates.next_ns());
+        next = next.min(self.round_ends_ns().unwrap_or(u64::MAX));
         if let Some(change_us) = self.origin_ns.and(self.faults.next_change_us(now_us)) {
             next = next.min(origin_ns + change_us * US_NS);
         }

@@ -126,6 +126,7 @@ impl Run<'_> {
         }
         self.leaps.end();
         self.aim_at_request(part);
+        self.switch_lockstep(part);
     }
 
     pub(super) fn request_ends(&mut self, part: Part, id: u32) {
