@@ -56,5 +56,5 @@ bus:sometimes("a replaced log", function(it) return it.type == "said" and it.tex
     let programs = ["--program", "shop=PYTHON shop.py", "--program", "psp=PYTHON psp.py"];
     let flags = [&programs[..], &["--faults", "restore,outside-throttles", "--strict"]].concat();
     let Some(passed) = simulated(&trial, CHARGES, WORKLOAD, &flags) else { return };
-    assert_prints(&passed, 0, &["one_key_per_intent", "refusal_is_certain"]);
+    assert_prints(&passed, 0, &["one_key_per_intent", "refusal_is_certain", "no_orphaned_call would fail"]);
 }

@@ -35,6 +35,9 @@ pub enum Warning {
     EarlyRead,
     /// `no_unhealthy_start`: a health check uses up its `retries` while the programs start. Compose would give up there.
     Unhealthy,
+    /// `no_orphaned_call`: a restore loses a whole workflow of which a mock has carried out a call. No service knows of that call
+    /// unless the request is repeated.
+    OrphanedCall,
 }
 
 impl Warning {
@@ -49,6 +52,7 @@ impl Warning {
         Self::CrashLoop,
         Self::EarlyRead,
         Self::Unhealthy,
+        Self::OrphanedCall,
     ];
 
     /// The name of its property, and the sentence.
@@ -65,6 +69,7 @@ impl Warning {
             Self::CrashLoop => ("no_crash_loop", "no server still ends again and again when a run is over"),
             Self::EarlyRead => ("no_early_read", "the last read of a set or a queue comes after the faults"),
             Self::Unhealthy => ("no_unhealthy_start", "every health check succeeds within its retries"),
+            Self::OrphanedCall => ("no_orphaned_call", "no restore loses the request behind a call that took effect"),
             Self::UnreadableAssertion => ("no_unreadable_assertion", "every assertion of a program can be read"),
         }
     }

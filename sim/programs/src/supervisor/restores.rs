@@ -3,6 +3,7 @@
 //! * The backup is a copy of the store's files between two commits. It is made when the fault begins, or as soon as a bus works.
 //! * When the fault ends, the bus is killed. Its next life writes the copy into a new directory, so a crash meanwhile does no harm.
 //! * Customers repeat all that was answered after the backup, with the same idempotency keys. Mocks forget nothing.
+//! * Real customers may not repeat. So a call whose request is lost gives the warning `no_orphaned_call`.
 
 use std::{
     collections::BTreeMap,
@@ -128,6 +129,7 @@ impl Run<'_> {
         // The others are of a log that is gone now.
         self.restores.backups.clear();
         let n = self.bus.as_ref().expect("it was backed up").host;
+        self.warn_of_orphaned_call(position)?;
         self.kill(n, false, "stopped for a restore")?;
         self.hosts[n].starts_ns = self.now_ns + RESTART_NS;
         self.restores.pending = Some(files);

@@ -21,7 +21,7 @@ use std::{
     sync::Arc,
 };
 
-use dacapo_core::{Event, Key, ServiceName, Timestamp, Version, call::CallRequest};
+use dacapo_core::{Event, Key, Position, ServiceName, Timestamp, Version, call::CallRequest};
 use dacapo_harness::{
     outside::{AttemptId, CallFaults, Decision, Fate, Provider, Request},
     simulation::planned::is_planned,
@@ -37,6 +37,7 @@ use crate::{
     observe::protocols::http::Message,
     run_request::{Ending, Line},
     system::MockKind,
+    warning::Warning,
 };
 
 /// A message for which there was no room goes on after this time.
@@ -49,6 +50,8 @@ const FINISHES_WITHIN_NS: u64 = 10 * SECOND_NS;
 #[derive(Default)]
 pub(super) struct Mocks {
     calls: Calls,
+    /// The calls that have changed something while a backup waits for its restore, each with the place of its mock.
+    carried_out: Vec<(usize, Call)>,
     providers: BTreeMap<ServiceName, Provider>,
     /// Each mock with a courier that has reached it.
     couriers: BTreeSet<(ServiceName, ServiceName)>,
@@ -152,6 +155,21 @@ impl Run<'_> {
              bus:outside(\"{outside}\") to the workload"
         );
         self.tell(&Line::Advice(advice))
+    }
+
+    /// The log is about to lose what follows this position. Warns of the first call whose whole workflow goes with that.
+    pub(super) fn warn_of_orphaned_call(&mut self, kept: Position) -> io::Result<()> {
+        let Some(bus) = &self.bus else { return Ok(()) };
+        let is_kept =
+            |call: &Call| bus.events().any(|it| it.position <= kept && it.correlation == call.event.correlation);
+        let orphan = std::mem::take(&mut self.mocks.carried_out).into_iter().find(|(_, call)| !is_kept(call));
+        let Some((mock, Call { event, request, .. })) = orphan else { return Ok(()) };
+        let text = format!(
+            "has carried out {} {} for {}, and a restore loses the request behind it. Simulated customers repeat that, and \
+             real ones may not: after a restore, compare the provider's records with the log",
+            request.method, request.path, event.key
+        );
+        self.warn(mock, Warning::OrphanedCall, text)
     }
 
     /// Moves all requests and responses as far as they can get now.

@@ -7,6 +7,7 @@ use std::{io, time::Duration};
 
 use dacapo_core::{
     call::{Called, Served},
+    details::is_safe,
     trace::What,
 };
 use dacapo_harness::{
@@ -40,6 +41,12 @@ impl Run<'_> {
                 Served::Answered(response.status, String::from_utf8_lossy(&response.body).into_owned())
             }
         };
+        if let (Some(call), Served::Answered(200..300, _)) = (&attempt.call, &served)
+            && !is_safe(&call.request.method)
+            && !self.faults.will_restore().is_empty()
+        {
+            self.mocks.carried_out.push((attempt.route.mock, call.clone()));
+        }
         let is_late =
             attempt.call.as_ref().is_some_and(|call| Duration::from_micros(attempt.way_us) * 2 > call.timeout);
         let (returned, mishap) = fate.settle(decision, &served, is_late);
