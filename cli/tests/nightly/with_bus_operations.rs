@@ -42,3 +42,43 @@ fn an_update_passes_with_other_states_and_a_dropped_type() {
     let Some(passed) = updated_from(2) else { return };
     assert_prints(&passed, 0, &["update_parks_no_key"]);
 }
+
+/// The first argument is the field that it writes. The second names the part that reads only `pounds`.
+const READERS: &str = r#"
+import asyncio, sys, dacapo
+field, outdated = sys.argv[1:]
+service, rows = dacapo.Service("shop", lambda: 0), []
+service.on("Ordered")(lambda event, step: step.emit("Priced", event.key, {field: 1}))
+def take(change):
+    if outdated == "model":
+        change.event.data["pounds"]
+    rows.append(change.event.data)
+service.read_model("prices", types=["Priced"], checkpoint=lambda: None, take=take)
+async def answer(reader, writer):
+    await reader.readuntil(b"\r\n\r\n")
+    fails = outdated == "always" or outdated == "route" and any("pounds" not in row for row in rows)
+    writer.write(b"HTTP/1.0 %d -\r\n\r\n" % (500 if fails else 200))
+    writer.close()
+async def main():
+    async with service, await asyncio.start_server(answer, "0.0.0.0", 8080) as server:
+        await server.serve_forever()
+asyncio.run(main())"#;
+
+#[test]
+fn a_former_read_model_or_route_fails_the_update_unless_it_failed_before() {
+    const WORKLOAD: &str = r#"
+reads = "/prices"
+bus:faults({ { at = 1, lasting = 3, harm = { kind = "rolling_update", hosts = { "shop-0", "shop-1" }, killed = true } } })"#;
+    for (outdated, code, words) in [
+        ("model", 1, &["VIOLATED read_models_keep_up", "the former release at shop-1", "shop.py:8"][..]),
+        ("route", 1, &["VIOLATED former_routes_work", "GET /prices"]),
+        ("always", 0, &["former_routes_work"]),
+    ] {
+        let former = format!("shop=PYTHON shop.py pounds {outdated}");
+        let flags = ["--program", "shop:2=PYTHON shop.py pence none", "--former", &former, "--profile", "calm"];
+        let Some(ran) = simulated(&Trial::of(&format!("bus-former-{outdated}")), READERS, WORKLOAD, &flags) else {
+            return;
+        };
+        assert_prints(&ran, code, words);
+    }
+}

@@ -2,7 +2,10 @@
 
 use std::net::SocketAddr;
 
-use dacapo_core::trace::{self, Record};
+use dacapo_core::{
+    NodeName,
+    trace::{self, Record},
+};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error as _};
 
 use crate::{
@@ -27,6 +30,8 @@ pub(crate) enum Note {
     Ready(usize),
     /// The host at this place seems to speak something else than HTTP: what it did.
     NotHttp(usize, String),
+    /// A host of a rolling update has failed at a request.
+    Failed(FailedRequest),
     /// The tables are to be read before the player runs again.
     ReadTables(Part),
     /// The servers of SQL are to be asked before the player runs again.
@@ -49,6 +54,18 @@ pub(crate) enum Note {
     /// A request of a trial has its answer.
     Heard(Heard),
     Stage(Stage),
+}
+
+/// An attempt that got a 500, or whose connection was closed without a response.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct FailedRequest {
+    pub(crate) operation: u64,
+    pub(crate) host: NodeName,
+    /// Its method and path.
+    pub(crate) line: String,
+    pub(crate) error: String,
+    /// How many attempts at this host have failed without a break.
+    pub(crate) in_a_row: u32,
 }
 
 /// A message of the bus.

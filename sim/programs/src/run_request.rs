@@ -354,6 +354,8 @@ pub(crate) const READ_MODELS_KEEP_UP: (&str, &str) =
 pub(crate) const EVERYTHING_ENDS: (&str, &str) = ("everything_ends", "once faults stop, every request gets a response");
 pub(crate) const UPDATE_PARKS_NO_KEY: (&str, &str) =
     ("update_parks_no_key", "during a rolling update, the former release can handle what the new one writes");
+pub(crate) const FORMER_ROUTES_WORK: (&str, &str) =
+    ("former_routes_work", "during a rolling update, the former release still serves its requests");
 
 /// How a run ended.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -376,6 +378,8 @@ pub(crate) enum Ending {
     StaleReadModel(String),
     /// The failures of a former release have parked a key: which, and why.
     ParkedByUpdate(String),
+    /// A former release keeps failing at a request: which, and how.
+    FormerRouteFails(String),
     /// A handler keeps asking for a call that can only fail: which.
     CallsForEver(String),
     /// The programs cannot be tested like this: why, and what to do.

@@ -8,11 +8,15 @@ use crate::support::{
 };
 
 const ORDERS: &str = r#"
+local reads -- The rest of the workload may name a path of the shop, which is then read all the time.
 bus:workload(function(customers)
   local list = {}
   for n = 1, 10 do
     local event = { id = "e" .. n, source = "desk", type = "Ordered", key = "order-" .. n }
     list[n] = { customer = n % customers, at = n * 0.3, service = "bus", path = "/v1/events", body = event }
+  end
+  for n = 1, reads and 30 or 0 do
+    list[10 + n] = { customer = n % customers, at = n * 0.1, service = "shop", method = "GET", path = reads }
   end
   return list
 end)

@@ -31,7 +31,7 @@ use dacapo_core::{
     trace::{InProgram, Record, What},
 };
 use dacapo_harness::{
-    Settings, cast,
+    Harm, Plan, Settings, cast,
     engine::{
         asking,
         chance::Chance,
@@ -53,7 +53,7 @@ use self::{
 pub(crate) use self::{memory::Memory, patience::Patience, player::Player};
 use crate::{
     entry,
-    hosted::{Hosted, Note},
+    hosted::{FailedRequest, Hosted, Note},
     run_request::{Ending, RunRequest},
 };
 
@@ -79,6 +79,8 @@ pub(crate) struct Work {
     slows_until_us: u64,
     /// Hosts of programs with their services, in the order of their addresses.
     hosts: Vec<(NodeName, ServiceName)>,
+    /// The hosts of a rolling update. One that fails at a request is asked again, since another release would hide that.
+    updated: BTreeSet<NodeName>,
     /// What is done instead of a request over HTTP.
     client: Option<usize>,
     /// When the time of the plan began.
@@ -98,6 +100,7 @@ impl Work {
             chance: Chance::new(request.plan.seed, None),
             patience: Patience::of(&request.plan),
             slows_until_us: if request.plan.behaviour().long_outages { request.plan.settings.duration_us } else { 0 },
+            updated: updated_hosts(&request.plan),
             client: request.system.client,
             hosts: request.system.hosts.iter().map(|host| (host.name.clone(), host.service.clone())).collect(),
             origin: wall(request.plan.details().epoch_us(), origin_ns),
@@ -115,6 +118,16 @@ impl Work {
         let all = Rc::new(Customers { pending, changed: Notify::new(), speak_http: RefCell::default(), work: self });
         run_all(|| (0..all.work.settings.customers).map(|n| spawn_local(Rc::clone(&all).run(n))).collect())
     }
+}
+
+fn updated_hosts(plan: &Plan) -> BTreeSet<NodeName> {
+    let mut all = BTreeSet::new();
+    for fault in &plan.faults {
+        if let Harm::RollingUpdate { hosts, .. } = &fault.what {
+            all.extend(hosts.iter().cloned());
+        }
+    }
+    all
 }
 
 /// What the clocks of customers show at this time of the run.
@@ -176,6 +189,15 @@ fn note(note: Note) {
     Hosted::Note(note).send();
 }
 
+/// What the attempts at one request have met so far.
+#[derive(Default)]
+struct Setbacks {
+    /// How often it has run out of the long wait.
+    long_waits: u32,
+    /// The host of a rolling update that has failed at the latest attempts, and at how many.
+    failing: Option<(NodeName, u32)>,
+}
+
 struct Customers {
     work: Work,
     pending: RefCell<PendingOperations>,
@@ -192,8 +214,7 @@ impl Customers {
     }
 
     async fn run(self: Rc<Self>, customer: u32) {
-        // Each request that has begun, and how often it has run out of the long wait.
-        let mut begun: BTreeMap<u64, (Request, u32)> = BTreeMap::new();
+        let mut begun: BTreeMap<u64, (Request, Setbacks)> = BTreeMap::new();
         loop {
             let now = self.now_us();
             let (next, due_us) = {
@@ -214,36 +235,46 @@ impl Customers {
                 }
                 Next::Do(operation) => {
                     let id = operation.id;
-                    let (request, long_waits) = begun
-                        .entry(id)
-                        .or_insert_with(|| (Request::of(operation, self.pending.borrow().details(id)), 0));
-                    self.attempt(request, long_waits).await;
+                    let (request, setbacks) = begun.entry(id).or_insert_with(|| {
+                        (Request::of(operation, self.pending.borrow().details(id)), Setbacks::default())
+                    });
+                    self.attempt(request, setbacks).await;
                 }
             }
         }
     }
 
-    async fn attempt(&self, request: &Request, long_waits: &mut u32) {
+    async fn attempt(&self, request: &Request, setbacks: &mut Setbacks) {
         let operation = &request.operation;
         let Work { settings, chance, hosts, patience, .. } = &self.work;
         let (id, customer, service) = (operation.id, operation.customer, operation.service.clone());
         let attempt = self.pending.borrow_mut().begin(id) + self.work.earlier_attempts.get(&id).unwrap_or(&0);
         let of_service = hosts.iter().filter(|(_, of)| *of == service).map(|(name, _)| name.clone());
-        let to = asking::instance(chance, operation, attempt, of_service.collect());
+        let (to, failures) = setbacks
+            .failing
+            .take()
+            .unwrap_or_else(|| (asking::instance(chance, operation, attempt, of_service.collect()), 0));
         let (method, path, body) = (request.method.clone(), operation.path.clone(), operation.body.clone());
         record(customer, What::OperationSent { operation: id, attempt, service, method, path, body });
-        let wait_us = patience.wait_us(self.now_us(), *long_waits);
-        let error = match timeout(Duration::from_micros(wait_us), self.ask(&to, request)).await {
+        let wait_us = patience.wait_us(self.now_us(), setbacks.long_waits);
+        let outcome = timeout(Duration::from_micros(wait_us), self.ask(&to, request)).await;
+        let has_failed = matches!(outcome, Ok(Ok(Response { status: 500, .. }) | Err(NoResponse::Closed(_))));
+        let error = match outcome {
             Ok(Ok(response)) if asking::is_known(response.status) => return self.learn(operation, attempt, response),
             Ok(Ok(Response { status, body, .. })) => asking::unsettled(&to, status, &body),
             Ok(Err(error)) => format!("{to}: {error}"),
             Err(_) => {
-                *long_waits += u32::from(wait_us >= patience.long_us());
+                setbacks.long_waits += u32::from(wait_us >= patience.long_us());
                 format!("{to} gave no answer in time")
             }
         };
         self.pending.borrow_mut().unknown(id);
-        record(customer, What::OperationUnknown { operation: id, attempt, error });
+        record(customer, What::OperationUnknown { operation: id, attempt, error: error.clone() });
+        if has_failed && self.work.updated.contains(&to) {
+            let (line, in_a_row) = (format!("{} {}", request.method, operation.path), failures + 1);
+            note(Note::Failed(FailedRequest { operation: id, host: to.clone(), line, error, in_a_row }));
+            setbacks.failing = Some((to, in_a_row));
+        }
         let usual_us = asking::back_off_us(settings, chance, id, attempt);
         let slow_us = usual_us << (attempt.saturating_sub(QUICK_ATTEMPTS) / 2).min(5);
         let left_us = self.work.slows_until_us.saturating_sub(self.now_us());

@@ -18,8 +18,8 @@ use super::{Engine, Receivers, Run, masking};
 use crate::{
     hold,
     run_request::{
-        Audit, EVERYTHING_ENDS, Ending, Exit, KEEPS_RUNNING, READ_MODELS_KEEP_UP, RunRequest, STARTS_AGAIN,
-        UPDATE_PARKS_NO_KEY,
+        Audit, EVERYTHING_ENDS, Ending, Exit, FORMER_ROUTES_WORK, KEEPS_RUNNING, READ_MODELS_KEEP_UP, RunRequest,
+        STARTS_AGAIN, UPDATE_PARKS_NO_KEY,
     },
     script::ParsedPlan,
 };
@@ -118,6 +118,7 @@ impl Run {
             Some(Ending::DoesNotRestart(how)) => recorder.accuse(violation(STARTS_AGAIN, step, how.clone())),
             Some(Ending::StaleReadModel(how)) => recorder.accuse(violation(READ_MODELS_KEEP_UP, step, how.clone())),
             Some(Ending::ParkedByUpdate(how)) => recorder.accuse(violation(UPDATE_PARKS_NO_KEY, step, how.clone())),
+            Some(Ending::FormerRouteFails(how)) => recorder.accuse(violation(FORMER_ROUTES_WORK, step, how.clone())),
             Some(Ending::CallsForEver(how)) => {
                 let promise = everything_is_done::PROMISE;
                 recorder.accuse(violation((promise.name, promise.sentence), step, how.clone()));
@@ -150,15 +151,13 @@ impl Run {
             let ((name, sentence), source) = (READ_MODELS_KEEP_UP, "docs/reference/python-and-typescript.md");
             recorded.judged.push(Judged { name, sentence, source, checks: self.read_models, sometimes: Vec::new() });
         }
-        if self.replaced_instances > 0 && self.events > 0 {
-            let ((name, sentence), source) = (UPDATE_PARKS_NO_KEY, "docs/guides/test-services.md");
-            recorded.judged.push(Judged {
-                name,
-                sentence,
-                source,
-                checks: self.replaced_instances,
-                sometimes: Vec::new(),
-            });
+        for ((name, sentence), had_work) in
+            [(UPDATE_PARKS_NO_KEY, self.events > 0), (FORMER_ROUTES_WORK, self.succeeded > 0)]
+        {
+            let (source, checks) = ("docs/guides/test-services.md", self.replaced_instances);
+            if had_work && checks > 0 {
+                recorded.judged.push(Judged { name, sentence, source, checks, sometimes: Vec::new() });
+            }
         }
         let operations = (self.succeeded, self.refused, self.skipped);
         Ok(Carried { recorded, simulated_us: self.now_us, events: self.events, operations, panicked, stuck })

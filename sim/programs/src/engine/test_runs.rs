@@ -45,6 +45,7 @@ impl<S: Scenario> Engine<S> {
                 | Ending::DoesNotRestart(why)
                 | Ending::StaleReadModel(why)
                 | Ending::ParkedByUpdate(why)
+                | Ending::FormerRouteFails(why)
                 | Ending::CallsForEver(why)
                 | Ending::Unusable(why)
                 | Ending::BeyondLimits(why)

@@ -149,6 +149,7 @@ impl Run<'_> {
 
     fn take_record(&mut self, Record { node, what, .. }: Record) -> io::Result<()> {
         self.follow(&what);
+        self.updates.routes.observe(&what);
         self.faults.observe_request(&node, &what);
         self.memory.observe(&what, self.now_ns);
         // Trials before revision 2 keep their fingerprints, and so all their messages stay with the first customer.
@@ -164,6 +165,7 @@ impl Run<'_> {
     fn take_note(&mut self, note: Note) -> io::Result<()> {
         match note {
             Note::Ready(n) => self.starts[n].awaits_probe = false,
+            Note::Failed(request) => self.take_failed_request(request),
             Note::Load(id) => self.tables.loader.due = Some(id),
             Note::Written(_) => unreachable!("the loader takes it"),
             Note::Pass(us) => self.begin_long_wait(us)?,

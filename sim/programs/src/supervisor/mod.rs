@@ -16,7 +16,7 @@
 //! | `clients` | what clients are told, and the histories that they print |
 //! | `bus` | the records of the bus, and the programs at the other ends of its connections |
 //! | `mocks`, `http_end` | the faults of calls to external services; the supervisor's own HTTP |
-//! | `updates`, `restores` | a new release replaces a former one; a backup replaces the bus's store |
+//! | `updates`, `former_routes`, `restores` | a new release replaces a former one; a backup replaces the bus's store |
 //! | `phases` | from the start of the programs to the last look of the customers |
 //! | `trial`, `builds` | the runs of a recorded test; whether its services have today's code |
 //! | `deployment` | those with a restart, an outage or a second replica |
@@ -49,6 +49,7 @@ mod effort;
 mod exec;
 mod first_starts;
 mod folds;
+mod former_routes;
 mod health;
 mod hold;
 mod horizon;

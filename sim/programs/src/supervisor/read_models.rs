@@ -3,7 +3,10 @@
 //! While faults last, a read model may fail or lag. After them it has a limited time to reach each end of the log, and the
 //! run waits for it, so that inspections see current rows. Only the read models of running hosts count.
 
-use std::{collections::BTreeMap, io};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io,
+};
 
 use dacapo_core::{Position, ServiceName, Timestamp, readable::readable};
 use serde::Deserialize;
@@ -17,9 +20,13 @@ pub(super) const BEGIN: &str = "{\"dacapo_read_model\"";
 /// A handler's database has 20 seconds to recover. A read model gets these, and two of its longest pauses between attempts.
 const REACHES_WITHIN_US: u64 = 30_000_000;
 
-/// The read models that run, by the place of their host, their service and their name.
 #[derive(Debug, Default)]
-pub(super) struct ReadModels(BTreeMap<(usize, ServiceName, String), ReadModel>);
+pub(super) struct ReadModels {
+    /// By the place of their host, their service and their name.
+    running: BTreeMap<(usize, ServiceName, String), ReadModel>,
+    /// A rolling update may be the fix for these.
+    failed_before_update: BTreeSet<(ServiceName, String)>,
+}
 
 #[derive(Debug)]
 struct ReadModel {
@@ -54,9 +61,15 @@ struct ReportLine {
 }
 
 impl ReadModels {
+    /// Whether a read model of this host fails that had not failed before the rolling update.
+    pub(super) fn fail_since_update(&self, host: usize) -> bool {
+        let mut failing = self.running.iter().filter(|((n, ..), model)| *n == host && model.report.failure.is_some());
+        failing.any(|((_, service, name), _)| !self.failed_before_update.contains(&(service.clone(), name.clone())))
+    }
+
     /// Since when the run waits for one of them.
     pub(super) fn awaited_since(&self) -> Option<Timestamp> {
-        self.0.values().filter_map(|model| model.goal).map(|goal| Timestamp(goal.since_us)).min()
+        self.running.values().filter_map(|model| model.goal).map(|goal| Timestamp(goal.since_us)).min()
     }
 }
 
@@ -90,29 +103,38 @@ impl Run<'_> {
         };
         let Some(bus) = &mut self.bus else { return Ok(()) };
         let (id, life) = ((n, report.service.clone(), report.name.clone()), self.hosts[n].life);
-        let former = bus.read_models.0.remove(&id).filter(|former| former.life == life);
+        let former = bus.read_models.running.remove(&id).filter(|former| former.life == life);
         if report.stopped {
             return Ok(());
         }
+        if report.failure.is_some() && !self.updates.has_begun() {
+            bus.read_models.failed_before_update.insert((report.service.clone(), report.name.clone()));
+        }
         let goal = former.as_ref().and_then(|former| former.goal);
-        bus.read_models.0.insert(id, ReadModel { life, report, goal });
+        bus.read_models.running.insert(id, ReadModel { life, report, goal });
         if former.is_none() { self.tell(&Line::ReadModelBegun) } else { Ok(()) }
     }
 
     /// Ends the run if a read model is late. It is called once the faults are over.
     pub(super) fn judge_read_models(&mut self) {
-        if self.bus.as_ref().is_none_or(|bus| bus.read_models.0.is_empty()) {
+        if self.bus.as_ref().is_none_or(|bus| bus.read_models.running.is_empty()) {
             return;
         }
         let (now_us, within_us) = (self.plan_us(), self.allowed_ns(REACHES_WITHIN_US * US_NS) / US_NS);
         let Some(bus) = &mut self.bus else { return };
         let (end, hosts) = (bus.end_of_log(), &self.hosts);
-        bus.read_models.0.retain(|(n, ..), model| hosts[*n].life == model.life && hosts[*n].process.is_some());
+        bus.read_models.running.retain(|(n, ..), model| hosts[*n].life == model.life && hosts[*n].process.is_some());
         let mut late = None;
-        for ((n, _, name), model) in &mut bus.read_models.0 {
+        for ((n, _, name), model) in &mut bus.read_models.running {
             model.aim_at(end, now_us);
             if model.goal.is_some_and(|goal| now_us > goal.since_us + within_us) {
-                late = Some(format!("the read model {} of {} {}", readable(name), hosts[*n].name, model.trouble(end)));
+                let release = if self.updates.runs_former_release(*n) { "the former release at " } else { "" };
+                late = Some(format!(
+                    "the read model {} of {release}{} {}",
+                    readable(name),
+                    hosts[*n].name,
+                    model.trouble(end)
+                ));
                 break;
             }
         }

@@ -3,6 +3,7 @@
 //! * A turn begins at its time in the plan, but only when the host before it is up again.
 //! * A real update takes minutes. So a host keeps its former release for as long as that fails at an event. If the bus parks the
 //!   key, that violates `update_parks_no_key`, unless a fault disturbs a host at that moment.
+//! * It also keeps it while a read model or a route fails. `read_models` and `former_routes` judge those after the faults.
 //! * Failures at a type count for nothing if they began before the update, which may be their fix.
 //! * In the end, the types that only the former release takes are given up, as an administrator would.
 
@@ -15,6 +16,7 @@ use std::{
 
 use dacapo_core::{
     Event, EventType, Key, NodeName, ServiceName,
+    readable::readable,
     store::{Commit, LaneChange, LaneRecord},
     streams::Instead,
     wire::ToBus,
@@ -24,7 +26,9 @@ use dacapo_properties::log::Log;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
 use super::{
-    Run, SECOND_NS, US_NS, host,
+    Run, SECOND_NS, US_NS,
+    former_routes::FormerRoutes,
+    host,
     http_end::{self, HttpEnd},
     starts::RESTART_NS,
 };
@@ -56,11 +60,18 @@ pub(super) struct Updates {
     services: BTreeMap<u64, ServiceName>,
     former_types: BTreeMap<ServiceName, BTreeSet<EventType>>,
     present_types: BTreeMap<ServiceName, BTreeSet<EventType>>,
-    /// The lanes at whose next event a former release has failed last, with its host.
-    failing: BTreeMap<(ServiceName, Key), (usize, Arc<Event>)>,
+    /// The lanes at whose next event a former release has failed last, with that failure.
+    failing: BTreeMap<(ServiceName, Key), Failure>,
     failed_before: BTreeSet<(ServiceName, EventType)>,
+    pub(super) routes: FormerRoutes,
     /// The bus drops a request whose connection is closed.
     giving_up: Vec<HttpEnd>,
+}
+
+struct Failure {
+    host: usize,
+    event: Arc<Event>,
+    reason: String,
 }
 
 #[derive(Clone, Copy)]
@@ -106,8 +117,16 @@ impl Updates {
         !self.turns.is_empty()
     }
 
+    pub(super) const fn has_begun(&self) -> bool {
+        self.current.is_some()
+    }
+
+    pub(super) fn runs_former_release(&self, host: usize) -> bool {
+        self.former_hosts.contains(&host)
+    }
+
     fn is_planned(&self) -> bool {
-        self.has_turns_left() || self.current.is_some()
+        self.has_turns_left() || self.has_begun()
     }
 
     /// Takes a frame that the bus has received from a host.
@@ -129,7 +148,8 @@ impl Updates {
                 if self.current.is_none() {
                     self.failed_before.insert(handler);
                 } else if is_former && !self.failed_before.contains(&handler) {
-                    self.failing.insert(lane, (host, Arc::clone(&entry.event)));
+                    let reason = readable(nack.text()).into_owned();
+                    self.failing.insert(lane, Failure { host, event: Arc::clone(&entry.event), reason });
                 } else {
                     self.failing.remove(&lane);
                 }
@@ -215,8 +235,11 @@ impl Run<'_> {
     fn must_wait(&self, turn: Turn) -> bool {
         let Some(Turn { host: before, .. }) = self.updates.current else { return false };
         let is_up = self.starts[before].is_settled();
-        let is_failing = self.updates.failing.values().any(|(host, _)| *host == turn.host);
-        let may_wait = self.plan_us() < self.request.plan.settings.duration_us + OVERDUE_MAX_US;
+        let is_failing = self.updates.failing.values().any(|failure| failure.host == turn.host)
+            || self.updates.routes.fail_at(turn.host)
+            || self.bus.as_ref().is_some_and(|bus| bus.read_models.fail_since_update(turn.host));
+        let may_wait =
+            self.plan_us() < self.request.plan.settings.duration_us + self.allowed_ns(0) / US_NS + OVERDUE_MAX_US;
         self.down_for_update(before).is_some() || (may_wait && (is_failing || !is_up))
     }
 
@@ -225,11 +248,11 @@ impl Run<'_> {
         for done in &commit.completions {
             self.updates
                 .failing
-                .retain(|(service, _), (_, event)| *service != done.service || event.position != done.position);
+                .retain(|(service, _), it| *service != done.service || it.event.position != done.position);
         }
         for change in &commit.lanes {
-            if let LaneChange::Put(LaneRecord { service, key, parked: Some(reason), .. }) = change
-                && let Some((host, event)) = self.updates.failing.get(&(service.clone(), key.clone()))
+            if let LaneChange::Put(LaneRecord { service, key, parked: Some(_), .. }) = change
+                && let Some(Failure { host, event, reason }) = self.updates.failing.get(&(service.clone(), key.clone()))
                 && !self.faults.active().any(|(fault, _)| disturbs_hosts(fault.family))
             {
                 self.end(Ending::ParkedByUpdate(format!(
