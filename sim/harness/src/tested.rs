@@ -186,19 +186,25 @@ impl Tested {
         [self.routes.findings(), self.probable_mistakes()].concat()
     }
 
+    /// The word before the number of a run.
+    fn run_noun(&self) -> &'static str {
+        if self.routes.is_empty() { "seed" } else { "trial" }
+    }
+
     fn probable_mistakes(&self) -> Vec<Warning> {
+        let noun = self.run_noun();
         let named = |name: &'static str| move |text: String| Warning::new(name, Severity::Warning, text);
-        let mut all = self.warned.warnings();
+        let mut all = self.warned.warnings(noun);
         all.extend(self.clients.doubts().map(named("unjudged_clients")));
-        all.extend(self.losers.sentences().map(named("repeated_conflicts")));
-        all.extend(self.seen_in_log.sentences().map(named("ticks_and_calls")));
-        if let Some(text) = self.changed_keys.sentence() {
+        all.extend(self.losers.sentences(noun).map(named("repeated_conflicts")));
+        all.extend(self.seen_in_log.sentences(noun).map(named("ticks_and_calls")));
+        if let Some(text) = self.changed_keys.sentence(noun) {
             all.push(Warning::new(one_key_per_intent::PROMISE.name, Severity::IfStrict, text));
         }
         if let Some((seed, violation)) = &self.expired_session {
             let text = format!(
                 "a violation was not counted, since 401 or 403 after a jump of time may be an expired session \
-                 (first in seed {seed}): {violation}"
+                 (first in {noun} {seed}): {violation}"
             );
             all.push(Warning::new("expired_session", Severity::Warning, text));
         }
@@ -217,7 +223,7 @@ impl Tested {
     /// The keys that the simulator has retried and production would have left parked, in sentences.
     #[doc(hidden)]
     pub fn parked(&self) -> Vec<String> {
-        self.parked.sentences()
+        self.parked.sentences(self.run_noun())
     }
 
     /// The programs that are instances of services, and have reported nothing of their states.
@@ -586,6 +592,17 @@ mod tests {
         assert_eq!(sum.never_called(), ["a was never called"]);
         sum.add(&run(true, true, false));
         assert_eq!((sum.in_vain().len(), sum.never_called().len()), (0, 0));
+    }
+
+    #[test]
+    fn a_warning_calls_the_run_of_a_test_a_trial() {
+        let warned = r#"{"no_server_error": {"runs": 1, "first": [[1, 7, "app-0 sent 500"]]}}"#;
+        let mut tested = Tested { warned: serde_json::from_str(warned).expect("is valid"), ..Tested::default() };
+        assert_eq!(tested.suspicious(), ["no_server_error would fail in 1 run\n  seed 1: app-0 sent 500"]);
+
+        let routes = r#"{"routes": {"POST /a": {"raced": 1, "struck": 0, "violations": [], "has_warning": false}}}"#;
+        tested.routes = serde_json::from_str(routes).expect("is valid");
+        assert_eq!(tested.suspicious(), ["no_server_error would fail in 1 run\n  trial 1: app-0 sent 500"]);
     }
 
     #[test]

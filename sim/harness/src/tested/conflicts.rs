@@ -69,9 +69,9 @@ impl Losers {
         }
     }
 
-    pub(super) fn sentences(&self) -> impl Iterator<Item = String> {
-        self.0.iter().map(|(handler, Losses { most, runs, lowest_seed })| {
-            let seed = lowest_seed.map(|seed| format!(", first in seed {seed}")).unwrap_or_default();
+    pub(super) fn sentences(&self, noun: &'static str) -> impl Iterator<Item = String> {
+        self.0.iter().map(move |(handler, Losses { most, runs, lowest_seed })| {
+            let seed = lowest_seed.map(|seed| format!(", first in {noun} {seed}")).unwrap_or_default();
             format!(
                 "{} met up to {most} conflicts in a row, since a key that it demands kept changing ({}{seed}); give the \
                  frequent events a key of their own",

@@ -34,14 +34,14 @@ impl ChangedKeys {
         self.first = self.first.take().into_iter().chain(other.first.clone()).min();
     }
 
-    pub(super) fn sentence(&self) -> Option<String> {
+    pub(super) fn sentence(&self, noun: &str) -> Option<String> {
         let (seed, message) = self.first.as_ref()?;
         Some(format!(
             "{} does not hold, which fails a strict campaign: {} ({}{}); give the call an idempotency key of its own",
             PROMISE.name,
             readable(message),
             count(self.runs, "run", "runs"),
-            seed.map(|seed| format!(", first in seed {seed}")).unwrap_or_default(),
+            seed.map(|seed| format!(", first in {noun} {seed}")).unwrap_or_default(),
         ))
     }
 }

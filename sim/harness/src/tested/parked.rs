@@ -49,11 +49,11 @@ impl Parked {
         }
     }
 
-    pub(super) fn sentences(&self) -> Vec<String> {
+    pub(super) fn sentences(&self, noun: &str) -> Vec<String> {
         let mut sentences = Vec::new();
         for (service, OfService { count, named }) in &self.0 {
             sentences.extend(named.iter().map(|Parking { seed, key, event, reason }| {
-                let seed = seed.map(|seed| format!("seed {seed}: ")).unwrap_or_default();
+                let seed = seed.map(|seed| format!("{noun} {seed}: ")).unwrap_or_default();
                 readable(&format!("{seed}the key {key} of {service} was parked at {event}: {reason}")).into_owned()
             }));
             let more = count.saturating_sub(named.len() as u64);
@@ -120,6 +120,6 @@ mod tests {
             sum.add(&run);
         }
         let last = ["seed 10: the key k of mails was parked at Paid: no", "and 15 more of mails"];
-        assert_eq!(sum.sentences()[9..], last);
+        assert_eq!(sum.sentences("seed")[9..], last);
     }
 }

@@ -55,9 +55,9 @@ impl SeenInLog {
         }
     }
 
-    pub(super) fn sentences(&self) -> impl Iterator<Item = String> {
-        self.0.iter().map(|(what, runs)| {
-            let seed = runs.lowest_seed.map(|seed| format!(", first in seed {seed}")).unwrap_or_default();
+    pub(super) fn sentences(&self, noun: &'static str) -> impl Iterator<Item = String> {
+        self.0.iter().map(move |(what, runs)| {
+            let seed = runs.lowest_seed.map(|seed| format!(", first in {noun} {seed}")).unwrap_or_default();
             format!("{what} ({}{seed})", count(runs.count, "run", "runs"))
         })
     }

@@ -66,10 +66,10 @@ impl Warned {
     }
 
     /// A warning for each property, with a line for each instance.
-    pub(super) fn warnings(&self) -> Vec<Warning> {
+    pub(super) fn warnings(&self, noun: &str) -> Vec<Warning> {
         let warning = |(property, Instances { runs, first }): (&String, &Instances)| {
             let lines = first.iter().map(|(seed, _, sentence)| {
-                format!("  {}{}", seed.map(|seed| format!("seed {seed}: ")).unwrap_or_default(), readable(sentence))
+                format!("  {}{}", seed.map(|seed| format!("{noun} {seed}: ")).unwrap_or_default(), readable(sentence))
             });
             let heading = format!("{property} would fail in {}", count(*runs, "run", "runs"));
             let advice = stand_in(first.iter().map(|it| it.2.as_str())).filter(|_| property == "no_unknown_host");
