@@ -1,7 +1,9 @@
 //! The manual's reference of commands, made from the command line's types. Nothing in it depends on the terminal, the
 //! environment or the version. The part of the page above its marker is not generated.
+//!
+//! The page says nothing twice: a flag or a note that an earlier verb has word for word becomes a link to that verb.
 
-use std::{env, fs, path::Path};
+use std::{collections::BTreeMap, env, fs, path::Path};
 
 use clap::{Arg, Command, CommandFactory as _};
 
@@ -10,6 +12,12 @@ use crate::{arguments::Arguments, client::default_bus};
 
 const PAGE: &str = "docs/reference/commands.md";
 const REWRITE: &str = "DACAPO_UPDATE_README=1 tools/test dacapo help::reference";
+
+/// The verbs that only contributors need. The page leaves their flags to `--help`.
+const SELF_TESTS: [&str; 3] = ["dacapo search", "dacapo crash", "dacapo bugs planted"];
+
+/// The rows and notes that the page has so far, each with the anchor of its section.
+type Anchors = BTreeMap<String, String>;
 
 #[test]
 fn the_page_of_commands_is_current() {
@@ -38,51 +46,67 @@ fn blocks() -> Vec<String> {
     let groups = GROUPS.iter().copied().chain([("Migrate", ["serviced"].as_slice())]);
     let mut overview = vec![row("task", "commands"), "|---|---|".to_owned()];
     let mut sections = Vec::new();
+    let mut anchors = Anchors::new();
     for (title, verbs) in groups {
         let links: Vec<String> = verbs.iter().map(|verb| format!("[`{verb}`](#dacapo-{verb})")).collect();
         overview.push(row(title, &links.join(", ")));
         for verb in verbs {
-            sections.extend(section(root.find_subcommand(verb).unwrap(), &root));
+            sections.extend(section(root.find_subcommand(verb).unwrap(), &mut anchors));
         }
     }
     let mut blocks = vec!["## All commands".to_owned(), overview.join("\n")];
-    blocks.extend(["## Global flags and exit codes".to_owned(), table(root.get_arguments())]);
-    blocks.extend(notes(&root));
+    blocks.extend(["## Global flags".to_owned(), table(root.get_arguments())]);
     blocks.extend(sections);
     blocks
 }
 
 /// The blocks of a verb, and of the verbs below it.
-fn section(verb: &Command, parent: &Command) -> Vec<String> {
+fn section(verb: &Command, anchors: &mut Anchors) -> Vec<String> {
+    let name = verb.get_bin_name().unwrap();
     let about = verb.get_long_about().or(verb.get_about()).unwrap().to_string();
-    let mut blocks = vec![
-        format!("## {}", verb.get_bin_name().unwrap()),
-        sentence(&about),
-        format!("```text\n{}\n```", verb.clone().render_usage()),
-    ];
-    let sim = parent.find_subcommand("sim").filter(|_| verb.get_name() != "sim");
-    let mut shared = Vec::new();
+    let mut blocks = vec![format!("## {name}"), sentence(&about)];
+    if SELF_TESTS.contains(&name) {
+        blocks.push("It tests Dacapo itself. `--help` has its flags.".to_owned());
+        return blocks;
+    }
+    let anchor = name.replace(' ', "-");
+    blocks.push(format!("```text\n{}\n```", verb.clone().render_usage()));
+    blocks.extend(flag_blocks(verb, &anchor, anchors));
+    let text = notes(verb).join("\n\n");
+    if let Some(earlier) = anchors.get(&text) {
+        blocks.push(format!("[The notes above](#{earlier}) apply here too."));
+    } else if !text.is_empty() {
+        anchors.insert(text.clone(), anchor);
+        blocks.push(text);
+    }
+    for below in verb.get_subcommands().filter(|below| !below.is_hide_set()) {
+        blocks.extend(section(below, anchors));
+    }
+    blocks
+}
+
+/// The tables of a verb's own flags, and links to those that it shares with earlier verbs.
+fn flag_blocks(verb: &Command, anchor: &str, anchors: &mut Anchors) -> Vec<String> {
+    let mut blocks = Vec::new();
+    let mut links = Vec::new();
     for (heading, flags) in by_heading(verb) {
-        let (of_sim, own): (Vec<&Arg>, Vec<&Arg>) =
-            flags.into_iter().partition(|flag| heading.is_some() && sim.is_some_and(|sim| has_the_same(sim, flag)));
-        shared.extend(of_sim.iter().map(|flag| format!("`--{}`", flag.get_long().unwrap())));
+        let mut own = Vec::new();
+        for flag in flags {
+            let first = anchors.entry(flag_row(flag)).or_insert_with(|| anchor.to_owned());
+            match flag.get_long() {
+                Some(long) if first.as_str() != anchor => links.push(format!("[`--{long}`](#{first})")),
+                _ => own.push(flag),
+            }
+        }
         if !own.is_empty() {
             blocks.extend(heading.map(|heading| format!("### {}: {heading}", verb.get_name())));
             blocks.push(table(own.into_iter()));
         }
     }
-    if !shared.is_empty() {
-        blocks.push(format!("It also takes these flags of [`sim`](#dacapo-sim): {}.", shared.join(", ")));
-    }
-    blocks.extend(notes(verb));
-    for below in verb.get_subcommands().filter(|below| !below.is_hide_set()) {
-        blocks.extend(section(below, verb));
+    if !links.is_empty() {
+        blocks.push(format!("Shared flags: {}.", links.join(", ")));
     }
     blocks
-}
-
-fn has_the_same(verb: &Command, flag: &Arg) -> bool {
-    verb.get_arguments().any(|other| other.get_id() == flag.get_id() && other.get_help() == flag.get_help())
 }
 
 /// The flags of a verb under their headings, without those that every verb has.
@@ -102,8 +126,12 @@ fn by_heading(verb: &Command) -> Vec<(Option<&str>, Vec<&Arg>)> {
 
 fn table<'a>(flags: impl Iterator<Item = &'a Arg>) -> String {
     let mut rows = vec![row("argument", "meaning"), "|---|---|".to_owned()];
-    rows.extend(flags.map(|flag| row(&spellings(flag), &meaning(flag))));
+    rows.extend(flags.map(flag_row));
     rows.join("\n")
+}
+
+fn flag_row(flag: &Arg) -> String {
+    row(&spellings(flag), &meaning(flag))
 }
 
 fn row(left: &str, right: &str) -> String {
