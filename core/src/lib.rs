@@ -32,6 +32,7 @@
 //! | [`timer`], [`tick`] | timers for keys, and timers at intervals |
 //! | [`call`] | calls to external services |
 //! | [`bookkeeping`], [`notice`] | events that an instance writes for itself; system events as lines of a log |
+//! | [`read_model`] | how an instance reports that a read model fails or lags |
 //! | [`digest`] | hashes that are the same in every version |
 //! | [`access`] | tokens, what they allow, and judging frames by them |
 //! | [`personal`] | personal values, and forgetting them |
