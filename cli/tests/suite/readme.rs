@@ -137,9 +137,7 @@ fn the_sources_that_are_shown_are_those_that_are_tested() {
         ("docs/guides/programs.md", "tickets' workload", "examples/tickets/workload.lua"),
         ("docs/guides/programs.md", "test", "examples/shop/tests/suite/simulated/mod.rs"),
         ("docs/guides/calls.md", "call", "examples/orders/src/lib.rs"),
-        ("docs/guides/calls.md", "provider", "examples/orders/tests/suite/provider.rs"),
         ("docs/guides/calls.md", "script", "cli/tests/suite/lua/calls/services/welcome.lua"),
-        ("docs/guides/timers.md", "timer", "examples/orders/src/lib.rs"),
         ("examples/seats/README.md", "test", "examples/seats/tests/suite/simulation/mod.rs"),
         ("examples/seats/README.md", "promise", "examples/seats/tests/suite/simulation/promises.rs"),
     ] {

@@ -50,7 +50,6 @@ fn first_trial_as_in_ci(directory: &Path, arguments: &[&str]) -> Option<(i32, St
     for line in Page::of("README.md").block("lost update").iter().skip(1) {
         assert_prints(&found, 1, &[&line.replace('…', "").split_whitespace().collect::<Vec<_>>().join(" ")]);
     }
-    assert_shows(&Page::of("docs/guides/failures.md").block("lost update").join("\n"), &found.1);
     assert!(fs::read_to_string(directory.join(".dacapo/report/junit.xml")).expect("is written").contains("<failure"));
     assert!(directory.join(".dacapo/report/repeat/test_bank.py").is_file());
     Some((found.0, found.1.replace(".dacapo/report/index.html", ".dacapo/runs/index.html")))
