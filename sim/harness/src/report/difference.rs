@@ -2,6 +2,7 @@
 
 use crate::{
     narrate::line,
+    plan::Plan,
     verify::{
         Difference,
         calls::{Call, FirstCall},
@@ -50,8 +51,9 @@ fn with_calls(traces: String, difference: &Difference) -> String {
 }
 
 /// The warning that two runs with equal traces make different system calls; `calls` is what [`of_calls`] says.
-pub(crate) fn of_calls_alone(seed: u64, calls: &str) -> String {
-    format!("{CALLS_DIFFER} of seed {seed} differ, although their traces are equal\n{calls}")
+pub(crate) fn of_calls_alone(plan: &Plan, calls: &str) -> String {
+    let noun = if plan.has_trial() { "trial" } else { "seed" };
+    format!("{CALLS_DIFFER} of {noun} {} differ, although their traces are equal\n{calls}", plan.seed)
 }
 
 /// The first system call that differs, if it is known, and the usual causes. The first runs differed after this step.

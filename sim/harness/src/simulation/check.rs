@@ -379,7 +379,7 @@ impl Runs<'_> {
             return Ok(());
         }
         let calls = first.differing_calls(&again, runner, plan, &self.options(plan)).map_err(wrong)?;
-        match Compared::of(plan.seed, traces, calls) {
+        match Compared::of(plan, traces, calls) {
             Compared::Equal => {}
             Compared::Calls(warning) => tally.tested.calls_differ = Some(warning),
             Compared::Traces(difference) => return Err(CheckError::NotDeterministic(difference)),

@@ -152,10 +152,10 @@ pub(crate) enum Compared {
 
 impl Compared {
     /// Puts together how traces and calls differ.
-    pub(crate) fn of(seed: u64, traces: Option<Box<Difference>>, calls: Option<String>) -> Self {
+    pub(crate) fn of(plan: &Plan, traces: Option<Box<Difference>>, calls: Option<String>) -> Self {
         match (traces, calls) {
             (None, None) => Self::Equal,
-            (None, Some(calls)) => Self::Calls(report::difference::of_calls_alone(seed, &calls)),
+            (None, Some(calls)) => Self::Calls(report::difference::of_calls_alone(plan, &calls)),
             (Some(mut difference), calls) => {
                 if let Some(calls) = calls {
                     difference.add_calls(calls);
@@ -183,7 +183,7 @@ pub(crate) fn compare(
     if let Some(difference) = &mut traces {
         find_record(runner, plan, options, difference)?;
     }
-    Ok(Compared::of(plan.seed, traces, first.differing_calls(&second, runner, plan, options)?))
+    Ok(Compared::of(plan, traces, first.differing_calls(&second, runner, plan, options)?))
 }
 
 /// Adds the first record that differs, and what led to it, if further runs differ too.
