@@ -15,7 +15,7 @@
 //! | circumstance | the same requests without it | `circumstances` |
 //!
 //! A response with a good status is a refusal only if its structure differs from the calm confirmation, and a baseline without
-//! that request explains the run.
+//! that request explains the run. That to a repeat must also say so (`repeats`).
 //!
 //! **Some differences only warn** (`weight`): those in bookkeeping, rows that later requests repair, and a call in doubt. So
 //! does what a retry or two minutes mend, what any restart loses, what a power cut loses unless power cuts were named, a
@@ -44,6 +44,7 @@ mod providers;
 mod race;
 mod reads;
 mod recurring;
+mod repeats;
 mod restarted;
 pub(super) mod scheduled;
 mod server_errors;

@@ -3,11 +3,10 @@
 //! The state must be that of some order. Only then do the racers' own responses matter.
 
 use dacapo_harness::plan::{Piece, TrialRequest};
-use serde_json::Value;
 
 use super::{
     Conditions, IN_ORDER, Judge, Judgement, Mismatch, ONLY_FIRST, REVERSED, Ruling, Severity, TrialKind, Verdict,
-    severity_of,
+    repeats, severity_of,
     weight::{Fit, excess_of, is_of_response},
 };
 use crate::{
@@ -254,7 +253,9 @@ impl Judge<'_> {
         let in_turn = self.calm(IN_ORDER)?;
         let (Some(first), Some(second)) = (racer(&in_turn, 0), racer(&in_turn, 1)) else { return Ok(false) };
         let (confirmation, repeat) = (&first.answer, &second.answer);
-        let are_confirmed = racers.iter().all(|it| it.answer.is_good() && it.answer.has_shape_of(confirmation));
+        let confirms =
+            |own: &Answer| own.is_good() && own.has_shape_of(confirmation) && !repeats::is_refused(own, confirmation);
+        let are_confirmed = racers.iter().all(|it| confirms(&it.answer));
         // Whoever deletes what is gone has what they asked for.
         let is_gone = second.line.starts_with("DELETE ") && matches!(repeat.status, 404 | 410);
         if !are_confirmed || is_gone || repeat.has_failed() {
@@ -263,12 +264,8 @@ impl Judge<'_> {
         if !repeat.is_good() {
             return Ok(true);
         }
-        // A 200 after a 201 says that the object exists, and two pages differ for many reasons.
-        let is_success_too = confirmation.status == 201
-            || confirmation.is_page()
-            || repeat.has_shape_of(confirmation)
-            || confirms_again(repeat, confirmation);
-        Ok(!is_success_too && matches!(self.best_fit(&in_turn, &[ONLY_FIRST])?, Fit::Explains(_)))
+        Ok(repeats::is_refused(repeat, confirmation)
+            && matches!(self.best_fit(&in_turn, &[ONLY_FIRST])?, Fit::Explains(_)))
     }
 
     /// Whether a racer was confirmed as when it comes first, although it is refused when it comes last.
@@ -281,7 +278,20 @@ impl Judge<'_> {
         if !own.answer.is_success() || own_shape != confirmed || refused == confirmed {
             return Ok(false);
         }
+        let is_repeat = self.trial.revision >= 3 && self.are_racers_equal() && refusal.answer.is_good();
+        if is_repeat && !repeats::is_refused(&refusal.answer, &confirmation.answer) {
+            return Ok(false);
+        }
         Ok(!refusal.answer.is_success() || matches!(self.best_fit(&as_last, &[without])?, Fit::Explains(_)))
+    }
+
+    /// Whether the test itself sends one request twice, and these two race.
+    fn are_racers_equal(&self) -> bool {
+        let [first, second] = [0, 1].map(|place| {
+            let request = self.trial.request(self.trial.tried[place])?;
+            Some((&request.method, &request.path, &request.headers, &request.body))
+        });
+        first == second
     }
 
     fn is_copy(&self) -> bool {
@@ -297,15 +307,6 @@ impl Search {
 
 pub(super) fn racer(run: &Played, place: usize) -> Option<&Heard> {
     run.of(Part::Tried(place)).next()
-}
-
-/// Whether the response to a repeat says all that the confirmation says, and only adds a remark such as `"already": true`.
-fn confirms_again(repeat: &Answer, confirmation: &Answer) -> bool {
-    let (Some(Value::Object(again)), Some(Value::Object(first))) = (repeat.json(), confirmation.json()) else {
-        return false;
-    };
-    let adds_error = again.keys().any(|name| !first.contains_key(name) && name.to_lowercase().starts_with("err"));
-    !first.is_empty() && !adds_error && first.iter().all(|(name, value)| again.get(name) == Some(value))
 }
 
 /// When the later of the racers has got its response.

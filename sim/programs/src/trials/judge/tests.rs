@@ -428,17 +428,24 @@ fn two_confirmed_copies_are_a_finding_if_the_second_is_refused_in_turn() {
 }
 
 #[test]
-fn a_repeat_that_is_confirmed_with_a_remark_is_no_refusal() {
+fn a_repeat_with_a_good_status_is_refused_only_if_it_says_so() {
     const LIKED: &str = r#"{"liked":true}"#;
-    let copies = |second: &str| {
-        showing(1).with_response(Part::Tried(0), 1, 200, LIKED).with_response(Part::Tried(1), 1, 200, second)
-    };
-    for (repeat, expected) in [
-        (r#"{"liked":true,"already":true}"#, Verdict::AnswersOnly),
-        (r#"{"liked":true,"error":"twice"}"#, Verdict::OneIsRefused),
-        (r#"{"liked":false}"#, Verdict::OneIsRefused),
+    for (first, repeat, expected) in [
+        (LIKED, r#"{"liked":true,"already":true}"#, Verdict::AnswersOnly),
+        (LIKED, r#"{"message":"already liked","error":null}"#, Verdict::AnswersOnly),
+        (LIKED, "", Verdict::AnswersOnly),
+        (r#"{"created":true}"#, r#"{"created":false}"#, Verdict::AnswersOnly),
+        (r#"{"cached":false}"#, r#"{"cached":true}"#, Verdict::AnswersOnly),
+        (r#"{"added":["a"]}"#, r#"{"added":[]}"#, Verdict::AnswersOnly),
+        (LIKED, r#"{"liked":true,"error":"twice"}"#, Verdict::OneIsRefused),
+        (LIKED, r#"{"liked":false}"#, Verdict::OneIsRefused),
+        (r#"{"status":"ok"}"#, r#"{"status":"rejected"}"#, Verdict::OneIsRefused),
+        (r#"{"book":{"userErrors":[]}}"#, r#"{"book":{"userErrors":["taken"]}}"#, Verdict::OneIsRefused),
     ] {
-        assert_eq!(verdict(&trying(&[1, 1], None), || copies(LIKED), |_| copies(repeat)), Some(expected), "{repeat}");
+        let copies = |second: &str| {
+            showing(1).with_response(Part::Tried(0), 1, 200, first).with_response(Part::Tried(1), 1, 200, second)
+        };
+        assert_eq!(verdict(&trying(&[1, 1], None), || copies(first), |_| copies(repeat)), Some(expected), "{repeat}");
     }
 }
 
