@@ -327,13 +327,20 @@ impl Suite {
         if trial.tries_refusal {
             trial.untested = self.why_untested(&trial.route);
         }
-        let mut trial = self.surveyor.with_passable_hold(&trial).unwrap_or(trial);
+        let mut trial = self.surveyor.with_passable_hold(&trial, self.survey_of_held(&trial)).unwrap_or(trial);
         trial.secrets = request::secrets_in(&trial.requests);
         trial.state_tables = learned.state_tables(&trial);
         trial.doubtful_tables = learned.doubtful_tables(&trial);
         details.trial = Some(trial);
         plan.set_details(&details);
         Ok(plan)
+    }
+
+    /// The survey of the request that a trial holds, if that is the tried one of a target.
+    fn survey_of_held(&self, trial: &Trial) -> Option<&Survey> {
+        let (Some(Aim::Hold(_)), &[held, _]) = (&trial.aim, &trial.tried[..]) else { return None };
+        let position = self.targets.iter().position(|target| target.requests.contains(&held))?;
+        self.survey(position).ok().filter(|survey| survey.trial.tried[0] == held)
     }
 
     /// The pairs that race in the turns of a route. A read or a refused request is held in the turn of its rival.

@@ -14,7 +14,7 @@ use dacapo_harness::plan::{Aim, Hold, Step, Trial};
 use super::{
     conflicts::Usage,
     races,
-    survey::{Surveyor, without_rival},
+    survey::{Survey, Surveyor, without_rival},
 };
 use crate::{
     observe::Point,
@@ -30,25 +30,25 @@ enum Reply<'a> {
 
 impl Surveyor {
     /// The trial with a hold that its rival can get past; none if it stays as it is. If one of the short runs fails, so does the
-    /// trial itself, which then says why.
-    pub(super) fn with_passable_hold(&self, trial: &Trial) -> Option<Trial> {
+    /// trial itself, which then says why. `survey` is that of the held request, if that has one.
+    pub(super) fn with_passable_hold(&self, trial: &Trial, survey: Option<&Survey>) -> Option<Trial> {
         let (Some(Aim::Hold(hold)), [_, _]) = (&trial.aim, &trial.tried[..]) else { return None };
         if *hold != Hold::of(hold.step.clone()) {
+            return None;
+        }
+        if survey.is_some_and(|it| self.lets_copy_pass(&it.trial, &it.footprint.accesses, &hold.step)) {
             return None;
         }
         let mut unaimed = trial.clone();
         unaimed.aim = None;
         let own = self.footprint(&unaimed).ok()?.accesses;
         let held = own.iter().position(|access| access.step.as_ref() == Some(&hold.step))?;
-        let Some(link) = own[held].link else {
+        if own[held].link.is_none() {
             let earlier = end_of_last_connection(&own[..held], &hold.step)?;
             unaimed.aim = Some(Aim::Hold(Hold::of(earlier)));
             return self.is_rival_stuck(trial, &hold.step).then_some(unaimed);
-        };
-        let first_write = own.iter().find(|access| access.link == Some(link) && !access.writes.is_empty());
-        let single = without_rival(&unaimed);
-        let sample = first_write.unwrap_or(&own[held]).step.as_ref()?;
-        if !self.is_rival_stuck(&races::twice(&single), sample) || !self.is_rival_stuck(trial, &hold.step) {
+        }
+        if self.lets_copy_pass(&without_rival(&unaimed), &own, &hold.step) || !self.is_rival_stuck(trial, &hold.step) {
             return None;
         }
         let reversed = Self::reversed(&unaimed);
@@ -61,6 +61,15 @@ impl Surveyor {
         hold.is_of_reply = true;
         trial.aim = Some(Aim::Hold(hold));
         Some(trial)
+    }
+
+    /// Whether this step is a message to a store, and a copy of its request gets past a hold at that store.
+    fn lets_copy_pass(&self, single: &Trial, accesses: &[Access], step: &Step) -> bool {
+        let held = accesses.iter().find(|access| access.step.as_ref() == Some(step));
+        let Some(held) = held.filter(|access| access.link.is_some()) else { return false };
+        let first_write = accesses.iter().find(|access| access.link == held.link && !access.writes.is_empty());
+        let sample = first_write.unwrap_or(held).step.as_ref();
+        sample.is_none_or(|sample| !self.is_rival_stuck(&races::twice(single), sample))
     }
 
     fn is_rival_stuck(&self, trial: &Trial, step: &Step) -> bool {
