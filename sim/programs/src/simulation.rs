@@ -23,7 +23,7 @@ use crate::{
     entry::{self, AnyError},
     error::ForkServerError,
     program::{self, Program},
-    swarm::{LASTING, USUAL_RUN_US},
+    swarm::{LASTING, OPERATIONS, USUAL_RUN_US},
     system::SystemSpec,
     trials::{Test, TrialRunner},
 };
@@ -44,6 +44,8 @@ pub struct Simulation {
     recovery: Duration,
     /// Whether runs may be longer than its profile says.
     may_lengthen: bool,
+    /// Whether the clients of such a run may get more operations.
+    may_add_operations: bool,
     /// The kinds of faults that no program meets.
     without: Vec<Family>,
     client: Option<usize>,
@@ -65,6 +67,7 @@ impl Simulation {
             settle: SETTLE,
             recovery: Duration::ZERO,
             may_lengthen: false,
+            may_add_operations: false,
             without: Vec::new(),
             client: None,
             details: PlanDetails::default(),
@@ -104,7 +107,9 @@ impl Simulation {
         let usual = Profile::swarm();
         simulation = simulation.lasting(compose.lasting().unwrap_or(Duration::from_micros(usual.duration_us)));
         simulation.may_lengthen = compose.lasting().is_none();
-        simulation.operations(compose.operations().unwrap_or(usual.operations))
+        simulation = simulation.operations(compose.operations().unwrap_or(usual.operations));
+        simulation.may_add_operations = compose.operations().is_none();
+        simulation
     }
 
     /// Adds the real bus as the host `bus`, on SQLite and a simulated disk. Programs find its address in the variable
@@ -284,7 +289,7 @@ impl Simulation {
 
     /// The approximate number of operations in a run; the default is 40. [Clients](Program::client) share them out.
     pub fn operations(mut self, operations: usize) -> Self {
-        self.definition.profile.operations = operations;
+        (self.definition.profile.operations, self.may_add_operations) = (operations, false);
         self
     }
 
@@ -356,6 +361,9 @@ impl Simulation {
             self.programs.iter().map(|program| (&program.spec.service, program.spec.instances)).collect();
         let mut definition = self.definition.clone();
         let mut profile = definition.profile.clone();
+        if self.may_lengthen && !self.may_add_operations && profile.operations == Profile::swarm().operations {
+            profile.name = format!("{}{OPERATIONS}{}", profile.name, profile.operations);
+        }
         if profile.duration_us == USUAL_RUN_US && !(self.may_lengthen && definition.planned.is_empty()) {
             profile.name = format!("{}{LASTING}{}ms", profile.name, USUAL_RUN_US / 1_000);
         }

@@ -38,6 +38,9 @@ pub enum Warning {
     /// `no_orphaned_call`: a restore loses a whole workflow of which a mock has carried out a call. No service knows of that call
     /// unless the request is repeated.
     OrphanedCall,
+    /// `no_unsplit_peers`: servers talk to each other as peers, but their settings show no cluster, so no run splits them for
+    /// long. List them in the variable `DACAPO_PEERS` of one.
+    UnsplitPeers,
 }
 
 impl Warning {
@@ -53,6 +56,7 @@ impl Warning {
         Self::EarlyRead,
         Self::Unhealthy,
         Self::OrphanedCall,
+        Self::UnsplitPeers,
     ];
 
     /// The name of its property, and the sentence.
@@ -70,6 +74,7 @@ impl Warning {
             Self::EarlyRead => ("no_early_read", "the last read of a set or a queue comes after the faults"),
             Self::Unhealthy => ("no_unhealthy_start", "every health check succeeds within its retries"),
             Self::OrphanedCall => ("no_orphaned_call", "no restore loses the request behind a call that took effect"),
+            Self::UnsplitPeers => ("no_unsplit_peers", "servers that talk as peers are known as a cluster"),
             Self::UnreadableAssertion => ("no_unreadable_assertion", "every assertion of a program can be read"),
         }
     }

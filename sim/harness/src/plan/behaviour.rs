@@ -101,6 +101,8 @@ pub struct Behaviour {
     pub waits_for_jobs: bool,
     /// Installed programs find their sockets in `/proc/net`, and all find the processes that have them.
     pub visible_sockets: bool,
+    /// A run warns of servers that talk as peers, and are not known as a cluster.
+    pub watches_peers: bool,
 }
 
 impl Plan {
@@ -166,6 +168,7 @@ impl Plan {
             step_reports: details.revision >= 3,
             waits_for_jobs: details.revision >= 3,
             visible_sockets: details.revision >= 3,
+            watches_peers: details.revision >= 3,
         }
     }
 }

@@ -190,6 +190,7 @@ impl Run<'_> {
                     self.record(&simulator(), What::Program(InProgram::NoServerReached))?;
                 }
                 self.warn_of_early_read()?;
+                self.warn_of_unsplit_peers()?;
                 self.enter(Phase::Settling, self.request.system.settle_us * US_NS);
             }
             Phase::Inspecting if are_done => self.end(Ending::Done),

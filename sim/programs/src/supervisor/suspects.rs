@@ -8,7 +8,11 @@ use std::{
 use dacapo_core::trace::{InProgram, What};
 
 use super::{Run, runtimes::Failure};
-use crate::{run_request::Ending, warning::Warning};
+use crate::{
+    run_request::Ending,
+    swarm::{PEERS, unsplit},
+    warning::Warning,
+};
 
 /// Records of one kind of warning that a host has in a run.
 const WARNINGS_MAX: usize = 3;
@@ -29,6 +33,26 @@ impl Run<'_> {
         }
         let property = warning.words().0.to_owned();
         self.record(&self.names[n].clone(), What::Program(InProgram::Warning { property, text }))
+    }
+
+    /// Warns of each cluster that the traffic of this run shows, and that plans do not know.
+    pub(super) fn warn_of_unsplit_peers(&mut self) -> io::Result<()> {
+        if !self.behaviour.watches_peers || !unsplit::has_partition(&self.request.plan) {
+            return Ok(());
+        }
+        for group in unsplit::groups(self.specs, &self.network.met) {
+            let Some(&first) = group.first() else { continue };
+            let others: Vec<&str> = group.iter().skip(1).map(|n| self.specs[*n].name.as_str()).collect();
+            let services: BTreeSet<&str> = group.iter().map(|n| self.specs[*n].service.as_str()).collect();
+            let text = format!(
+                "talks to {} as a peer, but they are never split as a cluster; give {} the variable {PEERS}={}, or {PEERS}= if it is in no cluster",
+                others.join(", "),
+                self.specs[first].service,
+                Vec::from_iter(services).join(","),
+            );
+            self.warn(first, Warning::UnsplitPeers, text)?;
+        }
+        Ok(())
     }
 
     /// Takes the first line of a message of HTTP. A 5xx is usual while programs start, and after a fault. Under a circumstance,

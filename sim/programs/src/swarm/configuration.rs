@@ -8,6 +8,9 @@ use crate::{
     system::{CodeSpec, HostSpec},
 };
 
+/// The variable in which a user lists the peers of a server.
+pub(crate) const PEERS: &str = "DACAPO_PEERS";
+
 /// A larger file is no configuration.
 const FILE_BYTES_MAX: u64 = 64 * 1_024;
 
@@ -44,11 +47,7 @@ enum Origin {
 
 impl Configuration {
     pub(super) fn of(host: &HostSpec, servers: &[&HostSpec]) -> Self {
-        let words = match &host.code {
-            CodeSpec::Program(path, arguments) => [&[path.display().to_string()], &arguments[..]].concat(),
-            CodeSpec::Command(words) => words.clone(),
-            CodeSpec::Function(_) => vec![format!("function-{}", host.service)],
-        };
+        let words = words_of(host);
         let known: BTreeSet<&str> = servers.iter().flat_map(|server| names_of(server)).collect();
         let mut all = Self { software: software(&words), settings: Vec::new(), mentions: Vec::new() };
         for (name, value) in &host.variables {
@@ -120,7 +119,21 @@ impl Configuration {
     }
 }
 
-fn names_of(host: &HostSpec) -> impl Iterator<Item = &str> {
+/// The value of [`PEERS`], if a host has that.
+pub(super) fn declared_peers(host: &HostSpec) -> Option<&str> {
+    host.variables.iter().rfind(|(name, _)| name == PEERS).map(|(_, value)| value.trim())
+}
+
+/// The command of a host.
+pub(super) fn words_of(host: &HostSpec) -> Vec<String> {
+    match &host.code {
+        CodeSpec::Program(path, arguments) => [&[path.display().to_string()], &arguments[..]].concat(),
+        CodeSpec::Command(words) => words.clone(),
+        CodeSpec::Function(_) => vec![format!("function-{}", host.service)],
+    }
+}
+
+pub(super) fn names_of(host: &HostSpec) -> impl Iterator<Item = &str> {
     host.network_names().chain([host.name.as_str()])
 }
 

@@ -9,6 +9,7 @@
 //! | `incidents` | faults that are aimed at a link |
 //! | `operations` | faults of external services, restores and rolling updates |
 //! | `splits` | partitions and pauses within a cluster |
+//! | `unsplit` | the peers that only traffic shows |
 
 mod configuration;
 mod drawing;
@@ -20,6 +21,7 @@ mod splits;
 mod style;
 #[cfg(test)]
 mod tests;
+pub(crate) mod unsplit;
 
 use dacapo_harness::{
     Family, Fault, Harm, Plan, Profile, Trigger,
@@ -30,6 +32,7 @@ use dacapo_harness::{
 };
 use dacapo_properties::Scenario;
 
+pub(crate) use self::configuration::PEERS;
 use self::{
     drawing::{AIMED_ID, Drawing},
     hosts::Struck,
@@ -48,6 +51,9 @@ pub(crate) const USUAL_RUN_US: u64 = 12_000 * MS;
 
 /// What stands in the name of a profile whose user has said how long runs last.
 pub(crate) const LASTING: &str = ":lasting=";
+
+/// What stands in the name of a profile whose user has said how many operations a run has.
+pub(crate) const OPERATIONS: &str = ":operations=";
 
 /// The kinds of faults that programs can meet.
 pub(crate) const FAMILIES: &[Family] = &[

@@ -3,18 +3,24 @@
 //! A cluster makes runs longer, and an application with replicas, workers and one database is none. So two servers are peers
 //! only for one of these reasons:
 //!
+//! * One lists the other in `DACAPO_PEERS`. A server that has this variable empty is in no cluster.
 //! * They are instances of one service, which names its instances, or names itself in a setting such as `--join`.
 //! * They run the same software, and name each other, or one does so in such a setting, or each advertises its own address.
 //! * One is called a replica or the like, and calls the other.
 //! * Each has the address of the other, and neither calls a server that does not call back.
 //! * They are among three or more that run the same software, and that have no other place for their data. A job may join
 //!   them, or their code may have their names.
+//!
+//! A run warns of the peers that these rules [miss](super::unsplit).
 
 use std::collections::BTreeSet;
 
 use dacapo_core::NodeName;
 
-use super::{configuration::Configuration, hosts::names};
+use super::{
+    configuration::{Configuration, declared_peers, names_of},
+    hosts::{host_names, names},
+};
 use crate::system::{Condition, HostSpec};
 
 /// Words in a setting that lists members.
@@ -31,32 +37,43 @@ const PRESUMED_MIN: usize = 3;
 
 /// The members of each cluster that faults may name. Each has at least two.
 pub(super) fn clusters(hosts: &[HostSpec]) -> Vec<Vec<NodeName>> {
-    let is_job = |host: &HostSpec| {
-        let completed = (host.service.clone(), Condition::Completed);
-        hosts.iter().any(|other| other.needs.contains(&completed))
-    };
-    let is_server = |it: &&HostSpec| !it.is_client && !it.is_test && !is_job(it) && it.network.public_names.is_empty();
-    if hosts.iter().filter(is_server).count() < 2 {
+    let servers: Vec<&HostSpec> = hosts.iter().filter(|host| is_server(host, hosts)).collect();
+    if servers.len() < 2 {
         return Vec::new();
     }
-    let servers = Servers::of(hosts.iter().filter(is_server).collect());
-    let mut groups: Vec<BTreeSet<usize>> = Vec::new();
+    let (servers, mut groups) = (Servers::of(servers), Vec::new());
     for one in servers.places() {
         let mut group: BTreeSet<usize> = servers.places().filter(|other| servers.is_peer_of(one, *other)).collect();
         group.extend(servers.presumed_peers(one));
         group.insert(one);
-        let (joined, apart): (Vec<_>, Vec<_>) = groups.into_iter().partition(|other| !other.is_disjoint(&group));
-        group.extend(joined.into_iter().flatten());
-        groups = apart;
-        groups.push(group);
+        merge(&mut groups, group);
     }
     let mut clusters = Vec::new();
     for group in groups {
-        let members = group.into_iter().map(|place| servers.hosts[place]).filter(|it| !it.is_spared && !it.is_bus);
+        let members = group.into_iter().map(|place| servers.hosts[place]).filter(|host| may_be_member(host));
         clusters.push(members.map(|host| host.name.clone()).collect::<Vec<_>>());
     }
     clusters.retain(|members| members.len() > 1);
     clusters
+}
+
+/// Whether one of these hosts is no client, test, job or mock.
+pub(super) fn is_server(host: &HostSpec, hosts: &[HostSpec]) -> bool {
+    let completed = (host.service.clone(), Condition::Completed);
+    let is_job = hosts.iter().any(|other| other.needs.contains(&completed));
+    !host.is_client && !host.is_test && !is_job && host.network.public_names.is_empty()
+}
+
+pub(super) fn may_be_member(server: &HostSpec) -> bool {
+    !server.is_spared && !server.is_bus && declared_peers(server) != Some("")
+}
+
+/// Adds a group, which takes in all those with which it shares a member.
+pub(super) fn merge(groups: &mut Vec<BTreeSet<usize>>, mut group: BTreeSet<usize>) {
+    while let Some(place) = groups.iter().position(|other| !other.is_disjoint(&group)) {
+        group.extend(groups.remove(place));
+    }
+    groups.push(group);
 }
 
 /// The servers of a system. Its functions take their places.
@@ -92,6 +109,10 @@ impl<'a> Servers<'a> {
     fn is_peer_of(&self, one: usize, other: usize) -> bool {
         let (host, peer) = (self.hosts[one], self.hosts[other]);
         let (own, peers) = (&self.configurations[one], &self.configurations[other]);
+        let mut declared = host_names(declared_peers(host).unwrap_or_default());
+        if declared.any(|name| names_of(peer).any(|known| known == name)) {
+            return true;
+        }
         if host.service == peer.service {
             return own.names_instance(peer) || own.names_beside(peer, OF_MEMBERS);
         }

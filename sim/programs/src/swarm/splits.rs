@@ -8,7 +8,7 @@ use dacapo_core::NodeName;
 use dacapo_harness::{Family, Fault, Harm, Plan, Profile, Trigger, draw::Stream, fault::points::Message};
 use dacapo_properties::Scenario;
 
-use super::{MS, hosts::Struck, style::nth_split};
+use super::{MS, OPERATIONS, hosts::Struck, style::nth_split};
 
 pub(super) const KINDS: [Family; 3] = [Family::Partition, Family::PartitionOneWay, Family::Pause];
 
@@ -92,17 +92,20 @@ pub(super) fn draw(plan: &mut Plan, cast: &Struck, kinds: &[Family], may_lengthe
     splits.faults
 }
 
-/// Gives the clients of a lengthened run more to do, and has the requests of customers drawn for all of its time.
+/// Draws the requests of customers for all the time of a lengthened run. Its clients get more to do, unless the user has said how much.
 pub(super) fn spread_work(plan: &mut Plan, scenario: &dyn Scenario, profile: &Profile) -> Result<(), String> {
     let run_us = plan.settings.duration_us;
     if run_us == profile.duration_us {
         return Ok(());
     }
-    let mut details = plan.details();
-    for operations in details.clients.values_mut() {
-        *operations *= (run_us / profile.duration_us).min(WORK_FACTOR_MAX);
+    let is_count_set = profile.name.contains(OPERATIONS) || profile.operations != Profile::swarm().operations;
+    if !is_count_set {
+        let mut details = plan.details();
+        for operations in details.clients.values_mut() {
+            *operations *= (run_us / profile.duration_us).min(WORK_FACTOR_MAX);
+        }
+        plan.set_details(&details);
     }
-    plan.set_details(&details);
     let mut stream = Stream::new(plan.seed, "workload");
     plan.operations = scenario.try_workload(&mut stream, profile.customers, profile.operations, run_us)?;
     Ok(())

@@ -224,6 +224,34 @@ fn an_application_with_its_stores_is_no_cluster() {
 }
 
 #[test]
+fn a_variable_joins_any_servers_or_takes_one_out() {
+    let mut unlike = servers("a=front, b:2=back, db=postgres");
+    unlike[0] = unlike[0].clone().variable(PEERS, "a, b");
+    assert_eq!(members(&unlike), "a-0 b-0 b-1");
+    assert_eq!(members(&[servers("m:3=raft").remove(0).variable(PEERS, "")]), "");
+}
+
+#[test]
+fn traffic_shows_the_peers_that_settings_do_not() {
+    const CUSTOMER: usize = 9;
+    for (text, calls, expected) in [
+        ("m:2=raft, db=postgres", vec![[0, 1], [0, 2]], vec![0, 1]),
+        ("a=kafka 1, b=kafka 2, zk=zk", vec![[0, 1], [1, 0], [0, 2]], vec![0, 1]),
+        ("a=front, b=back", vec![[0, 1], [1, 0]], vec![0, 1]),
+        ("a=redis, b=redis --port 7", vec![[1, 0], [CUSTOMER, 1]], vec![0, 1]),
+        ("a=raft b, b=raft a, c=arbiter", vec![[0, 1], [1, 0], [0, 2], [2, 0]], vec![0, 1, 2]),
+        ("m:3=raft", vec![[0, 1], [1, 2]], vec![]),
+        ("app:2=serve, db=postgres", vec![[0, 0], [0, 2], [1, 2], [CUSTOMER, 0]], vec![]),
+        ("app=serve, worker=work, db=postgres", vec![[0, 1], [1, 0], [0, 2]], vec![]),
+        ("a=shop front, b=shop back", vec![[0, 1], [CUSTOMER, 0]], vec![]),
+    ] {
+        let hosts: Vec<HostSpec> = servers(text).iter().flat_map(Program::hosts).collect();
+        let groups = unsplit::groups(&hosts, &calls.into_iter().collect());
+        assert_eq!(groups.into_iter().flatten().collect::<Vec<_>>(), expected, "{text}");
+    }
+}
+
+#[test]
 fn a_cluster_is_split_in_each_shape_for_up_to_a_minute_while_its_clients_reach_it_and_work() {
     let (mut shapes, mut lengths_ms) = (BTreeSet::new(), BTreeSet::new());
     for plan in plans(&five_peers(), &Profile::swarm()) {
@@ -246,11 +274,14 @@ fn a_cluster_is_split_in_each_shape_for_up_to_a_minute_while_its_clients_reach_i
 }
 
 #[test]
-fn splits_obey_the_length_and_the_kinds_that_a_user_sets() {
+fn splits_obey_the_length_the_operations_and_the_kinds_that_a_user_sets() {
     let has_split = |plan: &Plan| plan.faults.iter().any(splits::is_split);
     let short = plans(&five_peers(), &named("swarm:lasting=12000ms"));
     assert!(short.iter().any(has_split));
     assert!(short.iter().all(|plan| plan.settings.duration_us == USUAL_RUN_US && plan.operation_count() == 80));
+    for counted in [named("swarm:operations=80"), Profile { operations: 30, ..Profile::swarm() }] {
+        assert!(plans(&five_peers(), &counted).iter().all(|plan| plan.operation_count() == counted.operations as u64));
+    }
     let kinds = BTreeSet::from([Family::Partition, Family::Reset]);
     let chosen = plans(&five_peers(), &Faults::only(kinds.clone()).in_profile(Profile::swarm()));
     assert!(chosen.iter().any(|plan| has_split(plan) && plan.settings.duration_us > 60_000 * MS));

@@ -13,7 +13,7 @@ use std::{
     time::Duration,
 };
 
-use dacapo_programs::{Checker, Compose, prelude::*};
+use dacapo_programs::{Checker, Compose, Warning, prelude::*};
 
 /// Keeps a number, and sends it to its peer each second. It acknowledges a write although the peer may never hear of it.
 fn member() {
@@ -74,6 +74,22 @@ fn a_long_partition_between_peers_shows_a_stale_read_and_its_story_names_both_si
     for words in ["→ ok, acknowledged by a-0 at", "between them, fault #", "client-0: read, served by b-0 at"] {
         assert!(report.contains(words), "{report}");
     }
+}
+
+#[test]
+fn peers_that_only_traffic_shows_are_warned_of_until_they_are_listed() {
+    // Names of hosts have no case, but settings are searched only for the exact ones.
+    let (a, b) = (program("a", 1, member).variable("PEER", "B:70"), program("b", 1, member).variable("PEER", "A:70"));
+    let with = |first| {
+        Simulation::of_programs([first, b.clone(), program("client", 1, client).client()])
+            .faults(Faults::only([Family::Partition]))
+            .eventually(Checker::Register)
+            .always(Warning::UnsplitPeers)
+            .shrink_within(Duration::ZERO)
+    };
+    let report = with(a.clone()).try_check(seeds(1)).expect_err("they are not split").to_string();
+    assert!(report.contains("DACAPO_PEERS=a,b"), "{report}");
+    with(a.variable("DACAPO_PEERS", "a,b")).check(seeds(1));
 }
 
 /// Finds its listener as `ss -p` and `lsof` do.

@@ -1,0 +1,91 @@
+//! Finds the peers that a run's traffic shows and that [settings](super::peers) do not, so that no plan splits them.
+//!
+//! A server talks to another as its peer if it calls that one, and:
+//!
+//! * both are instances of one service; or
+//! * both have one command, and the other calls back; or
+//! * the other calls back, or both have one command and the caller is called too. That also fits two services of an
+//!   application, so it counts only if all their calls are of these kinds: they have no database.
+
+use std::collections::BTreeSet;
+
+use dacapo_harness::{Family, Plan, simulation::planned};
+
+use super::{configuration::words_of, peers};
+use crate::{system::HostSpec, topology};
+
+/// Whether a plan has drawn a partition. A campaign without any asks for no split.
+pub(crate) fn has_partition(plan: &Plan) -> bool {
+    let mut drawn = plan.faults.iter().filter(|fault| !planned::is_planned(fault));
+    drawn.any(|fault| matches!(fault.family, Family::Partition | Family::PartitionOneWay | Family::Isolate))
+}
+
+/// The groups of peers that lie in no one cluster. `calls` has each caller with whom it has reached. Numbers are places of hosts.
+pub(crate) fn groups(hosts: &[HostSpec], calls: &BTreeSet<[usize; 2]>) -> Vec<BTreeSet<usize>> {
+    let traffic = Traffic::of(hosts, calls);
+    let could_be_split = |place: usize| {
+        let host = &hosts[place];
+        peers::may_be_member(host) && !host.without.contains(&Family::Partition)
+    };
+    let mut groups = Vec::new();
+    for &call in &traffic.between_servers {
+        if call.into_iter().all(could_be_split) && traffic.is_of_peers(call) {
+            peers::merge(&mut groups, call.into());
+        }
+    }
+    if !groups.is_empty() {
+        for cluster in peers::clusters(hosts) {
+            groups.retain(|group| group.iter().any(|place| !cluster.contains(&hosts[*place].name)));
+        }
+    }
+    groups
+}
+
+struct Traffic<'a> {
+    hosts: &'a [HostSpec],
+    between_servers: BTreeSet<[usize; 2]>,
+    /// The hosts that any other has called, also a client.
+    called: BTreeSet<usize>,
+}
+
+impl<'a> Traffic<'a> {
+    fn of(hosts: &'a [HostSpec], calls: &BTreeSet<[usize; 2]>) -> Self {
+        let is_server = |place: usize| hosts.get(place).is_some_and(|host| peers::is_server(host, hosts));
+        let mut traffic = Self { hosts, between_servers: BTreeSet::new(), called: BTreeSet::new() };
+        for &[from, to] in calls {
+            // No partition parts two hosts that share a network.
+            if topology::owner(hosts, from) == topology::owner(hosts, to) {
+                continue;
+            }
+            traffic.called.insert(to);
+            if is_server(from) && is_server(to) {
+                traffic.between_servers.insert([from, to]);
+            }
+        }
+        traffic
+    }
+
+    fn is_of_peers(&self, call: [usize; 2]) -> bool {
+        let is_within_service = self.hosts[call[0]].service == self.hosts[call[1]].service;
+        if is_within_service || (self.is_mutual(call) && self.has_one_command(call)) {
+            return true;
+        }
+        let mut of_both = self.between_servers.iter().copied().filter(|[from, _]| call.contains(from));
+        of_both.all(|other| self.is_mutual(other) || (self.has_one_command(other) && self.called.contains(&other[0])))
+    }
+
+    fn is_mutual(&self, [from, to]: [usize; 2]) -> bool {
+        self.between_servers.contains(&[to, from])
+    }
+
+    fn has_one_command(&self, call: [usize; 2]) -> bool {
+        let [one, other] = call.map(|place| &self.hosts[place]);
+        one.root == other.root && one.directory == other.directory && plain_command(one) == plain_command(other)
+    }
+}
+
+/// A command without the long flags and the numbers, by which members differ.
+fn plain_command(host: &HostSpec) -> Vec<String> {
+    let words = words_of(host).into_iter().take_while(|word| !word.starts_with("--"));
+    words.map(|word| word.replace(char::is_numeric, "")).collect()
+}
