@@ -327,20 +327,15 @@ impl Suite {
         if trial.tries_refusal {
             trial.untested = self.why_untested(&trial.route);
         }
-        let mut trial = self.surveyor.with_passable_hold(&trial, self.survey_of_held(&trial)).unwrap_or(trial);
+        if matches!(trial.aim, Some(Aim::Hold(_))) {
+            trial = self.surveyor.with_passable_hold(&trial, self.survey_of(trial.tried[0])).unwrap_or(trial);
+        }
         trial.secrets = request::secrets_in(&trial.requests);
         trial.state_tables = learned.state_tables(&trial);
         trial.doubtful_tables = learned.doubtful_tables(&trial);
         details.trial = Some(trial);
         plan.set_details(&details);
         Ok(plan)
-    }
-
-    /// The survey of the request that a trial holds, if that is the tried one of a target.
-    fn survey_of_held(&self, trial: &Trial) -> Option<&Survey> {
-        let (Some(Aim::Hold(_)), &[held, _]) = (&trial.aim, &trial.tried[..]) else { return None };
-        let position = self.targets.iter().position(|target| target.requests.contains(&held))?;
-        self.survey(position).ok().filter(|survey| survey.trial.tried[0] == held)
     }
 
     /// The pairs that race in the turns of a route. A read or a refused request is held in the turn of its rival.
@@ -416,11 +411,16 @@ impl Suite {
 
     /// The trial of any request alone.
     fn single(&self, id: u32) -> Result<Trial, String> {
-        let target = self.targets.iter().position(|target| target.candidates().contains(&id));
-        match target.and_then(|position| self.survey(position).ok()).filter(|survey| survey.trial.tried == [id]) {
+        match self.survey_of(id) {
             Some(survey) => Ok(survey.trial.clone()),
             None => self.surveyor.shortest_trial(id),
         }
+    }
+
+    /// None unless this request is the tried one of a target.
+    fn survey_of(&self, id: u32) -> Option<&Survey> {
+        let position = self.targets.iter().position(|target| target.candidates().contains(&id))?;
+        self.survey(position).ok().filter(|survey| survey.trial.tried == [id])
     }
 
     /// The positions of the targets whose surveys have failed so far, each with the reason.
