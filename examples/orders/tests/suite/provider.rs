@@ -79,11 +79,6 @@ fn simulation(with_the_mistake: bool) -> Simulation {
         })
         .operations(30)
         .always(charged_once())
-        .accept(Acceptance::new(
-            "ends_as_in_baseline",
-            "DELETE /charges/* of payments takes effect twice; **",
-            "a second void changes nothing",
-        ))
         .strict()
 }
 

@@ -138,6 +138,10 @@ pub fn is_done(pending: &PendingOperations, progress: &LogProgress, services: &[
 /// What customers ask when all is done.
 pub fn inspections(scenario: &dyn Scenario, plan: &Plan) -> Vec<Operation> {
     let mut inspections = scenario.inspections(&plan.operations, first_inspection(plan));
+    if inspections.is_empty() {
+        let reads = plan.details().final_reads.into_iter().zip(first_inspection(plan)..u64::MAX);
+        inspections.extend(reads.map(|(read, id)| Operation { id, after: Vec::new(), ..read }));
+    }
     for inspection in &mut inspections {
         inspection.customer %= plan.settings.customers;
         inspection.at_us = 0;

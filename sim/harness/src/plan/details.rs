@@ -92,6 +92,10 @@ pub struct PlanDetails {
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ending: Option<crate::workflows::Sought>,
+    /// Reads that are sent at the end of a run whose scenario has none of its own.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub final_reads: Vec<Operation>,
     /// After the faults, time jumps from timer to timer until the workflows rest.
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -199,6 +203,11 @@ impl Plan {
         }
         if self.settings.store == StoreKind::Disk && self.details().brings_back.is_some() {
             return Err(PlanError::Malformed("`brings_back` needs a store in memory".to_owned()));
+        }
+        for read in self.details().final_reads {
+            if scenario.cast().iter().all(|(service, _)| *service != read.service) {
+                return Err(PlanError::Stranger { operation: read.id, name: format!("the service {}", read.service) });
+            }
         }
         self.check_time_jumps()?;
         trial.map(|trial| trial.check(scenario)).transpose()?;

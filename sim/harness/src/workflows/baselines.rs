@@ -10,7 +10,7 @@ use dacapo_core::workflow::StepKind;
 use super::run::{Run, TracedStep};
 use crate::{
     fault::{Fault, Harm, Trigger},
-    plan::{Plan, Settings, StoreKind},
+    plan::{Plan, Settings, StoreKind, TimeJump},
 };
 
 /// How long a message, a commit or a read takes.
@@ -22,6 +22,10 @@ pub(super) const GAP_US: u64 = 25_000;
 /// The longest that a request waits for the decision on the one before it.
 const WAIT_MAX_US: u64 = 3_000_000;
 
+/// Jumps of a second, then four times as long each, up to two years.
+const JUMPS: u32 = 14;
+const JUMP_GAP_US: u64 = 10 * GAP_US;
+
 /// Which baseline of a run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Baseline {
@@ -32,7 +36,11 @@ pub(super) enum Baseline {
     /// Each request when the run decided on it. Requests that compete for a key have the same winners then.
     AsDecided,
     /// As decided, a little later and with other random numbers. What differs between the two is noise.
-    Control,
+    DecidedControl,
+    /// The like control of the requests as they arrived.
+    ArrivedControl,
+    /// As arrived, with the rolling update and no other fault.
+    OnlyUpdate,
     /// As arrived, with the release from before a rolling update.
     FormerRelease,
 }
@@ -44,19 +52,18 @@ impl Baseline {
             Self::AsPlanned => Some(without_faults(plan)),
             Self::AsArrived => Some(retimed(plan, run, &BTreeMap::new())),
             Self::AsDecided => Some(retimed(plan, run, &decisions(run))),
-            Self::Control => {
-                let mut control = Self::AsDecided.plan(plan, run)?;
-                control.seed = !control.seed;
-                control.settings.commit_us = (2 * QUICK_US.0, 3 * QUICK_US.1);
-                control.settings.duration_us += WAIT_MAX_US;
-                for operation in &mut control.operations {
-                    operation.at_us += WAIT_MAX_US / 2;
-                }
-                Some(control)
+            Self::DecidedControl => Self::AsDecided.plan(plan, run).map(control_of),
+            Self::ArrivedControl => Self::AsArrived.plan(plan, run).map(control_of),
+            Self::OnlyUpdate => {
+                let faults = vec![update_of(plan)?.clone()];
+                Some(Plan { faults, ..Self::AsArrived.plan(plan, run)? })
             }
             Self::FormerRelease => {
-                let update = plan.faults.iter().find(|it| matches!(it.what, Harm::RollingUpdate { .. }))?;
+                let update = update_of(plan)?;
                 let mut former = Self::AsArrived.plan(plan, run)?;
+                if run.steps.iter().any(|step| step.kind == StepKind::Timer) {
+                    let_timers_fall_due(&mut former);
+                }
                 let us = former.settings.duration_us + WAIT_MAX_US;
                 former.faults.push(Fault { trigger: Trigger::At { us }, ..update.clone() });
                 former.settings.duration_us = us + update.duration_us;
@@ -64,6 +71,34 @@ impl Baseline {
             }
         }
     }
+}
+
+pub(super) fn update_of(plan: &Plan) -> Option<&Fault> {
+    plan.faults.iter().find(|it| matches!(it.what, Harm::RollingUpdate { .. }))
+}
+
+/// A run rests only after its faults. The former release must handle its timers before it is replaced.
+fn let_timers_fall_due(plan: &mut Plan) {
+    let mut details = plan.details();
+    if details.time_jumps.iter().any(|jump| jump.at_us.is_some()) {
+        return;
+    }
+    for index in 0..JUMPS {
+        plan.settings.duration_us += JUMP_GAP_US;
+        let (at_us, by_us) = (Some(plan.settings.duration_us), 1_000_000 * 4_u64.pow(index));
+        details.time_jumps.push(TimeJump { at_us, by_us });
+    }
+    plan.set_details(&details);
+}
+
+fn control_of(mut baseline: Plan) -> Plan {
+    baseline.seed = !baseline.seed;
+    baseline.settings.commit_us = (2 * QUICK_US.0, 3 * QUICK_US.1);
+    baseline.settings.duration_us += WAIT_MAX_US;
+    for operation in &mut baseline.operations {
+        operation.at_us += WAIT_MAX_US / 2;
+    }
+    baseline
 }
 
 pub(super) fn without_faults(plan: &Plan) -> Plan {

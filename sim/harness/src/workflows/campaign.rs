@@ -6,13 +6,13 @@ use std::{
 };
 
 use dacapo_core::{trace::Record, workflow::Variant};
-use dacapo_properties::Scenario;
+use dacapo_properties::{Operation, Scenario};
 
 use super::{
     PROPERTY,
     baselines::without_faults,
     comparison::{Comparison, Judgement, run_baseline},
-    run::{Run, recording},
+    run::{NOT_SAMPLED, Run, recording},
     sought::{Sought, message},
     summary::{Found, Origin, WorkflowSummary},
     usual::Usual,
@@ -20,7 +20,8 @@ use super::{
 use crate::{
     acceptance::Acceptance,
     campaign::result::SeedResult,
-    plan::{Expects, Plan, PlanError, rest::has_bus},
+    engine::Engine,
+    plan::{Expects, Plan, PlanDetails, PlanError, rest::has_bus},
     run::{Outcome, RunOptions, Runner},
     tested::ledger::Claims,
     verify::Calls,
@@ -34,6 +35,14 @@ const COMMON_SEEDS_OF_PROGRAMS: usize = 1;
 /// seed. Campaigns of programs have fewer seeds, and their read models lie outside the log.
 const THOROUGH_EVERY: u64 = 4;
 const THOROUGH_OF_PROGRAMS_EVERY: u64 = 2;
+
+/// The baselines of programs cost more than their seed. A campaign that is not strict, and would only warn, judges one of so
+/// many seeds.
+const SAMPLE_OF_PROGRAMS_EVERY: u64 = 20;
+const SAMPLE_OF_PROGRAMS_FIRST: u64 = 5;
+
+/// Of the workload's reads, so many are sent again at the end.
+const FINAL_READS_MAX: usize = 40;
 
 /// A seed runs as drawn, and perhaps again with the new kinds of faults.
 const RUNS_MAX: usize = 2;
@@ -99,15 +108,30 @@ impl<'a> WorkflowJudge<'a> {
         }
         let runner = self.runner;
         let passed = self.passed.into_inner().unwrap_or_else(PoisonError::into_inner);
-        for (index, Passed { plan, records, had_faults }) in passed.into_iter().enumerate() {
-            let (run, summary) = (Run::of(&plan, &records), &mut result.tested.workflows);
+        for (index, Passed { mut plan, records, had_faults }) in passed.into_iter().enumerate() {
+            let (mut run, summary) = (Run::of(&plan, &records), &mut result.tested.workflows);
             let origin = Origin::of(&plan, result.seed, result.engine);
             summary.add_variants(&run, &origin, had_faults);
             if !had_faults || run.steps.is_empty() {
                 continue;
             }
-            let every = if plan.behaviour().costly_runs { THOROUGH_OF_PROGRAMS_EVERY } else { THOROUGH_EVERY };
+            let is_costly = plan.behaviour().costly_runs;
+            let is_asked_for = (index == 0 && origin.is_strict) || runner.scenario().demands_baseline_endings();
+            if is_costly && !is_asked_for && result.seed % SAMPLE_OF_PROGRAMS_EVERY != SAMPLE_OF_PROGRAMS_FIRST {
+                summary.add_unjudged(NOT_SAMPLED, run.workflows.len());
+                continue;
+            }
+            let every = if is_costly { THOROUGH_OF_PROGRAMS_EVERY } else { THOROUGH_EVERY };
             let thorough = index == 0 && result.seed % every == 1;
+            if thorough
+                && !is_costly
+                && run.is_whole()
+                && run.final_reads.is_empty()
+                && let Some(reading) = with_final_reads(&plan)
+                && let Some(again) = run_passing(runner, &reading, result.engine)
+            {
+                (plan, run) = (reading, again);
+            }
             let (judgement, usual) = common.judge(runner, (&plan, &run), thorough, draw, summary);
             summary.add_judgement(&run, &judgement);
             // A second run mostly shows the same again.
@@ -202,4 +226,27 @@ impl CommonBaselines {
             }
         }
     }
+}
+
+/// The plan that sends the workload's reads again at its end; none if it has no read that stands by itself.
+fn with_final_reads(plan: &Plan) -> Option<Plan> {
+    let mut final_reads: Vec<Operation> = Vec::new();
+    for read in plan.operations.iter().filter(|it| it.method_name() == "GET" && !it.path.contains("${")) {
+        let is_new = final_reads.iter().all(|it| it.service != read.service || it.path != read.path);
+        if is_new && final_reads.len() < FINAL_READS_MAX {
+            final_reads.push(Operation { after: Vec::new(), at_us: 0, ..read.clone() });
+        }
+    }
+    if final_reads.is_empty() {
+        return None;
+    }
+    let mut reading = plan.clone();
+    reading.set_details(&PlanDetails { final_reads, ..reading.details() });
+    Some(reading)
+}
+
+fn run_passing(runner: &dyn Runner, plan: &Plan, engine: Engine) -> Option<Run> {
+    let options = RunOptions { engine, ..RunOptions::default() };
+    let (outcome, records) = recording(&options, |options| runner.run(plan, options)).ok()?;
+    outcome.passed().then(|| Run::of(plan, &records))
 }

@@ -6,15 +6,14 @@ use std::{
 };
 
 use super::{
-    baselines::{Baseline, is_contested},
+    baselines::{Baseline, is_contested, update_of},
     pair::Pair,
-    rules::{self, Deviation, contested, final_state},
-    run::{NO_BASELINE, Obstacle, Run, UNHANDLED, recording},
+    rules::{self, Deviation, contested, direct_calls, final_reads::FinalRead, update},
+    run::{NO_BASELINE, Obstacle, Run, recording},
     usual::{Usual, shape_of},
 };
 use crate::{
     engine::Engine,
-    fault::Harm,
     plan::Plan,
     run::{End, RunOptions, Runner},
 };
@@ -76,7 +75,7 @@ impl<'a> Comparison<'a> {
         for (index, workflow) in run.workflows.iter().enumerate() {
             judgement.unjudged.extend(workflow.obstacle.map(|obstacle| (index, obstacle)));
         }
-        let is_whole = run.restored_us.is_none() && !judgement.unjudged.values().any(|it| *it == UNHANDLED);
+        let is_whole = run.is_whole();
         let (mut suspects, mut of_keys) = (BTreeSet::new(), Vec::new());
         // Rivals within one workflow make it unusual, so they need not wait for a thorough seed.
         let has_rivals = |index: usize| {
@@ -88,7 +87,8 @@ impl<'a> Comparison<'a> {
             (suspects, of_keys) = self.judge_shared_keys(usual);
         }
         if is_whole && is_thorough {
-            self.judge_final_state(&mut judgement);
+            judgement.deviations.extend(self.judge_direct_calls());
+            of_keys.extend(self.judge_final_reads(&mut judgement));
         }
         if !suspects.is_empty() || !self.unusual(usual).is_empty() {
             self.judge_workflows(suspects, usual, &mut judgement);
@@ -113,7 +113,7 @@ impl<'a> Comparison<'a> {
                 Ok(Some(deviation)) if !self.is_of_former_release(&pair, &deviation, usual) => {
                     judgement.deviations.push(deviation);
                 }
-                Ok(_) => {}
+                Ok(_) => judgement.deviations.extend(self.lost_in_update(&pair)),
                 Err(obstacle) => judgement.unjudged.extend(pair.workflows.iter().map(|index| (*index, obstacle))),
             }
         }
@@ -126,6 +126,19 @@ impl<'a> Comparison<'a> {
         !pairs.iter().any(|pair| matches!(rules::judge(pair, usual), Ok(Some(it)) if it.what == deviation.what))
     }
 
+    /// Other faults may have decided how a workflow ends, so the update alone must lose the step too.
+    fn lost_in_update(&mut self, pair: &Pair<'_>) -> Option<Deviation> {
+        update_of(self.plan)?;
+        for step in update::missing_steps(pair).into_iter().rev() {
+            if update::has(&*self.baseline(Baseline::FormerRelease)?, step)
+                && update::is_lost_in(&*self.baseline(Baseline::OnlyUpdate)?, step, pair.baseline)
+            {
+                return update::deviation(pair, step);
+            }
+        }
+        None
+    }
+
     /// Also returns the workflows that must be compared although they look usual.
     fn judge_shared_keys(&mut self, usual: &mut Usual) -> (BTreeSet<usize>, Vec<Deviation>) {
         let run = self.run;
@@ -136,27 +149,48 @@ impl<'a> Comparison<'a> {
         usual.learn_types(&baseline);
         let requests = contested::lacking_single_steps(run, &baseline, usual);
         let suspects = self.shapes.keys().filter(|it| !run.workflows[**it].requests.is_disjoint(&requests));
-        let deviations = if self.has_update() { Vec::new() } else { contested::find(run, &baseline, usual) };
+        let deviations =
+            if update_of(self.plan).is_some() { Vec::new() } else { contested::find(run, &baseline, usual) };
         (suspects.copied().collect(), deviations)
     }
 
-    fn judge_final_state(&mut self, judgement: &mut Judgement) {
-        let run = self.run;
-        if run.final_reads.is_empty() && run.direct_calls.is_empty() {
-            return;
+    fn judge_final_reads(&mut self, judgement: &mut Judgement) -> Vec<Deviation> {
+        let (run, mut found) = (self.run, Vec::new());
+        for read in &run.final_reads {
+            let Some(decided) = self.baseline(Baseline::AsDecided) else { break };
+            let read = FinalRead::new(run, read);
+            let is_allowed = read.is_in_order(self.plan, &decided);
+            let (kind, control) = if is_allowed {
+                (Baseline::AsDecided, Baseline::DecidedControl)
+            } else {
+                (Baseline::AsArrived, Baseline::ArrivedControl)
+            };
+            let Some(baseline) = self.baseline(kind) else { continue };
+            let differs = read.differs_in(&baseline);
+            if differs && !read.is_comparable_with(&baseline) {
+                continue;
+            }
+            judgement.has_compared_reads = true;
+            if differs && let Some(control) = self.baseline(control) {
+                let more = [Baseline::AsArrived, Baseline::FormerRelease].map(|kind| self.baseline(kind));
+                let others: Vec<&Run> = more.iter().flatten().chain([&control]).map(|it| &**it).collect();
+                found.extend(read.deviation(&baseline, &others));
+            }
         }
-        let Some(baseline) = self.baseline(Baseline::AsDecided) else { return };
-        judgement.has_compared_reads = final_state::logs_agree(run, &baseline);
-        if judgement.has_compared_reads
-            && !final_state::find(run, &baseline, &baseline).is_empty()
-            && let Some(control) = self.baseline(Baseline::Control)
-        {
-            judgement.deviations.extend(final_state::find(run, &baseline, &control));
-        }
+        found
     }
 
-    fn has_update(&self) -> bool {
-        self.plan.faults.iter().any(|fault| matches!(fault.what, Harm::RollingUpdate { .. }))
+    fn judge_direct_calls(&mut self) -> Vec<Deviation> {
+        let run = self.run;
+        if !run.direct_calls.is_empty()
+            && let Some(baseline) = self.baseline(Baseline::AsDecided)
+            && run.direct_calls != baseline.direct_calls
+            && direct_calls::logs_agree(run, &baseline)
+            && let Some(control) = self.baseline(Baseline::DecidedControl)
+        {
+            return direct_calls::find(run, &baseline, &control);
+        }
+        Vec::new()
     }
 
     fn learn(&mut self, kind: Baseline, usual: &mut Usual) {

@@ -10,7 +10,8 @@
 //!
 //! | module | its job |
 //! |---|---|
-//! | `run`, `requests` | what is kept of a run; which request wrote an event |
+//! | `run`, `traced_call`, `requests` | what is kept of a run and of a call; which request wrote an event |
+//! | `values` | what is compared of data |
 //! | `usual` | what baselines have shown |
 //! | `baselines` | their plans |
 //! | `comparison` | which baselines and rules a run gets |
@@ -28,7 +29,9 @@ mod run;
 mod sought;
 mod summary;
 mod telling;
+mod traced_call;
 mod usual;
+mod values;
 
 pub(crate) use self::sought::acceptance_of;
 pub use self::{

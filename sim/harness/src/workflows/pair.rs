@@ -81,6 +81,10 @@ impl<'a> Pair<'a> {
         self.own.keys().map(|step| &self.run.steps[*step])
     }
 
+    pub(super) fn expected_steps(&self) -> impl Iterator<Item = &'a TracedStep> {
+        self.expected.keys().map(|step| &self.baseline.steps[*step])
+    }
+
     /// The steps that both have: that of the run, and that of the baseline.
     pub(super) fn common(&self) -> impl DoubleEndedIterator<Item = (&'a TracedStep, &'a TracedStep)> {
         self.own.iter().filter_map(|(own, other)| Some((&self.run.steps[*own], &self.baseline.steps[(*other)?])))
@@ -119,7 +123,8 @@ impl<'a> Pair<'a> {
     fn matched(mut self) -> Self {
         for (by_request, by_key) in [(true, true), (true, false), (false, true), (false, false)] {
             let likeness = |step: &'a TracedStep| {
-                (&step.event_type, by_request.then_some(step.request), by_key.then_some(&step.key))
+                let route = step.call.as_ref().map(|call| &call.route);
+                (&step.event_type, route, by_request.then_some(step.request), by_key.then_some(&step.key))
             };
             let mut open: BTreeMap<_, BTreeSet<usize>> = BTreeMap::new();
             for (own, _) in self.own.iter().filter(|(_, other)| other.is_none()) {
@@ -146,7 +151,7 @@ fn column(run: &Run, steps: &BTreeMap<usize, Option<usize>>, sign: char) -> Vec<
     let mut cells = Vec::new();
     for (step, other) in steps {
         let (step, sign) = (&run.steps[*step], if other.is_some() { ' ' } else { sign });
-        cells.push(readable(&format!("{sign} {} on {}", step.name(), step.key)).into_owned());
+        cells.push(readable(&format!("{sign} {} on {}", step.label(), step.key)).into_owned());
     }
     cells
 }

@@ -20,7 +20,11 @@ use dacapo_core::{
 };
 use serde_json::Value;
 
-use super::requests::{self, Candidates, Request};
+use super::{
+    requests::{self, Candidates, Request},
+    traced_call::{TracedCall, route_of},
+    values::{Values, values_of, without_ids, words_of},
+};
 use crate::{
     campaign::pulse::tapped,
     plan::{Plan, PlanError},
@@ -38,6 +42,7 @@ pub(super) type Obstacle = &'static str;
 pub(super) const WAITING: Obstacle = "still waiting for a timer or a call";
 pub(super) const UNHANDLED: Obstacle = "with a skipped or parked event";
 pub(super) const NO_BASELINE: Obstacle = "without a baseline that ends";
+pub(super) const NOT_SAMPLED: Obstacle = "that only a strict campaign compares";
 const RESTORED: Obstacle = "touched by a restore";
 const UNASKED: Obstacle = "begun by no request of the workload";
 
@@ -53,8 +58,7 @@ pub(super) struct TracedStep {
     pub(super) effects: Vec<usize>,
     /// A timer of its key waited after its commit.
     pub(super) leaves_timer: bool,
-    /// Of a call that writes: its route, if the mock has carried it out under a new idempotency key.
-    pub(super) carried_out: Option<String>,
+    pub(super) call: Option<TracedCall>,
 }
 
 impl Deref for TracedStep {
@@ -68,6 +72,33 @@ impl Deref for TracedStep {
 impl TracedStep {
     pub(super) fn data(&self) -> Value {
         self.event.data.to().unwrap_or_default()
+    }
+
+    pub(super) fn values(&self) -> Values {
+        values_of(self.event.data.as_str())
+    }
+
+    pub(super) fn words(&self) -> Values {
+        words_of(self.event.data.as_str())
+    }
+
+    /// Its call, if that has changed something at the external service.
+    pub(super) fn effect(&self) -> Option<&TracedCall> {
+        self.call.as_ref().filter(|call| call.response.is_some())
+    }
+
+    /// Its name, or the route of its call. All calls to one external service have one type.
+    pub(super) fn label(&self) -> String {
+        self.call.as_ref().map_or_else(|| self.name(), |call| call.route.clone())
+    }
+
+    /// Whether a field of both has other words, as `declined` and `paid` are.
+    pub(super) fn says_otherwise(&self, other: &Self) -> bool {
+        if self.kind != StepKind::Emitted || self.event.data == other.event.data {
+            return false;
+        }
+        let expected = other.words();
+        self.words().iter().any(|(path, words)| expected.get(path).is_some_and(|it| it != words))
     }
 
     /// The names of its fields that have a value.
@@ -152,13 +183,6 @@ pub(super) fn recording(
     Ok((outcome, records))
 }
 
-/// A path or a name with a star for each part that has a digit.
-pub(super) fn without_ids(text: &str) -> String {
-    let parts: Vec<&str> =
-        text.split('/').map(|part| if part.contains(char::is_numeric) { "*" } else { part }).collect();
-    parts.join("/")
-}
-
 impl Run {
     pub(super) fn of(plan: &Plan, records: &[Record]) -> Self {
         let (mut run, mut log) = (Self::default(), Vec::new());
@@ -172,7 +196,7 @@ impl Run {
         let mut used_keys = BTreeSet::new();
         for record in records {
             if let What::Called { called } = &record.what {
-                run.take_call(called, &mut used_keys);
+                run.take_call(called, record.step, &mut used_keys);
             }
         }
         let of_log = steps.workflows();
@@ -184,6 +208,11 @@ impl Run {
             }
         }
         run
+    }
+
+    /// Whether its log has all that was written, and services have handled all of it.
+    pub(super) fn is_whole(&self) -> bool {
+        self.restored_us.is_none() && self.workflows.iter().all(|workflow| workflow.obstacle != Some(UNHANDLED))
     }
 
     /// The record in which a service completed a step.
@@ -277,6 +306,7 @@ impl Run {
                 }
                 self.by_key.entry(event.key.clone()).or_default().push(index);
                 self.steps.push(TracedStep {
+                    call: (step.kind == StepKind::Call).then(|| TracedCall::of(event)),
                     step,
                     event: Arc::clone(event),
                     record: record.step,
@@ -284,7 +314,6 @@ impl Run {
                     request: None,
                     effects: Vec::new(),
                     leaves_timer: timers.get(&event.key).is_some_and(|of_key| !of_key.is_empty()),
-                    carried_out: None,
                 });
             }
         }
@@ -326,21 +355,23 @@ impl Run {
         }
     }
 
-    fn take_call<'a>(&mut self, called: &'a Called, used_keys: &mut BTreeSet<(String, &'a str)>) {
-        let Called { outside, key, request, served: Served::Answered(200..300, _), .. } = called else { return };
-        let path = request.path.split('?').next().unwrap_or_default();
-        let route = format!("{} {} of {outside}", request.method, without_ids(path));
-        let used_key = request.idempotency_key.as_str();
+    fn take_call<'a>(&mut self, called: &'a Called, record: u64, used_keys: &mut BTreeSet<(String, &'a str)>) {
+        let Called { outside, key, request, served: Served::Answered(200..300, response), .. } = called else { return };
+        let (route, used_key) =
+            (route_of(&request.method, &request.path, outside.as_str()), request.idempotency_key.as_str());
         if is_safe(&request.method) || (!used_key.is_empty() && !used_keys.insert((route.clone(), used_key))) {
             return;
         }
-        let is_its_call = |step: &TracedStep| {
-            step.kind == StepKind::Call
-                && step.carried_out.is_none()
-                && step.data()["call"]["request"]["path"] == request.path.as_str()
+        // Of several calls to one path, it is rather the one with its body, and then one that still waits for a response.
+        let rank = |index: &usize| {
+            let step = &self.steps[*index];
+            let call = step.call.as_ref().filter(|it| it.route == route && it.path == request.path)?;
+            let has_ended = step.effects.iter().any(|it| self.steps[*it].record < record);
+            call.response.is_none().then_some((call.body != request.body, step.record > record, has_ended, *index))
         };
-        match self.by_key.get(key).into_iter().flatten().find(|step| is_its_call(&self.steps[**step])) {
-            Some(step) => self.steps[*step].carried_out = Some(route),
+        let best = self.by_key.get(key).into_iter().flatten().filter_map(rank).min();
+        match best.and_then(|(.., index)| self.steps[index].call.as_mut()) {
+            Some(call) => call.response = Some(response.clone()),
             None => *self.direct_calls.entry(route).or_default() += 1,
         }
     }

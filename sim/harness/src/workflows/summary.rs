@@ -157,8 +157,12 @@ impl WorkflowSummary {
         self.with_reads += u64::from(!run.final_reads.is_empty());
         self.with_compared_reads += u64::from(!run.final_reads.is_empty() && judgement.has_compared_reads);
         for why in judgement.unjudged.values() {
-            *self.unjudged.entry((*why).to_owned()).or_default() += 1;
+            self.add_unjudged(why, 1);
         }
+    }
+
+    pub(super) fn add_unjudged(&mut self, why: &str, workflows: usize) {
+        *self.unjudged.entry(why.to_owned()).or_default() += workflows as u64;
     }
 
     pub(super) fn add_accepted(&mut self, acceptance: &Acceptance, times: u64) {

@@ -2,10 +2,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use dacapo_core::{EventType, digest::digest_of, workflow::StepKind};
+use dacapo_core::{
+    EventType,
+    digest::digest_of,
+    workflow::{CallResult, StepKind},
+};
 use serde::{Deserialize, Serialize};
 
-use super::run::{Run, TracedStep, TracedWorkflow, without_ids};
+use super::{
+    run::{Run, TracedStep, TracedWorkflow},
+    values::without_ids,
+};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Usual {
@@ -17,6 +24,9 @@ pub(super) struct Usual {
     repeated: BTreeSet<EventType>,
     /// The fields that all events of a type have had.
     fields: BTreeMap<EventType, BTreeSet<String>>,
+    /// The [reactions](reaction_to) to refused calls.
+    #[serde(default)]
+    refusals: BTreeSet<String>,
 }
 
 impl Usual {
@@ -36,6 +46,9 @@ impl Usual {
             if !seen.insert((&step.key, &step.event_type)) {
                 self.repeated.insert(step.event_type.clone());
             }
+            if step.kind == StepKind::Response(CallResult::Refused) {
+                self.refusals.insert(reaction_to(baseline, step));
+            }
             let own = step.fields();
             self.fields.entry(step.event_type.clone()).or_insert_with(|| own.clone()).retain(|it| own.contains(it));
         }
@@ -53,6 +66,10 @@ impl Usual {
         self.together.iter().any(|types| types.contains(&one.event_type) && types.contains(&other.event_type))
     }
 
+    pub(super) fn is_reaction_to_refusal(&self, reaction: &str) -> bool {
+        self.refusals.contains(reaction)
+    }
+
     pub(super) fn is_once_a_key(&self, step: &TracedStep) -> bool {
         !self.repeated.contains(&step.event_type)
     }
@@ -60,6 +77,12 @@ impl Usual {
     pub(super) fn always_has_field(&self, step: &TracedStep, field: &str) -> bool {
         self.fields.get(&step.event_type).is_some_and(|fields| fields.contains(field))
     }
+}
+
+/// A digest of the type of a response, and of the steps that it has caused.
+pub(super) fn reaction_to(run: &Run, response: &TracedStep) -> String {
+    let steps: Vec<_> = response.effects.iter().map(|it| (run.steps[*it].label(), run.steps[*it].words())).collect();
+    format!("{:016x}", digest_of(0, &(&response.event_type, steps)))
 }
 
 /// A digest of all that the rules look at in a workflow: what each request led to, and how each key ended.
@@ -71,7 +94,7 @@ pub(super) fn shape_of(run: &Run, workflow: &TracedWorkflow) -> String {
     let mut of_requests: BTreeMap<Option<u64>, Vec<_>> = BTreeMap::new();
     let mut of_keys: BTreeMap<_, Vec<&TracedStep>> = BTreeMap::new();
     for step in workflow.steps.iter().map(|step| &run.steps[*step]).filter(|step| step.kind != StepKind::Timer) {
-        of_requests.entry(step.request).or_default().push((step.name(), step.fields(), step.carried_out.is_some()));
+        of_requests.entry(step.request).or_default().push((step.name(), step.fields(), step.effect().is_some()));
         of_keys.entry(&step.key).or_default().push(step);
     }
     let mut parts = Vec::new();

@@ -11,12 +11,13 @@ use dacapo_core::{
 };
 use serde_json::Value;
 
-use super::{Deviation, final_state::is_noise, knows_the_case};
+use super::{Deviation, knows_the_case};
 use crate::workflows::{
     baselines::is_contested,
     pair::Pair,
     run::{Run, TracedStep},
     usual::Usual,
+    values::is_noise,
 };
 
 pub(in crate::workflows) fn find(run: &Run, baseline: &Run, usual: &Usual) -> Vec<Deviation> {

@@ -1,34 +1,14 @@
-//! A step or a call takes effect more often than in the baseline.
+//! A step happens more often than in the baseline.
 //!
 //! Asking again is no mistake: a timer, a failed call or a publisher may repeat a step that others handle. What these handlers
 //! make of it must not be repeated. Nor is it a mistake if something else lies between the two, such as a release.
 
 use dacapo_core::workflow::{CallResult, StepKind};
 
-use super::{Deviation, final_state::values_of, follows_deadline};
+use super::{Deviation, follows_deadline};
 use crate::workflows::{pair::Pair, run::TracedStep};
 
-/// A mock has carried out one request under two idempotency keys, and no other call has undone that.
-pub(super) fn call(pair: &Pair<'_>) -> Option<Deviation> {
-    let asked = |step: &TracedStep| {
-        let request = &step.data()["call"]["request"];
-        (request["path"].clone(), request["body"].clone())
-    };
-    for step in pair.own_steps().rev() {
-        let Some(route) = &step.carried_out else { continue };
-        let is_of_route = |it: &&TracedStep| it.carried_out == step.carried_out;
-        let expected = pair.expected.keys().map(|it| &pair.baseline.steps[*it]).filter(is_of_route).count();
-        let own = pair.own_steps().filter(is_of_route).filter(|it| asked(it) == asked(step)).count();
-        let calls = pair.own_steps().filter(|it| it.carried_out.is_some()).count();
-        let expected_calls = pair.expected.keys().filter(|it| pair.baseline.steps[**it].carried_out.is_some()).count();
-        if expected == 1 && own > 1 && calls - own < expected_calls {
-            return Some(Deviation::at(step, pair, format!("{route} takes effect twice")));
-        }
-    }
-    None
-}
-
-pub(super) fn step(pair: &Pair<'_>) -> Option<Deviation> {
+pub(super) fn find(pair: &Pair<'_>) -> Option<Deviation> {
     let is_of_new_type = |step: &TracedStep| pair.common().all(|(own, _)| own.event_type != step.event_type);
     // A request that the baseline refused has its own steps.
     let is_unasked = |step: &TracedStep| step.request.is_some_and(|id| !pair.baseline.by_request.contains_key(&id));
@@ -50,8 +30,9 @@ pub(super) fn step(pair: &Pair<'_>) -> Option<Deviation> {
             } else {
                 first.key == step.key && !has_other_way && !follows_deadline(pair, step)
             };
+            // Numbers may differ, as a new balance does. Other words make it another step, as in a change of status.
             if is_same
-                && says_the_same(first, step)
+                && first.words() == step.words()
                 && !is_meant(pair, [first, step], expected)
                 && pair.run.count_like(step) > pair.baseline.count_like(step)
             {
@@ -72,16 +53,6 @@ fn only_confirms(pair: &Pair<'_>, first: &TracedStep, second: &TracedStep) -> bo
         effects.filter(|it| it.source == first.source && it.is_decision()).count()
     };
     steps[one].event_type == steps[other].event_type && emitted(other) < emitted(one)
-}
-
-/// Numbers may differ, as a new balance does. Other words make it another step, as in a change of status.
-fn says_the_same(one: &TracedStep, other: &TracedStep) -> bool {
-    let words = |step: &TracedStep| {
-        let mut values = values_of(step.event.data.as_str());
-        values.retain(|_, values| values.iter().all(|value| value.parse::<i64>().is_err()));
-        values
-    };
-    words(one) == words(other)
 }
 
 /// Whether one of the two asks again, or both are turns of a timer that renews itself.

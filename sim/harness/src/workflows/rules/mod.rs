@@ -2,25 +2,30 @@
 //!
 //! A workflow may take another way than its baseline, as when an order is declined. It is right, too, if a handler writes a type
 //! that no baseline has, such as a refund: the code knows the case. What a deadline leads to shows only that the code knows of
-//! the deadline, and not of what comes too late.
+//! the deadline, and not of what comes too late, unless it hands the workflow to a person. Only its name can tell that.
 //!
 //! | rule | its finding |
 //! |---|---|
-//! | `doubled` | a step or a call takes effect twice |
+//! | `calls` | a call takes effect twice, or its failure is misread |
+//! | `doubled` | a step happens twice |
 //! | `stuck` | a step is missing, and nothing is in its place |
 //! | `two_endings` | the workflow has all its steps, and one that excludes them |
 //! | `overwritten` | a late step undoes a newer one |
 //! | `lacks_field` | an event has lost a field |
 //! | `never_rests` | a timer renews itself for ever |
 //! | `contested` | two requests get what only one can have |
-//! | `final_state` | the logs agree, and the reads or the mocks do not |
+//! | `update` | a rolling update loses a step that both releases have |
+//! | `final_reads`, `direct_calls` | the steps agree, and the reads or the mocks do not |
 
+mod calls;
 pub(super) mod contested;
+pub(super) mod direct_calls;
 mod doubled;
-pub(super) mod final_state;
+pub(super) mod final_reads;
 mod overwritten;
 mod stuck;
 mod two_endings;
+pub(super) mod update;
 
 use dacapo_core::{personal::FORGOTTEN, workflow::StepKind};
 
@@ -29,6 +34,9 @@ use super::{
     run::{Obstacle, RENEWALS_MIN, TracedStep},
     usual::Usual,
 };
+
+/// The stems of types that hand a workflow to a person.
+const HANDOVERS: [&str; 4] = ["escalat", "referred", "manual", "flagged"];
 
 /// A difference that is a finding.
 #[derive(Debug, Clone, Default)]
@@ -51,7 +59,7 @@ impl Deviation {
             Some(cause) => format!("handles {} on {}, and emits", cause.name(), cause.key),
             None => "publishes".to_owned(),
         };
-        let difference = format!("{} {handling} {}", step.source, step.name());
+        let difference = format!("{} {handling} {}", step.source, step.label());
         Self::new(pair, what, step.key.to_string(), &difference, Some(step.record))
     }
 
@@ -72,14 +80,14 @@ pub(super) fn judge(pair: &Pair<'_>, usual: &Usual) -> Result<Option<Deviation>,
     if let Some(obstacle) = pair.obstacle {
         return never_rests(pair).map(Some).ok_or(obstacle);
     }
-    if let Some(deviation) = doubled::call(pair) {
+    if let Some(deviation) = calls::find(pair, usual) {
         return Ok(Some(deviation));
     }
     if knows_the_case(pair, usual) {
         return Ok(None);
     }
     Ok(stuck::find(pair)?
-        .or_else(|| doubled::step(pair))
+        .or_else(|| doubled::find(pair))
         .or_else(|| two_endings::find(pair, usual))
         .or_else(|| overwritten::find(pair))
         .or_else(|| lacks_field(pair, usual)))
@@ -89,7 +97,17 @@ fn knows_the_case(pair: &Pair<'_>, usual: &Usual) -> bool {
     // That a request succeeds which the baseline refuses, such as a late cancellation, is the case and not its remedy.
     let is_refused = |id: u64| pair.baseline.requests.get(&id).is_some_and(|it| !it.is_confirmed_write());
     let is_the_case = |step: &TracedStep| step.cause.is_none() && step.request.is_some_and(is_refused);
-    pair.extra().any(|step| !usual.has_type(step) && !is_the_case(step) && !follows_deadline(pair, step))
+    let only_gives_up = |step: &TracedStep| follows_deadline(pair, step) && !is_named(step, &HANDOVERS);
+    pair.extra().any(|step| !usual.has_type(step) && !is_the_case(step) && !only_gives_up(step))
+}
+
+/// Whether a word of its type begins with one of these stems, as in `RefundEscalated` or `refund.escalated`.
+fn is_named(step: &TracedStep, stems: &[&str]) -> bool {
+    let name = step.event_type.as_str();
+    let begins_word =
+        |at: usize| name[at..].starts_with(char::is_uppercase) || !name[..at].ends_with(char::is_alphabetic);
+    let lower = name.to_ascii_lowercase();
+    stems.iter().any(|stem| lower.match_indices(stem).any(|(at, _)| begins_word(at)))
 }
 
 /// Whether the steps that only the run has, up to this one, begin with a timer or a tick.

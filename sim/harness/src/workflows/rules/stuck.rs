@@ -10,10 +10,11 @@
 
 use dacapo_core::workflow::{CallResult, StepKind};
 
-use super::{Deviation, final_state::values_of, follows_deadline};
+use super::{Deviation, follows_deadline};
 use crate::workflows::{
     pair::Pair,
     run::{Obstacle, TracedStep, UNHANDLED},
+    values::values_of,
 };
 
 #[derive(PartialEq)]
@@ -28,7 +29,8 @@ enum Absence {
 }
 
 pub(super) fn find(pair: &Pair<'_>) -> Result<Option<Deviation>, Obstacle> {
-    let has_other_way = pair.extra().any(|it| pair.common().all(|(own, _)| own.event_type != it.event_type));
+    let has_other_way = pair.extra().any(|it| pair.common().all(|(own, _)| own.event_type != it.event_type))
+        || pair.common().any(|(own, expected)| own.says_otherwise(expected));
     let (mut unexplained, mut has_left_out) = (None, false);
     for step in pair.missing() {
         let (cause, absence) = match step.cause.map(|cause| pair.expected.get(&cause).copied().flatten()) {
@@ -79,9 +81,12 @@ fn of_caused(pair: &Pair<'_>, step: &TracedStep, cause_index: usize) -> Result<A
     // With the same type on fewer keys, its fan-out depends on data.
     let is_in_its_place = |it: &usize| {
         let other = &run.steps[*it];
-        (pair.is_extra(*it) && other.is_decision()) || other.event_type == step.event_type
+        let expected = pair.own.get(it).copied().flatten().map(|it| &pair.baseline.steps[it]);
+        let is_new = expected.map_or(pair.is_extra(*it), |it| it.cause != step.cause || other.says_otherwise(it));
+        (is_new && other.is_decision()) || other.label() == step.label()
     };
-    if emitted.any(is_in_its_place) || cause.kind == StepKind::Response(CallResult::Refused) {
+    let has_other_cause = step.cause.is_some_and(|it| cause.says_otherwise(&pair.baseline.steps[it]));
+    if emitted.any(is_in_its_place) || has_other_cause || cause.kind == StepKind::Response(CallResult::Refused) {
         return Ok(Absence::Explained);
     }
     if ignores_call(pair, cause) || ignores_reply(pair, cause, step) {
@@ -101,6 +106,11 @@ fn of_caused(pair: &Pair<'_>, step: &TracedStep, cause_index: usize) -> Result<A
             && own.request != cause.request
             && !before.any(|it| it.request == own.request && it.event_type == own.event_type);
     }
+    // Another request may have taken the step for both, as when two refresh one total.
+    let meanwhile = run.steps[cause.root].record..handled;
+    is_late |= run
+        .on_key(&step.key)
+        .any(|it| it.event_type == step.event_type && it.request != cause.request && meanwhile.contains(&it.record));
     is_late |= pair.own.keys().any(|it| {
         let own = &run.steps[*it];
         pair.is_extra(*it) && own.record < handled && (own.kind == StepKind::Timer || own.kind == StepKind::Emitted)
@@ -123,9 +133,12 @@ fn was_replaced(pair: &Pair<'_>, timer: &TracedStep, cause: &TracedStep) -> bool
 /// Whether this is the response to a call that has changed something, and neither a step nor another call follows.
 fn ignores_call(pair: &Pair<'_>, response: &TracedStep) -> bool {
     let Some(call) = response.cause.map(|call| &pair.run.steps[call]) else { return false };
-    call.carried_out.is_some()
-        && response.effects.is_empty()
-        && !pair.own_steps().any(|it| it.kind == StepKind::Call && it.position > call.position)
+    // The call of a newer request may have superseded it. That is no reason where its own deadline has ended it.
+    let has_given_up = pair.extra().any(|it| it.request == call.request && follows_deadline(pair, it));
+    let follows = |it: &TracedStep| {
+        it.kind == StepKind::Call && it.position > call.position && (!has_given_up || it.request == call.request)
+    };
+    call.effect().is_some() && response.effects.is_empty() && !pair.own_steps().any(follows)
 }
 
 /// Whether a service has given up at its deadline, another has done its part all the same, and neither acts on that.
@@ -141,7 +154,7 @@ fn ignores_reply(pair: &Pair<'_>, reply: &TracedStep, missing: &TracedStep) -> b
 }
 
 fn deviation(pair: &Pair<'_>, step: &TracedStep, cause: Option<usize>) -> Deviation {
-    let (name, service) = (step.name(), &step.source);
+    let (name, service) = (step.label(), &step.source);
     let Some(index) = cause else {
         let request = step.request.and_then(|id| pair.run.requests.get(&id));
         let asked =

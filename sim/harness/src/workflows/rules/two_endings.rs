@@ -1,12 +1,15 @@
 //! A workflow has all steps of its baseline, and also one that no baseline has together with them: it is paid and cancelled.
 //!
 //! It is right if a further step follows both, which settles the matter, or if the step has led to the usual ending. A timer's
-//! step is no ending if another timer still waits, as after a reminder, or if it repeats a request.
+//! step is no ending if another timer still waits, if it is named as a notice, or if it repeats a request.
 
 use dacapo_core::workflow::StepKind;
 
-use super::{Deviation, follows_deadline};
+use super::{Deviation, follows_deadline, is_named};
 use crate::workflows::{pair::Pair, run::TracedStep, usual::Usual};
+
+/// The stems of types that only tell somebody.
+const NOTICES: [&str; 4] = ["remind", "warn", "alerted", "overdue"];
 
 pub(super) fn find(pair: &Pair<'_>, usual: &Usual) -> Option<Deviation> {
     let is_repeated = |step: &TracedStep| pair.common().any(|(own, _)| own.event_type == step.event_type);
@@ -29,9 +32,13 @@ pub(super) fn find(pair: &Pair<'_>, usual: &Usual) -> Option<Deviation> {
             it.record >= second.record && !(goes_on_from_step && second.record == step.record)
         });
         let asks_again = pair.extra().any(|it| it.record == step.record && is_repeated(it) && !it.effects.is_empty());
+        if is_named(step, &NOTICES) && step.position < ending.position {
+            continue;
+        }
         let is_interim = follows_deadline(pair, step) && step.position < ending.position && step.leaves_timer;
         let is_detour = pair.run.lineage(ending).skip(1).any(|it| it.position == step.position);
         if is_settled
+            || undoes_call(pair, step, ending)
             || is_detour
             || asks_again
             || is_interim
@@ -44,4 +51,11 @@ pub(super) fn find(pair: &Pair<'_>, usual: &Usual) -> Option<Deviation> {
         return Some(Deviation::at(second, pair, format!("{} and {} both happen", names[0], names[1])));
     }
     None
+}
+
+/// Whether a step follows a call from before the ending and another one from after it, as a refund does.
+fn undoes_call(pair: &Pair<'_>, step: &TracedStep, ending: &TracedStep) -> bool {
+    let calls: Vec<&TracedStep> = pair.run.lineage(step).filter(|it| it.kind == StepKind::Call).collect();
+    let [later, .., earlier] = calls[..] else { return false };
+    later.label() != earlier.label() && (earlier.position..later.position).contains(&ending.position)
 }

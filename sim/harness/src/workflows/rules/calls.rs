@@ -1,0 +1,127 @@
+//! The log and an external service disagree on what a call has done. Only a simulation knows both sides.
+//!
+//! * A call takes effect twice, and no other call undoes that. A repeat is harmless if its method is idempotent, or if the mock
+//!   shows that it knows the repeat. So is the retry of a failed call that has no amount, and gets the same response.
+//! * A call fails without effect, and the handler goes on just as after a success.
+//! * A call fails after it took effect, and the handler goes on just as after a refusal.
+
+use dacapo_core::workflow::{CallResult, StepKind};
+use serde_json::Value;
+
+use super::Deviation;
+use crate::workflows::{
+    pair::Pair,
+    run::{Run, TracedStep},
+    traced_call::TracedCall,
+    usual::{Usual, reaction_to},
+    values::{is_noise, leaves_of},
+};
+
+pub(super) fn find(pair: &Pair<'_>, usual: &Usual) -> Option<Deviation> {
+    doubled(pair).or_else(|| misread_failure(pair, usual))
+}
+
+fn doubled(pair: &Pair<'_>) -> Option<Deviation> {
+    for second in pair.own_steps().rev() {
+        let Some(call) = second.effect().filter(|call| !call.is_idempotent()) else { continue };
+        let is_alike = |it: &TracedStep| it.effect().is_some_and(|other| asks_the_same(call, other));
+        let is_first = |it: &&TracedStep| {
+            let is_retried = it.request == second.request && it.record != second.record;
+            it.position < second.position
+                && is_alike(it)
+                && it.effect().is_some_and(|first| {
+                    let follows_failure = second.cause.is_some_and(|cause| has_failed(&pair.run.steps[cause]));
+                    (is_retried || first.body == call.body) && !is_harmless(pair.run, first, call, follows_failure)
+                })
+        };
+        let Some(first) = pair.own_steps().find(is_first) else { continue };
+        // The baseline may have the call in another workflow, as when its batches differ.
+        let expected = pair.baseline.on_key(&second.key).filter(|it| is_alike(it)).count();
+        let expected = expected.max(pair.expected_steps().filter(|it| is_alike(it)).count());
+        let undoes = |it: &TracedStep| {
+            it.position > first.position && it.effect().is_some_and(|other| other.route != call.route)
+        };
+        if expected == 1 && !pair.extra().any(undoes) {
+            return Some(Deviation::at(second, pair, format!("{} takes effect twice", call.route)));
+        }
+    }
+    None
+}
+
+/// Whether two calls differ in nothing, or only in one id or time among other fields.
+fn asks_the_same(one: &TracedCall, other: &TracedCall) -> bool {
+    if one.route != other.route || one.path != other.path {
+        return false;
+    }
+    let [one, other] = [one, other].map(|call| leaves_of(&call.body));
+    let differing: Vec<_> = one.iter().zip(&other).filter(|(left, right)| left != right).collect();
+    one.len() == other.len()
+        && match differing[..] {
+            [] => true,
+            [((path, value), _)] => one.len() > 1 && is_noise(path, value),
+            _ => false,
+        }
+}
+
+fn is_harmless(run: &Run, first: &TracedCall, second: &TracedCall, follows_failure: bool) -> bool {
+    if first.response != second.response {
+        return false;
+    }
+    // A mock that always says the same, or only echoes an amount, does not show that it knows the repeat.
+    let mut effects = run.steps.iter().filter_map(TracedStep::effect);
+    let responses_vary = effects.any(|it| it.route == first.route && it.response != first.response);
+    let asked = leaves_of(&first.body);
+    if !asked.iter().any(|(_, value)| value.is_number()) {
+        return responses_vary || follows_failure;
+    }
+    let is_own_id =
+        |value: &Value| value.to_string().contains(char::is_numeric) && asked.iter().all(|(_, it)| it != value);
+    responses_vary && leaves_of(first.response.as_deref().unwrap_or_default()).iter().any(|(_, it)| is_own_id(it))
+}
+
+fn has_failed(response: &TracedStep) -> bool {
+    response.kind == StepKind::Response(CallResult::Failed)
+}
+
+fn misread_failure(pair: &Pair<'_>, usual: &Usual) -> Option<Deviation> {
+    let run = pair.run;
+    for (response, expected) in pair.common() {
+        if !has_failed(response) || expected.kind != StepKind::Response(CallResult::Done) {
+            continue;
+        }
+        let (Some(asked), Some(next)) = (response.cause, response.effects.first()) else { continue };
+        let (asked, next) = (&run.steps[asked], &run.steps[*next]);
+        let Some(call) = asked.call.as_ref().filter(|call| !call.is_safe()) else { continue };
+        let is_later = |it: &&TracedStep| it.position > asked.position;
+        let reaction = reaction_to(run, response);
+        let what = if asked.effect().is_some() {
+            let follows_up = |it: &TracedStep| it.call.is_some() && it.key == asked.key;
+            if !usual.is_reaction_to_refusal(&reaction)
+                || reaction == reaction_to(pair.baseline, expected)
+                || pair.own_steps().filter(is_later).any(follows_up)
+            {
+                continue;
+            }
+            format!("{} takes effect, and its failure is taken for a refusal", call.route)
+        } else {
+            let is_made_up_for = |it: &TracedStep| it.effect().is_some_and(|other| asks_the_same(call, other));
+            if !has_same_effects(pair, response, expected)
+                || pair.own_steps().any(is_made_up_for)
+                || pair.extra().any(|it| is_later(&it) && it.request == asked.request)
+            {
+                continue;
+            }
+            format!("{} takes no effect, and its failure is taken for a success", call.route)
+        };
+        return Some(Deviation::at(next, pair, what));
+    }
+    None
+}
+
+/// Numbers count too, since an event may just pass on the status.
+fn has_same_effects(pair: &Pair<'_>, own: &TracedStep, expected: &TracedStep) -> bool {
+    let effects = |run: &Run, step: &TracedStep| -> Vec<_> {
+        step.effects.iter().map(|it| (run.steps[*it].label(), run.steps[*it].values())).collect()
+    };
+    effects(pair.run, own) == effects(pair.baseline, expected)
+}

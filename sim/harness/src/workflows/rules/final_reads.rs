@@ -1,0 +1,173 @@
+//! The requests that a final read is about have had the same steps as in a baseline, and the read differs.
+//!
+//! * A read is about the keys that a part of its path names, or else about all.
+//! * Steps are the same if their types and words are. So the read shows an order that matters, or a wrong amount. Amounts may
+//!   follow from times, so they must agree too where an event has a time.
+//! * It is right if the requests give it in the order in which the run decided on them, unless `after` forbids that order.
+//! * A value that differs between a baseline and its control is not compared.
+
+use std::collections::BTreeSet;
+
+use dacapo_core::Key;
+use dacapo_picture::words::clipped;
+use serde_json::Value;
+
+use super::Deviation;
+use crate::{
+    plan::Plan,
+    workflows::{
+        requests::Request,
+        run::{Run, TracedStep},
+        values::{Values, is_time, leaves_of, values_keeping, without_ids},
+    },
+};
+
+const SHOWN_CHARS_MAX: usize = 200;
+
+/// A final read of a run.
+pub(in crate::workflows) struct FinalRead<'a> {
+    run: &'a Run,
+    read: &'a Request,
+    /// The keys that it is about; all if there is none.
+    keys: Vec<&'a Key>,
+}
+
+impl<'a> FinalRead<'a> {
+    pub(in crate::workflows) fn new(run: &'a Run, read: &'a Request) -> Self {
+        let parts: Vec<&str> = read.path.split(['/', '?', '=', '&']).filter(|part| !part.is_empty()).collect();
+        let is_named = |key: &&Key| {
+            let mut prefixes = parts.iter().filter_map(|part| key.as_str().strip_suffix(part));
+            prefixes.any(|prefix| !prefix.ends_with(char::is_alphanumeric))
+        };
+        Self { run, read, keys: run.by_key.keys().filter(is_named).collect() }
+    }
+
+    /// Whether a baseline has another response.
+    pub(in crate::workflows) fn differs_in(&self, baseline: &Run) -> bool {
+        self.read_in(baseline).is_some_and(|other| {
+            let is_same = other.status == self.read.status && other.response == self.read.response;
+            !is_same && self.values(other) != self.values(self.read)
+        })
+    }
+
+    /// Whether its requests have had the same steps in a baseline.
+    pub(in crate::workflows) fn is_comparable_with(&self, baseline: &Run) -> bool {
+        let requests = self.requests(self.run);
+        if requests != self.requests(baseline) {
+            return false;
+        }
+        let has_time = |step: &TracedStep| leaves_of(step.event.data.as_str()).iter().any(|(_, it)| is_time(it));
+        let has_times = self.steps(self.run).any(has_time);
+        let summary = |run: &Run| {
+            let mut all = Vec::new();
+            for step in run.steps.iter().filter(|step| requests.contains(&step.request)) {
+                let data = if has_times || !step.is_decision() { step.values() } else { step.words() };
+                all.push(format!("{:?} {} {data:?}", step.request, step.name()));
+            }
+            all.sort();
+            all
+        };
+        summary(self.run) == summary(baseline)
+    }
+
+    /// Whether a baseline has sent its requests in an order that the workload allows.
+    pub(in crate::workflows) fn is_in_order(&self, plan: &Plan, baseline: &Run) -> bool {
+        let requests = self.requests(self.run);
+        let sent_us = |id: u64| baseline.requests.get(&id).map(|request| request.sent_us);
+        for operation in plan.operations.iter().filter(|it| requests.contains(&Some(it.id))) {
+            let mut earlier: BTreeSet<u64> = operation.after.iter().copied().collect();
+            for other in plan.operations.iter().rev() {
+                if earlier.contains(&other.id) {
+                    earlier.extend(&other.after);
+                }
+            }
+            if earlier.iter().any(|id| requests.contains(&Some(*id)) && sent_us(*id) > sent_us(operation.id)) {
+                return false;
+            }
+        }
+        true
+    }
+
+    /// The first value that the baseline and its control agree on, and that neither the run nor another allowed order has.
+    pub(in crate::workflows) fn deviation(&self, baseline: &Run, others: &[&Run]) -> Option<Deviation> {
+        let (read, expected_read) = (self.read, self.read_in(baseline)?);
+        let (own, expected) = (self.values(read), self.values(expected_read));
+        let others: Vec<Values> = others.iter().filter_map(|run| self.read_in(run)).map(|it| self.values(it)).collect();
+        let path = own.keys().chain(expected.keys()).find(|path| {
+            own.get(*path) != expected.get(*path) && others.iter().all(|other| other.get(*path) == expected.get(*path))
+        })?;
+        let what = format!("the final read {} of {} differs", self.route(), read.service);
+        let lines = vec![
+            format!("  this run       body{path} has {}", only_in(&own, &expected, path)),
+            format!("  its baseline   body{path} has {}", only_in(&expected, &own, path)),
+            format!("That is {} {}, after the same steps", read.method, read.path),
+        ];
+        let key = self.keys.last().map(ToString::to_string).or_else(|| self.key_of_differing_row(expected_read));
+        let requests = if self.keys.is_empty() { BTreeSet::new() } else { self.requests(self.run) };
+        let requests = requests.into_iter().flatten().collect();
+        Some(Deviation { what, place: key.unwrap_or_else(|| read.path.clone()), lines, requests, records: Vec::new() })
+    }
+
+    /// Its path, with a star for each id and each name of a key.
+    fn route(&self) -> String {
+        let path = self.read.path.split('?').next().unwrap_or_default();
+        let mut parts: Vec<&str> = path.split('/').collect();
+        for part in parts.iter_mut().skip(2) {
+            if !part.is_empty() && self.keys.iter().any(|key| key.as_str().ends_with(*part)) {
+                *part = "*";
+            }
+        }
+        without_ids(&parts.join("/"))
+    }
+
+    fn read_in<'b>(&self, run: &'b Run) -> Option<&'b Request> {
+        run.final_reads.iter().find(|it| it.service == self.read.service && it.path == self.read.path)
+    }
+
+    fn steps<'b>(&'b self, run: &'b Run) -> impl Iterator<Item = &'b TracedStep> {
+        run.steps.iter().filter(|step| self.keys.is_empty() || self.keys.contains(&&step.key))
+    }
+
+    /// The requests that may have changed what it reads. None stands for ticks.
+    fn requests(&self, run: &Run) -> BTreeSet<Option<u64>> {
+        let mut requests: BTreeSet<Option<u64>> = self.steps(run).map(|step| step.request).collect();
+        if self.keys.is_empty() {
+            requests.extend(run.requests.iter().filter(|(_, it)| it.is_confirmed_write()).map(|(id, _)| Some(*id)));
+        }
+        requests
+    }
+
+    /// A text that the workload has sent is no id of the service's own.
+    fn values(&self, read: &Request) -> Values {
+        let was_sent = |text: &str| {
+            let quoted = Value::from(text).to_string();
+            self.run.requests.values().any(|request| request.body.contains(&quoted))
+        };
+        let mut values = values_keeping(&read.response, &|text| !self.keys.is_empty() && was_sent(text));
+        values.insert("'s status".to_owned(), vec![read.status.to_string()]);
+        values
+    }
+
+    /// A key of the log that is named in a row which only one of the two responses has.
+    fn key_of_differing_row(&self, expected: &Request) -> Option<String> {
+        let rows = |read: &Request| match serde_json::from_str(&read.response) {
+            Ok(Value::Array(rows)) => rows.iter().map(Value::to_string).collect(),
+            Ok(Value::Object(rows)) => rows.iter().map(|(name, row)| format!("\"{name}\" {row}")).collect(),
+            _ => BTreeSet::new(),
+        };
+        let (own, expected) = (rows(self.read), rows(expected));
+        let mut names = own.symmetric_difference(&expected).flat_map(|row| row.split('"'));
+        names.find(|name| self.run.by_key.keys().any(|key| key.as_str() == *name)).map(str::to_owned)
+    }
+}
+
+/// The values at a path that the other side lacks.
+fn only_in(one: &Values, other: &Values, path: &str) -> String {
+    let mut rest = one.get(path).cloned().unwrap_or_default();
+    for value in other.get(path).into_iter().flatten() {
+        if let Ok(index) = rest.binary_search(value) {
+            rest.remove(index);
+        }
+    }
+    if rest.is_empty() { "nothing in its place".to_owned() } else { clipped(&rest.join(", "), SHOWN_CHARS_MAX) }
+}

@@ -1,0 +1,38 @@
+//! A request leads to a step with either release, and not when one replaces the other.
+//!
+//! That the handler emits something else is no excuse here: it may give up on a job that the former release has written.
+
+use super::Deviation;
+use crate::workflows::{
+    pair::Pair,
+    run::{Run, TracedStep},
+};
+
+/// The steps that the new release gives to a request, and that the run lacks although no call of it has failed.
+pub(in crate::workflows) fn missing_steps<'a>(pair: &Pair<'a>) -> Vec<&'a TracedStep> {
+    if pair.common().any(|(own, expected)| own.name() != expected.name()) {
+        return Vec::new();
+    }
+    pair.missing().filter(|step| step.is_decision() && is_lost_in(pair.run, step, pair.baseline)).collect()
+}
+
+/// Whether the step's request took effect in a run, and neither it nor another one has led to such a step.
+pub(in crate::workflows) fn is_lost_in(run: &Run, step: &TracedStep, baseline: &Run) -> bool {
+    step.request.is_some_and(|id| run.by_request.contains_key(&id))
+        && !has(run, step)
+        && run.count_like(step) < baseline.count_like(step)
+}
+
+pub(in crate::workflows) fn deviation(pair: &Pair<'_>, lost: &TracedStep) -> Option<Deviation> {
+    let request = lost.request?;
+    let (first, last) = (pair.run.of_request(request).next()?, pair.run.of_request(request).next_back()?);
+    let what = format!("{} is not followed by {} across an update", first.name(), lost.name());
+    let difference =
+        format!("the request ends with {} on {}. Each release alone emits {}", last.name(), last.key, lost.name());
+    Some(Deviation::new(pair, what, last.key.to_string(), &difference, Some(last.record)))
+}
+
+/// Whether the request of a step has led to such a step in a run.
+pub(in crate::workflows) fn has(run: &Run, step: &TracedStep) -> bool {
+    step.request.is_some_and(|id| run.of_request(id).any(|it| it.event_type == step.event_type))
+}
