@@ -68,7 +68,7 @@ asyncio.run(main())"#;
 fn a_former_read_model_or_route_fails_the_update_unless_it_failed_before() {
     const WORKLOAD: &str = r#"
 reads = "/prices"
-bus:faults({ { at = 1, lasting = 3, harm = { kind = "rolling_update", hosts = { "shop-0", "shop-1" }, killed = true } } })"#;
+bus:faults({ { at = 1.8, lasting = 2.2, harm = { kind = "rolling_update", hosts = { "shop-0", "shop-1" }, killed = true } } })"#;
     for (outdated, code, words) in [
         ("model", 1, &["VIOLATED read_models_keep_up", "the former release at shop-1", "shop.py:8"][..]),
         ("route", 1, &["VIOLATED former_routes_work", "GET /prices"]),

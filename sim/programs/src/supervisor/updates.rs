@@ -1,6 +1,6 @@
 //! Rolling updates. Their hosts begin with the former release, and are replaced one by one, each on its own disk.
 //!
-//! * A turn begins at its time in the plan, but only when the host before it is up again.
+//! * A turn begins at its time in the plan, but only when the host before it has been up for a while.
 //! * A real update takes minutes. So a host keeps its former release for as long as that fails at an event. If the bus parks the
 //!   key, that violates `update_parks_no_key`, unless a fault disturbs a host at that moment.
 //! * It also keeps it while a read model or a route fails. `read_models` and `former_routes` judge those after the faults.
@@ -44,6 +44,9 @@ const LOOK_EVERY_NS: u64 = SECOND_NS / 10;
 /// A turn is overdue for at most so long after the faults. By then a new release is up, and a failing key is parked.
 const OVERDUE_MAX_US: u64 = 60_000_000;
 
+/// A new instance runs at least so long beside the former ones. Otherwise its start would take all the time between two turns.
+const SIDE_BY_SIDE_US: u64 = 3_000_000;
+
 /// How often the bus is asked to give types up. It refuses for as long as a former instance counts as connected.
 const GIVE_UP_EVERY_NS: u64 = SECOND_NS;
 
@@ -52,6 +55,8 @@ pub(super) struct Updates {
     /// The turns that have not begun, and the last one that has.
     turns: VecDeque<Turn>,
     current: Option<Turn>,
+    /// When the host of that turn was first up with its new release.
+    replaced_us: Option<u64>,
     /// The hosts whose latest life is of the former release.
     former_hosts: BTreeSet<usize>,
     /// When the update is looked at next.
@@ -224,7 +229,11 @@ impl Run<'_> {
             return Ok(());
         }
         self.updates.due_ns = Some(self.now_ns + LOOK_EVERY_NS);
+        if self.updates.replaced_us.is_none() && self.updates.current.is_some_and(|it| self.is_up_anew(it.host)) {
+            self.updates.replaced_us = Some(self.plan_us());
+        }
         if !self.must_wait(turn) {
+            self.updates.replaced_us = None;
             self.updates.current = self.updates.turns.pop_front();
             let host = &mut self.hosts[turn.host];
             host.starts_ns = host.starts_ns.max(self.now_ns + RESTART_NS);
@@ -232,9 +241,14 @@ impl Run<'_> {
         Ok(())
     }
 
+    fn is_up_anew(&self, n: usize) -> bool {
+        !self.updates.runs_former_release(n) && self.starts[n].is_settled()
+    }
+
     fn must_wait(&self, turn: Turn) -> bool {
         let Some(Turn { host: before, .. }) = self.updates.current else { return false };
-        let is_up = self.starts[before].is_settled();
+        let have_met = self.updates.replaced_us.is_some_and(|us| self.plan_us() >= us + SIDE_BY_SIDE_US);
+        let is_up = have_met && self.is_up_anew(before);
         let is_failing = self.updates.failing.values().any(|failure| failure.host == turn.host)
             || self.updates.routes.fail_at(turn.host)
             || self.bus.as_ref().is_some_and(|bus| bus.read_models.fail_since_update(turn.host));
