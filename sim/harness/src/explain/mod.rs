@@ -147,7 +147,9 @@ pub(crate) fn explain_with(
         sentences.chain(handlings::story::of_fold(&past)).collect()
     });
     let pattern = story.pop_if(|line| line.kind == LineKind::Pattern);
-    story.extend(time::sentences(&past, plan).into_iter().map(|text| LineKind::Sentence.line(text)).chain(pattern));
+    let mut of_time = time::sentences(&past, plan);
+    of_time.retain(|text| story.iter().all(|line| line.text != *text));
+    story.extend(of_time.into_iter().map(|text| LineKind::Sentence.line(text)).chain(pattern));
     made_readable(story)
 }
 

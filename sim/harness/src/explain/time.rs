@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use dacapo_core::{Event, Key, trace::What};
+use dacapo_core::{Event, Key, Timestamp, trace::What};
 use dacapo_picture::words::count;
 
 use super::Past;
@@ -24,15 +24,15 @@ pub(super) fn sentences(past: &Past<'_>, plan: &Plan) -> Vec<String> {
     sentences
 }
 
-/// Jumps for the keys that the violation names matter most, then those of faults, then the latest.
+/// Jumps for the keys that the violation names matter most, then those of faults. Only without such are the latest told.
 fn jumps(past: &Past<'_>, plan: &Plan) -> Vec<String> {
     let mut jumps: Vec<_> = past.records.iter().filter_map(|it| Some((it.at, time_jump::recorded(it)?))).collect();
-    jumps.sort_by_cached_key(|(at, words)| {
-        let is_key = |word: &&str| word.contains(char::is_alphabetic) && word.contains(char::is_numeric);
-        let is_named = words.split([' ', ',']).filter(is_key).any(|key| past.names(key));
-        Reverse((is_named, at.0 < plan.settings.duration_us, *at))
-    });
-    let others = jumps.split_off(TOLD_MAX.min(jumps.len())).len() as u64;
+    let is_key = |word: &&str| word.contains(char::is_alphabetic) && word.contains(char::is_numeric);
+    let is_named = |words: &str| words.split([' ', ',']).filter(is_key).any(|key| past.names(key));
+    let is_of_fault = |at: &Timestamp| at.0 < plan.settings.duration_us;
+    jumps.sort_by_cached_key(|(at, words)| Reverse((is_named(words), is_of_fault(at), *at)));
+    let telling = jumps.iter().filter(|(at, words)| is_named(words) || is_of_fault(at)).count();
+    let others = jumps.split_off(TOLD_MAX.min(if telling > 0 { telling } else { jumps.len() })).len() as u64;
     jumps.sort_unstable();
     let mut sentences: Vec<String> =
         jumps.iter().map(|(at, words)| format!("At {at} the simulator {words}.")).collect();

@@ -22,7 +22,7 @@ use super::{
 };
 use crate::{
     explain::{FAULTS_MAX, Past, calls, key::History, messages},
-    plan::Plan,
+    plan::{Plan, time_jump},
 };
 
 /// So many things are told beside those that decide.
@@ -206,12 +206,12 @@ impl<'a> Handlings<'a> {
             .collect()
     }
 
-    /// The faults, the calls of the key, and the events that none of the told handlings has emitted.
+    /// The faults, the calls and jumps of time for the key, and the events that none of the told handlings has emitted.
     fn of_records(&self, plan: &Plan, key: &Key, evidence: &[&Event], told: &[&Handling<'_>]) -> Vec<Item> {
         let faults = self.past.records.iter().filter(|record| matches!(record.what, What::FaultBegun { .. })).count();
         let (mut items, mut last_call, mut last_words) = (Vec::new(), None, String::new());
         let mut distinct_calls = Vec::new();
-        for Record { step, at, what, .. } in self.past.records {
+        for record @ Record { step, at, what, .. } in self.past.records {
             let mut tell = |words: String, is_needed: bool, event: Option<&Event>| {
                 if event.is_some() || words != last_words {
                     let line = LineKind::Sentence.line(format!("At {at} {words}."));
@@ -224,6 +224,13 @@ impl<'a> Handlings<'a> {
                 What::FaultBegun { fault } if faults <= FAULTS_MAX => {
                     for planned in plan.faults.iter().filter(|planned| planned.id == *fault) {
                         tell(format!("a fault begins: {}", planned.what.describe()), true, None);
+                    }
+                }
+                What::Said { .. } if at.0 < plan.settings.duration_us => {
+                    if let Some(jump) = time_jump::recorded(record)
+                        && jump.split([' ', ',']).any(|word| word == key.as_str())
+                    {
+                        tell(format!("the simulator {jump}"), true, None);
                     }
                 }
                 What::LogReplaced { position, .. } => {
