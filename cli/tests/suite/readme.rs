@@ -91,7 +91,7 @@ fn the_campaign_that_is_shown_prints_what_it_shows() {
 #[test]
 fn the_failure_that_is_shown_names_the_promise_in_its_words() {
     let whole = Page::of("docs/guides/failures.md");
-    // Shrinking takes most of a minute. `commands` replays the failure as it is found.
+    // Shrinking takes most of a minute. `commands` runs the campaign without that.
     let shrinks = dacapo_testkit::repeats(false, true) || std::env::var_os("DACAPO_UPDATE_README").is_some();
     let printed = (dacapo_core::planted::BUILT_IN && shrinks).then(|| {
         let scratch = Scratch::new("readme-failure");
@@ -127,7 +127,8 @@ fn the_sources_that_are_shown_are_those_that_are_tested() {
         ("docs/guides/rust.md", "program", "cli/tests/suite/readme/program.rs"),
         ("docs/guides/rust.md", "client", "cli/tests/suite/readme/client.rs"),
         ("docs/guides/test-services.md", "test", "cli/tests/suite/readme/greeting.rs"),
-        ("README.md", "test", "examples/known/web/test_bank.py"),
+        ("README.md", "service", "examples/expiry/services/orders.lua"),
+        ("docs/tutorials/bus-service.md", "file services/orders.lua", "examples/expiry/services/orders.lua"),
         ("docs/tutorials/first-bug.md", "file bank_app.py", "examples/known/web/bank_app.py"),
         ("docs/tutorials/first-bug.md", "file schema.sql", "examples/known/web/schema.sql"),
         ("docs/tutorials/first-bug.md", "file Dockerfile", "examples/known/web/Dockerfile"),

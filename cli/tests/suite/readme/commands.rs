@@ -13,14 +13,19 @@ use super::{
     reader::assert_shows,
     run_here,
 };
-use crate::support::{Scratch, code, dacapo, http, postgres::until, run, stdout};
+use crate::support::{Running, Scratch, code, dacapo, http, postgres::until, run, stdout};
 
 const ANY: &str = "127.0.0.1:0";
 
 const CAMPAIGN: &str = "cargo run --features as-tested -- sim --seeds 10";
-const FAILURE: &str = "dacapo sim --bug overdraft-unguarded --no-shrink";
-const REPLAY: &str = "dacapo replay 1 --bug overdraft-unguarded";
-const SERVE: &str = "dacapo serve --db dacapo.db";
+const FAILURE: &str = "dacapo sim --strict --lasting 4s";
+const REPLAY: &str = "dacapo replay 10 --strict --lasting 4s";
+const SERVE: &str = "dacapo serve --db bus.db";
+const SERVICE: &str = "dacapo service services/orders.lua --listen 127.0.0.1:8080";
+const BACKUP: &str = "dacapo backup --follow --bus http://127.0.0.1:7171 -o backup.db";
+const ORDER: &str = r#"{"pay_within":1}"#;
+const VIEW: &str = "dacapo view bus.db";
+const OVERDRAFT: &str = "dacapo sim bank --bug overdraft-unguarded --no-shrink";
 const DEMO: &str = "dacapo demo --fraud";
 
 fn readme() -> Page {
@@ -41,9 +46,15 @@ fn the_readme_has_no_command_without_a_test() {
         CAMPAIGN,
         "tools/test",
         "export PATH=$PWD/target/debug:$PATH",
+        "cd examples/expiry",
         FAILURE,
         REPLAY,
         SERVE,
+        SERVICE,
+        BACKUP,
+        &format!("curl http://127.0.0.1:8080/orders/1 -d {ORDER}"),
+        VIEW,
+        OVERDRAFT,
         DEMO,
         // The module `compose` runs it.
         "dacapo sim --test pytest",
@@ -66,34 +77,46 @@ fn the_planted_overdraft_is_told_as_it_is_shown() {
     if !dacapo_core::planted::BUILT_IN {
         return dacapo_testkit::skip("this build has no planted bugs");
     }
-    let printed = stdout(&run_here(&Scratch::new("readme-overdraft"), &arguments(FAILURE)));
+    let printed = stdout(&run_here(&example("readme-overdraft"), &arguments(OVERDRAFT)));
     assert!(printed.lines().count() <= 30, "a finding is short: {printed}");
-    // The rest of the story has line numbers, which any edit of the bank moves.
-    let beginning: Vec<&str> = printed.trim_start().lines().take_while(|line| !line.contains("has decided")).collect();
-    let property_and_story = beginning.join("\n") + "\n…";
-    readme().update("failure in short", FAILURE, &property_and_story);
-    assert_eq!(shown("failure in short"), property_and_story);
-    assert!(printed.contains("80 operations, 50 faults"), "the README has these numbers: {printed}");
+    assert_shows(&shown("overdraft"), &printed);
 }
 
-#[test]
-fn the_replay_ends_with_the_very_lines_that_are_shown() {
-    if !dacapo_core::planted::BUILT_IN {
-        return dacapo_testkit::skip("this build has no planted bugs");
+/// A copy of the folder in which the reader is.
+fn example(name: &str) -> Scratch {
+    let scratch = Scratch::new(name);
+    fs::create_dir(scratch.join("services")).expect("is made");
+    for file in ["services/orders.lua", "workload.lua"] {
+        fs::copy(root().join("examples/expiry").join(file), scratch.join(file)).expect("is copied");
     }
-    let failed = run_here(&Scratch::new("readme-replay"), &arguments(REPLAY));
-    assert_eq!(code(&failed), 1, "{failed:?}");
-    assert!(stdout(&failed).trim_end().ends_with(shown("replay").trim_start_matches('…')), "{failed:?}");
+    scratch
 }
 
 #[test]
-fn the_bus_serves_at_the_address_that_it_prints() {
-    let scratch = Scratch::new("readme-bus");
-    let bus = Serving::start(&scratch, dacapo(&scratch).args(arguments(SERVE)).args(["--listen", ANY]));
-    assert_shows(&shown("bus"), &bus.printed);
-    until("it is ready", || http::request(bus.address("bus"), "GET /readyz", &[], "").status == 200);
-    assert!(readme().text().contains("7171/try`"));
-    assert_eq!(http::request(bus.address("bus"), "GET /try", &[], "").status, 200);
+fn the_service_fails_is_replayed_runs_with_its_backup_and_shows_its_workflows() {
+    let scratch = example("readme-story");
+    for (block, line) in [("failure", FAILURE), ("replay", REPLAY)] {
+        let failed = run(&scratch, &arguments(line));
+        assert_eq!(code(&failed), 1, "{failed:?}");
+        assert_shows(&shown(block), &stdout(&failed));
+    }
+
+    let start = |line: &str| Running::start(&scratch, &arguments(line));
+    let address = |server: &mut Running, name: &str| {
+        let url = server.line()[name].as_str().expect("says where").to_owned();
+        url.trim_start_matches("http://").trim_end_matches('/').to_owned()
+    };
+    let mut bus = start(&format!("{SERVE} --listen {ANY}"));
+    let of_bus = address(&mut bus, "bus");
+    let mut service = start(&format!("{} --bus http://{of_bus}", SERVICE.replace("127.0.0.1:8080", ANY)));
+    let of_service = address(&mut service, "http");
+    let _backup = start(&BACKUP.replace("127.0.0.1:7171", &of_bus));
+    until("the order is taken", || http::request(&of_service, "POST /orders/1", &[], ORDER).status == 201);
+    until("the backup has it", || stdout(&run(&scratch, &["events", "--db", "backup.db"])).contains("Expired"));
+
+    let mut viewer = start(&format!("{VIEW} --listen {ANY}"));
+    let page = http::request(&address(&mut viewer, "viewer"), "GET /workflows", &[], "").body;
+    assert!(page.contains("Expired") && page.contains(" replay "), "{page}");
 }
 
 #[test]
