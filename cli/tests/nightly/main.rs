@@ -26,6 +26,7 @@ mod recorded_meetings;
 mod recorded_rivals;
 mod recorded_test;
 mod repeated_requests;
+mod sagas;
 mod scheduled_jobs;
 #[path = "../suite/support/mod.rs"]
 #[expect(dead_code, reason = "the suite uses the rest")]
