@@ -171,5 +171,5 @@ fn timers_are_copied_to_postgres_and_fire_there_once() {
 #[test]
 fn subscriptions_pass_under_overload_and_faults() {
     let scratch = Scratch::new("timers-simulated");
-    says(&scratch, "sim subscriptions --seed 6 --seeds 5 --no-shrink");
+    says(&scratch, &format!("sim subscriptions --seed 6 --seeds {} --no-shrink", dacapo_testkit::repeats(2, 5)));
 }

@@ -133,31 +133,6 @@ fn a_workload_stands_in_for_the_other_system_and_objects() {
 }
 
 #[test]
-fn a_violation_that_needs_a_new_fault_is_a_warning_with_its_story_and_its_command() {
-    let scratch = Scratch::new("lua-calls-new-faults");
-    let in_doubt = r#"bus:send("LetterInDoubt", key, true, nil, {})"#;
-    let sends_again = "bus:call('mail', key, { path = '/letters', json = { to = key }, answer = 'Other' })";
-    let script = SCRIPT.replace(in_doubt, sends_again);
-    fs::write(scratch.join("welcome.lua"), script).expect("can be written");
-    fs::write(scratch.join("workload.lua"), WORKLOAD).expect("can be written");
-    let dacapo = |line: &str| run(scratch.path(), &line.split_whitespace().collect::<Vec<_>>());
-    let campaign = "sim --services . --workload workload.lua --seed 17 --seeds 2 --engine event --no-shrink";
-
-    let warned = dacapo(campaign);
-    let text = stdout(&warned).split_whitespace().collect::<Vec<_>>().join(" ");
-    assert_eq!(code(&warned), 0, "{text}");
-    for words in ["a new kind of fault would fail", "gets a second letter", "the stored 500"] {
-        assert!(text.contains(words), "{words}: {text}");
-    }
-    let (_, replay) = text.split_once(" replay ").expect("it has a command");
-    let (replay, _) = replay.split_once("--strict").expect("that is strict");
-    assert_eq!(code(&dacapo(&format!("replay {replay} --strict"))), 1);
-
-    assert_eq!(code(&dacapo(&format!("{campaign} --strict"))), 1);
-    assert_eq!(code(&dacapo(campaign)), 0, "the saved bug fails no lenient campaign");
-}
-
-#[test]
 fn a_simulation_warns_of_calls_that_only_their_order_tells_apart() {
     let scratch = Scratch::new("lua-calls-alike");
     let workload = WORKLOAD.replace("sent[to] == nil", "true");

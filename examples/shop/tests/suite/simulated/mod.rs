@@ -72,9 +72,10 @@ fn confirmed_orders_survive() {
 
 #[test]
 fn the_shop_keeps_its_promises_under_every_fault() {
-    let checked = simulation(&[]).check(seeds(30));
+    let count = dacapo_testkit::repeats(12, 30);
+    let checked = simulation(&[]).check(seeds(count));
     println!("{checked}");
-    assert!(checked.succeeded > 300, "{checked}");
+    assert!(checked.succeeded > 10 * count, "{checked}");
 }
 
 /// The first seed with which a mistake shows, and the smallest plan for it.
