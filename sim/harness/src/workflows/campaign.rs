@@ -36,8 +36,7 @@ const COMMON_SEEDS_OF_PROGRAMS: usize = 1;
 const THOROUGH_EVERY: u64 = 4;
 const THOROUGH_OF_PROGRAMS_EVERY: u64 = 2;
 
-/// The baselines of programs cost more than their seed. A campaign that is not strict, and would only warn, judges one of so
-/// many seeds.
+/// The baselines of programs cost more than their seed. A campaign that would only warn judges one of so many seeds.
 const SAMPLE_OF_PROGRAMS_EVERY: u64 = 20;
 const SAMPLE_OF_PROGRAMS_FIRST: u64 = 5;
 
@@ -116,7 +115,7 @@ impl<'a> WorkflowJudge<'a> {
                 continue;
             }
             let is_costly = plan.behaviour().costly_runs;
-            let is_asked_for = (index == 0 && origin.is_strict) || runner.scenario().demands_baseline_endings();
+            let is_asked_for = runner.scenario().demands_baseline_endings();
             if is_costly && !is_asked_for && result.seed % SAMPLE_OF_PROGRAMS_EVERY != SAMPLE_OF_PROGRAMS_FIRST {
                 summary.add_unjudged(NOT_SAMPLED, run.workflows.len());
                 continue;

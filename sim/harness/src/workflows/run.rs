@@ -42,7 +42,7 @@ pub(super) type Obstacle = &'static str;
 pub(super) const WAITING: Obstacle = "still waiting for a timer or a call";
 pub(super) const UNHANDLED: Obstacle = "with a skipped or parked event";
 pub(super) const NO_BASELINE: Obstacle = "without a baseline that ends";
-pub(super) const NOT_SAMPLED: Obstacle = "that only a strict campaign compares";
+pub(super) const NOT_SAMPLED: Obstacle = "of programs, unless you call ends_as_in_baseline()";
 const RESTORED: Obstacle = "touched by a restore";
 const UNASKED: Obstacle = "begun by no request of the workload";
 
