@@ -46,17 +46,20 @@ fn campaign(more: &str) -> String {
     format!("sim {FLAGS} --no-shrink {more}")
 }
 
+fn findings(text: &str) -> Vec<String> {
+    let words = text.split_whitespace().collect::<Vec<_>>().join(" ");
+    words.split("only under faults, ").skip(1).filter_map(|rest| rest.split(" (").next()).map(str::to_owned).collect()
+}
+
 #[test]
 fn each_mistake_warns_once_with_a_plan_that_replays_and_can_be_accepted() {
     let scratch = Scratch::new("workflows-warn");
     let directory = scratch.path();
     write(directory, false, "");
     let text = says(directory, &campaign("--seeds 1"), 0);
-    let words = text.split_whitespace().collect::<Vec<_>>().join(" ");
-    let found = words.split("only under faults, ").skip(1).filter_map(|rest| rest.split(" (").next());
-    assert_eq!(found.collect::<Vec<_>>(), FINDINGS, "{text}");
+    assert_eq!(findings(&text), FINDINGS, "{text}");
 
-    let plan = words.split(' ').find(|word| word.contains("/ending-")).expect("a plan is named");
+    let plan = text.split_whitespace().find(|word| word.contains("/ending-")).expect("a plan is named");
     let replay = format!("replay {plan} --engine event");
     assert!(says(directory, &replay, 1).contains(FINDINGS[0]));
 
@@ -66,6 +69,41 @@ fn each_mistake_warns_once_with_a_plan_that_replays_and_can_be_accepted() {
 
     write(directory, true, "");
     says(directory, &replay, 0);
+}
+
+fn write_depot(directory: &Path, is_fixed: bool) {
+    let depot = include_str!("workflows/depot.lua").replace("FIXED = false", &format!("FIXED = {is_fixed}"));
+    fs::create_dir_all(directory.join("services/former")).expect("is made");
+    for (name, text) in [
+        ("services/former/depot.lua", depot.replace("FORMER = false", "FORMER = true")),
+        ("services/depot.lua", depot),
+        ("workload.lua", include_str!("workflows/depot_workload.lua").to_owned()),
+    ] {
+        fs::write(directory.join(name), text).expect("is written");
+    }
+}
+
+#[test]
+fn a_lost_job_a_misread_failure_and_a_wrong_read_are_found_and_their_twins_are_not() {
+    let scratch = Scratch::new("workflows-depot");
+    let (directory, line) = (scratch.path(), campaign("--seeds 1").replace("4s", "7s"));
+    write_depot(directory, false);
+    let text = says(directory, &line, 0);
+    let expected = [
+        "Ordered is not followed by Exported across an update",
+        "POST /restock of warehouse takes no effect, and its failure is taken for a success",
+        "the final read /labels/* of depot differs",
+    ];
+    assert_eq!(findings(&text), expected, "{text}");
+    let plans: Vec<&str> = text.split_whitespace().filter(|word| word.contains("/ending-")).collect();
+    assert_eq!(plans.len(), expected.len(), "{text}");
+    for plan in plans {
+        assert!(says(directory, &format!("replay {plan} --engine event"), 1).contains("VIOLATED ends_as_in_baseline"));
+    }
+
+    write_depot(directory, true);
+    let text = says(directory, &line, 0);
+    assert!(findings(&text).is_empty(), "{text}");
 }
 
 #[test]

@@ -8,12 +8,17 @@ use serde_json::Value;
 const AMOUNT_MAX: u64 = 1_000_000_000;
 
 /// Faults change fields whose names end so, also where all is well.
-const NOISY_NAMES: [&str; 13] = [
+const NOISY_NAMES: [&str; 18] = [
     ".id",
     "_id",
     "_at",
     "_ms",
     "time",
+    "seconds",
+    "minutes",
+    "duration",
+    "elapsed",
+    ".tries",
     "position",
     "version",
     "checkpoint",

@@ -4,11 +4,13 @@
 //!   shows that it knows the repeat. So is the retry of a failed call that has no amount, and gets the same response.
 //! * A call fails without effect, and the handler goes on just as after a success.
 //! * A call fails after it took effect, and the handler goes on just as after a refusal.
+//!
+//! A workflow need not depend on a message, such as a mail, unless it goes on to say that this was sent. Only names can tell that.
 
 use dacapo_core::workflow::{CallResult, StepKind};
 use serde_json::Value;
 
-use super::Deviation;
+use super::{Deviation, HANDOVERS, has_stem, is_named};
 use crate::workflows::{
     pair::Pair,
     run::{Run, TracedStep},
@@ -16,6 +18,10 @@ use crate::workflows::{
     usual::{Usual, reaction_to},
     values::{is_noise, leaves_of},
 };
+
+/// The stems of routes that only send a message, and of types that say it was sent.
+const MESSAGES: [&str; 7] = ["mail", "email", "sms", "notif", "analytics", "metrics", "telemetry"];
+const RECEIPTS: [&str; 7] = ["sent", "delivered", "notified", "mailed", "emailed", "reminded", "invited"];
 
 pub(super) fn find(pair: &Pair<'_>, usual: &Usual) -> Option<Deviation> {
     doubled(pair).or_else(|| misread_failure(pair, usual))
@@ -93,9 +99,16 @@ fn misread_failure(pair: &Pair<'_>, usual: &Usual) -> Option<Deviation> {
         let (asked, next) = (&run.steps[asked], &run.steps[*next]);
         let Some(call) = asked.call.as_ref().filter(|call| !call.is_safe()) else { continue };
         let is_later = |it: &&TracedStep| it.position > asked.position;
+        let says = |stems: &[&str]| response.effects.iter().any(|it| is_named(&run.steps[*it], stems));
+        if says(&HANDOVERS) || (has_stem(&call.route, &MESSAGES) && !says(&RECEIPTS)) {
+            continue;
+        }
         let reaction = reaction_to(run, response);
         let what = if asked.effect().is_some() {
-            let follows_up = |it: &TracedStep| it.call.is_some() && it.key == asked.key;
+            let follows_up = |it: &TracedStep| {
+                it.call.is_some()
+                    && (it.key == asked.key || (it.request == asked.request && it.event_type == asked.event_type))
+            };
             if !usual.is_reaction_to_refusal(&reaction)
                 || reaction == reaction_to(pair.baseline, expected)
                 || pair.own_steps().filter(is_later).any(follows_up)

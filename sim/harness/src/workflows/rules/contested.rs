@@ -116,12 +116,19 @@ fn finds_same_history(run: &Run, baseline: &Run, step: &TracedStep) -> bool {
 fn is_excused(pair: &Pair<'_>, step: &TracedStep) -> bool {
     let is_declined = |it: &TracedStep| matches!(it.kind, StepKind::Response(result) if result != CallResult::Done);
     let of_rival = |it: &TracedStep| pair.common().any(|(own, _)| own.event_type == it.event_type);
-    let is_after_deadline =
-        pair.run.lineage(step).any(|it| it.kind == StepKind::Timer) && pair.missing().next().is_none();
-    is_after_deadline
+    let mut timers = pair.run.lineage(step).filter(|it| it.kind == StepKind::Timer);
+    timers.any(|timer| pair.missing().next().is_none() || has_overtaken(pair, timer))
         || pair.own_steps().any(is_declined)
         || pair.expected.keys().any(|it| is_declined(&pair.baseline.steps[*it]))
         || pair.extra().any(|it| it.key == step.key && it.record > step.record && !of_rival(it))
+}
+
+/// Whether the baseline sets this timer too, and cancels or ignores it.
+fn has_overtaken(pair: &Pair<'_>, timer: &TracedStep) -> bool {
+    match pair.common().find(|(own, _)| own.position == timer.position) {
+        Some((_, expected)) => expected.effects.is_empty(),
+        None => !pair.extra().any(|it| it.request == timer.request && it.position < timer.position),
+    }
 }
 
 /// The whole numbers of an event, by their fields.

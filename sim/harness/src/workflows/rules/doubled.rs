@@ -65,12 +65,20 @@ fn is_meant(pair: &Pair<'_>, both: [&TracedStep; 2], expected: &TracedStep) -> b
     let comes_with_call = |step: &TracedStep| {
         step.cause.is_some_and(|cause| run.steps[cause].effects.iter().any(|it| run.steps[*it].kind == StepKind::Call))
     };
+    // A loop that polls or synchronises takes as many turns as it needs.
+    let is_turn_of_loop = |step: &TracedStep| {
+        let Some(cause) = step.cause.map(|cause| &run.steps[cause]) else { return false };
+        let Some(asked) = cause.cause.and_then(|it| run.steps[it].call.as_ref()) else { return false };
+        let mut calls = cause.effects.iter().filter_map(|it| run.steps[*it].call.as_ref());
+        calls.any(|call| call.route == asked.route && (call.is_safe() || call.is_idempotent()))
+    };
     let is_handled = expected.effects.iter().any(|it| pair.baseline.steps[*it].is_decision());
     let [one, other] = both.map(|step| run.lineage(step).find(|it| it.kind == StepKind::Timer));
     let is_periodic = one.zip(other).is_some_and(|(one, other)| {
         one.event_type == other.event_type && run.lineage(other).skip(1).any(|it| it.position == one.position)
     });
     is_periodic
+        || both.into_iter().any(is_turn_of_loop)
         || both.iter().all(|step| step.request.is_none())
         || both.iter().any(|step| asks_again(step) && (is_handled || comes_with_call(step)))
 }

@@ -4,7 +4,7 @@
 //! * Steps are the same if their types and words are. So the read shows an order that matters, or a wrong amount. Amounts may
 //!   follow from times, so they must agree too where an event has a time.
 //! * It is right if the requests give it in the order in which the run decided on them, unless `after` forbids that order.
-//! * A value that differs between a baseline and its control is not compared.
+//! * A value that differs between a baseline and its control is not compared. Nor is one that another interleaving explains.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +12,7 @@ use dacapo_core::Key;
 use dacapo_picture::words::clipped;
 use serde_json::Value;
 
-use super::Deviation;
+use super::{Deviation, interleaving::Interleaving};
 use crate::{
     plan::Plan,
     workflows::{
@@ -23,6 +23,9 @@ use crate::{
 };
 
 const SHOWN_CHARS_MAX: usize = 200;
+
+/// Stands for the path of a response's status.
+const STATUS: &str = "'s status";
 
 /// A final read of a run.
 pub(in crate::workflows) struct FinalRead<'a> {
@@ -93,8 +96,20 @@ impl<'a> FinalRead<'a> {
         let (read, expected_read) = (self.read, self.read_in(baseline)?);
         let (own, expected) = (self.values(read), self.values(expected_read));
         let others: Vec<Values> = others.iter().filter_map(|run| self.read_in(run)).map(|it| self.values(it)).collect();
+        let interleaving = Interleaving::of(self.run, baseline, &self.requests(self.run));
+        let has_race = interleaving.has_mattered(self.run, baseline);
+        // It explains other values, but no entry more or less.
+        let is_explained = |path: &str| {
+            let (Some(own), Some(expected)) = (own.get(path), expected.get(path)) else { return false };
+            let are_amounts = path != STATUS && own.iter().chain(expected).all(|it| it.parse::<i64>().is_ok());
+            let may_be_running_totals = interleaving.has_swap && own.len() > 1 && !self.keys.is_empty();
+            own.len() == expected.len()
+                && (has_race || (are_amounts && (interleaving.has_jump || may_be_running_totals)))
+        };
         let path = own.keys().chain(expected.keys()).find(|path| {
-            own.get(*path) != expected.get(*path) && others.iter().all(|other| other.get(*path) == expected.get(*path))
+            own.get(*path) != expected.get(*path)
+                && !is_explained(path)
+                && others.iter().all(|other| other.get(*path) == expected.get(*path))
         })?;
         let what = format!("the final read {} of {} differs", self.route(), read.service);
         let lines = vec![
@@ -144,7 +159,7 @@ impl<'a> FinalRead<'a> {
             self.run.requests.values().any(|request| request.body.contains(&quoted))
         };
         let mut values = values_keeping(&read.response, &|text| !self.keys.is_empty() && was_sent(text));
-        values.insert("'s status".to_owned(), vec![read.status.to_string()]);
+        values.insert(STATUS.to_owned(), vec![read.status.to_string()]);
         values
     }
 

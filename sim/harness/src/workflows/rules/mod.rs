@@ -15,13 +15,14 @@
 //! | `never_rests` | a timer renews itself for ever |
 //! | `contested` | two requests get what only one can have |
 //! | `update` | a rolling update loses a step that both releases have |
-//! | `final_reads`, `direct_calls` | the steps agree, and the reads or the mocks do not |
+//! | `final_reads`, `direct_calls` | the steps agree, and the reads or the mocks do not; `interleaving` excuses reads |
 
 mod calls;
 pub(super) mod contested;
 pub(super) mod direct_calls;
 mod doubled;
 pub(super) mod final_reads;
+mod interleaving;
 mod overwritten;
 mod stuck;
 mod two_endings;
@@ -103,7 +104,10 @@ fn knows_the_case(pair: &Pair<'_>, usual: &Usual) -> bool {
 
 /// Whether a word of its type begins with one of these stems, as in `RefundEscalated` or `refund.escalated`.
 fn is_named(step: &TracedStep, stems: &[&str]) -> bool {
-    let name = step.event_type.as_str();
+    has_stem(step.event_type.as_str(), stems)
+}
+
+fn has_stem(name: &str, stems: &[&str]) -> bool {
     let begins_word =
         |at: usize| name[at..].starts_with(char::is_uppercase) || !name[..at].ends_with(char::is_alphabetic);
     let lower = name.to_ascii_lowercase();

@@ -8,8 +8,8 @@ use dacapo_core::workflow::StepKind;
 use super::{Deviation, follows_deadline, is_named};
 use crate::workflows::{pair::Pair, run::TracedStep, usual::Usual};
 
-/// The stems of types that only tell somebody.
-const NOTICES: [&str; 4] = ["remind", "warn", "alerted", "overdue"];
+/// The stems of types that only tell somebody, or note a delay.
+const NOTICES: [&str; 9] = ["remind", "nudge", "dunning", "chase", "warn", "alerted", "overdue", "breach", "delayed"];
 
 pub(super) fn find(pair: &Pair<'_>, usual: &Usual) -> Option<Deviation> {
     let is_repeated = |step: &TracedStep| pair.common().any(|(own, _)| own.event_type == step.event_type);

@@ -1,0 +1,81 @@
+//! Faults change how the steps of different requests interleave on a key, and how much time passes between requests.
+//!
+//! No baseline can repeat that, and right values follow from it: the latest entry of a feed, a running balance, a fee by the hour.
+
+use std::collections::BTreeSet;
+
+use dacapo_core::{Key, workflow::StepKind};
+
+use crate::workflows::run::{Run, TracedStep};
+
+/// Requests that lie further apart than in the baseline by so much have had a jump of time between them.
+const DRIFT_MAX_US: u64 = 60_000_000;
+
+/// How the steps of some requests lie among others, compared with a baseline.
+#[derive(Default)]
+pub(super) struct Interleaving<'a> {
+    /// A step has changed places with another one on its key.
+    pub(super) has_swap: bool,
+    pub(super) has_jump: bool,
+    /// The keys where that has happened to steps which may come in any order.
+    raced: BTreeSet<&'a Key>,
+    has_other_amounts: bool,
+}
+
+impl<'a> Interleaving<'a> {
+    pub(super) fn of(run: &'a Run, baseline: &Run, requests: &BTreeSet<Option<u64>>) -> Self {
+        let (mut found, mut first_drift_us) = (Self::default(), None);
+        let matches: Vec<Option<&TracedStep>> = run.steps.iter().map(|step| match_of(run, baseline, step)).collect();
+        for (step, expected) in run.steps.iter().zip(&matches).filter(|(step, _)| requests.contains(&step.request)) {
+            let Some(expected) = expected else { continue };
+            found.has_other_amounts |= step.values() != expected.values();
+            if step.kind == StepKind::Published {
+                let drift_us = step.event.time.0.abs_diff(expected.event.time.0);
+                found.has_jump |= drift_us.abs_diff(*first_drift_us.get_or_insert(drift_us)) > DRIFT_MAX_US;
+            }
+            for index in &run.by_key[&step.key] {
+                let other = &run.steps[*index];
+                let was_before = matches[*index].is_some_and(|it| it.position < expected.position);
+                if step.is_decision() && other.is_decision() && was_before != (other.position < step.position) {
+                    found.has_swap = true;
+                    if may_race(run, step, other) {
+                        found.raced.insert(&step.key);
+                    }
+                }
+            }
+        }
+        found
+    }
+
+    /// Whether a race that either side may win has left other amounts or another state.
+    pub(super) fn has_mattered(&self, run: &Run, baseline: &Run) -> bool {
+        self.raced.iter().any(|key| self.has_other_amounts || ends_otherwise(run, baseline, key))
+    }
+}
+
+fn match_of<'a>(run: &Run, baseline: &'a Run, step: &TracedStep) -> Option<&'a TracedStep> {
+    let is_alike = |it: &&TracedStep| it.request == step.request && it.event_type == step.event_type;
+    let earlier = run.on_key(&step.key).filter(is_alike).take_while(|it| it.position < step.position).count();
+    baseline.on_key(&step.key).filter(is_alike).nth(earlier)
+}
+
+/// Steps have an order if their requests begin on one key, or are of one workflow. But no request waits for a timer.
+fn may_race(run: &Run, one: &TracedStep, other: &TracedStep) -> bool {
+    let meets_timer = |asked: &TracedStep, timed: &TracedStep| {
+        asked.kind == StepKind::Published && run.lineage(timed).any(|it| it.kind == StepKind::Timer)
+    };
+    let first_keys = |step: &TracedStep| -> BTreeSet<&Key> {
+        let first_commit = run.steps[step.root..].iter().take_while(|it| it.record == run.steps[step.root].record);
+        first_commit.map(|it| &it.key).collect()
+    };
+    let are_related = !first_keys(one).is_disjoint(&first_keys(other))
+        || run.workflows.iter().any(|it| it.steps.contains(&one.root) && it.steps.contains(&other.root));
+    !are_related || meets_timer(one, other) || meets_timer(other, one)
+}
+
+fn ends_otherwise(run: &Run, baseline: &Run, key: &Key) -> bool {
+    let (Some(own), Some(expected)) = (run.states.get(key), baseline.states.get(key)) else { return false };
+    own.iter().any(|(service, states)| {
+        expected.get(service).is_some_and(|other| other.values().next_back() != states.values().next_back())
+    })
+}
