@@ -48,6 +48,7 @@ pub(super) fn conclude(
             Some(saver) if saver.shrinks() && tally.failed.is_empty() => Duration::MAX,
             _ => Duration::ZERO,
         },
+        clock: saver.map(FailureSaver::clock),
         jobs: saver.map_or(1, FailureSaver::jobs),
     };
     if let Err(error) = save_variants(&teller, tally, report) {

@@ -146,6 +146,12 @@ impl FailureSaver {
         self.jobs
     }
 
+    /// The clock by which it shrinks.
+    #[doc(hidden)]
+    pub fn clock(&self) -> Arc<dyn Clock> {
+        Arc::clone(&self.clock)
+    }
+
     /// The directory.
     pub fn directory(&self) -> &Path {
         &self.base.directory

@@ -22,6 +22,7 @@ pub(super) fn conclude(check: &Check<'_>, tally: &Tally) {
         },
         accept: &|acceptance| vec![format!("If it is right, add this with a reason: {}", acceptance.to_rust())],
         shrink_within: check.shrink_within,
+        clock: None,
         jobs: check.jobs,
     };
     for (warning, repeat) in teller.warnings(summary, check.runner) {

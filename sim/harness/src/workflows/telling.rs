@@ -3,12 +3,14 @@
 use std::{
     fs, io,
     path::{Path, PathBuf},
+    sync::Arc,
     time::Duration,
 };
 
 use dacapo_core::{
     digest::digest_of,
     finding::Severity,
+    hooks::Clock,
     workflow::{ReachedVariant, ReachedVariants},
 };
 
@@ -50,6 +52,8 @@ pub struct Teller<'a> {
     /// The lines that say how to accept a finding.
     pub accept: &'a dyn Fn(&Acceptance) -> Vec<String>,
     pub shrink_within: Duration,
+    /// Measures that time in place of the system's clock, so that Ctrl-C can end it.
+    pub clock: Option<Arc<dyn Clock>>,
     /// Plans that are tried at once.
     pub jobs: usize,
 }
@@ -136,7 +140,10 @@ impl Teller<'_> {
         }
         let most = if whole.behaviour().costly_runs { SHRINK_OF_PROGRAMS_MAX } else { SHRINK_MAX };
         let budget = self.shrink_within.min(most) * FULLY_SHRUNK_MAX / findings.max(FULLY_SHRUNK_MAX);
-        let options = ShrinkOptions::within(budget, found.origin.engine, self.jobs);
+        let mut options = ShrinkOptions::within(budget, found.origin.engine, self.jobs);
+        if let Some(clock) = &self.clock {
+            options.budget = Some((Arc::clone(clock), budget));
+        }
         // Mostly the requests of the one workflow are enough.
         let mut alone = whole.clone();
         alone.operations.retain(|operation| found.requests.contains(&operation.id));

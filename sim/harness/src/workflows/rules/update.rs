@@ -23,12 +23,12 @@ pub(in crate::workflows) fn is_lost_in(run: &Run, step: &TracedStep, baseline: &
         && run.count_like(step) < baseline.count_like(step)
 }
 
-pub(in crate::workflows) fn deviation(pair: &Pair<'_>, lost: &TracedStep) -> Option<Deviation> {
-    let request = lost.request?;
+pub(in crate::workflows) fn deviation(pair: &Pair<'_>, missing: &TracedStep) -> Option<Deviation> {
+    let request = missing.request?;
     let (first, last) = (pair.run.of_request(request).next()?, pair.run.of_request(request).next_back()?);
-    let what = format!("{} is not followed by {} across an update", first.name(), lost.name());
+    let what = format!("{} is not followed by {} across an update", first.name(), missing.name());
     let difference =
-        format!("the request ends with {} on {}. Each release alone emits {}", last.name(), last.key, lost.name());
+        format!("the request ends with {} on {}. Each release alone emits {}", last.name(), last.key, missing.name());
     Some(Deviation::new(pair, what, last.key.to_string(), &difference, Some(last.record)))
 }
 
