@@ -75,7 +75,7 @@ fn the_shop_keeps_its_promises_under_every_fault() {
     let count = dacapo_testkit::repeats(12, 30);
     let checked = simulation(&[]).check(seeds(count));
     println!("{checked}");
-    assert!(checked.succeeded > 10 * count, "{checked}");
+    assert!(checked.succeeded > 10 * count as u64, "{checked}");
 }
 
 /// The first seed with which a mistake shows, and the smallest plan for it.
