@@ -26,7 +26,9 @@ async def add(element: str, stream: JetStreamContext) -> None:
 async def read(stream: JetStreamContext) -> list[str]:
     state = (await stream.stream_info("set")).state
     numbers = range(state.first_seq, state.last_seq + 1) if state.messages else ()
-    return [((await stream.get_msg("set", number)).data or b"").decode() for number in numbers]
+    # One round trip after the other would outlast the timeout on a slow network.
+    messages = await asyncio.gather(*(stream.get_msg("set", number) for number in numbers))
+    return [(message.data or b"").decode() for message in messages]
 
 
 for element in turns():
