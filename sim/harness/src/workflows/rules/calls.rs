@@ -36,7 +36,8 @@ fn doubled(pair: &Pair<'_>) -> Option<Deviation> {
             it.position < second.position
                 && is_alike(it)
                 && it.effect().is_some_and(|first| {
-                    let follows_failure = second.cause.is_some_and(|cause| has_failed(&pair.run.steps[cause]));
+                    let follows_failure =
+                        pair.run.lineage(second).any(|step| has_failed(step) && step.position > it.position);
                     (is_retried || first.body == call.body) && !is_harmless(pair.run, first, call, follows_failure)
                 })
         };

@@ -5,7 +5,7 @@
 
 use dacapo_core::workflow::{CallResult, StepKind};
 
-use super::{Deviation, follows_deadline};
+use super::{Deviation, follows_deadline, is_signal};
 use crate::workflows::{pair::Pair, run::TracedStep};
 
 pub(super) fn find(pair: &Pair<'_>) -> Option<Deviation> {
@@ -34,6 +34,8 @@ pub(super) fn find(pair: &Pair<'_>) -> Option<Deviation> {
             if is_same
                 && first.words() == step.words()
                 && !is_meant(pair, [first, step], expected)
+                && !is_signal(pair, step)
+                && !has_lapsed_between(pair, first, step)
                 && pair.run.count_like(step) > pair.baseline.count_like(step)
             {
                 let second = if first.position > step.position { first } else { step };
@@ -42,6 +44,17 @@ pub(super) fn find(pair: &Pair<'_>) -> Option<Deviation> {
         }
     }
     None
+}
+
+/// Whether a request has come after a deadline, and so begins anew what that has ended.
+fn has_lapsed_between(pair: &Pair<'_>, one: &TracedStep, other: &TracedStep) -> bool {
+    let (first, second) = if one.position < other.position { (one, other) } else { (other, one) };
+    let asked = pair.run.steps[second.root].position;
+    let began = pair.run.steps[first.root].position;
+    pair.run.on_key(&second.key).any(|it| {
+        let is_of_timer = it.cause.is_some_and(|cause| pair.run.steps[cause].kind == StepKind::Timer);
+        is_of_timer && (began..asked).contains(&it.position)
+    })
 }
 
 /// Whether a handler has left out a step the second time, and so knows that it is asked again.

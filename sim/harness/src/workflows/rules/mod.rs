@@ -28,7 +28,12 @@ mod stuck;
 mod two_endings;
 pub(super) mod update;
 
-use dacapo_core::{personal::FORGOTTEN, workflow::StepKind};
+use std::collections::BTreeMap;
+
+use dacapo_core::{
+    personal::FORGOTTEN,
+    workflow::{CallResult, StepKind},
+};
 
 use super::{
     pair::Pair,
@@ -102,6 +107,25 @@ fn knows_the_case(pair: &Pair<'_>, usual: &Usual) -> bool {
     pair.extra().any(|step| !usual.has_type(step) && !is_the_case(step) && !only_gives_up(step))
 }
 
+/// Whether steps of this type only tell their own service to look at its state, as `SyncWanted` does. No service folds them, so
+/// only what follows from them matters.
+fn is_signal(pair: &Pair<'_>, step: &TracedStep) -> bool {
+    let (mut is_handled, mut has_states) = (false, false);
+    for run in [pair.run, pair.baseline] {
+        for alike in run.steps.iter().filter(|it| it.event_type == step.event_type) {
+            let mut effects = alike.effects.iter().map(|it| &run.steps[*it]);
+            is_handled |= effects.any(|it| it.source == alike.source && it.is_decision());
+            for states in run.states.get(&alike.key).into_iter().flat_map(BTreeMap::values) {
+                if overwritten::changes(states, alike) {
+                    return false;
+                }
+                has_states = true;
+            }
+        }
+    }
+    step.is_decision() && is_handled && has_states
+}
+
 /// Whether a word of its type begins with one of these stems, as in `RefundEscalated` or `refund.escalated`.
 fn is_named(step: &TracedStep, stems: &[&str]) -> bool {
     has_stem(step.event_type.as_str(), stems)
@@ -136,7 +160,11 @@ fn never_rests(pair: &Pair<'_>) -> Option<Deviation> {
     let timer = &pair.run.steps[*renewals.clone().next()?];
     // Another way, such as that of a payment which only the baseline declines, may be meant to last.
     let has_other_way = pair.missing().next().is_some() && pair.extra().any(|it| !follows_deadline(pair, it));
-    if !is_endless || !pair.baseline_rests || renewals.count() < RENEWALS_MIN || has_other_way {
+    // A retry rightly goes on for as long as its call fails.
+    let last_response = pair.own_steps().rfind(|it| matches!(it.kind, StepKind::Response(_)));
+    let is_retry = last_response
+        .is_some_and(|it| it.kind == StepKind::Response(CallResult::Failed) && it.position > timer.position);
+    if is_retry || !is_endless || !pair.baseline_rests || renewals.count() < RENEWALS_MIN || has_other_way {
         return None;
     }
     let difference = format!("{} of {} falls due, and is set again", timer.name(), timer.source);

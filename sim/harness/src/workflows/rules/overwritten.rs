@@ -69,6 +69,6 @@ fn after<'a>(states: &'a States, step: &TracedStep) -> Option<&'a u64> {
     states.get(&step.event.version)
 }
 
-fn changes(states: &States, step: &TracedStep) -> bool {
+pub(super) fn changes(states: &States, step: &TracedStep) -> bool {
     after(states, step).is_some() && after(states, step) != before(states, step)
 }

@@ -10,7 +10,7 @@
 
 use dacapo_core::workflow::{CallResult, StepKind};
 
-use super::{Deviation, follows_deadline};
+use super::{Deviation, follows_deadline, is_signal};
 use crate::workflows::{
     pair::Pair,
     run::{Obstacle, TracedStep, UNHANDLED},
@@ -106,8 +106,8 @@ fn of_caused(pair: &Pair<'_>, step: &TracedStep, cause_index: usize) -> Result<A
             && own.request != cause.request
             && !before.any(|it| it.request == own.request && it.event_type == own.event_type);
     }
-    // Another request may have taken the step for both, as when two refresh one total.
-    let meanwhile = run.steps[cause.root].record..handled;
+    // Another request may have taken the step for both, as when two refresh one total. After a signal, it may do so later.
+    let meanwhile = run.steps[cause.root].record..if is_signal(pair, cause) { u64::MAX } else { handled };
     is_late |= run
         .on_key(&step.key)
         .any(|it| it.event_type == step.event_type && it.request != cause.request && meanwhile.contains(&it.record));

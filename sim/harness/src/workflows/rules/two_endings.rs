@@ -5,7 +5,7 @@
 
 use dacapo_core::workflow::StepKind;
 
-use super::{Deviation, follows_deadline, is_named};
+use super::{Deviation, follows_deadline, is_named, is_signal};
 use crate::workflows::{pair::Pair, run::TracedStep, usual::Usual};
 
 /// The stems of types that only tell somebody, or note a delay.
@@ -20,7 +20,11 @@ pub(super) fn find(pair: &Pair<'_>, usual: &Usual) -> Option<Deviation> {
         let mut endings: Vec<(&TracedStep, &TracedStep)> = pair.common().collect();
         endings.retain(|(own, _)| {
             let has_led_to_it = pair.run.lineage(step).any(|it| it.record == own.record);
-            own.is_decision() && own.kind != StepKind::Call && !has_led_to_it && !usual.has_together(step, own)
+            own.is_decision()
+                && own.kind != StepKind::Call
+                && !has_led_to_it
+                && !usual.has_together(step, own)
+                && !is_signal(pair, own)
         });
         let rank = |(own, expected): &(&TracedStep, &TracedStep)| {
             (own.key == step.key, own.cause.is_some(), expected.position)
