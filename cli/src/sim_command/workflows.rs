@@ -58,7 +58,10 @@ pub(super) fn conclude(
         return Vec::new();
     }
     match subject.runner() {
-        Ok(runner) => teller.warnings(summary, &*runner),
+        Ok(runner) => {
+            terminal.aside("running each odd workflow again with its baselines, for its story");
+            teller.warnings(summary, &*runner)
+        }
         // Partitions may be merged where the services are not.
         Err(_) => summary.brief_warnings().map(|warning| (warning, None)).collect(),
     }
