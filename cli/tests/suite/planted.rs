@@ -66,6 +66,8 @@ const LEFT_TO_THEIR_KIND: &[Bug] = &[
     Bug::RecoveryInOneStatement,
     Bug::LeaseByDatabaseClock,
     Bug::BeatApart,
+    Bug::CallKeyByPlace,
+    Bug::MoveForgetsLateEvents,
 ];
 
 fn is_left_out(bug: Bug) -> bool {

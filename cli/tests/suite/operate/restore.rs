@@ -120,7 +120,9 @@ fn bad_input_brings_nothing_back() {
 
 #[test]
 fn renewals_pass_with_each_way_of_bringing_back() {
-    ends(0, &Scratch::new("restore-simulated"), "sim renewals --seed 1 --seeds 6 --no-shrink");
+    // The seeds take the three ways in turn.
+    let seeds = dacapo_testkit::repeats(3, 6);
+    ends(0, &Scratch::new("restore-simulated"), &format!("sim renewals --seed 1 --seeds {seeds} --no-shrink"));
 }
 
 /// With personal fields, only their order tells the responses to its first calls apart. That depends on the time.
