@@ -45,7 +45,7 @@ const NEW_KINDS: &[(Family, Family)] = &[
 const OF_DEADLINES: Strength = Strength { count_min: 2, count_max: 5 };
 
 /// Runs of programs are costly, so only one of so many seeds runs again for time alone.
-const PROGRAMS_AGAIN_EVERY: u64 = 20;
+const PROGRAMS_AGAIN_EVERY: u64 = 10;
 
 /// How each warning begins.
 pub(crate) const HEADING: &str = "a new kind of fault would fail a strict campaign";
