@@ -37,7 +37,7 @@ pub(super) enum Baseline {
     AsDecided,
     /// As decided, a little later and with other random numbers. What differs between the two is noise.
     DecidedControl,
-    /// The like control of the requests as they arrived.
+    /// As arrived, a little later and with other random numbers.
     ArrivedControl,
     /// As arrived, with the rolling update and no other fault.
     OnlyUpdate,

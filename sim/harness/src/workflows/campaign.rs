@@ -31,7 +31,7 @@ use crate::{
 const COMMON_SEEDS: usize = 3;
 const COMMON_SEEDS_OF_PROGRAMS: usize = 1;
 
-/// One of so many seeds is judged for shared keys and final reads, which takes a baseline of its own. That costs a third of a
+/// One of so many seeds is judged for shared keys and final reads, which takes a baseline of its own. That costs half of a
 /// seed. Campaigns of programs have fewer seeds, and their read models lie outside the log.
 const THOROUGH_EVERY: u64 = 4;
 const THOROUGH_OF_PROGRAMS_EVERY: u64 = 2;

@@ -166,7 +166,7 @@ impl<'a> Comparison<'a> {
                 (Baseline::AsArrived, Baseline::ArrivedControl)
             };
             let Some(baseline) = self.baseline(kind) else { continue };
-            let differs = read.differs_in(&baseline);
+            let Some(differs) = read.differs_in(&baseline) else { continue };
             if differs && !read.is_comparable_with(&baseline) {
                 continue;
             }

@@ -45,12 +45,11 @@ impl<'a> FinalRead<'a> {
         Self { run, read, keys: run.by_key.keys().filter(is_named).collect() }
     }
 
-    /// Whether a baseline has another response.
-    pub(in crate::workflows) fn differs_in(&self, baseline: &Run) -> bool {
-        self.read_in(baseline).is_some_and(|other| {
-            let is_same = other.status == self.read.status && other.response == self.read.response;
-            !is_same && self.values(other) != self.values(self.read)
-        })
+    /// Whether a baseline has another response; none if it lacks this read.
+    pub(in crate::workflows) fn differs_in(&self, baseline: &Run) -> Option<bool> {
+        let other = self.read_in(baseline)?;
+        let is_same = other.status == self.read.status && other.response == self.read.response;
+        Some(!is_same && self.values(other) != self.values(self.read))
     }
 
     /// Whether its requests have had the same steps in a baseline.
