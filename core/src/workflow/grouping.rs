@@ -1,7 +1,8 @@
 //! Which steps are one workflow. Only causes, correlations and whole keys are evidence; no name is interpreted.
 //!
 //! * A key is *shared*, as an account or a product is, if three correlations write one type on it, or two that began on
-//!   different keys. If that happens on many keys of a type, every key with that type is shared.
+//!   different keys or have different [main keys](super::main_key). If that happens on many keys of a type, every key with
+//!   that type is shared.
 //! * Any other key belongs to the workflow that wrote it first, with all its later steps. So a cancellation joins its order, and
 //!   a job that expires many orders gives each its own step.
 //! * A step on a shared or new key belongs to its cause, or else to its correlation.
@@ -9,7 +10,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{StepKind, Steps, Variant};
+use super::{StepKind, Steps, Variant, main_key::MainKeys};
 use crate::{EventType, Key, unordered::Unordered};
 
 /// Two correlations with one type on a key may be a request and its repetition.
@@ -22,7 +23,7 @@ const SHARED_ONE_IN: usize = 10;
 #[derive(Debug, Clone, Default)]
 #[non_exhaustive]
 pub struct Workflow {
-    /// Indices into [`Steps::all`], ascending. There is at least one, and the first has the workflow's key.
+    /// Indices into [`Steps::all`], ascending. There is at least one.
     pub steps: Vec<usize>,
     /// The types of its waiting timers, and of its calls without a response.
     pub waits_for: BTreeSet<EventType>,
@@ -94,7 +95,13 @@ impl Steps {
 
     /// The variant of one of its workflows.
     pub fn variant(&self, workflow: &Workflow) -> Variant {
-        Variant::of(self.all(), workflow)
+        Variant::of(self.all(), workflow, self.key_of(workflow))
+    }
+
+    /// The key that one of its workflows is about. Only its own steps decide that, so it is the same in any log.
+    pub fn key_of(&self, workflow: &Workflow) -> &Key {
+        let all = self.all();
+        MainKeys::among(all, workflow.steps.iter().map(|index| &all[*index])).of(workflow.steps[0])
     }
 
     /// The steps of each workflow, and the first step of each key that is not shared.
@@ -122,6 +129,8 @@ impl Steps {
 
     fn shared_keys(&self) -> Unordered<&Key, ()> {
         let steps = self.all();
+        let main_keys = MainKeys::among(steps, steps.iter());
+        let origin = |root: usize| (&steps[root].key, main_keys.of(root));
         let mut all_writers: Unordered<(&Key, &EventType), Writers> = Unordered::default();
         // For each type: the keys that have it, and those of them whose writers share it.
         let mut keys_of_type: Unordered<&EventType, (usize, usize)> = Unordered::default();
@@ -135,7 +144,7 @@ impl Steps {
             let (keys, sharing) = keys_of_type.entry(&step.event_type).or_default();
             *keys += usize::from(writers.roots.is_empty());
             writers.roots.push(step.root);
-            if writers.roots.len() >= SHARING_WRITERS_MIN || steps[writers.roots[0]].key != steps[step.root].key {
+            if writers.roots.len() >= SHARING_WRITERS_MIN || origin(writers.roots[0]) != origin(step.root) {
                 writers.share_it = true;
                 *sharing += 1;
                 shared.insert(&step.key, ());

@@ -9,11 +9,13 @@
 //! | module | its job |
 //! |---|---|
 //! | `steps` | what is kept of an event |
+//! | `main_key` | which of its keys a request is about |
 //! | `grouping` | which steps are one workflow |
 //! | `variant` | when two workflows are alike |
 //! | `reached` | the file in which a campaign keeps its variants |
 
 mod grouping;
+mod main_key;
 mod reached;
 mod steps;
 #[cfg(test)]

@@ -3,7 +3,8 @@
 use super::*;
 use crate::{Event, EventId, EventType, Key, NewEvent, Position, Source, Version, WallTime};
 
-/// Events such as `Paid order-1 0`: a type, a key, and perhaps the index of the cause.
+/// Events such as `Paid order-1 0`: a type, a key, and perhaps the index of the cause. With `+` in its place, the event
+/// is of the same request as the one before.
 fn log(text: &str) -> Vec<Event> {
     let (mut events, mut versions) = (Vec::<Event>::new(), std::collections::BTreeMap::new());
     for (position, line) in (1..).zip(text.split(", ")) {
@@ -12,7 +13,9 @@ fn log(text: &str) -> Vec<Event> {
         let id = EventId::of(format!("e{position}"));
         let mut event =
             NewEvent::new(id, EventType::of(words[0]), Key::of(words[1]), &data).with_source(Source::of("shop"));
-        if let Some(cause) = words.get(2) {
+        if words.get(2) == Some(&"+") {
+            event = event.with_correlation(events.last().unwrap().correlation.clone());
+        } else if let Some(cause) = words.get(2) {
             let cause = &events[cause.parse::<usize>().unwrap()];
             event = event.with_causation(cause.id.clone()).with_correlation(cause.correlation.clone());
         }
@@ -45,6 +48,23 @@ fn orders_that_share_products_stay_apart_and_are_alike() {
     let all = workflows(&log("Added cap, Placed a, Placed b, Held mug 1, Held mug 2, Held cap 2"));
     assert_eq!((all.len(), &all[2].0.steps[..]), (3, &[2, 4, 5][..]));
     assert_eq!(all[1].1, all[2].1);
+}
+
+#[test]
+fn two_bookings_of_one_room_stay_apart_whichever_key_they_write_first() {
+    for text in [
+        "Held a, Taken room +, Confirmed a, Declined a 2, Freed room 2, Held b, Taken room +",
+        "Taken room, Held a +, Confirmed a, Declined a 2, Freed room 2, Taken room, Held b +",
+    ] {
+        assert_eq!(groups(text), [vec![0, 1, 2, 3, 4], vec![5, 6]], "{text}");
+        assert_eq!(workflows(&log(text))[0].1.ends, "Declined", "{text}");
+    }
+}
+
+#[test]
+fn an_order_with_two_payments_is_one_workflow() {
+    let text = "Placed a, Tried a, Asked p +, Notified p, Tried a, Asked q +, Notified q, Paid a 6";
+    assert_eq!(workflows(&log(text)).iter().map(|it| &it.1.ends).collect::<Vec<_>>(), ["Paid"]);
 }
 
 #[test]

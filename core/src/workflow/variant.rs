@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use super::{Step, Workflow};
+use crate::Key;
 
 /// What happened in a workflow, by the [names](Step::name) of its steps.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -15,7 +16,7 @@ use super::{Step, Workflow};
 pub struct Variant {
     /// Its first step.
     pub begins: String,
-    /// The last step on the key of the first.
+    /// The last step on [its key](super::Steps::key_of).
     pub ends: String,
     /// All its steps.
     pub steps: BTreeSet<String>,
@@ -28,12 +29,12 @@ pub struct Variant {
 }
 
 impl Variant {
-    pub(super) fn of(all: &[Step], workflow: &Workflow) -> Self {
+    pub(super) fn of(all: &[Step], workflow: &Workflow, key: &Key) -> Self {
         let first = &all[workflow.steps[0]];
         let mut variant = Self { begins: first.name(), waits: !workflow.waits_for.is_empty(), ..Self::default() };
         let (mut seen, mut last) = (BTreeSet::new(), first);
         for step in workflow.steps.iter().map(|index| &all[*index]) {
-            if step.key == first.key {
+            if step.key == *key {
                 last = step;
             }
             if !seen.insert((&step.key, step.name())) {

@@ -90,7 +90,7 @@ fn variant(beginning: &Beginning, row: &Row, campaigns: &Campaigns) -> Value {
     for workflow in row.workflows.iter().rev().take(EXAMPLES_MAX) {
         let first = workflow.first();
         examples.push(
-            json!({ "key": first.key, "correlation": first.correlation, "since": calendar::show(workflow.since()) }),
+            json!({ "key": workflow.key, "correlation": first.correlation, "since": calendar::show(workflow.since()) }),
         );
     }
     let (median_us, longest_us) = row.durations_us();

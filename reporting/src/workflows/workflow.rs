@@ -1,6 +1,9 @@
 //! The workflows among some events, each with what it waits for.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use dacapo_core::{
     CorrelationId, Event, Key, WallTime,
@@ -9,7 +12,7 @@ use dacapo_core::{
     workflow::{Steps, Variant},
 };
 
-use crate::progress::{Obstacle, Obstacles, Progress};
+use crate::progress::{Obstacle, Obstacles, Progress, called};
 
 #[derive(Debug, Clone)]
 pub(crate) struct Workflow {
@@ -17,6 +20,8 @@ pub(crate) struct Workflow {
     pub(crate) events: Vec<Arc<Event>>,
     /// One for each event.
     pub(crate) steps: Vec<Step>,
+    /// The key that it is about.
+    pub(crate) key: Key,
     pub(crate) variant: Variant,
     pub(crate) obstacle: Option<Obstacle>,
     /// Its beginning was not read.
@@ -47,8 +52,8 @@ impl Workflow {
                 steps.push(Step { name: step.name(), cause });
                 events.push(Arc::clone(of_steps[index]));
             }
-            let (variant, is_partial) = (all.variant(&found), found.is_partial);
-            workflows.push(Self { events, steps, variant, obstacle: None, is_partial, has_more: false });
+            let (key, variant, is_partial) = (all.key_of(&found).clone(), all.variant(&found), found.is_partial);
+            workflows.push(Self { events, steps, key, variant, obstacle: None, is_partial, has_more: false });
         }
         workflows
     }
@@ -87,6 +92,25 @@ impl Workflow {
         let mut names: Vec<&str> = places.keys().copied().collect();
         names.sort_by_key(|name| places[name]);
         names
+    }
+
+    /// The same, but with a call for each kind of response. All calls to one external service have one name, so a charge and
+    /// its refund would look like a repeated charge. Each name comes with whether it is repeated.
+    pub(crate) fn path(&self) -> Vec<(&str, bool)> {
+        let mut responses = vec![None; self.steps.len()];
+        for step in &self.steps {
+            if let Some(call) = step.cause.filter(|cause| called(&self.steps[*cause].name).is_some()) {
+                responses[call] = Some(&step.name);
+            }
+        }
+        let (mut path, mut seen) = (Vec::new(), BTreeSet::new());
+        for (step, response) in self.steps.iter().zip(responses) {
+            if seen.insert((&step.name, response)) {
+                let counted = if called(&step.name).is_some() { response } else { Some(&step.name) };
+                path.push((step.name.as_str(), counted.is_some_and(|name| self.variant.repeated.contains(name))));
+            }
+        }
+        path
     }
 }
 

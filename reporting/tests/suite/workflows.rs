@@ -90,6 +90,18 @@ fn only_workflows_that_should_have_gone_on_have_stopped() {
 }
 
 #[test]
+fn a_charge_and_its_refund_are_no_repeated_call() {
+    for (second, is_repeated) in [("Refunded", false), ("Charged", true)] {
+        let scratch = Scratch::new("workflows-calls");
+        let (mut book, call) = (Book::new(&scratch.path("shop.db")), "CallRequested.shop.pay");
+        request(&mut book, 0, "order-1", &["Placed", call, "Charged", call, second]);
+        book.commit();
+        let list = page(&mut site(&scratch.path("shop.db")), "/workflows");
+        assert_eq!(list.contains("(repeated)"), is_repeated, "{list}");
+    }
+}
+
+#[test]
 fn the_ends_of_a_span_make_no_variants() {
     let scratch = Scratch::new("workflows-span");
     let mut site = shop(&scratch);

@@ -28,7 +28,7 @@ pub(super) fn section(pages: &Pages<'_>, workflow: &Workflow, beginning: &Beginn
         h2 #usual { "Beside the usual variant" }
         div.scroll { table.beside.usual {
             thead { tr {
-                th scope="col" { "This one: " (workflow.first().key) }
+                th scope="col" { "This one: " (workflow.key) }
                 th scope="col" { a href=(pages.variant_link(row)) { "The usual one" } " (" (share(beginning, row)) "), such as " (pages.workflow(usual)) }
             } }
             tbody { @for name in names.iter().take(ROWS_MAX) {

@@ -38,7 +38,7 @@ impl Pages<'_> {
 
     /// A workflow by its key.
     pub(super) fn workflow(&self, workflow: &Workflow) -> Markup {
-        let key = &workflow.first().key;
+        let key = &workflow.key;
         html! { a.mono href=(self.workflow_link(workflow)) title=(key) { (shortened(key.as_str(), 30)) } }
     }
 
@@ -120,11 +120,11 @@ pub(super) fn why_stopped(stop: &Stop) -> Markup {
 
 /// The steps of a row in a line. Those that the usual variant lacks are marked.
 pub(super) fn steps(row: &Row, usual: &Row) -> Markup {
-    let (names, variant) = (row.example().names(), &row.example().variant);
+    let names = row.example().path();
     html! { ol.path {
-        @for name in names.iter().take(STEPS_MAX) {
+        @for (name, is_repeated) in names.iter().take(STEPS_MAX) {
             @let is_extra = !usual.example().variant.steps.contains(*name);
-            li.extra[is_extra] { @if is_extra { "+ " } (step_name(name)) @if variant.repeated.contains(*name) { strong { " (repeated)" } } }
+            li.extra[is_extra] { @if is_extra { "+ " } (step_name(name)) @if *is_repeated { strong { " (repeated)" } } }
         }
         @if names.len() > STEPS_MAX { li { (names.len() - STEPS_MAX) " more" } }
         @if let Some(stop) = &row.stop { li.missing { "no " (step_name(&stop.expected)) } }

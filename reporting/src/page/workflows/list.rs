@@ -107,7 +107,7 @@ pub(crate) fn show(context: &mut PageContext<'_>, campaigns: &Campaigns, ask: &A
 }
 
 fn example_key(census: &Census) -> String {
-    census.rows().next().map_or_else(|| "a key".to_owned(), |(_, row)| row.example().first().key.to_string())
+    census.rows().next().map_or_else(|| "a key".to_owned(), |(_, row)| row.example().key.to_string())
 }
 
 fn tabs(pages: &Pages<'_>, census: &Census, asked: &str) -> Markup {

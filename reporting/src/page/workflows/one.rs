@@ -65,7 +65,7 @@ pub(crate) fn show(
     let (pages, first) = (Pages { context, ask, campaigns }, workflow.first());
     let body = html! {
         (pages.crumbs("One workflow"))
-        h1 { (first.key) }
+        h1 { (workflow.key) }
         @if workflow.is_partial || workflow.has_more { p.alert { "Only a part of this workflow was read. The pages of its key and its correlations have the rest." } }
         div.cards {
             (verdict(&pages, &census, workflow, &outcomes))
@@ -75,12 +75,12 @@ pub(crate) fn show(
         (table(context, workflow, &lines, &outcomes))
         p.actions {
             a.button href=(context.link(&["correlation", first.correlation.as_str()])) { "Graph of its first request" }
-            a.button href=(context.link(&["key", first.key.as_str()])) { "All events of its key" }
+            a.button href=(context.link(&["key", workflow.key.as_str()])) { "All events of its key" }
         }
         @if let Some(beginning) = census.beginning_of(workflow) { (beside::section(&pages, workflow, beginning)) }
         p.part { "It is compared with these events. " (census.part) "." }
     };
-    Ok(frame::of_list(context, frame::WORKFLOWS, first.key.as_str(), &body))
+    Ok(frame::of_list(context, frame::WORKFLOWS, workflow.key.as_str(), &body))
 }
 
 fn verdict(pages: &Pages<'_>, census: &Census, workflow: &Workflow, outcomes: &Outcomes) -> Markup {
