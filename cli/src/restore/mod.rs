@@ -12,7 +12,10 @@ use dacapo_backends::{
     lost::{may_have_causes_by_place, may_have_keys_by_place},
     sqlite::{self, After, Former},
 };
-use dacapo_core::{WallTime, store::StoreError};
+use dacapo_core::{
+    WallTime,
+    store::{Query, Reader, StoreError},
+};
 use dacapo_reporting::calendar;
 use serde::Serialize;
 
@@ -34,7 +37,8 @@ The second command also works on a database that was restored with its own tools
 
 const KEYS_BY_PLACE: &str = "if Dacapo 0.4.0 or before has made a call that this log lacks, or an event that led to it, \
     upgraded services make it again under another idempotency key, so it may take effect twice; bring the lost calls \
-    back, or run the releases of that time until the services have caught up";
+    back, or run the releases of that time until the services have caught up. Ignore this if no such release has run \
+    since the backup";
 
 /// `restore`
 #[derive(Debug, Args)]
@@ -168,13 +172,17 @@ fn put_in_place(terminal: &Terminal, arguments: &RestoreArguments, backup: &Path
             command(Path::new("FILE"), &restored.path)
         ));
     }
+    let mut log = SqliteReader::open_read_only(&restored.path)?;
+    if after.is_none_or(|after| after.common != restored.position) {
+        print_what_to_reconcile(terminal, &mut log)?;
+    }
     if restored.has_timers {
         terminal.aside(
-            "warning: until then, timers are as in the backup: cancelled ones return, so those that were cancelled or \
+            "warning: unless later events are brought back, timers are as in the backup: cancelled ones return, so those that were cancelled or \
              replaced since will fire; overdue ones fire as soon as a bus starts",
         );
     }
-    if keys_may_change(&restored.path, aside)? {
+    if keys_may_change(&mut log, aside)? {
         terminal.aside(format_args!("warning: {KEYS_BY_PLACE}"));
     }
     Ok(Exit::Passed)
@@ -191,15 +199,36 @@ fn print_forgotten(terminal: &Terminal, persons: usize) {
     }
 }
 
+/// Where no former store shows what is lost, only the records of others can.
+fn print_what_to_reconcile(terminal: &Terminal, log: &mut dyn Reader) -> Result<(), StoreError> {
+    let mut query = Query { newest_first: true, ..Query::default() };
+    loop {
+        let page = log.query(&query)?;
+        // The restore may have written events of its own.
+        let times = page.events.iter().filter(|event| !event.event_type.is_reserved()).map(|event| event.time);
+        if let Some(time) = times.max() {
+            terminal.line(format_args!(
+                "Otherwise the log ends at {}, and anything later is lost. Compare the records of external services \
+                 since then with the log: a charge may have lost its order.",
+                calendar::show(time)
+            ));
+            return Ok(());
+        }
+        query.cursor = page.next;
+        if query.cursor.is_none() {
+            return Ok(());
+        }
+    }
+}
+
 /// Whether a call that was made after the backup may get another idempotency key if it is made again.
-fn keys_may_change(restored: &Path, former: Option<&Path>) -> Result<bool, StoreError> {
-    let mut restored = SqliteReader::open_read_only(restored)?;
+fn keys_may_change(restored: &mut SqliteReader, former: Option<&Path>) -> Result<bool, StoreError> {
     let mut services = restored.standing()?.services;
     // That the former store cannot be read has been said.
     if let Some(Ok(standing)) = former.map(|former| SqliteReader::open_read_only(former)?.standing()) {
         services.extend(standing.services);
     }
-    Ok(may_have_keys_by_place(&mut restored, &services)? || may_have_causes_by_place(&mut restored, &services)?)
+    Ok(may_have_keys_by_place(restored, &services)? || may_have_causes_by_place(restored, &services)?)
 }
 
 /// What the replaced store holds that the backup does not.
