@@ -40,7 +40,7 @@ pub(super) fn guarded(settings: &Settings) -> Finding {
 
 pub(super) fn tokens(settings: &Settings) -> Finding {
     if !settings.auth {
-        return Finding::new("tokens", Health::Good, "not required");
+        return Finding::new("tokens", Health::Good, "not required, unless `serve` gets --auth");
     }
     let Some(db) = settings.db.as_ref().filter(|db| db.exists() || location::is_address(db)) else {
         let sentence = "required, but there is no store yet; create it and a first token with `dacapo token new`";

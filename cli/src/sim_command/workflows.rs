@@ -49,6 +49,10 @@ pub(super) fn conclude(
             _ => Duration::ZERO,
         },
         clock: saver.map(FailureSaver::clock),
+        progress: &|number, all| {
+            terminal
+                .aside(format_args!("running odd workflow {number} of {all} again with its baselines, for its story"));
+        },
         jobs: saver.map_or(1, FailureSaver::jobs),
     };
     if let Err(error) = save_variants(&teller, tally, report) {
@@ -58,10 +62,7 @@ pub(super) fn conclude(
         return Vec::new();
     }
     match subject.runner() {
-        Ok(runner) => {
-            terminal.aside("running each odd workflow again with its baselines, for its story");
-            teller.warnings(summary, &*runner)
-        }
+        Ok(runner) => teller.warnings(summary, &*runner),
         // Partitions may be merged where the services are not.
         Err(_) => summary.brief_warnings().map(|warning| (warning, None)).collect(),
     }

@@ -73,7 +73,9 @@ bus:add_event_listener("Charged", function(_, key, _, it) bus:send(it.status and
 
 #[test]
 fn a_violation_that_needs_the_longer_run_fails_only_if_strict() {
-    assert_prints(&simulated(EXPIRES, "", &CALM), 0, &["nothing_is_lost", "--strict"]);
+    let warned = simulated(EXPIRES, "", &CALM);
+    assert_prints(&warned, 0, &["nothing_is_lost", "--strict"]);
+    assert!(!warned.1.contains("never called"), "the longer run has called the handler of Due: {}", warned.1);
     assert_prints(&simulated(EXPIRES, "", &["--profile", "calm", "--strict"]), 1, &["VIOLATED nothing_is_lost"]);
 }
 

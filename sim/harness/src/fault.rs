@@ -35,6 +35,9 @@ impl Fault {
     /// In words: `crash of bus for 1.200s`.
     pub fn describe(&self) -> String {
         let when = match &self.trigger {
+            Trigger::At { us: 0 } if self.awaits_workflow() => {
+                return format!("{}, at the first chance", self.what.describe());
+            }
             Trigger::At { us } if self.awaits_workflow() => {
                 return format!("{}, at {} or later", self.what.describe(), seconds(*us));
             }

@@ -138,9 +138,7 @@ impl Tested {
         self.succeeded |= other.succeeded;
         self.refused = self.refused.take().or_else(|| other.refused.clone());
         self.nowhere = self.nowhere.take().or_else(|| other.nowhere.clone());
-        for (name, called) in &other.called {
-            *self.called.entry(name.clone()).or_default() |= called;
-        }
+        self.add_called(other);
         self.changed |= other.changed;
         self.change_refused = self.change_refused.take().or_else(|| other.change_refused.clone());
         self.traffic.add(&other.traffic);
@@ -308,6 +306,13 @@ impl Tested {
     #[doc(hidden)]
     pub fn traffic(&self) -> &impl Serialize {
         &self.traffic
+    }
+
+    /// Adds only the handlers and routes that another run has called.
+    pub(crate) fn add_called(&mut self, other: &Self) {
+        for (name, called) in &other.called {
+            *self.called.entry(name.clone()).or_default() |= called;
+        }
     }
 
     /// What was never called, in sentences.

@@ -29,6 +29,7 @@ use crate::{
     report::{FailureReport, Plain, Telling, Violated},
     run::{RunOptions, Runner},
     simulation::planned::is_planned,
+    tested::Tester,
 };
 
 /// Each new kind, with the older one whose profiles it joins.
@@ -114,7 +115,8 @@ impl SeedResult {
             return;
         }
         let examination = Examination { telling: Telling::Story, accepted, ..Examination::PLAIN };
-        let options = RunOptions { engine: self.engine, ..RunOptions::default() };
+        let tester = Tester::of(runner.scenario());
+        let options = tester.watching(RunOptions { engine: self.engine, ..RunOptions::default() });
         let tried = match examination.run_drawn(runner, plan, &options, &|_| true) {
             Ok(run) => run.result,
             Err(error) => Self::unusable(self.seed, self.engine, error.to_string()),
@@ -123,6 +125,7 @@ impl SeedResult {
         if let Some(words) = &tried.local.timing.excused {
             self.tested.expired_session = Some((self.seed, words.clone()));
         }
+        self.tested.add_called(&tester.take());
         self.accepted_warning = self.accepted_warning.take().or(tried.accepted);
         let report = match tried.failure {
             None => return,

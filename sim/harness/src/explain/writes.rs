@@ -162,8 +162,9 @@ impl<'a> Writes<'a> {
 
     /// An event in the words of the scenario; without them, its type, key and data.
     pub(super) fn words(&self, scenario: &dyn Scenario, event: &Event) -> String {
-        self.own_words(scenario, event).unwrap_or_else(|| {
-            format!("{} {} on {}", event.event_type, clipped(event.data.as_str(), DATA_CHARS_MAX), event.key)
+        self.own_words(scenario, event).unwrap_or_else(|| match event.data.as_str() {
+            "null" => format!("{} on {}", event.event_type, event.key),
+            data => format!("{} {} on {}", event.event_type, clipped(data, DATA_CHARS_MAX), event.key),
         })
     }
 

@@ -125,6 +125,9 @@ impl Fate {
         let (returned, on_the_way) = match self {
             Self::Answered if has_reply && is_late => (of_provider, Some("the way is slower than the caller waits")),
             Self::Answered => (of_provider, None),
+            Self::Fails { .. } if decision.remark.is_some() => {
+                (Returned::OfFault(reply(500)), Some("on the way, that becomes a 500"))
+            }
             Self::Fails { .. } => (Returned::OfFault(reply(500)), Some("the caller gets a 500")),
             Self::Lost => (Returned::Lost, Some("that answer is lost")),
             Self::Copy => (Returned::Nothing, Some("this is a copy that was made on the way")),

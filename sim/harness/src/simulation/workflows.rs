@@ -23,6 +23,7 @@ pub(super) fn conclude(check: &Check<'_>, tally: &Tally) {
         accept: &|acceptance| vec![format!("If it is right, add this with a reason: {}", acceptance.to_rust())],
         shrink_within: check.shrink_within,
         clock: None,
+        progress: &|_, _| {},
         jobs: check.jobs,
     };
     for (warning, repeat) in teller.warnings(summary, check.runner) {

@@ -27,7 +27,7 @@ use crate::{
     recorder::Keep,
     report::{Telling, size},
     run::{RunOptions, Runner},
-    shrink::{ShrinkOptions, shrink},
+    shrink::{Minimality, ShrinkOptions, shrink},
     tested::Warning,
 };
 
@@ -54,6 +54,8 @@ pub struct Teller<'a> {
     pub shrink_within: Duration,
     /// Measures that time in place of the system's clock, so that Ctrl-C can end it.
     pub clock: Option<Arc<dyn Clock>>,
+    /// Hears the number of each finding, and of all, before that is shrunk.
+    pub progress: &'a dyn Fn(usize, usize),
     /// Plans that are tried at once.
     pub jobs: usize,
 }
@@ -66,6 +68,7 @@ impl Teller<'_> {
             if runner.scenario().demands_baseline_endings() { Severity::IfStrict } else { Severity::Warning };
         let mut all = Vec::new();
         for (what, found) in &summary.found {
+            (self.progress)(all.len() + 1, summary.found.len());
             let mut warning = Warning::new(PROPERTY, severity, found.heading(what));
             let told = self.tell(&mut warning, found, summary.found.len() as u32, runner);
             if let Err(error) = &told {
@@ -103,7 +106,7 @@ impl Teller<'_> {
         runner: &dyn Runner,
     ) -> Result<String, PlanError> {
         let (whole, engine) = (Plan::from_json(&found.plan)?, found.origin.engine);
-        let plan = self.smaller(&whole, found, findings, runner);
+        let (plan, is_cut_short) = self.smaller(&whole, found, findings, runner);
         let options = RunOptions { engine, keep: Keep::All, ..RunOptions::default() };
         let result = run_plan(runner, &plan, false, Telling::Story, &options)?.result;
         let (Some(violated), Some(acceptance)) = (result.violated(), acceptance_of(&plan)) else {
@@ -117,7 +120,8 @@ impl Teller<'_> {
         lines.extend(violated.told.iter().cloned());
         lines.extend(diagnosis.suspects.iter().map(|suspect| format!("look at {suspect}")));
         let shrunk = if plan == whole { String::new() } else { format!(", shrunk from {}", size(&whole)) };
-        lines.push(format!("The plan has {}{shrunk}.", size(&plan)));
+        let rest = if is_cut_short { " Shrinking stopped early, so it may not be minimal." } else { "" };
+        lines.push(format!("The plan has {}{shrunk}.{rest}", size(&plan)));
         if plan.faults.len() <= FAULTS_NAMED_MAX {
             lines.extend(plan.faults.iter().map(|fault| format!("  {}", fault.describe())));
         }
@@ -134,9 +138,10 @@ impl Teller<'_> {
         }
     }
 
-    fn smaller(&self, whole: &Plan, found: &Found, findings: u32, runner: &dyn Runner) -> Plan {
+    /// The shrunk plan, and whether time ran out before it was minimal.
+    fn smaller(&self, whole: &Plan, found: &Found, findings: u32, runner: &dyn Runner) -> (Plan, bool) {
         if self.shrink_within.is_zero() {
-            return whole.clone();
+            return (whole.clone(), false);
         }
         let most = if whole.behaviour().costly_runs { SHRINK_OF_PROGRAMS_MAX } else { SHRINK_MAX };
         let budget = self.shrink_within.min(most) * FULLY_SHRUNK_MAX / findings.max(FULLY_SHRUNK_MAX);
@@ -149,7 +154,10 @@ impl Teller<'_> {
         alone.operations.retain(|operation| found.requests.contains(&operation.id));
         let is_sendable = alone.operations.iter().flat_map(|it| &it.after).all(|id| found.requests.contains(id));
         let start = if is_sendable && shows_it(runner, &alone, &options.run) { &alone } else { whole };
-        shrink(runner, start, &options).map_or_else(|_| whole.clone(), |shrunk| shrunk.plan)
+        match shrink(runner, start, &options) {
+            Ok(shrunk) => (shrunk.plan, shrunk.minimality != Minimality::Minimal),
+            Err(_) => (whole.clone(), false),
+        }
     }
 
     /// A later campaign replaces the file of the same finding or variant.
