@@ -20,7 +20,7 @@ jobs:
           dnf module enable --assumeyes nodejs:20
           dnf install --assumeyes binutils diffutils findutils gcc gcc-c++ git gzip make nodejs npm perl-core python3.11-pip tar which
           alternatives --set python3 /usr/bin/python3.11
-          curl --proto =https --fail --silent --show-error https://sh.rustup.rs | sh -s -- -y --profile minimal
+          curl --proto =https --fail --silent --show-error https://sh.rustup.rs | sh -s -- -y --profile minimal --component llvm-tools
           echo "$HOME/.cargo/bin" >>"$GITHUB_PATH"
       - uses: actions/checkout@v4
         with: { persist-credentials: false }
