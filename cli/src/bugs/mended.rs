@@ -1,9 +1,21 @@
 //! Whether a bug is mended whose plan passes now. What is run may have changed in a way that only moved its timing.
 
-use std::{env, fmt, fs, path::Path, sync::LazyLock};
+use std::{
+    env, fmt, fs,
+    path::Path,
+    sync::{
+        LazyLock,
+        atomic::{AtomicUsize, Ordering},
+    },
+};
 
 use dacapo_core::{digest::digest_of, readable::readable};
-use dacapo_harness::{Engines, Outcome, Plan, Runner, bugbase::inputs::Inputs, finding::Identity, neighbours::Nearby};
+use dacapo_harness::{
+    Engines, Outcome, Plan, Runner,
+    bugbase::inputs::Inputs,
+    finding::Identity,
+    neighbours::{Nearby, neighbours},
+};
 use dacapo_sim::bugbase::KnownBug;
 
 use crate::{
@@ -11,20 +23,31 @@ use crate::{
     scenario_files,
     sim_command::{engine_flag, program, word},
     subject::Subject,
-    terminal::{bad, good, strong},
+    terminal::{Activity, Terminal, bad, good, strong},
     view::record::DIRECTORY,
 };
 
 /// Tries other timings of a bug's plan that passes. With other variables, none would say anything.
-pub(crate) fn nearby(runner: &dyn Runner, bug: &KnownBug, plan: &Plan, changes: &Changes) -> Nearby {
+pub(crate) fn nearby(
+    terminal: &Terminal,
+    runner: &dyn Runner,
+    bug: &KnownBug,
+    plan: &Plan,
+    changes: &Changes,
+) -> Nearby {
     if changes.is_other_setting() {
-        Nearby::Passes(0)
-    } else {
-        // Another finding of trials may violate the same property.
-        let own = bug.identity();
-        let is_own = |now: &Identity| if own.route.is_some() { own.is_like(now) } else { own.property == now.property };
-        Nearby::matching(runner, plan, &|_| bug.engine, &is_own)
+        return Nearby::Passes(0);
     }
+    // Another finding of trials may violate the same property.
+    let own = bug.identity();
+    let is_own = |now: &Identity| if own.route.is_some() { own.is_like(now) } else { own.property == now.property };
+    let (id, all, begun) = (&bug.id, neighbours(plan).count(), AtomicUsize::new(0));
+    let begin_run = |_: &Plan| {
+        begun.fetch_add(1, Ordering::Relaxed);
+        bug.engine
+    };
+    let how_far = || Some(format!("{id}: its plan passes; trying timing {} of {all}", begun.load(Ordering::Relaxed)));
+    Activity::show(terminal, &how_far, |_| Nearby::matching(runner, plan, &begin_run, &is_own))
 }
 
 /// What they show, in words. A plan that fails is written to a file, which the verdict names.

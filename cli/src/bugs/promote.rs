@@ -73,7 +73,7 @@ pub(super) fn run(terminal: &Terminal, base: &BugBase, arguments: &PromoteArgume
         terminal.aside(changes.undecided());
         return Ok(Exit::Inconclusive);
     }
-    if let nearby @ Nearby::Fails { .. } = mended::nearby(&*runner, &bug, plan, &changes) {
+    if let nearby @ Nearby::Fails { .. } = mended::nearby(terminal, &*runner, &bug, plan, &changes) {
         terminal.aside(mended::verdict(&subject, &nearby, &bug, &changes)?);
         terminal.note("only a fixed bug can be promoted: fix it first");
         return Ok(Exit::Violated);

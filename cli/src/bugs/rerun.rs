@@ -233,11 +233,11 @@ fn one(
                 Decision::quiet(Standing::new(State::Undecided, "the other finding may hide it; settle that first"))
             }
             // The test may no longer send the very request that has failed.
-            Rechecked::Quiet(standing) => Some(Decision::by_timings(&subject, &*runner, bug, &changes)?)
+            Rechecked::Quiet(standing) => Some(Decision::by_timings(terminal, &subject, &*runner, bug, &changes)?)
                 .filter(|nearby| nearby.ending == Ending::Fails)
                 .unwrap_or_else(|| Decision::quiet(standing)),
         },
-        _ => Decision::by_timings(&subject, &*runner, bug, &changes)?,
+        _ => Decision::by_timings(terminal, &subject, &*runner, bug, &changes)?,
     };
     let Decision { standing, ending, words, nearby, plan } = decision;
     if let Some(message) = nearby {
@@ -291,12 +291,13 @@ impl Decision {
     }
 
     fn by_timings(
+        terminal: &Terminal,
         subject: &Subject,
         runner: &dyn Runner,
         bug: &KnownBug,
         changes: &mended::Changes,
     ) -> anyhow::Result<Self> {
-        let nearby = mended::nearby(runner, bug, bug.smallest(), changes);
+        let nearby = mended::nearby(terminal, runner, bug, bug.smallest(), changes);
         let words = mended::verdict(subject, &nearby, bug, changes)?;
         let (state, ending) = match nearby {
             Nearby::Fails { plan, message, .. } => return Ok(Self::failing(&plan, Some(message), words)),

@@ -182,7 +182,9 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ReplayArguments) -> anyhow::R
         if let Some(missed) = mended::missed_fault(&ran.outcome, bug.small.is_some() && !arguments.as_found) {
             terminal.sentence(format_args!("{}: {missed}", strong("warning")));
         }
-        terminal.sentence(mended::verdict(&subject, &mended::nearby(&*runner, &bug, &plan, &changes), &bug, &changes)?);
+        terminal.note("a replay does not change the bug's state; `dacapo bugs rerun` does");
+        let nearby = mended::nearby(terminal, &*runner, &bug, &plan, &changes);
+        terminal.sentence(mended::verdict(&subject, &nearby, &bug, &changes)?);
     }
     if arguments.view {
         let path = Path::new(record::DIRECTORY).join(format!("replay-{}", plan.seed));
