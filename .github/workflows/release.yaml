@@ -25,7 +25,8 @@ jobs:
       - uses: actions/checkout@v4
         with: { persist-credentials: false }
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - run: tools/package packages
+      # By itself, so that missing tools for PGO fail the release.
+      - run: binary=$(tools/pgo/build) && DACAPO_BINARY=$binary tools/package packages
       - name: The tag is the version, and the binary simulates
         run: |
           python3 -m venv installed
