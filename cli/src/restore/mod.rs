@@ -173,8 +173,12 @@ fn put_in_place(terminal: &Terminal, arguments: &RestoreArguments, backup: &Path
         ));
     }
     let mut log = SqliteReader::open_read_only(&restored.path)?;
+    // Where no former store shows what is lost, only the records of others can.
     if after.is_none_or(|after| after.common != restored.position) {
-        print_what_to_reconcile(terminal, &mut log)?;
+        let since = last_activity(&mut log)?.map(|time| format!(" since {}", calendar::show(time))).unwrap_or_default();
+        terminal.line(format_args!(
+            "Otherwise they are lost, and a charge may lack its order. Compare the log with the records of external services{since}."
+        ));
     }
     if restored.has_timers {
         terminal.aside(
@@ -199,25 +203,16 @@ fn print_forgotten(terminal: &Terminal, persons: usize) {
     }
 }
 
-/// Where no former store shows what is lost, only the records of others can.
-fn print_what_to_reconcile(terminal: &Terminal, log: &mut dyn Reader) -> Result<(), StoreError> {
+/// The time of the last event that is not the bus's own. The restore itself may have written such events.
+fn last_activity(log: &mut dyn Reader) -> Result<Option<WallTime>, StoreError> {
     let mut query = Query { newest_first: true, ..Query::default() };
     loop {
         let page = log.query(&query)?;
-        // The restore may have written events of its own.
-        let times = page.events.iter().filter(|event| !event.event_type.is_reserved()).map(|event| event.time);
-        if let Some(time) = times.max() {
-            terminal.line(format_args!(
-                "Otherwise the log ends at {}, and anything later is lost. Compare the records of external services \
-                 since then with the log: a charge may have lost its order.",
-                calendar::show(time)
-            ));
-            return Ok(());
+        let time = page.events.iter().filter(|event| !event.event_type.is_reserved()).map(|event| event.time).max();
+        if time.is_some() || page.next.is_none() {
+            return Ok(time);
         }
         query.cursor = page.next;
-        if query.cursor.is_none() {
-            return Ok(());
-        }
     }
 }
 

@@ -182,7 +182,9 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ReplayArguments) -> anyhow::R
         if let Some(missed) = mended::missed_fault(&ran.outcome, bug.small.is_some() && !arguments.as_found) {
             terminal.sentence(format_args!("{}: {missed}", strong("warning")));
         }
-        terminal.note("a replay does not change the bug's state; `dacapo bugs rerun` does");
+        if !changes.is_other_setting() {
+            terminal.note("trying other timings; only `dacapo bugs rerun` saves what they show");
+        }
         let nearby = mended::nearby(terminal, &*runner, &bug, &plan, &changes);
         terminal.sentence(mended::verdict(&subject, &nearby, &bug, &changes)?);
     }
