@@ -1,8 +1,7 @@
 //! Which steps are one workflow. Only causes, correlations and whole keys are evidence; no name is interpreted.
 //!
-//! * A key is *shared*, as an account or a product is, if three correlations write one type on it, or two that began on
-//!   different keys or have different [main keys](super::main_key). If that happens on many keys of a type, every key with
-//!   that type is shared.
+//! * A key is *shared*, as an account or a product is, if three correlations write one type on it, or two that
+//!   [may be about](super::main_key) different keys. If that happens on many keys of a type, every key with that type is shared.
 //! * Any other key belongs to the workflow that wrote it first, with all its later steps. So a cancellation joins its order, and
 //!   a job that expires many orders gives each its own step.
 //! * A step on a shared or new key belongs to its cause, or else to its correlation.
@@ -10,7 +9,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{StepKind, Steps, Variant, main_key::MainKeys};
+use super::{StepKind, Steps, Variant, main_key::RequestKeys};
 use crate::{EventType, Key, unordered::Unordered};
 
 /// Two correlations with one type on a key may be a request and its repetition.
@@ -98,10 +97,10 @@ impl Steps {
         Variant::of(self.all(), workflow, self.key_of(workflow))
     }
 
-    /// The key that one of its workflows is about. Only its own steps decide that, so it is the same in any log.
+    /// The key that one of its workflows is about. The steps of others have no say, so that alike workflows agree.
     pub fn key_of(&self, workflow: &Workflow) -> &Key {
         let all = self.all();
-        MainKeys::among(all, workflow.steps.iter().map(|index| &all[*index])).of(workflow.steps[0])
+        RequestKeys::among(self, workflow.steps.iter().map(|index| &all[*index])).main(workflow.steps[0])
     }
 
     /// The steps of each workflow, and the first step of each key that is not shared.
@@ -129,8 +128,9 @@ impl Steps {
 
     fn shared_keys(&self) -> Unordered<&Key, ()> {
         let steps = self.all();
-        let main_keys = MainKeys::among(steps, steps.iter());
-        let origin = |root: usize| (&steps[root].key, main_keys.of(root));
+        let requests = RequestKeys::among(self, steps.iter());
+        let differ =
+            |one: usize, other: usize| one != other && requests.may_be_about(one).ne(requests.may_be_about(other));
         let mut all_writers: Unordered<(&Key, &EventType), Writers> = Unordered::default();
         // For each type: the keys that have it, and those of them whose writers share it.
         let mut keys_of_type: Unordered<&EventType, (usize, usize)> = Unordered::default();
@@ -144,7 +144,7 @@ impl Steps {
             let (keys, sharing) = keys_of_type.entry(&step.event_type).or_default();
             *keys += usize::from(writers.roots.is_empty());
             writers.roots.push(step.root);
-            if writers.roots.len() >= SHARING_WRITERS_MIN || origin(writers.roots[0]) != origin(step.root) {
+            if writers.roots.len() >= SHARING_WRITERS_MIN || differ(writers.roots[0], step.root) {
                 writers.share_it = true;
                 *sharing += 1;
                 shared.insert(&step.key, ());

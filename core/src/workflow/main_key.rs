@@ -1,43 +1,67 @@
-//! The *main key* of a correlation: what it is about, if its request writes on several keys.
+//! Which of its keys a request is about, if it writes on several. A booking may take its room before it writes on its own key.
 //!
-//! A booking may take its room before it writes on its own key. So the main key is not the first, but the one on which
-//! requests and timers write the most types. Among equals it is the first.
+//! * A key's *weight* is the number of types that requests write on it alone, and one more if it has had a timer.
+//! * The *main key* of a request is its heaviest, and among equals the first.
+//! * It *may be about* a later key too, if that has had a timer, or the first has no weight. Taking two bookings for one accuses
+//!   correct code, so that suffices to keep them apart.
 
-use super::{Step, StepKind};
+use super::{Step, StepKind, Steps};
 use crate::{EventType, Key, unordered::Unordered};
 
-/// The main keys, judged by some steps of a log.
-pub(super) struct MainKeys<'a> {
-    all: &'a [Step],
-    /// By the first step of the correlation, unless that is on the main key.
-    not_first: Unordered<usize, &'a Key>,
+/// A job may write on thousands of keys, and is looked at for each.
+const LATER_KEYS_MAX: usize = 16;
+
+/// The keys of requests, judged by some steps of a log. A request is known by its first step.
+pub(super) struct RequestKeys<'a> {
+    log: &'a Steps,
+    /// The keys of each request besides its first.
+    later: Unordered<usize, Vec<&'a Key>>,
+    lone_types: Unordered<&'a Key, usize>,
 }
 
-impl<'a> MainKeys<'a> {
-    pub(super) fn among(all: &'a [Step], steps: impl Iterator<Item = &'a Step> + Clone) -> Self {
-        let mut keys = Self { all, not_first: Unordered::default() };
-        let is_rival = |step: &&Step| step.kind == StepKind::Published && step.key != all[step.root].key;
-        let rivals: Vec<&Step> = steps.clone().filter(is_rival).collect();
-        if rivals.is_empty() {
-            return keys;
+impl<'a> RequestKeys<'a> {
+    pub(super) fn among(log: &'a Steps, steps: impl Iterator<Item = &'a Step> + Clone) -> Self {
+        let mut keys = Self { log, later: Unordered::default(), lone_types: Unordered::default() };
+        let published = steps.filter(|step| step.kind == StepKind::Published);
+        for step in published.clone().filter(|step| step.key != log.all()[step.root].key) {
+            keys.later.entry(step.root).or_default().push(&step.key);
         }
         let mut seen: Unordered<(&Key, &EventType), ()> = Unordered::default();
-        let mut types: Unordered<&Key, usize> = Unordered::default();
-        for step in steps.filter(|step| matches!(step.kind, StepKind::Published | StepKind::Timer)) {
+        for step in published.filter(|step| !keys.later.contains_key(&step.root)) {
             if seen.insert((&step.key, &step.event_type), ()).is_none() {
-                *types.entry(&step.key).or_default() += 1;
-            }
-        }
-        for rival in rivals {
-            if types.get(&&rival.key) > types.get(&keys.of(rival.root)) {
-                keys.not_first.insert(rival.root, &rival.key);
+                *keys.lone_types.entry(&step.key).or_default() += 1;
             }
         }
         keys
     }
 
-    /// That of the correlation which begins with this step. Any other step has its own key.
-    pub(super) fn of(&self, first: usize) -> &'a Key {
-        self.not_first.get(&first).copied().unwrap_or(&self.all[first].key)
+    pub(super) fn main(&self, request: usize) -> &'a Key {
+        let mut main = &self.log.all()[request].key;
+        for key in self.later_keys(request) {
+            if self.weight(key) > self.weight(main) {
+                main = key;
+            }
+        }
+        main
+    }
+
+    /// Its first key, and the others that it may be about.
+    pub(super) fn may_be_about(&self, request: usize) -> impl Iterator<Item = &'a Key> {
+        let first = &self.log.all()[request].key;
+        let weight = self.weight(first);
+        let counts = move |key: &&Key| weight == 0 || self.weight(key) > weight || self.has_had_timer(key);
+        std::iter::once(first).chain(self.later_keys(request).filter(counts))
+    }
+
+    fn later_keys(&self, request: usize) -> impl Iterator<Item = &'a Key> {
+        self.later.get(&request).into_iter().flatten().copied().take(LATER_KEYS_MAX)
+    }
+
+    fn weight(&self, key: &Key) -> usize {
+        self.lone_types.get(&key).copied().unwrap_or_default() + usize::from(self.has_had_timer(key))
+    }
+
+    fn has_had_timer(&self, key: &Key) -> bool {
+        self.log.timed_keys.contains_key(key)
     }
 }

@@ -68,6 +68,8 @@ pub struct Steps {
     /// For each key, whether its first event was read.
     pub(super) whole_keys: Unordered<Key, bool>,
     pub(super) timers: Unordered<TimerId, WaitingTimer>,
+    /// The keys that have had a timer.
+    pub(super) timed_keys: Unordered<Key, ()>,
 }
 
 pub(super) struct WaitingTimer {
@@ -126,6 +128,7 @@ impl Steps {
 
     fn follow_timers(&mut self, event: &Event, cause: Option<usize>) {
         let Some(Change { timer, due }) = Change::of(event) else { return };
+        self.timed_keys.insert(timer.key.clone(), ());
         match SetTimer::read(&event.event_type, &event.data) {
             Some(set) if due.is_some() => self.timers.insert(timer, WaitingTimer { event_type: set.event_type, cause }),
             _ => self.timers.remove(&timer),

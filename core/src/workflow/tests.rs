@@ -62,6 +62,15 @@ fn two_bookings_of_one_room_stay_apart_whichever_key_they_write_first() {
 }
 
 #[test]
+fn so_do_bookings_that_a_request_has_cancelled() {
+    let bare = "Taken room, Held a +, Freed room, Cancelled a +, Taken room, Held b +";
+    assert_eq!(groups(bare), [vec![0, 1, 2, 3], vec![4, 5]]);
+    let timed = "Added room, Taken room, Held a +, $TimerSet a +, Freed room, Cancelled a +, Taken room, Held b +, $TimerSet b +";
+    let ends: Vec<String> = workflows(&log(timed)).into_iter().map(|(_, variant)| variant.ends).collect();
+    assert_eq!(ends, ["Added", "Cancelled", "Held"]);
+}
+
+#[test]
 fn an_order_with_two_payments_is_one_workflow() {
     let text = "Placed a, Tried a, Asked p +, Notified p, Tried a, Asked q +, Notified q, Paid a 6";
     assert_eq!(workflows(&log(text)).iter().map(|it| &it.1.ends).collect::<Vec<_>>(), ["Paid"]);
