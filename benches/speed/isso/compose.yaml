@@ -1,4 +1,4 @@
-# Isso, a server for comments, as an application of middle size. docs/reference/performance.md has the time of its campaign.
+# Isso, a server for comments, as an application of middle size. Install requirements.txt, and time `dacapo sim --test "python visit.py"`.
 services:
   app:
     command: gunicorn --bind 0.0.0.0:8080 --threads 2 isso.run
