@@ -2,7 +2,7 @@
 //!
 //! Each verb has a module of its own. This crate decides nothing about events, lanes or faults: it parses the command
 //! line, calls the crate that does the work, and prints the result for people or, with `--json`, for programs. Only
-//! [`terminal`] prints. Only this crate uses `anyhow`; the others have typed errors.
+//! `terminal` prints. Only this crate uses `anyhow`; the others have typed errors.
 //!
 //! It is a library only because cargo then compiles it beside the crates that it uses, and not after them.
 
