@@ -27,8 +27,46 @@ use crate::{
     view::record::DIRECTORY,
 };
 
-/// Tries other timings of a bug's plan that passes. With other variables, none would say anything.
-pub(crate) fn nearby(
+/// A run of programs takes seconds, so all their timings would take minutes.
+const QUICK_TIMINGS_OF_PROGRAMS: usize = 6;
+
+/// The verdict of a command that only shows a bug, and saves none. For programs it tries only a few timings.
+pub(crate) fn quick_verdict(
+    terminal: &Terminal,
+    subject: &Subject,
+    runner: &dyn Runner,
+    bug: &KnownBug,
+    plan: &Plan,
+    changes: &Changes,
+) -> anyhow::Result<String> {
+    // A trial has only a few anyway.
+    if !subject.is_programs() || plan.has_trial() {
+        return verdict(subject, &nearby(terminal, runner, bug, plan, changes), bug, changes);
+    }
+    match first_timings(QUICK_TIMINGS_OF_PROGRAMS, terminal, runner, bug, plan, changes) {
+        Nearby::Passes(tried) if changes.is_any && !changes.is_other_setting() => Ok(format!(
+            "{}: it passes with {tried} other timings too; {changes}; `dacapo bugs rerun` tries more, and tells whether it \
+             is fixed",
+            strong("undecided")
+        )),
+        nearby => verdict(subject, &nearby, bug, changes),
+    }
+}
+
+/// Tries all other timings of a bug's plan that passes.
+pub(super) fn nearby(
+    terminal: &Terminal,
+    runner: &dyn Runner,
+    bug: &KnownBug,
+    plan: &Plan,
+    changes: &Changes,
+) -> Nearby {
+    first_timings(usize::MAX, terminal, runner, bug, plan, changes)
+}
+
+/// Tries at most so many. With other variables, none would say anything.
+fn first_timings(
+    most: usize,
     terminal: &Terminal,
     runner: &dyn Runner,
     bug: &KnownBug,
@@ -41,17 +79,18 @@ pub(crate) fn nearby(
     // Another finding of trials may violate the same property.
     let own = bug.identity();
     let is_own = |now: &Identity| if own.route.is_some() { own.is_like(now) } else { own.property == now.property };
-    let (id, all, begun) = (&bug.id, neighbours(plan).count(), AtomicUsize::new(0));
+    let timings = || neighbours(plan).take(most);
+    let (id, all, begun) = (&bug.id, timings().count(), AtomicUsize::new(0));
     let begin_run = |_: &Plan| {
         begun.fetch_add(1, Ordering::Relaxed);
         bug.engine
     };
     let how_far = || Some(format!("{id}: its plan passes; trying timing {} of {all}", begun.load(Ordering::Relaxed)));
-    Activity::show(terminal, &how_far, |_| Nearby::matching(runner, plan, &begin_run, &is_own))
+    Activity::show(terminal, &how_far, |_| Nearby::among(runner, timings(), &begin_run, &is_own))
 }
 
 /// What they show, in words. A plan that fails is written to a file, which the verdict names.
-pub(crate) fn verdict(subject: &Subject, nearby: &Nearby, bug: &KnownBug, changes: &Changes) -> anyhow::Result<String> {
+pub(super) fn verdict(subject: &Subject, nearby: &Nearby, bug: &KnownBug, changes: &Changes) -> anyhow::Result<String> {
     match nearby {
         Nearby::Passes(_) if changes.is_other_setting() => Ok(changes.undecided()),
         Nearby::Passes(tried) if bug.plan.has_trial() => Ok(format!(

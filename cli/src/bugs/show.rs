@@ -75,8 +75,7 @@ fn as_it_is_now(terminal: &Terminal, base: &BugBase, bug: &KnownBug) -> anyhow::
     let result = explained(&*runner, plan, bug.engine)?;
     let Some(now) = result.occurrence() else {
         let changes = mended::Changes::of(&subject, bug, &base.path(bug));
-        let verdict =
-            mended::verdict(&subject, &mended::nearby(terminal, &*runner, bug, plan, &changes), bug, &changes)?;
+        let verdict = mended::quick_verdict(terminal, &subject, &*runner, bug, plan, &changes)?;
         as_it_was(terminal, base, bug);
         terminal.sentence(format_args!("its plan passes now; {verdict}"));
         terminal.line("");

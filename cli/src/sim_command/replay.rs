@@ -185,8 +185,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ReplayArguments) -> anyhow::R
         if !changes.is_other_setting() {
             terminal.note("trying other timings; only `dacapo bugs rerun` saves what they show");
         }
-        let nearby = mended::nearby(terminal, &*runner, &bug, &plan, &changes);
-        terminal.sentence(mended::verdict(&subject, &nearby, &bug, &changes)?);
+        terminal.sentence(mended::quick_verdict(terminal, &subject, &*runner, &bug, &plan, &changes)?);
     }
     if arguments.view {
         let path = Path::new(record::DIRECTORY).join(format!("replay-{}", plan.seed));

@@ -98,8 +98,18 @@ impl Nearby {
         engine_of: &dyn Fn(&Plan) -> Engine,
         counts: &dyn Fn(&Identity) -> bool,
     ) -> Self {
+        Self::among(runner, neighbours(plan), engine_of, counts)
+    }
+
+    /// The same for some of them.
+    pub fn among(
+        runner: &dyn Runner,
+        neighbours: impl Iterator<Item = Plan>,
+        engine_of: &dyn Fn(&Plan) -> Engine,
+        counts: &dyn Fn(&Identity) -> bool,
+    ) -> Self {
         let mut tried = 0;
-        for plan in neighbours(plan) {
+        for plan in neighbours {
             let options = RunOptions { engine: engine_of(&plan), ..RunOptions::default() };
             // What cannot be carried out says nothing.
             let Ok((outcome, now)) = Occurrence::in_run(runner, &plan, &options) else { continue };
