@@ -147,9 +147,10 @@ pub(crate) fn explain_with(
         sentences.chain(handlings::story::of_fold(&past)).collect()
     });
     let pattern = story.pop_if(|line| line.kind == LineKind::Pattern);
-    let mut of_time = time::sentences(&past, plan);
-    of_time.retain(|text| story.iter().all(|line| line.text != *text));
-    story.extend(of_time.into_iter().map(|text| LineKind::Sentence.line(text)).chain(pattern));
+    for sentence in time::sentences(&past, plan) {
+        time::insert(&mut story, sentence);
+    }
+    story.extend(pattern);
     made_readable(story)
 }
 

@@ -2,7 +2,11 @@
 
 use std::cmp::Reverse;
 
-use dacapo_core::{Event, Key, Timestamp, trace::What};
+use dacapo_core::{
+    Event, Key, Timestamp,
+    finding::{Line, LineKind},
+    trace::What,
+};
 use dacapo_picture::words::count;
 
 use super::Past;
@@ -22,6 +26,23 @@ pub(super) fn sentences(past: &Past<'_>, plan: &Plan) -> Vec<String> {
         sentences.extend(waiting_timers(past));
     }
     sentences
+}
+
+/// Adds a sentence that the story lacks: at its time if the story is told by the clock, or else at the end.
+pub(super) fn insert(story: &mut Vec<Line>, sentence: String) {
+    if story.iter().any(|line| line.text == sentence) {
+        return;
+    }
+    let first_after =
+        |own: f64| story.iter().position(|line| line.kind == LineKind::Sentence && seconds_of(&line.text) > Some(own));
+    let is_by_the_clock = story.first().is_some_and(|line| seconds_of(&line.text).is_some());
+    let place = seconds_of(&sentence).filter(|_| is_by_the_clock).and_then(first_after).unwrap_or(story.len());
+    story.insert(place, LineKind::Sentence.line(sentence));
+}
+
+/// The time of a sentence that begins like `At 1.500s`.
+fn seconds_of(sentence: &str) -> Option<f64> {
+    sentence.strip_prefix("At ")?.split_once("s ")?.0.parse().ok()
 }
 
 /// Jumps for the keys that the violation names matter most, then those of faults. Only without such are the latest told.
@@ -70,4 +91,23 @@ fn waiting_timers(past: &Past<'_>) -> Option<String> {
     let more = if waiting.len() > TOLD_MAX { ", and others" } else { "" };
     let all = count(waiting.len() as u64, "timer still waits", "timers still wait");
     Some(format!("At the end {all}: {}{more}.", named.join(", ")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_jump_is_told_once_and_at_its_time() {
+        let [held, expired, jump] =
+            [2, 10, 9].map(|seconds| format!("At {} it happens.", Timestamp(seconds * 1_000_000)));
+        let (detail, waiting) = ("It emits Held.", "At the end 2 timers still wait.");
+        let mut story =
+            vec![LineKind::Sentence.line(&held), LineKind::Detail.line(detail), LineKind::Sentence.line(&expired)];
+        for sentence in [&jump, &jump, waiting] {
+            insert(&mut story, sentence.to_owned());
+        }
+        let told: Vec<&str> = story.iter().map(|line| line.text.as_str()).collect();
+        assert_eq!(told, [&held, detail, &jump, &expired, waiting]);
+    }
 }
