@@ -97,7 +97,7 @@ impl Steps {
         Variant::of(self.all(), workflow, self.key_of(workflow))
     }
 
-    /// The key that one of its workflows is about. The steps of others have no say, so that alike workflows agree.
+    /// The key that one of its workflows is about. Of other workflows only the timers count, so that alike workflows agree.
     pub fn key_of(&self, workflow: &Workflow) -> &Key {
         let all = self.all();
         RequestKeys::among(self, workflow.steps.iter().map(|index| &all[*index])).main(workflow.steps[0])

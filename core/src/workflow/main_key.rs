@@ -1,9 +1,12 @@
 //! Which of its keys a request is about, if it writes on several. A booking may take its room before it writes on its own key.
 //!
 //! * A key's *weight* is the number of types that requests write on it alone, and one more if it has had a timer.
-//! * The *main key* of a request is its heaviest, and among equals the first.
-//! * It *may be about* a later key too, if that has had a timer, or the first has no weight. Taking two bookings for one accuses
-//!   correct code, so that suffices to keep them apart.
+//! * A key is *active* if it has had a timer, or if one of its steps causes another on it. An order mostly is, and a room is not.
+//!   A type *leads* if some request begins with it on an active key.
+//! * The *main key* of a request is its first, if it begins with a leading type. Otherwise it is its heaviest, and among equals
+//!   the first.
+//! * It *may be about* all its keys if the first has no weight. Unless it begins with a leading type, it may also be about those
+//!   that are heavier or have had a timer. Taking two bookings for one accuses correct code, so that suffices to keep them apart.
 
 use super::{Step, StepKind, Steps};
 use crate::{EventType, Key, unordered::Unordered};
@@ -17,14 +20,28 @@ pub(super) struct RequestKeys<'a> {
     /// The keys of each request besides its first.
     later: Unordered<usize, Vec<&'a Key>>,
     lone_types: Unordered<&'a Key, usize>,
+    leading_types: Unordered<&'a EventType, ()>,
 }
 
 impl<'a> RequestKeys<'a> {
     pub(super) fn among(log: &'a Steps, steps: impl Iterator<Item = &'a Step> + Clone) -> Self {
-        let mut keys = Self { log, later: Unordered::default(), lone_types: Unordered::default() };
-        let published = steps.filter(|step| step.kind == StepKind::Published);
+        let (later, lone_types, leading_types) = Default::default();
+        let mut keys = Self { log, later, lone_types, leading_types };
+        let published = steps.clone().filter(|step| step.kind == StepKind::Published);
         for step in published.clone().filter(|step| step.key != log.all()[step.root].key) {
             keys.later.entry(step.root).or_default().push(&step.key);
+        }
+        if keys.later.is_empty() {
+            return keys;
+        }
+        let mut self_caused: Unordered<&Key, ()> = Unordered::default();
+        for step in steps.filter(|step| step.cause.is_some_and(|cause| log.all()[cause].key == step.key)) {
+            self_caused.insert(&step.key, ());
+        }
+        for first in published.clone().map(|step| &log.all()[step.root]) {
+            if keys.has_had_timer(&first.key) || self_caused.contains_key(&&first.key) {
+                keys.leading_types.insert(&first.event_type, ());
+            }
         }
         let mut seen: Unordered<(&Key, &EventType), ()> = Unordered::default();
         for step in published.filter(|step| !keys.later.contains_key(&step.root)) {
@@ -37,6 +54,9 @@ impl<'a> RequestKeys<'a> {
 
     pub(super) fn main(&self, request: usize) -> &'a Key {
         let mut main = &self.log.all()[request].key;
+        if self.leads(request) {
+            return main;
+        }
         for key in self.later_keys(request) {
             if self.weight(key) > self.weight(main) {
                 main = key;
@@ -48,9 +68,14 @@ impl<'a> RequestKeys<'a> {
     /// Its first key, and the others that it may be about.
     pub(super) fn may_be_about(&self, request: usize) -> impl Iterator<Item = &'a Key> {
         let first = &self.log.all()[request].key;
-        let weight = self.weight(first);
-        let counts = move |key: &&Key| weight == 0 || self.weight(key) > weight || self.has_had_timer(key);
+        let (weight, leads) = (self.weight(first), self.leads(request));
+        let rivals = move |key: &Key| self.weight(key) > weight || self.has_had_timer(key);
+        let counts = move |key: &&Key| weight == 0 || (!leads && rivals(key));
         std::iter::once(first).chain(self.later_keys(request).filter(counts))
+    }
+
+    fn leads(&self, request: usize) -> bool {
+        self.leading_types.contains_key(&&self.log.all()[request].event_type)
     }
 
     fn later_keys(&self, request: usize) -> impl Iterator<Item = &'a Key> {

@@ -38,6 +38,10 @@ fn groups(text: &str) -> Vec<Vec<usize>> {
     workflows(&log(text)).into_iter().map(|(workflow, _)| workflow.steps).collect()
 }
 
+fn endings(text: &str) -> Vec<String> {
+    workflows(&log(text)).into_iter().map(|(_, variant)| variant.ends).collect()
+}
+
 #[test]
 fn later_requests_join_their_order() {
     assert_eq!(groups("Placed a, Placed b, Cancelled a, Asked payment, Paid b 3"), [vec![0, 2], vec![1, 3, 4]]);
@@ -66,14 +70,31 @@ fn so_do_bookings_that_a_request_has_cancelled() {
     let bare = "Taken room, Held a +, Freed room, Cancelled a +, Taken room, Held b +";
     assert_eq!(groups(bare), [vec![0, 1, 2, 3], vec![4, 5]]);
     let timed = "Added room, Taken room, Held a +, $TimerSet a +, Freed room, Cancelled a +, Taken room, Held b +, $TimerSet b +";
-    let ends: Vec<String> = workflows(&log(timed)).into_iter().map(|(_, variant)| variant.ends).collect();
-    assert_eq!(ends, ["Added", "Cancelled", "Held"]);
+    assert_eq!(endings(timed), ["Added", "Cancelled", "Held"]);
 }
 
 #[test]
 fn an_order_with_two_payments_is_one_workflow() {
     let text = "Placed a, Tried a, Asked p +, Notified p, Tried a, Asked q +, Notified q, Paid a 6";
-    assert_eq!(workflows(&log(text)).iter().map(|it| &it.1.ends).collect::<Vec<_>>(), ["Paid"]);
+    assert_eq!(endings(text), ["Paid"]);
+}
+
+#[test]
+fn so_is_an_order_whose_payments_have_timers() {
+    let attempt = |order: &str, payment: &str| {
+        format!("Tried {order}, Asked {payment} +, $TimerSet {payment} +, Notified {payment}")
+    };
+    let [p, q, r, s] = [("a", "p"), ("a", "q"), ("b", "r"), ("b", "s")].map(|(order, payment)| attempt(order, payment));
+    assert_eq!(endings(&format!("Placed a, $TimerSet a +, {p}, {q}, Paid a 9")), ["Paid"]);
+    assert_eq!(
+        endings(&format!("Placed a, {p}, {q}, Paid a 8, Shipped a 9, Placed b, {r}, {s}")),
+        ["Shipped", "Tried"]
+    );
+}
+
+#[test]
+fn a_checkout_ends_on_its_order() {
+    assert_eq!(endings("Placed a, Asked p +, $TimerSet p +, Accepted p, Paid a 3, Shipped a 4"), ["Shipped"]);
 }
 
 #[test]
