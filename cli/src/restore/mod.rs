@@ -173,13 +173,11 @@ fn put_in_place(terminal: &Terminal, arguments: &RestoreArguments, backup: &Path
         ));
     }
     let mut log = SqliteReader::open_read_only(&restored.path)?;
-    // Where no former store shows what is lost, only the records of others can.
-    if after.is_none_or(|after| after.common != restored.position) {
-        let since = last_activity(&mut log)?.map(|time| format!(" since {}", calendar::show(time))).unwrap_or_default();
-        terminal.line(format_args!(
-            "Otherwise they are lost, and a charge may lack its order. Compare the log with the records of external services{since}."
+    // A replaced store may itself be younger than the loss, so it is no proof that nothing is missing.
+    let since = last_activity(&mut log)?.map(|time| format!(" since {}", calendar::show(time))).unwrap_or_default();
+    terminal.line(format_args!(
+        "Otherwise they are lost, and a charge may lack its order. Compare the log with the records of external services{since}."
         ));
-    }
     if restored.has_timers {
         terminal.aside(
             "warning: unless later events are brought back, timers are as in the backup: cancelled ones return, so those that were cancelled or \
@@ -231,7 +229,7 @@ fn events_after(Former { path, after, .. }: &Former) -> String {
     let shown = word(path.display());
     match after {
         Err(why) => format!("Whether events are missing in the backup is unknown: {why}"),
-        Ok(After { events: 0, .. }) => "No event is missing in the backup.".to_owned(),
+        Ok(After { events: 0, .. }) => "The backup has every event of the replaced store.".to_owned(),
         Ok(After { common, events, from, until, .. }) => {
             let time = |time: &Option<WallTime>| time.map(calendar::show).unwrap_or_default();
             format!(

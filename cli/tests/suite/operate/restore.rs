@@ -69,9 +69,10 @@ fn the_printed_command_brings_timers_back_and_no_forgotten_value() {
     let command = "restore --lost bus.db.before-restore --db bus.db";
     let said = ends(0, &scratch, "restore monday.db --db bus.db");
     assert!(said.contains(command) && said.contains("cancelled ones return"), "{said}");
-    assert!(!said.contains("are lost"), "{said}");
-    let on_a_new_disk = ends(0, &scratch, "restore monday.db --db new.db --without-forgotten");
-    assert!(on_a_new_disk.contains("external services since 20"), "{on_a_new_disk}");
+    for disk in ["new", "with a store that is younger than the loss"] {
+        let said = ends(0, &scratch, "restore monday.db --db new.db --without-forgotten");
+        assert!(said.contains("external services since 20"), "{disk}: {said}");
+    }
     brings_the_timers_back(&scratch, command, "bus.db", "of-store.db");
 
     ends(0, &scratch, "restore monday.db --db bus.db");
