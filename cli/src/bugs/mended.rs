@@ -45,9 +45,8 @@ pub(crate) fn quick_verdict(
     }
     match first_timings(QUICK_TIMINGS_OF_PROGRAMS, terminal, runner, bug, plan, changes) {
         Nearby::Passes(tried) if changes.is_any && !changes.is_other_setting() => Ok(format!(
-            "{}: it passes with {tried} other timings too; {changes}; `dacapo bugs rerun` tries more, and tells whether it \
-             is fixed",
-            strong("undecided")
+            "{}, with {tried} other timings too; {changes}; `dacapo bugs rerun` tries more",
+            strong("passes")
         )),
         nearby => verdict(subject, &nearby, bug, changes),
     }

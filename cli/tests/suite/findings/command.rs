@@ -107,7 +107,7 @@ fn a_bug_names_the_inputs_that_differ_and_keeps_no_value() {
     write(&project, "module.sh", "found=1");
     for verb in ["replay", "bugs show"] {
         let output = said_with(&project, &format!("{verb} {id}"), secret);
-        assert_prints(&output, 0, &["undecided: it passes with 6 other timings", "(module.sh differs)"]);
+        assert_prints(&output, 0, &["passes, with 6 other timings", "(module.sh differs)"]);
     }
     assert_prints(&said_with(&project, "bugs rerun", secret), 0, &["fixed: ", "(module.sh differs)"]);
 }
