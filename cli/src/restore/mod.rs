@@ -177,7 +177,7 @@ fn put_in_place(terminal: &Terminal, arguments: &RestoreArguments, backup: &Path
     let since = last_activity(&mut log)?.map(|time| format!(" since {}", calendar::show(time))).unwrap_or_default();
     terminal.line(format_args!(
         "Otherwise they are lost, and a charge may lack its order. Compare the log with the records of external services{since}."
-        ));
+    ));
     if restored.has_timers {
         terminal.aside(
             "warning: unless later events are brought back, timers are as in the backup: cancelled ones return, so those that were cancelled or \
