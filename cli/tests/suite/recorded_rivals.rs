@@ -45,7 +45,9 @@ fn another_user_races_for_an_invitation_unless_it_is_personal() {
     let test = "curl -sX POST -H 'X-Guest: who=ann' app/join; \
                 for it in ann bob; do curl -sH \"X-Guest: who=$it\" app/members; done";
     let told = ["VIOLATED as_if_in_turn", "another user's POST /join", "ann bob"];
-    let modes = [("bug", 1, &told[..]), ("twin", 0, &[]), ("personal", 0, &[])];
+    // A personal invitation has the same race, but only its owner can use it twice.
+    let by_owner = ["was sent twice at once", "failed: POST /join (one_is_refused)"];
+    let modes = [("bug", 1, &told[..]), ("twin", 0, &[]), ("personal", 1, &by_owner)];
     assert_society("users", test, repeats(&modes[..1], &modes));
 }
 
