@@ -1,8 +1,13 @@
 //! Sends records, and reports one outcome for each.
+//!
+//! **Only the broker's response to a record acknowledges it.** With idempotence, librdkafka also calls a failed batch delivered
+//! once a later one succeeds, since a broker should refuse a gap in the sequence. A broker that does not know the producer yet
+//! may take it, though. Such a record has no offset, and counts as failed.
 
 use std::sync::Arc;
 
 use rdkafka::{
+    Offset,
     error::{KafkaError, RDKafkaErrorCode as Code},
     message::{DeliveryResult, Header, Message as _, OwnedHeaders},
     producer::{BaseRecord, Producer as _, ProducerContext, ThreadedProducer},
@@ -108,6 +113,9 @@ impl<Tag: Send + Sync> ProducerContext for Context<Reports<Tag>> {
 
     fn delivery(&self, result: &DeliveryResult<'_>, tag: Box<Tag>) {
         let (outcome, place) = match result {
+            Ok(sent) if Offset::from_raw(sent.offset()) == Offset::Invalid => {
+                (Outcome::Failed("the broker has acknowledged only a later record".to_owned()), None)
+            }
             Ok(sent) => (Outcome::Acknowledged, (sent.offset() >= 0).then(|| (sent.partition(), sent.offset()))),
             Err((error, _)) => (Outcome::of(error), None),
         };

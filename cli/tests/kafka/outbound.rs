@@ -63,6 +63,23 @@ fn nothing_is_lost_or_out_of_order_over_kills_and_errors_of_the_broker() {
 }
 
 #[test]
+fn a_failed_batch_is_sent_again_also_if_the_broker_takes_the_one_behind_it() {
+    let (cluster, mut ledger) = (Cluster::with(&["orders"]), Ledger::default());
+    let bus = Bus::new("shop", &cluster);
+    // With small batches and late responses, a partition has several batches under way.
+    bus.configure("batch.num.messages=1");
+    let _bridge = bus.bridge(OUT);
+    bus.publish(orders(&mut ledger, 10));
+    bus.settle();
+    cluster.mock().broker_round_trip_time(ALL_BROKERS, Duration::from_millis(200)).unwrap();
+    cluster.mock().request_errors(Api::Produce, &[Code::RD_KAFKA_RESP_ERR_NOT_ENOUGH_REPLICAS; 2]);
+    bus.publish(orders(&mut ledger, 20));
+    bus.settle();
+    cluster.mock().broker_round_trip_time(ALL_BROKERS, Duration::ZERO).unwrap();
+    audit(&ledger, &cluster);
+}
+
+#[test]
 fn a_kill_between_record_and_completion_gives_a_repeat_with_the_same_id() {
     let (cluster, mut ledger) = (Cluster::with(&["orders"]), Ledger::default());
     let mut bus = Bus::new("shop", &cluster);
