@@ -66,7 +66,9 @@ pub fn fill(
         filled.missing += first.position.0 - position.0 - 1;
         if filled.missing > 0 && !skips_gaps {
             let help = match filled.deleted {
-                0 => "let `bridge out` catch up and run this again".to_owned(),
+                0 => {
+                    "run this again once `bridge out` has caught up or sent everything under a new --service".to_owned()
+                }
                 deleted => format!("Kafka has deleted {deleted} of its offsets, so restore a backup"),
             };
             return Err(Error::Failed(format!(
