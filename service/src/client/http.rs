@@ -22,7 +22,7 @@ use hyper::{
 use hyper_util::rt::TokioIo;
 use tokio::{
     task::JoinSet,
-    time::{sleep, timeout},
+    time::{Instant, sleep, timeout},
 };
 
 use super::{
@@ -46,6 +46,10 @@ const HEADERS_MAX: usize = 1_000;
 
 /// Unused connections that are kept open.
 const IDLE_MAX: usize = 8;
+
+/// A gateway may drop an idle connection without a word. A call on it would time out, and be in doubt although it never arrived.
+/// So a connection to another system is used again only within this time.
+const IDLE_TIME_MAX: Duration = Duration::from_millis(500);
 
 /// The first and the longest pause between two attempts.
 const PAUSE_FIRST: Duration = Duration::from_millis(50);
@@ -178,11 +182,13 @@ pub(crate) struct Http {
     pub(super) buses: Buses<Connector>,
     /// Only the redirects of buses are followed.
     is_of_buses: bool,
+    is_of_outside: bool,
     /// The highest position that an answer has shown.
     seen: AtomicU64,
     bearer: Option<HeaderValue>,
     pub(crate) deadlines: Deadlines,
-    idle: Mutex<Vec<Connection>>,
+    /// Each with the time since which it is idle.
+    idle: Mutex<Vec<(Instant, Connection)>>,
     /// Whether the server has ever answered. Before that, a failed connection is reported at once, because the address
     /// is probably wrong.
     reached: AtomicBool,
@@ -191,6 +197,10 @@ pub(crate) struct Http {
 impl Http {
     pub(crate) fn new(connector: Connector, deadlines: Deadlines) -> Self {
         Self { is_of_buses: false, ..Self::of_buses(Buses::new(vec![connector]), None, deadlines) }
+    }
+
+    pub(crate) fn of_outside(connector: Connector, deadlines: Deadlines) -> Self {
+        Self { is_of_outside: true, ..Self::new(connector, deadlines) }
     }
 
     pub(super) fn of_buses(buses: Buses<Connector>, secret: Option<&Secret>, deadlines: Deadlines) -> Self {
@@ -202,6 +212,7 @@ impl Http {
         Self {
             buses,
             is_of_buses: true,
+            is_of_outside: false,
             seen: AtomicU64::new(0),
             bearer,
             deadlines,
@@ -380,15 +391,18 @@ impl Http {
     fn keep(&self, connection: Connection) {
         let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
         if idle.len() < IDLE_MAX {
-            idle.push(connection);
+            idle.push((Instant::now(), connection));
         }
     }
 
     /// An idle connection from the pool. Those to other buses are closed.
     fn kept(&self, bus: &Connector) -> Option<Connection> {
         let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
-        idle.retain(|connection| connection.to.host() == bus.host());
-        idle.pop()
+        idle.retain(|(_, connection)| connection.to.host() == bus.host());
+        if self.is_of_outside {
+            idle.retain(|(since, _)| since.elapsed() < IDLE_TIME_MAX);
+        }
+        idle.pop().map(|(_, connection)| connection)
     }
 
     /// A connection from the pool, or a new one. The server may close an idle connection at any moment, so a request

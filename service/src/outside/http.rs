@@ -145,7 +145,7 @@ impl OverHttp {
         // Each attempt has its own.
         let unlimited = Deadlines { attempt: Duration::MAX, altogether: Duration::MAX };
         Ok(Self(Arc::new(Shared {
-            http: Http::new(connector, unlimited),
+            http: Http::of_outside(connector, unlimited),
             base: url.path().to_owned(),
             headers: header_map(&headers)?,
             sources,
