@@ -62,6 +62,11 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Calls of {{ $labels.service }} keep failing. `dacapo why` has their last status."
+      - alert: DacapoCallMayOutliveKey
+        expr: max without (instance) (dacapo_service_call_may_outlive_key) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "A call of {{ $labels.service }} has waited for 20 hours. If its provider forgets keys after a day, a repeat takes effect twice. See `dacapo why`."
       - alert: DacapoCallsFailed
         # A declined payment is no trouble. Leave out the other statuses that your handlers expect, too.
         # An unknown effect always counts. The rule looks back, since a bus forgets these calls when it restarts.

@@ -1,15 +1,64 @@
 //! Calls to other systems, as those see them and as a run records them.
 
-use std::{collections::BTreeMap, fmt};
+use std::{collections::BTreeMap, fmt, time::Duration};
 
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
-use crate::names::{Key, ServiceName};
+use crate::{
+    event::Event,
+    names::{Key, ServiceName},
+    time::WallTime,
+};
 
 /// The attribute of a call with a default key: how many earlier calls of its step agree with it in all that the key derives
 /// from. A call without it has a key of its own, or one that follows from its place in the whole step, as up to 0.3.0.
 #[doc(hidden)]
 pub const PLACE: &str = "dacapoplace";
+
+/// The attribute that the versions of a public event share. On a call it is the default idempotency key.
+#[doc(hidden)]
+pub const FACT: &str = "dacapofact";
+
+/// The attribute of a call with the milliseconds for which its external service remembers an idempotency key.
+#[doc(hidden)]
+pub const KEY_LIFETIME: &str = "dacapokeylifetime";
+
+/// The attribute with the time at which the bus has sent a call to its courier. It is not in the log.
+#[doc(hidden)]
+pub const DELIVERED: &str = "dacapodelivered";
+
+/// The attribute of an event that may repeat an earlier one, with the earliest time of that.
+pub(crate) const REPEATS: &str = "dacaporepeats";
+
+/// The system event that notes a call of unknown effect, on the reserved key of its courier.
+#[doc(hidden)]
+pub const UNKNOWN: &str = "$CallUnknown";
+
+/// A call of this age is warned of if it has no key lifetime. Many providers forget a key after a day.
+#[doc(hidden)]
+pub const AGE_TO_WARN: Duration = Duration::from_secs(20 * 3_600);
+
+/// Reads the attribute [`KEY_LIFETIME`].
+#[doc(hidden)]
+pub fn key_lifetime(call: &Event) -> Option<Duration> {
+    number(call, KEY_LIFETIME).map(Duration::from_millis)
+}
+
+/// Reads the attribute [`DELIVERED`].
+#[doc(hidden)]
+pub fn delivered_at(call: &Event) -> Option<WallTime> {
+    number(call, DELIVERED).map(WallTime)
+}
+
+/// The earliest time at which the same event may have happened before, as in a log that was lost.
+#[doc(hidden)]
+pub fn repeats_since(event: &Event) -> Option<WallTime> {
+    number(event, REPEATS).map(WallTime)
+}
+
+fn number(event: &Event, attribute: &str) -> Option<u64> {
+    event.attributes.get(attribute)?.parse().ok()
+}
 
 /// An HTTP request to another system.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]

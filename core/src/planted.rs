@@ -79,6 +79,7 @@ bugs! {
     ConflictIsFinal = "conflict-is-final": "a courier takes the 409 to a repeated call as a refusal, while the first attempt still runs";
     CauseByPlace = "cause-by-place": "the idempotency key of a call follows from the place of its cause in an earlier step";
     FollowerSkipsLateCompletions = "follower-skips-late-completions": "a following backup takes no completions of events that it already has";
+    CallOutlivesKey = "call-outlives-key": "a courier repeats a call after its external service has forgotten the idempotency key";
 }
 
 impl std::fmt::Display for Bug {

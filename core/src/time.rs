@@ -42,6 +42,14 @@ impl fmt::Display for Timestamp {
 #[serde(transparent)]
 pub struct WallTime(pub u64);
 
+impl WallTime {
+    /// How long after `earlier` it is; zero if it is not.
+    #[doc(hidden)]
+    pub fn since(self, earlier: Self) -> Duration {
+        Duration::from_micros(self.0.saturating_sub(earlier.0))
+    }
+}
+
 /// What a driver tells a machine with every input.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
 pub struct Now {

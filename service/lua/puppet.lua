@@ -91,7 +91,7 @@ bus:add_route("/decide", POST, function(_, _, _, order)
   return refusal and HTTP_CONFLICT or HTTP_OK, { error = refusal }
 end)
 
-if settings.outside then bus:outside("mail") end
+if settings.outside then bus:outside("mail", { key_lifetime = settings.key_lifetime }) end
 
 for _, version in ipairs(settings.versions or {}) do
   bus:add_event_listener(version, function(_, key) bus:call("mail", key, { path = "/placed", answer = "Answered" }) end)

@@ -13,6 +13,7 @@ TOPICS = [
     "calls",
     "lineages",
     "refusals",
+    "ages",
     "forgetting",
     "forms",
     "publishing",

@@ -5,7 +5,6 @@ import gzip
 import threading
 import time
 import zlib
-from email.utils import formatdate
 
 from .harness import PATIENCE, event, rule, same, told, until
 from .harness.derived import digest, wide
@@ -155,15 +154,19 @@ def no_attempt_begins_after_the_expiry(world):
 
 @rule()
 def retry_after_is_obeyed(world):
-    """Obey `Retry-After`, in seconds or as a date."""
+    """Obey `Retry-After`, in seconds or in any of the three forms of a date, whatever your time zone."""
 
     def answer(request):
-        after = {"/seconds": 1, "/date": formatdate(time.time() + 2, usegmt=True), "/nonsense": "soon"}[request.path]
+        then = time.gmtime(time.time() + 2)
+        after = time.strftime(dates[request.path], then) if request.path in dates else {"/seconds": 1, "/nonsense": "soon"}[request.path]
         return reply(200) if request.earlier else reply(429, retry_after=after)
 
-    _, outside = begin(world, answer)
-    same([it["status"] for it in outcomes(world, ["/seconds", "/date", "/nonsense"]).values()], [200] * 3)
-    for path in ("/seconds", "/date"):
+    dates = {"/date": "%a, %d %b %Y %H:%M:%S GMT", "/rfc850": "%A, %d-%b-%y %H:%M:%S GMT", "/asctime": "%a %b %e %H:%M:%S %Y"}
+    world.serve()
+    outside = world.server(answer)
+    world.service(outside=outside.address, variables={"TZ": "America/New_York"})
+    same([it.get("status") for it in outcomes(world, ["/seconds", *dates, "/nonsense"]).values()], [200] * 5)
+    for path in ("/seconds", *dates):
         first, second = [it.time for it in outside.requests if it.path == path]
         assert second - first >= 0.99, (path, second - first)
 

@@ -101,6 +101,13 @@ pub trait Service: Clone + Send + Sync + 'static {
         Vec::new()
     }
 
+    /// How long this outside remembers an idempotency key, such as a day. After that, a call that may have taken effect is not
+    /// sent again under its key, and ends as [unknown](crate::outside::Effect::Unknown). By default it is sent however late.
+    fn key_lifetime(&self, outside: &ServiceName) -> Option<std::time::Duration> {
+        let _ = outside;
+        None
+    }
+
     /// The fields of events that are personal, so that `dacapo forget` can delete them. An instance declares them before
     /// it does anything else.
     fn personal(&self) -> Vec<dacapo_core::personal::Rule> {

@@ -21,6 +21,7 @@ interface Settings extends Partial<Record<"describe" | "rebuild" | "numbers" | "
   outside?: string;
   credentials?: string;
   hold?: boolean;
+  key_lifetime?: number;
   rate?: number;
   at_once?: number;
   timer?: number;
@@ -184,7 +185,8 @@ accounts
 if (settings.outside) {
   const { credentials, hold: holdUnauthorized, rate, at_once: atOnce } = settings;
   const headersFrom = credentials ? () => ({ Authorization: readFileSync(credentials, "utf8").replace("Authorization: ", "") }) : undefined;
-  accounts.outside("mail", settings.outside, { headers: { Authorization: "Bearer sesame" }, headersFrom, holdUnauthorized, rate, atOnce });
+  const keyLifetimeMs = settings.key_lifetime && settings.key_lifetime * 1000;
+  accounts.outside("mail", settings.outside, { headers: { Authorization: "Bearer sesame" }, headersFrom, holdUnauthorized, keyLifetimeMs, rate, atOnce });
 }
 if (settings.personal) accounts.personal("Signed", ["name"], { about: "user" });
 if (settings.timer) {

@@ -9,6 +9,7 @@ mod log;
 mod read_models;
 mod sightings;
 mod timers;
+mod unknown_calls;
 mod untaken;
 
 use std::{collections::BTreeSet, fmt, time::Duration};
@@ -27,6 +28,7 @@ pub use self::{
     failed_calls::FailedCalls,
     read_models::StaleReadModel,
     timers::{FailedTick, FailedTimer, WaitingTimer},
+    unknown_calls::UnknownCall,
     untaken::UntakenTimer,
 };
 pub(crate) use self::{log::Log, sightings::Sightings, timers::timers_of_key};
@@ -102,6 +104,15 @@ pub struct ServiceOverview {
     pub calls_paused: usize,
     /// At most a page of calls, one for a key. A bus names those that were tried, a store those that wait.
     pub calls: Vec<OpenCall>,
+    /// Its oldest call is nearly a day old or older, and its external service has no key lifetime.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub call_may_outlive_key: bool,
+    /// Calls that have ended as unknown in the last 14 days: at most a page, the latest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unknown_calls: Vec<UnknownCall>,
+    /// That page was full, so there may be more.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub unknown_calls_capped: bool,
     /// Calls that have ended without a 2xx since the bus started; none if a store tells.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub failed_calls: Vec<FailedCalls>,
@@ -200,6 +211,9 @@ impl Overview {
         if !self.timers_held {
             (self.next_timers, self.next_timers_capped) = timers::next(log, self.time).await?;
         }
+        for (courier, _) in self.services.iter_mut().zip(facts).filter(|(_, facts)| facts.is_courier()) {
+            courier.read_unknown_calls(log, self.time).await?;
+        }
         let types = self.waiting_timers().map(|timer| &timer.event_type);
         self.untaken_types = types.filter(|it| untaken::taken_after(facts, it).is_none()).cloned().collect();
         Ok(self)
@@ -222,9 +236,13 @@ impl Overview {
         let stale_read_models = read_models::stale(log, facts, now).await?;
         let services =
             facts.iter().cloned().zip(backlogs).map(|(facts, backlog)| ServiceOverview::of(facts, backlog, sightings));
+        let mut services: Vec<ServiceOverview> = services.collect();
+        for (courier, _) in services.iter_mut().zip(facts).filter(|(_, facts)| facts.is_courier()) {
+            courier.check_oldest_call(log, now).await?;
+        }
         Ok(Self {
             time: now,
-            services: services.collect(),
+            services,
             overdue_timers,
             next_timers: Vec::new(),
             next_timers_capped: false,
@@ -267,6 +285,9 @@ impl ServiceOverview {
             conflicts_in_a_row: facts.conflicts_in_a_row,
             calls_paused: facts.paused_count,
             calls: facts.calls,
+            call_may_outlive_key: false,
+            unknown_calls: Vec::new(),
+            unknown_calls_capped: false,
             failed_calls,
         }
     }

@@ -7,8 +7,7 @@
 //! next restore learns both names.
 //!
 //! Tokens and the bus's own events contain the term, so no term may be used twice, not even one that was handed out
-//! after the backup was made. The restored store therefore continues with the former one's terms, or far beyond
-//! them if that store is lost.
+//! after the backup was made. The restored store therefore continues beyond the former one's terms, also if that store is lost.
 
 use std::{
     fs,
@@ -167,7 +166,7 @@ fn put_in_place(backup: &Path, store: &Path, how: &RestoreOptions) -> Result<Res
         let known = former.iter().flatten().fold(log.term, |term, former| term.max(former.term));
         // A bus that found no store has made a new one, which knows nothing of the lost one's terms.
         let is_same_log = matches!(&after, Some(Ok(after)) if log.end > 0 && after.common.0 == log.end);
-        let term = if is_same_log { known } else { beyond_lost_terms(known) };
+        let term = term_of_restore(if is_same_log { known } else { known.saturating_add(TERMS_PASSED_OVER) });
         (Position(log.end), Term(term), after, earlier)
     };
     copied.db.lock().go_on_after(term)?;
@@ -235,10 +234,10 @@ fn check_log(backup: &Path, without_log: bool) -> Result<(), StoreError> {
     )))
 }
 
-/// A term later than those of a lost store. That store may have come from the same backup, so a fixed step alone would
-/// repeat its terms. The time in milliseconds grows faster than terms do, and is exact as a number in JavaScript.
-fn beyond_lost_terms(known: u64) -> u64 {
-    known.saturating_add(TERMS_PASSED_OVER).max(SystemClock::new().now().wall.0 / 1_000)
+/// At least the time in milliseconds, from which later buses know what may be handled again. A lost store may have come from the
+/// same backup, so a fixed step alone would repeat its terms. That time grows faster than terms do, and is exact in JavaScript.
+fn term_of_restore(known: u64) -> u64 {
+    known.max(SystemClock::new().now().wall.0 / 1_000)
 }
 
 /// What the tables of every schema tell of a log.

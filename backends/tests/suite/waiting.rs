@@ -19,7 +19,7 @@ fn config() -> ServerConfig {
 
 async fn instance(server: &Server, service: &str, event_type: &str) -> Socket {
     let mut socket = server.socket().await;
-    let hello = json!({"kind": "hello", "service": service, "instance": "one", "incarnation": 1, "types": [event_type], "credit": 4, "pauses": event_type == CALL});
+    let hello = json!({"kind": "hello", "service": service, "instance": "one", "incarnation": 1, "types": [event_type], "credit": 4, "pauses": event_type == CALL, "courier": event_type == CALL});
     socket.text(hello.to_string()).await;
     assert!(matches!(socket.next().await, Some(FromBus::Welcome(_))));
     socket
@@ -123,6 +123,40 @@ async fn calls_that_end_without_success_are_counted_by_status_and_doubt() {
         r#"dacapo_call_failed_timestamp_seconds{service="shop.pay",status="none",effect="unknown"} "#,
     ];
     assert_metrics(&server, &lines).await;
+}
+
+#[tokio::test]
+async fn a_store_tells_of_unknown_calls_and_of_one_that_may_outlive_its_key() {
+    let scratch = dacapo_testkit::Scratch::new("unknown-calls");
+    let path = scratch.join("bus.db");
+    let server = Server::on(SqliteStore::open(&path).expect("opens"), config(), std::sync::Arc::new(NoHooks)).await;
+    let mut courier = instance(&server, "shop.pay", CALL).await;
+    courier.text(json!({"kind": "ready"}).to_string()).await;
+    publish(&server, (0..2).map(|id| event(id, CALL, "ann", &Value::Null))).await;
+    let call = loop {
+        if let FromBus::Deliver(call) = courier.next().await.expect("the bus is there") {
+            break call;
+        }
+    };
+    let response = json!({"id": "r", "type": "Answered", "key": "ann", "data": {"status": 424, "in_doubt": true}});
+    let complete =
+        json!({"kind": "complete", "position": call.event.position, "token": call.token, "events": [response]});
+    courier.text(complete.to_string()).await;
+    publish_on(&mut courier, event(0, "Other", "other", &Value::Null)).await;
+    assert_eq!(described(&server, "/v1/why", "Overview").await["services"][0]["unknown_calls"][0]["why"], "status 424");
+
+    let after = |hours: u64| {
+        let mut store = SqliteReader::open_read_only(&path).expect("opens");
+        let (standing, then) =
+            (store.standing().expect("can be read"), WallTime(call.event.time.0 + hours * 3_600_000_000));
+        let pay = Overview::of_store(&mut store, &standing, then).expect("can be read").services.remove(0);
+        (pay.unknown_calls.len(), pay.call_may_outlive_key)
+    };
+    assert_eq!([19, 21, 15 * 24].map(after), [(1, false), (1, true), (0, true)]);
+    let mut with_lifetime = event(2, CALL, "bob", &Value::Null);
+    with_lifetime["attributes"] = json!({"dacapokeylifetime": "86400000"});
+    publish(&server, [with_lifetime]).await;
+    assert_eq!(after(21), (1, false));
 }
 
 #[tokio::test]

@@ -15,6 +15,7 @@ use crate::{
 
 /// All types that a bus writes for itself. A permanent copy takes them, so that a missing position shows a missing event.
 const TYPES_OF_THE_BUS: &[&str] = &[
+    "$CallUnknown",
     "$Fenced",
     "$ForgettingLifted",
     "$Forgotten",

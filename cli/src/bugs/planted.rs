@@ -170,7 +170,9 @@ fn hunt(arguments: &PlantedArguments, bug: Bug, interrupt: &Interrupt) -> anyhow
     let watch = Stopwatch::start();
     let scenario = match (bug, arguments.scenario.as_str()) {
         (Bug::OldReleaseGetsNewType, "bank") => crate::rolling_update::NAME,
-        (Bug::CallKeyByPlace | Bug::CauseByPlace | Bug::ConflictIsFinal, "bank") => crate::renewals::NAME,
+        (Bug::CallKeyByPlace | Bug::CauseByPlace | Bug::ConflictIsFinal | Bug::CallOutlivesKey, "bank") => {
+            crate::renewals::NAME
+        }
         (Bug::MoveForgetsLateEvents, "bank") => crate::moving_consumer::NAME,
         (Bug::OwnedLanesFirst | Bug::LanesReadAhead | Bug::TimerOutlivesCancel | Bug::TimerFiresEarly, "bank") => {
             crate::subscriptions::NAME

@@ -1,7 +1,7 @@
 -- Charges members once in each period, and those in the club a monthly fee, under the default idempotency keys.
 -- Each call ends a chain of handlers, and those emit more or fewer events if they run again after a restore.
 bus:register("billing")
-bus:outside("payments")
+bus:outside("payments", { key_lifetime = 86400 })
 
 local PERIODS = { RenewalDue = 4, MonthEnded = 10 }
 

@@ -117,7 +117,7 @@ impl CampaignConfig {
 
     /// Whether its plans have the new kinds of faults: it is strict, or its planted bug needs them. Trials have none.
     pub(super) fn has_new_faults(&self) -> bool {
-        self.strict_folders || self.strict_keys || self.bug == Some(Bug::ConflictIsFinal)
+        self.strict_folders || self.strict_keys || matches!(self.bug, Some(Bug::ConflictIsFinal | Bug::CallOutlivesKey))
     }
 
     /// The profile that its plans are drawn from.

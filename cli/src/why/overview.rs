@@ -1,6 +1,6 @@
 //! The overview for people. Keys that wait for the same reason share a paragraph, so that hundreds fit a screen.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use dacapo_backends::overview::{FailedTick, Overview, ServiceOverview, WaitingTimer};
 use dacapo_core::{Key, WallTime, duration, limits::PAGE_EVENTS_MAX, readable::readable, why::WaitingEvent};
@@ -25,6 +25,7 @@ pub(super) fn print(terminal: &Terminal, overview: &Overview) {
     for service in &overview.services {
         print_service(terminal, overview, service);
         print_keys(terminal, overview, service);
+        print_unknown_calls(terminal, overview, service);
         print_failed_calls(terminal, overview, service);
         terminal.line("");
     }
@@ -76,8 +77,28 @@ fn print_keys(terminal: &Terminal, overview: &Overview, service: &ServiceOvervie
     }
 }
 
+fn print_unknown_calls(terminal: &Terminal, overview: &Overview, service: &ServiceOverview) {
+    if service.call_may_outlive_key {
+        let warning = "many providers forget an idempotency key after a day, so a repeat of the oldest call may take effect \
+                       twice; set the external service's key_lifetime, or `dacapo skip` the call";
+        terminal.status("warning", warning);
+    }
+    let (mut unknown, mut listed) = (Groups::default(), BTreeSet::new());
+    for call in service.unknown_calls.iter().filter(|call| listed.insert((&call.key, &call.why))) {
+        unknown.add(call.why.clone(), &call.key, Some(call.time));
+    }
+    unknown.print(terminal, overview, "unknown");
+    if service.unknown_calls_capped {
+        terminal.status("", "only the latest were read; `dacapo events 'type:$CallUnknown'` has all");
+    }
+}
+
 fn print_failed_calls(terminal: &Terminal, overview: &Overview, service: &ServiceOverview) {
+    let is_listed = |key: &Key| service.unknown_calls.iter().any(|call| call.key == *key);
     for calls in &service.failed_calls {
+        if calls.in_doubt && calls.keys.iter().all(is_listed) {
+            continue;
+        }
         let status = calls.status.map_or_else(|| "no status".to_owned(), |status| format!("status {status}"));
         let (number, age) = (count(calls.count, "call", "calls"), duration::show(overview.age(calls.time)));
         let keys: Vec<&str> = calls.keys.iter().map(Key::as_str).collect();

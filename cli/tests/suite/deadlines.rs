@@ -72,6 +72,29 @@ bus:add_event_listener("Charged", function(_, key, _, it) bus:send(it.status and
 }
 
 #[test]
+fn a_provider_forgets_a_key_and_only_a_repeat_on_another_event_key_is_sent() {
+    let service = |again_on: &str| {
+        let script = r#"
+bus:outside("cards", { key_lifetime = 86400 })
+local function charge(on, order, answer) bus:call("cards", on, { path = "/" .. order, idempotency_key = order, answer = answer }) end
+bus:add_event_listener("Placed", function(_, key) charge(key, key, "Charged") end)
+bus:add_event_listener("Charged", function(_, key, _, it) if not it.status then charge(AGAIN_ON, key, "Settled") end end)"#;
+        script.replace("AGAIN_ON", again_on)
+    };
+    let mock = r"local keys = {}
+bus:outside('cards', function(request)
+  keys[request.path] = keys[request.path] or request.idempotency_key
+  assert(keys[request.path] == request.idempotency_key, 'charged twice')
+  return HTTP_OK, {}
+end)";
+    let workload = waiting("{ outside = 'cards' }").replace("deadlines = 1", "deadlines = 2") + mock;
+    for flags in [&CALM[..], &["--profile", "calm", "--with-bus"]] {
+        assert_prints(&simulated(&service("key"), &workload, flags), 0, &[]);
+        assert_prints(&simulated(&service("'again-' .. key"), &workload, flags), 1, &["charged twice", "-forgotten-1"]);
+    }
+}
+
+#[test]
 fn a_violation_that_needs_the_longer_run_fails_only_if_strict() {
     let warned = simulated(EXPIRES, "", &CALM);
     assert_prints(&warned, 0, &["nothing_is_lost", "--strict"]);

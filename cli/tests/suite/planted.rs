@@ -94,6 +94,7 @@ const IN_SCENARIOS: &[(Bug, &str, &str)] = &[
     (Bug::CauseByPlace, "renewals", "one_key_per_intent"),
     (Bug::CallKeyByPlace, "renewals", "one_key_per_intent"),
     (Bug::ConflictIsFinal, "renewals", "refusal_is_certain"),
+    (Bug::CallOutlivesKey, "renewals", "calls_are_answered"),
     (Bug::OwnedLanesFirst, "subscriptions", "delivery_is_fair"),
     (Bug::LanesReadAhead, "subscriptions", "delivery_is_fair"),
     (Bug::TimerOutlivesCancel, "subscriptions", "timers_fire_once"),

@@ -106,6 +106,9 @@ impl Bus {
         }
         match self.admit_batch(&complete.events, &complete.guards, facts, &origin) {
             Outcome::Accepted(produced) => {
+                if let Some(handled) = &origin.handled {
+                    self.note_unknown_effect(service, &instance, handled, &complete.events);
+                }
                 let ending =
                     Ending { ended: Ended::Completed, instance: Some(instance), epoch, attempt, produced: &produced };
                 self.ended(service, &key, position, ending);

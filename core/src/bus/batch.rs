@@ -5,7 +5,7 @@
 
 use std::{cell::LazyCell, collections::BTreeMap, sync::Arc};
 
-use super::Bus;
+use super::{Bus, paired_calls::Learnt};
 use crate::{
     attributes::Attributes,
     bookkeeping::{GIVEN_UP_ID_PREFIX, id_following},
@@ -27,6 +27,7 @@ pub(super) struct Facts {
     pub(super) ids: BTreeMap<EventId, Arc<Event>>,
     pub(super) heads: BTreeMap<Key, KeyHead>,
     pub(super) completed: Option<Arc<[Produced]>>,
+    pub(super) of_pairs: Option<Box<Learnt>>,
 }
 
 /// Of the planted bug `completion-apart`: what a completion produced, for a later commit.
@@ -167,9 +168,8 @@ impl Bus {
                 time: self.now.wall,
                 source,
                 data: event.data.plain(),
-                attributes: event
-                    .attributes
-                    .clone()
+                attributes: self
+                    .with_rerun_mark(event, origin)
                     .caused_by(origin.handled.as_ref().map_or(&none, |it| &it.attributes)),
             });
             let before = Arc::clone(&head.by_type);

@@ -6,13 +6,15 @@
 //! * To skip a call gives it up. The bus writes its one response with the skip. Only a call that is in trouble can be
 //!   skipped. Without a courier, all are in trouble. A skip that names its call touches no other, however late it comes.
 //!   If the log refuses the response, the lane goes on all the same, and the administrator is told.
+//! * An instance that says that it is a courier gets the bus's time with each call, so that one clock judges all ages. Each of its
+//!   responses of unknown effect is noted in a system event, since the log has no other index of those.
 
 use std::{sync::Arc, time::Duration};
 
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Bus, ConnId,
+    Bus, ConnId, Output,
     admin::{Release, error, not_parked},
     batch::{Facts, Origin, Outcome},
     deliver::Lost,
@@ -23,12 +25,13 @@ use super::{
 };
 use crate::{
     bookkeeping::{CALL_REQUESTED, GIVEN_UP_ID_PREFIX, id_following},
+    call,
     event::{Data, Event, NewEvent, Refusal},
     limits::{PAUSE_MAX, PAUSE_REASON_CHARS_MAX},
     lineage,
     names::{EventType, InstanceName, Key, Position, ServiceName, TokenName, Version},
     store::{Page, Read, UnhandledEvent},
-    wire::{ErrorCode, Events, Fenced, PAUSES_GRANTED},
+    wire::{ErrorCode, Events, Fenced, FromBus, PAUSES_GRANTED},
 };
 
 const GIVEN_UP: &str = "an operator gave it up; an earlier attempt may have taken effect";
@@ -42,7 +45,51 @@ pub(super) struct GivingUp {
     by: Option<TokenName>,
 }
 
+/// What the bus reads of a courier's response.
+#[derive(Deserialize)]
+pub(super) struct Responded {
+    pub(super) status: Option<u16>,
+    error: Option<String>,
+    #[serde(default)]
+    in_doubt: bool,
+}
+
 impl Bus {
+    /// Adds the time to a call that leaves for its courier.
+    pub(super) fn tell_time(&self, output: &mut Output) {
+        if let Output::Send { conn, frame: FromBus::Deliver(deliver) } = output
+            && deliver.event.event_type.as_str().starts_with(CALL_REQUESTED)
+            && self.conns.get(conn).is_some_and(|state| state.is_courier)
+            && let Ok(attributes) = deliver.event.attributes.clone().with(call::DELIVERED, &self.now.wall.0.to_string())
+        {
+            Arc::make_mut(&mut deliver.event).attributes = attributes;
+        }
+    }
+
+    /// Takes what the completion of an event has produced, and notes a response of unknown effect.
+    pub(super) fn note_unknown_effect(
+        &mut self,
+        name: &ServiceName,
+        instance: &InstanceName,
+        call: &Event,
+        events: &[NewEvent],
+    ) {
+        if is_call_of(&call.event_type, name)
+            && self.is_courier(name, instance)
+            && let [response] = events
+            && let Ok(Responded { status, error, in_doubt: true }) = response.data.to()
+        {
+            let why = status.map_or(error.unwrap_or_default(), |status| format!("status {status}"));
+            let why: String = crate::personal::redacted(&why, call).chars().take(PAUSE_REASON_CHARS_MAX).collect();
+            let data = serde_json::json!({ "key": call.key, "position": call.position, "why": why });
+            self.system_event(name, call::UNKNOWN, None, &data);
+        }
+    }
+
+    fn is_courier(&self, name: &ServiceName, instance: &InstanceName) -> bool {
+        self.services.get(name).and_then(|service| service.instances.get(instance)).is_some_and(|it| it.is_courier)
+    }
+
     pub(super) fn grant_pauses(&mut self, conn: ConnId) {
         let position = self.inherited;
         self.send(

@@ -99,11 +99,11 @@ impl Bus {
         let tight = knowledge_digest(knowledge, &base, to);
         inbox_digest(inbox, tight, &base, to);
         for (id, conn) in conns {
-            let Conn { instance, heard, reads, is_early, pauses, told_by } = conn;
+            let Conn { instance, heard, reads, is_early, pauses, is_courier, told_by } = conn;
             if *is_early {
                 told_by.unwrap_or(0).saturating_sub(knowledge.durable_sequence).hash(to);
             }
-            (id, instance, reads, pauses, base.now.since(*heard)).hash(to);
+            (id, instance, reads, pauses, is_courier, base.now.since(*heard)).hash(to);
         }
         for ((conn, request), stream) in streams {
             (conn, request).hash(to);
@@ -251,11 +251,13 @@ fn service_digest(service: &Service, base: &Base<'_>, to: &mut StableHasher) {
             open,
             queue,
             pauses,
+            is_courier,
             grace,
             ready_since,
             suspect,
         } = instance;
-        (name, incarnation, conn, session, ready, credit, open, pauses, grace.map(|at| base.until(at))).hash(to);
+        (name, incarnation, conn, session, ready, credit, open, pauses, is_courier, grace.map(|at| base.until(at)))
+            .hash(to);
         (base.until(*ready_since + base.limits.backoff_first), suspect, types, queue.ranked_in(unowned)).hash(to);
     }
 }

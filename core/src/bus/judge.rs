@@ -203,6 +203,9 @@ impl Bus {
             overtaken |= waiting.since < durable;
             waiting.look_up = None;
             let facts = &mut waiting.facts;
+            if let Some(learnt) = &mut facts.of_pairs {
+                learnt.take_in(found);
+            }
             if let Message::Complete { service, complete, .. } = &waiting.message
                 && let Some(produced) = found.completions.get(&(service.clone(), complete.position))
             {
@@ -230,6 +233,7 @@ impl Bus {
         let mut any = false;
         let knows_enough = self.personal.waiting.is_none() && !self.key_timers.awaits_store();
         while knows_enough && self.gather.commit.events.len() < self.config.limits.commit_events_max {
+            self.pair_next_calls();
             let Some(Waiting { conn, message, facts, .. }) = self.inbox.pop_ready() else { break };
             any = true;
             match message {

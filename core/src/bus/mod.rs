@@ -16,7 +16,8 @@
 //! `answers` checks the completion. Beside them, `suspects` finds events that crash their
 //! instances, `reads` reads and replays the log, `sessions` keeps connections and instances, `admin` answers
 //! administrators, `types` changes what a service takes, `takers` moves lanes between releases, `moves` lets it
-//! take one type instead of another, `key_timers` fires timers, `calls` pauses calls and gives them up, and
+//! take one type instead of another, `key_timers` fires timers, `calls` pauses calls and gives them up, `paired_calls`
+//! and `reruns` tell which calls repeat others, and
 //! `knowledge` caches a bounded part of what the store knows.
 
 mod admin;
@@ -40,7 +41,9 @@ mod knowledge;
 mod line;
 mod moves;
 mod numbered;
+mod paired_calls;
 mod reads;
+mod reruns;
 mod service;
 mod sessions;
 mod suspects;
@@ -239,7 +242,9 @@ impl Bus {
     /// The same, with the delivery that it is about if it is an error that answers a delivery: a driver that writes
     /// frames puts it beside them, as [`Refused`](crate::wire::Refused).
     pub fn poll_said(&mut self) -> Option<(Output, Option<Position>)> {
-        self.outbox.pop().map(|QueuedOutput { output, about }| (output, about))
+        let QueuedOutput { mut output, about } = self.outbox.pop()?;
+        self.tell_time(&mut output);
+        Some((output, about))
     }
 
     /// When [`Input::Timeout`] is due; none if the bus waits for nothing.

@@ -224,6 +224,8 @@ pub(super) struct Instance {
     pub(super) queue: Line,
     /// It may pause deliveries, and so gets one of a lane at a time.
     pub(super) pauses: bool,
+    /// It has said that it is a [courier](super::calls).
+    pub(super) is_courier: bool,
     /// When its grace ends, if it is away.
     pub(super) grace: Option<Timestamp>,
     /// When it last became ready.

@@ -31,6 +31,8 @@ pub(super) struct Conn {
     pub(super) is_early: bool,
     /// Its instance has asked for [pauses](super::calls).
     pub(super) pauses: bool,
+    /// Its instance has said that it is a [courier](super::calls).
+    pub(super) is_courier: bool,
     /// The commit behind which a frame waits that no delivery may pass.
     pub(super) told_by: Option<u64>,
 }
@@ -119,7 +121,8 @@ impl Bus {
         // A `hello` that has waited for a move comes here again, without the entries.
         state.is_early |= hello.has_early_deliveries();
         state.pauses |= hello.has_pauses();
-        let pauses = state.pauses;
+        state.is_courier |= hello.is_of_courier();
+        let (pauses, is_courier) = (state.pauses, state.is_courier);
         let mut hello = hello.without_options();
         match self.settle_types(conn, &mut hello) {
             Ok(true) => {}
@@ -176,6 +179,7 @@ impl Bus {
         {
             instance.types = sorted(types);
             instance.pauses = pauses;
+            instance.is_courier = is_courier;
         }
         if let Some(state) = self.conns.existing_mut(&conn) {
             state.instance = Some((name, instance_name));
@@ -225,6 +229,7 @@ impl Bus {
             open: 0,
             queue: Line::default(),
             pauses: false,
+            is_courier: false,
             grace: None,
             ready_since: Timestamp::ZERO,
             suspect: None,

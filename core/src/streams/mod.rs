@@ -5,10 +5,13 @@
 //! | `moves` | a consumer takes one type instead of another |
 //! | `retirements` | types that are deprecated, and when they end |
 //! | `readings` | who has read which type last |
+//! | `subjects` | keys without what differs between versions |
 
 mod moves;
 mod readings;
 mod retirements;
+#[doc(hidden)]
+pub mod subjects;
 
 pub use moves::{Instead, MOVED, MOVED_BY, Move, Moved};
 pub use readings::{READINGS_NOTED, Reading, Readings};
@@ -29,7 +32,7 @@ pub fn has_version(name: &str) -> bool {
 }
 
 fn parts(name: &str) -> impl Iterator<Item = &str> {
-    name.split(['.', '-', '_', '/'])
+    name.split(subjects::SEPARATORS)
 }
 
 fn is_version(part: &str) -> bool {

@@ -13,6 +13,8 @@ const EARLY: &str = "$early";
 
 /// Stands there for `"pauses": true`.
 const PAUSES: &str = "$pauses";
+/// Stands there for `"courier": true`.
+const COURIER: &str = "$courier";
 
 /// Introduces an instance. The first frame of its connection; a connection that only publishes sends none.
 #[derive(Debug, Clone, PartialEq, Hash, Serialize, Deserialize)]
@@ -60,15 +62,26 @@ impl Hello {
         self.types.iter().any(|entry| entry.as_str() == PAUSES)
     }
 
-    /// The same, asking neither for early deliveries nor for pauses.
+    /// Asks the bus to deliver calls with its time, and to note those that end as unknown.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn of_courier(self, is_courier: bool) -> Self {
+        self.with_entry(COURIER, is_courier)
+    }
+
+    pub(crate) fn is_of_courier(&self) -> bool {
+        self.types.iter().any(|entry| entry.as_str() == COURIER)
+    }
+
+    /// The same, asking for no option, such as early deliveries or pauses.
     #[must_use]
     pub fn without_options(self) -> Self {
-        self.with_early_deliveries(false).with_pauses(false)
+        self.with_early_deliveries(false).with_pauses(false).of_courier(false)
     }
 
     /// Those entries of `types` that are types.
     pub fn event_types(&self) -> impl Iterator<Item = &EventType> {
-        let is_option = |entry: &EventType| matches!(entry.as_str(), EARLY | PAUSES);
+        let is_option = |entry: &EventType| matches!(entry.as_str(), EARLY | PAUSES | COURIER);
         self.types.iter().filter(move |entry| !is_option(entry) && crate::streams::Instead::from_entry(entry).is_none())
     }
 
@@ -96,21 +109,26 @@ struct Written {
     early: bool,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pauses: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    courier: bool,
 }
 
 impl From<Written> for Hello {
-    fn from(Written { service, instance, incarnation, types, start, credit, bearer, early, pauses }: Written) -> Self {
+    fn from(
+        Written { service, instance, incarnation, types, start, credit, bearer, early, pauses, courier }: Written,
+    ) -> Self {
         Self { service, instance, incarnation, types, start, credit, bearer }
             .with_early_deliveries(early)
             .with_pauses(pauses)
+            .of_courier(courier)
     }
 }
 
 impl From<Hello> for Written {
     fn from(hello: Hello) -> Self {
-        let (early, pauses) = (hello.has_early_deliveries(), hello.has_pauses());
+        let (early, pauses, courier) = (hello.has_early_deliveries(), hello.has_pauses(), hello.is_of_courier());
         let Hello { service, instance, incarnation, types, start, credit, bearer } = hello.without_options();
-        Self { service, instance, incarnation, types, start, credit, bearer, early, pauses }
+        Self { service, instance, incarnation, types, start, credit, bearer, early, pauses, courier }
     }
 }
 

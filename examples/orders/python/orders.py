@@ -1,6 +1,7 @@
 """The order service: orders are placed, and then charged by a payment provider or cancelled by a timer."""
 
 import os
+import re
 from dataclasses import dataclass, replace
 from pathlib import Path
 
@@ -8,6 +9,7 @@ from order_table import STATUSES, Placed
 
 from dacapo import Declined, Event, Outcome, Service, Step
 
+PAYMENTS = os.environ.get("PAYMENTS", "http://127.0.0.1:8090")
 PAY_WITHIN = float(os.environ.get("PAY_WITHIN", "30"))
 CHARGE_WITHIN = 30
 # After so many calls of unknown effect, a charge is made void.
@@ -26,12 +28,13 @@ def credentials() -> dict[str, str]:
     """The file has one line such as `Authorization: Bearer …`, and may change at any time."""
     if not (file := os.environ.get("PAYMENTS_HEADERS")):
         return {}
-    name, value = Path(file).read_text().split(":", 1)
-    return {name: value.strip()}
+    if not (header := re.fullmatch(r"([\w-]+): *([^#\n]+)", Path(file).read_text("utf-8-sig").strip())):
+        raise ValueError(f"{file} must have one header, and no comment")
+    return {header[1]: header[2]}
 
 
 service = Service("orders", Order)
-service.outside("payments", os.environ.get("PAYMENTS", "http://127.0.0.1:8090"), headers=credentials, hold_unauthorized=True)
+service.outside("payments", PAYMENTS, headers=credentials, hold_unauthorized=True, key_lifetime=24 * 3600)
 service.personal("OrderPlaced", ["name"], about="customer")
 service.form("OrderPlaced")(Placed.of)
 

@@ -119,6 +119,10 @@ impl Service for Orders {
         vec![ServiceName::of("payments")]
     }
 
+    fn key_lifetime(&self, _: &ServiceName) -> Option<Duration> {
+        Some(Duration::from_secs(24 * 3_600))
+    }
+
     fn apply(&self, _: &Key, order: &mut Order, event: &Event) {
         *order = match (event.event_type.as_str(), event.data.to()) {
             ("OrderPlaced", Ok(pence)) => Order::Placed(pence),

@@ -6,6 +6,7 @@ import { Declined, type SchedulingStep, Service, effectOf } from "dacapo";
 
 import { type Events, MOVES, type Placed, STATUSES, placedOf } from "./order-table.js";
 
+const PAYMENTS = process.env.PAYMENTS ?? "http://127.0.0.1:8090";
 export const PAY_WITHIN_MS = Number(process.env.PAY_WITHIN ?? 30) * 1000;
 const CHARGE_WITHIN_MS = 30_000;
 // After so many calls of unknown effect, a charge is made void.
@@ -19,12 +20,13 @@ export type OrderStep = SchedulingStep<Order, Events>;
 /** The file has one line such as `Authorization: Bearer …`, and may change at any time. */
 async function credentials(): Promise<Record<string, string>> {
   if (!process.env.PAYMENTS_HEADERS) return {};
-  const [name = "", ...value] = (await readFile(process.env.PAYMENTS_HEADERS, "utf8")).split(":");
-  return { [name]: value.join(":").trim() };
+  const [, name, value] = /^([\w-]+): *([^#\r\n]+)$/.exec((await readFile(process.env.PAYMENTS_HEADERS, "utf8")).trim()) ?? [];
+  if (!name || !value) throw new Error(`${process.env.PAYMENTS_HEADERS} must have one header, and no comment`);
+  return { [name]: value };
 }
 
 export const service = new Service<Order, Events>("orders", () => ({ status: "unknown", pence: 0 }))
-  .outside("payments", process.env.PAYMENTS ?? "http://127.0.0.1:8090", { headersFrom: credentials, holdUnauthorized: true })
+  .outside("payments", PAYMENTS, { headersFrom: credentials, holdUnauthorized: true, keyLifetimeMs: 24 * 3_600_000 })
   .personal("OrderPlaced", ["name"], { about: "customer" })
   .form("OrderPlaced", placedOf)
   .fold(MOVES, (order, event) => ({ status: STATUSES[event.type], pence: event.type === "OrderPlaced" ? event.data.pence : order.pence }));

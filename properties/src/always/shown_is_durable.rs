@@ -5,7 +5,8 @@
 use std::sync::Arc;
 
 use dacapo_core::{
-    Event, EventId, Key, NodeName, Position, Receipt, Term, Timestamp, Version, WallTime,
+    Attributes, Event, EventId, Key, NodeName, Position, Receipt, Term, Timestamp, Version, WallTime,
+    call::DELIVERED,
     digest::StableHasher,
     store::Recovered,
     trace::{Frame, Record, What},
@@ -317,7 +318,7 @@ impl Sent<'_> {
     }
 
     fn deliver(&mut self, deliver: &Deliver) -> Verdict {
-        self.event("a delivery", &deliver.event)?;
+        self.event("a delivery", &as_stored(&deliver.event))?;
         let known = self.known;
         let Some(who) = known.connections().introduced(self.node(), self.connection) else { return Ok(()) };
         let Some(service) = self.log().service(&who.service) else { return Ok(()) };
@@ -406,6 +407,17 @@ impl Sent<'_> {
         );
         PROMISE.broken(self.record, message, &last.into_iter().collect::<Vec<_>>())
     }
+}
+
+/// A delivered event without the time that a courier gets with it.
+fn as_stored(event: &Arc<Event>) -> Arc<Event> {
+    let mut event = Arc::clone(event);
+    if event.attributes.get(DELIVERED).is_some() {
+        let stored = event.attributes.iter().filter(|(name, _)| *name != DELIVERED);
+        let stored = stored.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
+        Arc::make_mut(&mut event).attributes = Attributes::of(stored).expect("a part of valid attributes is valid");
+    }
+    event
 }
 
 fn listed(positions: &[Position]) -> String {

@@ -25,7 +25,7 @@ def assigned(cause: Event | str, events: list[NewEvent], *, in_request: bool, ke
     def with_key(event: NewEvent) -> NewEvent:
         call = event.data["call"]
         name = ("call", event.type, *_cause_and_subject(cause, event.key, keyed_fact), call["request"]["method"], call["request"]["path"])
-        key, attributes = digest(*name, places[name]), {PLACE: str(places[name])}
+        key, attributes = digest(*name, places[name]), {**(event.attributes or {}), PLACE: str(places[name])}
         places[name] += 1
         if not in_request:
             return replace(event, attributes=attributes | {FACT: key})

@@ -12,13 +12,16 @@ import random
 import time
 from dataclasses import dataclass, field, replace
 
-from . import calls, ids
+from . import calls, ids, key_lifetime
+from .bus_clock import BusClock
+from .call_keys import PLACE
 from .calls import Outcome
 from .definition import Definition
 from .doubt import BusPast, Doubt, is_final, may_have_key
 from .errors import BusError, Lost, log
 from .events import Event, Frame, Mark
 from .instance import Instance, Options
+from .key_lifetime import AGE_TO_WARN, KEY_FORGOTTEN, Histories
 from .lanes import Delivery, Pause
 from .outside import Outside, Reply
 from .pace import Pace
@@ -50,6 +53,10 @@ class _Progress:
     held_for: float = 0
     """From the commit to the end of its last wait for credentials. The deadline is so much later."""
     doubt: Doubt = field(default_factory=Doubt)
+    earlier: list[float] | None = None
+    """The times of the calls that it repeats, by the bus's clock. None unless they were read."""
+    has_delayed_response: bool = False
+    has_warned: bool = False
 
     def left(self, limit_ms: float) -> float:
         """The seconds until a limit that counts from the commit."""
@@ -79,6 +86,7 @@ class Courier(Instance[None]):
         self._progress: dict[Mark, _Progress] = {}
         self._may_pause = False
         self._bus_past = BusPast()
+        self._bus_clock, self._histories = BusClock(), Histories()
         # The deliveries that are being handled, each with what tells of its end.
         self._handling: dict[Delivery, asyncio.Event] = {}
 
@@ -90,7 +98,7 @@ class Courier(Instance[None]):
                 self._attempts.popitem()[1].cancel()
 
     def _hello(self) -> Frame:
-        return super()._hello() | {"pauses": True}
+        return super()._hello() | {"pauses": True, "courier": True}
 
     async def _greet(self) -> None:
         replacements = self.replacements
@@ -108,6 +116,11 @@ class Courier(Instance[None]):
     def _hear(self, frame: Frame) -> None:
         if frame["kind"] == "welcome":
             self._bus_past.note_welcome(frame)
+        if frame["kind"] == "deliver":
+            self._bus_clock.hear(frame["event"]["position"], frame["event"].get("attributes", {}))
+        elif frame["kind"] in ("welcome", "events"):
+            # The log may be another, or have lost personal values.
+            self._histories = Histories()
         if frame.get("request") == PAUSES_GRANTED:
             self._may_pause, self._bus_past.inherited = True, frame["position"]
         else:
@@ -146,15 +159,19 @@ class Courier(Instance[None]):
         while mark in self._attempts or not is_forgotten:
             if (early := progress.not_before - time.monotonic()) > 0:
                 await self._pause(early, progress.last_failure)
+            if mark not in self._attempts:
+                await self._read_earlier_calls(event, progress)
             has_turn = mark in self._attempts or await self._pace.admits(progress.left(call.get("expiry_ms", math.inf)))
             if self._is_stopping and mark not in self._attempts:
                 # The delivery is dropped after `bye`, and goes to another instance.
                 await asyncio.Event().wait()
+            if has_turn and mark not in self._attempts and self._is_key_forgotten(event, progress):
+                return await self._end_unsent(event, progress)
             if not has_turn or not (reply := await asyncio.shield(self._attempts.get(mark) or self._begin(event, progress))):
                 log.error("a call of %s for %s has expired", self.source, event.key)
                 return progress.expired()
             # Either clock ends the retries: the monotonic one stands still while a machine sleeps.
-            progress.committed = min(progress.committed, time.monotonic() - _age(event))
+            progress.committed = min(progress.committed, time.monotonic() - self._age(event))
             outcome = reply.outcome
             progress.doubt.note_reply(call, reply)
             if await self._is_last(event, progress, reply):
@@ -166,6 +183,45 @@ class Courier(Instance[None]):
             if not is_forgotten and (last := await self._wait_to_repeat(event, progress, reply)):
                 return last
         return Outcome(error="its personal values were forgotten, so it is not sent; an earlier attempt may have taken effect")
+
+    async def _read_earlier_calls(self, event: Event, progress: _Progress) -> None:
+        if self._outside.key_lifetime is None or progress.earlier is not None or progress.doubt.is_asked_again is False:
+            return
+        if PLACE in event.attributes or not event.data["call"]["request"].get("idempotency_key"):
+            return
+        histories = self._histories
+        history = histories.take(event)
+        for other in (await self.read(event.key, history.read, [event.type, event.data["answer"]])).events:
+            history.add(other, event.type)
+        progress.earlier = history.before(event)
+        histories.keep(event, history)
+
+    def _is_key_forgotten(self, event: Event, progress: _Progress) -> bool:
+        """Gives the call back instead, if only the own clock says that it is too late for an attempt."""
+        now, lifetime = self._bus_clock.now(), self._outside.key_lifetime
+        first = key_lifetime.first_possible_effect(event, progress.doubt.may_have_acted, progress.earlier or [])
+        forgotten_at = math.inf if lifetime is None else first + key_lifetime.usable_part(lifetime, event)
+        expires_at = event.time / 1e6 + float(event.data["call"].get("expiry_ms", math.inf)) / 1000
+        if self._may_pause and now < min(forgotten_at, expires_at) <= self._bus_clock.at_the_latest():
+            self._bus_clock.ask_again(event.position)
+            raise Pause(0, "the courier asks for the bus's time")
+        if lifetime is None and now - first >= AGE_TO_WARN and not progress.has_warned:
+            progress.has_warned = True
+            log.warning(
+                "a call of %s for %s is repeated that may have taken effect 20 hours ago or more. Many providers forget an "
+                "idempotency key after a day, and then act twice; set the external service's key_lifetime",
+                self.source,
+                event.key,
+            )
+        return forgotten_at <= now < expires_at
+
+    async def _end_unsent(self, event: Event, progress: _Progress) -> Outcome:
+        left = key_lifetime.response_delay(len(progress.earlier or [])) - self._age(event)
+        if left > 0 and not progress.has_delayed_response:
+            progress.has_delayed_response = True
+            await self._pause(left, KEY_FORGOTTEN)
+        log.error("a call of %s for %s is %s", self.source, event.key, KEY_FORGOTTEN)
+        return Outcome(error=f"{KEY_FORGOTTEN}; an earlier attempt may have taken effect")
 
     async def _is_last(self, event: Event, progress: _Progress, reply: Reply) -> bool:
         """Whether the status of this reply is the call's response."""
@@ -231,7 +287,7 @@ class Courier(Instance[None]):
             if len(self._progress) >= PROGRESS_KEPT_MAX:
                 del self._progress[next(iter(self._progress))]
             # If the wall clock is wrong, the deadline is still between now and its whole length.
-            self._progress[mark] = _Progress(time.monotonic() - _age(event), 0)
+            self._progress[mark] = _Progress(time.monotonic() - self._age(event), 0)
         progress = self._progress[mark]
         if self._may_pause:
             progress.failures = max(progress.failures, self._lanes.attempt(event) - 1)
@@ -252,12 +308,11 @@ class Courier(Instance[None]):
         """None if the call has expired by either clock: the monotonic one stands still while a machine sleeps."""
         call = event.data["call"]
         expiry_ms = float(call.get("expiry_ms", math.inf))
-        if progress.left(expiry_ms) <= 0 or _age(event) * 1000 >= expiry_ms:
+        if progress.left(expiry_ms) <= 0 or self._age(event) * 1000 >= expiry_ms:
             return None
         key = call["request"].get("idempotency_key") or event.attributes.get(ids.FACT) or ids.digest(event.id, seeds=(1, 2))
         headers = calls.with_trace(call["request"].get("headers", {}), event.attributes)
         return await self._outside.attempt(call["request"] | {"idempotency_key": key, "headers": headers}, float(call["timeout_ms"]) / 1000)
 
-
-def _age(event: Event) -> float:
-    return max(0, time.time() - event.time / 1e6)
+    def _age(self, event: Event) -> float:
+        return max(0, self._bus_clock.now() - event.time / 1e6)

@@ -24,6 +24,7 @@ from urllib.parse import quote, urlsplit
 from .calls import BODY_BYTES_MAX, Outcome, flaw_of_headers
 from .errors import log
 from .events import Frame
+from .key_lifetime import flaw_of_lifetime
 from .pace import flaw_of_pace
 
 _TOO_LARGE = Outcome(error=f"the body has more bytes than the limit, which is {BODY_BYTES_MAX}")
@@ -51,14 +52,15 @@ class Outside:
         rate: float | None = None,
         at_once: int | None = None,
         hold_unauthorized: bool = False,
+        key_lifetime: float | None = None,
     ) -> None:
         url = urlsplit(address.strip())
-        why = flaw_of_headers({} if callable(headers) else headers) or flaw_of_pace(rate, at_once)
+        why = flaw_of_headers({} if callable(headers) else headers) or flaw_of_pace(rate, at_once) or flaw_of_lifetime(key_lifetime)
         if url.scheme not in ("http", "https") or not url.hostname or url.port == 0 or url.query or set(url.netloc) & set("@ "):
             why = "its address is not valid; write one like https://pay.example/v1, without a query or a password"
         if why:
             raise ValueError(f"the outside {name}: {why}")
-        self.rate, self.at_once = rate, at_once
+        self.rate, self.at_once, self.key_lifetime = rate, at_once, key_lifetime
         self._name, self._url, self._tls, self._holds_unauthorized = name, url, tls, hold_unauthorized
         self._headers = headers if callable(headers) else dict(headers)
 

@@ -109,6 +109,7 @@ class Service(Bus, Generic[S]):
         *,
         headers: Headers | None = None,
         hold_unauthorized: bool = False,
+        key_lifetime: float | None = None,
         tls: ssl.SSLContext | None = None,
         rate: float | None = None,
         at_once: int | None = None,
@@ -118,12 +119,15 @@ class Service(Bus, Generic[S]):
         `headers` may be a function, plain or async. It runs before each attempt, so let it cache what is costly. With
         `hold_unauthorized`, calls are retried after 401 and 403 until the credentials work, whatever their deadlines.
 
+        `key_lifetime` has the seconds for which it remembers an idempotency key. After that, a call that may have taken effect is not
+        sent again under its key, and ends as unknown. By default it is sent however late.
+
         This instance begins at most `rate` attempts a second, and has at most `at_once` under way; by default as many as its credit.
         """
         self.__demand_stopped("an outside")
         if not name or len(f"{self.__definition.name}.{name}".encode()) > NAME_BYTES_MAX:
             raise ValueError(f"{name!r} cannot name an outside; with the service's name and a dot, use up to {NAME_BYTES_MAX} bytes")
-        self.__definition.outsides[name] = Outside(name, address, headers or {}, tls, rate, at_once, hold_unauthorized)
+        self.__definition.outsides[name] = Outside(name, address, headers or {}, tls, rate, at_once, hold_unauthorized, key_lifetime)
 
     def personal(self, type: str, fields: Iterable[str], *, about: str | None = None) -> None:
         """Declares fields of a type as personal, so that they can be forgotten. The service does no work before the bus knows.

@@ -3,7 +3,7 @@
 import contextlib
 import inspect
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from typing import Any, Generic, Self, TypeVar
 
@@ -12,6 +12,7 @@ from .data import plain
 from .errors import BusError, log
 from .events import Event, NewEvent, is_name
 from .guards import Guards, Reach, running
+from .key_lifetime import KEY_LIFETIME
 from .ids import CALL_REQUESTED
 
 S = TypeVar("S")
@@ -143,6 +144,9 @@ class Step(Generic[S]):
         }
         calls.check(requested := plain({"call": call, "answer": answer}))
         self.emit(f"{CALL_REQUESTED}{self._service}.{outside}", key, requested)
+        lifetime = self._outsides[outside].key_lifetime if isinstance(self._outsides, Mapping) else None
+        if lifetime is not None and not self._has_ended:
+            self._events[-1] = replace(self._events[-1], attributes={KEY_LIFETIME: str(round(lifetime * 1000))})
 
     async def _take(self, decision: Callable[[Self], object], handler: object = None, event: Event | None = None) -> Self:
         """Runs the user's function on this step."""
@@ -169,5 +173,5 @@ class Step(Generic[S]):
     def _demands(self, name: str) -> tuple[list[NewEvent], Guards]:
         """Its events with their ids and expectations, and its guards."""
         guards = dict(self._read)
-        events = [NewEvent(it.type, it.key, it.data, f"{name}/{n}", guards.pop(it.key, None)) for n, it in enumerate(self._events)]
+        events = [NewEvent(it.type, it.key, it.data, f"{name}/{n}", guards.pop(it.key, None), attributes=it.attributes) for n, it in enumerate(self._events)]
         return events, Guards(guards, () if self._reach.is_whole else list(self._read), list(self._folded))

@@ -13,6 +13,11 @@ impl<S: Service> Instance<S> {
         self.connection.wants_pauses = wants_pauses;
     }
 
+    /// Says whether its `hello` is that of a courier.
+    pub(crate) fn greet_as_courier(&mut self, is_courier: bool) {
+        self.connection.is_courier = is_courier;
+    }
+
     pub(super) fn pauses_granted(&mut self) {
         if let Link::Up(session) = &mut self.connection.link {
             session.may_pause = true;
@@ -48,7 +53,7 @@ impl<S: Service> Instance<S> {
         }
     }
 
-    fn may_pause(&self) -> bool {
+    pub(crate) fn may_pause(&self) -> bool {
         self.connection.session().is_some_and(|session| session.may_pause)
     }
 
@@ -63,6 +68,10 @@ impl<S: Service> Instance<S> {
         self.runnable.push_back(Waiter::Delivery(position));
         self.work();
         self.forget_surplus_states();
+    }
+
+    pub(crate) fn service(&self) -> &S {
+        &self.service
     }
 
     /// The service, to be given what it waits for.

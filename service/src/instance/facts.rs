@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use dacapo_core::{
     Event, EventType, NewEvent, ServiceName,
     bookkeeping::CALL_REQUESTED,
+    call::{FACT, KEY_LIFETIME},
     planted::{Bug, Planted},
     streams::{has_version, without_version},
 };
@@ -22,9 +23,6 @@ use crate::{
     outside::keys::{self, Cause, Slot},
     service::Service,
 };
-
-/// The attribute. On a requested call it is the default `Idempotency-Key`.
-pub(crate) const FACT: &str = "dacapofact";
 
 impl<S: Service> Instance<S> {
     /// Gives facts, default keys and lineages to what a step has emitted.
@@ -40,6 +38,21 @@ impl<S: Service> Instance<S> {
             lineages::assign(&self.name, cause, slot, events);
             if let Cause::Event(handled) = cause {
                 keyed_facts::assign(&self.name, handled, events);
+            }
+        }
+        events.iter_mut().for_each(|event| self.note_key_lifetime(event));
+    }
+
+    /// Tells the simulator and `dacapo why` how long the outside of a call remembers its key.
+    fn note_key_lifetime(&self, event: &mut NewEvent) {
+        let Some(courier) = event.event_type.as_str().strip_prefix(CALL_REQUESTED) else { return };
+        let called = courier.strip_prefix(self.name.as_str()).and_then(|rest| rest.strip_prefix('.'));
+        if let Some(outside) = self.outsides.iter().find(|outside| Some(outside.as_str()) == called)
+            && let Some(lifetime) = self.service.key_lifetime(outside)
+        {
+            let milliseconds = u64::try_from(lifetime.as_millis()).unwrap_or(u64::MAX);
+            if let Ok(more) = event.attributes.clone().with(KEY_LIFETIME, &milliseconds.to_string()) {
+                event.attributes = more;
             }
         }
     }

@@ -80,6 +80,11 @@ pub trait Machine: Send {
     fn outsides(&self) -> Vec<ServiceName> {
         Vec::new()
     }
+    /// [How long](crate::Service::key_lifetime) this outside remembers an idempotency key.
+    fn key_lifetime(&self, outside: &ServiceName) -> Option<std::time::Duration> {
+        let _ = outside;
+        None
+    }
     /// Which life of the instance this is.
     fn incarnation(&self) -> u64;
     /// How often it has found another log than before: a backup was restored, or the store was replaced.

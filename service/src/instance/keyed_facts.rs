@@ -14,14 +14,18 @@ use std::collections::BTreeMap;
 use dacapo_core::{
     Event, EventType, NewEvent, ServiceName,
     bookkeeping::CALL_REQUESTED,
-    streams::{has_version, without_version},
+    streams::{
+        has_version,
+        subjects::{OWN_VERSION, SEPARATORS, mark_version},
+        without_version,
+    },
 };
 
 use super::{
     ids::{hex, wide},
     lineages,
 };
-use crate::outside::keys::{Cause, OWN_VERSION, SEPARATORS, mark_version};
+use crate::outside::keys::Cause;
 
 /// The attribute: the keyed fact, `/`, and the number of versions that share it.
 const KEYED_FACT: &str = "dacapokeyedfact";

@@ -465,6 +465,10 @@ impl<S: Service> Machine for Instance<S> {
         self.outsides.clone()
     }
 
+    fn key_lifetime(&self, outside: &ServiceName) -> Option<std::time::Duration> {
+        self.service.key_lifetime(outside)
+    }
+
     fn incarnation(&self) -> u64 {
         self.config.incarnation
     }

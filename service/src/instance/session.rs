@@ -84,6 +84,8 @@ pub(super) struct Connection {
     pub(super) is_early: bool,
     /// Its `hello` asks for pauses.
     pub(super) wants_pauses: bool,
+    /// Its `hello` says that it is a courier.
+    pub(super) is_courier: bool,
     pub(super) link: Link,
     pub(super) attempts: u32,
     nonce: u64,
@@ -91,7 +93,7 @@ pub(super) struct Connection {
 
 impl Connection {
     pub(super) fn new() -> Self {
-        Self { is_early: false, wants_pauses: false, link: Link::Idle, attempts: 0, nonce: 0 }
+        Self { is_early: false, wants_pauses: false, is_courier: false, link: Link::Idle, attempts: 0, nonce: 0 }
     }
 
     pub(super) fn session(&self) -> Option<&Session> {
@@ -150,7 +152,8 @@ impl<S: Service> Instance<S> {
             credit: self.config.credit,
             bearer: self.config.bearer.clone(),
         };
-        self.send(hello.with_early_deliveries(self.connection.is_early).with_pauses(self.connection.wants_pauses));
+        let hello = hello.with_early_deliveries(self.connection.is_early).with_pauses(self.connection.wants_pauses);
+        self.send(hello.of_courier(self.connection.is_courier));
     }
 
     pub(super) fn disconnected(&mut self) {

@@ -61,6 +61,10 @@ impl Machine for LuaMachine {
         self.instance.outsides()
     }
 
+    fn key_lifetime(&self, outside: &ServiceName) -> Option<std::time::Duration> {
+        self.instance.key_lifetime(outside)
+    }
+
     fn routes(&self) -> Vec<Route> {
         self.instance.routes()
     }

@@ -45,6 +45,8 @@ pub(super) struct Registered {
     pub(super) personal: Vec<dacapo_core::personal::Rule>,
     /// What a service calls; in a workload, with the function that stands in for it.
     pub(super) outsides: BTreeMap<ServiceName, Option<Handler>>,
+    /// How long those remember an idempotency key.
+    pub(super) key_lifetimes: BTreeMap<ServiceName, std::time::Duration>,
     /// Of a workload: what must happen in some run.
     pub(super) situations: BTreeMap<String, Handler>,
     /// Of a workload: what must hold when a run is over.

@@ -482,6 +482,10 @@ impl Service for LuaService {
         self.vm.registered.outsides.keys().cloned().collect()
     }
 
+    fn key_lifetime(&self, outside: &ServiceName) -> Option<std::time::Duration> {
+        self.vm.registered.key_lifetimes.get(outside).copied()
+    }
+
     fn hears_of(&self, event_type: &EventType) -> bool {
         // An old script would send the same again, and overdraw; its route decides anew instead.
         !self.is_old && self.vm.registered.receipts.contains_key(event_type)

@@ -7,7 +7,10 @@
 //! Between two attempts it gives the delivery back as a pause, so that a call that waits takes no credit from other keys.
 //! With a bus that takes no pauses, it keeps the delivery.
 //!
-//! A refusal of a repeat does not prove that nothing happened; [`doubt`](super::doubt) has those rules.
+//! A refusal of a repeat does not prove that nothing happened; [`doubt`](super::doubt) has those rules. [`lateness`] says
+//! when a call is too old to be sent.
+
+mod lateness;
 
 use std::{
     collections::{BTreeMap, btree_map::Entry},
@@ -17,17 +20,19 @@ use std::{
 
 use dacapo_core::{
     Event, EventId, EventType, Key, Now, Position, ServiceName, Timestamp, Version,
-    call::CallRequest,
     digest::digest_of,
-    personal::FORGOTTEN,
+    personal::{FORGOTTEN, NOTICE},
     planted::Bug,
     trace::What,
     wire::{Credit, Events, FromBus, Read, ReadWhat},
 };
 
 use super::{
+    Body, Heard, Reply, Transport,
+    bus_clock::BusClock,
     call::{Outcome, Requested, type_of},
     doubt::Doubts,
+    earlier_calls::Histories,
     open::{Next, Open, Progress, Retry},
     pace::Pace,
 };
@@ -40,7 +45,7 @@ use crate::{
 const GRACE_PERIOD: Duration = Duration::from_secs(20);
 const GRACE_PERIOD_WITHOUT_DOUBT: Duration = Duration::from_secs(2);
 
-/// A read of earlier calls has this number plus the id of its attempt. The instance counts its own from 1.
+/// A read of earlier calls has this number plus an id from the count of attempts. The instance counts its own from 1.
 const READS_FROM: u64 = 1 << 51;
 
 /// If the earlier calls of a key are not read by then, a refusal is in doubt.
@@ -72,84 +77,6 @@ pub fn courier_name(service: &ServiceName, outside: &ServiceName) -> Result<Serv
         .map_err(|error| OutsideError::new(outside.as_str(), format!("with {service} before it, {error}")))
 }
 
-/// How requests reach an outside: over HTTP, or in a simulation.
-pub trait Transport: Clone + Send + 'static {
-    /// Begins an attempt.
-    fn send(&mut self, now: Now, attempt: Attempt);
-    /// The next thing that has happened by now.
-    fn poll(&mut self, now: Now) -> Option<Heard>;
-    /// When something happens next, if that is known.
-    fn due(&self) -> Option<Timestamp> {
-        None
-    }
-    /// Whether calls are to end soon, whatever their deadlines: a simulated run is nearly over.
-    fn hurries(&self) -> bool {
-        false
-    }
-    /// How soon it will [hurry](Self::hurries), if that is known. A pause at the bus cannot be cut short, so it ends by then.
-    fn hurries_in(&self) -> Option<Duration> {
-        None
-    }
-}
-
-/// One attempt at a call.
-#[derive(Debug, Clone)]
-#[non_exhaustive]
-pub struct Attempt {
-    /// Unique in the life of the courier.
-    pub id: u64,
-    /// Within its call, from 1.
-    pub number: u32,
-    /// The event that asks for the call.
-    pub event: Arc<Event>,
-    /// What is sent.
-    pub request: CallRequest,
-    /// A later answer is not wanted.
-    pub timeout: Duration,
-}
-
-/// What a [`Transport`] tells.
-#[derive(Debug, Clone)]
-#[non_exhaustive]
-pub enum Heard {
-    /// The attempt with this id has ended: its answer, or why there is none.
-    Ended(u64, Result<Reply, String>),
-    /// The attempt with this id has its status, and the pause that `Retry-After` asks for. The status counts, whatever
-    /// becomes of the body.
-    Status(u64, u16, Duration),
-    /// That attempt has ended with this body.
-    Body(u64, Body),
-    /// For the trace.
-    Record(What),
-    /// The attempt with this id has ended before anything was sent, and why.
-    Unsent(u64, String),
-    /// The attempt with this id was not sent, since the function for its headers has failed.
-    NoHeaders(u64),
-}
-
-/// What came behind a status.
-#[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum Body {
-    /// A text.
-    Text(String),
-    /// No text; with the reason, if it was meant to be decoded.
-    Bytes(Vec<u8>, Option<String>),
-    /// Nothing that could be kept, and why.
-    Missing(String),
-}
-
-/// An answer of an outside.
-#[derive(Debug, Clone)]
-pub struct Reply {
-    /// The HTTP status.
-    pub status: u16,
-    /// The body.
-    pub body: String,
-    /// The header `Retry-After`.
-    pub retry_after: Duration,
-}
-
 /// How far the request of an attempt has come.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Sent {
@@ -166,6 +93,11 @@ pub struct Courier<T> {
     transport: T,
     pace: Pace,
     holds_unauthorized: bool,
+    key_lifetime: Option<Duration>,
+    /// The planted bug `call-outlives-key`.
+    ignores_key_lifetime: bool,
+    clock: BusClock,
+    histories: Histories,
     open: BTreeMap<Position, Open>,
     /// Calls that were given back to the bus, with the ids of their events.
     paused: BTreeMap<Position, (EventId, Progress)>,
@@ -184,20 +116,40 @@ impl<T: Transport> Courier<T> {
         let name = courier_name(service, outside).unwrap_or_else(|error| panic!("{error}"));
         let doubts = (!config.planted.is(Bug::ConflictIsFinal)).then(Doubts::default);
         let answering = Answering { name, takes: type_of(service, outside), outcomes: BTreeMap::new(), doubts };
+        let ignores_key_lifetime = config.planted.is(Bug::CallOutlivesKey);
         let mut instance = Instance::new(answering, config);
         instance.ask_for_pauses(true);
+        instance.greet_as_courier(true);
         let (open, paused) = (BTreeMap::new(), BTreeMap::new());
         Self {
             instance,
             transport,
             pace: Pace::default(),
             holds_unauthorized: false,
+            key_lifetime: None,
+            ignores_key_lifetime,
+            clock: BusClock::default(),
+            histories: Histories::default(),
             open,
             paused,
             attempts: 0,
             records: Vec::new(),
             ends_at: None,
         }
+    }
+
+    /// Sets [how long](crate::Service::key_lifetime) its outside remembers an idempotency key.
+    #[must_use]
+    pub fn with_key_lifetime(self, lifetime: Option<Duration>) -> Self {
+        Self { key_lifetime: lifetime.filter(|_| !self.ignores_key_lifetime), ..self }
+    }
+
+    /// Judges ages by its own wall clock, and has the bus note nothing. Older plans of the simulator run so.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn by_own_clock(mut self) -> Self {
+        self.instance.greet_as_courier(false);
+        self
     }
 
     /// The same, keeping its deliveries between attempts whatever the bus takes. Older plans of the simulator run so.
@@ -249,14 +201,6 @@ impl<T: Transport> Courier<T> {
         }
         for (position, left) in too_early {
             self.pause(position, left);
-        }
-    }
-
-    fn expire(&mut self, now: Now) {
-        while let Some(open) = self.open.values().find(|open| open.has_expired(now)) {
-            let (position, outcome) = (open.event.position, open.expired());
-            self.finish(position, outcome);
-            self.follow_deliveries(now);
         }
     }
 
@@ -374,8 +318,13 @@ impl<T: Transport> Courier<T> {
         match &frame {
             FromBus::Completed(completed) => drop(answering.outcomes.remove(&completed.position)),
             FromBus::Events(page) if (READS_FROM..=READS_FROM + self.attempts).contains(&page.request) => {
+                let now = self.clock.now(now);
+                self.history_read(now, page);
                 return self.earlier_calls_read(now, page);
             }
+            FromBus::Deliver(deliver) => self.clock.hear(now, &deliver.event),
+            // The log may be another, or have lost personal values.
+            FromBus::Welcome(_) | FromBus::Events(Events { request: NOTICE, .. }) => self.histories.clear(),
             _ => {}
         }
         self.instance.handle_input(now, Input::Frame(frame));
@@ -395,9 +344,13 @@ impl<T: Transport> Courier<T> {
 
     /// Gives a call back to the bus until its next attempt. If the bus does not take it, it stays open.
     fn pause(&mut self, position: Position, pause: Duration) {
+        let reason = self.open.get(&position).and_then(|open| open.progress.last_failure.clone());
+        self.pause_because(position, pause, &reason.unwrap_or_default());
+    }
+
+    fn pause_because(&mut self, position: Position, pause: Duration, reason: &str) {
         let Entry::Occupied(open) = self.open.entry(position) else { return };
         let pause = pause.min(self.transport.hurries_in().unwrap_or(Duration::MAX));
-        let reason = open.get().progress.last_failure.as_deref().unwrap_or_default();
         if !self.instance.pause(&open.get().event, pause, reason) {
             return;
         }
@@ -421,7 +374,7 @@ impl<T: Transport> Courier<T> {
     fn begin_attempts(&mut self, now: Now) {
         let hurries = self.transport.hurries();
         let under_way = self.attempts_under_way();
-        let is_ready = |open: &&mut Open| open.attempt.is_none() && (hurries || open.due <= now.monotonic);
+        let is_ready = |open: &&mut Open| open.is_ready(now.monotonic, hurries);
         let mut ready: Vec<&mut Open> = self.open.values_mut().filter(is_ready).collect();
         if self.pace.is_limited() {
             // In the order of the log, the retries of old calls could take every turn.
@@ -444,10 +397,11 @@ impl<T: Transport> Machine for Courier<T> {
             Input::Frame(frame) => self.frame(now, frame),
             input => self.instance.handle_input(now, input),
         }
-        self.hear(now);
-        self.follow_deliveries(now);
-        self.expire(now);
-        let Some(ends_at) = self.ends_at else { return self.begin_attempts(now) };
+        let by_bus = self.clock.now(now);
+        self.hear(by_bus);
+        self.follow_deliveries(by_bus);
+        self.hold_back_late_calls(now);
+        let Some(ends_at) = self.ends_at else { return self.begin_attempts(by_bus) };
         self.open.retain(|_, open| open.attempt.is_some() && now.monotonic < ends_at);
         if self.open.is_empty() {
             self.ends_at = None;

@@ -120,6 +120,15 @@ impl Doubts {
             && self.get(call).is_some_and(|doubt| !doubt.may_have_acted && doubt.is_asked_again.is_none())
     }
 
+    /// Whether an attempt of this very call may have taken effect.
+    pub(super) fn may_have_acted(&self, call: &Event) -> bool {
+        self.get(call).is_none_or(|doubt| doubt.may_have_acted)
+    }
+
+    pub(super) fn may_be_asked_again(&self, call: &Event) -> bool {
+        self.get(call).is_none_or(|doubt| doubt.is_asked_again != Some(false))
+    }
+
     pub(super) fn note_possible_effect(&mut self, call: &Event) {
         if let Some(doubt) = self.get_mut(call) {
             doubt.may_have_acted = true;

@@ -15,24 +15,16 @@ use std::collections::BTreeMap;
 use dacapo_core::{
     Attributes, CorrelationId, Data, Event, EventType, Key, NewEvent,
     bookkeeping::CALL_REQUESTED,
-    call::{CallRequest, PLACE},
+    call::{CallRequest, FACT, PLACE},
     lineage,
-    streams::has_version,
+    streams::subjects::in_any_version,
 };
 
 use super::call::Requested;
 use crate::instance::{
-    facts::FACT,
     ids::{hex, wide},
     keyed_facts,
 };
-
-/// These stand for the key and the version of the handled event. No key has such characters, so a step's keys stay apart.
-const OWN_KEY: &str = "\n";
-pub(crate) const OWN_VERSION: &str = "\t";
-
-/// What stands between the parts of a type or key.
-pub(crate) const SEPARATORS: [char; 4] = ['.', '-', '_', '/'];
 
 /// What a step has run for.
 #[derive(Debug, Clone, Copy)]
@@ -67,24 +59,6 @@ impl<'a> Cause<'a> {
             _ => key.to_string(),
         }
     }
-}
-
-/// A call's key, with marks in the place of what differs between the versions of the public event that causes it.
-fn in_any_version(key: &str, public: &Event) -> String {
-    let own = public.key.as_str();
-    let key = if key == own || has_version(own) { key.replace(own, OWN_KEY) } else { key.to_owned() };
-    mark_version(&key, &public.event_type)
-}
-
-/// A key with a mark in the place of the type's version.
-pub(crate) fn mark_version(key: &str, event_type: &EventType) -> String {
-    let version = event_type.as_str().split(SEPARATORS).find(|part| has_version(part));
-    let mut marked = String::new();
-    for piece in key.split_inclusive(SEPARATORS) {
-        let part = piece.trim_end_matches(SEPARATORS);
-        marked.extend([if Some(part) == version { OWN_VERSION } else { part }, &piece[part.len()..]]);
-    }
-    marked
 }
 
 /// Gives a key to each call of a step that has none of its own. `taken` has the types of the step's service.

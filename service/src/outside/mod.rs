@@ -26,9 +26,11 @@
 
 #[cfg(feature = "net")]
 mod body;
+mod bus_clock;
 mod call;
 mod courier;
 mod doubt;
+mod earlier_calls;
 mod flow;
 #[cfg(feature = "net")]
 mod header_file;
@@ -39,6 +41,7 @@ mod open;
 pub(crate) mod pace;
 #[cfg(test)]
 mod tests;
+mod transport;
 
 pub use dacapo_core::call::CallRequest;
 
@@ -48,6 +51,7 @@ pub use self::http::Address;
 pub(crate) use self::http::OverHttp;
 pub use self::{
     call::{BODY_BYTES_MAX, Call, Effect, Outcome},
-    courier::{Attempt, Body, Courier, Heard, OutsideError, Reply, Transport, courier_name},
+    courier::{Courier, OutsideError, courier_name},
     flow::Flow,
+    transport::{Attempt, Body, Heard, Reply, Transport},
 };

@@ -5,15 +5,15 @@ use std::{sync::Arc, time::Duration};
 use dacapo_core::{
     Event, Now, Timestamp,
     attributes::{TRACEPARENT, TRACESTATE, is_traceparent},
-    call::CallRequest,
+    call::{CallRequest, FACT},
     digest::digest_of,
 };
 
 use super::{
     Attempt, Body,
     call::{Call, Outcome, Requested},
+    earlier_calls::{Earlier, History},
 };
-use crate::instance::facts::FACT;
 
 /// The first and the longest pause between two attempts. The second half of each is jitter.
 const PAUSE_FIRST: Duration = Duration::from_millis(200);
@@ -45,6 +45,8 @@ pub(super) struct Open {
     pub(super) names_its_key: bool,
     /// The body of a refusal, while the earlier calls of its key are read. The attempt counts as under way until then.
     pub(super) refusal: Option<Body>,
+    /// The read that its first attempt waits for, and what the pages before it had.
+    pub(super) reading: Option<(u64, History)>,
 }
 
 /// What outlasts a pause at the bus. Without it, a wall clock that is behind would renew the deadline with each delivery.
@@ -58,6 +60,10 @@ pub(super) struct Progress {
     pub(super) not_before: Timestamp,
     pub(super) attempts: u32,
     pub(super) last_failure: Option<String>,
+    /// None unless the calls of its key were read.
+    pub(super) earlier: Option<Earlier>,
+    pub(super) has_delayed_response: bool,
+    pub(super) has_warned: bool,
 }
 
 /// Whether an attempt that has ended is followed by another.
@@ -93,8 +99,17 @@ impl Open {
         let end_of = |length_ms| now.monotonic + Duration::from_millis(length_ms).saturating_sub(age_of(event, now));
         let (deadline, expiry) = (end_of(call.deadline_ms), call.expiry_ms.map(end_of));
         let deadline_age = Duration::from_millis(call.deadline_ms);
-        let progress =
-            Progress { deadline, deadline_age, expiry, not_before: Timestamp::ZERO, attempts, last_failure: None };
+        let progress = Progress {
+            deadline,
+            deadline_age,
+            expiry,
+            not_before: Timestamp::ZERO,
+            attempts,
+            last_failure: None,
+            earlier: None,
+            has_delayed_response: false,
+            has_warned: false,
+        };
         let event = Arc::clone(event);
         Self {
             event,
@@ -106,6 +121,7 @@ impl Open {
             due: now.monotonic,
             names_its_key,
             refusal: None,
+            reading: None,
         }
     }
 
@@ -126,6 +142,11 @@ impl Open {
             && (expiry <= now.monotonic || Duration::from_millis(expiry_ms) <= age_of(&self.event, now))
     }
 
+    /// Whether its next attempt is due.
+    pub(super) fn is_ready(&self, now: Timestamp, is_hurried: bool) -> bool {
+        self.attempt.is_none() && self.reading.is_none() && (is_hurried || self.due <= now)
+    }
+
     /// When it needs the courier next, if another attempt may begin at `free_at`.
     pub(super) fn wake_at(&self, free_at: Option<Timestamp>) -> Option<Timestamp> {
         if self.attempt.is_some() {
@@ -142,6 +163,10 @@ impl Open {
             None => "expired, so it is not sent; an earlier attempt may have taken effect".to_owned(),
         };
         tracing::error!(outside = self.call.to.as_str(), key = self.event.key.as_str(), "a call has {why}");
+        self.without_status(why)
+    }
+
+    pub(super) fn without_status(&self, why: String) -> Outcome {
         self.outcome(None, Body::Missing(why))
     }
 
@@ -186,7 +211,7 @@ impl Open {
         if is_last && retry != Retry::Held {
             tracing::error!(outside, key, attempt, "a call failed, and its deadline allows no other attempt: {why}");
             let why = format!("no final answer before the deadline; last: {why}");
-            return Next::Finish(self.outcome(None, Body::Missing(why)));
+            return Next::Finish(self.without_status(why));
         }
         let pause = if retry == Retry::Held {
             let pause = self.back_off().max(at_least.min(HELD_PAUSE_MAX));
@@ -230,5 +255,5 @@ fn continue_trace(event: &Event, request: &mut CallRequest) {
 }
 
 fn age_of(event: &Event, now: Now) -> Duration {
-    Duration::from_micros(now.wall.0.saturating_sub(event.time.0))
+    now.wall.since(event.time)
 }

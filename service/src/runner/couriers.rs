@@ -16,10 +16,11 @@ pub(super) type Woken = (Box<dyn Machine>, Arc<Notify>);
 /// One for each outside of the service. Each must have an address.
 pub(super) fn of(
     service: &ServiceName,
-    outsides: &[ServiceName],
+    instance: &dyn Machine,
     mut addresses: BTreeMap<String, Address>,
     config: &InstanceConfig,
 ) -> Result<Vec<Woken>, OutsideError> {
+    let outsides = instance.outsides();
     if let Some(name) = addresses.keys().find(|name| outsides.iter().all(|outside| outside.as_str() != *name)) {
         tracing::warn!("the outside {name} has an address, but {service} does not call it");
     }
@@ -35,8 +36,8 @@ pub(super) fn of(
         let transport = OverHttp::new(address, wake.clone()).map_err(error)?;
         // It has no states to rebuild or to compare.
         let config = InstanceConfig { credit, rebuild_at_start: false, reconcile_every: None, ..config.clone() };
-        let machine: Box<dyn Machine> =
-            Box::new(Courier::new(service, outside, transport, config).at_pace(pace).holding_unauthorized(holds));
+        let courier = Courier::new(service, outside, transport, config).at_pace(pace).holding_unauthorized(holds);
+        let machine: Box<dyn Machine> = Box::new(courier.with_key_lifetime(instance.key_lifetime(outside)));
         Ok((machine, wake))
     };
     outsides.iter().map(courier).collect()

@@ -257,7 +257,7 @@ impl ServiceRunner {
         let config = InstanceConfig { bearer, ..InstanceConfig::new(name, world.entropy.next_u64()) };
         let config = self.configure.into_iter().fold(config, |config, change| change(config));
         let machine = (self.make)(config.clone());
-        let couriers = couriers::of(&self.service, &machine.outsides(), self.outsides, &config)?;
+        let couriers = couriers::of(&self.service, &*machine, self.outsides, &config)?;
         // Answers are small, so they are sent without delay. If a socket refuses that, it is only slower.
         let mut listener = listener.map(|listener| listener.tap_io(|stream| drop(stream.set_nodelay(true))));
         let (shutdown, told) = watch::channel(false);

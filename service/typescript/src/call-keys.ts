@@ -12,7 +12,7 @@ import { CALL_REQUESTED, FACT, digest, markVersion, versionIn } from "./ids.js";
 import { lineageOf } from "./lineages.js";
 
 /** The attribute that counts the earlier calls of the step that agree with this one. */
-const PLACE = "dacapoplace";
+export const PLACE = "dacapoplace";
 
 /** Whether it is a call without a key of its own. */
 function needsKey({ type, data }: NewEvent): boolean {
@@ -29,7 +29,7 @@ export function withCallKeys(cause: Event | string, events: NewEvent[], inReques
     const name = ["call", event.type, ...causeAndSubject(cause, event.key, keyedFact), call.request.method, call.request.path];
     const place = places.get(name.join("\n")) ?? 0;
     places.set(name.join("\n"), place + 1);
-    const [key, attributes] = [digest([...name, place]), { [PLACE]: String(place) }];
+    const [key, attributes] = [digest([...name, place]), { ...event.attributes, [PLACE]: String(place) }];
     if (!inRequest) return { ...event, attributes: { ...attributes, [FACT]: key } };
     return { ...event, attributes, data: { call: { ...call, request: { ...call.request, idempotency_key: key } }, answer } };
   });

@@ -8,6 +8,8 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 
+import { BusClock } from "./bus-clock.js";
+import { PLACE } from "./call-keys.js";
 import { type Outcome, type Requested, answered, check, withTrace } from "./calls.js";
 import { Definition } from "./definition.js";
 import { BusPast, Doubt, isFinal, mayHaveKey } from "./doubt.js";
@@ -16,6 +18,7 @@ import { type Event, markOf } from "./events.js";
 import { type Frame, PAUSES_GRANTED } from "./frames.js";
 import { CALL_REQUESTED, FACT, digest } from "./ids.js";
 import { Instance, type Options } from "./instance.js";
+import { AGE_TO_WARN_MS, type CallEvent, Histories, KEY_FORGOTTEN, firstPossibleEffect, responseDelayMs, usablePartMs } from "./key-lifetime.js";
 import { type Delivery, Pause } from "./lanes.js";
 import type { Settings } from "./link.js";
 import type { Outside, Reply } from "./outside.js";
@@ -34,8 +37,6 @@ const ATTEMPTS_KEPT_MAX = 1024;
 // Beyond so many calls, the progress of one is derived from its next delivery, as after a restart.
 const PROGRESS_KEPT_MAX = 16_384;
 
-type CallEvent = Event<string, Requested>;
-
 /** How far a call has come. Times are on the monotonic clock. */
 class Progress {
   failures = 0;
@@ -43,14 +44,18 @@ class Progress {
   /** What `Retry-After` has asked for. A bus that restarts ends a pause early. */
   notBefore = -Infinity;
   readonly doubt = new Doubt();
+  /** The times of the calls that it repeats, by the bus's clock. Undefined unless they were read. */
+  earlier?: number[];
+  hasDelayedResponse = false;
+  hasWarned = false;
   /** From the commit to the end of its last wait for credentials. The deadline is so much later. */
   private heldForMs = 0;
 
   constructor(private committed: number) {}
 
   /** Either clock ends the retries: the monotonic one stands still while a machine sleeps. */
-  followWallClock(event: Event): void {
-    this.committed = Math.min(this.committed, performance.now() - ageMs(event));
+  followWallClock(ageMs: number): void {
+    this.committed = Math.min(this.committed, performance.now() - ageMs);
   }
 
   /** The time until a limit that counts from the commit. */
@@ -85,6 +90,8 @@ export class Courier extends Instance<null> {
   private mayPause = false;
   private isStopping = false;
   private readonly busPast = new BusPast();
+  private readonly busClock = new BusClock();
+  private histories = new Histories();
 
   constructor(name: string, private readonly outside: Outside, options: Options, settings: Settings) {
     const credit = Math.max(options.credit, outside.pace.atOnce ?? 0);
@@ -109,7 +116,7 @@ export class Courier extends Instance<null> {
   }
 
   protected override hello(): object {
-    return { ...super.hello(), pauses: true };
+    return { ...super.hello(), pauses: true, courier: true };
   }
 
   protected override async greet(): Promise<void> {
@@ -129,6 +136,9 @@ export class Courier extends Instance<null> {
 
   protected override hear(frame: Frame): void {
     if (frame.kind === "welcome") this.busPast.noteWelcome(frame);
+    if (frame.kind === "deliver") this.busClock.hear(frame.event);
+    // The log may be another, or have lost personal values.
+    if (frame.kind === "welcome" || frame.kind === "events") this.histories = new Histories();
     if (frame.kind === "events" && frame.request === PAUSES_GRANTED) [this.mayPause, this.busPast.inherited] = [true, frame.position];
     else super.hear(frame);
   }
@@ -164,12 +174,13 @@ export class Courier extends Instance<null> {
       const earlyMs = progress.notBefore - performance.now();
       if (earlyMs > 0) await this.pause(Math.ceil(earlyMs), progress.lastFailure, signal);
       const reply = await unlessAborted(signal, this.attempts.get(mark) ?? this.attemptInTurn(event, progress, signal));
-      if (!reply) {
+      if (reply === "key forgotten") return this.endUnsent(event, progress, signal);
+      if (reply === "expired") {
         this.settings.warn(`a call of ${this.source} for ${event.key} has expired`);
         return progress.expired();
       }
       const { status } = reply;
-      progress.followWallClock(event);
+      progress.followWallClock(this.busClock.ageMs(event));
       progress.doubt.noteReply(event.data, reply);
       if (await unlessAborted(signal, this.isLast(event, progress, reply))) {
         // The body may repeat the values.
@@ -244,28 +255,67 @@ export class Courier extends Instance<null> {
   private progressOf(event: Event): Progress {
     const mark = markOf(event).join();
     // If the wall clock is wrong, the deadline is still between now and its whole length.
-    const progress = this.progress.get(mark) ?? new Progress(performance.now() - ageMs(event));
+    const progress = this.progress.get(mark) ?? new Progress(performance.now() - this.busClock.ageMs(event));
     if (this.progress.set(mark, progress).size > PROGRESS_KEPT_MAX) this.progress.delete(this.progress.keys().next().value as string);
     if (this.mayPause) progress.failures = Math.max(progress.failures, this.lanes.attempt(event) - 1);
     return progress;
   }
 
-  /** Nothing if the call expires before its turn. */
-  private async attemptInTurn(event: CallEvent, progress: Progress, signal: AbortSignal): Promise<Reply | undefined> {
+  /** The reply, or why it is too late when the call has its turn. */
+  private async attemptInTurn(event: CallEvent, progress: Progress, signal: AbortSignal): Promise<Reply | "expired" | "key forgotten"> {
+    await this.readEarlierCalls(event, progress, signal);
     const { expiry_ms = Infinity } = event.data.call;
     // Either clock counts: the monotonic one stands still while a machine sleeps.
-    const leftMs = () => Math.min(progress.leftMs(expiry_ms), expiry_ms - ageMs(event));
+    const leftMs = () => Math.min(progress.leftMs(expiry_ms), expiry_ms - this.busClock.ageMs(event));
     while (leftMs() > 0) {
       if (!(await this.pace.admits(leftMs(), signal))) continue;
       try {
         signal.throwIfAborted();
         // The delivery is dropped after `bye`, and goes to another instance.
         if (this.isStopping) await unlessAborted(signal, new Promise(() => {}));
-        if (leftMs() > 0) return await this.begin(event, markOf(event).join());
+        if (leftMs() <= 0) break;
+        return this.isKeyForgotten(event, progress) ? "key forgotten" : await this.begin(event, markOf(event).join());
       } finally {
         this.pace.leave();
       }
     }
+    return "expired";
+  }
+
+  private async readEarlierCalls(event: CallEvent, progress: Progress, signal: AbortSignal): Promise<void> {
+    if (this.outside.keyLifetimeMs === undefined || progress.doubt.isAskedAgain === false) return;
+    if (event.attributes?.[PLACE] || !event.data.call.request.idempotency_key) return;
+    progress.earlier ??= await this.histories.before(event, (after, types) => this.read(event.key, after, types, signal));
+  }
+
+  /** Gives the call back instead, if only the own clock says that it is too late for an attempt. */
+  private isKeyForgotten(event: CallEvent, progress: Progress): boolean {
+    const [now, { keyLifetimeMs }] = [this.busClock.now(), this.outside];
+    const first = firstPossibleEffect(event, progress.doubt.mayHaveActed, progress.earlier ?? []);
+    const forgottenAt = first + usablePartMs(keyLifetimeMs ?? Infinity, event);
+    const tooLateAt = Math.min(forgottenAt, event.time / 1000 + (event.data.call.expiry_ms ?? Infinity));
+    if (this.mayPause && now < tooLateAt && tooLateAt <= this.busClock.atTheLatest()) {
+      this.busClock.askAgain(event);
+      throw new Pause(0, "the courier asks for the bus's time");
+    }
+    if (keyLifetimeMs === undefined && now - first >= AGE_TO_WARN_MS && !progress.hasWarned) {
+      progress.hasWarned = true;
+      this.settings.warn(
+        `a call of ${this.source} for ${event.key} is repeated that may have taken effect 20 hours ago or more. Many providers forget an ` +
+          "idempotency key after a day, and then act twice; set the external service's keyLifetimeMs",
+      );
+    }
+    return forgottenAt <= now;
+  }
+
+  private async endUnsent(event: CallEvent, progress: Progress, signal: AbortSignal): Promise<Outcome> {
+    const leftMs = responseDelayMs(progress.earlier?.length ?? 0) - this.busClock.ageMs(event);
+    if (leftMs > 0 && !progress.hasDelayedResponse) {
+      progress.hasDelayedResponse = true;
+      await this.pause(Math.ceil(leftMs), KEY_FORGOTTEN, signal);
+    }
+    this.settings.warn(`a call of ${this.source} for ${event.key} is ${KEY_FORGOTTEN}`);
+    return { body: "", error: `${KEY_FORGOTTEN}; an earlier attempt may have taken effect` };
   }
 
   private begin({ id, data, attributes }: CallEvent, mark: string): Promise<Reply> {
@@ -281,8 +331,4 @@ export class Courier extends Instance<null> {
     }
     return attempt;
   }
-}
-
-function ageMs({ time }: Event): number {
-  return Math.max(0, Date.now() - time / 1000);
 }

@@ -5,6 +5,7 @@ import https from "node:https";
 import { gunzipSync, inflateRawSync, inflateSync } from "node:zlib";
 
 import { BODY_BYTES_MAX, type Outcome, type Request, flawOfHeaders, inLowerCase } from "./calls.js";
+import { flawOfLifetime } from "./key-lifetime.js";
 import { type PaceOptions, flawOfPace } from "./pace.js";
 import { timerMs, within } from "./waiting.js";
 
@@ -17,6 +18,11 @@ export interface OutsideOptions extends PaceOptions {
   headersFrom?: () => Headers | Promise<Headers>;
   /** Calls are retried after 401 and 403 until the credentials work, whatever their deadlines. */
   holdUnauthorized?: boolean;
+  /**
+   * How long it remembers an idempotency key. After that, a call that may have taken effect is not sent again under its key, and
+   * ends as unknown. By default it is sent however late.
+   */
+  keyLifetimeMs?: number;
   /** The certificates to trust, in PEM. The default is those that Node trusts. */
   ca?: string | Buffer;
 }
@@ -31,19 +37,22 @@ const HEAD_BYTES_MAX = 256 << 10;
 
 export class Outside {
   readonly pace: PaceOptions;
+  readonly keyLifetimeMs?: number;
   private readonly url: URL;
   private readonly headers: Record<string, string>;
   private readonly agent: http.Agent;
   private readonly headersFrom: OutsideOptions["headersFrom"];
   private readonly holdsUnauthorized: boolean;
 
-  constructor(name: string, address: string, { headers = {}, headersFrom, holdUnauthorized = false, ca, rate, atOnce }: OutsideOptions) {
+  constructor(name: string, address: string, options: OutsideOptions) {
+    const { headers = {}, headersFrom, holdUnauthorized = false, keyLifetimeMs, ca, rate, atOnce } = options;
     if (typeof headers === "function") throw new TypeError(`the outside ${name}: its headers are a function; give that as \`headersFrom\``);
     [this.headersFrom, this.holdsUnauthorized] = [headersFrom, holdUnauthorized];
     this.pace = { rate, atOnce };
+    this.keyLifetimeMs = keyLifetimeMs;
     const isValid = URL.canParse(address) && /^https?:\/\/[^@/?]+(\/[^?]*)?$/i.test(address.trim());
     const why = isValid
-      ? (flawOfHeaders(headers) ?? flawOfPace(this.pace))
+      ? (flawOfHeaders(headers) ?? flawOfPace(this.pace) ?? flawOfLifetime(keyLifetimeMs))
       : "its address is not valid; write one like https://pay.example/v1, without a query or a password";
     if (why) throw new TypeError(`the outside ${name}: ${why}`);
     [this.url, this.headers] = [new URL(address), inLowerCase(Object.entries(headers))];
@@ -161,5 +170,11 @@ function inflated(coding: string, bytes: Buffer): Buffer | Outcome {
 
 /** Seconds, or a date. That is on the outside's clock, if the answer has one. */
 function retryAfterMs({ "retry-after": pause = "", date = "" }: IncomingHttpHeaders): number {
-  return /^\d+$/.test(pause) ? Number(pause) * 1000 : Math.max(0, Date.parse(pause) - (Date.parse(date) || Date.now()) || 0);
+  return /^\d+$/.test(pause) ? Number(pause) * 1000 : Math.max(0, httpDate(pause) - (httpDate(date) || Date.now()) || 0);
+}
+
+/** All three forms are in GMT, but that of C's `asctime` does not say so. `Date.parse` would also take a number for a date. */
+function httpDate(text: string): number {
+  if (!/\d\d:\d\d:\d\d/.test(text)) return NaN;
+  return Date.parse(/ \d\d:\d\d:\d\d( \d{4})?$/.test(text) ? `${text} GMT` : text);
 }

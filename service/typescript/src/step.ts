@@ -7,6 +7,7 @@ import type { AnyEvents, Event, NewEvent } from "./events.js";
 import { snapshot } from "./exact.js";
 import { type Guards, Reach } from "./guards.js";
 import { CALL_REQUESTED } from "./ids.js";
+import { KEY_LIFETIME } from "./key-lifetime.js";
 import { CANCELLED, type Due, SET, cancelling, setting } from "./schedule.js";
 import { IS_REPORTING, StepReport } from "./step-report.js";
 
@@ -101,6 +102,8 @@ export class OpenStep<State> implements HandlerStep<State>, SchedulingStep<State
     const { name, outsides } = this.definition;
     if (!outsides.has(outside)) throw new TypeError(`${name} calls "${outside}", which is none of its outsides; name it by \`Service.outside\``);
     this.emit(`${CALL_REQUESTED}${name}.${outside}`, key, requested(outside, call));
+    const [lifetimeMs, emitted] = [outsides.get(outside)?.keyLifetimeMs, this.events.at(-1)];
+    if (lifetimeMs !== undefined && emitted && !this.hasEnded) emitted.attributes = { [KEY_LIFETIME]: String(Math.round(lifetimeMs)) };
   }
 
   /** Runs the user's function on this step. */

@@ -392,7 +392,8 @@ impl Plan {
             && Stream::new(seed, "guarded for a stranger").chance(GUARDED_FOR_STRANGER_PERMILLE);
         plan.faults = swarm::faults(seed, &mask, &Cast::of(scenario, profile.customers), settings);
         plan.mask = mask;
-        plan.set_details(&PlanDetails { couriers_doubt: !scenario.calls().is_empty(), ..plan.details() });
+        let has_calls = !scenario.calls().is_empty();
+        plan.set_details(&PlanDetails { couriers_doubt: has_calls, one_clock: has_calls, ..plan.details() });
         crate::engine::releases::fit(&mut plan, scenario);
         plan.name_waiting_outsides(scenario);
         plan.add_planned(scenario);

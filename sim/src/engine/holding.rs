@@ -97,6 +97,10 @@ impl Machine for Holding {
         self.machine.outsides()
     }
 
+    fn key_lifetime(&self, outside: &ServiceName) -> Option<std::time::Duration> {
+        self.machine.key_lifetime(outside)
+    }
+
     fn incarnation(&self) -> u64 {
         self.machine.incarnation()
     }

@@ -42,11 +42,18 @@ pub(crate) fn properties(calls: &[(ServiceName, ServiceName)]) -> Vec<Box<dyn Pr
 fn connect(mut services: Vec<ServiceSpec>, calls: &[(ServiceName, ServiceName)], to: &Outsides) -> Vec<ServiceSpec> {
     for (service, outside) in calls.iter().cloned() {
         let name = courier_name(&service, &outside).unwrap_or_else(|error| panic!("{error}"));
-        let instances = services.iter().find(|spec| spec.name == service).map_or(1, |spec| spec.instances);
+        let caller = services.iter().find(|spec| spec.name == service);
+        let instances = caller.map_or(1, |spec| spec.instances);
         let transport = Simulated::new(to.clone(), service.clone(), outside.clone());
         let behaviour = to.behaviour();
+        // A sample is costly, and only the couriers of a run need it.
+        let key_lifetime = behaviour.and(caller).and_then(|spec| spec.sample().key_lifetime(&outside));
         let make = move |config: InstanceConfig| -> Box<dyn Machine> {
-            let mut courier = Courier::new(&service, &outside, transport.clone(), config);
+            let mut courier =
+                Courier::new(&service, &outside, transport.clone(), config).with_key_lifetime(key_lifetime);
+            if behaviour.is_some_and(|it| !it.one_clock) {
+                courier = courier.by_own_clock();
+            }
             if behaviour.is_some_and(|it| !it.calls_pause) {
                 courier = courier.without_pauses();
             }

@@ -8,10 +8,10 @@ use std::{
 
 use dacapo_core::{
     Now, ServiceName, Timestamp,
-    call::{Called, Served},
+    call::{Called, Served, delivered_at},
     trace::{Record, What},
 };
-use dacapo_harness::outside::{AttemptId, CallFaults, Decision, Fate, Provider, Request, Returned};
+use dacapo_harness::outside::{AttemptId, CallFaults, Decision, Fate, KeyMemory, Provider, Request, Returned};
 use dacapo_properties::{Scenario, scenario::StandIn};
 use dacapo_service::outside::{Attempt, Heard, Reply, Transport};
 
@@ -30,6 +30,7 @@ pub(super) struct Outsides(Arc<Mutex<Shared>>);
 
 struct Shared {
     providers: BTreeMap<ServiceName, (Provider, StandIn)>,
+    keys: KeyMemory,
     chance: Chance,
     latency_us: (u64, u64),
     faults: Vec<Fault>,
@@ -51,6 +52,7 @@ impl Outsides {
         let provider = |(_, name)| scenario.stand_in(&name).map(|mock| (name, (Provider::default(), mock)));
         Self(Arc::new(Mutex::new(Shared {
             providers: scenario.calls().into_iter().filter_map(provider).collect(),
+            keys: KeyMemory::of(plan),
             chance: Chance::new(plan.seed, branch),
             latency_us: plan.settings.latency_us,
             faults: plan.faults.clone(),
@@ -67,6 +69,7 @@ impl Outsides {
         match record.what {
             What::FaultBegun { fault } => drop(shared.active.insert(fault)),
             What::FaultEnded { fault } => drop(shared.active.remove(&fault)),
+            What::LogReplaced { .. } => shared.keys.restart_ages(),
             What::Healed { .. } => shared.is_healed = true,
             _ => {}
         }
@@ -86,6 +89,7 @@ impl Shared {
         let (providers, latency_us, faults, active, is_healed, behaviour, now, heals_at) = Default::default();
         Self {
             providers,
+            keys: KeyMemory::default(),
             chance: Chance::new(0, None),
             latency_us,
             faults,
@@ -201,7 +205,10 @@ impl Simulated {
 }
 
 impl Transport for Simulated {
-    fn send(&mut self, now: Now, attempt: Attempt) {
+    fn send(&mut self, now: Now, mut attempt: Attempt) {
+        if let Some(delivered) = delivered_at(&attempt.event) {
+            self.outsides.lock().keys.pass(&self.to, &attempt.event, delivered, &mut attempt.request);
+        }
         let (way, fates) = self.outsides.lock().draw(&self.to, &attempt);
         for fate in fates {
             self.put(now.monotonic + way, Travelling::Request { attempt: attempt.clone(), fate, way });

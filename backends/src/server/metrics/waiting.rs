@@ -29,7 +29,7 @@ pub(super) async fn read(shared: &Arc<Shared>, permit: Permit) -> Option<Overvie
 
 pub(super) fn write(overview: &Overview, page: &mut MetricsPage) {
     let age = |service: &ServiceOverview| service.oldest.as_ref().map_or(0, |it| overview.age(it.since).as_secs());
-    let figures: [(&str, &str, Figure<'_>); 5] = [
+    let figures: [(&str, &str, Figure<'_>); 6] = [
         ("dacapo_service_backlog_events", "Events that the service takes and is not done with.", &|it| {
             it.backlog as u64
         }),
@@ -39,6 +39,9 @@ pub(super) fn write(overview: &Overview, page: &mut MetricsPage) {
             u64::from(it.conflicts_in_a_row)
         }),
         ("dacapo_service_calls_paused", "Calls that have paused and have no response.", &|it| it.calls_paused as u64),
+        ("dacapo_service_call_may_outlive_key", "1 if a call without a key lifetime has waited for 20 hours.", &|it| {
+            u64::from(it.call_may_outlive_key)
+        }),
     ];
     for (name, help, figure) in figures {
         page.header(name, help, "gauge");

@@ -22,6 +22,7 @@ struct Settings {
     outside: Option<String>,
     credentials: Option<String>,
     hold: bool,
+    key_lifetime: Option<f64>,
     rate: Option<f64>,
     at_once: Option<u32>,
     timer: Option<f64>,

@@ -11,6 +11,7 @@ mod edges;
 mod fairness;
 mod lanes;
 mod limits;
+mod paired_calls;
 mod publishing;
 mod readable;
 mod rebuilds;

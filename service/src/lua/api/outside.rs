@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 
 use super::{Host, fail, line, method, send_request};
 use crate::{
-    lua::{registered::Handler, run::Doing},
+    lua::{registered::Handler, run::Doing, value},
     outside::{Call, Effect, courier_name},
 };
 
@@ -61,6 +61,13 @@ pub(super) fn install(lua: &Lua, bus: &Table, host: &Host) -> mlua::Result<()> {
             (LuaValue::Nil, Some(service)) => {
                 courier_name(service, &name).map_or_else(|no| fail(lua, no), |_| Ok(None))?
             }
+            (LuaValue::Table(options), Some(service)) => {
+                courier_name(service, &name).or_else(|no| fail(lua, no))?;
+                let lifetime = key_lifetime(value::of_lua(lua, &LuaValue::Table(options))?)
+                    .or_else(|why| fail(lua, format!("the outside {name}: {why}")))?;
+                registered.key_lifetimes.extend(lifetime.map(|lifetime| (name.clone(), lifetime)));
+                None
+            }
             _ => {
                 let how = "a service calls bus:outside(name) after bus:register; a workload calls bus:outside(name, function)";
                 return fail(lua, how);
@@ -89,6 +96,21 @@ pub(super) fn install(lua: &Lua, bus: &Table, host: &Host) -> mlua::Result<()> {
         let requested = read(&outside, written).and_then(|(call, answer)| call.requested(&service, &outsides, answer));
         send_request(lua, &at, arguments.usage, key, requested)
     })
+}
+
+/// Reads the options of `bus:outside`.
+fn key_lifetime(options: Value) -> Result<Option<Duration>, String> {
+    #[derive(Deserialize)]
+    #[serde(deny_unknown_fields, expecting = "a table such as { key_lifetime = 86400 }")]
+    struct Options {
+        key_lifetime: Option<Value>,
+    }
+    let options: Options = serde_json::from_value(options).map_err(|error| error.to_string())?;
+    let Some(seconds) = options.key_lifetime else { return Ok(None) };
+    match seconds.as_f64().map(Duration::try_from_secs_f64) {
+        Some(Ok(lifetime)) => Ok(Some(lifetime)),
+        _ => Err(format!("its key_lifetime is {seconds}; give the seconds, such as 86400 for a day")),
+    }
 }
 
 fn read(outside: &str, mut written: Value) -> Result<(Call, EventType), String> {

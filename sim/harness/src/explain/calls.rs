@@ -36,6 +36,9 @@ pub(super) fn outcome(past: &Past<'_>, event: &Event) -> Option<String> {
         (call, Outcome { error: Some(error), .. }) if error.starts_with("expired") => {
             format!("{} is told that the call has expired", call.source)
         }
+        (call, Outcome { error: Some(error), .. }) if error.starts_with("not sent again") => {
+            format!("{} is told that the call is not sent again, since its idempotency key is too old", call.source)
+        }
         (call, _) => format!("{} is told that the deadline has passed without a final response", call.source),
     })
 }

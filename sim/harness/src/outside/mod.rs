@@ -2,6 +2,7 @@
 //!
 //! An attempt meets its [`Fate`] on the way, then the [`Provider`], and then the mock. Each engine carries it there and back.
 
+mod key_memory;
 mod provider;
 mod way;
 
@@ -12,6 +13,7 @@ use dacapo_properties::{
 };
 
 pub use self::{
+    key_memory::KeyMemory,
     provider::{Decision, Provider, ProviderFault, Request},
     way::{AttemptId, CallFaults, Fate, Returned},
 };

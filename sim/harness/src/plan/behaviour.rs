@@ -76,6 +76,8 @@ pub struct Behaviour {
     pub calls_pause: bool,
     /// Those couriers retry a 409, tell of doubt, and let open attempts end when they shut down.
     pub couriers_doubt: bool,
+    /// Those couriers judge ages by the bus's clock, and the bus notes their calls of unknown effect.
+    pub one_clock: bool,
 
     /// Services in Rust and Lua limit what reading a state demands to the types that they fold.
     pub narrow_guards: bool,
@@ -157,6 +159,7 @@ impl Plan {
             kept_listings: version_4,
             calls_pause: self.version >= 5,
             couriers_doubt: details.couriers_doubt,
+            one_clock: details.one_clock,
             narrow_guards: self.version >= 6,
             least_commit_wait: self.version >= 6,
             health_times: revision_2,

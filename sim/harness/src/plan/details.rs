@@ -88,6 +88,10 @@ pub struct PlanDetails {
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub couriers_doubt: bool,
+    /// Couriers judge ages by the bus's clock. Only plans of services that make calls have it.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub one_clock: bool,
     /// The run violates `ends_as_in_baseline` if a workflow deviates in this way.
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -186,6 +186,7 @@ impl Run<'_> {
                 self.judge_update(commit);
             }
             What::FrameSent { connection, frame } => {
+                self.mocks.note_frame(frame);
                 bus.peers.get_mut(connection).into_iter().for_each(|it| it.under_way.push_back((None, frame.clone())));
             }
             What::FrameReceived { connection, frame } => {

@@ -262,7 +262,7 @@ impl<'a> Run<'a> {
                 &updates::without_turns(&request.plan),
                 request.plan.details().epoch_us(),
             ),
-            mocks: mocks::Mocks::default(),
+            mocks: mocks::Mocks::of(&request.plan),
             updates: updates::Updates::of(&request.plan, &names),
             restores: restores::Restores::default(),
             aims: aims::Aim::all(&request.plan, &names),

@@ -130,6 +130,7 @@ impl Run<'_> {
         self.restores.backups.clear();
         let n = self.bus.as_ref().expect("it was backed up").host;
         self.warn_of_orphaned_call(position)?;
+        self.mocks.keys.restart_ages();
         self.kill(n, false, "stopped for a restore")?;
         self.hosts[n].starts_ns = self.now_ns + RESTART_NS;
         self.restores.pending = Some(files);

@@ -145,6 +145,10 @@ impl Service for Accounts {
         self.0.outside.iter().map(|_| ServiceName::of("mail")).collect()
     }
 
+    fn key_lifetime(&self, _: &ServiceName) -> Option<Duration> {
+        self.0.key_lifetime.map(Duration::from_secs_f64)
+    }
+
     fn personal(&self) -> Vec<Rule> {
         self.0.personal.then(|| Rule::new(EventType::of("Signed"), ["name"]).about("user")).into_iter().collect()
     }

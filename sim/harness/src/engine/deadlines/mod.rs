@@ -4,6 +4,7 @@
 //!   or the end of a call's retries. Without one it never begins. Only one is active at a time.
 //! * It keeps that event or request waiting, and all wall clocks jump to the deadline. Monotonic clocks do not.
 //! * When the timer has fired or the call has ended, the wait goes on for the fault's lag, so that the consequences come first.
+//! * If a call has a key lifetime and the fault several deadlines, the call first fails for the lag. Then time jumps beyond that lifetime.
 //! * Then it ends, or time jumps to the workflow's next deadline.
 //!
 //! Which events and requests it meets depends on their keys and ids, so shrinking can take all others out.
@@ -19,6 +20,7 @@ use std::{
 use dacapo_core::{
     Event, EventType, Key, NodeName, Position, ServiceName, WallTime,
     bookkeeping::CALL_REQUESTED,
+    call::key_lifetime,
     store::Commit,
     timer::{self, TimerId},
     trace::What,
@@ -75,6 +77,8 @@ struct Call {
     position: Position,
     key: Key,
     deadline: WallTime,
+    /// The deadline is when its external service has forgotten its idempotency key.
+    outlives_key: bool,
 }
 
 #[derive(Debug)]
@@ -237,7 +241,14 @@ impl Deadlines {
                 };
                 if let Waits::Outside(_) = waits {
                     let (outside, call) = Call::of(event).filter(|(to, _)| waits.is_outside(to) && meets(to))?;
-                    let active = Active { call: Some(call), ..active(Workflow::of_event(event), *deadlines, *lag_us) };
+                    let active = match key_forgotten_at(event) {
+                        Some(deadline) if *deadlines > 1 && deadline <= present.limit => Active {
+                            call: Some(Call { deadline, outlives_key: true, ..call }),
+                            stage: Stage::Lags { until_us: now_us.saturating_add(*lag_us) },
+                            ..active(Workflow::default(), 1, *lag_us)
+                        },
+                        _ => Active { call: Some(call), ..active(Workflow::of_event(event), *deadlines, *lag_us) },
+                    };
                     return Some((Held::Outside(outside), active));
                 }
                 timers.iter().next()?;
@@ -276,11 +287,22 @@ impl Active {
             let words = format!("the timer {} of {} is due", timer.name, timer.key);
             all.push((due, Stage::AwaitsTimer(timer, due), words));
         }
-        if let Some(Call { key, deadline, .. }) = &self.call {
-            all.push((*deadline, Stage::AwaitsCall, format!("the deadline of the call for {key}")));
+        if let Some(Call { key, deadline, outlives_key, .. }) = &self.call {
+            let words = if *outlives_key {
+                format!("the idempotency key of the call for {key} is forgotten")
+            } else {
+                format!("the deadline of the call for {key}")
+            };
+            all.push((*deadline, Stage::AwaitsCall, words));
         }
         all.into_iter().filter(|(time, ..)| *time <= present.limit).min_by_key(|(time, ..)| *time)
     }
+}
+
+/// Two lifetimes after a call, so that the keys of later calls are forgotten too.
+fn key_forgotten_at(call: &Event) -> Option<WallTime> {
+    let length_us = u64::try_from(2 * key_lifetime(call)?.as_micros()).ok()?;
+    call.time.0.checked_add(length_us).map(WallTime)
 }
 
 impl Call {
@@ -302,6 +324,6 @@ impl Call {
         let Fields { to, deadline_ms, expiry_ms } = event.data.to::<Requested>().ok()?.call;
         let length_us = deadline_ms.min(expiry_ms.unwrap_or(u64::MAX)).saturating_mul(1_000);
         let deadline = WallTime(event.time.0.saturating_add(length_us));
-        Some((to, Self { position: event.position, key: event.key.clone(), deadline }))
+        Some((to, Self { position: event.position, key: event.key.clone(), deadline, outlives_key: false }))
     }
 }

@@ -1,8 +1,17 @@
 //! The calls that the log has asked for. A request does not name its event, so it is found by its idempotency key.
 
-use std::{cmp::Reverse, collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, VecDeque},
+    sync::Arc,
+    time::Duration,
+};
 
-use dacapo_core::{Event, EventId, ServiceName, bookkeeping::CALL_REQUESTED, call::CallRequest};
+use dacapo_core::{
+    Event, EventId, ServiceName, WallTime,
+    bookkeeping::CALL_REQUESTED,
+    call::{CallRequest, delivered_at},
+};
 use dacapo_properties::calls::requested_by;
 use serde_json::Value;
 
@@ -14,6 +23,8 @@ pub(super) struct Calls {
     by_idempotency_key: BTreeMap<String, Vec<Call>>,
     /// The calls that have no response, each with its place among those of its idempotency key.
     open: BTreeMap<EventId, usize>,
+    /// When each call was delivered, less one delivery for each attempt that has arrived.
+    deliveries: BTreeMap<EventId, VecDeque<WallTime>>,
 }
 
 #[derive(Clone)]
@@ -22,6 +33,8 @@ pub(super) struct Call {
     pub(super) courier: ServiceName,
     pub(super) outside: ServiceName,
     pub(super) request: CallRequest,
+    /// The idempotency key in the log. The request gets another once that is forgotten.
+    logged_key: String,
     pub(super) timeout: Duration,
     pub(super) deadline: Duration,
     /// In the time of the plan.
@@ -54,9 +67,20 @@ impl Calls {
         Some(call.clone())
     }
 
+    pub(super) fn note_delivery(&mut self, event: &Event) {
+        if let Some(time) = delivered_at(event) {
+            self.deliveries.entry(event.id.clone()).or_default().push_back(time);
+        }
+    }
+
+    /// The earliest delivery that can have led to the attempt which has just arrived.
+    pub(super) fn take_delivery(&mut self, call: &Call) -> WallTime {
+        self.deliveries.get_mut(&call.event.id).and_then(VecDeque::pop_front).unwrap_or(call.event.time)
+    }
+
     /// How many calls with the idempotency key of this one were committed after that time.
     pub(super) fn repeats_since(&self, call: &Call, since_us: u64) -> usize {
-        let alike = &self.by_idempotency_key[&call.request.idempotency_key];
+        let alike = &self.by_idempotency_key[&call.logged_key];
         alike.iter().filter(|other| other.committed_us > since_us).count()
     }
 }
@@ -71,6 +95,7 @@ impl Call {
             event: Arc::clone(event),
             courier,
             outside: ServiceName::new(outside.as_str()).ok()?,
+            logged_key: request.idempotency_key.clone(),
             request,
             timeout: duration("timeout_ms"),
             deadline: duration("deadline_ms"),

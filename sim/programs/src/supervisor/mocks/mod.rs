@@ -21,9 +21,12 @@ use std::{
     sync::Arc,
 };
 
-use dacapo_core::{Event, Key, Position, ServiceName, Timestamp, Version, call::CallRequest};
+use dacapo_core::{
+    Event, Key, Position, ServiceName, Timestamp, Version, call::CallRequest, trace::Frame, wire::FromBus,
+};
 use dacapo_harness::{
-    outside::{AttemptId, CallFaults, Decision, Fate, Provider, Request},
+    outside::{AttemptId, CallFaults, Decision, Fate, KeyMemory, Provider, Request},
+    plan::Plan,
     simulation::planned::is_planned,
 };
 
@@ -50,6 +53,7 @@ const FINISHES_WITHIN_NS: u64 = 10 * SECOND_NS;
 #[derive(Default)]
 pub(super) struct Mocks {
     calls: Calls,
+    pub(super) keys: KeyMemory,
     /// The calls that have changed something while a backup waits for its restore, each with the place of its mock.
     carried_out: Vec<(usize, Call)>,
     providers: BTreeMap<ServiceName, Provider>,
@@ -119,6 +123,30 @@ impl Attempt {
 }
 
 impl Mocks {
+    pub(super) fn of(plan: &Plan) -> Self {
+        Self { keys: KeyMemory::of(plan), ..Self::default() }
+    }
+
+    /// Takes a frame that the bus has sent.
+    pub(super) fn note_frame(&mut self, frame: &Frame) {
+        if let Frame::FromBus(frame) = frame
+            && let FromBus::Deliver(deliver) = &**frame
+        {
+            self.calls.note_delivery(&deliver.event);
+        }
+    }
+
+    /// The call of a request, if it has one. Both get the name under which the provider knows their idempotency key.
+    fn identify(&mut self, mock: &ServiceName, request: &mut Message) -> Option<Call> {
+        let mut call = self.calls.count_attempt(mock, request)?;
+        let delivered = self.calls.take_delivery(&call);
+        self.keys.pass(mock, &call.event, delivered, &mut call.request);
+        for (_, value) in request.headers.iter_mut().filter(|(name, _)| name == "idempotency-key") {
+            value.clone_from(&call.request.idempotency_key);
+        }
+        Some(call)
+    }
+
     /// When something next happens by itself.
     pub(super) fn next_ns(&self, now_ns: u64) -> u64 {
         let arrives_ns = self.travelling.keys().next().map_or(u64::MAX, |(at_ns, _)| *at_ns);
@@ -236,9 +264,9 @@ impl Run<'_> {
         has_received
     }
 
-    fn begin_attempt(&mut self, connection: u64, route: Route, request: Message) {
+    fn begin_attempt(&mut self, connection: u64, route: Route, mut request: Message) {
         let is_of_server = route.caller < self.specs.len() && self.is_server(route.caller);
-        let call = self.mocks.calls.count_attempt(self.specs[route.mock].written_name(), &request);
+        let call = self.mocks.identify(self.specs[route.mock].written_name(), &mut request);
         let id = match &call {
             Some(Call { event, attempts, .. }) => {
                 AttemptId { key: event.key.clone(), version: event.version, number: *attempts }

@@ -1,0 +1,62 @@
+//! Calls that a person may have to settle: those that have ended as unknown, and those that may outlive their idempotency key.
+
+use std::time::Duration;
+
+use dacapo_core::{
+    EventType, Key, Position, WallTime,
+    call::{self, AGE_TO_WARN},
+    store::{Query, StoreError, service_key},
+};
+use serde::{Deserialize, Serialize};
+
+use super::{Log, ServiceOverview};
+
+/// Longer than a weekend or a holiday.
+const SHOWN_FOR: Duration = Duration::from_secs(14 * 86_400);
+
+/// A call whose handler was told that its effect is unknown.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct UnknownCall {
+    /// Its key.
+    pub key: Key,
+    /// The position of the event that asked for it.
+    pub position: Position,
+    /// When it ended.
+    pub time: WallTime,
+    /// Its status, or why it has none.
+    pub why: String,
+}
+
+impl ServiceOverview {
+    /// Reads the notes that the bus has written for this courier.
+    pub(super) async fn read_unknown_calls(&mut self, log: &mut Log<'_>, now: WallTime) -> Result<(), StoreError> {
+        #[derive(Deserialize)]
+        struct Note {
+            key: Key,
+            position: Position,
+            why: Option<String>,
+        }
+        let types = [call::UNKNOWN, "$Skipped"].map(EventType::of).into();
+        let query = Query { key: Some(service_key(&self.name)), types, newest_first: true, ..Query::default() };
+        let page = log.query(query).await?;
+        let is_recent = |time| now.since(time) < SHOWN_FOR;
+        for event in page.events.iter().filter(|event| is_recent(event.time)) {
+            if let Ok(Note { key, position, why }) = event.data.to() {
+                let why = why.unwrap_or_else(|| "an operator gave it up".to_owned());
+                self.unknown_calls.push(UnknownCall { key, position, time: event.time, why });
+            }
+        }
+        self.unknown_calls_capped = page.next.is_some() && page.events.last().is_some_and(|last| is_recent(last.time));
+        Ok(())
+    }
+
+    /// Looks at the oldest call of this courier. Only the courier knows whether that is in doubt, and it may be down.
+    pub(super) async fn check_oldest_call(&mut self, log: &mut Log<'_>, now: WallTime) -> Result<(), StoreError> {
+        let Some(oldest) = self.oldest.as_ref().filter(|it| now.since(it.since) >= AGE_TO_WARN) else { return Ok(()) };
+        // The latest call has the setting of the present release.
+        let latest = Query { types: vec![oldest.event_type.clone()], newest_first: true, limit: 1, ..Query::default() };
+        self.call_may_outlive_key = log.query(latest).await?.events.iter().all(|it| call::key_lifetime(it).is_none());
+        Ok(())
+    }
+}

@@ -1,0 +1,31 @@
+//! What counts of a key in the names that the versions of a public event share.
+
+use super::has_version;
+use crate::{event::Event, names::EventType};
+
+/// Stands for the key of the handled event. No key has such a character, so a step's keys stay apart.
+const OWN_KEY: &str = "\n";
+
+/// Stands for the version of the handled event.
+pub const OWN_VERSION: &str = "\t";
+
+/// What stands between the parts of a type or key.
+pub const SEPARATORS: [char; 4] = ['.', '-', '_', '/'];
+
+/// A call's key, with marks in the place of what differs between the versions of the public event that causes it.
+pub fn in_any_version(key: &str, public: &Event) -> String {
+    let own = public.key.as_str();
+    let key = if key == own || has_version(own) { key.replace(own, OWN_KEY) } else { key.to_owned() };
+    mark_version(&key, &public.event_type)
+}
+
+/// A key with a mark in the place of the type's version.
+pub fn mark_version(key: &str, event_type: &EventType) -> String {
+    let version = event_type.as_str().split(SEPARATORS).find(|part| has_version(part));
+    let mut marked = String::new();
+    for piece in key.split_inclusive(SEPARATORS) {
+        let part = piece.trim_end_matches(SEPARATORS);
+        marked.extend([if Some(part) == version { OWN_VERSION } else { part }, &piece[part.len()..]]);
+    }
+    marked
+}

@@ -1,0 +1,110 @@
+/**
+ * When a call is too old to be sent again, since its outside forgets idempotency keys.
+ *
+ * - The *key lifetime* counts from the commit of the first call under the key that may have taken effect: this one, an earlier one
+ *   of its event key, or one that the bus has marked it as repeating.
+ * - An earlier call counts unless its response is a certain refusal. Only responses of one type are read: that of the call which asks.
+ * - A call whose request was forgotten has no idempotency key. While its effect is unknown, it counts for its correlation.
+ * - An attempt must arrive in time, so the last one begins a timeout before, but at least half of the lifetime is used.
+ * - The response waits twice as long for each earlier call, so a handler that asks again without end does not spin.
+ */
+
+import { timeIn } from "./bus-clock.js";
+import { type Outcome, type Requested, effectOf } from "./calls.js";
+import type { Event } from "./events.js";
+
+/** The attribute that tells the simulator and `dacapo why` the lifetime, in milliseconds. */
+export const KEY_LIFETIME = "dacapokeylifetime";
+export const KEY_FORGOTTEN = "not sent again, since the external service may have forgotten its idempotency key";
+/** A call in doubt of this age is warned of if it has no key lifetime. */
+export const AGE_TO_WARN_MS = 20 * 3_600_000;
+const REPEATS = "dacaporepeats";
+const [RESPONSE_DELAY_FIRST_MS, RESPONSE_DELAY_MAX_MS] = [100, 600_000];
+// Shorter histories are read in one page.
+const KEPT_FROM_KEYS = 250;
+// Idempotency keys in all kept histories, which take about 100 MB then.
+const KEPT_KEYS_MAX = 250_000;
+// Stands before the correlation in the name of a forgotten request. No idempotency key has it.
+const FORGOTTEN = "\n";
+
+export type CallEvent = Event<string, Requested>;
+
+/** The calls of one key that may have taken effect, with their versions and times. */
+class History {
+  read = 0;
+  readonly calls = new Map<string, Map<number, number>>();
+  private readonly unanswered = new Map<string, { name: string; version: number }>();
+
+  add(event: Event, callType: string): void {
+    const { id, version } = event;
+    this.read = version;
+    if (event.type === callType) {
+      const name = nameOf(event);
+      const alike = this.calls.get(name) ?? new Map<number, number>();
+      this.calls.set(name, alike.set(version, timeIn(event, REPEATS) ?? event.time / 1000));
+      this.unanswered.set(id, { name, version });
+      return;
+    }
+    const cause = event.causation ?? "";
+    const call = this.unanswered.get(cause);
+    this.unanswered.delete(cause);
+    if (!call || !event.data) return;
+    const effect = effectOf(event.data as Outcome);
+    if (effect === "refused" || (effect === "done" && call.name.startsWith(FORGOTTEN))) this.calls.get(call.name)?.delete(call.version);
+  }
+
+  /** The times of the calls that this one repeats. */
+  before(call: Event): number[] {
+    const alike = [nameOf(call), FORGOTTEN + call.correlation].flatMap((name) => [...(this.calls.get(name) ?? [])]);
+    return alike.filter(([version]) => version < call.version).map(([, time]) => time);
+  }
+}
+
+/** Long histories are kept, so that each further call of a busy key reads only what is new. */
+export class Histories {
+  private readonly kept = new Map<string, History>();
+
+  /** Brings the history of a call's key up to date, and returns the times of the calls that it repeats. */
+  async before(call: CallEvent, read: (after: number, types: string[]) => Promise<{ events: Event[] }>): Promise<number[]> {
+    const name = `${call.key}\n${call.data.answer}`;
+    const history = this.kept.get(name) ?? new History();
+    this.kept.delete(name);
+    for (const event of (await read(history.read, [call.type, call.data.answer])).events) history.add(event, call.type);
+    if (history.calls.size >= KEPT_FROM_KEYS) this.keep(name, history);
+    return history.before(call);
+  }
+
+  private keep(name: string, history: History): void {
+    let keys = [...this.kept.set(name, history).values()].reduce((sum, it) => sum + it.calls.size, 0);
+    for (const [oldest, { calls }] of this.kept) {
+      if (keys <= KEPT_KEYS_MAX) break;
+      keys -= calls.size;
+      this.kept.delete(oldest);
+    }
+  }
+}
+
+/** Infinite if there is none. Keys mean nothing in a request that only reads. */
+export function firstPossibleEffect(call: CallEvent, mayHaveActed: boolean, earlier: number[]): number {
+  if (["GET", "HEAD", "OPTIONS", "TRACE"].includes(call.data.call.request.method)) return Infinity;
+  const own = Math.min(mayHaveActed ? call.time / 1000 : Infinity, timeIn(call, REPEATS) ?? Infinity);
+  return earlier.reduce((first, time) => Math.min(first, time), own);
+}
+
+export function usablePartMs(lifetimeMs: number, { data }: CallEvent): number {
+  return lifetimeMs - Math.min(data.call.timeout_ms, lifetimeMs / 2);
+}
+
+export function responseDelayMs(earlierCalls: number): number {
+  return Math.min(RESPONSE_DELAY_FIRST_MS * (2 ** earlierCalls - 1), RESPONSE_DELAY_MAX_MS);
+}
+
+export function flawOfLifetime(lifetimeMs?: number): string | undefined {
+  if (lifetimeMs === undefined || (Number.isFinite(lifetimeMs) && lifetimeMs >= 0)) return undefined;
+  return `its keyLifetimeMs is ${lifetimeMs}; give a number of milliseconds, such as 86_400_000 for a day`;
+}
+
+function nameOf({ data, correlation }: Event): string {
+  const request = (data as Partial<Requested> | null)?.call?.request;
+  return request?.path ? (request.idempotency_key ?? "") : FORGOTTEN + correlation;
+}
