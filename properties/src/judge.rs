@@ -109,6 +109,14 @@ impl Judge {
         Self { lookers: Lookers::of(&self.observers, &self.properties), ..self }
     }
 
+    /// Also demands [one key for each intent](crate::one_key_per_intent), of default keys and of those that services set.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn judging_all_keys(mut self) -> Self {
+        self.observers.push(Box::new(OneKeyPerIntent::with_own_keys()));
+        Self { lookers: Lookers::of(&self.observers, &self.properties), ..self }
+    }
+
     /// Also judges [a following backup](crate::follower_holds_a_commit).
     #[doc(hidden)]
     #[must_use]

@@ -5,7 +5,9 @@
 //! type and key, and the lineage of its cause, back to a request, a tick or a published event. Events of one step that agree
 //! in all of that are counted.
 //!
-//! Only default keys are judged. Calls for different versions of a public event may share one.
+//! Calls for different versions of a public event may share a default key. `own_keys` has the rules for keys that services set.
+
+mod own_keys;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -24,6 +26,7 @@ use dacapo_core::{
 };
 use serde_json::Value;
 
+use self::own_keys::OwnKeys;
 use crate::{
     kinds::Kinds,
     known::Known,
@@ -126,10 +129,17 @@ pub struct OneKeyPerIntent {
     /// Each service, with the digest of each type of which it also takes another version.
     taken_with_others: BTreeSet<(String, u64)>,
     risks: Vec<(EventType, Risk)>,
+    /// None if only default keys are judged.
+    own_keys: Option<OwnKeys>,
     checks: u64,
 }
 
 impl OneKeyPerIntent {
+    /// Judges the keys that services set, as well as the default ones.
+    pub fn with_own_keys() -> Self {
+        Self { own_keys: Some(OwnKeys::default()), ..Self::default() }
+    }
+
     /// Looks at the next record.
     pub fn follow(&mut self, record: &Record) -> Verdict {
         match &record.what {
@@ -139,7 +149,17 @@ impl OneKeyPerIntent {
                 }
                 self.name(&commit.events);
             }
-            What::Called { called } => return self.judge(record, called),
+            What::Called { called } => {
+                self.judge(record, called)?;
+                if let Some(own_keys) = &mut self.own_keys {
+                    own_keys.judge(record, called)?;
+                }
+            }
+            What::LogReplaced { .. } => {
+                if let Some(own_keys) = &mut self.own_keys {
+                    own_keys.note_restore();
+                }
+            }
             _ => {}
         }
         Ok(())
@@ -174,6 +194,8 @@ impl OneKeyPerIntent {
                 let intent = digest_of(1, &counted(digest_of(kind, &call.target)));
                 self.note_risks(event, cause);
                 self.asked.insert(call, (intent, cause.version));
+            } else if let Some(own_keys) = &mut self.own_keys {
+                own_keys.note_event(event, kind);
             }
         }
     }
@@ -248,7 +270,7 @@ impl Observer for OneKeyPerIntent {
     }
 
     fn looks_at(&self) -> Kinds {
-        Kinds::COMMIT_DURABLE.and(Kinds::CALLED)
+        Kinds::COMMIT_DURABLE.and(Kinds::CALLED).and(Kinds::LOG_REPLACED)
     }
 
     fn observe(&mut self, _known: &Known, record: &Record) -> Verdict {
@@ -260,7 +282,7 @@ impl Observer for OneKeyPerIntent {
     }
 
     fn checks(&self) -> u64 {
-        self.checks
+        self.checks + self.own_keys.as_ref().map_or(0, |own_keys| own_keys.checks)
     }
 }
 

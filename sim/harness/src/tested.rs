@@ -370,7 +370,7 @@ impl Tester {
             routes,
             exempt: scenario.untested(),
             judges: Judges::of(scenario),
-            keys: (!scenario.calls().is_empty()).then(OneKeyPerIntent::default),
+            keys: (!scenario.calls().is_empty()).then(OneKeyPerIntent::with_own_keys),
             programs,
             parked,
             ..Watched::default()
@@ -396,7 +396,7 @@ impl Tester {
     /// What was tested since it was last asked.
     pub fn take(&self) -> Tested {
         let mut watched = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let keys = watched.keys.is_some().then(OneKeyPerIntent::default);
+        let keys = watched.keys.is_some().then(OneKeyPerIntent::with_own_keys);
         let Watched {
             routes,
             exempt,

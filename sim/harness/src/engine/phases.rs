@@ -26,6 +26,9 @@ pub fn judge(scenario: &dyn Scenario, plan: &Plan) -> Judge {
     let (judge, details) = (Judge::new(&plan.settings.limits, scenario.properties()).renewing(spares), plan.details());
     let has_follower = plan.faults.iter().any(|fault| fault.what.follower_crashes().is_some());
     let judge = if has_follower { judge.judging_follower() } else { judge };
+    if details.strict_own_keys {
+        return judge.judging_all_keys();
+    }
     if details.strict_keys || details.brings_back.is_some() { judge.judging_keys() } else { judge }
 }
 

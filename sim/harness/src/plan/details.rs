@@ -80,6 +80,10 @@ pub struct PlanDetails {
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub strict_keys: bool,
+    /// That promise covers the idempotency keys that services set themselves.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub strict_own_keys: bool,
     /// After each restore, the operator brings back what was lost. That promise is demanded then, too.
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -116,8 +120,10 @@ pub enum BringsBack {
     Store,
     /// With an export of it.
     Export,
-    /// With the former store and `--redeliver`.
+    /// With the former store, and nothing that handlers have produced, so that they ask for their calls again.
     Inputs,
+    /// With the former store and `--redeliver`.
+    Repair,
 }
 
 #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde hands it over by reference")]
@@ -143,8 +149,8 @@ impl Plan {
     #[must_use]
     pub fn with_strict_keys(mut self, is_strict: bool, scenario: &dyn Scenario) -> Self {
         let (details, strict_keys) = (self.details(), is_strict && self.restores() > 0 && !scenario.calls().is_empty());
-        if details.strict_keys != strict_keys {
-            self.set_details(&PlanDetails { strict_keys, ..details });
+        if (details.strict_keys, details.strict_own_keys) != (strict_keys, strict_keys) {
+            self.set_details(&PlanDetails { strict_keys, strict_own_keys: strict_keys, ..details });
         }
         self
     }

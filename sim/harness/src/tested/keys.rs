@@ -37,7 +37,8 @@ impl ChangedKeys {
     pub(super) fn sentence(&self, noun: &str) -> Option<String> {
         let (seed, message) = self.first.as_ref()?;
         Some(format!(
-            "{} does not hold, which fails a strict campaign: {} ({}{}); give the call an idempotency key of its own",
+            "{} does not hold, which fails a strict campaign: {} ({}{}); give the call an idempotency key that names its \
+             purpose, such as member and month",
             PROMISE.name,
             readable(message),
             count(self.runs, "run", "runs"),

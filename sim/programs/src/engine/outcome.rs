@@ -61,6 +61,9 @@ impl<S: Scenario> Engine<S> {
         let properties = || ticks::added_to(outside::demanded_by(plan, self.scenario.properties()), is_strict);
         let spares = (0..plan.restores()).map(|_| properties()).collect();
         let judge = Judge::of_programs(&Limits::default(), properties()).renewing(spares);
+        if plan.details().strict_own_keys {
+            return judge.judging_all_keys();
+        }
         if plan.details().strict_keys { judge.judging_keys() } else { judge }
     }
 

@@ -1,0 +1,210 @@
+//! The idempotency keys that services set themselves. They are judged from the first restore of a run on.
+//!
+//! * **One key, two requests.** An outside gets a known key with another method, path or body. It would refuse the request, or
+//!   repeat the response to the first. Headers do not count, nor does the spelling of JSON.
+//! * **One intent, two keys.** A step runs again, and asks under a new key for what has succeeded under another. The intent is
+//!   the step's lineage and the request, apart from where that quotes its key.
+//!
+//! So a handler may ask again under one key, or under a new one after a response: that is another step. A step may also ask for
+//! the same thing under several keys. Reads are not judged, and `PUT` and `DELETE` may change their keys, since HTTP lets them be repeated.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use dacapo_core::{
+    Event, Key, ServiceName,
+    bookkeeping::CALL_REQUESTED,
+    call::{CallRequest, Called, Served},
+    digest::digest_of,
+    trace::Record,
+};
+use serde_json::Value;
+
+use super::{Lineage, PLACE, PROMISE, Sight};
+use crate::property::{Moment, Verdict};
+
+/// A message quotes so many characters of a body.
+const BODY_CHARS_MAX: usize = 200;
+
+/// The digest of a step's lineage and a request.
+type Intent = u64;
+
+#[derive(Debug, Clone, Default)]
+pub(super) struct OwnKeys {
+    is_restored: bool,
+    /// The intent for which a call was first sent, or is about to be.
+    intents: BTreeMap<Sight, Intent>,
+    /// The idempotency keys that each intent has asked for since the last restore.
+    asked: BTreeSet<(Intent, String)>,
+    /// What each outside has first got under an idempotency key.
+    first_uses: BTreeMap<(ServiceName, String), Use>,
+    /// The call with which an intent has first succeeded.
+    successes: BTreeMap<Intent, Use>,
+    /// The calls that outsides have got.
+    seen: BTreeSet<Sight>,
+    pub(super) checks: u64,
+}
+
+/// A request that an outside has got.
+#[derive(Debug, Clone)]
+struct Use {
+    key: Key,
+    request: CallRequest,
+    when: Moment,
+}
+
+impl OwnKeys {
+    pub(super) fn note_restore(&mut self) {
+        self.is_restored = true;
+        self.asked.clear();
+    }
+
+    /// Looks at a committed event. `kind` covers its source, type and key, and the lineage of its cause.
+    pub(super) fn note_event(&mut self, event: &Event, kind: Lineage) {
+        let Some(request) = request_with_own_key(event) else { return };
+        let without_key = |text: &str| text.replace(&request.idempotency_key, "");
+        let intent = digest_of(kind, &(&request.method, without_key(&request.path), without_key(&request.body)));
+        let sight = Sight::of(&event.key, &request);
+        // A call that a restore has lost unsent gives its key no meaning.
+        if !self.seen.contains(&sight) {
+            self.intents.insert(sight, intent);
+        }
+        self.asked.insert((intent, request.idempotency_key));
+    }
+
+    pub(super) fn judge(&mut self, record: &Record, called: &Called) -> Verdict {
+        let Called { outside, key, request, served, .. } = called;
+        let sight = Sight::of(key, request);
+        let Some(&intent) = self.intents.get(&sight) else { return Ok(()) };
+        let is_new = self.seen.insert(sight);
+        let this = Use { key: key.clone(), request: request.clone(), when: record.into() };
+        if matches!(served, Served::Answered(200..300, _)) {
+            self.successes.entry(intent).or_insert_with(|| this.clone());
+        }
+        let first =
+            self.first_uses.entry((outside.clone(), request.idempotency_key.clone())).or_insert_with(|| this.clone());
+        if !self.is_restored {
+            return Ok(());
+        }
+        self.checks += 1;
+        let (flaw, when) = if !is_same_request(&first.request, request) {
+            (format!("which was that of another request, {}", first.words()), first.when)
+        } else if is_new && let Some(former) = self.success_under_lost_key(intent, request) {
+            (format!("and has got the same call under {}", former.request.idempotency_key), former.when)
+        } else {
+            return Ok(());
+        };
+        let message = format!(
+            "{outside} gets {} under the service's own key {}, {flaw}; a restore must not change key or request, so take \
+             neither from a counter, a clock or a random number",
+            this.words(),
+            request.idempotency_key
+        );
+        PROMISE.broken(record, message, &[when])
+    }
+
+    /// The success of an intent, if the step that has run again asks for this request in its place.
+    fn success_under_lost_key(&self, intent: Intent, request: &CallRequest) -> Option<&Use> {
+        if matches!(request.method.as_str(), "PUT" | "DELETE") {
+            return None;
+        }
+        let is_asked = |it: &CallRequest| self.asked.contains(&(intent, it.idempotency_key.clone()));
+        self.successes.get(&intent).filter(|former| is_asked(request) && !is_asked(&former.request))
+    }
+}
+
+impl Use {
+    fn words(&self) -> String {
+        let CallRequest { method, path, body, .. } = &self.request;
+        let body: String = body.chars().take(BODY_CHARS_MAX).collect();
+        let request = format!("{method} {path} {body}");
+        format!("{} for {}", request.trim_end(), self.key)
+    }
+}
+
+/// None if the event is no call, only reads, or has a default key.
+fn request_with_own_key(event: &Event) -> Option<CallRequest> {
+    if !event.event_type.as_str().starts_with(CALL_REQUESTED) || event.attributes.get(PLACE).is_some() {
+        return None;
+    }
+    let data: Value = event.data.to().ok()?;
+    let request: CallRequest = serde_json::from_value(data["call"]["request"].clone()).ok()?;
+    let only_reads = matches!(request.method.as_str(), "GET" | "HEAD" | "OPTIONS");
+    (!only_reads && !request.idempotency_key.is_empty()).then_some(request)
+}
+
+fn is_same_request(one: &CallRequest, other: &CallRequest) -> bool {
+    if (&one.method, &one.path) != (&other.method, &other.path) {
+        return false;
+    }
+    match (one.json::<Value>(), other.json::<Value>()) {
+        (Ok(one), Ok(other)) => one == other,
+        _ => one.body == other.body,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use dacapo_core::{Data, EventType, Position, trace::What};
+    use serde_json::json;
+
+    use super::*;
+    use crate::{
+        one_key_per_intent::OneKeyPerIntent,
+        testing::{Run, caused, event},
+    };
+
+    /// The cause of a call, its idempotency key, and its body.
+    type Call = (&'static str, &'static str, &'static str);
+
+    /// Judges calls before and after a restore, which all get this status. Returns the message of the violation.
+    fn judge(method: &str, status: u16, logs: [&[Call]; 2]) -> Option<String> {
+        let mut run = Run::new();
+        for calls in logs {
+            for (&(cause, idempotency_key, body), position) in calls.iter().zip(1..) {
+                let request =
+                    json!({ "method": method, "path": "/", "idempotency_key": idempotency_key, "body": body });
+                run.commit_events([Event {
+                    event_type: EventType::of("CallRequested.billing.bank"),
+                    data: Data::of(&json!({ "call": { "request": request } })),
+                    ..caused(event("call", "ann", position, position), cause)
+                }]);
+                let called = Called {
+                    outside: ServiceName::of("bank"),
+                    key: Key::of("ann"),
+                    request: serde_json::from_value(request).unwrap(),
+                    served: Served::Answered(status, String::new()),
+                    mishap: None,
+                };
+                run.node("billing.bank-0", What::Called { called: Box::new(called) });
+            }
+            run.node("bus", What::LogReplaced { as_of: 0, position: Position::ZERO });
+        }
+        let mut promise = OneKeyPerIntent::with_own_keys();
+        run.records().iter().try_for_each(|record| promise.follow(record)).err().map(|violation| violation.message)
+    }
+
+    #[test]
+    fn one_key_is_for_one_request() {
+        let first = ("may", "INV-1", r#"{"pence":5}"#);
+        let message = judge("POST", 201, [&[first], &[("june", "INV-1", r#"{"pence":7}"#)]]).unwrap();
+        assert!(message.contains(r#"another request, POST / {"pence":5} for ann"#), "{message}");
+        assert_eq!(judge("POST", 201, [&[first], &[first, ("response", "INV-1", r#"{ "pence": 5 }"#)]]), None);
+    }
+
+    #[test]
+    fn what_has_taken_effect_is_not_asked_for_under_another_key() {
+        let logs: [&[Call]; 2] = [&[("may", "INV-1", "pay INV-1")], &[("may", "INV-2", "pay INV-2")]];
+        assert!(judge("POST", 201, logs).unwrap().contains("has got the same call under INV-1"));
+        for (method, status) in [("POST", 402), ("DELETE", 200), ("GET", 200)] {
+            assert_eq!(judge(method, status, logs), None, "{method} {status}");
+        }
+    }
+
+    #[test]
+    fn another_step_another_request_and_a_further_call_may_have_new_keys() {
+        let first = ("may", "K1", "void");
+        for later in [&[("response", "K2", "void")][..], &[("may", "K2", "refund")], &[first, ("may", "K2", "void")]] {
+            assert_eq!(judge("POST", 201, [&[first], later]), None, "{later:?}");
+        }
+    }
+}
