@@ -8,12 +8,13 @@ use dacapo_backends::{
     forks::{self, Conflicts, ForkOptions, Made, Source, Target},
     sqlite::Options,
 };
-use dacapo_core::{TokenName, hooks::Clock as _, moment::Moment, store::StoreError};
+use dacapo_core::{Position, TokenName, hooks::Clock as _, moment::Moment, store::StoreError};
 use serde_json::json;
 
 use crate::{
     exit::Exit,
     interrupt::Interrupt,
+    old_calls::OldCalls,
     store::told,
     terminal::{Terminal, count, good},
     wrong_store,
@@ -64,7 +65,9 @@ pub(crate) fn fork(terminal: &Terminal, arguments: ForkArguments) -> anyhow::Res
     let Some(made) = making(&to, |target| forks::fork(&mut Source::open(&store)?, target, &how))? else {
         return Ok(Exit::Interrupted);
     };
-    tell(terminal, "forked", &to, &made);
+    // Otherwise nothing runs again that has led to the original's later calls.
+    let original = (redeliver || timers).then_some((store.as_path(), Position(made.events)));
+    tell(terminal, "forked", &to, &made, &OldCalls::of_store(&to, original)?);
     if personal {
         terminal.note("the original and its backups still hold the values in clear");
         if !(redeliver && keep_tokens) {
@@ -83,7 +86,7 @@ pub(crate) fn join(terminal: &Terminal, arguments: &JoinArguments) -> anyhow::Re
         match making(output, |target| forks::join(&mut [Source::open(first)?, Source::open(second)?], target))? {
             None => return Ok(Exit::Interrupted),
             Some(Ok(made)) => {
-                tell(terminal, "joined", output, &made);
+                tell(terminal, "joined", output, &made, &OldCalls::of_store(output, None)?);
                 return Ok(Exit::Passed);
             }
             Some(Err(conflicts)) => conflicts,
@@ -113,11 +116,11 @@ fn making<T>(path: &Path, make: impl FnOnce(&Target<'_>) -> Result<T, StoreError
     }
 }
 
-fn tell(terminal: &Terminal, done: &str, path: &Path, made: &Made) {
+fn tell(terminal: &Terminal, done: &str, path: &Path, made: &Made, old_calls: &OldCalls) {
     let (Made { events, head, origin, completions, open, voided, .. }, path) = (made, path.display().to_string());
     let object = json!({
         "path": path, "events": events, "completions": completions, "open": open, "voided": voided,
-        "head": head.to_string(), "origin": origin,
+        "head": head.to_string(), "origin": origin, "old_calls": old_calls,
     });
     terminal.object(done, &object);
     let (events, completions) = (count(*events, "event", "events"), count(*completions, "completion", "completions"));
@@ -142,4 +145,5 @@ fn tell(terminal: &Terminal, done: &str, path: &Path, made: &Made) {
         let names: Vec<&str> = voided.iter().map(TokenName::as_str).collect();
         terminal.line(format_args!("  void tokens: {}; make others with `dacapo token new --db`", names.join(", ")));
     }
+    old_calls.warn(terminal);
 }

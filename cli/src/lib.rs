@@ -34,6 +34,7 @@ mod list;
 mod logging;
 mod moving_consumer;
 mod new;
+mod old_calls;
 mod past;
 mod production;
 mod programs;

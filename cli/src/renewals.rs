@@ -9,8 +9,15 @@ use dacapo_sim::lua::LuaScenario;
 /// Its name on the command line.
 pub(crate) const NAME: &str = "renewals";
 
-/// Seeds take these in turn.
-const WAYS: [BringsBack; 3] = [BringsBack::Store, BringsBack::Inputs, BringsBack::Export];
+/// Seeds take these in turn. `Inputs` has two turns, since only there do handlers derive the keys of their calls again.
+const WAYS: [BringsBack; 6] = [
+    BringsBack::Store,
+    BringsBack::Inputs,
+    BringsBack::Export,
+    BringsBack::Repair,
+    BringsBack::Inputs,
+    BringsBack::Repair,
+];
 
 pub(crate) fn scenario() -> LuaScenario {
     let service = Script::of("billing.lua", include_str!("renewals/billing.lua"));

@@ -39,6 +39,11 @@ impl Change {
         self.types.iter().map(|it| (it.clone(), if self.rewinds(it) { Position::ZERO } else { kept(it) })).collect()
     }
 
+    /// The types that the service takes now, and those that it has given up.
+    pub(crate) fn into_named_types(self) -> impl Iterator<Item = EventType> {
+        self.types.into_iter().chain(self.given_up)
+    }
+
     fn rewinds(&self, event_type: &EventType) -> bool {
         self.from_beginning.iter().flatten().any(|it| it == event_type)
     }

@@ -18,7 +18,7 @@ use dacapo_core::{
 };
 use serde_json::Value;
 
-use super::{Former, Scope, Summary, courier_of, keys, services};
+use super::{Former, Scope, Summary, courier_of, kept::KeptSteps, keys, services};
 use crate::personal::list;
 
 /// The former log's events in the restored one.
@@ -29,6 +29,8 @@ pub(super) struct Placed {
     pub(super) common: Position,
     /// The later positions, by the former ones.
     pub(super) positions: BTreeMap<Position, Position>,
+    /// Empty unless it is a repair.
+    kept: KeptSteps,
 }
 
 impl Placed {
@@ -40,6 +42,11 @@ impl Placed {
     /// Where the log ends that ended at a former position.
     pub(super) fn end_at(&self, former: Position) -> Position {
         self.positions.range(..=former).next_back().map_or(former.min(self.common), |(_, position)| *position)
+    }
+
+    /// Whether a repair leaves it at the service's former handling of this event of the restored log.
+    pub(super) fn stays_handled(&self, service: &str, event: &Event) -> bool {
+        event.position <= self.end_at(self.kept.end_of_lane(service, &event.key))
     }
 
     /// Corrects the positions in an event about a service.
@@ -82,9 +89,11 @@ pub(super) fn place(
     let (stored, mut heads) = look_up(store, &former.events)?;
     let (listed, _) = list::of_log(|query| store.query(query))?;
     let listed: BTreeSet<_> = listed.iter().map(|entry| identity(entry.time, &entry.change)).collect();
-    let mut placed = Placed { missing: Vec::new(), common: former.common, positions: BTreeMap::new() };
+    let kept = if scope == Scope::Repair { KeptSteps::find(recovered, former, &stored) } else { KeptSteps::default() };
+    let selected = select(recovered, former, &stored, scope, &kept, summary);
+    let mut placed = Placed { missing: Vec::new(), common: former.common, positions: BTreeMap::new(), kept };
     let (mut end, mut previous, mut is_same_log) = (recovered.position, former.common, true);
-    for mut event in select(recovered, former, &stored, scope, summary) {
+    for mut event in selected {
         let was_at = event.position;
         if Change::of(&event).is_some_and(|change| listed.contains(&identity(event.time, &change))) {
             continue;
@@ -118,6 +127,7 @@ fn select(
     former: &Former<'_>,
     stored: &BTreeMap<EventId, Arc<Event>>,
     scope: Scope,
+    kept: &KeptSteps,
     summary: &mut Summary,
 ) -> Vec<Event> {
     let mut registered: BTreeSet<&str> = recovered.services.iter().map(|service| service.name.as_str()).collect();
@@ -132,7 +142,14 @@ fn select(
             // A timer's event needs the request that set it.
             event.causation.is_none() || cause.is_some()
         } else if registered.contains(event.source.as_str()) {
-            cause.is_some_and(|cause| scope == Scope::Everything || courier_of(cause) == Some(event.source.as_str()))
+            match cause {
+                Some(cause) if scope == Scope::Everything || courier_of(cause) == Some(event.source.as_str()) => true,
+                Some(cause) if kept.has(event.source.as_str(), cause) => {
+                    summary.count_kept(event);
+                    true
+                }
+                _ => false,
+            }
         } else {
             true
         };
@@ -143,7 +160,10 @@ fn select(
             causes.remove(&event.id);
             left_out.insert(event.position);
             summary.left_out += 1;
-            summary.calls_left_out += u64::from(courier_of(event).is_some());
+            if courier_of(event).is_some() {
+                summary.calls_left_out += 1;
+                summary.calls_left_out_since.get_or_insert(event.time);
+            }
             summary.keys_by_place += u64::from(keys::has_key_by_place(event));
             summary.causes_by_place += u64::from(keys::is_known_by_place(event));
         }

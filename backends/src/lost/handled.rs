@@ -35,7 +35,11 @@ pub(super) fn carry_over(
     for service in services {
         let name = &service.record.name;
         let mut open = open_events(store, service, placed)?;
-        open.retain(|_, event| scope == Scope::Everything || courier_of(event) == Some(name.as_str()));
+        if scope != Scope::Everything {
+            open.retain(|_, event| {
+                courier_of(event) == Some(name.as_str()) || placed.stays_handled(name.as_str(), event)
+            });
+        }
         let mut completions = match &mut former.store {
             Some(store) => recorded(*store, name, &open, placed)?,
             None => inferred(&service.record, &open, placed),

@@ -3,7 +3,7 @@
 //! * It writes to a store that no bus is using, so no timer fires and no call is made before it is done.
 //! * Events keep their order, ids and times. Timers are a fold over the log, so they are set, moved and cancelled as before.
 //! * What a service has handled stays handled. A handler that ran again would see a later state: it could leave out a charge
-//!   that was made, or ask for it under another key. [`Scope::Inputs`] takes that risk.
+//!   that was made, or ask for it under another key. [`Scope::Repair`] lets only those steps run again that have led to no call.
 //! * A value that either log has forgotten is not written.
 //! * Nothing is written to a log that has gone its own way since the restore.
 //! * Each commit has whole steps, and what the log has already is passed over. So it can be interrupted, and repeated.
@@ -12,6 +12,7 @@
 //! |---|---|
 //! | `former` | the part of the former log behind what both logs share |
 //! | `events` | which of its events come back, and where |
+//! | `kept` | the steps that a repair does not undo |
 //! | `values` | their personal values |
 //! | `services` | what services take |
 //! | `handled` | what they have handled |
@@ -20,6 +21,7 @@
 mod events;
 mod former;
 mod handled;
+mod kept;
 mod keys;
 mod services;
 #[cfg(test)]
@@ -32,8 +34,8 @@ use std::{
 };
 
 use dacapo_core::{
-    Event, EventType, Position, ServiceName, Term,
-    bookkeeping::CALL_REQUESTED,
+    Event, EventType, Position, ServiceName, Source, Term, WallTime,
+    bookkeeping::{CALL_REQUESTED, is_bookkeeping},
     personal::Salts,
     store::{Commit, Completion, LaneChange, Recovered, ServiceRecord, Store, StoreError},
     timer,
@@ -61,6 +63,8 @@ pub enum Scope {
     Everything,
     /// The events that no handler has produced. Services handle them again.
     Inputs,
+    /// Those events, all calls with their responses, and the steps that have led to the calls. Other steps run again.
+    Repair,
 }
 
 /// What was brought back.
@@ -81,10 +85,15 @@ pub struct Summary {
     pub left_out: u64,
     /// The calls among those.
     pub calls_left_out: u64,
+    /// When the first of these calls was asked for.
+    #[serde(skip)]
+    pub calls_left_out_since: Option<WallTime>,
     /// The calls among those that will get other idempotency keys.
     pub keys_by_place: u64,
     /// The events that are left out and have no lineage. Calls that follow from them will get other idempotency keys.
     pub causes_by_place: u64,
+    /// Events of handlers that a repair has not undone, by service and type. Calls and bookkeeping are not counted.
+    pub kept: BTreeMap<Source, BTreeMap<EventType, u64>>,
     /// Positions that an export passes over.
     pub gaps: u64,
     /// Deliveries of which an export does not show whether they were handled, by the types of their events.
@@ -128,6 +137,12 @@ pub fn bring_back(
 }
 
 impl Summary {
+    fn count_kept(&mut self, event: &Event) {
+        if courier_of(event).is_none() && !is_bookkeeping(&event.event_type) {
+            *self.kept.entry(event.source.clone()).or_default().entry(event.event_type.clone()).or_default() += 1;
+        }
+    }
+
     fn count(&mut self, commit: &Commit) {
         self.completions += commit.completions.len() as u64;
         for event in &commit.events {

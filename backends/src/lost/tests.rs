@@ -147,6 +147,73 @@ fn inputs_come_back_with_their_timers_and_calls_with_former_keys_are_counted() {
     log.bring_back(&mut former, Origin::Store, Scope::Everything).expect_err("the effects would come too late");
 }
 
+/// Repairs from both origins, twice. Returns the types of the events of a key, each with the services that stay done with it.
+fn repaired(former: &mut Log, key: &str) -> Vec<String> {
+    let [of_store, of_export] = [Origin::Store, Origin::Export].map(|origin| {
+        let mut log = Log::backup();
+        assert_eq!(log.bring_back(former, origin, Scope::Repair).unwrap().unwrap().calls_left_out, 0);
+        let second = log.bring_back(former, origin, Scope::Repair).unwrap().unwrap();
+        assert_eq!((second.events, second.completions), (0, 0), "{origin:?}");
+        log.store.check().unwrap();
+        let mut lines = Vec::new();
+        for event in log.store.query(&Query { key: Some(Key::of(key)), ..Query::default() }).unwrap().events {
+            let mut words = vec![event.event_type.to_string()];
+            words.extend(log.store.completions(&[event.position]).unwrap().iter().map(|it| it.service.to_string()));
+            lines.push(words.join(" "));
+        }
+        lines
+    });
+    assert_eq!(of_store, of_export);
+    of_store
+}
+
+#[test]
+fn a_repair_keeps_a_call_with_its_chain_and_its_response_and_undoes_the_rest() {
+    let mut former = Log::former();
+    for (service, event_type) in [("orders", "Ordered"), ("points", "Ordered"), ("mails", "Charged")] {
+        former.register(service, event_type);
+    }
+    former.append(former.draft("Ordered", "dee", &Value::Null));
+    let ordered = former.last();
+    former.handle("points", &ordered, "Awarded", &Value::Null);
+    former.handle("orders", &ordered, "Due", &Value::Null);
+    former.handle("billing", &former.last(), CALL, &Value::Null);
+    former.handle("billing.bank", &former.last(), "Charged", &Value::Null);
+    former.handle("mails", &former.last(), "Thanked", &Value::Null);
+    let call = format!("{CALL} billing.bank");
+    assert_eq!(repaired(&mut former, "dee"), ["Ordered orders", "Due billing", &call, "Charged"]);
+}
+
+#[test]
+fn a_repair_keeps_an_open_call_and_the_earlier_steps_of_its_lane() {
+    let mut former = Log::former();
+    for produces in ["Reminded", CALL, "Reminded"] {
+        former.append(former.draft("Due", "dee", &Value::Null));
+        former.handle("billing", &former.last(), produces, &Value::Null);
+    }
+    assert_eq!(repaired(&mut former, "dee"), ["Due billing", "Reminded", "Due billing", CALL, "Due"]);
+}
+
+#[test]
+fn a_timer_that_a_repair_keeps_ends_as_it_did() {
+    for has_fired in [false, true] {
+        let mut former = Log::former();
+        former.append(former.draft("Due", "dee", &Value::Null));
+        former.handle("billing", &former.last(), timer::SET, &json!({ "name": "late", "type": "Due", "after_ms": 1 }));
+        let request = former.last();
+        former.append(former.draft("Due", "dee", &Value::Null));
+        former.handle("billing", &former.last(), CALL, &Value::Null);
+        let (cause, end) = if has_fired {
+            (timer::event_of(&request).unwrap(), "Closed")
+        } else {
+            (former.draft("Due", "dee", &Value::Null), timer::CANCELLED)
+        };
+        former.append(cause);
+        former.handle("billing", &former.last(), end, &json!({ "name": "late" }));
+        assert_eq!(repaired(&mut former, "dee")[4..], ["Due billing", end]);
+    }
+}
+
 #[test]
 fn an_interrupted_run_is_finished_by_the_next() {
     let mut former = Log::former();

@@ -6,6 +6,7 @@
 mod backlog;
 mod failed_calls;
 mod log;
+mod old_events;
 mod read_models;
 mod sightings;
 mod timers;
@@ -18,7 +19,7 @@ use dacapo_core::{
     EventType, InstanceName, Key, Position, ServiceName, WallTime,
     bus::InstanceStatus,
     limits::PAGE_EVENTS_MAX,
-    store::{Reader, StoreError},
+    store::{LaneRecord, Reader, ServiceRecord, StoreError},
     why::{self, LaneFacts, OpenCall, ServiceFacts, WaitingEvent, Why},
 };
 use serde::{Deserialize, Serialize};
@@ -26,6 +27,7 @@ use serde::{Deserialize, Serialize};
 use self::{backlog::Backlog, log::at_once};
 pub use self::{
     failed_calls::FailedCalls,
+    old_events::OldEvents,
     read_models::StaleReadModel,
     timers::{FailedTick, FailedTimer, WaitingTimer},
     unknown_calls::UnknownCall,
@@ -93,6 +95,9 @@ pub struct ServiceOverview {
     pub oldest: Option<WaitingEvent>,
     /// Why that one waits, if a bus tells.
     pub why: Option<Why>,
+    /// It makes calls, and takes events from before it first registered.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub old_events: Option<OldEvents>,
     /// The most conflicts that one open delivery has met; 0 if a store tells.
     #[serde(default)]
     pub conflicts_in_a_row: u32,
@@ -214,6 +219,7 @@ impl Overview {
         for (courier, _) in self.services.iter_mut().zip(facts).filter(|(_, facts)| facts.is_courier()) {
             courier.read_unknown_calls(log, self.time).await?;
         }
+        old_events::add(&mut self, log, facts).await?;
         let types = self.waiting_timers().map(|timer| &timer.event_type);
         self.untaken_types = types.filter(|it| untaken::taken_after(facts, it).is_none()).cloned().collect();
         Ok(self)
@@ -280,6 +286,7 @@ impl ServiceOverview {
             capped: backlog.capped,
             oldest: backlog.oldest,
             why: None,
+            old_events: None,
             keys_parked: facts.parked_count,
             parked,
             conflicts_in_a_row: facts.conflicts_in_a_row,
@@ -314,4 +321,19 @@ impl KeyOverview {
         let (timers, timers_capped) = at_once(timers_of_key(&mut Log::Store(store), &facts.key, &ground.head))?;
         Ok(Self { lane: why::explain(facts, &ground), last_status: None, timers, timers_capped, clock_skew: None })
     }
+}
+
+/// The backlogs of the couriers among these services, in a log that ends at `end`.
+#[doc(hidden)]
+pub fn couriers_of_store(
+    store: &mut dyn Reader,
+    services: &[ServiceRecord],
+    lanes: &[LaneRecord],
+    end: Position,
+) -> Result<Vec<ServiceOverview>, StoreError> {
+    let facts = services.iter().map(|service| ServiceFacts::of_records(service.clone(), lanes));
+    let couriers: Vec<_> = facts.filter(ServiceFacts::is_courier).collect();
+    let backlogs = at_once(backlog::count(&mut Log::Store(store), &couriers, end, backlog::BUDGET))?;
+    let overview_of = |(facts, backlog)| ServiceOverview::of(facts, backlog, &Sightings::default());
+    Ok(couriers.into_iter().zip(backlogs).map(overview_of).collect())
 }

@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use dacapo_core::{
     Attributes, CorrelationId, Data, EventId, EventType, Expectation, Key, NewEvent, Position, Source, Version,
-    WallTime, personal::Change, timer,
+    WallTime, bookkeeping::CALL_REQUESTED, personal::Change, timer,
 };
 use serde::Deserialize;
 use serde_json::Value;
@@ -23,6 +23,8 @@ pub(crate) struct Line {
     pub(super) version: Option<Version>,
     /// Its position in another log of ours, if it is from one.
     pub(super) exported_at: Option<Position>,
+    /// When it entered that log, if it is a call.
+    pub(super) called_at: Option<WallTime>,
     pub(super) warnings: Vec<Warning>,
 }
 
@@ -88,6 +90,7 @@ impl Draft {
     /// `source` and `id` are for a draft that names none.
     pub(crate) fn line(self, source: &Source, id: impl FnOnce() -> String) -> Result<Line, String> {
         let (version, exported_at, mut warnings) = (self.version, self.exported_at(), Vec::new());
+        let called_at = self.called_at();
         let content = match (self.event_type.as_str().filter(|it| it.starts_with('$')).zip(version), exported_at) {
             (None, _) => {
                 warnings.extend(self.fields_left_out());
@@ -114,7 +117,14 @@ impl Draft {
                 Content::Reserved
             }
         };
-        Ok(Line { number: None, bytes: 0, content, version, exported_at, warnings })
+        Ok(Line { number: None, bytes: 0, content, version, exported_at, called_at, warnings })
+    }
+
+    /// When it entered another log of ours, if it is a call from one.
+    pub(super) fn called_at(&self) -> Option<WallTime> {
+        self.event_type.as_str()?.strip_prefix(CALL_REQUESTED)?;
+        self.exported_at()?;
+        self.time.as_u64().map(WallTime)
     }
 
     /// Whether `v` and `kind` are those that `--json` puts around an event.

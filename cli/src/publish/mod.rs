@@ -1,5 +1,6 @@
 //! `dacapo publish`: one event from flags, or the JSON Lines of a file, in their order and once each.
 
+mod calls;
 pub(crate) mod draft;
 pub(crate) mod lines;
 mod order;
@@ -21,6 +22,7 @@ use clap::Args;
 use dacapo_core::{Source, system};
 
 use self::{
+    calls::CallWarning,
     draft::{Draft, Line},
     lines::Lines,
     order::Order,
@@ -90,7 +92,11 @@ pub(crate) fn run(terminal: &Terminal, arguments: &PublishArguments) -> anyhow::
         let line = Draft::of_flags(arguments).and_then(|draft| draft.line(&source, fresh_id)).map_err(Usage::error)?;
         publisher.send(&[line]).map(|()| Exit::Passed)
     } else {
-        send_all(&mut publisher, terminal, &read(open(arguments)?, source))
+        let mut call_warning = CallWarning::default();
+        if let Some(path) = &arguments.file {
+            call_warning.before_file(terminal, path);
+        }
+        send_all(&mut publisher, terminal, &read(open(arguments)?, source), call_warning)
     };
     publisher.finish();
     if ended.is_ok() || publisher.receipts.last.is_some() {
@@ -146,6 +152,7 @@ fn send_all(
     publisher: &mut Publisher<'_>,
     terminal: &Terminal,
     events: &Receiver<Result<Line, String>>,
+    mut call_warning: CallWarning,
 ) -> anyhow::Result<Exit> {
     let (interrupt, mut since_progress) = (Interrupt::listen()?, Stopwatch::start());
     while !interrupt.asked() {
@@ -161,6 +168,7 @@ fn send_all(
                 Err(RecvTimeoutError::Timeout) => break,
             }
         }
+        call_warning.before_batch(terminal, &batch);
         publisher.send(&batch)?;
         if let Some(end) = end {
             return end;

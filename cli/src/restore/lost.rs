@@ -24,11 +24,13 @@ use dacapo_core::{
     store::{Cleaning, Query, Recovered, Store, StoreError},
 };
 use dacapo_reporting::calendar;
+use serde::Serialize;
 
 use super::{KEYS_BY_PLACE, RestoreArguments};
 use crate::{
     exit::{Exit, Usage},
     interrupt::Interrupt,
+    old_calls::OldCalls,
     publish::lines::Lines,
     store::told,
     terminal::{Terminal, count},
@@ -39,6 +41,14 @@ const SQLITE_HEADER: &[u8; 16] = b"SQLite format 3\0";
 
 /// A leader that has not written for so long is gone.
 const LEADER_SILENCE: Duration = Duration::from_secs(3);
+
+/// For a program.
+#[derive(Serialize)]
+struct BroughtBack<'a> {
+    #[serde(flatten)]
+    summary: &'a Summary,
+    old_calls: OldCalls,
+}
 
 pub(super) fn run(terminal: &Terminal, arguments: &RestoreArguments, from: &Path) -> anyhow::Result<Exit> {
     let db = &arguments.db;
@@ -110,7 +120,7 @@ fn bring_back(
         Some(source) => Former::of_source(source, store).map_err(|error| unreadable(from, error))?,
         None => Former::of_export(exported(from)?, store)?,
     };
-    let scope = if arguments.redeliver { Scope::Inputs } else { Scope::Everything };
+    let scope = if arguments.redeliver { Scope::Repair } else { Scope::Everything };
     let interrupt = Interrupt::listen().map_err(|error| StoreError::Io(error.to_string()))?;
     let how = (scope, personal::salts());
     let Some(summary) = lost::bring_back(store, recovered, &mut former, how, &mut |_| !interrupt.asked())? else {
@@ -118,12 +128,18 @@ fn bring_back(
         return Ok(Exit::Interrupted);
     };
     let last = store.query(&Query { newest_first: true, limit: 1, ..Query::default() })?.events.pop();
+    let Recovered { services, lanes, position, .. } = store.recover()?;
+    let mut old_calls = OldCalls::open_in(store, &services, &lanes, position)?;
+    if let Some(since) = summary.calls_left_out_since {
+        old_calls.missing.add(summary.calls_left_out, since);
+    }
+    terminal.object("brought_back", &BroughtBack { summary: &summary, old_calls });
     print(terminal, &summary, last.as_deref());
+    old_calls.warn(terminal);
     forget_again(terminal, store, listed)?;
     let mut keys_may_change = summary.keys_by_place > 0 || (summary.causes_by_place > 0 && summary.calls_left_out > 0);
     if source.is_none() {
         terminal.aside("note: an export may end before the former log did; what came after its last line stays lost");
-        let services = store.recover()?.services;
         keys_may_change |=
             lost::may_have_keys_by_place(store, &services)? || lost::may_have_causes_by_place(store, &services)?;
     }
@@ -204,7 +220,6 @@ fn forget_again(terminal: &Terminal, store: &mut dyn Store, mut listed: Vec<list
 }
 
 fn print(terminal: &Terminal, summary: &Summary, last: Option<&Event>) {
-    terminal.object("brought_back", summary);
     terminal.line(format_args!(
         "brought back {} ({}, {}) and {}",
         count(summary.events, "event", "events"),
@@ -238,11 +253,12 @@ fn print(terminal: &Terminal, summary: &Summary, last: Option<&Event>) {
              it misses the waiting events of any other, until you run `dacapo types {name} --from-beginning TYPE` on the started bus"
         ));
     }
-    if summary.calls_left_out > 0 {
+    for (service, kept) in &summary.kept {
+        let types: Vec<_> = kept.iter().map(|(event_type, times)| format!("{times} of {event_type}")).collect();
         terminal.aside(format_args!(
-            "warning: the log does not know {} of the former one, and handlers may decide otherwise now; reconcile with \
-             the outside",
-            count(summary.calls_left_out, "call", "calls")
+            "warning: these events of {service} are not undone, since calls depend on their steps: {}; if they are wrong, \
+             publish events that correct them",
+            types.join(", ")
         ));
     }
 }

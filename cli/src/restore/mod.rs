@@ -21,6 +21,7 @@ use serde::Serialize;
 
 use crate::{
     exit::{Exit, Usage},
+    old_calls::OldCalls,
     sim_command::word,
     store,
     terminal::{Terminal, count, strong},
@@ -55,7 +56,7 @@ pub(crate) struct RestoreArguments {
     #[arg(long, value_name = "FROM")]
     #[arg(conflicts_with_all = ["backup", "without_log", "personal", "without_personal", "without_forgotten"])]
     lost: Option<PathBuf>,
-    /// With --lost: leave out what handlers produced, so that services handle the events again
+    /// With --lost: leave out what handlers produced, so that services handle the events again. Calls stay, with what led to them
     #[arg(long, requires = "lost", conflicts_with = "backup")]
     redeliver: bool,
     /// Give up a restore that was interrupted, so that a bus may start on the store as it is
@@ -100,6 +101,7 @@ struct Restored {
     unreadable: Option<String>,
     /// The command that brings back what only the replaced store has.
     bring_back: Option<String>,
+    old_calls: OldCalls,
 }
 
 pub(crate) fn run(terminal: &Terminal, arguments: &RestoreArguments) -> anyhow::Result<Exit> {
@@ -130,6 +132,7 @@ fn put_in_place(terminal: &Terminal, arguments: &RestoreArguments, backup: &Path
     let is_continued = after.is_some_and(|after| after.events > 0 && after.common == restored.position);
     let aside = restored.former.as_ref().map(|former| former.path.as_path());
     let bring_back = aside.filter(|_| is_continued).map(|aside| command(aside, &restored.path));
+    let old_calls = OldCalls::of_store(&restored.path, aside.zip(after.map(|after| after.common)))?;
     terminal.object(
         "restored",
         &Restored {
@@ -144,6 +147,7 @@ fn put_in_place(terminal: &Terminal, arguments: &RestoreArguments, backup: &Path
             until: after.and_then(|after| after.until).map(calendar::show),
             unreadable: restored.former.as_ref().and_then(|former| former.after.clone().err()),
             bring_back: bring_back.clone(),
+            old_calls,
         },
     );
     terminal.line(format_args!(
@@ -178,6 +182,7 @@ fn put_in_place(terminal: &Terminal, arguments: &RestoreArguments, backup: &Path
     terminal.line(format_args!(
         "Otherwise they are lost, and a charge may lack its order. Compare the log with the records of external services{since}."
     ));
+    old_calls.warn(terminal);
     if restored.has_timers {
         terminal.aside(
             "warning: unless later events are brought back, timers are as in the backup: cancelled ones return, so those that were cancelled or \

@@ -1,5 +1,6 @@
 //! `dacapo why`: what waits, or why one lane makes no progress, according to a running bus or, with less detail, to a store.
 
+mod old_events;
 mod overview;
 
 use std::path::Path;

@@ -24,6 +24,7 @@ pub(super) fn print(terminal: &Terminal, overview: &Overview) {
     }
     for service in &overview.services {
         print_service(terminal, overview, service);
+        super::old_events::print(terminal, overview, service);
         print_keys(terminal, overview, service);
         print_unknown_calls(terminal, overview, service);
         print_failed_calls(terminal, overview, service);

@@ -5,6 +5,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use dacapo_backends::lost::{self, Former, Scope};
 use dacapo_core::{
     Event,
+    bookkeeping::CALL_REQUESTED,
     personal::Salts,
     store::{Commit, Query, Reader, Store, StoreError},
 };
@@ -26,8 +27,9 @@ pub(super) fn bring_back(
     let (present, before) = (export(store).map_err(failed)?, export(former).map_err(failed)?);
     let present: BTreeMap<_, _> = present.iter().map(|event| (&event.id, event)).collect();
     let is_back = |event: &Arc<Event>| match how {
-        BringsBack::Inputs if event.causation.is_some() || event.key.is_reserved() => true,
-        BringsBack::Inputs => {
+        BringsBack::Repair if event.event_type.as_str().starts_with(CALL_REQUESTED) => present.contains_key(&event.id),
+        BringsBack::Inputs | BringsBack::Repair if event.causation.is_some() || event.key.is_reserved() => true,
+        BringsBack::Inputs | BringsBack::Repair => {
             present.get(&event.id).is_some_and(|it| (&it.data, &it.attributes) == (&event.data, &event.attributes))
         }
         _ => present.get(&event.id) == Some(&event),
@@ -46,7 +48,11 @@ fn run_once(store: &mut dyn Store, former: &mut dyn Store, how: BringsBack) -> R
         let services = former.recover()?.services;
         Former::of_store(former, services, store)?
     };
-    let scope = if how == BringsBack::Inputs { Scope::Inputs } else { Scope::Everything };
+    let scope = match how {
+        BringsBack::Inputs => Scope::Inputs,
+        BringsBack::Repair => Scope::Repair,
+        _ => Scope::Everything,
+    };
     let mut commits = Vec::new();
     lost::bring_back(store, &recovered, &mut former, (scope, Salts::default()), &mut |commit| {
         commits.push(commit.clone());
