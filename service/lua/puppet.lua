@@ -2,7 +2,7 @@
 
 local settings = require "settings"
 
-bus:register("accounts")
+bus:register("accounts", { start = settings.start })
 
 local function say(line) log:info("puppet says " .. json.encode(line)) end
 

@@ -23,7 +23,7 @@ accounts: Service[Line] = Service(
     "accounts",
     lambda: {"balance": 0, "name": ""},
     health_at=f"127.0.0.1:{SETTINGS['port']}" if "port" in SETTINGS else None,
-    **{name: SETTINGS[name] for name in ("instance", "rebuild", "handling_max") if name in SETTINGS},
+    **{name: SETTINGS[name] for name in ("instance", "start", "rebuild", "handling_max") if name in SETTINGS},
     secrets=["iban"],
     **OPTIONS,
 )

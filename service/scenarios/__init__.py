@@ -20,6 +20,7 @@ TOPICS = [
     "following",
     "projections",
     "limits",
+    "history",
 ]
 
 CAPABILITIES = {

@@ -77,10 +77,10 @@ mod timer;
 
 #[cfg(feature = "net")]
 pub use client::{Client, ClientError, ServiceClient};
-pub use dacapo_core::streams::Instead;
 pub use dacapo_core::{
     Data, Event, EventType, Key, Position, ServiceName, Version, WallTime, bookkeeping, personal, system,
 };
+pub use dacapo_core::{streams::Instead, wire::Start};
 pub use instance::{Context, Input, Instance, InstanceConfig, Machine, Output, past};
 #[cfg(feature = "net")]
 pub use reach::{ReachError, TOKEN_VARIABLE};

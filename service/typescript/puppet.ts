@@ -13,6 +13,7 @@ import type { Call, Change, Inconsistent, NewEventOf, Outcome, Refused, Request,
 
 interface Settings extends Partial<Record<"describe" | "rebuild" | "numbers" | "personal" | "forms" | "says_folds" | "by_hand" | "forks", true>> {
   instance?: string;
+  start?: "now";
   versions?: "Made"[];
   port?: number;
   ca?: string;
@@ -91,6 +92,7 @@ const zero = (settings.numbers ? 0n : 0) as number;
 const accounts = new Service<Account, Events>("accounts", () => ({ balance: zero, name: "" }), {
   ...options,
   instance: settings.instance,
+  start: settings.start,
   rebuild: settings.rebuild,
   secrets: ["iban"],
   handlingMaxMs: ms(settings.handling_max),

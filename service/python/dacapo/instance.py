@@ -16,6 +16,7 @@ from .errors import BusError, Lost, Refused, Unreadable
 from .events import Event, Frame
 from .handlers import Handlers
 from .lanes import Delivery, Lanes
+from .old_events import OldEvents
 from .personal import Personal
 from .states import Skips, States
 from .step import Known, S, Step
@@ -44,6 +45,7 @@ class Instance(Client, Generic[S]):
         self._lanes, self._handlers = Lanes(self, self._handle), Handlers(options.handling_max)
         # Decisions have queues of their own: no request waits behind a backlog, and a handler may decide.
         self.turns, self.turns_of_decisions = Turns(HANDLERS_YIELD_AT), Turns(DECISIONS_YIELD_AT)
+        self._old_events = OldEvents(self)
         self._welcomed = asyncio.Event()
         self._name, self._incarnation = "", 0
         # The log, the folds and the forms that the states are made of.
@@ -130,6 +132,8 @@ class Instance(Client, Generic[S]):
             self._drop_states()
         self._origin_of_states = origin
         await self._personal.declare()
+        if self.definition.outsides:
+            await self._old_events.read_registration()
         if self._takes_deliveries:
             self.link.send({"kind": "ready"})
 
@@ -175,6 +179,7 @@ class Instance(Client, Generic[S]):
         await self._fold(delivery)
         if event.type not in self.definition.handlers:
             return await self._acknowledge(delivery)
+        self._old_events.warn_if_old(event)
         name = ids.step_name(self.source, event.id)
         with Turn(self.turns, self.states, self, self.turns_of_decisions) as turn:
             while True:

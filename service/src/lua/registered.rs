@@ -5,7 +5,7 @@ use std::{
     time::Duration,
 };
 
-use dacapo_core::{EventType, ServiceName};
+use dacapo_core::{EventType, ServiceName, wire::Start};
 use mlua::Function;
 
 use crate::service::Route;
@@ -32,6 +32,7 @@ pub enum TypeRule {
 #[derive(Debug, Default)]
 pub(super) struct Registered {
     pub(super) name: Option<ServiceName>,
+    pub(super) start: Start,
     pub(super) listeners: BTreeMap<EventType, Handler>,
     pub(super) rebuilds: BTreeMap<EventType, Handler>,
     pub(super) receipts: BTreeMap<EventType, Handler>,

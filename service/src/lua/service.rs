@@ -474,6 +474,10 @@ impl Service for LuaService {
         self.request(tick.request, context).map(drop)
     }
 
+    fn start(&self) -> crate::Start {
+        self.vm.registered.start
+    }
+
     fn instead(&self) -> Vec<crate::Instead> {
         self.vm.registered.instead.clone()
     }

@@ -193,6 +193,7 @@ fn an_error_names_the_line_of_the_script_whoever_raised_it() {
 #[test]
 fn a_script_that_cannot_run_says_what_is_missing() {
     for (text, words) in [
+        ("bus:register('shop', { start = 'today' })", "expected `beginning` or `now`"),
         ("", "shop.lua never calls bus:register(name)"),
         ("bus:register('shop')", "so it has nothing to do"),
         ("bus:register('shop') bus:register('shop')", "shop.lua:1: this service is registered as shop already"),

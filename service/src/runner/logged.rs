@@ -4,10 +4,13 @@ use std::collections::BTreeMap;
 
 use dacapo_core::{
     Attributes, EventId, EventType, Key, Now, Position, ServiceName, Timestamp,
-    wire::{FromBus, Nack, ToBus},
+    wire::{FromBus, Nack, Read, ToBus},
 };
 
-use super::notices::{Notices, REQUEST};
+use super::{
+    notices::{Notices, REQUEST},
+    old_events::OldEvents,
+};
 use crate::{
     instance::{Input, Machine, Output},
     service::Route,
@@ -30,17 +33,25 @@ struct Seen {
     delivered: BTreeMap<Position, (EventId, EventType, Key)>,
     /// While there is a session.
     notices: Option<Notices>,
+    /// If the service makes calls.
+    old_events: Option<OldEvents>,
 }
 
 impl Logged {
     pub(super) fn new(machine: Box<dyn Machine>) -> Self {
-        Self { machine, seen: Seen::default() }
+        let old_events = (!machine.outsides().is_empty()).then(OldEvents::default);
+        Self { machine, seen: Seen { old_events, ..Seen::default() } }
     }
 }
 
 impl Seen {
     /// Logs a frame, and says whether it is for the machine.
     fn frame(&mut self, frame: &FromBus) -> bool {
+        if let (Some(old_events), Some(service)) = (&mut self.old_events, &self.service)
+            && old_events.hear(service, frame)
+        {
+            return false;
+        }
         match (frame, &mut self.notices) {
             (FromBus::Events(page), Some(notices)) if page.request == REQUEST => {
                 notices.log(page, self.now);
@@ -87,6 +98,12 @@ impl Seen {
         true
     }
 
+    /// The next read that only the log needs, while there is a session.
+    fn read_if_due(&mut self) -> Option<Read> {
+        let of_notices = self.notices.as_mut()?.read_if_due(self.now);
+        of_notices.or_else(|| self.old_events.as_mut()?.read_if_due(self.service.as_ref()?))
+    }
+
     fn nacked(&mut self, nack: &Nack) {
         // The courier has logged why it pauses.
         if nack.pause().is_some() {
@@ -126,7 +143,7 @@ impl Machine for Logged {
 
     fn poll_output(&mut self) -> Option<Output> {
         let Some(output) = self.machine.poll_output() else {
-            return Some(Output::Send(self.seen.notices.as_mut()?.read_if_due(self.seen.now)?.into()));
+            return Some(Output::Send(self.seen.read_if_due()?.into()));
         };
         match &output {
             Output::Send(ToBus::Hello(hello)) => self.seen.service = Some(hello.service.clone()),

@@ -21,6 +21,7 @@ mod logged;
 #[doc(hidden)]
 pub mod names;
 mod notices;
+mod old_events;
 
 use std::{collections::BTreeMap, future::Future, io, pin::Pin, sync::Arc};
 

@@ -18,6 +18,7 @@ import { keyedFactOf, withKeyedFacts } from "./keyed-facts.js";
 import { Delivery, Lanes } from "./lanes.js";
 import { parentOf, withLineages } from "./lineages.js";
 import { type Settings, refusal } from "./link.js";
+import { OldEvents } from "./old-events.js";
 import { Personal } from "./personal.js";
 import { explained } from "./schedule.js";
 import { Skips, States } from "./states.js";
@@ -42,6 +43,7 @@ export class Instance<State> extends Client {
   private readonly statesAtEvents: States<State>;
   private readonly skips = new Skips(this);
   private readonly personal = new Personal(this);
+  private readonly oldEvents = new OldEvents(this);
   protected readonly lanes: Lanes = new Lanes(this, (delivery) => this.handle(delivery));
   private readonly handlers: Handlers;
   private readonly incarnation = randomInt(2 ** 48 - 1);
@@ -131,6 +133,7 @@ export class Instance<State> extends Client {
     if (!isSame || this.personal.isForgettingInDoubt || (await this.personal.areValuesGone())) this.dropStates();
     this.originOfStates = origin;
     for (const rule of this.definition.personal) await this.personal.declare(rule);
+    if (this.definition.outsides.size > 0) await this.oldEvents.readRegistration();
     if (this.phase === "working") this.link.send({ kind: "ready" });
   }
 
@@ -171,6 +174,7 @@ export class Instance<State> extends Client {
   protected async handle(delivery: Delivery): Promise<void> {
     await this.fold(delivery);
     if (!this.definition.handlers.has(delivery.event.type)) return this.acknowledge(delivery);
+    this.oldEvents.warnIfOld(delivery.event);
     let name = stepName(this.source, delivery.event.id);
     await new Turn(this.turns, this.states, this, this.turnsOfDecisions).during(async (turn) => {
       for (;;) {

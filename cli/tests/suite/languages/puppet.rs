@@ -29,6 +29,7 @@ struct Settings {
     personal: bool,
     forms: bool,
     versions: Vec<String>,
+    start: dacapo_service::Start,
     rebuild: bool,
     says_folds: bool,
 }

@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use dacapo_core::{CorrelationId, Data, EventType, Key, ServiceName, limits::DATA_BYTES_MAX};
+use dacapo_core::{CorrelationId, Data, EventType, Key, limits::DATA_BYTES_MAX};
 use mlua::{Lua, Table, Value as LuaValue};
 
 use super::{
@@ -41,21 +41,7 @@ pub(super) fn bus(lua: &Lua, host: &Host) -> mlua::Result<Table> {
             body(lua, arguments, &mut registered.lock().unwrap_or_else(PoisonError::into_inner))
         }
     };
-    method(
-        lua,
-        &bus,
-        "bus:register(name)",
-        registering(|lua, arguments, registered| {
-            let name = arguments.name(ServiceName::new)?;
-            if registered.name.is_none() && registered.outsides.values().any(Option::is_none) {
-                return fail(lua, "a service calls bus:outside(name) after bus:register");
-            }
-            match registered.name.replace(name) {
-                None => Ok(()),
-                Some(former) => fail(lua, format!("this service is registered as {former} already; register once")),
-            }
-        }),
-    )?;
+    method(lua, &bus, "bus:register(name, options)", registering(super::register::register))?;
     method(
         lua,
         &bus,

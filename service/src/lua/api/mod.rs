@@ -9,6 +9,7 @@ mod outside;
 mod patterns;
 mod personal;
 mod redis;
+mod register;
 mod rules;
 mod sandbox;
 mod schedule;

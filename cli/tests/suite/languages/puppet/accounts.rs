@@ -141,6 +141,10 @@ impl Service for Accounts {
         Ok(())
     }
 
+    fn start(&self) -> dacapo_service::Start {
+        self.0.start
+    }
+
     fn outsides(&self) -> Vec<ServiceName> {
         self.0.outside.iter().map(|_| ServiceName::of("mail")).collect()
     }

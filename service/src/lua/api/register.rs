@@ -1,0 +1,30 @@
+//! `bus:register`: the name of a service, and where in the log it starts.
+
+use dacapo_core::{ServiceName, wire::Start};
+use mlua::Lua;
+use serde::Deserialize;
+
+use super::{Arguments, fail};
+use crate::lua::registered::Registered;
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields, expecting = "options such as { start = \"now\" }")]
+struct Options {
+    #[serde(default)]
+    start: Start,
+}
+
+pub(super) fn register(lua: &Lua, arguments: &mut Arguments<'_>, registered: &mut Registered) -> mlua::Result<()> {
+    let name = arguments.name(ServiceName::new)?;
+    if let Some(former) = &registered.name {
+        return fail(lua, format!("this service is registered as {former} already; register once"));
+    }
+    if registered.outsides.values().any(Option::is_none) {
+        return fail(lua, "a service calls bus:outside(name) after bus:register");
+    }
+    let options: Option<Options> = serde_json::from_value(arguments.json()?)
+        .or_else(|error| fail(lua, format!("{}: {error}", arguments.usage)))?;
+    registered.name = Some(name);
+    registered.start = options.map(|it| it.start).unwrap_or_default();
+    Ok(())
+}
