@@ -6,7 +6,7 @@ use dacapo_core::{Data, Event, Key, Position, ServiceName};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 /// Events of one key that can be skipped for being unreadable. More than these are a form, not an accident.
-const UNREADABLE_MAX: usize = 100;
+pub(crate) const UNREADABLE_MAX: usize = 100;
 
 /// A reason may quote data of any size.
 const WHY_CHARS_MAX: usize = 200;
@@ -30,9 +30,17 @@ pub struct Unreadable {
 
 impl Unreadable {
     pub(crate) fn new(service: &ServiceName, event: &Event, why: &str) -> Self {
+        Self::advised(service, event, why, "add its older form")
+    }
+
+    pub(crate) fn by_panic(service: &ServiceName, event: &Event, panic: &str) -> Self {
+        Self::advised(service, event, panic, "deploy a release that mends this")
+    }
+
+    fn advised(service: &ServiceName, event: &Event, why: &str, advice: &str) -> Self {
         let Event { event_type, position, key, .. } = event;
         let why: String = why.chars().take(WHY_CHARS_MAX).collect();
-        let sentence = format!("{event_type} at {position} cannot be read by {service}: {why}; add its older form");
+        let sentence = format!("{event_type} at {position} cannot be read by {service}: {why}; {advice}");
         Self { key: key.clone(), position: Some(*position), sentence }
     }
 

@@ -33,6 +33,9 @@ use crate::{
 /// run several times before their events are in the log. The versions that they read become expectations and guards: if
 /// such a key has a new event of the service's types, nothing is written, and the method runs again on the new state.
 ///
+/// A panic in `handle`, `request` or `tick` counts as their error. One in `apply`, `form` or `contribute` makes the event
+/// unreadable, as an error of [`form`](Self::form) does. A simulation fails for every panic.
+///
 /// All other methods have defaults that fit nearly every service. [`start`](Self::start) and [`code`](Self::code) are
 /// settings. Those from [`follow`](Self::follow) on are for services that keep data of their own outside of the log,
 /// such as scripts in Lua and the page of the example bank.

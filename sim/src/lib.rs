@@ -35,7 +35,9 @@
 //!     }
 //!
 //!     fn request(&self, request: &Request, context: &mut Context<'_, u64>) -> Result<Response, Interrupt> {
-//!         let seat: Key = request.parameter("id").parse()?;
+//!         let Ok(seat) = Key::new(request.parameter("id")) else {
+//!             return Ok(Response::error(400, "this is no id of a seat"));
+//!         };
 //!         if *context.state(&seat)? > 0 {
 //!             return Ok(Response::error(409, "the seat is sold"));
 //!         }

@@ -63,7 +63,7 @@ impl Service for Payments {
             return Err(Interrupt::Failed(format!("{} does not say what was sold", event.id)));
         };
         let Seat::Sold { by, booking } = &sold else { return Ok(()) };
-        let payment = Key::of(format!("payment-{booking}"));
+        let payment = crate::seats::payment_key(booking)?;
         let settled = context.state(&payment)?.clone();
         let still_theirs = *context.state(&event.key)? == State::Seat(sold.clone());
         let paid = State::Payment(TAKEN.to_owned());

@@ -45,10 +45,10 @@ impl Seats {
         let Ok(Customer { by }) = serde_json::from_str(&request.body) else {
             return Ok(Response::error(422, "say who you are: {\"by\": \"ann\"}"));
         };
-        let Some(booking) = request.idempotency_key.clone() else {
-            return Ok(Response::error(400, "send an Idempotency-Key; a booking is named after it"));
+        let Some(booking) = request.idempotency_key.clone().filter(|booking| payment_key(booking).is_ok()) else {
+            return Ok(Response::error(400, "send a short Idempotency-Key; a booking is named after it"));
         };
-        let key = Key::of(format!("seat-{}", request.parameter("id")));
+        let Some(key) = seat_key(request) else { return Ok(Response::error(400, "this is no id of a seat")) };
         let seat = self.seat(request.route, &key, context)?;
         let change = match (request.route, &seat) {
             (HOLD, Seat::Free) => Some((seat::HELD, Seat::Held { by })),
@@ -71,6 +71,15 @@ impl Seats {
 #[derive(Deserialize)]
 struct Customer {
     by: String,
+}
+
+fn seat_key(request: &Request) -> Option<Key> {
+    Key::new(format!("seat-{}", request.parameter("id"))).ok()
+}
+
+/// The key of a booking's payment.
+pub(crate) fn payment_key(booking: &str) -> Result<Key, Interrupt> {
+    Ok(Key::new(format!("payment-{booking}"))?)
 }
 
 /// The key under which the plan is gathered.
@@ -123,7 +132,7 @@ impl Service for Seats {
                 Ok(Response::json(200, &Value::Object(drawn.collect())))
             }
             SEAT => {
-                let key = Key::of(format!("seat-{}", request.parameter("id")));
+                let Some(key) = seat_key(request) else { return Ok(Response::error(400, "this is no id of a seat")) };
                 Ok(Response::json(200, context.state(&key)?))
             }
             _ => self.change(request, context),

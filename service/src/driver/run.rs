@@ -257,6 +257,9 @@ impl<C: Connect> Driver<'_, C> {
         if self.world.hooks.allows_narrow_guards() {
             self.machine.allow_narrow_guards();
         }
+        if !self.world.hooks.recording() {
+            self.machine.catch_panics();
+        }
         self.tell(Input::Started).await?;
         let mut told = false;
         while !self.exit {

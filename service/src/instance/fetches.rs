@@ -126,6 +126,10 @@ impl<S: Service> Instance<S> {
         for event in page.events.iter().filter(|event| event.key == *key) {
             if event.version > self.states.version(key).unwrap_or_default() {
                 self.apply(event, How::Hydrated);
+                if self.states.version(key) < Some(event.version) {
+                    // The fold has panicked, and begins again.
+                    return self.ask_for_state(key, moment);
+                }
             }
         }
         if page.more && last.is_some_and(|last| last > after) {

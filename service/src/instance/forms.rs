@@ -88,7 +88,7 @@ impl<S: Service> Instance<S> {
         let formed = if let Some(known) = known {
             known.formed.clone()
         } else {
-            let formed = self.service.form(event);
+            let formed = self.panics.around(|| self.service.form(event)).unwrap_or_else(Err);
             if stored.len() <= REMEMBERED_BYTES_MAX {
                 let remembered = Remembered { position, stored: event.data.clone(), formed: formed.clone() };
                 self.forms.remembered.insert(place, remembered);

@@ -97,6 +97,11 @@ impl<S: Service> Instance<S> {
             self.states.touch(&event.key);
         } else if version.unwrap_or_default() >= previous {
             self.apply(event, How::Delivered);
+            if self.states.version(&event.key) < Some(event.version) {
+                // The fold has panicked.
+                self.fetches.want(&event.key, Some(waiter));
+                return false;
+            }
         } else {
             if version.is_some() {
                 self.mark(marks::GAP_SHOWN);

@@ -105,6 +105,9 @@ pub trait Machine: Send {
     /// Lets it limit what reading a state demands to the types that it folds, by [`Only`](dacapo_core::wire::Only).
     /// Drivers call this before [`Input::Started`].
     fn allow_narrow_guards(&mut self) {}
+    /// Lets a panic in the service's code fail only its request or its key. Drivers call this before [`Input::Started`],
+    /// except in simulations.
+    fn catch_panics(&mut self) {}
     /// Names the trace that the events of a request belong to. Drivers call this just before its [`Input::Request`].
     fn trace_request(&mut self, _id: u64, _trace: Attributes) {}
     /// Panics if the machine has broken one of its own rules.

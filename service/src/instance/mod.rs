@@ -15,6 +15,7 @@
 //! | `questions` | what was asked of the bus under a number |
 //! | `states`, `fetches` | the states in memory; bringing one up to its head |
 //! | `forms` | events in today's form; keys that an unreadable event stops |
+//! | `panics` | what becomes of a panic in the service's code |
 //! | `queries` | whole keys read for a handler |
 //! | `context`, `decision`, `ids` | what a handler sees; what becomes of what it read and emitted; derived ids |
 //! | `narrowing` | which expectations and guards count only the types that are folded |
@@ -45,6 +46,7 @@ mod io;
 pub(crate) mod keyed_facts;
 mod lineages;
 mod narrowing;
+mod panics;
 pub mod past;
 mod queries;
 mod questions;
@@ -89,6 +91,7 @@ use self::{
     fetches::{Fetches, Waiter},
     forms::Forms,
     identity::Identity,
+    panics::Panics,
     queries::Queries,
     questions::{Purpose, Questions},
     queues::Queues,
@@ -119,6 +122,7 @@ pub struct Instance<S: Service> {
     /// Sorted.
     view_types: Vec<EventType>,
     narrows_guards: bool,
+    panics: Panics,
     now: Now,
     /// Counts the inputs, to tell what came first within one microsecond.
     input: u64,
@@ -166,6 +170,7 @@ impl<S: Service> Instance<S> {
             service,
             config,
             narrows_guards: false,
+            panics: Panics::Unwind,
             now: Now::default(),
             input: 0,
             outputs: VecDeque::new(),
@@ -219,24 +224,31 @@ impl<S: Service> Instance<S> {
         body: impl FnOnce(&S, &mut Context<'_, S::State>) -> Result<T, Interrupt>,
     ) -> (Result<T, Interrupt>, HandlerRun) {
         let mut context = Context::new(self);
-        let result = body(&self.service, &mut context);
+        let result = self.panics.around(|| body(&self.service, &mut context)).unwrap_or_else(|panic| {
+            context.ran.emitted.clear();
+            Err(Interrupt::Failed(panic))
+        });
         let mut ran = context.finish();
         let Some(stopped) = &ran.stopped else { return (result, ran) };
         ran.emitted.clear();
         (Err(Interrupt::Failed(stopped.to_string())), ran)
     }
 
-    /// Folds one event into its key's state.
+    /// Folds one event into its key's state. After a panic, the state is back at version 0, and is fetched again.
     fn apply(&mut self, event: &Event, how: How) {
         let formed = self.formed(event);
         self.begin_invocation(Kind::Fold, Some(event));
-        let Self { states, service, config, .. } = self;
-        let after = underway::calling(
+        let Self { states, service, config, panics, .. } = self;
+        let folded = underway::calling(
             || Doing::of(&config.name, "applies", event),
-            || states.fold(service, event, formed.as_deref()),
+            || states.fold(service, event, formed.as_deref(), *panics),
         );
         invocation::end();
         self.states.touch(&event.key);
+        let Some(after) = folded else {
+            self.rebuild.leave_out(&event.key);
+            return self.fetches.want(&event.key, None);
+        };
         if !self.config.record {
             return;
         }
@@ -483,6 +495,10 @@ impl<S: Service> Machine for Instance<S> {
 
     fn allow_narrow_guards(&mut self) {
         self.narrows_guards = true;
+    }
+
+    fn catch_panics(&mut self) {
+        self.panics = Panics::Caught;
     }
 
     fn undeclared(&self) -> Option<&str> {

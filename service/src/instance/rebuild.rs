@@ -34,6 +34,11 @@ impl Rebuild {
         self.request = None;
     }
 
+    /// A state lacks events that were played, and is left to its hydration.
+    pub(super) fn leave_out(&mut self, key: &Key) {
+        self.played.remove(key);
+    }
+
     /// A state was dropped for want of room.
     pub(super) fn forget(&mut self, key: &Key) {
         self.full = true;

@@ -7,7 +7,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use dacapo_core::{Event, Key, Position, Timestamp, Version};
 
-use crate::{form::Unreadable, service::Service};
+use super::panics::Panics;
+use crate::{
+    form::{UNREADABLE_MAX, Unreadable},
+    service::Service,
+};
 
 /// A moment of an instance's life: of two in the same microsecond, the input's number tells which was first.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -24,8 +28,10 @@ pub(super) struct Entry<State> {
     pub(super) version: Version,
     /// The last event that went into the state.
     pub(super) folded: Version,
-    /// The events that it lacks, because no form reads them.
+    /// The events that it lacks, because no form reads them, or because `apply` panics.
     pub(super) unreadable: Vec<Unreadable>,
+    /// The events at which `apply` has panicked. They are left out when the state is folded again.
+    panicked: Vec<Unreadable>,
     /// When the question was asked whose answer last showed the key's head; none if none ever did.
     pub(super) compared: Option<Moment>,
     /// Where the log ended when the head was last told: what is known of it beyond the folded events rests on that.
@@ -33,6 +39,29 @@ pub(super) struct Entry<State> {
     /// The head that was told then.
     told: Version,
     used: u64,
+}
+
+impl<State: Default> Entry<State> {
+    fn empty(used: u64) -> Self {
+        Self {
+            state: State::default(),
+            version: Version::ZERO,
+            folded: Version::ZERO,
+            unreadable: Vec::new(),
+            panicked: Vec::new(),
+            compared: None,
+            told_at: Position::ZERO,
+            told: Version::ZERO,
+            used,
+        }
+    }
+
+    /// Drops a state that a panic may have left half changed.
+    fn begin_again_without(&mut self, event: Unreadable) {
+        let mut panicked = std::mem::take(&mut self.panicked);
+        panicked.push(event);
+        *self = Self { panicked, ..Self::empty(self.used) };
+    }
 }
 
 /// The states in memory, and the order in which they were used.
@@ -90,16 +119,7 @@ impl<State: Default> States<State> {
         self.entries.entry(key.clone()).or_insert_with(|| {
             *uses += 1;
             order.insert(*uses, key.clone());
-            Entry {
-                state: State::default(),
-                version: Version::ZERO,
-                folded: Version::ZERO,
-                unreadable: Vec::new(),
-                compared: None,
-                told_at: Position::ZERO,
-                told: Version::ZERO,
-                used: *uses,
-            }
+            Entry::empty(*uses)
         })
     }
 
@@ -109,21 +129,30 @@ impl<State: Default> States<State> {
         *entry = Entry { used: entry.used, ..copy };
     }
 
-    /// Folds one event into its key's state; returns the version that was folded before it.
+    /// Folds one event into its key's state; returns the version that was folded before it, or none after a panic.
     pub(super) fn fold<S: Service<State = State>>(
         &mut self,
         service: &S,
         event: &Event,
         formed: Result<&Event, &Unreadable>,
-    ) -> Version {
+        panics: Panics,
+    ) -> Option<Version> {
         let entry = self.ensure(&event.key);
         assert!(event.version > entry.version, "an event goes into a state once: {} {}", event.key, event.version);
-        match formed {
-            Ok(formed) => service.apply(&event.key, &mut entry.state, formed),
+        let panicked = entry.panicked.iter().find(|panicked| panicked.position == Some(event.position));
+        match panicked.map_or(formed, Err) {
+            // Nothing can read this state any more, and each further panic would cost a fold of the whole key.
+            Ok(_) if !entry.panicked.is_empty() && entry.unreadable.len() > UNREADABLE_MAX => {}
+            Ok(formed) => {
+                if let Err(panic) = panics.around(|| service.apply(&event.key, &mut entry.state, formed)) {
+                    entry.begin_again_without(Unreadable::by_panic(&service.name(), event, &panic));
+                    return None;
+                }
+            }
             Err(unreadable) => unreadable.clone().add_to(&mut entry.unreadable),
         }
         entry.version = event.version;
-        std::mem::replace(&mut entry.folded, event.version)
+        Some(std::mem::replace(&mut entry.folded, event.version))
     }
 
     /// The state is known to hold everything up to `head`, whose last events may be of other types.

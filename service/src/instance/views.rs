@@ -72,6 +72,11 @@ impl View {
         self.gathered.entry(gather).or_default().insert(source.clone(), value);
     }
 
+    fn leave_out(&mut self, event: Unreadable) {
+        let place = self.placed.get(&event.key).cloned();
+        event.add_to(self.unreadable.entry(place).or_default());
+    }
+
     pub(super) fn lose_session(&mut self) {
         self.probe = None;
         self.waiters.retain(|(_, waiter)| matches!(waiter, Waiter::Request(_)));
@@ -167,15 +172,18 @@ impl<S: Service> Instance<S> {
             Ok(formed) => formed,
             Err(unreadable) => {
                 self.service.cannot_follow(event, &unreadable);
-                let place = self.view.placed.get(&event.key).cloned();
-                return unreadable.add_to(self.view.unreadable.entry(place).or_default());
+                return self.view.leave_out(unreadable);
             }
         };
         if let Some(digest) = self.service.follow_stored(event, stored) {
             self.record_viewed(event, digest);
         }
         let doing = || Doing::of(&self.config.name, "views", event);
-        let Some(contribution) = underway::calling(doing, || self.service.contribute(event)) else { return };
+        let contribution = match self.panics.around(|| underway::calling(doing, || self.service.contribute(event))) {
+            Ok(Some(contribution)) => contribution,
+            Ok(None) => return,
+            Err(panic) => return self.view.leave_out(Unreadable::by_panic(&self.name, event, &panic)),
+        };
         let gather = contribution.gather;
         self.view.place(&event.key, gather.clone(), contribution.value);
         if self.config.record {

@@ -179,6 +179,10 @@ impl Machine for Logged {
         self.machine.allow_early_deliveries();
     }
 
+    fn catch_panics(&mut self) {
+        self.machine.catch_panics();
+    }
+
     fn failing_timers(&self) -> Vec<(&'static str, String)> {
         self.machine.failing_timers()
     }

@@ -43,7 +43,7 @@ impl Service for Thanks {
     }
 
     fn request(&self, request: &Request, context: &mut Context<'_, u32>) -> Result<Response, Interrupt> {
-        Ok(Response::json(200, context.state(&request.parameter("key").parse()?)?))
+        Ok(Response::json(200, context.state(&Key::of(request.parameter("key")))?))
     }
 }
 
@@ -86,6 +86,8 @@ async fn a_runner_answers_http_and_says_goodbye_when_it_is_asked_to_end() {
     thanked(&client, "a").await;
 
     let service = ServiceClient::new(&address.to_string()).expect("is an address");
+    let panicked = service.send(&Call::get("/thanks/a%0Ab")).await.expect("is answered");
+    assert!(panicked.status == 500 && panicked.body.contains("panicked"), "{panicked:?}");
     let answer = service.send(&Call::get("/thanks/k")).await.expect("is answered");
     assert_eq!((answer.status, answer.body.as_str()), (200, "1"));
 

@@ -24,7 +24,10 @@ async function route(request: IncomingMessage): Promise<unknown> {
   const { method, url = "", headers } = request;
   const decision = { "/deliveries": deliver, "/orders": order }[url];
   if (method !== "POST" || !decision) throw new Declined("there is no such route", { status: 404 });
-  const body = (await json(request)) as Events["Ordered"];
+  const body = (await json(request).catch(() => null)) as Events["Ordered"] | null;
+  if (!body || typeof body.shelf !== "string" || !/^[\w.-]{1,64}$/.test(body.shelf) || !Number.isInteger(body.count)) {
+    throw new Declined("send a shelf, such as shelf-a, and a count", { status: 400 });
+  }
   // A repeat with the same Idempotency-Key gets the first result, and has no effect.
   const { result } = await service.decide((step) => decision(body, step), {
     id: headers["idempotency-key"]?.toString(),

@@ -40,7 +40,9 @@ impl Service for Greeter {
     }
 
     fn request(&self, request: &Request, context: &mut Context<'_, u64>) -> Result<Response, Interrupt> {
-        let guest = Key::of(format!("guest-{}", request.parameter("name")));
+        let Ok(guest) = Key::new(format!("guest-{}", request.parameter("name"))) else {
+            return Ok(Response::error(400, "the name is too long, or has a control character"));
+        };
         if request.method == Method::Post {
             context.emit(EventType::of("GuestArrived"), guest, "at the door");
             return Ok(Response::json(202, "welcome"));
