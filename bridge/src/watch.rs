@@ -2,6 +2,8 @@
 //!
 //! * A partition without a leader makes the bridge unhealthy, and is left out of all questions.
 //! * A partition was truncated if its end goes back, or if it gives an offset to a second record.
+//! * A broker answers a batch that it already has with error 46 and the offset -1. librdkafka reports that as a success, and
+//!   numbers the records -1, 0, 1, and so on. Those are no offsets.
 //! * A permanent copy has lost all offsets before the beginning of a partition.
 
 use std::{collections::BTreeMap, ops::Range, sync::Arc, thread, time::Duration};
@@ -34,6 +36,8 @@ pub(crate) struct Ends(BTreeMap<i32, End>);
 struct End {
     told: i64,
     acknowledged: i64,
+    /// The number that the next record gets if it belongs to the same duplicate batch as the last one.
+    next_duplicate: Option<i64>,
 }
 
 impl Ends {
@@ -48,6 +52,11 @@ impl Ends {
     /// Notes the offset that a record has got. Returns the offsets that are lost.
     pub(crate) fn acknowledged(&mut self, partition: i32, offset: i64) -> Option<Range<i64>> {
         let known = self.0.entry(partition).or_default();
+        let is_duplicate = offset < 0 || known.next_duplicate == Some(offset);
+        known.next_duplicate = is_duplicate.then_some(offset + 1);
+        if is_duplicate {
+            return None;
+        }
         let lost = (offset < known.acknowledged).then(|| known.cut(offset));
         known.acknowledged = offset + 1;
         lost
@@ -168,6 +177,15 @@ fn check_read_ends(status: &Status, topic: &Topic, mut partitions: Vec<i32>) -> 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_duplicate_batch_is_no_truncation_and_hides_none() {
+        let mut ends = Ends::default();
+        for offset in [9, -1, 0, 1, -1, 0, 15] {
+            assert_eq!(ends.acknowledged(0, offset), None, "{offset}");
+        }
+        assert_eq!(ends.acknowledged(0, 1), Some(1..16));
+    }
 
     #[test]
     fn a_truncation_counts_once_however_it_shows() {

@@ -29,7 +29,7 @@ pub(crate) enum Outcome {
 pub(crate) struct Report<Tag> {
     pub(crate) tag: Tag,
     pub(crate) outcome: Outcome,
-    /// The record's partition and offset, if the broker has told them.
+    /// The record's partition and offset, if it is acknowledged. The offsets of a duplicate batch count from -1.
     pub(crate) place: Option<(i32, i64)>,
 }
 
@@ -116,7 +116,7 @@ impl<Tag: Send + Sync> ProducerContext for Context<Reports<Tag>> {
             Ok(sent) if Offset::from_raw(sent.offset()) == Offset::Invalid => {
                 (Outcome::Failed("the broker has acknowledged only a later record".to_owned()), None)
             }
-            Ok(sent) => (Outcome::Acknowledged, (sent.offset() >= 0).then(|| (sent.partition(), sent.offset()))),
+            Ok(sent) => (Outcome::Acknowledged, Some((sent.partition(), sent.offset()))),
             Err((error, _)) => (Outcome::of(error), None),
         };
         let _ = self.own.send(Report { tag: *tag, outcome, place });

@@ -80,6 +80,20 @@ fn a_failed_batch_is_sent_again_also_if_the_broker_takes_the_one_behind_it() {
 }
 
 #[test]
+fn a_batch_that_the_broker_calls_a_duplicate_is_no_truncation() {
+    let (cluster, mut ledger) = (Cluster::with(&["orders"]), Ledger::default());
+    let bus = Bus::new("shop", &cluster);
+    bus.configure("linger.ms=100");
+    let bridge = bus.bridge(OUT);
+    bus.publish(orders(&mut ledger, 20));
+    bus.settle();
+    cluster.mock().request_errors(Api::Produce, &[Code::RD_KAFKA_RESP_ERR_DUPLICATE_SEQUENCE_NUMBER; 3]);
+    bus.publish(orders(&mut ledger, 20));
+    bus.settle();
+    assert_eq!(bridge.metric("bridge_truncated_total"), Some(0));
+}
+
+#[test]
 fn a_kill_between_record_and_completion_gives_a_repeat_with_the_same_id() {
     let (cluster, mut ledger) = (Cluster::with(&["orders"]), Ledger::default());
     let mut bus = Bus::new("shop", &cluster);
