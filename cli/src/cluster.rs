@@ -4,7 +4,7 @@ use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use clap::Args;
 use dacapo_backends::{
-    cluster::{self, Config, Database as _, Loss, Member},
+    cluster::{self, Config, Loss, Member},
     postgres::{Address, Postgres},
 };
 use dacapo_core::{
@@ -45,6 +45,7 @@ pub(crate) async fn join(
     address: &Address,
     settings: &ClusterSettings,
     no_create: bool,
+    demands_tokens: bool,
     listening: SocketAddr,
     world: World,
 ) -> anyhow::Result<Member> {
@@ -53,18 +54,18 @@ pub(crate) async fn join(
         return Err(wrong_store::unfinished(restore, &shown));
     }
     let is_missing = once_reachable(|| Postgres::is_missing(address)).await?;
-    if is_missing && no_create {
-        return Err(wrong_store::missing(&shown));
-    }
-    let database = once_reachable(|| Postgres::open(address)).await?;
     if is_missing {
-        wrong_store::announce_new(&shown);
+        production::check_creation(&shown, no_create, demands_tokens)?;
     }
-    let replication = once_reachable(|| database.replication()).await?;
+    let replication = once_reachable(|| Postgres::replication_at(address)).await?;
     if let Some(risk) = replication.risk().filter(|_| !settings.allow_asynchronous) {
         return Err(Usage::error(format!(
             "{risk}; see docs/guides/cluster.md for safe settings, or add --allow-asynchronous"
         )));
+    }
+    let database = once_reachable(|| Postgres::open(address)).await?;
+    if is_missing {
+        wrong_store::announce_new(&shown);
     }
     let mut config = Config::with_lease(settings.advertised(listening), settings.lease);
     config.allow_asynchronous = settings.allow_asynchronous;

@@ -66,8 +66,8 @@ fn open_file(path: &Path, demands_tokens: bool, settings: &Settings) -> anyhow::
     if sqlite::is_being_replaced(path) {
         return Err(wrong_store::unfinished(UnfinishedRestore::Backup, &shown));
     }
-    if settings.no_create && wrong_store::is_missing(path) {
-        return Err(wrong_store::missing(&shown));
+    if wrong_store::is_missing(path) {
+        check_creation(&shown, settings.no_create, demands_tokens)?;
     }
     let cache_kib = settings.store_cache_kib;
     let options = Options { writer_cache_kib: cache_kib, reader_cache_kib: cache_kib, ..Options::default() };
@@ -87,12 +87,27 @@ fn open_file(path: &Path, demands_tokens: bool, settings: &Settings) -> anyhow::
 fn check_tokens(store: &mut impl Reader, db: &Path) -> anyhow::Result<()> {
     if !token::somebody_administers(store, SystemClock::new().now().wall)? {
         let shown = location::shown(db);
-        return Err(Usage::error(format!(
-            "cannot start with --auth: no token in {shown} may administer, so nobody could create others; \
-             create one with `dacapo token new ops --administer --db {shown}`"
-        )));
+        return Err(no_administrator(&shown, &shown));
     }
     Ok(())
+}
+
+/// Refuses to create a store if that is forbidden, or if the bus would then refuse it for its lack of tokens.
+pub(crate) fn check_creation(store: &str, no_create: bool, demands_tokens: bool) -> anyhow::Result<()> {
+    if no_create {
+        return Err(wrong_store::missing(store));
+    }
+    if demands_tokens {
+        return Err(no_administrator(&format!("{store}, which does not exist,"), store));
+    }
+    Ok(())
+}
+
+fn no_administrator(described: &str, store: &str) -> anyhow::Error {
+    Usage::error(format!(
+        "cannot start with --auth: no token in {described} may administer, so nobody could create others; \
+         create one with `dacapo token new ops --administer --db {store}`"
+    ))
 }
 
 /// Checks the tokens in a database, which may just be failing over.
@@ -135,8 +150,10 @@ pub(crate) async fn serve<L: Listener<Addr = SocketAddr>>(
         Store::Postgres { db, settings, no_create } => {
             let address = Address::parse(&db.to_string_lossy()).map_err(crate::store::told)?;
             let joining = async {
-                let member = cluster::join(&address, &settings, no_create, listening, world.clone()).await?;
-                if config.tokens == Tokens::Demanded {
+                let demands_tokens = config.tokens == Tokens::Demanded;
+                let member =
+                    cluster::join(&address, &settings, no_create, demands_tokens, listening, world.clone()).await?;
+                if demands_tokens {
                     await_tokens(&db).await?;
                 }
                 anyhow::Ok(member)

@@ -44,12 +44,14 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ServeArguments) -> anyhow::Re
     let (shown, is_file) = (location::shown(&db), !location::is_address(&db));
     logging::start();
     let was_missing = is_file && wrong_store::is_missing(&db);
-    let store = production::open(&db, settings.auth, &settings);
-    // A new store stays if it is then refused for its lack of tokens.
-    if was_missing && !wrong_store::is_missing(&db) {
+    let runtime = production::runtime()?;
+    // A port that is taken must not leave a new store behind. An existing store is opened first, which may take long.
+    let may_create = was_missing && !settings.no_create && !settings.auth;
+    let listener = if may_create { Some(runtime.block_on(production::listen(settings.listen))?) } else { None };
+    let store = production::open(&db, settings.auth, &settings)?;
+    if was_missing {
         wrong_store::announce_new(&shown);
     }
-    let store = store?;
     let interrupt = Interrupt::listen()?;
     // The message of the server's error contains its causes already; printing the chain would repeat them.
     let failed = |error: anyhow::Error| match db.try_exists() {
@@ -57,8 +59,11 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ServeArguments) -> anyhow::Re
         Ok(false) if is_file => anyhow::Error::new(StoreGone(error.to_string())),
         _ => anyhow::Error::msg(error.to_string()),
     };
-    production::runtime()?.block_on(async {
-        let listener = production::listen(settings.listen).await?;
+    runtime.block_on(async {
+        let listener = match listener {
+            Some(listener) => listener,
+            None => production::listen(settings.listen).await?,
+        };
         // Port 0 means any: only the listener knows which.
         let address = listener.local_addr()?;
         let (trigger, shutdown) = Trigger::new();

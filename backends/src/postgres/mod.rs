@@ -96,6 +96,13 @@ impl Postgres {
         Ok(matches!(log.in_time(log.version(Sight::End)).await?, None | Some(0)))
     }
 
+    /// Asks the primary for its replicas, without making a log.
+    #[doc(hidden)]
+    pub async fn replication_at(address: &Address) -> Result<Replication, StoreError> {
+        let log = Log::new(address, false)?;
+        log.in_time(log.replication()).await
+    }
+
     /// As [`find`](Self::find), for a log that must be there.
     pub async fn open_existing(address: &Address) -> Result<Self, StoreError> {
         Self::find(address).await?.ok_or_else(|| {

@@ -94,13 +94,13 @@ impl DemoBus {
             ..SettingArguments::default()
         })?;
         serve::check_names(&settings)?;
+        let listener = production::listen(arguments.listen).await?;
         let is_new = is_new(arguments.own_store(), settings.cluster.lease)?;
         let store = production::open(arguments.own_store(), false, &settings)?;
         // If only the store's file was moved away, `open` has refused it, and the files that belong to it are kept.
         if is_new {
             super::remove_old_state(&arguments.files_beside()?)?;
         }
-        let listener = production::listen(arguments.listen).await?;
         let address = listener.local_addr()?;
         let (trigger, shutdown) = Trigger::new();
         let config = ServerConfig { limits: settings.limits, hosts: Some(settings.hosts), ..ServerConfig::default() };

@@ -142,8 +142,9 @@ impl Target {
 }
 
 fn commit_to_file(path: &Path, change: Change) -> anyhow::Result<Outcome> {
+    change.check().map_err(Usage::error)?;
     if !matches!(change, Change::Declared(_)) {
-        // Only a declaration makes a new store.
+        // Only a valid declaration makes a new store.
         SqliteReader::open_read_only(path).map_err(store::told)?;
     }
     let mut store = SqliteStore::open_with(path, Options { alone: true, ..Options::default() }).map_err(store::told)?;

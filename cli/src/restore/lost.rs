@@ -68,7 +68,7 @@ pub(super) fn run(terminal: &Terminal, arguments: &RestoreArguments, from: &Path
     if sqlite::is_being_replaced(db) {
         return Err(Usage::error(UnfinishedRestore::Backup.refusal(&location::shown(db))));
     }
-    if !db.exists() {
+    if crate::wrong_store::is_missing(db) {
         return Err(Usage::error(format!("there is no store {}; restore the backup first", location::shown(db))));
     }
     let mut store = SqliteStore::open_with(db, Options { alone: true, ..Options::default() }).map_err(told)?;

@@ -276,7 +276,7 @@ fn revoke(terminal: &Terminal, arguments: &RevokeArguments) -> anyhow::Result<Ex
             let path = ["v1", "tokens", name.as_str()];
             let _: Value = production::runtime()?.block_on(bus.call(Method::Delete, &path, &Value::Null))?;
         }
-        Place::File(path) => Offline::open(&path)?.revoke(name)?,
+        Place::File(path) => Offline::open_existing(&path)?.revoke(name)?,
     }
     terminal.object("revoked", &Named { name });
     terminal.line(format_args!("revoked {name}"));

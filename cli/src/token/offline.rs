@@ -14,7 +14,7 @@ use dacapo_core::{
 };
 
 use super::Listed;
-use crate::{exit::Usage, store::told};
+use crate::{exit::Usage, production, store::told, wrong_store};
 
 /// The author for the audit trail: somebody who may write the file.
 const BY: &str = "$file";
@@ -33,6 +33,19 @@ enum Writer {
 }
 
 impl Offline {
+    /// Refuses a store that is missing.
+    pub(super) fn open_existing(path: &Path) -> anyhow::Result<Self> {
+        if let Some(address) = location::address(path).map_err(told)? {
+            if production::runtime()?.block_on(Postgres::is_missing(&address)).map_err(told)? {
+                return Err(no_store(path));
+            }
+        } else if wrong_store::is_missing(path) {
+            return Err(no_store(path));
+        }
+        Self::open(path)
+    }
+
+    /// Creates a store that is missing.
     pub(super) fn open(path: &Path) -> anyhow::Result<Self> {
         // The new term fences any bus that believes that it still owns the store.
         let (recovered, book, store) = if let Some(address) = location::address(path).map_err(told)? {
@@ -95,6 +108,10 @@ impl Offline {
         }
         .map_err(told)
     }
+}
+
+fn no_store(path: &Path) -> anyhow::Error {
+    Usage::error(format!("there is no store {}; check its name and its disk", location::shown(path)))
 }
 
 /// The tokens of a store. It is only read, so a bus may be using it, and its disk may be read-only.

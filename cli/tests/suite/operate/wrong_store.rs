@@ -45,6 +45,11 @@ fn log_of_a_start(directory: &Path, store: &str, more: &[&str]) -> String {
 }
 
 fn is_created_only_if_allowed(directory: &Path, store: &str) {
+    let taken = std::net::TcpListener::bind("127.0.0.1:0").expect("a port is free");
+    ends(70, directory, &format!("serve --listen {} --db {store}", taken.local_addr().expect("is bound")));
+    for fails in ["token revoke ops", "token list", "serve --auth --listen 127.0.0.1:0", "personal Paid a..b"] {
+        ends(2, directory, &format!("{fails} --db {store}"));
+    }
     is_refused(directory, store, "there is no store");
     assert!(log_of_a_start(directory, store, &[]).contains("created a new, empty store"));
     assert!(!log_of_a_start(directory, store, &["--no-create"]).contains("created"));
@@ -69,6 +74,7 @@ fn a_new_file_is_refused_or_announced() {
     let scratch = Scratch::new("no-create");
     is_refused(&scratch, "unmounted/bus.db", "there is no store");
     fs::write(scratch.join("empty.db"), "").expect("is written");
+    ends(2, &scratch, "restore --lost none --db empty.db");
     is_refused(&scratch, "empty.db", "there is no store");
     is_created_only_if_allowed(&scratch, "bus.db");
 }
