@@ -33,6 +33,7 @@ impl Db {
         transaction
             .execute("UPDATE meta SET term = ?1, checksum = ?2", (term, seal::term(term).close()))
             .map_err(error::map)?;
+        super::schema::mend_log_view(&transaction).map_err(error::map)?;
         let services = services(&transaction)?;
         let mut snapshot = Snapshot { connection: &transaction, seen: &mut self.seen };
         let mut service_heads = Vec::new();

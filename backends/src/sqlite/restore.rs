@@ -22,6 +22,7 @@ use rusqlite::{Connection, OptionalExtension as _};
 use super::{
     Db, Options, SqliteStore, aside, error,
     files::{self, Files as _, SystemFiles},
+    following::{damage, fallback::Fallback},
     open,
     page_one::{self, PageOne},
     personal::backup::{RestoreOptions, apply_lists, move_values_in},
@@ -51,6 +52,8 @@ pub struct Restored {
     pub forgotten: usize,
     /// Whether timers wait in it. Those that were cancelled after the backup are among them.
     pub has_timers: bool,
+    /// If a file of a following backup is damaged: what is wrong with it, and which twin was taken in its place.
+    pub damage: Option<String>,
 }
 
 /// A store that was put aside.
@@ -96,17 +99,36 @@ pub fn restore_with(
     how: &RestoreOptions,
 ) -> Result<Restored, StoreError> {
     let (backup, store) = (files::resolved(backup.as_ref()), files::resolved(store.as_ref()));
-    check_names(&backup, &store)?;
-    check_log(&backup, how.without_log)?;
-    let spare = Spare::of(&store, Options::default().files());
-    let (held, was_held) = (beside(&store, "-spare"), beside(&store, "-spare").exists());
+    let first = restore_file(&backup, &backup, &store, how);
+    if first.is_ok() {
+        return first;
+    }
+    let mut refused = None;
+    for Fallback { file, how, warning } in Fallback::all(&backup, how) {
+        match restore_file(&file, &backup, &store, &how) {
+            Ok(restored) => return Ok(Restored { damage: Some(warning), ..restored }),
+            Err(error) => refused = Some(format!("{} was tried too: {error}", file.display())),
+        }
+    }
+    match (first, refused) {
+        (Err(StoreError::Damaged(why)), Some(refused)) => Err(StoreError::Damaged(format!("{why} ({refused})"))),
+        (first, _) => first,
+    }
+}
+
+/// `file` is the backup or its twin. Personal values and the list of the forgotten are beside the backup.
+fn restore_file(file: &Path, backup: &Path, store: &Path, how: &RestoreOptions) -> Result<Restored, StoreError> {
+    check_names(file, store)?;
+    check_log(file, how.without_log)?;
+    let spare = Spare::of(store, Options::default().files());
+    let (held, was_held) = (beside(store, "-spare"), beside(store, "-spare").exists());
     let alone = spare.alone()?.ok_or_else(|| {
         refusal(format!(
             "a bus has {} open; stop it first, since it would continue with the former log",
             store.display()
         ))
     })?;
-    let restored = with_mark(&store, || put_in_place(&backup, &store, how));
+    let restored = with_mark(store, || put_in_place(file, backup, store, how));
     if restored.is_ok() {
         spare.remove(alone)?;
     } else if !was_held {
@@ -145,11 +167,11 @@ fn with_mark(store: &Path, replace: impl FnOnce() -> Result<Restored, StoreError
 }
 
 /// Restores while no other process can open the store.
-fn put_in_place(backup: &Path, store: &Path, how: &RestoreOptions) -> Result<Restored, StoreError> {
+fn put_in_place(file: &Path, backup: &Path, store: &Path, how: &RestoreOptions) -> Result<Restored, StoreError> {
     let earlier =
         aside::move_back(store).and_then(|()| aside::earliest(store)).map_err(|error| io_error(store, &error))?;
-    let copy = Restoring::of(backup, store)?;
-    let mut copied = copy.open(backup, how)?;
+    let copy = Restoring::of(file, store)?;
+    let mut copied = copy.open(file, backup, how)?;
     let former = LogEnd::of_file(store);
     let (position, term, after, earlier) = {
         let db = copied.db.lock();
@@ -179,7 +201,15 @@ fn put_in_place(backup: &Path, store: &Path, how: &RestoreOptions) -> Result<Res
         path,
         after: after.unwrap_or_else(|| Err("its file was missing, and only its write-ahead log was left".to_owned())),
     });
-    Ok(Restored { path: store.to_owned(), position, term, former: earlier.or(former), forgotten, has_timers })
+    Ok(Restored {
+        path: store.to_owned(),
+        position,
+        term,
+        former: earlier.or(former),
+        forgotten,
+        has_timers,
+        damage: None,
+    })
 }
 
 fn refusal(sentence: String) -> StoreError {
@@ -350,11 +380,14 @@ impl Restoring {
         Ok(copy)
     }
 
-    /// Opens it like any store, which brings it up to date, and checks all of it. Errors name the backup.
-    fn open(&self, backup: &Path, how: &RestoreOptions) -> Result<SqliteStore, StoreError> {
+    /// Opens it like any store, which brings it up to date, and checks all of it. Errors name the copied file.
+    fn open(&self, file: &Path, backup: &Path, how: &RestoreOptions) -> Result<SqliteStore, StoreError> {
         let checked = || {
             let options = Options { check_kib_max: 0, alone: true, ..Options::default() };
             let store = SqliteStore::open_file(&self.path, options, true)?;
+            if !damage::is_whole(&store.db.lock().connection)? {
+                return Err(StoreError::Damaged("its follower had not finished writing it".to_owned()));
+            }
             move_values_in(&store.db.lock().connection, backup, how)?;
             store.check()?;
             if let Some(altered) = store.db.lock().verify_chain(None)?.altered {
@@ -362,7 +395,7 @@ impl Restoring {
             }
             Ok(store)
         };
-        let (own, theirs) = (self.path.display().to_string(), backup.display().to_string());
+        let (own, theirs) = (self.path.display().to_string(), file.display().to_string());
         checked().map_err(|error| match error {
             StoreError::NotAStore(why) => StoreError::NotAStore(why.replace(&own, &theirs)),
             StoreError::Damaged(why) => {

@@ -6,7 +6,7 @@
 //! finding a head takes a few steps. The purpose of each index stands beside it. A source or a time range alone has
 //! none: such a query walks the log.
 
-use rusqlite::{Connection, Transaction, TransactionBehavior};
+use rusqlite::{Connection, OptionalExtension as _, Transaction, TransactionBehavior};
 
 use dacapo_core::store::StoreError;
 
@@ -15,7 +15,8 @@ use super::{chain, error};
 /// `DCAP` in the file's header: what makes a SQLite file a store of ours.
 pub(super) const APPLICATION_ID: i32 = i32::from_be_bytes(*b"DCAP");
 
-/// The steps, in order; `user_version` counts those that a file has taken. A step never changes once released.
+/// The steps, in order; `user_version` counts those that a file has taken. Its tables never change once a step is
+/// released.
 const MIGRATIONS: &[&str] = &[
     "
     -- One row: the newest term that was handed out.
@@ -142,7 +143,7 @@ const MIGRATIONS: &[&str] = &[
     CREATE VIEW log AS
         SELECT events.position, events.id, types.name AS type, keys.key, events.version,
             coalesce(correlations.correlation, begun.id) AS correlation, events.causation,
-            sources.name AS source, strftime('%FT%TZ', events.time / 1000000, 'unixepoch') AS time, events.data
+            sources.name AS source, strftime('%Y-%m-%dT%H:%M:%SZ', events.time / 1000000, 'unixepoch') AS time, events.data
         FROM events
         JOIN keys ON keys.id = events.key
         LEFT JOIN correlations ON correlations.id = events.correlation
@@ -196,6 +197,16 @@ pub(super) fn migrate_to(connection: &Connection, last: i32) -> Result<(), Store
         transaction.commit().map_err(error::map)?;
     }
     Ok(())
+}
+
+/// Mends the view `log` of releases up to 0.5.0, whose `%F` and `%T` give no time in SQLite 3.40. Dacapo never reads the
+/// view, so this needs no new version. Only within a transaction.
+pub(super) fn mend_log_view(connection: &Connection) -> rusqlite::Result<()> {
+    let sql = "SELECT replace(sql, '%FT%TZ', '%Y-%m-%dT%H:%M:%SZ') FROM sqlite_schema
+               WHERE type = 'view' AND name = 'log' AND instr(sql, '%FT%TZ')";
+    let Some(mended) = connection.query_row(sql, [], |row| row.get::<_, String>(0)).optional()? else { return Ok(()) };
+    connection.execute("DROP VIEW log", [])?;
+    connection.execute(&mended, []).map(drop)
 }
 
 /// How many steps the file has taken.

@@ -8,7 +8,7 @@ use dacapo_backends::{
     clock::SystemClock,
     sqlite::{
         Options,
-        following::{Follower, Step},
+        following::{Follower, Request, Step},
     },
 };
 use dacapo_core::{Timestamp, hooks::Clock as _, store::StoreError};
@@ -27,13 +27,29 @@ const STEP: Duration = Duration::from_millis(300);
 /// How often the progress of catching up is printed. A shorter delay is not mentioned.
 const PROGRESS_EVERY: Duration = Duration::from_secs(5);
 
+/// The check in the background pauses for so many times as long as its last slice took, within these limits.
+const SCRUB_PAUSE_FACTOR: u32 = 60;
+const SCRUB_PAUSE_MIN: Duration = Duration::from_secs(3);
+const SCRUB_PAUSE_MAX: Duration = Duration::from_secs(60);
+
 /// Follows until it is interrupted, or must stop.
 pub(super) fn run(terminal: &Terminal, bus: &Client, to: &Path, rate: Option<u64>) -> anyhow::Result<Exit> {
     let interrupt = Interrupt::listen()?;
     let follower = Follower::open(to, &Options::default()).map_err(|error| told(to, error))?;
     let clock = SystemClock::new();
     let quiet_since = clock.now().monotonic;
-    let mut driver = Driver { terminal, bus, to, rate, follower, clock, current_at: None, state: None, quiet_since };
+    let mut driver = Driver {
+        terminal,
+        bus,
+        to,
+        rate,
+        follower,
+        clock,
+        current_at: None,
+        state: None,
+        quiet_since,
+        scrub_at: quiet_since + SCRUB_PAUSE_MIN,
+    };
     tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {
         tokio::select! {
             biased;
@@ -53,6 +69,7 @@ enum State {
     Current,
     Behind,
     Waiting,
+    Damaged,
 }
 
 struct Driver<'a> {
@@ -68,19 +85,32 @@ struct Driver<'a> {
     state: Option<State>,
     /// When the backup was last current, or progress was last printed.
     quiet_since: Timestamp,
+    /// When the next slice of the files is checked.
+    scrub_at: Timestamp,
 }
 
 impl Driver<'_> {
     /// Returns why the bus cannot be followed.
     async fn follow(&mut self) -> anyhow::Result<String> {
         let name = std::path::absolute(self.to)?.display().to_string();
+        if self.to.exists() {
+            self.terminal.line(format_args!("{} {}: checking its files", strong("backup"), self.to.display()));
+        }
+        self.check()?;
         let mut due = self.now();
         loop {
             tokio::time::sleep(due.since(self.now())).await;
             due = self.now() + STEP;
-            let Some(mut request) = self.follower.request().map_err(|error| told(self.to, error))? else {
-                self.progress("waits for a program that reads an earlier state of it");
-                continue;
+            let mut request = match self.next_request() {
+                Ok(Some(request)) => request,
+                Ok(None) => {
+                    self.progress("waits for a program that reads an earlier state of it");
+                    continue;
+                }
+                Err(error) => {
+                    self.mend(error)?;
+                    continue;
+                }
             };
             let asked = self.now();
             request.name.clone_from(&name);
@@ -94,21 +124,57 @@ impl Driver<'_> {
                 }
             };
             let paced = asked + Duration::from_millis(self.rate.map_or(0, |rate| reply.len() as u64 * 1_000 / rate));
-            match self.follower.receive(&request, reply).map_err(|error| told(self.to, error))? {
-                Step::Current(position) => {
+            match self.follower.receive(&request, reply) {
+                Ok(Step::Current(position)) => {
                     (self.current_at, self.quiet_since) = (Some(asked), self.now());
                     if self.state != Some(State::Current) {
                         self.print(State::Current, &format!("current at position {position}, and following"));
                     }
                     due = due.max(paced);
                 }
-                Step::Behind { position, end } => {
+                Ok(Step::Behind { position, end }) => {
                     self.progress(&format!("catching up, at position {position} of {end}"));
                     due = paced;
                 }
-                Step::Stopped(why) => return Ok(why),
+                Ok(Step::Stopped(why)) => {
+                    // A damaged backup can look like one of another log.
+                    if !self.check()? {
+                        return Ok(why);
+                    }
+                }
+                Err(error) => self.mend(error)?,
             }
         }
+    }
+
+    /// Also checks a slice of the files, if that is due.
+    fn next_request(&mut self) -> Result<Option<Request>, StoreError> {
+        let Some(request) = self.follower.request()? else { return Ok(None) };
+        let began = self.now();
+        if began >= self.scrub_at {
+            self.follower.scrub(&request)?;
+            let pause = self.now().since(began) * SCRUB_PAUSE_FACTOR;
+            self.scrub_at = self.now() + pause.clamp(SCRUB_PAUSE_MIN, SCRUB_PAUSE_MAX);
+        }
+        Ok(Some(request))
+    }
+
+    /// Fails with the error, unless a damaged file explains it.
+    fn mend(&mut self, error: StoreError) -> anyhow::Result<()> {
+        if !matches!(error, StoreError::Full(_)) && self.check()? {
+            return Ok(());
+        }
+        Err(told(self.to, error))
+    }
+
+    /// Checks and mends all files. Returns whether one was damaged.
+    fn check(&mut self) -> anyhow::Result<bool> {
+        let found = self.follower.check().map_err(|error| told(self.to, error))?;
+        if !found.is_empty() {
+            self.current_at = None;
+            self.print(State::Damaged, &format!("{}; check this disk", found.join("; ")));
+        }
+        Ok(!found.is_empty())
     }
 
     /// Fails if waiting cannot help.
@@ -153,7 +219,9 @@ fn told(to: &Path, error: StoreError) -> anyhow::Error {
         StoreError::NotAStore(sentence) => return Usage::error(sentence),
         StoreError::Io(why) => why,
         StoreError::Damaged(why) | StoreError::Violation(why) => {
-            format!("one of its copies is damaged ({why}); check the disks, and follow into a new file")
+            format!(
+                "a copy is damaged ({why}); run `dacapo verify` on the bus's store, check the disks, and follow into a new file"
+            )
         }
         error => error.to_string(),
     };

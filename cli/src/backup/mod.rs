@@ -85,6 +85,11 @@ fn of_bus(bus: &Client, to: &Path, rate: Option<u64>) -> anyhow::Result<BackedUp
         std::io::ErrorKind::AlreadyExists => taken(to),
         _ => anyhow::Error::new(error).context(format!("cannot write {}", to.display())),
     })?;
+    drop(partial);
+    let directory = to.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    File::open(directory).and_then(|directory| directory.sync_all()).with_context(|| {
+        format!("a power cut may lose {}, since its directory cannot be synced; check the disk", to.display())
+    })?;
     Ok(BackedUp { path: to.to_owned(), ..sent })
 }
 

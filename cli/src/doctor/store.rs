@@ -10,7 +10,10 @@ use dacapo_backends::{
     SqliteReader, backup_lag::LatestBackup, clock::SystemClock, personal::list, unfinished::UnfinishedRestore,
 };
 use dacapo_core::{duration, hooks::Clock as _};
-use rustix::fs::{Access, access};
+use rustix::{
+    fs::{Access, access, major, minor},
+    io::Errno,
+};
 
 use super::{Finding, Health, disk::directory};
 use crate::{settings::Settings, wrong_store};
@@ -78,15 +81,31 @@ pub(super) fn backup(settings: &Settings) -> Option<Finding> {
     let now = SystemClock::new().now().wall;
     let (name, lag, position) = (&backup.name, duration::show(backup.lag(now)), backup.position);
     let sentence = format!("{name} last held everything {lag} ago, up to position {position}");
-    Some(if backup.is_behind(now) {
-        Finding::new(
-            "backup",
-            Health::Mind,
-            format!("{sentence}; if the bus runs, see the log of `dacapo backup --follow`"),
-        )
-    } else {
+    let mut warnings = Vec::new();
+    if backup.is_behind(now) {
+        warnings.push("if the bus runs, see the log of `dacapo backup --follow`");
+    }
+    if disk_of(Path::new(name)).is_some_and(|disk| Some(disk) == disk_of(db)) {
+        warnings.push("it is on the same disk as the store, and would be lost with it; move it to another disk");
+    }
+    Some(if warnings.is_empty() {
         Finding::new("backup", Health::Good, sentence)
+    } else {
+        Finding::new("backup", Health::Mind, format!("{sentence}; {}", warnings.join("; ")))
     })
+}
+
+/// Names the device of a file; on Linux, the disk of a partition. None for a file of another machine.
+fn disk_of(file: &Path) -> Option<PathBuf> {
+    let device = match rustix::fs::stat(file) {
+        Ok(file) => file.st_dev,
+        // The follower's folder may be open to its own user alone.
+        Err(Errno::ACCESS) => rustix::fs::stat(file.parent()?).ok()?.st_dev,
+        Err(_) => return None,
+    };
+    let link = PathBuf::from(format!("/sys/dev/block/{}:{}", major(device), minor(device)));
+    let disk = if link.join("partition").exists() { link.join("..") } else { link };
+    Some(fs::canonicalize(&disk).unwrap_or(disk))
 }
 
 pub(super) fn permissions(settings: &Settings) -> Finding {

@@ -157,6 +157,9 @@ fn put_in_place(terminal: &Terminal, arguments: &RestoreArguments, backup: &Path
         backup.display(),
         restored.position,
     ));
+    if let Some(damage) = &restored.damage {
+        terminal.aside(format_args!("warning: {damage}"));
+    }
     print_forgotten(terminal, restored.forgotten);
     if let Some(former) = &restored.former {
         terminal.line(format_args!(

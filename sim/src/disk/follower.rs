@@ -117,7 +117,11 @@ impl FollowerHost {
             Some(follower) => follower,
             none => {
                 let bytes = REPLY_BYTES[self.chance.between("follower's replies", &identity, (0, 2)) as usize];
-                let follower = Follower::open(Path::new(FILE), &self.disk.told(&Options::default()))?;
+                let mut follower = Follower::open(Path::new(FILE), &self.disk.told(&Options::default()))?;
+                // Nothing that a crash leaves may pass for damage.
+                if let Some(damage) = follower.check()?.into_iter().next() {
+                    return Err(StoreError::Damaged(damage));
+                }
                 none.insert(follower.simulated(bytes, self.planted))
             }
         };

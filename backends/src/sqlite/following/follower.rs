@@ -1,5 +1,5 @@
 //! The steps of a follower. Its driver sends what [`Follower::request`] returns, and hands the reply to
-//! [`Follower::receive`]. After an error it opens a new follower.
+//! [`Follower::receive`]. It calls [`Follower::check`] at the start and after an error, and [`Follower::scrub`] now and then.
 //!
 //! The list of the forgotten gets its name first, then the personal values, then the backup. A restore takes later
 //! values and a later list, so the three fit together after a crash at any point.
@@ -11,6 +11,7 @@ use rusqlite::Connection;
 
 use super::{
     apply, notes,
+    scrub::Scrub,
     twins::{Twins, create_private},
     values,
     wire::{Cursor, Head, Outcome, REPLY_BYTES_MAX, Request, RowReader, Summary},
@@ -58,14 +59,17 @@ pub enum Step {
 /// Keeps a backup current.
 #[derive(Debug)]
 pub struct Follower {
-    backup: Twins,
-    values: Twins,
-    options: Options,
+    pub(super) backup: Twins,
+    pub(super) values: Twins,
+    pub(super) options: Options,
+    pub(super) scrub: Scrub,
+    /// What a damaged backup holds, while it is copied from the bus again.
+    pub(super) replaces: Option<Cursor>,
     /// The last reply, and where it began. After a swap, it is what the twin lacks.
     last: Option<(Cursor, Vec<u8>)>,
     /// The size of the next reply, and the limit of that.
     bytes: usize,
-    bytes_max: usize,
+    pub(super) bytes_max: usize,
     awaits_reply: bool,
     planted: Planted,
     _lock: Held,
@@ -92,6 +96,8 @@ impl Follower {
             values: Twins::recover(values_beside(&path), &options)?,
             backup: Twins::recover(path, &options)?,
             options,
+            scrub: Scrub::default(),
+            replaces: None,
             last: None,
             bytes: REPLY_BYTES_MAX,
             bytes_max: REPLY_BYTES_MAX,
@@ -156,7 +162,7 @@ impl Follower {
         if !summary.is_whole {
             return Ok(Step::Behind { position: Position(summary.head.position as u64), end });
         }
-        if has_rows || request.kept.as_ref() != Some(&request.after) {
+        if has_rows || !self.backup.is_named || request.kept.as_ref() != Some(&request.after) {
             self.publish(&summary)?;
         }
         Ok(Step::Current(end))
@@ -185,7 +191,7 @@ impl Follower {
     }
 
     /// A swap would take the file away from a bus that was started on it.
-    fn refuse_store(&self) -> Result<(), StoreError> {
+    pub(super) fn refuse_store(&self) -> Result<(), StoreError> {
         if self.options.files().exists(&beside(&self.backup.path, "-spare")) {
             return Err(refusal(&self.backup.path, "is used as the store of a bus; follow into a new file"));
         }
@@ -202,7 +208,7 @@ impl Follower {
     }
 
     /// Brings the twin of the values up to date, so that a forgetting reaches it without the bus. Returns its head.
-    fn catch_up_values(&self) -> Result<Head, StoreError> {
+    pub(super) fn catch_up_values(&self) -> Result<Head, StoreError> {
         if !self.values.is_named && !self.values.has_twin() {
             return Ok(Head::default());
         }
@@ -220,6 +226,7 @@ impl Follower {
             twin.execute_batch(notes::TABLE).map_err(error::map)?;
             if !lacks_values(&twin, values)? {
                 return Ok(Request {
+                    kept: self.replaces.clone(),
                     after: Cursor::of(&twin)?,
                     read_at: apply::read_at(&twin)?,
                     ..Request::default()
@@ -268,6 +275,17 @@ impl Follower {
         transaction.commit()
     }
 
+    /// Gives the twin all that the backup has, unless the twin is ahead.
+    pub(super) fn level_twin(&mut self) -> Result<(), StoreError> {
+        let (named, twin) = (self.backup.open_named()?, self.backup.open_twin()?);
+        if !Cursor::of(&twin)?.is_in(&named)? {
+            return Ok(());
+        }
+        let transaction = Transaction::to_write(&twin)?;
+        self.catch_up_backup(&twin, &Cursor::of(&named)?)?;
+        transaction.commit()
+    }
+
     /// Brings the twin to a cursor, from the last reply or else from the backup.
     fn catch_up_backup(&mut self, twin: &Connection, to: &Cursor) -> Result<(), StoreError> {
         let mut last = self.last.take();
@@ -289,7 +307,11 @@ impl Follower {
     /// Gives the twins their names. The first copy is checked whole, as every backup is.
     fn publish(&mut self, summary: &Summary) -> Result<(), StoreError> {
         if !self.backup.is_named {
-            Db::new(self.backup.open_twin()?).verify()?;
+            let verified = Db::new(self.backup.open_twin()?).verify();
+            if matches!(verified, Err(StoreError::Damaged(_))) {
+                self.backup.discard_twin()?;
+            }
+            verified?;
         }
         self.refuse_store()?;
         if summary.has_personal {
@@ -299,7 +321,7 @@ impl Follower {
         self.backup.swap()
     }
 
-    /// Writes the list of the forgotten, if the twin has new entries. No entry is ever dropped.
+    /// Writes the list of the forgotten, if the twin has new entries.
     fn write_list(&self) -> Result<(), StoreError> {
         let (files, path) = (self.options.files(), list::beside(&self.backup.path));
         let mut twin = Db::new(self.backup.open_twin()?);
@@ -309,10 +331,17 @@ impl Follower {
         {
             return Ok(());
         }
+        self.write_list_of(&mut twin)
+    }
+
+    /// Adds the entries of a copy to the list of the forgotten. Only lines that are no entries are dropped.
+    pub(super) fn write_list_of(&self, copy: &mut Db) -> Result<(), StoreError> {
+        let (files, path) = (self.options.files(), list::beside(&self.backup.path));
         let told = |error| io_error(&path, &error);
-        let mut content = String::from_utf8_lossy(&files.read(&path).map_err(told)?.unwrap_or_default()).into_owned();
+        let listed = list::read(&files.read(&path).map_err(told)?.unwrap_or_default());
+        let mut content: String = listed.iter().flatten().map(list::Entry::line).collect();
         let known: BTreeSet<String> = content.split_inclusive('\n').map(str::to_owned).collect();
-        let (entries, _) = twin.snapshot(|snapshot| list::of_log(|query| snapshot.query(query)))?;
+        let (entries, _) = copy.snapshot(|snapshot| list::of_log(|query| snapshot.query(query)))?;
         content.extend(entries.iter().map(list::Entry::line).filter(|line| !known.contains(line)));
         let partial = beside(&path, ".partial");
         files.remove(&partial).map_err(told)?;
@@ -341,7 +370,7 @@ impl Follower {
 }
 
 /// Whether the copy has events whose personal values may be missing.
-fn lacks_values(copy: &Connection, values: &Head) -> Result<bool, StoreError> {
+pub(super) fn lacks_values(copy: &Connection, values: &Head) -> Result<bool, StoreError> {
     Ok(values.position < row::end(copy)?.0 as i64 && personal::has_tables(copy)?)
 }
 

@@ -19,17 +19,26 @@
 //! | `values` | the file of personal values |
 //! | `twins` | two copies of a file that take turns |
 //! | `readers` | whether another process still reads a copy |
+//! | `damage`, `mending` | whether a file is sound; checking and mending all files |
+//! | `scrub`, `walk` | comparing the copies in the background; reading a table in slices |
+//! | `fallback` | restoring from a twin |
 
 mod apply;
+pub(super) mod damage;
+pub(super) mod fallback;
 mod follower;
+mod mending;
 pub(super) mod notes;
 pub(super) mod readers;
+mod scrub;
 pub(super) mod source;
 #[cfg(test)]
 mod tests;
 mod twins;
 mod values;
+mod walk;
 mod wire;
 
 pub use follower::{Follower, Step};
+pub(crate) use wire::Summary;
 pub use wire::{Outcome, Request};

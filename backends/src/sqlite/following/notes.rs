@@ -151,6 +151,16 @@ pub(super) fn are_complete(connection: &Connection) -> Result<bool, StoreError> 
     Ok(stored_term(connection)? == Note::last(connection)?.term)
 }
 
+/// Checks each note against its checksum.
+pub(super) fn check_all(connection: &Connection) -> Result<(), StoreError> {
+    let mut statement = connection.prepare("SELECT * FROM notes").map_err(error::map)?;
+    let mut rows = statement.query([]).map_err(error::map)?;
+    while let Some(row) = rows.next().map_err(error::map)? {
+        Changed::read(row)?;
+    }
+    Ok(())
+}
+
 /// SQLite knows it without reading, once the connection has read anything in this transaction.
 pub(super) fn has_table(connection: &Connection) -> Result<bool, StoreError> {
     connection.table_exists(Some("main"), "notes").map_err(error::map)

@@ -21,7 +21,7 @@ use crate::sqlite::{
 };
 
 /// The twin.
-const NEXT: &str = ".next";
+pub(super) const NEXT: &str = ".next";
 /// The twin, as long as no copy has the name.
 const FIRST: &str = ".partial";
 /// A new twin, until it is complete.
@@ -36,7 +36,7 @@ const BYTES_PER_WAIT: u64 = 32 << 20;
 #[derive(Debug)]
 pub(super) struct Twins {
     pub(super) path: PathBuf,
-    /// Whether a copy has the name yet.
+    /// Whether a copy has the name yet. A damaged one does not count while it is copied from the bus again.
     pub(super) is_named: bool,
     /// For how many steps the twin has had a reader.
     waits: u64,
@@ -68,6 +68,11 @@ impl Twins {
 
     pub(super) fn has_twin(&self) -> bool {
         self.files.exists(&self.twin())
+    }
+
+    /// Whether there is a twin that may be written.
+    pub(super) fn has_free_twin(&self) -> bool {
+        self.has_twin() && !self.files.has_readers(&self.twin())
     }
 
     /// Whether a reader keeps the twin from being written in this step.
@@ -111,6 +116,8 @@ impl Twins {
     /// Gives the name to the twin, which must be closed. At any moment the name leads to one of the two.
     pub(super) fn swap(&mut self) -> Result<(), StoreError> {
         if !self.is_named {
+            // A damaged file may have left its twin.
+            self.discard_if_there(NEXT)?;
             return self.replace();
         }
         let former = beside(&self.path, FORMER);
@@ -131,14 +138,47 @@ impl Twins {
         self.remove(&beside(&self.twin(), "-journal"))
     }
 
+    /// Removes a copy from the bus that was begun for a damage, and is not needed any more.
+    pub(super) fn discard_first_copy(&self) -> Result<(), StoreError> {
+        self.discard_if_there(FIRST)
+    }
+
+    /// Gives the named copy a further name, if there is such a copy.
+    pub(super) fn keep_as(&self, name: &Path) -> Result<(), StoreError> {
+        self.remove(name)?;
+        if self.is_named { self.told(self.files.link(&self.path, name)) } else { Ok(()) }
+    }
+
+    /// Asks the system to drop both copies from its cache.
+    pub(super) fn evict(&self) {
+        #[cfg(target_os = "linux")]
+        for path in [&self.path, &self.twin()] {
+            if self.options.vfs.is_none()
+                && let Ok(file) = File::open(path)
+            {
+                // It is only advice, which the system may ignore anyway.
+                let _ = rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::DontNeed);
+            }
+        }
+    }
+
     pub(super) fn discard_both(&mut self) -> Result<(), StoreError> {
         self.discard_twin()?;
         self.is_named = false;
         self.remove(&self.path)
     }
 
-    fn twin(&self) -> PathBuf {
+    pub(super) fn twin(&self) -> PathBuf {
         beside(&self.path, if self.is_named { NEXT } else { FIRST })
+    }
+
+    fn discard_if_there(&self, ending: &str) -> Result<(), StoreError> {
+        let path = beside(&self.path, ending);
+        if self.files.exists(&path) {
+            self.remove(&path)?;
+            self.remove(&beside(&path, "-journal"))?;
+        }
+        Ok(())
     }
 
     fn remove(&self, path: &Path) -> Result<(), StoreError> {

@@ -39,7 +39,8 @@ pub(super) struct Cursor {
 pub struct Request {
     /// Tells this follower from others.
     pub name: String,
-    /// How long ago the backup was last known to hold everything; none if it has not since the follower's start.
+    /// How long ago the backup was last known to hold everything; none if it has not since the follower's start, or
+    /// since it found damage.
     pub lag_ms: Option<u64>,
     /// What the backup holds; none until the first copy is complete.
     pub(super) kept: Option<Cursor>,
@@ -56,6 +57,11 @@ impl Request {
     /// Where the log of the backup ends, durably.
     pub fn position(&self) -> Position {
         Position(self.kept.as_ref().map_or(0, |kept| kept.head.position as u64))
+    }
+
+    /// Whether the backup is sound, and holds all of a store.
+    pub(crate) fn holds(&self, store: &Summary) -> bool {
+        self.lag_ms.is_some() && self.kept.as_ref() == Some(&store.store)
     }
 
     /// Returns the request as it is sent.

@@ -12,7 +12,7 @@ use rusqlite::{Connection, Row, types::ValueRef};
 use crate::sqlite::error;
 
 /// Finds what `integrity_check` finds. Only within a transaction.
-pub(super) fn check(connection: &Connection) -> Result<(), StoreError> {
+pub(in crate::sqlite) fn check(connection: &Connection) -> Result<(), StoreError> {
     judge(connection, "quick_check(1)")?;
     let tables: Vec<String> = connection
         .prepare("SELECT DISTINCT own.name FROM sqlite_schema AS own, pragma_index_list(own.name) WHERE type = 'table'")
@@ -32,7 +32,7 @@ pub(super) fn judge(connection: &Connection, pragma: &str) -> Result<(), StoreEr
     if found == "ok" { Ok(()) } else { Err(StoreError::Damaged(found)) }
 }
 
-fn quoted(name: &str) -> String {
+pub(in crate::sqlite) fn quoted(name: &str) -> String {
     format!("\"{}\"", name.replace('"', "\"\""))
 }
 

@@ -1,7 +1,7 @@
 //! Checking a whole file: every page, every index against its table, every row's checksum, every head against the log.
 //! It costs as much as reading the file, so only small files are checked when they are opened.
 
-mod indexes;
+pub(super) mod indexes;
 
 use std::ops::ControlFlow;
 

@@ -1,5 +1,7 @@
 //! A follower on the system's files. Crashes within its writes are the simulator's part.
 
+mod damage;
+
 use std::{fs, path::Path, sync::Arc};
 
 use dacapo_core::{
@@ -88,10 +90,20 @@ impl Site {
         });
     }
 
-    /// Starts a follower, and runs it until it is current or stops.
-    fn follow(&mut self) -> Step {
+    fn follower(&self) -> Follower {
         let follower = Follower::open(&self.scratch.join("copy.db"), &Options::default()).unwrap();
-        let mut follower = follower.simulated(32 << 10, Planted::NONE);
+        follower.simulated(32 << 10, Planted::NONE)
+    }
+
+    /// Starts a follower on sound files.
+    fn follow(&mut self) -> Step {
+        let mut follower = self.follower();
+        assert_eq!(follower.check().unwrap(), [""; 0]);
+        self.run(&mut follower)
+    }
+
+    /// Runs a follower until it is current or stops.
+    fn run(&mut self, follower: &mut Follower) -> Step {
         for _ in 0..100 {
             let Some(request) = follower.request().unwrap() else { continue };
             let reply = self.store.changes(&request.to_json()).unwrap();
@@ -283,4 +295,24 @@ fn a_reply_that_was_damaged_on_its_way_is_not_written() {
     assert!(follower.receive(&request, reply).is_err());
     drop(follower);
     site.catches_up();
+}
+
+#[test]
+fn the_view_of_an_older_release_is_mended_in_store_and_backup() {
+    let mut site = Site::new("follow-view");
+    site.publish(1, "Hopper");
+    site.catches_up();
+    let view = |file: &Connection| -> String {
+        file.query_row("SELECT sql FROM sqlite_schema WHERE name = 'log'", [], |row| row.get(0)).unwrap()
+    };
+    let copy = site.scratch.join("copy.db");
+    let right = view(&site.store.db.lock().connection);
+    assert!(right.contains("%Y-%m-%dT%H:%M:%SZ"));
+    let older = format!("DROP VIEW log; {}", right.replace("%Y-%m-%dT%H:%M:%SZ", "%FT%TZ"));
+    site.store.db.lock().connection.execute_batch(&older).unwrap();
+    Connection::open(&copy).unwrap().execute_batch(&older).unwrap();
+    site.store.recover().unwrap();
+    site.catches_up();
+    assert_eq!(view(&site.store.db.lock().connection), right);
+    assert_eq!(view(&Connection::open(&copy).unwrap()), right);
 }

@@ -1,0 +1,104 @@
+//! Whether one file of a following backup is sound. Nothing is changed here.
+
+use std::{
+    ops::{ControlFlow, RangeInclusive},
+    path::Path,
+};
+
+use dacapo_core::{Event, Position, store::StoreError};
+use rusqlite::Connection;
+
+use super::{apply, notes, values, wire::Cursor};
+use crate::sqlite::{Db, error, personal, rows::row, schema, verify::indexes};
+
+/// Events that are read in one walk.
+const WALK: u64 = 4_096;
+
+/// Returns what is wrong with a file, given the result of its check. A file that cannot be read counts as damaged.
+pub(super) fn told(path: &Path, checked: Result<(), StoreError>) -> Result<Option<String>, StoreError> {
+    match checked {
+        Ok(()) => Ok(None),
+        Err(StoreError::Damaged(why) | StoreError::Io(why)) => {
+            let shown = path.display();
+            let why = why.trim_start_matches(&format!("{shown}: ")).replace("*** in database main ***\n", "");
+            Ok(Some(format!("{shown} is damaged ({})", why.replace('\n', "; "))))
+        }
+        Err(error) => Err(error),
+    }
+}
+
+/// Whether a copy is the store as of one commit. A twin that catches up is not.
+pub(in crate::sqlite) fn is_whole(copy: &Connection) -> Result<bool, StoreError> {
+    Ok(apply::read_at(copy)? == Cursor::default())
+}
+
+/// Checks all that a restore would, and the notes.
+pub(super) fn check_backup(copy: Connection) -> Result<(), StoreError> {
+    check_marks(&copy)?;
+    if !is_whole(&copy)? {
+        return check_pages(copy);
+    }
+    notes::check_all(&copy)?;
+    let mut copy = Db::new(copy);
+    copy.verify()?;
+    match copy.verify_chain(None)?.altered {
+        Some(altered) => Err(StoreError::Damaged(format!("position {}: {}", altered.position, altered.why))),
+        None => Ok(()),
+    }
+}
+
+/// Checks a file of personal values against their hashes in a sound backup.
+pub(super) fn check_values(file: Connection, backup: Connection) -> Result<(), StoreError> {
+    values::head(&file).map_err(error::map)?;
+    let end = row::end(&backup)?.0;
+    check_events(&mut Db::new(backup), Some(&file), 1..=end)?;
+    check_pages(file)
+}
+
+/// Checks what holds in every SQLite file: its pages, and its indexes against their tables.
+pub(super) fn check_pages(file: Connection) -> Result<(), StoreError> {
+    Db::new(file).snapshot(|snapshot| indexes::check(snapshot.connection))
+}
+
+/// Checks events against their checksums, and their personal values against their hashes.
+pub(super) fn check_events(
+    backup: &mut Db,
+    values: Option<&Connection>,
+    positions: RangeInclusive<u64>,
+) -> Result<(), StoreError> {
+    let end = *positions.end();
+    for first in positions.step_by(WALK as usize) {
+        let walk: Vec<Position> = (first..=end.min(first + WALK - 1)).map(Position).collect();
+        let mut checked = Ok(());
+        backup.snapshot(|snapshot| {
+            snapshot.events(&walk, |event| {
+                if let Some(values) = values {
+                    checked = check_values_of(&event, values);
+                }
+                if checked.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+            })
+        })?;
+        checked?;
+    }
+    Ok(())
+}
+
+fn check_values_of(event: &Event, values: &Connection) -> Result<(), StoreError> {
+    if dacapo_core::personal::parts(event).is_empty() {
+        return Ok(());
+    }
+    personal::shown(values, Event::clone(&dacapo_core::personal::stored(event))).map(drop)
+}
+
+/// The file of a newer release is not judged, since its rules are not known.
+pub(super) fn check_marks(copy: &Connection) -> Result<(), StoreError> {
+    let application: i32 = copy.pragma_query_value(None, "application_id", |row| row.get(0)).map_err(error::map)?;
+    let version = schema::version(copy)?;
+    if application != schema::APPLICATION_ID || version < schema::VERSION {
+        return Err(StoreError::Damaged("its header is not that of a store".to_owned()));
+    }
+    if version > schema::TIMERS {
+        return Err(StoreError::NotAStore("the backup was written by a newer Dacapo; upgrade this one".to_owned()));
+    }
+    Ok(())
+}
