@@ -4,6 +4,7 @@
 //! limit, so a figure may be a lower bound, and then says so. Nothing is decided by these figures.
 
 mod backlog;
+mod clock_jumps;
 mod failed_calls;
 mod log;
 mod old_events;
@@ -26,6 +27,7 @@ use serde::{Deserialize, Serialize};
 
 use self::{backlog::Backlog, log::at_once};
 pub use self::{
+    clock_jumps::ClockJump,
     failed_calls::FailedCalls,
     old_events::OldEvents,
     read_models::StaleReadModel,
@@ -33,7 +35,7 @@ pub use self::{
     unknown_calls::UnknownCall,
     untaken::UntakenTimer,
 };
-pub(crate) use self::{log::Log, sightings::Sightings, timers::timers_of_key};
+pub(crate) use self::{clock_jumps::ClockWatch, log::Log, sightings::Sightings, timers::timers_of_key};
 use crate::{Standing, cluster::ClockSkew};
 
 /// What waits in a whole log.
@@ -77,6 +79,9 @@ pub struct Overview {
     /// The clock of the bus is far from that of its database; none if a store tells.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clock_skew: Option<ClockSkew>,
+    /// The latest large jumps of the bus's clock in the last two days, the earliest first; none if a store tells.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub clock_jumps: Vec<ClockJump>,
 }
 
 /// What waits for one service.
@@ -168,6 +173,9 @@ pub struct KeyOverview {
     /// The clock of the bus is far from that of its database; none if a store tells.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clock_skew: Option<ClockSkew>,
+    /// The latest large jumps of the bus's clock in the last two days, the earliest first; none if a store tells.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub clock_jumps: Vec<ClockJump>,
 }
 
 impl Overview {
@@ -261,6 +269,7 @@ impl Overview {
             past_timers_capped: more_failed || more_untaken,
             untaken_types: BTreeSet::new(),
             clock_skew: None,
+            clock_jumps: Vec::new(),
         })
     }
 }
@@ -319,7 +328,14 @@ impl KeyOverview {
     pub fn of_store(store: &mut dyn Reader, facts: &LaneFacts) -> Result<Self, StoreError> {
         let ground = facts.ground(store)?;
         let (timers, timers_capped) = at_once(timers_of_key(&mut Log::Store(store), &facts.key, &ground.head))?;
-        Ok(Self { lane: why::explain(facts, &ground), last_status: None, timers, timers_capped, clock_skew: None })
+        Ok(Self {
+            lane: why::explain(facts, &ground),
+            last_status: None,
+            timers,
+            timers_capped,
+            clock_skew: None,
+            clock_jumps: Vec::new(),
+        })
     }
 }
 

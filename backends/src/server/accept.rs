@@ -87,7 +87,7 @@ pub(super) async fn run<L: Listener>(
             refused.push_back(connections.spawn(serve(io, Refused { connections_max }, Arc::clone(&shared))));
         }
     };
-    dacapo_http::accept_from(listener, shared.closing(), spawn).await;
+    dacapo_http::accept_from(listener, shared.closing_to_followers(), spawn).await;
 }
 
 async fn serve_admitted<I>(io: I, service: Admitted, shared: Arc<Shared>)
@@ -97,7 +97,7 @@ where
     let of_follower = Arc::clone(&service.permit.of_follower);
     let cut_off = async {
         of_follower.notified().await;
-        shared.closing().await;
+        shared.closing_to_followers().await;
     };
     tokio::select! {
         biased;
@@ -115,7 +115,7 @@ where
     let config = &shared.config;
     let deadlines = Deadlines { headers: config.header_deadline, reading: Some(config.write_deadline) };
     let dated = !shared.world.hooks.recording();
-    serve_connection(io, service, deadlines, dated, shared.closing()).await;
+    serve_connection(io, service, deadlines, dated, shared.closing_to_followers()).await;
 }
 
 /// How many connections there may be. What this machine allows is none of a simulation's business.

@@ -51,7 +51,7 @@ pub struct ServerConfig {
     pub write_deadline: Duration,
     /// How long a shutdown waits for owners to answer what was delivered to them; nothing more is delivered meanwhile.
     pub drain_deadline: Duration,
-    /// How long a shutdown waits for commits under way, and then for connections to end.
+    /// How long a shutdown waits for commits under way, then for following backups, and then for connections to end.
     pub shutdown_deadline: Duration,
     /// The first wait before recovering a bus that stopped; it doubles up to `restart_max`.
     pub restart_first: Duration,

@@ -271,6 +271,9 @@ impl<'a> Driver<'a> {
     async fn turn(&mut self, input: Input) -> Result<(), DriverEnd> {
         self.shared.pause().await;
         let now = self.shared.world.clock.now();
+        if let Some(jump) = self.shared.clock_watch().observe(now, || self.shared.position.get()) {
+            tracing::warn!("{jump}");
+        }
         if let Some(node) = self.shared.node() {
             self.bus.delay_timers(node.timer_delay(now));
         }

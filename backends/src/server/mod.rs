@@ -16,6 +16,7 @@
 //! | `old` | the protocol of the platform that Dacapo succeeds |
 //! | `outbox` | frames that wait to be sent on a connection |
 //! | `full_disk` | what is answered while the disk is full |
+//! | `followers` | letting following backups catch up at a shutdown |
 //! | `standby` | what is answered while another bus leads |
 //! | `permit` | a connection's share of the limit, and its user |
 //! | `rate` | how much a connection, and all of a token, may send in a second |
@@ -34,6 +35,7 @@ pub mod admission;
 mod config;
 mod descriptors;
 mod driver;
+mod followers;
 mod full_disk;
 mod http;
 mod metrics;
@@ -124,7 +126,8 @@ pub enum ServeError {
 ///
 /// A bus that can go no further is dropped, with all its connections, and recovered from the store after a back-off;
 /// meanwhile `/readyz` says 503. When asked to end, the server takes nothing new, waits for the commits under way,
-/// says `closing` to everyone and returns. When a hook says [`Verdict::Die`] it returns at once and does nothing more
+/// says `closing` to everyone, lets following backups catch up, and returns.
+/// When a hook says [`Verdict::Die`] it returns at once and does nothing more
 /// at all. Dropping the future ends the server the same way, like a kill.
 ///
 /// With a [`Member`](crate::cluster::Member) as its port the server stands by whenever it does not lead.
@@ -268,6 +271,7 @@ async fn live(parts: Parts<Accept>, old_clients: Option<OldClients>) -> Result<(
         if shared.access.holds_timers() {
             bus = bus.with_timers_held();
         }
+        shared.expect_follower();
         shared.phase.set(Phase::Ready { term });
         match Driver::new(&shared, bus, term).run(&mut inbox, &mut shutdown).await {
             DriverEnd::Stopped { reason, .. } if shared.node().is_some() => {
@@ -304,7 +308,12 @@ async fn live(parts: Parts<Accept>, old_clients: Option<OldClients>) -> Result<(
         if let Some(member) = shared.port.member() {
             member.give_up().await;
         }
-        close_connections(&shared, inbox, accepting).await;
+        close_inbox(inbox).await;
+        if result.is_ok() {
+            shared.await_followers().await;
+        }
+        shared.dismiss_followers();
+        close_connections(&shared, accepting).await;
         let reason = result.as_ref().map_or_else(ToString::to_string, |()| "it was asked to".to_owned());
         shared.world.record(What::Stopped { reason });
     }
@@ -320,8 +329,7 @@ impl Drop for Presence {
     }
 }
 
-/// Waits until queued frames are written; clients that do not read in time are disconnected.
-async fn close_connections(shared: &Shared, mut inbox: mpsc::Receiver<Arrival>, mut accepting: JoinSet<()>) {
+async fn close_inbox(mut inbox: mpsc::Receiver<Arrival>) {
     inbox.close();
     while let Some(arrival) = inbox.recv().await {
         // It came too late for the bus; nobody waits for an answer that cannot come.
@@ -329,6 +337,10 @@ async fn close_connections(shared: &Shared, mut inbox: mpsc::Receiver<Arrival>, 
             outbox.close(CloseReason { code: 1_001, reason: "closing" });
         }
     }
+}
+
+/// Waits until queued frames are written; clients that do not read in time are disconnected.
+async fn close_connections(shared: &Shared, mut accepting: JoinSet<()>) {
     let all_gone = async {
         while accepting.join_next().await.is_some() {}
         shared.sockets_gone().await;

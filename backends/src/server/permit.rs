@@ -16,7 +16,7 @@ pub(super) struct Permit {
     pub(super) of_token: Option<Arc<TokenShare>>,
     /// Where it comes from, if rights may depend on that, or the hooks want to know.
     pub(super) peer: Option<SocketAddr>,
-    /// Notified once a follower uses the connection. A shutdown does not wait until a follower has read its response.
+    /// Notified once a follower uses the connection. A shutdown cuts it off once its time to catch up is over.
     pub(super) of_follower: Arc<Notify>,
 }
 

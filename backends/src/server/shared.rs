@@ -1,7 +1,7 @@
 //! What connections and routes share with the driver: the queue to the bus, and the phase that the bus is in.
 
 use std::sync::{
-    Arc,
+    Arc, Mutex, MutexGuard, PoisonError,
     atomic::{AtomicU64, Ordering},
 };
 
@@ -21,11 +21,15 @@ use tokio::{
 use super::{
     access::Access,
     config::ServerConfig,
+    followers::Followers,
     metrics::Metrics,
     outbox::{Item, Outbox},
     permit::Permit,
 };
-use crate::{overview::Sightings, port::StorePort};
+use crate::{
+    overview::{ClockJump, ClockWatch, Sightings},
+    port::StorePort,
+};
 
 /// What the server is doing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -91,6 +95,8 @@ pub(super) struct Shared {
     /// Of a standby: it knows every revocation that the log showed at this time.
     pub(super) tokens_as_of: FairWatch<Option<dacapo_core::Timestamp>>,
     pub(super) sightings: FairWatch<Sightings>,
+    pub(super) followers: FairWatch<Followers>,
+    clock_watch: Mutex<ClockWatch>,
     /// One backup at a time: each takes as much of the disk as the store holds.
     pub(super) backups: Arc<Semaphore>,
     inbox: mpsc::Sender<Arrival>,
@@ -136,6 +142,8 @@ impl Shared {
             position: FairWatch::new(Position::ZERO),
             tokens_as_of: FairWatch::new(None),
             sightings: FairWatch::new(Sightings::default()),
+            followers: FairWatch::new(Followers::default()),
+            clock_watch: Mutex::default(),
             backups: Arc::new(Semaphore::new(1)),
             inbox,
             inbox_room,
@@ -166,6 +174,14 @@ impl Shared {
 
     pub(super) fn phase(&self) -> Phase {
         self.phase.get()
+    }
+
+    pub(super) fn clock_watch(&self) -> MutexGuard<'_, ClockWatch> {
+        self.clock_watch.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn clock_jumps(&self) -> Vec<ClockJump> {
+        self.clock_watch().recent(self.world.clock.now().monotonic)
     }
 
     /// How many arrivals wait for the driver.

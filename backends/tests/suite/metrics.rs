@@ -169,6 +169,7 @@ async fn the_manual_names_every_metric_and_the_dashboard_no_other() {
         left_out,
         [
             "dacapo_call_failed_timestamp_seconds",
+            "dacapo_clock_jumps_total",
             "dacapo_denied_total",
             "dacapo_paced_total",
             "dacapo_position",

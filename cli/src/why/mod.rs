@@ -88,6 +88,9 @@ fn show_key(terminal: &Terminal, arguments: &WhyArguments, service: &ServiceName
     if let Some(skew) = why.clock_skew.filter(|_| !why.timers.is_empty()) {
         terminal.sentence(format_args!("But {skew}."));
     }
+    for jump in &why.clock_jumps {
+        terminal.sentence(format_args!("Warning: {jump}."));
+    }
     terminal.line(format_args!("{} {}", strong("What to do:"), why.lane.help));
     Ok(())
 }

@@ -119,6 +119,9 @@ fn print_timers(terminal: &Terminal, overview: &Overview) {
     if let Some(skew) = overview.clock_skew {
         terminal.status("clock", skew);
     }
+    for jump in &overview.clock_jumps {
+        terminal.status("clock", jump);
+    }
     let mut overdue = Groups::default();
     for timer in &overview.overdue_timers {
         overdue.add(format!("{} of {}", timer.name, timer.source), &timer.key, Some(timer.due));

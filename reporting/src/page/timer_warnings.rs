@@ -10,6 +10,7 @@ pub(super) fn show(context: &PageContext<'_>, overview: &Overview) -> Markup {
         @if overview.failed_ticks_capped { p.faint { "Only the latest reports of failed ticks were read." } }
         @if overview.past_timers_capped { p.faint { "Only the latest failed and untaken timers were read." } }
         @if let Some(skew) = overview.clock_skew { p.alert role="alert" { "The clocks differ: " (skew) "." } }
+        @for jump in &overview.clock_jumps { p.alert role="alert" { "Warning: " (jump) "." } }
         @for model in &overview.stale_read_models {
             p.alert role="alert" { (parts::service(context, model.service.as_str())) ": the read model " (model) "." }
         }

@@ -25,6 +25,9 @@ use crate::{
     sqlite::following::{Outcome, Request},
 };
 
+/// The route of followers.
+pub(super) const CHANGES: &str = "/v1/backup/changes";
+
 /// The header that tells what is in the backup, as JSON.
 const HEADER: &str = "dacapo-backup";
 const MEDIA_TYPE: &str = "application/vnd.sqlite3";
@@ -95,6 +98,7 @@ pub(super) async fn changes(
     let outcome = Outcome::of(&reply)?;
     if matches!(outcome, Outcome::Rows(_)) {
         note_lag(&shared, &request, asked_at);
+        shared.note_follower(request);
     }
     if outcome == Outcome::NoNotes {
         shared.port.note_changes().await?;

@@ -12,7 +12,7 @@ use dacapo_core::{Position, Term, wire};
 use serde::Serialize;
 use tokio::time::timeout;
 
-use super::{HttpError, cookie, event_source, json};
+use super::{HttpError, backup, cookie, event_source, json};
 use crate::{
     cluster::{Node, Role},
     server::shared::{Phase, Shared},
@@ -43,6 +43,8 @@ pub(super) async fn gate(State(shared): State<Arc<Shared>>, request: Request, ne
                 Ok(position) => catch_up(&shared, position).await,
                 Err(error) => Err(error),
             }
+        } else if is_last_step_of_follower(&shared, &request) {
+            Ok(())
         } else {
             running(&shared)
         };
@@ -52,6 +54,11 @@ pub(super) async fn gate(State(shared): State<Arc<Shared>>, request: Request, ne
     let response = next.run(request).await;
     shared.pause().await;
     response
+}
+
+/// Whether a follower asks a bus that is shutting down, and lets it catch up.
+fn is_last_step_of_follower(shared: &Shared, request: &Request) -> bool {
+    request.uri().path() == backup::CHANGES && shared.phase() == Phase::Closing && shared.has_followers()
 }
 
 /// Fails unless this server has a bus that writes, or will have when there is space.

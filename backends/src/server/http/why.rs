@@ -39,6 +39,7 @@ pub(super) async fn overview(
     let overview = Overview::read(log, &facts, &shared.sightings.get(), end, now).await?;
     let mut overview = overview.with_next_timers(log, &facts).await?;
     overview.clock_skew = shared.clock_skew();
+    overview.clock_jumps = shared.clock_jumps();
     let mut explained = 0;
     for service in &mut overview.services {
         if explained < EXPLAINED_MAX
@@ -101,7 +102,14 @@ async fn explain(
     }
     let last_status = call.and_then(|call| call.last_status);
     Ok((
-        KeyOverview { lane, last_status, timers: Vec::new(), timers_capped: false, clock_skew: shared.clock_skew() },
+        KeyOverview {
+            lane,
+            last_status,
+            timers: Vec::new(),
+            timers_capped: false,
+            clock_skew: shared.clock_skew(),
+            clock_jumps: shared.clock_jumps(),
+        },
         ground.head,
     ))
 }

@@ -56,6 +56,8 @@ fn of_process(shared: &Shared, page: &mut MetricsPage) {
         "Frames that wait for the bus; an array counts as one.",
         shared.inbox_len() as u64,
     );
+    page.header("dacapo_clock_jumps_total", "Jumps of the bus's clock by more than 10 s.", "counter");
+    page.line("dacapo_clock_jumps_total", shared.clock_watch().count);
     if let Some(bytes) = resident_bytes() {
         page.gauge("process_resident_memory_bytes", "Memory of the process.", bytes);
     }
