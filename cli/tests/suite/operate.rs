@@ -1,6 +1,8 @@
 //! Operating a bus that is at work: restarting it, backing it up, asking why a lane stands still.
 
+mod alerts;
 mod backup_lag;
+mod following;
 mod restore;
 mod wrong_store;
 

@@ -1,0 +1,79 @@
+//! A following backup whose bus stops, or whose file is damaged.
+
+use std::{fs, os::unix::fs::FileExt as _, path::Path};
+
+use dacapo_backends::backup_lag::LatestBackup;
+
+use super::restore::ends;
+use crate::support::{Running, Scratch, dacapo, postgres::until};
+
+/// A bus that logs into the file `log`, and a follower that has caught up with it.
+struct Site {
+    bus: Running,
+    follower: Running,
+    url: String,
+    scratch: Scratch,
+}
+
+impl Site {
+    fn new(test: &str) -> Self {
+        let scratch = Scratch::new(test);
+        let log = fs::File::create(scratch.join("log")).expect("is made");
+        let mut bus =
+            Running::of(dacapo(&scratch).args(["serve", "--db", "bus.db", "--listen", "127.0.0.1:0"]).stderr(log));
+        let url = bus.line()["bus"].as_str().expect("says where").to_owned();
+        publish(&scratch, &url);
+        let follower = follow(&scratch, &url);
+        until("the backup is noted", || LatestBackup::of_store(&scratch.join("bus.db")).is_some());
+        Self { bus, follower, url, scratch }
+    }
+
+    /// Publishes a last event, and returns the log of the bus.
+    fn stop(&mut self) -> String {
+        publish(&self.scratch, &self.url);
+        assert_eq!(self.bus.end(), Some(0));
+        fs::read_to_string(self.scratch.join("log")).expect("can be read")
+    }
+}
+
+fn publish(directory: &Path, url: &str) {
+    ends(0, directory, &format!("publish --type Paid --key shop --bus {url}"));
+}
+
+fn follow(directory: &Path, url: &str) -> Running {
+    Running::start(directory, &["backup", "--follow", "--bus", url, "-o", "current.db"])
+}
+
+#[test]
+fn a_bus_that_stops_in_order_lets_its_follower_catch_up() {
+    let mut site = Site::new("stop-followed");
+    let log = site.stop();
+    assert!(log.contains("holds everything, up to position 2"), "{log}");
+    site.follower.kill();
+    assert!(ends(0, &site.scratch, "restore current.db --db new.db").contains("up to position 2"));
+}
+
+#[test]
+fn a_bus_that_stops_without_its_follower_says_what_the_backup_lacks() {
+    let mut site = Site::new("stop-unfollowed");
+    site.follower.kill();
+    let log = site.stop();
+    assert!(log.contains("may lack the events at positions 2 to 2"), "{log}");
+}
+
+#[test]
+fn a_follower_tells_of_damage_before_it_is_current_again() {
+    let mut site = Site::new("follower-mends");
+    assert!(
+        ends(0, &site.scratch, "doctor --db bus.db --listen 127.0.0.1:0").contains("on the same disk as the store")
+    );
+    site.follower.kill();
+    let file = fs::File::options().write(true).open(site.scratch.join("current.db")).expect("is there");
+    file.write_all_at(&[0; 4_096], 4_096).expect("is written");
+    drop(file);
+    assert!(ends(0, &site.scratch, "restore current.db --db new.db").contains("its twin current.db.next was restored"));
+    let mut follower = follow(&site.scratch, &site.url);
+    assert_eq!(follower.line()["state"], "damaged");
+    assert_eq!(follower.line()["state"], "current");
+    ends(0, &site.scratch, "verify --db current.db");
+}
