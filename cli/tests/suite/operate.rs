@@ -3,7 +3,8 @@
 mod alerts;
 mod backup_lag;
 mod following;
-mod restore;
+mod old_calls;
+pub(crate) mod restore;
 mod wrong_store;
 
 use std::{path::Path, time::Duration};

@@ -3,9 +3,11 @@
 //! The files below `released/` were made by the released binaries (`released/make`), and are never made again.
 //! docs/FORMATS.md tells when something is to be added.
 
+mod keys;
 mod programs;
 mod timers;
 mod trials;
+mod workflows;
 
 use std::{
     fs,
@@ -21,10 +23,16 @@ use dacapo_core::{
 };
 use dacapo_reporting::{log::Log, run::Run};
 
-use crate::support::{Running, Scratch, code, run, stderr, stdout};
+use crate::{
+    operate::restore::ends,
+    support::{Running, Scratch, code, run, stderr, stdout},
+};
 
-/// The commits that were released, oldest first.
+/// The commits that were released up to 0.4.0, oldest first. Each has files of all its formats.
 const RELEASED: [&str; 6] = ["dd4c435", "0e327dde", "9983553f", "62377ee3", "2414febd", "c302c72f"];
+
+/// The later ones. Of these, only what is new in their files is kept.
+const SINCE_0_5: &[&str] = &["38c33229"];
 
 /// The releases for a test that runs programs: the oldest of these, and with `DACAPO_THOROUGH` all.
 fn sample<'a>(releases: &'a [&'a str]) -> &'a [&'a str] {
@@ -325,7 +333,7 @@ fn plans_and_bugs_of_every_release_are_replayed() {
 
 #[test]
 fn journals_with_failures_merge_as_their_release_merged_them() {
-    for release in &RELEASED[5..] {
+    for release in RELEASED[5..].iter().chain(SINCE_0_5) {
         let scratch = Scratch::new("released-journals");
         fs::create_dir(scratch.join("services")).expect("can be made");
         put_text("shop.lua", &scratch.join("services/shop.lua"));

@@ -13,7 +13,7 @@ use crate::support::{
 
 /// What a command prints, without its line breaks.
 #[track_caller]
-pub(super) fn ends(expected: i32, directory: &Path, line: &str) -> String {
+pub(crate) fn ends(expected: i32, directory: &Path, line: &str) -> String {
     let output = run(directory, &line.split(' ').collect::<Vec<_>>());
     assert_eq!(code(&output), expected, "{line}: {output:?}");
     (stdout(&output) + &stderr(&output)).split_whitespace().collect::<Vec<_>>().join(" ")
@@ -124,9 +124,9 @@ fn bad_input_brings_nothing_back() {
 
 #[test]
 fn renewals_pass_with_each_way_of_bringing_back() {
-    // The seeds take the three ways in turn.
-    let seeds = dacapo_testkit::repeats(3, 6);
-    ends(0, &Scratch::new("restore-simulated"), &format!("sim renewals --seed 1 --seeds {seeds} --no-shrink"));
+    // The seeds take the ways in turn.
+    let seeds = dacapo_testkit::repeats(4, 6);
+    ends(0, &Scratch::new("restore-simulated"), &format!("sim renewals --seed 6 --seeds {seeds} --no-shrink"));
 }
 
 /// With personal fields, only their order tells the responses to its first calls apart. That depends on the time.

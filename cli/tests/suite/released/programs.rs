@@ -4,7 +4,7 @@
 
 use std::fs;
 
-use super::{RELEASED, flags_when_fixed, open_run, put, put_bug, put_text, sample};
+use super::{RELEASED, SINCE_0_5, flags_when_fixed, open_run, put, put_bug, put_text, sample};
 use crate::support::{
     code,
     programs::{compiled, scratch},
@@ -45,7 +45,7 @@ fn keep_their_verdicts(name: &str, releases: &[&str]) {
 
 #[test]
 fn failures_of_a_program_keep_their_verdicts() {
-    keep_their_verdicts("program", &RELEASED[1..]);
+    keep_their_verdicts("program", &[&RELEASED[1..], SINCE_0_5].concat());
 }
 
 #[test]

@@ -41,7 +41,7 @@ fn calls_at_the_end_of_a_chain_of_handlers_keep_the_keys_that_a_release_sent() {
         for store in ["chains/bus.store", "chains/unhandled.store"] {
             let scratch = Scratch::new("released-chains");
             put(release, store, &scratch.join("bus.db"));
-            make_the_calls(&scratch, "bus.db", &text(release, "chains/keys.txt"));
+            make_the_calls(&scratch, "billing.lua", "bus.db", &text(release, "chains/keys.txt"));
         }
     }
 }
@@ -59,23 +59,24 @@ fn goes_on(directory: &Path, store: &str, sent: &str) {
         ["overdue_timers", "next_timers"].map(|list| keys(overview[list].as_array().expect("is a list")));
     assert_eq!([overdue.clone(), next].concat(), ["ann", "bob"]);
 
-    let [mut bus, mut service] = make_the_calls(directory, store, sent);
+    let [mut bus, mut service] = make_the_calls(directory, "billing.lua", store, sent);
     until("each call has its response", || says(&["events", "type:Charged"]).len() == 3);
     until("what was due has fired", || keys(&says(&["events", "type:RenewalDue"])) == overdue);
     assert_eq!((service.end(), bus.end()), (Some(0), Some(0)));
     says(&["verify"]);
 }
 
-/// Starts the bus and the billing, and confirms their calls, which must be those of `sent`.
-fn make_the_calls(directory: &Path, store: &str, sent: &str) -> [Running; 2] {
+/// Starts the bus and a script, and confirms their calls, which must be those of `sent`.
+pub(super) fn make_the_calls(directory: &Path, script: &str, store: &str, sent: &str) -> [Running; 2] {
     let provider = TcpListener::bind("127.0.0.1:0").expect("listens");
     let outside = format!("payments=http://{}", provider.local_addr().expect("has one"));
-    put_text("billing.lua", &directory.join("billing.lua"));
+    put_text(script, &directory.join(script));
     let mut bus = Running::start(directory, &["serve", "--db", store, "--listen", "127.0.0.1:0"]);
     let at = bus.line()["bus"].as_str().expect("says where").replace("http", "ws");
-    let mut service = Running::start(directory, &["service", "billing.lua", "--bus", &at, "--outside", &outside]);
+    let mut service = Running::start(directory, &["service", script, "--bus", &at, "--outside", &outside]);
     service.line();
-    let calls: BTreeSet<String> = provider.incoming().take(3).map(|link| confirm(&link.expect("connects"))).collect();
+    let calls: BTreeSet<String> =
+        provider.incoming().take(sent.lines().count()).map(|link| confirm(&link.expect("connects"))).collect();
     assert_eq!(calls, sent.lines().map(str::to_owned).collect());
     [bus, service]
 }

@@ -4,7 +4,7 @@
 
 use std::{collections::BTreeSet, fs, path::Path};
 
-use super::{RELEASED, flags_when_fixed, folder, json, put, put_text, sample, text};
+use super::{RELEASED, SINCE_0_5, flags_when_fixed, folder, json, put, put_text, sample, text};
 use crate::support::{Scratch, code, programs::scratch, run, skip, stderr, stdout};
 
 /// A folder with the club that `released/make` has tested.
@@ -67,7 +67,7 @@ fn market(test: &str) -> Option<Scratch> {
 
 #[test]
 fn saved_trials_of_each_kind_fail_under_their_ids_until_their_acceptances_are_given() {
-    for release in &RELEASED[dacapo_testkit::repeats(RELEASED.len() - 1, 4)..] {
+    for release in RELEASED[dacapo_testkit::repeats(RELEASED.len() - 1, 4)..].iter().chain(SINCE_0_5) {
         let Some(market) = market("released-kinds") else { return };
         fs::create_dir(market.join("bugs")).expect("can be made");
         let mut ids = Vec::new();

@@ -1,0 +1,7 @@
+- { "property": "all_or_nothing", "message": "POST /deposits was **", "differs": ["safe of GET /stall","safe of table stall","till of GET /stall","till of table stall"], "reason": "" }
+- { "property": "as_if_in_turn", "message": "POST /sales was **", "differs": ["stock of GET /stall","stock of table stall"], "reason": "" }
+- { "property": "as_if_in_turn", "message": "POST /visits was **", "differs": ["visits of GET /stall"], "reason": "" }
+- { "property": "call_times_out", "message": "POST /receipts was **", "reason": "" }
+- { "property": "in_any_order", "message": "POST /hooks/paid was **", "differs": ["paid of GET /stall","paid of table stall"], "reason": "" }
+- { "property": "no_call_dropped", "message": "POST /receipts was **", "differs": ["calls of POST /letters to mail"], "reason": "" }
+- { "property": "twice_as_once", "message": "POST /hooks/paid was **", "differs": ["paid of GET /stall"], "reason": "" }

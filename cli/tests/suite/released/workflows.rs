@@ -1,0 +1,46 @@
+//! Plans of strict campaigns with calls, and the variants of their workflows.
+
+use std::fs;
+
+use super::{SINCE_0_5, ends, json, put, put_text, text};
+use crate::support::Scratch;
+
+/// A folder with the billing that `released/make` has tested, with this demand in its workload.
+fn invoices(demand: &str) -> Scratch {
+    let scratch = Scratch::new("released-invoices");
+    fs::create_dir(scratch.join("services")).expect("can be made");
+    put_text("invoices/services/billing.lua", &scratch.join("services/billing.lua"));
+    fs::write(scratch.join("workload.lua"), text("invoices", "workload.lua") + demand).expect("is written");
+    scratch
+}
+
+#[test]
+fn a_workflow_that_a_provider_has_stopped_is_stuck_again() {
+    for release in SINCE_0_5 {
+        let scratch = invoices("bus:ends_as_in_baseline()\n");
+        put(release, "workflows/stuck.json", &scratch.join("plan.json"));
+        assert!(ends(1, &scratch, "replay plan.json").contains("VIOLATED ends_as_in_baseline"), "{release}");
+    }
+}
+
+#[test]
+fn a_strict_plan_of_0_5_does_not_judge_own_keys() {
+    let (scratch, mut plan) = (invoices(""), json(SINCE_0_5[0], "workflows/restore.json"));
+    fs::write(scratch.join("plan.json"), plan.to_string()).expect("is written");
+    ends(0, &scratch, "replay plan.json --json");
+    plan["details"]["strict_own_keys"] = true.into();
+    fs::write(scratch.join("plan.json"), plan.to_string()).expect("is written");
+    assert!(ends(1, &scratch, "replay plan.json").contains("VIOLATED one_key_per_intent"));
+}
+
+#[test]
+fn the_variants_of_a_release_mark_the_workflows_of_a_store() {
+    for release in SINCE_0_5 {
+        let scratch = Scratch::new("released-variants");
+        put(release, "workflows/variants.json", &scratch.join("variants.json"));
+        put(release, "workflows/log.store", &scratch.join("bus.db"));
+        ends(0, &scratch, "export bus.db --variants variants.json -o endings.json");
+        let endings = fs::read_to_string(scratch.join("endings.json")).expect("is written");
+        assert!(endings.contains("\"reached\""), "{release}: {endings}");
+    }
+}
