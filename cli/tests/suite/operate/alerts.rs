@@ -31,6 +31,7 @@ const TROUBLES: &[(&str, &str, &str, &str)] = &[
     ("DacapoKeysParked", "dacapo_service_lanes_parked", ZERO, ONE),
     ("DacapoHandlerKeepsLosing", "dacapo_service_conflicts_in_a_row", ONE, HIGH),
     ("DacapoCallsPaused", "dacapo_service_calls_paused", ZERO, ONE),
+    ("DacapoCallMayOutliveKey", "dacapo_service_call_may_outlive_key", ZERO, ONE),
     ("DacapoCallsFailed", "dacapo_call_failed_timestamp_seconds", ZERO, GROWS),
     ("DacapoTimersOverdue", "dacapo_timers_overdue_seconds", ZERO, GROWS),
     ("DacapoTimerFailed", "dacapo_timers_failed", ZERO, ONE),
