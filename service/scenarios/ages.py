@@ -96,7 +96,8 @@ def a_long_history_of_calls_is_read_once(world):
 
 @rule()
 def a_call_that_a_restore_has_lost_keeps_its_age(world):
-    """Count the key lifetime from a call's `dacaporepeats`, which the bus gives to what is emitted again after a restore."""
+    """Count the key lifetime from a call's `dacaporepeats`, which the bus gives to what is emitted again after a restore.
+    Delay its response as if n were at least 5."""
     service, outside = begin(world, lambda _: reply(201), key_lifetime=DAY)
     service.relay.hold("complete")
     world.publish(told("lost", calls=[{"path": "/"}]))
@@ -107,6 +108,24 @@ def a_call_that_a_restore_has_lost_keeps_its_age(world):
     tell_time(service.relay, 3 * DAY)
     world.replace_log(told("new", calls=[{"path": "/"}]))
     same((heard(world, "lost") + heard(world, "new"), len(outside.requests)), ([(None, "unknown"), (201, "done")], 2))
+
+
+@rule()
+def a_fork_that_redelivers_keeps_the_age_of_calls(world):
+    """That also holds in a fork that handles old events again."""
+    one, outside = begin(world, lambda _: reply(201))
+    position = world.publish(told("k", calls=[{"path": "/"}]))
+    heard(world, "k")
+    one.kill()
+    world.kill_bus()
+    world.dacapo("fork", "bus.db", "fork.db", "--at", str(position), "--redeliver")
+    for file in world.folder.glob("bus.db*"):
+        file.unlink()
+    (world.folder / "fork.db").rename(world.folder / "bus.db")
+    world.serve()
+    tell_time(relay := world.relay(), 3 * DAY)
+    world.service("two", relay=relay, outside=outside.address, key_lifetime=DAY)
+    same((heard(world, "k"), len(outside.requests)), ([(None, "unknown")], 1))
 
 
 @rule()

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, ops::RangeInclusive};
 
 use dacapo_core::{
-    Position, WallTime,
+    Position, Term, WallTime,
     access::{TokenBook, token_key},
     moment::{Moment, MomentError},
     origin::{FORKED_BY, Origin},
@@ -50,8 +50,11 @@ pub fn fork(source: &mut Source, target: &Target<'_>, how: &ForkOptions) -> Resu
         services.extend(types.map(|types| ServiceRecord { types, ..today }));
     }
 
+    // As after a restore, the term tells its buses up to when the original may have made the same calls.
+    let runs_again = how.redeliver || how.timers;
+    let term = if runs_again { standing.term.max(Term(target.now.0 / 1_000)) } else { standing.term };
     let (mut writer, mut walk, mut passed_over) =
-        (Writer::begin(target, standing.term, book, source.reader.mode())?, Walk::up_to(end), 0);
+        (Writer::begin(target, term, book, source.reader.mode())?, Walk::up_to(end), 0);
     while let Some(events) = walk.page(&mut source.reader)? {
         let mut ended: BTreeMap<Position, Vec<Completion>> = BTreeMap::new();
         for completion in source.reader.completions(&events.iter().map(|it| it.position).collect::<Vec<_>>())? {

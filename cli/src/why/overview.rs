@@ -90,7 +90,7 @@ fn print_unknown_calls(terminal: &Terminal, overview: &Overview, service: &Servi
     }
     unknown.print(terminal, overview, "unknown");
     if service.unknown_calls_capped {
-        terminal.status("", "only the latest were read; `dacapo events 'type:$CallUnknown'` has all");
+        terminal.status("", "only the latest were read; the events `$CallUnknown` and `$Skipped` have all");
     }
 }
 

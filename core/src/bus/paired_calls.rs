@@ -14,10 +14,10 @@ use super::{
     Bus,
     judge::{Message, Waiting},
     knowledge::Knowledge,
-    reruns::marked,
+    reruns::with_time,
 };
 use crate::{
-    call::{CallRequest, FACT, PLACE, repeats_since},
+    call::{CallRequest, FACT, PLACE, REPEATS, repeats_since},
     event::{Data, Event, NewEvent},
     names::{EventId, Position, ServiceName},
     store::{Found, LookUp},
@@ -164,7 +164,7 @@ fn take_key(call: &mut NewEvent, earlier: &Event) {
     {
         call.data = data;
     }
-    call.attributes = marked(&call.attributes, repeats_since(earlier).unwrap_or(earlier.time));
+    call.attributes = with_time(&call.attributes, REPEATS, repeats_since(earlier).unwrap_or(earlier.time));
 }
 
 fn request_of(data: &Data) -> CallRequest {

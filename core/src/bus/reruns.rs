@@ -5,7 +5,8 @@
 //! * What a handler emits for an event from before the restore is marked with that event's time. The mark goes on through
 //!   further handlers.
 //! * A timer's event is marked if the lost log could have fired it, with the earliest time for that.
-//! * A response without a status ends the mark. So its handler can still make a void or a look-up.
+//! * Behind a response without a status, only calls with their own idempotency keys are marked. A handler that asks again under
+//!   a default key has chosen a second effect, as for a void, and would otherwise ask for ever.
 
 use super::{
     Bus,
@@ -14,7 +15,8 @@ use super::{
 };
 use crate::{
     attributes::Attributes,
-    call::{REPEATS, repeats_since},
+    bookkeeping::CALL_REQUESTED,
+    call::{PLACE, REPEATS, repeats_since},
     event::NewEvent,
     names::Term,
     time::WallTime,
@@ -24,39 +26,47 @@ use crate::{
 /// The year 2001 in milliseconds. No bus is started so often.
 const TERMS_OF_RESTORES_FROM: Term = Term(1_000_000_000_000);
 
+/// Carries the time on where only calls with their own keys are marked. Couriers do not read it.
+const OWN_KEYS_REPEAT: &str = "dacapoownkeysrepeat";
+
 impl Bus {
     /// The attributes of a new event, with the mark if it needs one.
     pub(super) fn with_rerun_mark(&self, event: &NewEvent, origin: &Origin<'_>) -> Attributes {
         let own = &event.attributes;
-        match earliest_time_in_lost_log(self.term, event, origin) {
-            Some(time) if own.get(REPEATS).is_none() => marked(own, time),
+        match earliest_time_in_lost_log(self.term, origin) {
+            Some(time) if own.get(REPEATS).is_none() => with_time(own, mark_of(event, origin), time),
             _ => own.clone(),
         }
     }
 }
 
-/// Marks an event as the possible repeat of one at this time. Attributes that are full stay as they are.
-pub(super) fn marked(attributes: &Attributes, time: WallTime) -> Attributes {
-    attributes.clone().with(REPEATS, &time.0.to_string()).unwrap_or_else(|_| attributes.clone())
+/// Attributes that are full stay as they are.
+pub(super) fn with_time(attributes: &Attributes, name: &str, time: WallTime) -> Attributes {
+    attributes.clone().with(name, &time.0.to_string()).unwrap_or_else(|_| attributes.clone())
 }
 
-fn earliest_time_in_lost_log(term: Term, event: &NewEvent, origin: &Origin<'_>) -> Option<WallTime> {
+fn earliest_time_in_lost_log(term: Term, origin: &Origin<'_>) -> Option<WallTime> {
     if term < TERMS_OF_RESTORES_FROM {
         return None;
     }
     let cause = origin.handled.as_ref()?;
-    let mut earliest = repeats_since(cause).unwrap_or(cause.time);
+    let carried = cause.attributes.get(OWN_KEYS_REPEAT).and_then(|time| time.parse().ok()).map(WallTime);
+    let mut earliest = repeats_since(cause).or(carried).unwrap_or(cause.time);
     if origin.is_bus
         && let Some(timer) = SetTimer::read(&cause.event_type, &cause.data)
     {
         earliest = earliest.max(timer.due(earliest));
     }
-    if earliest >= WallTime(term.0.saturating_mul(1_000)) {
-        return None;
-    }
+    (earliest < WallTime(term.0.saturating_mul(1_000))).then_some(earliest)
+}
+
+/// The attribute in which an event gets that time.
+fn mark_of(event: &NewEvent, origin: &Origin<'_>) -> &'static str {
+    let has_own_key = event.event_type.as_str().starts_with(CALL_REQUESTED) && event.attributes.get(PLACE).is_none();
+    let Some(cause) = origin.handled.as_ref().filter(|_| !has_own_key) else { return REPEATS };
     let is_response = origin.service.is_some_and(|service| is_call_of(&cause.event_type, service));
-    let ends_mark = is_response && matches!(event.data.to(), Ok(Responded { status: None, .. }));
-    (!ends_mark).then_some(earliest)
+    let lacks_status = is_response && matches!(event.data.to(), Ok(Responded { status: None, .. }));
+    if lacks_status || cause.attributes.get(OWN_KEYS_REPEAT).is_some() { OWN_KEYS_REPEAT } else { REPEATS }
 }
 
 #[cfg(test)]
@@ -82,7 +92,7 @@ mod tests {
 
     fn logged(mut event: NewEvent, time: i64, mark: Option<i64>) -> Arc<Event> {
         if let Some(mark) = mark {
-            event.attributes = marked(&event.attributes, at(mark));
+            event.attributes = with_time(&event.attributes, REPEATS, at(mark));
         }
         Arc::new(event.accepted(Position(1), Version(1), at(time)))
     }
@@ -92,8 +102,8 @@ mod tests {
         let event = new("Ordered", Data::null());
         for (time, mark, expected) in [(-9, None, Some(-9)), (1, None, None), (1, Some(-9), Some(-9))] {
             let origin = Origin { is_bus: false, ..Origin::following(&logged(event.clone(), time, mark)) };
-            assert_eq!(earliest_time_in_lost_log(RESTORED, &event, &origin), expected.map(at));
-            assert_eq!(earliest_time_in_lost_log(Term(7), &event, &origin), None);
+            assert_eq!(earliest_time_in_lost_log(RESTORED, &origin), expected.map(at));
+            assert_eq!(earliest_time_in_lost_log(Term(7), &origin), None);
         }
     }
 
@@ -108,16 +118,21 @@ mod tests {
             (overdue, 1, None, None),
         ] {
             let origin = Origin::following(&logged(new("$TimerSet", Data::of(&timer)), time, mark));
-            assert_eq!(earliest_time_in_lost_log(RESTORED, &new("Due", Data::null()), &origin), expected.map(at));
+            assert_eq!(earliest_time_in_lost_log(RESTORED, &origin), expected.map(at));
         }
     }
 
     #[test]
-    fn a_response_without_a_status_ends_the_mark() {
+    fn behind_a_response_without_a_status_only_calls_with_own_keys_are_marked() {
         let (courier, call) = (ServiceName::of("shop.bank"), new("CallRequested.shop.bank", Data::null()));
-        let origin = Origin { service: Some(&courier), ..Origin::following(&logged(call, -9, None)) };
-        for (data, expected) in [(json!({ "status": 201 }), Some(at(-9))), (json!({ "error": "late" }), None)] {
-            assert_eq!(earliest_time_in_lost_log(RESTORED, &new("Answered", Data::of(&data)), &origin), expected);
+        let origin = Origin { service: Some(&courier), ..Origin::following(&logged(call.clone(), -9, None)) };
+        for (data, expected) in [(json!({ "status": 201 }), REPEATS), (json!({ "error": "late" }), OWN_KEYS_REPEAT)] {
+            let mut response = new("Answered", Data::of(&data));
+            response.attributes = with_time(&response.attributes, mark_of(&response, &origin), at(-9));
+            let behind = Origin::following(&logged(response, 1, None));
+            let with_default_key = call.clone().with_attributes(Attributes::default().with(PLACE, "0").unwrap());
+            assert_eq!(earliest_time_in_lost_log(RESTORED, &behind), Some(at(-9)));
+            assert_eq!([mark_of(&call, &behind), mark_of(&with_default_key, &behind)], [REPEATS, expected]);
         }
     }
 }

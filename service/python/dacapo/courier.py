@@ -216,7 +216,7 @@ class Courier(Instance[None]):
         return forgotten_at <= now < expires_at
 
     async def _end_unsent(self, event: Event, progress: _Progress) -> Outcome:
-        left = key_lifetime.response_delay(len(progress.earlier or [])) - self._age(event)
+        left = key_lifetime.response_delay(event, len(progress.earlier or [])) - self._age(event)
         if left > 0 and not progress.has_delayed_response:
             progress.has_delayed_response = True
             await self._pause(left, KEY_FORGOTTEN)

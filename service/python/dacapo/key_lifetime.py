@@ -22,6 +22,8 @@ KEY_FORGOTTEN = "not sent again, since the external service may have forgotten i
 # A call in doubt of this age is warned of if it has no key lifetime.
 AGE_TO_WARN = 20 * 3600
 RESPONSE_DELAY_FIRST, RESPONSE_DELAY_MAX = 0.1, 600.0
+# A call that the bus has marked waits as if it had so many earlier ones, since its handler may take a new key each time.
+EARLIER_CALLS_IF_MARKED = 5
 # Shorter histories are read in one page.
 KEPT_FROM_KEYS = 250
 # Idempotency keys in all kept histories, which take about 100 MB then.
@@ -84,7 +86,9 @@ def usable_part(lifetime: float, call: Event) -> float:
     return lifetime - min(float(call.data["call"]["timeout_ms"]) / 1000, lifetime / 2)
 
 
-def response_delay(earlier_calls: int) -> float:
+def response_delay(call: Event, earlier_calls: int) -> float:
+    if REPEATS in call.attributes:
+        earlier_calls = max(earlier_calls, EARLIER_CALLS_IF_MARKED)
     return min(RESPONSE_DELAY_FIRST * (2.0 ** min(earlier_calls, 20) - 1), RESPONSE_DELAY_MAX)
 
 

@@ -40,7 +40,9 @@ impl<S: Service> Instance<S> {
                 keyed_facts::assign(&self.name, handled, events);
             }
         }
-        events.iter_mut().for_each(|event| self.note_key_lifetime(event));
+        for event in events {
+            self.note_key_lifetime(event);
+        }
     }
 
     /// Tells the simulator and `dacapo why` how long the outside of a call remembers its key.

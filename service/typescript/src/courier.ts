@@ -309,7 +309,7 @@ export class Courier extends Instance<null> {
   }
 
   private async endUnsent(event: CallEvent, progress: Progress, signal: AbortSignal): Promise<Outcome> {
-    const leftMs = responseDelayMs(progress.earlier?.length ?? 0) - this.busClock.ageMs(event);
+    const leftMs = responseDelayMs(event, progress.earlier?.length ?? 0) - this.busClock.ageMs(event);
     if (leftMs > 0 && !progress.hasDelayedResponse) {
       progress.hasDelayedResponse = true;
       await this.pause(Math.ceil(leftMs), KEY_FORGOTTEN, signal);

@@ -20,6 +20,8 @@ export const KEY_FORGOTTEN = "not sent again, since the external service may hav
 export const AGE_TO_WARN_MS = 20 * 3_600_000;
 const REPEATS = "dacaporepeats";
 const [RESPONSE_DELAY_FIRST_MS, RESPONSE_DELAY_MAX_MS] = [100, 600_000];
+// A call that the bus has marked waits as if it had so many earlier ones, since its handler may take a new key each time.
+const EARLIER_CALLS_IF_MARKED = 5;
 // Shorter histories are read in one page.
 const KEPT_FROM_KEYS = 250;
 // Idempotency keys in all kept histories, which take about 100 MB then.
@@ -95,8 +97,9 @@ export function usablePartMs(lifetimeMs: number, { data }: CallEvent): number {
   return lifetimeMs - Math.min(data.call.timeout_ms, lifetimeMs / 2);
 }
 
-export function responseDelayMs(earlierCalls: number): number {
-  return Math.min(RESPONSE_DELAY_FIRST_MS * (2 ** earlierCalls - 1), RESPONSE_DELAY_MAX_MS);
+export function responseDelayMs(call: Event, earlierCalls: number): number {
+  const doublings = Math.max(earlierCalls, call.attributes?.[REPEATS] ? EARLIER_CALLS_IF_MARKED : 0);
+  return Math.min(RESPONSE_DELAY_FIRST_MS * (2 ** doublings - 1), RESPONSE_DELAY_MAX_MS);
 }
 
 export function flawOfLifetime(lifetimeMs?: number): string | undefined {

@@ -23,6 +23,9 @@ use crate::outside::{Transport, earlier_calls::History, open::Open};
 const RESPONSE_DELAY_FIRST: Duration = Duration::from_millis(100);
 const RESPONSE_DELAY_MAX: Duration = Duration::from_secs(600);
 
+/// A call that the bus has marked waits as if it had so many earlier ones, since its handler may take a new key each time.
+const EARLIER_CALLS_IF_MARKED: usize = 5;
+
 const KEY_FORGOTTEN: &str = "not sent again, since the external service may have forgotten its idempotency key";
 
 /// Why a call that is due gets no attempt now.
@@ -50,7 +53,7 @@ impl<T: Transport> Courier<T> {
                     self.read_history(now, position, history);
                 }
                 Hindrance::ReadUnanswered => {
-                    self.put_off(now, position, Duration::ZERO, "its earlier calls cannot be read")
+                    self.put_off(now, position, Duration::ZERO, "its earlier calls cannot be read");
                 }
                 Hindrance::KeyForgotten => self.end_unsent(now, position),
                 Hindrance::ClocksDisagree => {
@@ -117,7 +120,8 @@ impl<T: Transport> Courier<T> {
 
     fn end_unsent(&mut self, now: Now, position: Position) {
         let open = self.open.get_mut(&position).expect("it is open");
-        let earlier = open.progress.earlier.map_or(0, |earlier| earlier.count);
+        let at_least = if repeats_since(&open.event).is_some() { EARLIER_CALLS_IF_MARKED } else { 0 };
+        let earlier = open.progress.earlier.map_or(0, |earlier| earlier.count).max(at_least);
         let delay = RESPONSE_DELAY_FIRST.saturating_mul((1 << earlier.min(20)) - 1).min(RESPONSE_DELAY_MAX);
         let left = delay.saturating_sub(now.wall.since(open.event.time));
         if !left.is_zero() && !open.progress.has_delayed_response && !self.transport.hurries() {
