@@ -130,6 +130,9 @@ impl Machine for Reporting {
         self.machine.outsides()
     }
 
+    /// A simulation fails for every panic.
+    fn catch_panics(&mut self) {}
+
     fn key_lifetime(&self, outside: &ServiceName) -> Option<std::time::Duration> {
         self.machine.key_lifetime(outside)
     }

@@ -15,7 +15,7 @@ fn emit(world: &mut World, emitter: &str, version: &str) {
     let conn = world.instance(emitter, "one", 1);
     let placed = ["ann", "bob"].map(|customer| NewEvent {
         event_type: EventType::of(format!("orders.{version}.Placed")),
-        attributes: Attributes::default().with(FACT, customer).unwrap(),
+        attributes: Attributes::default().with(FACT, customer).expect("is valid"),
         ..produced(&format!("{version}/{customer}"), &format!("{version}/{customer}"))
     });
     let cause = world.delivered(conn).remove(0);
@@ -37,11 +37,11 @@ fn billing(world: &mut World) -> ConnId {
 fn call(cause: &Deliver, path: &str, in_request: bool) -> NewEvent {
     let key = format!("{}{path}", cause.event.id);
     let (mut request, mut attributes) =
-        (json!({ "method": "POST", "path": path }), Attributes::default().with(PLACE, "0").unwrap());
+        (json!({ "method": "POST", "path": path }), Attributes::default().with(PLACE, "0").expect("is valid"));
     if in_request {
         request["idempotency_key"] = json!(key);
     } else {
-        attributes = attributes.with(FACT, &key).unwrap();
+        attributes = attributes.with(FACT, &key).expect("is valid");
     }
     let data = Data::of(&json!({ "call": { "to": "pay", "request": request } }));
     NewEvent {
