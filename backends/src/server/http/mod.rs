@@ -118,7 +118,7 @@ pub(super) fn router(shared: Arc<Shared>) -> Router {
         .route("/v1/events", get(events::list).post(publish::publish))
         .route("/v1/events/{position}", get(events::one))
         .route("/v1/backup", get(backup::send))
-        .route(backup::CHANGES, post(backup::changes))
+        .route("/v1/backup/changes", post(backup::changes))
         .route("/v1/keys", get(keys::list))
         .route("/v1/keys/{key}", get(keys::one))
         .route("/v1/why", get(why::overview))
