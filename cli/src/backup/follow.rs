@@ -53,7 +53,10 @@ pub(super) fn run(terminal: &Terminal, bus: &Client, to: &Path, rate: Option<u64
     tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {
         tokio::select! {
             biased;
-            () = interrupt.wait() => Ok(Exit::Passed),
+            () = interrupt.wait() => {
+                driver.follower.level_twins().map_err(|error| told(to, error))?;
+                Ok(Exit::Passed)
+            }
             refusal = driver.follow() => {
                 terminal.error(&anyhow::anyhow!(refusal?));
                 Ok(Exit::Refused)

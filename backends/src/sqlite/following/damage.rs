@@ -14,6 +14,9 @@ use crate::sqlite::{Db, error, personal, rows::row, schema, verify::indexes};
 /// Events that are read in one walk.
 const WALK: u64 = 4_096;
 
+/// A higher version is damage, and no newer release.
+const VERSION_MAX: i32 = 255;
+
 /// Returns what is wrong with a file, given the result of its check. A file that cannot be read counts as damaged.
 pub(super) fn told(path: &Path, checked: Result<(), StoreError>) -> Result<Option<String>, StoreError> {
     match checked {
@@ -50,6 +53,10 @@ pub(super) fn check_backup(copy: Connection) -> Result<(), StoreError> {
 /// Checks a file of personal values against their hashes in a sound backup.
 pub(super) fn check_values(file: Connection, backup: Connection) -> Result<(), StoreError> {
     values::head(&file).map_err(error::map)?;
+    let sql = "SELECT count(*) FROM erased JOIN personal_values USING (id) WHERE salted != zeroblob(length(salted))";
+    if file.query_row(sql, [], |row| row.get::<_, i64>(0)).map_err(error::map)? > 0 {
+        return Err(StoreError::Damaged("it has a value that was forgotten".to_owned()));
+    }
     let end = row::end(&backup)?.0;
     check_events(&mut Db::new(backup), Some(&file), 1..=end)?;
     check_pages(file)
@@ -94,7 +101,7 @@ fn check_values_of(event: &Event, values: &Connection) -> Result<(), StoreError>
 pub(super) fn check_marks(copy: &Connection) -> Result<(), StoreError> {
     let application: i32 = copy.pragma_query_value(None, "application_id", |row| row.get(0)).map_err(error::map)?;
     let version = schema::version(copy)?;
-    if application != schema::APPLICATION_ID || version < schema::VERSION {
+    if application != schema::APPLICATION_ID || !(schema::VERSION..=VERSION_MAX).contains(&version) {
         return Err(StoreError::Damaged("its header is not that of a store".to_owned()));
     }
     if version > schema::TIMERS {

@@ -32,6 +32,7 @@ impl Fallback {
             all.insert(0, Self { file: backup.to_owned(), how: how.clone(), warning });
             all.push(Self { file: twin, how, warning: from_twin });
         }
+        all.retain(|fallback| fallback.file.exists());
         all
     }
 }

@@ -168,6 +168,17 @@ impl Follower {
         Ok(Step::Current(end))
     }
 
+    /// Gives the twins the last step, so that either copy can be restored whole. A follower that stops in order calls it.
+    pub fn level_twins(&mut self) -> Result<(), StoreError> {
+        if self.values.is_named && self.values.has_free_twin() {
+            self.catch_up_values()?;
+        }
+        if self.backup.is_named && self.backup.has_free_twin() {
+            self.level_twin()?;
+        }
+        Ok(())
+    }
+
     fn stopped(&self, kept: Position, why: &str) -> Step {
         Step::Stopped(format!(
             "{why}; {} is kept as it is, with the log up to position {kept}. If the bus has lost its store, stop it \
@@ -208,7 +219,7 @@ impl Follower {
     }
 
     /// Brings the twin of the values up to date, so that a forgetting reaches it without the bus. Returns its head.
-    pub(super) fn catch_up_values(&self) -> Result<Head, StoreError> {
+    fn catch_up_values(&self) -> Result<Head, StoreError> {
         if !self.values.is_named && !self.values.has_twin() {
             return Ok(Head::default());
         }
@@ -370,7 +381,7 @@ impl Follower {
 }
 
 /// Whether the copy has events whose personal values may be missing.
-pub(super) fn lacks_values(copy: &Connection, values: &Head) -> Result<bool, StoreError> {
+fn lacks_values(copy: &Connection, values: &Head) -> Result<bool, StoreError> {
     Ok(values.position < row::end(copy)?.0 as i64 && personal::has_tables(copy)?)
 }
 

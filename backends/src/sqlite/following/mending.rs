@@ -1,28 +1,29 @@
 //! Checking all files of a follower, and mending those that are damaged.
 //!
-//! * A damaged twin is removed. The next step copies the named file.
-//! * A damaged named file is replaced by its twin, if that is sound and whole.
-//! * Otherwise everything is copied from the bus again. The named files stay until that copy is whole, and the bus must
-//!   still hold all that they hold.
+//! No file is changed or removed until a sound one has the name that holds as much.
+//!
+//! * The damaged twin of a sound file is removed. The next step copies the named file.
+//! * A damaged named file is replaced by its twin, if that is sound and lacks nothing.
+//! * Otherwise a third copy is made: from the sound files, as far as they go, and then from the bus. The bus must still hold all
+//!   that the damaged backup holds. If no file tells what that is, the follower stops.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, path::Path};
 
 use dacapo_core::store::StoreError;
+use rusqlite::Connection;
 
-use super::{
-    damage,
-    follower::{Follower, lacks_values},
-    twins::Twins,
-    values,
-    wire::Cursor,
-};
+use super::{damage, follower::Follower, twins::Twins, values, wire::Cursor};
 use crate::{
     personal::list,
-    sqlite::{
-        Db, error, values_beside,
-        wal::spare::{beside, io_error},
-    },
+    sqlite::{Db, wal::spare::io_error},
 };
+
+/// Which of two copies are sound.
+#[derive(Clone, Copy)]
+struct Sound {
+    named: bool,
+    twin: bool,
+}
 
 impl Follower {
     /// Reads all files whole, and mends them. Returns a sentence for each damage. After one, the backup is not current
@@ -38,22 +39,34 @@ impl Follower {
         for twins in [&self.backup, &self.values] {
             if twins.is_named {
                 twins.discard_first_copy()?;
-            } else {
-                keep_twin_if_sound(twins, damage::check_pages, &mut found)?;
+            } else if twins.has_twin()
+                && let Some(damage) = damage::told(&twins.twin(), twins.open_twin().and_then(damage::check_pages))?
+            {
+                twins.discard_twin()?;
+                found.push(format!("{damage}; it is made again"));
             }
         }
         Ok(found)
     }
 
     fn mend_named_files(&mut self, difference: Option<String>, found: &mut Vec<String>) -> Result<(), StoreError> {
-        let held = self.readable_cursor();
-        if !self.mend_backup(found)? || !self.mend_values(found)? {
-            return self.copy_again(held, found);
+        let backup = self.mend_backup(found)?;
+        if !backup.named && !backup.twin {
+            return self.copy_again(found);
+        }
+        let values = self.mend_values(backup, found)?;
+        if !backup.named || (self.values.is_named && !values.named) {
+            // The values may be ahead of their backup, but not behind it.
+            let from_values =
+                if values.named { Some(self.values.path.clone()) } else { values.twin.then(|| self.values.twin()) };
+            let from_backup = if backup.twin { self.backup.twin() } else { self.backup.path.clone() };
+            self.copy_again(found)?;
+            return self.begin_copy_with(&from_backup, from_values.as_deref());
         }
         // Some rows have no checksum, so only the bus knows which copy is right.
         if let Some(difference) = difference.filter(|_| found.is_empty()) {
             found.push(format!("one of its copies is damaged ({difference})"));
-            return self.copy_again(held, found);
+            return self.copy_again(found);
         }
         if let Some(damage) = damage::told(&list::beside(&self.backup.path), self.check_list())? {
             self.write_list_of(&mut Db::new(self.backup.open_named()?))?;
@@ -62,37 +75,26 @@ impl Follower {
         Ok(())
     }
 
-    /// Returns whether a sound copy has the name now.
-    fn mend_backup(&mut self, found: &mut Vec<String>) -> Result<bool, StoreError> {
-        let damage = damage::told(&self.backup.path, self.backup.open_named().and_then(damage::check_backup))?;
-        if damage.is_some() && self.backup.has_free_twin() {
-            // The last step can mostly still be read. If not, the bus sends it again.
-            let _ = self.level_twin();
-        }
-        let has_twin = keep_twin_if_sound(&self.backup, damage::check_backup, found)?;
-        let Some(damage) = damage else { return Ok(true) };
-        let can_replace = has_twin && damage::is_whole(&self.backup.open_twin()?)?;
-        replace_if(can_replace, &mut self.backup, damage, found)
+    fn mend_backup(&mut self, found: &mut Vec<String>) -> Result<Sound, StoreError> {
+        let sound = examine(&self.backup, damage::check_backup, found)?;
+        let is_level = || {
+            let twin = self.backup.open_twin()?;
+            Ok(damage::is_whole(&twin)? && Cursor::of(&self.backup.open_named()?)? == Cursor::of(&twin)?)
+        };
+        let can_replace = sound.twin && matches!(is_level(), Ok::<_, StoreError>(true));
+        replace_if(can_replace, &mut self.backup, sound, found)
     }
 
-    /// Returns whether the values of the backup are sound now. The backup itself must be sound.
-    fn mend_values(&mut self, found: &mut Vec<String>) -> Result<bool, StoreError> {
+    /// One copy of the backup must be sound.
+    fn mend_values(&mut self, backup: Sound, found: &mut Vec<String>) -> Result<Sound, StoreError> {
         if !self.values.is_named {
-            return Ok(true);
+            return Ok(Sound { named: false, twin: false });
         }
-        let check = |file| damage::check_values(file, self.backup.open_named()?);
-        let damage = damage::told(&self.values.path, self.values.open_named().and_then(check))?;
-        if damage.is_some() && self.values.has_free_twin() {
-            // If this fails, the twin's head shows it below.
-            let _ = self.catch_up_values();
-        }
-        let has_twin = keep_twin_if_sound(&self.values, check, found)?;
-        let Some(damage) = damage else { return Ok(true) };
-        let can_replace = has_twin && {
-            let head = values::head(&self.values.open_twin()?).map_err(error::map)?;
-            !lacks_values(&self.backup.open_named()?, &head)?
-        };
-        replace_if(can_replace, &mut self.values, damage, found)
+        let open_backup = || if backup.named { self.backup.open_named() } else { self.backup.open_twin() };
+        let sound = examine(&self.values, |file| damage::check_values(file, open_backup()?), found)?;
+        let head = |file: Result<Connection, StoreError>| values::head(&file.ok()?).ok();
+        let can_replace = sound.twin && head(self.values.open_named()) == head(self.values.open_twin());
+        replace_if(can_replace, &mut self.values, sound, found)
     }
 
     /// Checks that the list of the forgotten can be read, and has all entries of the backup.
@@ -121,51 +123,64 @@ impl Follower {
     }
 
     /// Goes on as with a first copy, which then takes the place of the named files.
-    fn copy_again(&mut self, held: Option<Cursor>, found: &mut Vec<String>) -> Result<(), StoreError> {
-        found.push("everything is copied from the bus again".to_owned());
-        if held.is_none() {
-            let aside = beside(&self.backup.path, ".damaged");
-            self.backup.keep_as(&aside)?;
-            self.values.keep_as(&values_beside(&aside))?;
-            found.push(format!(
-                "nothing shows that the bus has the same log, so the damaged files stay as {}*; remove them if it has",
-                aside.display()
-            ));
-        }
-        self.replaces = held;
+    fn copy_again(&mut self, found: &mut Vec<String>) -> Result<(), StoreError> {
+        let Some(held) = self.readable_cursor() else {
+            return Err(StoreError::NotAStore(format!(
+                "{}; no copy tells which log it holds, so all are kept as they are. Check this disk, and follow into a new file",
+                found.join("; ")
+            )));
+        };
+        found.push("it is mended from the bus".to_owned());
+        self.replaces = Some(held);
         self.backup.is_named = false;
         self.values.is_named = false;
         Ok(())
     }
-}
 
-/// Removes a damaged twin. Returns whether there is a sound one.
-fn keep_twin_if_sound(
-    twins: &Twins,
-    check: impl FnOnce(rusqlite::Connection) -> Result<(), StoreError>,
-    found: &mut Vec<String>,
-) -> Result<bool, StoreError> {
-    if !twins.has_twin() {
-        return Ok(false);
+    /// Lets that copy begin with sound files, unless an earlier start has begun it.
+    fn begin_copy_with(&self, backup: &Path, values: Option<&Path>) -> Result<(), StoreError> {
+        if self.backup.has_twin() {
+            return Ok(());
+        }
+        if let Some(values) = values {
+            self.values.make_twin_from(values)?;
+        }
+        self.backup.make_twin_from(backup)
     }
-    let Some(damage) = damage::told(&twins.twin(), twins.open_twin().and_then(check))? else { return Ok(true) };
-    twins.discard_twin()?;
-    found.push(format!("{damage}; it is made again"));
-    Ok(false)
 }
 
-/// Tells of a damaged named file. Returns whether its twin has taken its place.
+/// Checks both copies, and removes the damaged twin of a sound one.
+fn examine(
+    twins: &Twins,
+    check: impl Fn(Connection) -> Result<(), StoreError>,
+    found: &mut Vec<String>,
+) -> Result<Sound, StoreError> {
+    let of_named = damage::told(&twins.path, twins.open_named().and_then(&check))?;
+    let of_twin =
+        if twins.has_twin() { damage::told(&twins.twin(), twins.open_twin().and_then(&check))? } else { None };
+    let sound = Sound { named: of_named.is_none(), twin: twins.has_twin() && of_twin.is_none() };
+    found.extend(of_named);
+    match of_twin {
+        Some(damage) if sound.named => {
+            twins.discard_twin()?;
+            found.push(format!("{damage}; it is made again"));
+        }
+        damage => found.extend(damage),
+    }
+    Ok(sound)
+}
+
+/// Gives the name of a damaged file to its twin.
 fn replace_if(
     can_replace: bool,
     twins: &mut Twins,
-    damage: String,
+    sound: Sound,
     found: &mut Vec<String>,
-) -> Result<bool, StoreError> {
-    if can_replace {
-        twins.replace()?;
-        found.push(format!("{damage}; its twin takes its place"));
-    } else {
-        found.push(damage);
+) -> Result<Sound, StoreError> {
+    if sound.named || !can_replace {
+        return Ok(sound);
     }
-    Ok(can_replace)
+    twins.replace()?;
+    found.push("its twin takes its place".to_owned());
+    Ok(Sound { named: true, twin: false })
 }

@@ -98,9 +98,7 @@ impl Twins {
         if !self.has_twin() {
             self.remove(&beside(&twin, "-journal"))?;
             if self.is_named {
-                let copying = beside(&self.path, COPYING);
-                self.told(self.files.copy(&self.path, &copying))?;
-                self.told(self.files.rename(&copying, &twin))?;
+                self.copy_to_twin(&self.path)?;
             } else {
                 create_private(&twin, &self.options)?;
             }
@@ -143,10 +141,10 @@ impl Twins {
         self.discard_if_there(FIRST)
     }
 
-    /// Gives the named copy a further name, if there is such a copy.
-    pub(super) fn keep_as(&self, name: &Path) -> Result<(), StoreError> {
-        self.remove(name)?;
-        if self.is_named { self.told(self.files.link(&self.path, name)) } else { Ok(()) }
+    /// Replaces the twin by a copy of a file that nobody writes.
+    pub(super) fn make_twin_from(&self, file: &Path) -> Result<(), StoreError> {
+        self.discard_twin()?;
+        self.copy_to_twin(file)
     }
 
     /// Asks the system to drop both copies from its cache.
@@ -170,6 +168,12 @@ impl Twins {
 
     pub(super) fn twin(&self) -> PathBuf {
         beside(&self.path, if self.is_named { NEXT } else { FIRST })
+    }
+
+    fn copy_to_twin(&self, file: &Path) -> Result<(), StoreError> {
+        let copying = beside(&self.path, COPYING);
+        self.told(self.files.copy(file, &copying))?;
+        self.told(self.files.rename(&copying, &self.twin()))
     }
 
     fn discard_if_there(&self, ending: &str) -> Result<(), StoreError> {

@@ -197,7 +197,11 @@ fn log_of(store: &Connection) -> rusqlite::Result<i64> {
 
 fn copy_values(from: &Connection, to: &Connection, last: i64) -> rusqlite::Result<()> {
     let mut insert = to.prepare("INSERT INTO personal_values VALUES (?1, ?2)")?;
-    let mut select = from.prepare("SELECT id, salted FROM personal_values WHERE id <= ?1 ORDER BY id")?;
+    // A following backup lists what it has overwritten, and its disk may have lost that write.
+    let has_list = from.table_exists(Some("main"), "erased")?;
+    let salted =
+        if has_list { "iif(id IN (SELECT id FROM erased), zeroblob(length(salted)), salted)" } else { "salted" };
+    let mut select = from.prepare(&format!("SELECT id, {salted} FROM personal_values WHERE id <= ?1 ORDER BY id"))?;
     let mut rows = select.query_map([last], |row| <(i64, Vec<u8>)>::try_from(row))?;
     rows.try_for_each(|row| insert.execute(row?).map(drop))
 }

@@ -73,6 +73,7 @@ fn the_check_in_the_background_reads_every_used_block() {
 fn one_damaged_file_is_mended_without_the_bus() {
     for file in FILES {
         let mut site = followed("damage-one");
+        site.follower().level_twins().unwrap();
         site.alter(file);
         site.received = 0;
         let found = site.mends(site.follower());
@@ -128,10 +129,34 @@ fn a_damaged_backup_is_never_lost_to_another_log() {
 
     // Now it does not even tell which log it has.
     site.overwrite("copy.db", 0, &[0; BLOCK]);
+    site.overwrite("copy.db.next", 0, &[0; BLOCK]);
     let (mut follower, kept) = (site.follower(), site.read("copy.db"));
-    follower.check().unwrap();
-    site.run(&mut follower);
-    assert_eq!(site.read("copy.db.damaged"), kept);
+    assert!(follower.check().unwrap_err().to_string().contains("follow into a new file"));
+    assert_eq!(site.read("copy.db"), kept);
+}
+
+#[test]
+fn no_file_changes_until_the_bus_has_sent_what_the_twin_lacks() {
+    for file in ["copy.db", "copy.db.personal"] {
+        let mut site = followed("damage-behind");
+        site.alter(file);
+        let (before, whole) = (FILES.map(|file| site.read(file)), std::mem::take(&mut site.received));
+        site.follower().check().unwrap();
+        assert!(FILES.map(|file| site.read(file)) == before);
+        assert!(site.mends(site.follower()).contains("from the bus"));
+        assert!(site.received < whole / 4, "{} of {whole}", site.received);
+    }
+}
+
+#[test]
+fn a_forgotten_value_whose_overwriting_was_lost_is_damage_and_is_not_restored() {
+    let site = followed("damage-erased");
+    let values = Connection::open(site.scratch.join("copy.db.personal")).unwrap();
+    values.execute_batch("INSERT INTO erased (id) VALUES (42 << 16)").unwrap();
+    restore_with(site.scratch.join("copy.db"), site.scratch.join("new.db"), &RestoreOptions::default()).unwrap();
+    let restored = String::from_utf8_lossy(&site.read("new.db")).into_owned();
+    assert!(restored.contains("Hopper") && !restored.contains("Lovelace"));
+    assert!(site.follower().check().unwrap()[0].contains("was forgotten"));
 }
 
 #[test]
