@@ -207,6 +207,7 @@ fn a_default_key_that_a_restore_changes_is_a_warning_and_fails_a_strict_campaign
     let campaign = "sim --profile restore -j1 --seed 1 --seeds 3 --no-shrink";
     assert!(ends(0, &scratch, campaign).contains("one_key_per_intent does not hold"));
     assert!(ends(1, &scratch, &format!("{campaign} --strict")).contains("has got the same call under"));
-    fs::write(&script, UNSTEADY.replace("path =", "idempotency_key = key, path =")).expect("is written");
+    let with_own_key = UNSTEADY.replace(r#"path = "/","#, r#"path = "/", idempotency_key = key,"#);
+    fs::write(&script, with_own_key).expect("is written");
     ends(0, &scratch, &format!("{campaign} --strict"));
 }

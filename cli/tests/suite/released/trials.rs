@@ -67,7 +67,7 @@ fn market(test: &str) -> Option<Scratch> {
 
 #[test]
 fn saved_trials_of_each_kind_fail_under_their_ids_until_their_acceptances_are_given() {
-    for release in RELEASED[dacapo_testkit::repeats(RELEASED.len() - 1, 4)..].iter().chain(SINCE_0_5) {
+    for release in RELEASED[dacapo_testkit::repeats(RELEASED.len(), 4)..].iter().chain(SINCE_0_5) {
         let Some(market) = market("released-kinds") else { return };
         fs::create_dir(market.join("bugs")).expect("can be made");
         let mut ids = Vec::new();
