@@ -1,5 +1,8 @@
 -- Customers of the order service in Python or TypeScript, and what must hold. README.md has the commands.
 
+-- The program of this name is the provider, so its calls get the faults of providers, and their keys are judged.
+bus:outside("payments")
+
 bus:workload(function(customers, operations, seconds)
   local list = {}
   for n = 1, math.max(1, operations // 3) do
