@@ -173,6 +173,7 @@ async fn the_manual_names_every_metric_and_the_dashboard_no_other() {
             "dacapo_denied_total",
             "dacapo_paced_total",
             "dacapo_position",
+            "dacapo_service_call_may_outlive_key",
             "dacapo_service_system_events_skipped",
             "dacapo_spans_dropped_total",
             "dacapo_term",

@@ -88,7 +88,13 @@ bus:outside('cards', function(request)
   return HTTP_OK, {}
 end)";
     let workload = waiting("{ outside = 'cards' }").replace("deadlines = 1", "deadlines = 2") + mock;
-    for flags in [&CALM[..], &["--profile", "calm", "--with-bus"]] {
+    // With a bus, some program has to use it.
+    let desk = concat!(
+        "desk=sh -c 'until ",
+        env!("CARGO_BIN_EXE_dacapo"),
+        " publish --type Opened --key desk; do sleep 1; done; sleep 1000'"
+    );
+    for flags in [&CALM[..], &["--profile", "calm", "--with-bus", "--program", desk]] {
         assert_prints(&simulated(&service("key"), &workload, flags), 0, &[]);
         assert_prints(&simulated(&service("'again-' .. key"), &workload, flags), 1, &["charged twice", "-forgotten-1"]);
     }
