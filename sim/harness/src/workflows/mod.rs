@@ -1,45 +1,12 @@
-//! `ends_as_in_baseline`: workflows under faults are compared with *baselines*, which are runs without faults.
-//!
-//! 1. A campaign runs the requests of its first seeds without faults. A workflow that is like one of theirs is right.
-//! 2. If a run has any other, it gets baselines of its own requests, and the rules compare each such workflow with itself there.
-//!    So an outcome that the first baselines happen to lack accuses nobody.
-//! 3. Some seeds get such baselines in any case, for what no single workflow shows: shared keys, and the final reads.
-//!
-//! No seed learns from another, so the result does not depend on the workers. The plan of a finding has a [`Sought`], with
-//! which its run is a violation like any other: replays, shrinking and saved bugs need nothing more.
-//!
-//! | module | its job |
-//! |---|---|
-//! | `run`, `traced_call`, `requests` | what is kept of a run and of a call; which request wrote an event |
-//! | `values` | what is compared of data |
-//! | `usual` | what baselines have shown |
-//! | `baselines` | their plans |
-//! | `comparison` | which baselines and rules a run gets |
-//! | `pair`, `rules` | a workflow beside itself in a baseline; which differences are findings |
-//! | `sought` | the run of a finding's plan |
-//! | `campaign`, `summary`, `telling` | the runs of a seed, their sums, and the warnings |
+//! The workflows of a campaign: their variants, and where `ends_as_in_baseline` is called, their comparison with baselines.
 
-mod baselines;
-mod campaign;
-mod comparison;
-mod pair;
-mod requests;
-mod rules;
-mod run;
-mod sought;
+pub(crate) mod frozen_comparison;
 mod summary;
 mod telling;
-mod traced_call;
-mod usual;
-mod values;
 
-pub(crate) use self::sought::acceptance_of;
+pub(crate) use self::frozen_comparison::acceptance_of;
 pub use self::{
-    campaign::{CommonBaselines, WorkflowJudge},
-    sought::{Sought, run_seeking},
+    frozen_comparison::{CommonBaselines, PROPERTY, Sought, WorkflowJudge, run_seeking},
     summary::{Origin, WorkflowSummary},
     telling::Teller,
 };
-
-/// The name of the property.
-pub const PROPERTY: &str = "ends_as_in_baseline";

@@ -8,18 +8,18 @@ use dacapo_core::{finding::Severity, readable::readable, workflow::Variant};
 use dacapo_picture::words::count;
 use serde::{Deserialize, Serialize};
 
-use super::{PROPERTY, comparison::Judgement, run::Run};
+use super::PROPERTY;
 use crate::{acceptance::Acceptance, engine::Engine, plan::Plan, tested::Warning};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct WorkflowSummary {
-    judged: u64,
+    pub(super) judged: u64,
     /// By the reason.
     unjudged: BTreeMap<String, u64>,
     /// The runs that have final reads, and those in which these were compared.
-    with_reads: u64,
-    with_compared_reads: u64,
+    pub(super) with_reads: u64,
+    pub(super) with_compared_reads: u64,
     /// Sorted.
     pub(super) variants: Vec<(Variant, Reach)>,
     /// By what differs.
@@ -139,8 +139,8 @@ impl WorkflowSummary {
         }
     }
 
-    pub(super) fn add_variants(&mut self, run: &Run, origin: &Origin, had_faults: bool) {
-        for (variant, &count) in &run.variants {
+    pub(super) fn add_variants(&mut self, variants: &BTreeMap<Variant, u64>, origin: &Origin, had_faults: bool) {
+        for (variant, &count) in variants {
             self.add_reach(
                 variant,
                 Reach { count, in_baseline: !had_faults, origin: Some(origin.clone()), plan: None },
@@ -150,15 +150,6 @@ impl WorkflowSummary {
 
     pub(super) fn add_of_baseline(&mut self, variant: &Variant, plan: &Plan) {
         self.add_reach(variant, Reach { in_baseline: true, plan: Some(compact(plan)), ..Reach::default() });
-    }
-
-    pub(super) fn add_judgement(&mut self, run: &Run, judgement: &Judgement) {
-        self.judged += (run.workflows.len() - judgement.unjudged.len()) as u64;
-        self.with_reads += u64::from(!run.final_reads.is_empty());
-        self.with_compared_reads += u64::from(!run.final_reads.is_empty() && judgement.has_compared_reads);
-        for why in judgement.unjudged.values() {
-            self.add_unjudged(why, 1);
-        }
     }
 
     pub(super) fn add_unjudged(&mut self, why: &str, workflows: usize) {

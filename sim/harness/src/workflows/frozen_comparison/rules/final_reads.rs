@@ -15,7 +15,7 @@ use serde_json::Value;
 use super::{Deviation, interleaving::Interleaving};
 use crate::{
     plan::Plan,
-    workflows::{
+    workflows::frozen_comparison::{
         requests::Request,
         run::{Run, TracedStep},
         values::{Values, is_time, leaves_of, values_keeping, without_ids},
@@ -28,7 +28,7 @@ const SHOWN_CHARS_MAX: usize = 200;
 const STATUS: &str = "'s status";
 
 /// A final read of a run.
-pub(in crate::workflows) struct FinalRead<'a> {
+pub(in super::super) struct FinalRead<'a> {
     run: &'a Run,
     read: &'a Request,
     /// The keys that it is about; all if there is none.
@@ -36,7 +36,7 @@ pub(in crate::workflows) struct FinalRead<'a> {
 }
 
 impl<'a> FinalRead<'a> {
-    pub(in crate::workflows) fn new(run: &'a Run, read: &'a Request) -> Self {
+    pub(in super::super) fn new(run: &'a Run, read: &'a Request) -> Self {
         let parts: Vec<&str> = read.path.split(['/', '?', '=', '&']).filter(|part| !part.is_empty()).collect();
         let is_named = |key: &&Key| {
             let mut prefixes = parts.iter().filter_map(|part| key.as_str().strip_suffix(part));
@@ -46,14 +46,14 @@ impl<'a> FinalRead<'a> {
     }
 
     /// Whether a baseline has another response; none if it lacks this read.
-    pub(in crate::workflows) fn differs_in(&self, baseline: &Run) -> Option<bool> {
+    pub(in super::super) fn differs_in(&self, baseline: &Run) -> Option<bool> {
         let other = self.read_in(baseline)?;
         let is_same = other.status == self.read.status && other.response == self.read.response;
         Some(!is_same && self.values(other) != self.values(self.read))
     }
 
     /// Whether its requests have had the same steps in a baseline.
-    pub(in crate::workflows) fn is_comparable_with(&self, baseline: &Run) -> bool {
+    pub(in super::super) fn is_comparable_with(&self, baseline: &Run) -> bool {
         let requests = self.requests(self.run);
         if requests != self.requests(baseline) {
             return false;
@@ -73,7 +73,7 @@ impl<'a> FinalRead<'a> {
     }
 
     /// Whether a baseline has sent its requests in an order that the workload allows.
-    pub(in crate::workflows) fn is_in_order(&self, plan: &Plan, baseline: &Run) -> bool {
+    pub(in super::super) fn is_in_order(&self, plan: &Plan, baseline: &Run) -> bool {
         let requests = self.requests(self.run);
         let sent_us = |id: u64| baseline.requests.get(&id).map(|request| request.sent_us);
         for operation in plan.operations.iter().filter(|it| requests.contains(&Some(it.id))) {
@@ -91,7 +91,7 @@ impl<'a> FinalRead<'a> {
     }
 
     /// The first value that the baseline and its control agree on, and that neither the run nor another allowed order has.
-    pub(in crate::workflows) fn deviation(&self, baseline: &Run, others: &[&Run]) -> Option<Deviation> {
+    pub(in super::super) fn deviation(&self, baseline: &Run, others: &[&Run]) -> Option<Deviation> {
         let (read, expected_read) = (self.read, self.read_in(baseline)?);
         let (own, expected) = (self.values(read), self.values(expected_read));
         let others: Vec<Values> = others.iter().filter_map(|run| self.read_in(run)).map(|it| self.values(it)).collect();

@@ -14,7 +14,6 @@ use super::{
     comparison::{Comparison, Judgement, run_baseline},
     run::{NOT_SAMPLED, Run, recording},
     sought::{Sought, message},
-    summary::{Found, Origin, WorkflowSummary},
     usual::Usual,
 };
 use crate::{
@@ -25,6 +24,7 @@ use crate::{
     run::{Outcome, RunOptions, Runner},
     tested::ledger::Claims,
     verify::Calls,
+    workflows::summary::{Found, Origin, WorkflowSummary},
 };
 
 /// The seeds whose baselines all others are compared with. Each worker runs them once, as far as it needs them.
@@ -110,7 +110,7 @@ impl<'a> WorkflowJudge<'a> {
         for (index, Passed { mut plan, records, had_faults }) in passed.into_iter().enumerate() {
             let (mut run, summary) = (Run::of(&plan, &records), &mut result.tested.workflows);
             let origin = Origin::of(&plan, result.seed, result.engine);
-            summary.add_variants(&run, &origin, had_faults);
+            summary.add_variants(&run.variants, &origin, had_faults);
             if !had_faults || run.steps.is_empty() {
                 continue;
             }
@@ -223,6 +223,17 @@ impl CommonBaselines {
             if self.reported.insert(variant.clone()) {
                 summary.add_of_baseline(variant, plan);
             }
+        }
+    }
+}
+
+impl WorkflowSummary {
+    fn add_judgement(&mut self, run: &Run, judgement: &Judgement) {
+        self.judged += (run.workflows.len() - judgement.unjudged.len()) as u64;
+        self.with_reads += u64::from(!run.final_reads.is_empty());
+        self.with_compared_reads += u64::from(!run.final_reads.is_empty() && judgement.has_compared_reads);
+        for why in judgement.unjudged.values() {
+            self.add_unjudged(why, 1);
         }
     }
 }

@@ -12,7 +12,7 @@ use dacapo_core::{
 use serde_json::Value;
 
 use super::{Deviation, knows_the_case};
-use crate::workflows::{
+use crate::workflows::frozen_comparison::{
     baselines::is_contested,
     pair::Pair,
     run::{Run, TracedStep},
@@ -20,12 +20,12 @@ use crate::workflows::{
     values::is_noise,
 };
 
-pub(in crate::workflows) fn find(run: &Run, baseline: &Run, usual: &Usual) -> Vec<Deviation> {
+pub(in super::super) fn find(run: &Run, baseline: &Run, usual: &Usual) -> Vec<Deviation> {
     run.by_key.keys().filter_map(|key| on_key(run, baseline, usual, key)).collect()
 }
 
 /// The requests that, only in the baseline, take a step that a key has once, such as the last of many which completes a batch.
-pub(in crate::workflows) fn lacking_single_steps(run: &Run, baseline: &Run, usual: &Usual) -> BTreeSet<u64> {
+pub(in super::super) fn lacking_single_steps(run: &Run, baseline: &Run, usual: &Usual) -> BTreeSet<u64> {
     let mut requests = BTreeSet::new();
     for step in baseline.steps.iter().filter(|it| it.kind == StepKind::Emitted && usual.is_once_a_key(it)) {
         if run.on_key(&step.key).all(|it| it.event_type != step.event_type)

@@ -6,7 +6,7 @@
 use dacapo_core::workflow::StepKind;
 
 use super::Deviation;
-use crate::workflows::{
+use crate::workflows::frozen_comparison::{
     baselines::GAP_US,
     pair::Pair,
     run::{States, TracedStep},

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use dacapo_core::{Key, workflow::StepKind};
 
-use crate::workflows::run::{Run, TracedStep};
+use crate::workflows::frozen_comparison::run::{Run, TracedStep};
 
 /// Requests that lie further apart than in the baseline by so much have had a jump of time between them.
 const DRIFT_MAX_US: u64 = 60_000_000;

@@ -6,13 +6,13 @@
 use dacapo_core::workflow::StepKind;
 
 use super::Deviation;
-use crate::workflows::{
+use crate::workflows::frozen_comparison::{
     pair::Pair,
     run::{Run, TracedStep},
 };
 
 /// The steps that the new release gives to a request, and that the run lacks although no call of it has failed.
-pub(in crate::workflows) fn missing_steps<'a>(pair: &Pair<'a>) -> Vec<&'a TracedStep> {
+pub(in super::super) fn missing_steps<'a>(pair: &Pair<'a>) -> Vec<&'a TracedStep> {
     if pair.common().any(|(own, expected)| own.name() != expected.name()) {
         return Vec::new();
     }
@@ -20,7 +20,7 @@ pub(in crate::workflows) fn missing_steps<'a>(pair: &Pair<'a>) -> Vec<&'a Traced
 }
 
 /// Whether the step's request took effect in a run, and neither it nor another one has led to such a step.
-pub(in crate::workflows) fn is_lost_in(run: &Run, step: &TracedStep, baseline: &Run) -> bool {
+pub(in super::super) fn is_lost_in(run: &Run, step: &TracedStep, baseline: &Run) -> bool {
     step.request.is_some_and(|id| run.by_request.contains_key(&id))
         && !has(run, step)
         && run.count_like(step) < baseline.count_like(step)
@@ -48,7 +48,7 @@ fn was_overtaken(run: &Run, baseline: &Run, request: u64) -> bool {
     run.on_key(&cause.key).chain(run.on_key(&missing.key)).any(is_news)
 }
 
-pub(in crate::workflows) fn deviation(pair: &Pair<'_>, missing: &TracedStep) -> Option<Deviation> {
+pub(in super::super) fn deviation(pair: &Pair<'_>, missing: &TracedStep) -> Option<Deviation> {
     let request = missing.request?;
     let (first, last) = (pair.run.of_request(request).next()?, pair.run.of_request(request).next_back()?);
     let what = format!("{} is not followed by {} across an update", first.name(), missing.name());
@@ -58,6 +58,6 @@ pub(in crate::workflows) fn deviation(pair: &Pair<'_>, missing: &TracedStep) -> 
 }
 
 /// Whether the request of a step has led to such a step in a run.
-pub(in crate::workflows) fn has(run: &Run, step: &TracedStep) -> bool {
+pub(in super::super) fn has(run: &Run, step: &TracedStep) -> bool {
     step.request.is_some_and(|id| run.of_request(id).any(|it| it.event_type == step.event_type))
 }

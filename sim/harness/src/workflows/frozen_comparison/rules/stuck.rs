@@ -11,7 +11,7 @@
 use dacapo_core::workflow::{CallResult, StepKind};
 
 use super::{Deviation, follows_deadline, is_signal};
-use crate::workflows::{
+use crate::workflows::frozen_comparison::{
     pair::Pair,
     run::{Obstacle, TracedStep, UNHANDLED},
     values::values_of,

@@ -11,7 +11,7 @@ use dacapo_core::workflow::{CallResult, StepKind};
 use serde_json::Value;
 
 use super::{Deviation, HANDOVERS, has_stem, is_named};
-use crate::workflows::{
+use crate::workflows::frozen_comparison::{
     pair::Pair,
     run::{Run, TracedStep},
     traced_call::TracedCall,

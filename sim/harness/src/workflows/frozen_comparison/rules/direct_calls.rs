@@ -1,10 +1,10 @@
 //! The log agrees with the baseline's, and mocks have carried out more or fewer of the requests that programs send themselves.
 
 use super::Deviation;
-use crate::workflows::run::Run;
+use crate::workflows::frozen_comparison::run::Run;
 
 /// Whether each key has the same steps in the same order, with the same data.
-pub(in crate::workflows) fn logs_agree(run: &Run, baseline: &Run) -> bool {
+pub(in super::super) fn logs_agree(run: &Run, baseline: &Run) -> bool {
     let histories = |run: &Run| {
         let mut all = Vec::new();
         for key in run.by_key.keys() {
@@ -21,7 +21,7 @@ pub(in crate::workflows) fn logs_agree(run: &Run, baseline: &Run) -> bool {
 }
 
 /// What differs from the baseline, and is the same in its control.
-pub(in crate::workflows) fn find(run: &Run, baseline: &Run, control: &Run) -> Vec<Deviation> {
+pub(in super::super) fn find(run: &Run, baseline: &Run, control: &Run) -> Vec<Deviation> {
     let mut found = Vec::new();
     for (route, expected) in &baseline.direct_calls {
         let own = run.direct_calls.get(route).copied().unwrap_or_default();

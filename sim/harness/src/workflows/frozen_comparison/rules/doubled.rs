@@ -6,7 +6,7 @@
 use dacapo_core::workflow::{CallResult, StepKind};
 
 use super::{Deviation, follows_deadline, is_signal};
-use crate::workflows::{pair::Pair, run::TracedStep};
+use crate::workflows::frozen_comparison::{pair::Pair, run::TracedStep};
 
 pub(super) fn find(pair: &Pair<'_>) -> Option<Deviation> {
     let is_of_new_type = |step: &TracedStep| pair.common().all(|(own, _)| own.event_type != step.event_type);

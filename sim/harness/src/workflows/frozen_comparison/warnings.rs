@@ -1,0 +1,113 @@
+//! The end of a campaign: each finding that only warns is shrunk, saved and told once.
+
+use std::{sync::Arc, time::Duration};
+
+use dacapo_core::{digest::digest_of, finding::Severity};
+
+use super::{PROPERTY, sought::acceptance_of};
+use crate::{
+    Minimality, Plan, PlanError, RunOptions, Runner, ShrinkOptions,
+    campaign::result::run_plan,
+    recorder::Keep,
+    report::{Telling, size},
+    shrink::shrink,
+    tested::Warning,
+    workflows::{Teller, WorkflowSummary, summary::Found},
+};
+
+/// How long one finding is shrunk at most. It only warns, so nobody wants to wait long; `dacapo shrink` goes on.
+const SHRINK_MAX: Duration = Duration::from_secs(10);
+const SHRINK_OF_PROGRAMS_MAX: Duration = Duration::from_secs(45);
+
+/// More findings share the time of so many.
+const FULLY_SHRUNK_MAX: u32 = 4;
+
+/// A plan with more faults is not shrunk, and most of them do not matter.
+const FAULTS_NAMED_MAX: usize = 4;
+
+impl Teller<'_> {
+    /// A warning for each finding, with the command that replays it.
+    pub fn warnings(&self, summary: &WorkflowSummary, runner: &dyn Runner) -> Vec<(Warning, Option<String>)> {
+        // Where the property is demanded, only new kinds of faults leave a warning.
+        let severity =
+            if runner.scenario().demands_baseline_endings() { Severity::IfStrict } else { Severity::Warning };
+        let mut all = Vec::new();
+        for (what, found) in &summary.found {
+            (self.progress)(all.len() + 1, summary.found.len());
+            let mut warning = Warning::new(PROPERTY, severity, found.heading(what));
+            let told = self.tell(&mut warning, found, summary.found.len() as u32, runner);
+            if let Err(error) = &told {
+                warning.text.extend(["\n  ", &error.to_string()]);
+            }
+            all.push((warning, told.ok()));
+        }
+        all
+    }
+
+    /// Adds the story to a warning, and returns the command.
+    fn tell(
+        &self,
+        warning: &mut Warning,
+        found: &Found,
+        findings: u32,
+        runner: &dyn Runner,
+    ) -> Result<String, PlanError> {
+        let (whole, engine) = (Plan::from_json(&found.plan)?, found.origin.engine);
+        let (plan, is_cut_short) = self.smaller(&whole, found, findings, runner);
+        let options = RunOptions { engine, keep: Keep::All, ..RunOptions::default() };
+        let result = run_plan(runner, &plan, false, Telling::Story, &options)?.result;
+        let (Some(violated), Some(acceptance)) = (result.violated(), acceptance_of(&plan)) else {
+            return Err(PlanError::Malformed(
+                "a second run does not show it; check that runs are deterministic".to_owned(),
+            ));
+        };
+        let diagnosis = result.diagnosis();
+        let mut lines = Vec::from_iter(diagnosis.title.clone());
+        lines.extend(violated.message.lines().skip(2).map(str::to_owned));
+        lines.extend(violated.told.iter().cloned());
+        lines.extend(diagnosis.suspects.iter().map(|suspect| format!("look at {suspect}")));
+        let shrunk = if plan == whole { String::new() } else { format!(", shrunk from {}", size(&whole)) };
+        let rest = if is_cut_short { " Shrinking stopped early, so it may not be minimal." } else { "" };
+        lines.push(format!("The plan has {}{shrunk}.{rest}", size(&plan)));
+        if plan.faults.len() <= FAULTS_NAMED_MAX {
+            lines.extend(plan.faults.iter().map(|fault| format!("  {}", fault.describe())));
+        }
+        lines.extend((self.accept)(&acceptance));
+        for line in &lines {
+            warning.text.extend(["\n  ", line]);
+        }
+        warning.diagnosis = Some(diagnosis);
+        match self.save("ending", digest_of(0, &acceptance.message), &plan) {
+            Ok(file) => Ok((self.replay_plan)(&file, &plan, engine)),
+            Err(error) => {
+                Err(PlanError::Malformed(format!("cannot save its plan in {}: {error}", self.directory.display())))
+            }
+        }
+    }
+
+    /// The shrunk plan, and whether time ran out before it was minimal.
+    fn smaller(&self, whole: &Plan, found: &Found, findings: u32, runner: &dyn Runner) -> (Plan, bool) {
+        if self.shrink_within.is_zero() {
+            return (whole.clone(), false);
+        }
+        let most = if whole.behaviour().costly_runs { SHRINK_OF_PROGRAMS_MAX } else { SHRINK_MAX };
+        let budget = self.shrink_within.min(most) * FULLY_SHRUNK_MAX / findings.max(FULLY_SHRUNK_MAX);
+        let mut options = ShrinkOptions::within(budget, found.origin.engine, self.jobs);
+        if let Some(clock) = &self.clock {
+            options.budget = Some((Arc::clone(clock), budget));
+        }
+        // Mostly the requests of the one workflow are enough.
+        let mut alone = whole.clone();
+        alone.operations.retain(|operation| found.requests.contains(&operation.id));
+        let is_sendable = alone.operations.iter().flat_map(|it| &it.after).all(|id| found.requests.contains(id));
+        let start = if is_sendable && shows_it(runner, &alone, &options.run) { &alone } else { whole };
+        match shrink(runner, start, &options) {
+            Ok(shrunk) => (shrunk.plan, shrunk.minimality != Minimality::Minimal),
+            Err(_) => (whole.clone(), false),
+        }
+    }
+}
+
+fn shows_it(runner: &dyn Runner, plan: &Plan, options: &RunOptions) -> bool {
+    runner.run(plan, options).is_ok_and(|outcome| outcome.violation.is_some_and(|it| it.property == PROPERTY))
+}
