@@ -20,12 +20,18 @@ pub(crate) struct Item {
     /// Of a kind of fault, who can meet it: `bus`, `programs`.
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     pub(crate) applies_to: &'static [&'static str],
+    /// Of a property, the kind of campaign that judges it.
+    #[serde(skip_serializing_if = "str::is_empty")]
+    pub(crate) scope: &'static str,
+    /// Of a property, when it fails that campaign.
+    #[serde(skip_serializing_if = "str::is_empty")]
+    pub(crate) fails: &'static str,
 }
 
 impl Item {
     /// A name with its sentence.
     pub(crate) fn new(name: impl Into<String>, sentence: impl Into<String>) -> Self {
-        Self { name: name.into(), sentence: sentence.into(), applies_to: &[] }
+        Self { name: name.into(), sentence: sentence.into(), applies_to: &[], scope: "", fails: "" }
     }
 }
 
@@ -52,8 +58,11 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ListArguments) -> Exit {
         let width = items.iter().map(|item| item.name.len()).max().unwrap_or_default();
         terminal.line(strong(title));
         for item in &items {
-            let applies =
-                if item.applies_to.is_empty() { String::new() } else { format!("{:<15}", item.applies_to.join(", ")) };
+            let applies = match subject {
+                ListSubject::Faults => format!("{:<15}", item.applies_to.join(", ")),
+                ListSubject::Properties => format!("{:<12}fails: {:<16}", item.scope, item.fails),
+                _ => String::new(),
+            };
             terminal.line(format_args!("  {:<width$}  {applies}{}", item.name, item.sentence));
             terminal.object("item", &Listed { subject: title, item });
         }

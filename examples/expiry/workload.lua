@@ -13,5 +13,5 @@ bus:workload(function(customers, operations, seconds)
   return requests
 end)
 
--- A workflow that only faults bring about fails the campaign. Without this line it is a warning.
-bus:ends_as_in_baseline()
+-- An order is paid or expires, and never both.
+bus:at_most_one("paid_or_expired", "Paid", "Expired")

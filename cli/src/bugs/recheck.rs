@@ -70,10 +70,10 @@ impl Rechecker {
 }
 
 impl Recorded {
-    fn of(terminal: &Terminal, bug: &KnownBug, strict_trials: bool) -> anyhow::Result<Self> {
+    fn of(terminal: &Terminal, bug: &KnownBug, is_strict: bool) -> anyhow::Result<Self> {
         let subject = Subject::named(&bug.scenario)?;
         let usual = CampaignConfig::new(&subject, bug.plan.profile_name(), None, false)?;
-        let config = CampaignConfig { engines: Engines::Event, telling: Telling::Brief, strict_trials, ..usual };
+        let config = CampaignConfig { engines: Engines::Event, telling: Telling::Brief, is_strict, ..usual };
         let Subject::Programs(named) = &config.subject else { bail!("no test is named") };
         let how_far = || Some(format!("learning: {}", programs::learning_progress(named)?));
         let fresh = Activity::show(terminal, &how_far, |_| FreshTrials::of(&config, suite_of(&config)?))?;

@@ -74,20 +74,14 @@ impl PlanArguments {
             subject: &subject,
             profile: named.plan.profile_name(),
             engine: self.engine(&subject, &named),
-            is_strict: self.strict,
+            is_strict: config.is_strict,
             bug: self.bug.as_deref(),
         };
         run.check(terminal, self.scenario.is_none() && self.bug.is_none() && subject.is_example())?;
         let engine = run.engine;
         let is_on_bus = !subject.is_programs() || (!subject.has_test() && scenario.has_programs_on_bus());
         if is_on_bus && !matches!(subject, Subject::BuiltIn(_)) {
-            let judged = named.plan.into_judged(&*subject.runner()?, engine);
-            named.plan = judged.map_err(|error| Usage::error(error.to_string()))?;
-        }
-        if scenario.demands_baseline_endings()
-            && let Some(failing) = config.plan_of_ending(&named.plan, engine)?
-        {
-            named.plan = failing;
+            named.plan = config.judged_plan(&named.plan, engine)?;
         }
         Ok((subject, named))
     }

@@ -1,7 +1,8 @@
 //! The names that `dacapo list` prints.
 
-use dacapo_core::{Limits, finding::reworded};
-use dacapo_properties::Judge;
+use dacapo_core::finding::reworded;
+use dacapo_harness::campaign::properties;
+use dacapo_properties::Scenario as _;
 use dacapo_sim::{
     Family, Profile,
     marks::{Mark, Needs, marks as all_marks},
@@ -14,24 +15,16 @@ pub(crate) fn profiles() -> Vec<Item> {
     Profile::all().into_iter().map(|profile| Item::new(profile.name, profile.description)).collect()
 }
 
-/// The promises of the bus, those of every scenario, and those of programs.
+/// The built-in properties, and those of the example.
 pub(crate) fn properties() -> Vec<Item> {
-    let mut items: Vec<Item> = Vec::new();
-    for scenario in crate::subject::listed() {
-        for judged in Judge::of_cluster(&Limits::default(), scenario.properties()).judging_follower().summary() {
-            if items.iter().all(|item| item.name != judged.name) {
-                items.push(Item::new(judged.name, judged.sentence));
-            }
-        }
+    let (mut items, of_programs) = (Vec::new(), programs::warnings());
+    for row in properties::all() {
+        let sentence = of_programs.iter().find(|(name, _)| *name == row.name).map_or(row.sentence, |words| words.1);
+        items.push(Item { scope: row.scope, fails: row.needs.word(), ..Item::new(row.name, reworded(sentence)) });
     }
-    for (name, sentence) in programs::properties().iter().chain(programs::trial_properties()) {
-        if items.iter().all(|item| item.name != *name) {
-            items.push(Item::new(*name, reworded(sentence)));
-        }
+    for own in dacapo_bank::bank().properties() {
+        items.push(Item { scope: "bank", fails: "always", ..Item::new(own.name(), own.sentence()) });
     }
-    let demanded = |(name, sentence)| Item::new(name, format!("{sentence} (a warning, unless --check names it)"));
-    items.extend(programs::warnings().into_iter().map(demanded));
-    items.push(Item::new("deterministic", "two runs of a plan on the same engine are equal (checked with --verify)"));
     items
 }
 
@@ -70,4 +63,16 @@ pub(crate) fn marks() -> Vec<Item> {
         Needs::OutOfReach(reason) => format!("cannot be reached: {reason}; so: {}", mark.risk),
     };
     all_marks().iter().map(|mark| Item::new(mark.name, sentence(mark))).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_warning_about_programs_fails_with_check() {
+        for (name, _) in programs::warnings() {
+            assert_eq!(properties::named(name).map(|row| row.needs.word()), Some("--check"), "{name}");
+        }
+    }
 }

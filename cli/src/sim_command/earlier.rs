@@ -14,7 +14,7 @@ use dacapo_core::finding::Finding;
 use dacapo_harness::{
     BugBase, Engine, Engines, Family, Plan, RunOptions, Runner, Tester,
     bugbase::KnownBug,
-    campaign::{examination::Examination, result::SeedResult},
+    campaign::{examination::Examination, policy::Needs, result::SeedResult},
     finding::{Identity, Occurrence},
     neighbours,
     simulation::{Acceptance, planned},
@@ -137,6 +137,10 @@ pub(super) fn replay(
     let replayer = Replayer { config, suite, runner: &*runner, accepted: &accepted };
     for earlier in all {
         let Some((plan, engine)) = &earlier.plan else { continue };
+        // Whoever has promoted such a plan has asked for its comparison.
+        if earlier.id.is_some() && plan.seeks_ending() && !runner.scenario().demands_baseline_endings() {
+            continue;
+        }
         let replay =
             if is_over() { Err(anyhow!("the campaign ended early")) } else { replayer.replay(earlier, plan, *engine) };
         earlier.replay = replay.unwrap_or_else(|why| Replay::Unfit(why.to_string()));
@@ -243,9 +247,8 @@ impl Replayer<'_> {
         if let Some(kind) = left_out {
             bail!("it needs --faults {kind}");
         }
-        let is_drawn = |kind: Family| {
-            profile.families.contains_key(&kind) && (self.config.has_new_faults() || profile.name.contains(kind.name()))
-        };
+        let policy = self.config.policy(self.runner.scenario());
+        let is_drawn = |kind: Family| profile.families.contains_key(&kind) && policy.fails(Needs::new_fault(kind));
         if let Some(fault) = saved.new_faults().find(|fault| !is_drawn(fault.family)) {
             bail!("it needs --strict for its {}", fault.family);
         }
@@ -254,21 +257,13 @@ impl Replayer<'_> {
             let is_planned = of_today.iter().any(|other| planned::is_planned(other) && other.family == fault.family);
             ensure!(is_planned, "the workload no longer plans its {}", fault.family);
         }
-        let mut plan = subject.adopt(saved.clone())?.with_strict_keys(self.config.strict_keys, self.runner.scenario());
-        if subject.is_programs() {
-            let mut details = plan.details();
-            details.strict_folders = self.config.strict_folders;
-            if let Some(trial) = &mut details.trial {
-                trial.is_strict = self.config.strict_trials;
-            }
-            plan.set_details(&details);
-        }
+        let plan = policy.mark_saved(subject.adopt(saved.clone())?, self.runner.scenario(), subject.is_programs());
         plan.check(self.runner.scenario())?;
-        if plan.has_strict_end() && !self.config.has_new_faults() {
+        if plan.has_strict_end() && !policy.fails(Needs::STRICT) {
             let options = RunOptions { engine, ..RunOptions::default() };
             let needs_rest = self.runner.run(&plan.clone().with_rest(None), &options)?.passed()
                 && !self.runner.run(&plan, &options)?.passed();
-            ensure!(!needs_rest, "it needs --strict for its longer run");
+            ensure!(!needs_rest, "it needs --strict");
         }
         Ok(plan)
     }

@@ -5,15 +5,11 @@ use std::time::Duration;
 use dacapo_core::planted::{BUILT_IN, Bug};
 use dacapo_harness::{
     Runner, Tester,
-    campaign::{
-        examination::Examination,
-        pulse::Pulse,
-        result::{SeedFailure, SeedResult},
-    },
+    campaign::{examination::Examination, policy::Policy, pulse::Pulse, result::SeedResult, seed::SeedRuns},
     cluster,
     report::Telling,
     simulation::Acceptance,
-    workflows::{CommonBaselines, WorkflowJudge},
+    workflows::CommonBaselines,
 };
 use dacapo_properties::Scenario;
 use dacapo_sim::{
@@ -30,7 +26,6 @@ const PULSE_EVERY: Duration = Duration::from_secs(1);
 
 /// How plans are generated and run.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-#[expect(clippy::struct_excessive_bools, reason = "each is a field of saved journals")]
 pub(crate) struct CampaignConfig {
     /// What is simulated.
     #[serde(rename = "scenario")]
@@ -45,15 +40,8 @@ pub(crate) struct CampaignConfig {
     pub(crate) verify: bool,
     /// How much is found out about a failure.
     pub(crate) telling: Telling,
-    /// A folder that a program uses without making it does not appear.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) strict_folders: bool,
-    /// Its trials demand the properties of a strict campaign.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) strict_trials: bool,
-    /// The default idempotency keys of its services must outlast a restore.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) strict_keys: bool,
+    pub(crate) is_strict: bool,
     /// The images that the campaign has got. Its workers take the same, and build none.
     #[serde(default, skip_serializing_if = "Pins::is_empty")]
     pub(crate) images: Pins,
@@ -80,22 +68,13 @@ impl CampaignConfig {
             bug,
             verify,
             telling: Telling::Attributed,
-            strict_folders: false,
-            strict_trials: false,
-            strict_keys: false,
+            is_strict: false,
             images: subject.images(),
         })
     }
 
-    /// The same with the plans of a strict campaign, or without.
     pub(crate) fn strict_if(self, is_strict: bool) -> Self {
-        let (is_of_programs, has_test) = (self.subject.is_programs(), self.subject.has_test());
-        Self {
-            strict_folders: is_strict && is_of_programs && !has_test,
-            strict_trials: is_strict && has_test,
-            strict_keys: is_strict && !has_test,
-            ..self
-        }
+        Self { is_strict, ..self }
     }
 
     /// The same with engines that can run its profile.
@@ -115,45 +94,60 @@ impl CampaignConfig {
         Ok(own.chain(Reached::default().missed(&reach)).collect())
     }
 
-    /// Whether its plans have the new kinds of faults: it is strict, or its planted bug needs them. Trials have none.
-    pub(super) fn has_new_faults(&self) -> bool {
-        self.strict_folders || self.strict_keys || matches!(self.bug, Some(Bug::ConflictIsFinal | Bug::CallOutlivesKey))
+    pub(super) fn policy(&self, scenario: &dyn Scenario) -> Policy {
+        let mut policy = Policy::new(self.is_strict, &self.profile, scenario);
+        // Trials have no new kinds of faults, and these planted bugs need them.
+        policy.draws_new_faults &= !self.subject.has_test();
+        policy.draws_new_faults |= matches!(self.bug, Some(Bug::ConflictIsFinal | Bug::CallOutlivesKey));
+        policy
     }
 
     /// The profile that its plans are drawn from.
     pub(super) fn drawn_from(&self, scenario: &dyn Scenario) -> anyhow::Result<Profile> {
-        let profile = profile::named(&self.profile)?;
-        Ok(if self.has_new_faults() { profile.with_new_faults(scenario).unwrap_or(profile) } else { profile })
+        Ok(self.policy(scenario).profile(&profile::named(&self.profile)?, scenario))
     }
 
     /// The plan of a seed; the scenario is the one that was named.
     pub(crate) fn plan(&self, scenario: &dyn Scenario, seed: Seed) -> anyhow::Result<Plan> {
-        let plan = self.plan_from(scenario, seed, &self.drawn_from(scenario)?)?;
-        Ok(if self.has_new_faults() { plan.with_strict_end(scenario) } else { plan })
+        Ok(self.policy(scenario).mark_drawn(self.draw(scenario, seed.0, &self.drawn_from(scenario)?)?, scenario))
     }
 
-    /// The plan with which a seed fails `ends_as_in_baseline`, if it does.
-    pub(crate) fn plan_of_ending(&self, plan: &Plan, engine: Engine) -> anyhow::Result<Option<Plan>> {
+    /// The plan by which a campaign judges the seed that has this first plan. Finding it takes that seed's runs.
+    pub(crate) fn judged_plan(&self, plan: &Plan, engine: Engine) -> anyhow::Result<Plan> {
         let (runner, accepted) = (self.subject.runner()?, super::accepted::of(&self.subject)?);
-        let (judge, options) = (WorkflowJudge::new(&*runner), RunOptions { engine, ..RunOptions::default() });
-        // The caller's own run tells what is wrong with the plan.
-        let Ok(mut ran) = Examination::PLAIN.run(&judge, plan, &options) else { return Ok(None) };
-        let draw = |seed| self.plan(runner.scenario(), Seed(seed)).ok();
-        Ok(judge.judge(&mut ran.result, &mut CommonBaselines::default(), &draw, &accepted))
+        let (tester, examination) =
+            (Tester::of(runner.scenario()), Examination { accepted: &accepted, ..Examination::PLAIN });
+        let result =
+            self.run((&*runner, &tester), (plan, engine), examination, None, &mut CommonBaselines::default())?;
+        Ok(result.judged_plan(plan).clone())
     }
 
-    fn plan_from(&self, scenario: &dyn Scenario, seed: Seed, profile: &Profile) -> anyhow::Result<Plan> {
-        let mut plan = self.subject.draw(scenario, seed.0, profile)?;
-        if self.strict_folders {
-            let mut details = plan.details();
-            details.strict_folders = true;
-            plan.set_details(&details);
-        }
-        let plan = if self.strict_trials { plan.with_strict_trial() } else { plan };
-        let plan = plan.with_strict_keys(self.strict_keys, scenario);
-        Ok(match self.bug {
-            Some(bug) => plan.with_bug(bug),
-            None => plan,
+    fn draw(&self, scenario: &dyn Scenario, seed: u64, profile: &Profile) -> anyhow::Result<Plan> {
+        Ok(Plan { bug: self.bug, ..self.subject.draw(scenario, seed, profile)? })
+    }
+
+    fn run(
+        &self,
+        (runner, tester): (&dyn Runner, &Tester),
+        (plan, engine): (&Plan, Engine),
+        examination: Examination<'_>,
+        repeat_strictly: Option<&dyn Fn() -> String>,
+        baselines: &mut CommonBaselines,
+    ) -> anyhow::Result<SeedResult> {
+        let scenario = runner.scenario();
+        let runs = SeedRuns {
+            runner,
+            policy: &self.policy(scenario),
+            profile: &profile::named(&self.profile)?,
+            draw: &|seed, from| self.draw(scenario, seed, from).map_err(|it| PlanError::Malformed(it.to_string())),
+            tester,
+            examination,
+            explains: &trials::is_first_of_finding,
+            repeat_strictly,
+        };
+        Ok(match runs.run(plan, &RunOptions { engine, ..RunOptions::default() }, baselines) {
+            Ok(run) => run.result,
+            Err(error) => SeedResult::unusable(plan.seed, engine, error.to_string()).watched_by(tester),
         })
     }
 }
@@ -186,59 +180,20 @@ pub(crate) fn run_seed(
     accepted: &[Acceptance],
     tell: &(dyn Fn(Answer) + Sync),
 ) -> SeedResult {
-    let run = |runner: &dyn Runner| -> anyhow::Result<SeedResult> {
+    let (engine, CampaignConfig { subject, profile, bug, .. }) = (config.engines.of(seed.0), config);
+    let strict = SeedRun { seed: seed.0, subject, profile, engine, is_strict: true, bug: bug.map(Bug::name) };
+    let repeat = || format!("{} replay {}{}", program(), seed.0, strict.flags().concat());
+    let seen = &|result: &SeedResult| tell(Answer::Seen(result.clone()));
+    let examination = Examination { twice: config.verify, telling: config.telling, accepted, seen };
+    let run = |runner: &dyn Runner| {
         let plan = config.plan(runner.scenario(), seed)?;
-        let options = RunOptions { engine: config.engines.of(seed.0), ..RunOptions::default() };
-        let seen = &|result: &SeedResult| tell(Answer::Seen(result.clone()));
-        let examination = Examination { twice: config.verify, telling: config.telling, accepted, seen };
-        let judge = WorkflowJudge::new(runner);
-        let ran = examination.run_drawn(&judge, &plan, &tester.watching(options), &trials::is_first_of_finding);
-        let unusable = |error: PlanError| SeedResult::unusable(seed.0, config.engines.of(seed.0), error.to_string());
-        let mut result = ran.map_or_else(unusable, |ran| ran.result).watched_by(tester);
-        try_new_faults(config, &judge, accepted, &mut result)?;
-        let draw = |seed| config.plan(runner.scenario(), Seed(seed)).ok();
-        if let Some(failing) = judge.judge(&mut result, baselines, &draw, accepted) {
-            let options = RunOptions { engine: result.engine, ..RunOptions::default() };
-            let again = examination.run(runner, &failing, &options)?.result;
-            if again.violated().is_none() {
-                let why = "a workflow ended otherwise than in its baseline, and in a second run it did not";
-                result.failure = Some(SeedFailure::Differs(why.to_owned()));
-            }
-            result.take_violation(again);
-        }
-        Ok(result)
+        config.run((runner, tester), (&plan, engine), examination, Some(&repeat), baselines)
     };
     let result = Pulse::during_runs(seed.0, runner, (PULSE_EVERY, &|it| tell(Answer::Running(it))), run);
     result.unwrap_or_else(|error| {
         let failed = if error.is::<Usage>() { SeedResult::unusable } else { SeedResult::harness };
-        failed(seed.0, config.engines.of(seed.0), format!("{error:#}"))
+        failed(seed.0, engine, format!("{error:#}"))
     })
-}
-
-/// Runs a seed again with the new kinds of faults, unless it had them.
-fn try_new_faults(
-    config: &CampaignConfig,
-    runner: &dyn Runner,
-    accepted: &[Acceptance],
-    result: &mut SeedResult,
-) -> anyhow::Result<()> {
-    let (scenario, seed) = (runner.scenario(), result.seed);
-    if config.has_new_faults() || config.subject.has_test() {
-        return Ok(());
-    }
-    let Some(profile) = result.second_profile(&config.drawn_from(scenario)?, scenario) else { return Ok(()) };
-    let strict = SeedRun {
-        seed,
-        subject: &config.subject,
-        profile: &config.profile,
-        engine: result.engine,
-        is_strict: true,
-        bug: config.bug.map(Bug::name),
-    };
-    let repeat = format!("{} replay {seed}{}", program(), strict.flags().concat());
-    let plan = config.plan_from(scenario, Seed(seed), &profile)?.with_strict_end(scenario);
-    result.try_new_faults(runner, &plan, accepted, &repeat);
-    Ok(())
 }
 
 #[cfg(test)]

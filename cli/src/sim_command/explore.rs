@@ -340,7 +340,7 @@ fn conclude(
             inputs: (!tally.failed.is_empty()).then(|| crate::inputs::of(&config.subject)),
             wall_s: watch.elapsed().as_secs_f64(),
             clean: beginning.provenance.clean,
-            strict: arguments.strict,
+            strict: config.is_strict,
             routes: trials::routes(suite),
             began: Some(beginning.date.clone()),
             extent: extent.clone(),
@@ -368,7 +368,7 @@ fn conclude(
         provenance: &beginning.provenance,
         began: Some(&beginning.date),
         runs: work_directory::runs(files.directory),
-        verdict: extent.judge(Verdict::of_campaign(&tally, ended, &expected, never, arguments.strict), &tally, ended),
+        verdict: extent.judge(Verdict::of_campaign(&tally, ended, &expected, never, config.is_strict), &tally, ended),
     };
     missed_faults::judge(&mut info, &tally)?;
     let carrier =

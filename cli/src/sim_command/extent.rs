@@ -57,7 +57,7 @@ impl Extent {
         };
         let is_limited = (arguments.seeds.is_some() || arguments.time.is_some()) && ended != CampaignEnd::Interrupted;
         // To look for a strike takes calm runs, so it is done only where it can decide.
-        let may_decide = arguments.strict && tally.failed.is_empty() && tally.tested.never_called().is_empty();
+        let may_decide = config.is_strict && tally.failed.is_empty() && tally.tested.never_called().is_empty();
         let mut at_risk = [false; 2];
         if is_limited && (tally.is_part || may_decide && tally.seeds > 0) {
             let [_, struck] = tally.tested.routes.totals();

@@ -42,13 +42,7 @@ pub(crate) struct SeedRun<'a> {
 impl<'a> SeedRun<'a> {
     pub(super) fn of(result: &SeedResult, info: &'a CampaignInfo<'_>) -> Self {
         let plan = result.violated().and_then(|it| Plan::from_json(&it.plan).ok());
-        let is_strict = plan.is_some_and(|plan| {
-            let details = plan.details();
-            // A trial may have strict folders in any campaign.
-            details.trial.map_or(details.strict_folders || details.strict_keys, |trial| trial.is_strict)
-                || plan.has_strict_end()
-                || plan.new_faults().next().is_some()
-        });
+        let is_strict = plan.is_some_and(|plan| plan.is_strict());
         Self {
             seed: result.seed,
             subject: info.subject,

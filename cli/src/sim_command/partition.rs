@@ -121,13 +121,7 @@ pub(super) fn begin(
     };
     let whole = Whole {
         // Strict partitions and others can be merged, and each may have built its own images.
-        config: CampaignConfig {
-            strict_folders: false,
-            strict_trials: false,
-            strict_keys: false,
-            images: Pins::new(),
-            ..config.clone()
-        },
+        config: CampaignConfig { is_strict: false, images: Pins::new(), ..config.clone() },
         first,
         seeds,
         keep_going: arguments.keep_going || config.subject.has_test(),
@@ -179,6 +173,9 @@ pub(crate) fn conclude(
     let config =
         &CampaignConfig { subject: as_it_failed(terminal, &config.subject, failed, &carried), ..config.clone() };
     let expected = config.expected_marks()?;
+    if !config.subject.scenario()?.demands_baseline_endings() {
+        tally.tested.workflows.forget_comparison();
+    }
     for end in &ends {
         super::trials::complete(&mut tally, &end.routes);
         end.extent.add_doubt(&mut tally);

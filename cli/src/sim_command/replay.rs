@@ -12,6 +12,7 @@ use dacapo_harness::{
     campaign::{
         end::CampaignEnd,
         examination::Examination,
+        policy::{Needs, Policy},
         pulse::Pulse,
         result::{FinishedRun, SeedFailure, SeedResult},
         tally::Tally,
@@ -194,8 +195,9 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ReplayArguments) -> anyhow::R
         view::show_run(terminal, &path)?;
     }
     // What a release has saved has no fingerprint, and keeps its exit code.
+    let fails_for_gaps = Policy::strict_if(arguments.plan.strict).fails(Needs::GAP);
     let is_refused =
-        arguments.plan.strict && other_run.is_some_and(|it| it.saved_fingerprint.is_some()) && exit == Exit::Passed;
+        fails_for_gaps && other_run.is_some_and(|it| it.saved_fingerprint.is_some()) && exit == Exit::Passed;
     Ok(if is_refused { Exit::Inconclusive } else { exit })
 }
 

@@ -20,6 +20,7 @@ use dacapo_harness::{
         tally::Tally,
     },
     finding::{Identity, State},
+    workflows,
 };
 
 use super::{
@@ -100,6 +101,9 @@ impl Review {
     /// Names the acceptances that have matched nothing in a complete campaign.
     pub(super) fn name_unused(&mut self, all: &[Earlier], subject: &Subject, tally: &Tally) -> anyhow::Result<()> {
         for acceptance in accepted::of(subject)? {
+            if acceptance.property == workflows::PROPERTY && !subject.scenario()?.demands_baseline_endings() {
+                continue;
+            }
             let is_replayed = all.iter().any(|it| matches!(&it.replay, Replay::Accepted(own) if *own == acceptance));
             if !is_replayed && !tally.has_used(&acceptance) {
                 self.warnings.push(format!(

@@ -11,11 +11,18 @@ pub mod end;
 pub mod examination;
 pub(crate) mod new_faults;
 #[doc(hidden)]
+pub mod policy;
+#[doc(hidden)]
+pub mod properties;
+#[doc(hidden)]
 pub mod pulse;
 #[doc(hidden)]
 pub mod result;
+mod sampling;
 #[doc(hidden)]
 pub mod schedule;
+#[doc(hidden)]
+pub mod seed;
 #[doc(hidden)]
 pub mod tally;
 mod threads;

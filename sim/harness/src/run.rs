@@ -9,6 +9,7 @@ use dacapo_core::{
 use dacapo_properties::{Judged, Scenario, Violation};
 
 use crate::{
+    campaign::properties::LOSS_IS_NOTICED,
     engine::{Branch, Carried, Engine},
     fault::Family,
     marks::{self, Reached},
@@ -219,8 +220,8 @@ fn detect(recorded: &Recorded, rots: bool, stuck: bool) -> Detection {
     let (lost, refused) = (reached(marks::DISK_LOST), reached(marks::DAMAGE_REFUSED));
     let unnoticed = |message: &str| {
         Detection::Unnoticed(Box::new(Violation {
-            property: "loss_is_noticed",
-            sentence: "what a lying or rotting disk loses is refused by the store or seen as a broken promise",
+            property: LOSS_IS_NOTICED.0,
+            sentence: LOSS_IS_NOTICED.1,
             step: recorded.steps,
             message: message.to_owned(),
             steps: Vec::new(),

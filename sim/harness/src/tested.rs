@@ -22,7 +22,6 @@ use std::{
 use dacapo_core::{
     EventType, NodeName, ServiceName,
     details::is_safe,
-    finding::Severity,
     readable::readable,
     trace::{
         Frame, InProgram, Record, What,
@@ -30,10 +29,7 @@ use dacapo_core::{
     },
     wire::{FromBus, ToBus},
 };
-use dacapo_properties::{
-    Judged, Scenario, ServiceSpec,
-    one_key_per_intent::{self, OneKeyPerIntent},
-};
+use dacapo_properties::{Judged, Scenario, ServiceSpec, one_key_per_intent::OneKeyPerIntent};
 use dacapo_service::{
     Method, Route,
     driver::routing::{method_name, resolve},
@@ -56,7 +52,11 @@ pub use self::{
     warning::Warning,
 };
 use crate::{
-    campaign::new_faults, cast::Cast, report::Printer, run::RunOptions, simulation::INSPECTIONS_FROM,
+    campaign::{new_faults, policy::Needs, seed::Purpose},
+    cast::Cast,
+    report::Printer,
+    run::RunOptions,
+    simulation::INSPECTIONS_FROM,
     workflows::WorkflowSummary,
 };
 
@@ -105,7 +105,7 @@ pub struct Tested {
     #[serde(default, skip_serializing_if = "Losers::is_empty")]
     losers: Losers,
     #[serde(default, skip_serializing_if = "ChangedKeys::is_empty")]
-    changed_keys: ChangedKeys,
+    pub(crate) changed_keys: ChangedKeys,
     #[serde(default, skip_serializing_if = "new_faults::Warnings::is_empty")]
     pub(crate) new_faults: new_faults::Warnings,
     #[serde(default, skip_serializing_if = "Warned::is_empty")]
@@ -130,6 +130,8 @@ pub struct Tested {
     /// The lowest seed whose violation was put down to an expired session, and that violation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) expired_session: Option<(u64, String)>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    runs: BTreeMap<Purpose, u64>,
 }
 
 impl Tested {
@@ -161,6 +163,17 @@ impl Tested {
         self.seen_in_log.add(&other.seen_in_log);
         self.calls_differ = self.calls_differ.take().or_else(|| other.calls_differ.clone());
         self.expired_session = self.expired_session.take().into_iter().chain(other.expired_session.clone()).min();
+        other.runs.iter().for_each(|(purpose, runs)| self.count_runs(*purpose, *runs));
+    }
+
+    pub(crate) fn count_runs(&mut self, purpose: Purpose, runs: u64) {
+        *self.runs.entry(purpose).or_default() += runs;
+    }
+
+    /// The runs of seeds by their purpose, without those that verify, explain or shrink another.
+    #[doc(hidden)]
+    pub fn runs(&self) -> impl Iterator<Item = (&'static str, u64)> {
+        self.runs.iter().map(|(purpose, runs)| (purpose.words(), *runs))
     }
 
     /// Says which seed its one run had.
@@ -189,25 +202,23 @@ impl Tested {
         if self.routes.is_empty() { "seed" } else { "trial" }
     }
 
-    fn probable_mistakes(&self) -> Vec<Warning> {
+    pub(crate) fn probable_mistakes(&self) -> Vec<Warning> {
         let noun = self.run_noun();
-        let named = |name: &'static str| move |text: String| Warning::new(name, Severity::Warning, text);
+        let named = |name: &'static str| move |text: String| Warning::new(name, Needs::NEVER, text);
         let mut all = self.warned.warnings(noun);
         all.extend(self.clients.doubts().map(named("unjudged_clients")));
         all.extend(self.losers.sentences(noun).map(named("repeated_conflicts")));
         all.extend(self.seen_in_log.sentences(noun).map(named("ticks_and_calls")));
-        if let Some(text) = self.changed_keys.sentence(noun) {
-            all.push(Warning::new(one_key_per_intent::PROMISE.name, Severity::IfStrict, text));
-        }
+        all.extend(self.changed_keys.warning(noun));
         if let Some((seed, violation)) = &self.expired_session {
             let text = format!(
                 "a violation was not counted, since 401 or 403 after a jump of time may be an expired session \
                  (first in {noun} {seed}): {violation}"
             );
-            all.push(Warning::new("expired_session", Severity::Warning, text));
+            all.push(Warning::new("expired_session", Needs::NEVER, text));
         }
         for (property, text) in self.new_faults.properties().zip(self.new_faults.texts()) {
-            all.push(Warning::new(property, Severity::IfStrict, text));
+            all.push(Warning::new(property, Needs::STRICT, text));
         }
         all
     }
@@ -215,7 +226,10 @@ impl Tested {
     /// Says what was found that would have failed a strict campaign, if anything.
     #[doc(hidden)]
     pub fn lenient_findings(&self) -> Option<String> {
-        self.routes.lenient_findings().or_else(|| self.new_faults.sentence())
+        let warnings = self.probable_mistakes().into_iter().chain(self.workflows.brief_warnings());
+        let names: BTreeSet<String> = warnings.filter(|it| it.needs == Needs::STRICT).map(|it| it.property).collect();
+        let names = Vec::from_iter(names).join(", ");
+        self.routes.lenient_findings().or((!names.is_empty()).then(|| format!("{names} would fail a strict campaign")))
     }
 
     /// The keys that the simulator has retried and production would have left parked, in sentences.

@@ -8,8 +8,10 @@ use std::{
 
 use dacapo_core::{
     NodeName, ServiceName,
-    finding::Verdict,
     trace::{self, Record},
+};
+pub(crate) use dacapo_harness::campaign::properties::{
+    EVERYTHING_ENDS, FORMER_ROUTES_WORK, KEEPS_RUNNING, READ_MODELS_KEEP_UP, STARTS_AGAIN, UPDATE_PARKS_NO_KEY,
 };
 use dacapo_harness::{Harm, Plan, engine::Branch, plan::TableRows};
 use dacapo_properties::{Operation, of_programs::folds::Report};
@@ -344,18 +346,6 @@ fn write_plan<S: Serializer>(plan: &Plan, serializer: S) -> Result<S::Ok, S::Err
 fn read_plan<'de, D: Deserializer<'de>>(deserializer: D) -> Result<ParsedPlan, D::Error> {
     Plan::from_json(&String::deserialize(deserializer)?).map(ParsedPlan::new).map_err(D::Error::custom)
 }
-
-// The properties that an ending can violate, with their sentences.
-pub(crate) const KEEPS_RUNNING: (&str, &str) =
-    ("keeps_running", "a program ends with an error only because of a fault, or if it is meant to");
-pub(crate) const STARTS_AGAIN: (&str, &str) = Verdict::StartsAgain.words();
-pub(crate) const READ_MODELS_KEEP_UP: (&str, &str) =
-    ("read_models_keep_up", "once the faults have stopped, every read model reaches the end of the log");
-pub(crate) const EVERYTHING_ENDS: (&str, &str) = ("everything_ends", "once faults stop, every request gets a response");
-pub(crate) const UPDATE_PARKS_NO_KEY: (&str, &str) =
-    ("update_parks_no_key", "during a rolling update, the former release can handle what the new one writes");
-pub(crate) const FORMER_ROUTES_WORK: (&str, &str) =
-    ("former_routes_work", "during a rolling update, the former release still serves its requests");
 
 /// How a run ended.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]

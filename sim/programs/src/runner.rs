@@ -111,7 +111,7 @@ pub fn try_draw(
 pub fn left_out_of(plan: &Plan, programs: &[Program], profile: &Profile) -> Option<Family> {
     let hosts: Vec<_> = programs.iter().flat_map(Program::hosts).collect();
     let mut kinds = for_programs(profile).families;
-    kinds.retain(|kind, _| *kind != Family::Restore || profile.name.contains(kind.name()));
+    kinds.retain(|kind, _| *kind != Family::Restore || kind.is_named_in(&profile.name));
     let is_chosen = |kind: Family| plan.profile_name() == profile.name || kinds.contains_key(&kind);
     let trial = plan.details().trial.unwrap_or_default();
     for fault in plan.faults.iter().filter(|fault| !planned::is_planned(fault)) {

@@ -215,7 +215,7 @@ impl Simulation {
     }
 
     /// Fails the check if faults make a workflow on the bus end in a way that the code does not know, such as with a step
-    /// missing or doubled. By default that is a warning on stderr, also with [`strict`](Self::strict).
+    /// missing or doubled. This comparison is frozen: it misses most bugs, and may accuse correct code. Prefer invariants.
     pub fn ends_as_in_baseline(mut self) -> Self {
         self.definition.demands.baseline_endings = true;
         self

@@ -74,6 +74,6 @@ fn export(log: &mut dyn Reader) -> Result<Vec<Arc<Event>>, StoreError> {
 }
 
 fn accusation(message: String) -> Accusation {
-    let sentence = "after a restore, the lost events come back with their ids, once however often that is asked for";
-    Accusation { property: "lost_events_come_back", sentence, message }
+    let (property, sentence) = dacapo_harness::campaign::properties::LOST_EVENTS_COME_BACK;
+    Accusation { property, sentence, message }
 }

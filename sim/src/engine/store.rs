@@ -86,15 +86,14 @@ pub(crate) struct Accusation {
 
 /// What must hold of the files around a backup; what is in it is judged by a promise of the bus.
 pub(crate) fn no_backup(message: String) -> Accusation {
-    let sentence = "a backup changes nothing of its store, leaves nothing behind when it fails, and what bears its name \
-                    can be restored";
-    Accusation { property: "backups_are_whole", sentence, message }
+    let (property, sentence) = dacapo_harness::campaign::properties::BACKUPS_ARE_WHOLE;
+    Accusation { property, sentence, message }
 }
 
 /// A store of a former schema is not what it was any more.
 fn not_brought_forward(message: String) -> Accusation {
-    let sentence = "a store of a former schema is brought forward whole, however often that is cut short";
-    Accusation { property: "older_stores_are_kept", sentence, message }
+    let (property, sentence) = dacapo_harness::campaign::properties::OLDER_STORES_ARE_KEPT;
+    Accusation { property, sentence, message }
 }
 
 /// What an operator keeps of a store, to put it in its place later.

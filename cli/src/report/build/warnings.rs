@@ -8,7 +8,6 @@ use dacapo_harness::{Engine, finding::State, secrets::masked_flags, tested::Warn
 use super::Sources;
 use crate::{
     bugs::state::QuietFinding,
-    programs,
     report::{Entry, Level, Shown},
     sim_command::{CampaignInfo, failed_seeds::SeedRun, program},
 };
@@ -16,11 +15,7 @@ use crate::{
 pub(super) fn entries(&Sources { tally, info, endings, .. }: &Sources<'_>) -> Vec<Entry> {
     let mut entries = Vec::new();
     for (warning, repeat) in endings {
-        let advice = match warning.severity {
-            Severity::IfStrict => "it needs a new kind of fault or the longer run; to fail for it, add --strict",
-            _ => "to fail for it, add `bus:ends_as_in_baseline()` to the workload",
-        };
-        entries.push(Entry { repeat: repeat.clone(), advice: Some(advice), ..of_warning(warning, &[], info) });
+        entries.push(Entry { repeat: repeat.clone(), ..of_warning(warning, &[], info) });
     }
     entries.extend(tally.tested.workflows.accepted().map(|(_, sentence)| accepted(workflows::PROPERTY, &sentence)));
     for alike in tally.tested.warnings().chunk_by(are_told_together) {
@@ -65,17 +60,17 @@ pub(super) fn of_parked(keys: &[String], runs: &str) -> Option<Entry> {
 }
 
 fn are_told_together(one: &Warning, next: &Warning) -> bool {
-    let is_plain = |warning: &Warning| warning.about.is_some() && warning.severity == Severity::Warning;
+    let is_plain = |warning: &Warning| warning.about.is_some() && warning.needs.severity() == Severity::Warning;
     one.property == next.property && is_plain(one) && is_plain(next)
 }
 
 fn of_warning(warning: &Warning, others: &[Warning], info: &CampaignInfo<'_>) -> Entry {
-    let is_strict = warning.severity == Severity::IfStrict;
+    let is_strict = warning.needs.severity() == Severity::IfStrict;
     let level = if is_strict { Level::IfStrict } else { Level::Warning };
     let mut entry = Entry::new(level, &warning.property, &Shown::about(&warning.property, &warning.text));
     entry.about.clone_from(&warning.about);
     entry.diagnosis = warning.diagnosis.clone().unwrap_or_default();
-    entry.advice = advice(&warning.property);
+    entry.advice = advice(warning);
     if !others.is_empty() {
         let places: Vec<String> = others.iter().map(place).collect();
         entry.details.push(Shown::verbatim(&format!("  also {}", places.join(", "))));
@@ -97,11 +92,12 @@ fn place(warning: &Warning) -> String {
 }
 
 /// What to do about a warning whose own text does not say that.
-fn advice(property: &str) -> Option<&'static str> {
-    if programs::warnings().iter().any(|(name, _)| *name == property) {
-        return Some("to fail there and get a report, demand the property with --check NAME");
+fn advice(warning: &Warning) -> Option<&'static str> {
+    // The heading of a trial's warning says what it needs.
+    if warning.about.is_none() {
+        return warning.needs.advice();
     }
-    Some(match Verdict::named(property)? {
+    Some(match Verdict::named(&warning.property)? {
         Verdict::CallInDoubt => "for a payment, treat this as a bug: repeat the call with the same idempotency key",
         Verdict::ForgetsAtRestart => "if that data must outlast a restart, keep it in a database",
         Verdict::MendedByRetry => "if clients may not retry, make the request's writes in one transaction",

@@ -67,9 +67,8 @@ impl Examination<'_> {
     }
 
     /// Runs the plan of a seed like [`run_explaining`](Self::run_explaining). If the simulator's handling of time may have
-    /// caused its violation, the result is that of [another plan](Plan::into_judged).
-    #[doc(hidden)]
-    pub fn run_drawn(
+    /// caused its violation, the result is that of [another plan](SeedResult::judged_plan).
+    pub(super) fn run_drawn(
         &self,
         runner: &dyn Runner,
         plan: &Plan,

@@ -185,7 +185,7 @@ impl SeedResult {
     #[must_use]
     pub fn watched_by(mut self, tester: &Tester) -> Self {
         let calls_differ = self.tested.calls_differ.take();
-        if self.failure.is_none() && self.accepted.is_none() {
+        if self.has_passed() {
             tester.passed(&self.local.judged);
         }
         self.tested = tester.take();
@@ -205,6 +205,15 @@ impl SeedResult {
         self.tested.calls_differ = calls_differ;
         self.tested.expired_session = self.local.timing.excused.take().map(|words| (self.seed, words));
         self
+    }
+
+    pub(crate) const fn has_passed(&self) -> bool {
+        self.failure.is_none() && self.accepted.is_none()
+    }
+
+    /// The plan by which its seed was judged. Mostly that is the drawn one.
+    pub fn judged_plan<'a>(&'a self, drawn: &'a Plan) -> &'a Plan {
+        self.local.other_plan.as_deref().unwrap_or(drawn)
     }
 
     /// How the system calls of a second run differ while its trace is equal, if they do.

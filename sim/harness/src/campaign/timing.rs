@@ -18,19 +18,18 @@ use dacapo_core::{
     trace::{Record, What},
 };
 
-use super::pulse::tapped;
+use super::{pulse::tapped, sampling::Facts};
 use crate::{
     engine::Engine,
     fault::Fault,
-    plan::{Plan, PlanError, rest::has_bus, time_jump},
+    plan::{Plan, PlanError, time_jump},
     run::{End, Outcome, RunOptions, Runner},
 };
 
 /// What a run has to do with time.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Timing {
-    pub(super) has_timers: bool,
-    pub(super) has_calls: bool,
+    pub(super) facts: Facts,
     has_jumped: bool,
     /// The operations that got 401 or 403; since the first jump, if there was one.
     unauthorized: BTreeSet<u64>,
@@ -59,8 +58,8 @@ impl TimingTap {
             What::CommitDurable { commit } | What::Found { commit } => {
                 let mut timing = self.timing();
                 for event in &commit.events {
-                    timing.has_timers |= event.event_type.as_str() == timer::SET;
-                    timing.has_calls |= event.event_type.as_str().starts_with(CALL_REQUESTED);
+                    timing.facts.timers |= event.event_type.as_str() == timer::SET;
+                    timing.facts.calls |= event.event_type.as_str().starts_with(CALL_REQUESTED);
                 }
             }
             What::OperationAnswered { operation, status, .. } => {
@@ -105,7 +104,7 @@ impl Timing {
             return Ok(None);
         }
         let is_at_end = violation.step == 0;
-        if is_at_end && self.has_timers && plan.details().until_rest.is_none() {
+        if is_at_end && self.facts.timers && plan.details().until_rest.is_none() {
             let longer = plan.clone().until_rest();
             let (mut timing, outcome) = Self::of_run(runner, &longer, engine)?;
             let other = timing.other_plan(runner, &longer, engine, &outcome)?;
@@ -153,16 +152,4 @@ fn without_deadline_faults(plan: &Plan) -> Plan {
     let mut plan = plan.clone();
     plan.faults.retain(|fault| !fault.awaits_workflow());
     plan
-}
-
-impl Plan {
-    /// The plan by which a campaign judges the seed that this one was drawn from. On a bus, finding it takes a run.
-    #[doc(hidden)]
-    pub fn into_judged(self, runner: &dyn Runner, engine: Engine) -> Result<Self, PlanError> {
-        if !has_bus(runner.scenario()) || self.has_trial() {
-            return Ok(self);
-        }
-        let (mut timing, outcome) = Timing::of_run(runner, &self, engine)?;
-        Ok(timing.other_plan(runner, &self, engine, &outcome)?.unwrap_or(self))
-    }
 }

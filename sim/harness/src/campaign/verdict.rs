@@ -1,6 +1,11 @@
 //! What a campaign or a check comes to: the worst result of any seed, and whether enough was tested.
 
-use super::{end::CampaignEnd, result::SeedFailure, tally::Tally};
+use super::{
+    end::CampaignEnd,
+    policy::{Needs, Policy},
+    result::SeedFailure,
+    tally::Tally,
+};
 use crate::{fault::Family, marks::Mark};
 
 /// From so many seeds on, a campaign should call each handler. Nobody expects everything of a single seed.
@@ -41,8 +46,8 @@ pub struct Verdict {
     pub untested: Vec<String>,
     /// What was tested less than it could be, such as handlers that were never called, in sentences.
     pub(crate) unreached: Vec<String>,
-    /// Whether they count as untested. Otherwise they are only warned of: partial coverage is no wrong result.
-    is_strict: bool,
+    /// Whether they count as untested. Otherwise they are only warned of.
+    fails_for_gaps: bool,
 }
 
 impl Verdict {
@@ -68,7 +73,7 @@ impl Verdict {
 
     /// Adds something that was not tested. It makes a strict campaign inconclusive, and is a warning in any other.
     pub fn add_gap(&mut self, sentence: String) {
-        if self.is_strict {
+        if self.fails_for_gaps {
             self.untested.insert(0, sentence);
             self.conclusion = self.conclusion.max(Conclusion::Inconclusive);
         } else {
@@ -78,7 +83,7 @@ impl Verdict {
 
     /// What was not tested and does not change the conclusion, in sentences.
     pub fn warnings(&self) -> &[String] {
-        if self.is_strict { &[] } else { &self.unreached }
+        if self.fails_for_gaps { &[] } else { &self.unreached }
     }
 
     /// From so many seeds on, requests should overlap, and each handler should be called.
@@ -89,6 +94,8 @@ impl Verdict {
         (overlap_from, handlers_from): (u64, u64),
         is_strict: bool,
     ) -> Self {
+        let policy = Policy::strict_if(is_strict);
+        let fails_for_gaps = policy.fails(Needs::GAP);
         let (mut untested, mut unreached) = (tally.gaps.clone(), Vec::new());
         // A test is not to blame for the routes whose turn has not come.
         let is_premature = !tally.tested.routes.is_empty() && (ended == CampaignEnd::Interrupted || tally.seeds == 0);
@@ -105,10 +112,10 @@ impl Verdict {
             unreached.extend(tally.tested.unprepared());
             unreached.extend(tally.tested.calls_differ.clone());
             untested.extend(tally.tested.unmet_assertions().filter(|_| tally.seeds >= SEEDS_OF_CAMPAIGN));
-            untested.extend(tally.tested.unjudged().filter(|_| is_strict));
+            untested.extend(tally.tested.unjudged().filter(|_| fails_for_gaps));
             // Partitions that were not strict may be merged strictly.
-            untested.extend(tally.tested.lenient_findings().filter(|_| is_strict));
-            untested.extend(unreached.iter().filter(|_| is_strict).cloned().chain(missed));
+            untested.extend(tally.tested.lenient_findings().filter(|_| policy.fails(Needs::STRICT)));
+            untested.extend(unreached.iter().filter(|_| fails_for_gaps).cloned().chain(missed));
         }
         if tally.seeds > 0 && tally.cut_short.seeds() == tally.seeds && !tally.is_part {
             untested.insert(0, ALL_CUT_SHORT.to_owned());
@@ -127,7 +134,7 @@ impl Verdict {
             _ if has_run_nothing || !untested.is_empty() => Conclusion::Inconclusive,
             _ => Conclusion::Passed,
         });
-        Self { conclusion, untested, unreached, is_strict }
+        Self { conclusion, untested, unreached, fails_for_gaps }
     }
 }
 
@@ -170,6 +177,18 @@ mod tests {
         let of =
             |is_strict| Verdict::of_campaign(&tally, CampaignEnd::SeedsDone, &[], Vec::new(), is_strict).conclusion;
         assert_eq!([false, true].map(of), [Conclusion::Passed, Conclusion::Inconclusive]);
+    }
+
+    #[test]
+    fn a_strict_merge_does_not_pass_a_changed_key_unless_a_strict_run_would() {
+        for (excused, expected) in [(0, Conclusion::Inconclusive), (1, Conclusion::Passed)] {
+            let mut tally = tally(1);
+            let keys = serde_json::json!({ "runs": 1, "excused": excused, "first": [1, "it has another key"] });
+            let journal = serde_json::json!({ "succeeded": true, "called": {}, "changed_keys": keys });
+            tally.tested = serde_json::from_value(journal).unwrap();
+            let verdict = Verdict::of_campaign(&tally, CampaignEnd::SeedsDone, &[], Vec::new(), true);
+            assert_eq!(verdict.conclusion, expected);
+        }
     }
 
     #[test]

@@ -4,6 +4,7 @@ use dacapo_core::{NodeName, ServiceName, trace::What};
 use dacapo_properties::{Judge, Operation, Scenario, Violation};
 
 use crate::{
+    campaign::policy,
     engine::{faults::FaultTable, pending_operations::PendingOperations},
     liveness::{self, LogProgress},
     plan::{Plan, Settings},
@@ -26,10 +27,7 @@ pub fn judge(scenario: &dyn Scenario, plan: &Plan) -> Judge {
     let (judge, details) = (Judge::new(&plan.settings.limits, scenario.properties()).renewing(spares), plan.details());
     let has_follower = plan.faults.iter().any(|fault| fault.what.follower_crashes().is_some());
     let judge = if has_follower { judge.judging_follower() } else { judge };
-    if details.strict_own_keys {
-        return judge.judging_all_keys();
-    }
-    if details.strict_keys || details.brings_back.is_some() { judge.judging_keys() } else { judge }
+    policy::judging_keys(judge, &details)
 }
 
 /// Where a run is.

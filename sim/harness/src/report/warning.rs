@@ -1,7 +1,6 @@
 //! The warnings about what a campaign has not tested, and about keys that were parked.
 
 use super::{Layout, Printer, Style, difference::CALLS_DIFFER};
-use crate::campaign::new_faults;
 
 /// Whether a reason says itself what to do about it, which it does behind a semicolon.
 pub(crate) fn has_remedy(reason: &str) -> bool {
@@ -50,7 +49,7 @@ pub fn warn_of_parked(out: &dyn Printer, runs: &str, parked: &[String]) {
     out.blank();
 }
 
-/// Prints what programs did that is probably a mistake, if they did. `demand` says how to fail instead.
+/// Prints what programs did that is probably a mistake, if they did. `demand` says how to fail instead, or is empty.
 #[doc(hidden)]
 pub fn warn_of_suspicious(out: &dyn Printer, runs: &str, suspicious: &[String], demand: &str) {
     if suspicious.is_empty() {
@@ -61,8 +60,7 @@ pub fn warn_of_suspicious(out: &dyn Printer, runs: &str, suspicious: &[String], 
     for line in suspicious.iter().flat_map(|text| text.lines()) {
         out.print(Layout::Item, &format!("  {line}"));
     }
-    // Only a property has lines for its instances. A report says itself how to fail.
-    if suspicious.iter().any(|text| text.contains('\n') && !text.starts_with(new_faults::HEADING)) {
+    if !demand.is_empty() {
         out.print(Layout::Sentence, &format!("To fail there and get a report, demand the property with {demand}."));
     }
     out.blank();

@@ -24,9 +24,11 @@ use crate::{
     acceptance::Acceptance,
     campaign::{
         examination::Examination,
+        policy::Policy,
         pulse::Pulse,
-        result::{FinishedRun, SeedResult},
+        result::{FinishedRun, SeedFailure, SeedResult},
         schedule::{Schedule, Workers},
+        seed::SeedRuns,
         tally::Tally,
         verdict::{ALL_CUT_SHORT, Conclusion, Verdict},
     },
@@ -43,9 +45,9 @@ use crate::{
     report::{self, Layout, Plain, Printer as _, Telling, Violated},
     run::{Outcome, RunOptions, Runner},
     shrink::{Minimality, ShrinkError, ShrinkOptions, Shrunk, Watch, default_budget, shrink_watched},
-    tested::{Tested, Tester},
+    tested::{Tested, Tester, Warning},
     verify::{Audited, Compared, Difference, verify},
-    workflows::{CommonBaselines, WorkflowJudge},
+    workflows::CommonBaselines,
 };
 
 /// Records that are told with a failure.
@@ -132,6 +134,7 @@ impl Check<'_> {
                 missed,
                 failure,
                 strict: self.demands.is_strict,
+                compares: self.demands.baseline_endings,
                 cut_short: tally.cut_short,
                 undecided: runs.undecided,
             });
@@ -165,18 +168,17 @@ impl Check<'_> {
 
     /// The plan of a seed, with the test's own changes.
     pub(super) fn draw(&self, seed: u64) -> Result<Plan, SetupError> {
-        if !self.demands.is_strict {
-            return self.draw_from(seed, self.profile);
-        }
-        let scenario = self.runner.scenario();
-        let profile = self.profile.with_new_faults(scenario);
-        Ok(self.draw_from(seed, profile.as_ref().unwrap_or(self.profile))?.with_strict_end(scenario))
+        let (policy, scenario) = (self.policy(), self.runner.scenario());
+        Ok(policy.mark_drawn(self.draw_from(seed, &policy.profile(self.profile, scenario))?, scenario))
+    }
+
+    fn policy(&self) -> Policy {
+        Policy::new(self.demands.is_strict, &self.profile.name, self.runner.scenario())
     }
 
     fn draw_from(&self, seed: u64, profile: &Profile) -> Result<Plan, SetupError> {
         let mut plan = self.runner.draw_plan(seed, profile);
         (self.change)(&mut plan);
-        let plan = plan.with_strict_keys(self.demands.is_strict, self.runner.scenario());
         if plan.operation_count() == 0 {
             return Err(SetupError::NoOperations(seed));
         }
@@ -227,12 +229,17 @@ fn warn(verdict: &Verdict, seeds: usize) {
 }
 
 fn warn_of_programs(tested: &Tested) {
-    let (parked, suspicious) = (tested.parked(), tested.suspicious());
+    let advised = |Warning { text, needs, .. }| match needs.advice_in_rust() {
+        Some(advice) => format!("{text}\n{advice}"),
+        None => text,
+    };
+    let (parked, suspicious) =
+        (tested.parked(), tested.probable_mistakes().into_iter().map(advised).collect::<Vec<_>>());
     if !parked.is_empty() || !suspicious.is_empty() || !tested.routes.is_empty() {
         let (plain, runs) = (Plain::default(), test().unwrap_or_else(|| "this check".to_owned()));
         tested.routes.print(&plain);
         report::warn_of_parked(&plain, &runs, &parked);
-        report::warn_of_suspicious(&plain, &runs, &suspicious, "`.always(Warning::…)`");
+        report::warn_of_suspicious(&plain, &runs, &suspicious, "");
         tell(&plain.text());
     }
 }
@@ -331,21 +338,7 @@ impl Workers<CheckError> for Runs<'_> {
         if self.environment.names_one() {
             self.show(&plan, self.environment.wants_trace());
         }
-        let (check, judge) = (self.check, WorkflowJudge::new(self.check.runner));
-        let mut result = SeedResult { seed, ..self.one(&judge, &plan, Origin::Seed)? };
-        let Check { runner, profile, demands, .. } = self.check;
-        if !demands.is_strict
-            && let Some(profile) = result.second_profile(profile, runner.scenario())
-        {
-            let repeat = format!("add `.strict()` to the test, and run it with DACAPO_SEED={seed}");
-            let plan = self.check.draw_from(seed, &profile)?.with_strict_end(runner.scenario());
-            result.try_new_faults(&judge, &plan, &demands.accepted, &repeat);
-        }
-        let draw = |seed| check.draw(seed).ok();
-        if let Some(failing) = judge.judge(&mut result, &mut self.baselines, &draw, &demands.accepted) {
-            self.one(*runner, &failing, Origin::Seed)?;
-        }
-        self.latest = Some(result);
+        self.latest = Some(SeedResult { seed, ..self.one(&plan, Origin::Seed)? });
         Ok(())
     }
 
@@ -354,7 +347,7 @@ impl Workers<CheckError> for Runs<'_> {
     }
 
     fn counted(&mut self, result: &SeedResult) {
-        if result.failure.is_none() && result.accepted.is_none() {
+        if result.has_passed() {
             self.seeds.push(result.seed);
         }
     }
@@ -431,7 +424,9 @@ impl Runs<'_> {
 
     /// Runs a saved plan. It has a purpose, which it misses if an accepted finding cuts it short.
     fn saved(&mut self, plan: &Plan, origin: Origin<'_>, tally: &mut Tally) -> Result<(), CheckError> {
-        let result = self.one(self.check.runner, plan, origin)?;
+        let mut result = self.one(plan, origin)?;
+        // Its own marks decide, however strict the check is.
+        result.tested.changed_keys.excuse();
         if let Some(Acceptance { reason, .. }) = &result.accepted {
             let whose = origin.whose(plan);
             self.undecided
@@ -450,7 +445,7 @@ impl Runs<'_> {
         let may_fit =
             |it: &Acceptance| (other.has_trial() && it.property == property) || it.fits(&other, property, &message);
         if property == BEYOND_LIMITS || self.check.demands.accepted.iter().any(may_fit) {
-            return self.one(self.check.runner, &other, origin).map(drop);
+            return self.one(&other, origin).map(drop);
         }
         self.alarm.raise(self.check.plans, &other, property, &message);
         let wrong = |error| SetupError::Plan { whose: origin.whose(plan), error };
@@ -458,10 +453,10 @@ impl Runs<'_> {
     }
 
     /// Runs one plan, which must violate nothing but what is accepted.
-    fn one(&mut self, runner: &dyn Runner, plan: &Plan, origin: Origin<'_>) -> Result<SeedResult, CheckError> {
+    fn one(&mut self, plan: &Plan, origin: Origin<'_>) -> Result<SeedResult, CheckError> {
         let wrong = |error| SetupError::Plan { whose: origin.whose(plan), error };
         let is_first = self.first.is_none();
-        let options = self.tester.watching(if is_first { self.keeping(plan) } else { self.options(plan) });
+        let options = if is_first { self.keeping(plan) } else { self.options(plan) };
         let plan_of = |result: &SeedResult| {
             let violating = result.violated().and_then(|violated| Plan::from_json(&violated.plan).ok());
             violating.unwrap_or_else(|| plan.clone())
@@ -476,11 +471,24 @@ impl Runs<'_> {
                 }
             },
         };
-        let run = |options: &RunOptions| match origin {
-            Origin::Seed if !plan.seeks_ending() => examination.run_drawn(runner, plan, options, &|_| true),
-            _ => examination.run(runner, plan, options),
+        let run = |runner: &dyn Runner| {
+            if !matches!(origin, Origin::Seed) {
+                let run = examination.run(runner, plan, &self.tester.watching(options))?;
+                return Ok(FinishedRun { result: run.result.watched_by(&self.tester), ..run });
+            }
+            let runs = SeedRuns {
+                runner,
+                policy: &self.check.policy(),
+                profile: self.check.profile,
+                draw: &|seed, from| self.check.draw_from(seed, from).map_err(|it| PlanError::Malformed(it.to_string())),
+                tester: &self.tester,
+                examination,
+                explains: &|_| true,
+                repeat_strictly: Some(&|| format!("DACAPO_SEED={}, with `.strict()` in the test", plan.seed)),
+            };
+            runs.run(plan, &options, &mut self.baselines)
         };
-        let ran = Pulse::during(plan.seed, &options, (PULSE_EVERY, &|pulse| tell(&pulse.to_string())), run);
+        let ran = Pulse::during_runs(plan.seed, self.check.runner, (PULSE_EVERY, &|it| tell(&it.to_string())), run);
         let FinishedRun { result, outcome, difference, calls } = ran.map_err(wrong)?;
         if let Some(difference) = difference {
             return Err(CheckError::NotDeterministic(difference));
@@ -488,15 +496,14 @@ impl Runs<'_> {
         if result.violated().is_some() {
             return Err(self.broken(&plan_of(&result), &outcome, origin).map_err(wrong)?);
         }
-        if let Some(why) = result.undecided() {
+        if let Some(SeedFailure::Undecided(why) | SeedFailure::Differs(why)) = &result.failure {
             let sentence = format!("{}: {why}", origin.whose(plan));
             tell(&format!("undecided: {sentence}"));
             self.undecided.push(sentence);
         } else {
-            let judged = result.local.other_plan.as_deref().unwrap_or(plan);
-            self.first.get_or_insert_with(|| (judged.clone(), Audited { outcome, calls }));
+            self.first.get_or_insert_with(|| (result.judged_plan(plan).clone(), Audited { outcome, calls }));
         }
-        Ok(result.watched_by(&self.tester))
+        Ok(result)
     }
 
     /// What there is to tell of a plan that breaks a promise.

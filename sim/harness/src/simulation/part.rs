@@ -53,6 +53,9 @@ pub(super) struct End {
     pub(super) failure: Option<(u64, String)>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) strict: bool,
+    /// Whether the test calls `ends_as_in_baseline`.
+    #[serde(default)]
+    pub(super) compares: bool,
     #[serde(default)]
     pub(super) cut_short: CutShort,
     /// The runs that decide nothing, in sentences.
@@ -108,6 +111,9 @@ impl MergedCheck {
             tally.tested.add(&end.tested);
             tally.cut_short.0.extend(end.cut_short.0.iter().cloned());
             missed.retain(|sentence| end.missed.contains(sentence));
+        }
+        if !ends.iter().any(|end| end.compares) {
+            tally.tested.workflows.forget_comparison();
         }
         // A partition may be there twice.
         tally.cut_short.0.sort();

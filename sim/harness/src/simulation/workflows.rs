@@ -27,10 +27,9 @@ pub(super) fn conclude(check: &Check<'_>, tally: &Tally) {
         jobs: check.jobs,
     };
     for (warning, repeat) in teller.warnings(summary, check.runner) {
-        let is_demanded = check.runner.scenario().demands_baseline_endings();
-        let setting = if is_demanded { ".strict()" } else { ".ends_as_in_baseline()" };
+        let advice = warning.needs.advice_in_rust().unwrap_or_default();
         let repeat = repeat.map(|repeat| format!("\n  To repeat it: {repeat}")).unwrap_or_default();
-        tell(&format!("WARNING in {name}: {}{repeat}\n  To fail for it, add `{setting}`.", warning.text));
+        tell(&format!("WARNING in {name}: {}{repeat}\n  {advice}", warning.text));
     }
     for (_, sentence) in summary.accepted() {
         tell(&format!("accepted in {name}: {sentence}"));

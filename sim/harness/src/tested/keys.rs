@@ -5,9 +5,15 @@ use dacapo_picture::words::count;
 use dacapo_properties::one_key_per_intent::PROMISE;
 use serde::{Deserialize, Serialize};
 
+use super::Warning;
+use crate::{Plan, acceptance::Acceptance, campaign::policy::Needs};
+
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct ChangedKeys {
+pub(crate) struct ChangedKeys {
     runs: u64,
+    /// So many of them would pass in a strict campaign too.
+    #[serde(default)]
+    excused: u64,
     /// The lowest seed, and what happened in it.
     first: Option<(Option<u64>, String)>,
 }
@@ -23,6 +29,18 @@ impl ChangedKeys {
         self.first.get_or_insert((None, message));
     }
 
+    pub(crate) fn excuse(&mut self) {
+        self.excused = self.runs;
+    }
+
+    /// A strict campaign judges keys only in runs with a restore, and may accept what it finds.
+    pub(crate) fn excuse_for(&mut self, plan: &Plan, accepted: &[Acceptance]) {
+        let Some((_, message)) = &self.first else { return };
+        if plan.restores() == 0 || accepted.iter().any(|it| it.fits(plan, PROMISE.name, message)) {
+            self.excuse();
+        }
+    }
+
     pub(super) fn set_seed(&mut self, seed: u64) {
         if let Some((first, _)) = &mut self.first {
             *first = Some(seed);
@@ -31,18 +49,25 @@ impl ChangedKeys {
 
     pub(super) fn add(&mut self, other: &Self) {
         self.runs += other.runs;
+        self.excused += other.excused;
         self.first = self.first.take().into_iter().chain(other.first.clone()).min();
     }
 
-    pub(super) fn sentence(&self, noun: &str) -> Option<String> {
+    pub(super) fn warning(&self, noun: &str) -> Option<Warning> {
         let (seed, message) = self.first.as_ref()?;
-        Some(format!(
-            "{} does not hold, which fails a strict campaign: {} ({}{}); give the call an idempotency key that names its \
+        let (needs, fails) = if self.excused < self.runs {
+            (Needs::STRICT, ", which fails a strict campaign")
+        } else {
+            (Needs::NEVER, "")
+        };
+        let text = format!(
+            "{} does not hold{fails}: {} ({}{}); give the call an idempotency key that names its \
              purpose, such as member and month",
             PROMISE.name,
             readable(message),
             count(self.runs, "run", "runs"),
             seed.map(|seed| format!(", first in {noun} {seed}")).unwrap_or_default(),
-        ))
+        );
+        Some(Warning::new(PROMISE.name, needs, text))
     }
 }

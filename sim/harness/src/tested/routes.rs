@@ -16,6 +16,7 @@ use super::{
     races::{Gaps, Races},
 };
 use crate::{
+    campaign::policy::Needs,
     engine::phases::simulator,
     finding::released,
     report::{Layout, Printer, Style},
@@ -172,14 +173,14 @@ impl Instance {
 
     fn as_warning(&self, heading: &str, about: &str) -> Warning {
         let property = self.property.or_else(|| released::warned_of(heading)).map_or("trial", Verdict::name);
-        let severity = match self.severity {
-            Some(severity) => severity,
-            None if heading.contains(Routes::ONLY_IF_STRICT) => Severity::IfStrict,
-            None => Severity::Warning,
+        let needs = match self.severity {
+            Some(Severity::IfStrict) => Needs::STRICT,
+            None if heading.contains(Routes::ONLY_IF_STRICT) => Needs::STRICT,
+            _ => Needs::NEVER,
         };
         let text = format!("{heading}\n  {}", self.told().replace('\n', "\n  "));
         let (about, diagnosis) = (Some(about.to_owned()), self.diagnosis.clone());
-        Warning { about, trial: self.seed, diagnosis, ..Warning::new(property, severity, text) }
+        Warning { about, trial: self.seed, diagnosis, ..Warning::new(property, needs, text) }
     }
 
     /// Its story, or else one sentence.
@@ -634,7 +635,7 @@ mod tests {
         let strict = format!("again_as_once{}once", Routes::ONLY_IF_STRICT);
         let journal = serde_json::json!({ "warnings": { strict: instances, "call_in_doubt: lost": instances } });
         let warnings = serde_json::from_value::<Routes>(journal).unwrap().findings();
-        let typed: Vec<_> = warnings.iter().map(|it| (it.property.as_str(), it.severity)).collect();
+        let typed: Vec<_> = warnings.iter().map(|it| (it.property.as_str(), it.needs.severity())).collect();
         assert_eq!(typed, [("again_as_once", Severity::IfStrict), ("call_in_doubt", Severity::Warning)]);
     }
 

@@ -3,11 +3,12 @@
 
 use std::collections::BTreeMap;
 
-use dacapo_core::{finding::Severity, readable::readable, trace::Record};
+use dacapo_core::{readable::readable, trace::Record};
 use dacapo_picture::words::{clipped, count};
 use serde::{Deserialize, Serialize};
 
 use super::Warning;
+use crate::campaign::properties::needs_of;
 
 /// Instances of a warning that are named: the first ones that differ in more than numbers.
 const NAMED_MAX: usize = 3;
@@ -74,7 +75,7 @@ impl Warned {
             let heading = format!("{property} would fail in {}", count(*runs, "run", "runs"));
             let advice = stand_in(first.iter().map(|it| it.2.as_str())).filter(|_| property == "no_unknown_host");
             let text = [heading].into_iter().chain(lines).chain(advice).collect::<Vec<_>>().join("\n");
-            Warning::new(property, Severity::Warning, text)
+            Warning::new(property, needs_of(property), text)
         };
         self.0.iter().map(warning).collect()
     }

@@ -1,6 +1,8 @@
 //! What runs have shown that fails no campaign, as values.
 
-use dacapo_core::finding::{Diagnosis, Severity};
+use dacapo_core::finding::Diagnosis;
+
+use crate::campaign::policy::Needs;
 
 /// A finding that is no violation.
 #[doc(hidden)]
@@ -9,7 +11,8 @@ use dacapo_core::finding::{Diagnosis, Severity};
 pub struct Warning {
     /// Its property, or else a name for its kind.
     pub property: String,
-    pub severity: Severity,
+    /// What its campaign lacks to fail for it.
+    pub needs: Needs,
     /// A heading, and any further lines.
     pub text: String,
     /// The route or host that a trial has found it in.
@@ -21,7 +24,7 @@ pub struct Warning {
 }
 
 impl Warning {
-    pub(crate) fn new(property: &str, severity: Severity, text: String) -> Self {
-        Self { property: property.to_owned(), severity, text, about: None, trial: None, diagnosis: None }
+    pub(crate) fn new(property: &str, needs: Needs, text: String) -> Self {
+        Self { property: property.to_owned(), needs, text, about: None, trial: None, diagnosis: None }
     }
 }

@@ -3,10 +3,11 @@
 pub(crate) mod frozen_comparison;
 mod summary;
 mod telling;
+pub(crate) mod variants;
 
 pub(crate) use self::frozen_comparison::acceptance_of;
 pub use self::{
-    frozen_comparison::{CommonBaselines, PROPERTY, Sought, WorkflowJudge, run_seeking},
+    frozen_comparison::{CommonBaselines, PROPERTY, Sought, run_seeking},
     summary::{Origin, WorkflowSummary},
     telling::Teller,
 };

@@ -4,25 +4,25 @@
 
 use std::collections::BTreeMap;
 
-use dacapo_core::{finding::Severity, readable::readable, workflow::Variant};
+use dacapo_core::{readable::readable, workflow::Variant};
 use dacapo_picture::words::count;
 use serde::{Deserialize, Serialize};
 
 use super::PROPERTY;
-use crate::{acceptance::Acceptance, engine::Engine, plan::Plan, tested::Warning};
+use crate::{acceptance::Acceptance, campaign::policy::Needs, engine::Engine, plan::Plan, tested::Warning};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct WorkflowSummary {
     pub(super) judged: u64,
     /// By the reason.
-    unjudged: BTreeMap<String, u64>,
+    pub(super) unjudged: BTreeMap<String, u64>,
     /// The runs that have final reads, and those in which these were compared.
     pub(super) with_reads: u64,
     pub(super) with_compared_reads: u64,
     /// Sorted.
     pub(super) variants: Vec<(Variant, Reach)>,
-    /// By what differs.
+    /// What only the second runs of seeds have shown, by what differs.
     pub(super) found: BTreeMap<String, Found>,
     accepted: Vec<(Acceptance, u64)>,
 }
@@ -58,10 +58,8 @@ pub(super) struct Found {
 }
 
 impl Origin {
-    pub(super) fn of(plan: &Plan, seed: u64, engine: Engine) -> Self {
-        let details = plan.details();
-        let is_strict = details.strict_keys || details.strict_folders || plan.has_strict_end();
-        Self { seed, engine, is_strict: is_strict || plan.new_faults().next().is_some() }
+    pub(super) fn of(plan: &Plan, engine: Engine) -> Self {
+        Self { seed: plan.seed, engine, is_strict: plan.is_strict() }
     }
 }
 
@@ -102,13 +100,18 @@ impl WorkflowSummary {
         (all > 0).then(|| parts.join("; "))
     }
 
+    /// Keeps only the variants. The journals of 0.5.0 have comparisons that nobody has asked for.
+    pub fn forget_comparison(&mut self) {
+        *self = Self { variants: std::mem::take(&mut self.variants), ..Self::default() };
+    }
+
     pub fn has_findings(&self) -> bool {
         !self.found.is_empty()
     }
 
     /// A line for each finding, where no further run can tell more.
     pub fn brief_warnings(&self) -> impl Iterator<Item = Warning> {
-        self.found.iter().map(|(what, found)| Warning::new(PROPERTY, Severity::Warning, found.heading(what)))
+        self.found.iter().map(|(what, found)| Warning::new(PROPERTY, Needs::STRICT, found.heading(what)))
     }
 
     /// The acceptances that have covered something, each with a sentence.
@@ -150,10 +153,6 @@ impl WorkflowSummary {
 
     pub(super) fn add_of_baseline(&mut self, variant: &Variant, plan: &Plan) {
         self.add_reach(variant, Reach { in_baseline: true, plan: Some(compact(plan)), ..Reach::default() });
-    }
-
-    pub(super) fn add_unjudged(&mut self, why: &str, workflows: usize) {
-        *self.unjudged.entry(why.to_owned()).or_default() += workflows as u64;
     }
 
     pub(super) fn add_accepted(&mut self, acceptance: &Acceptance, times: u64) {

@@ -3,15 +3,14 @@
 use dacapo_core::{Limits, Timestamp};
 use dacapo_harness::{
     Harm, Outcome, PlanError, RunOptions,
+    campaign::policy,
     engine::{Carried, phases},
     outside,
     recorder::Recorder,
     verify::Calls,
 };
 use dacapo_properties::{
-    Judge, Judged, Scenario, Violation,
-    eventually::everything_is_done,
-    of_programs::{folds::Folds, ticks},
+    Judge, Judged, Scenario, Violation, eventually::everything_is_done, of_programs::folds::Folds,
 };
 
 use super::{Engine, Receivers, Run, masking};
@@ -56,15 +55,11 @@ impl<S: Scenario> Engine<S> {
         if !self.scenario.has_programs_on_bus() {
             return Judge::without_bus(self.scenario.properties());
         }
-        // Trials may have strict folders in any campaign.
-        let is_strict = plan.trial().map_or(plan.details().strict_folders, |trial| trial.is_strict);
-        let properties = || ticks::added_to(outside::demanded_by(plan, self.scenario.properties()), is_strict);
+        let properties =
+            || policy::demanded_of_programs(plan.details(), outside::demanded_by(plan, self.scenario.properties()));
         let spares = (0..plan.restores()).map(|_| properties()).collect();
         let judge = Judge::of_programs(&Limits::default(), properties()).renewing(spares);
-        if plan.details().strict_own_keys {
-            return judge.judging_all_keys();
-        }
-        if plan.details().strict_keys { judge.judging_keys() } else { judge }
+        policy::judging_keys(judge, plan.details())
     }
 
     fn check_updates(&self, plan: &ParsedPlan) -> Result<(), PlanError> {

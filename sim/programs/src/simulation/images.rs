@@ -2,6 +2,8 @@
 
 use std::path::Path;
 
+use dacapo_harness::campaign::policy::{Needs, Policy};
+
 use super::Simulation;
 use crate::{CheckError, Checked, compose::pins_in, images};
 
@@ -23,8 +25,7 @@ impl Simulation {
 
     /// A strict check does not pass with something else in the place of an image.
     pub(super) fn judge_substitutes(&self, checked: Checked) -> Result<Checked, CheckError> {
-        let is_strict = self.details.strict_folders;
-        if is_strict && !self.substitutes.is_empty() {
+        if Policy::strict_if(self.details.strict_folders).fails(Needs::GAP) && !self.substitutes.is_empty() {
             return Err(CheckError::Inconclusive { missed: self.substitutes.clone(), seeds: checked.seeds.len() });
         }
         Ok(checked)

@@ -24,7 +24,6 @@ struct Trials {
     suite: Option<Suite>,
     /// The suite's own seeds, as far as the check names them.
     seeds: Vec<u64>,
-    is_strict: bool,
 }
 
 impl Simulation {
@@ -37,9 +36,7 @@ impl Simulation {
     ) -> Result<Checked, CheckError> {
         let wrong = |why: String| SetupError::Plan { whose: "the test".to_owned(), error: PlanError::Malformed(why) };
         let runs = Runs::start(system, test.clone(), Arc::default()).map_err(|error| wrong(error.to_string()))?;
-        let is_strict = self.details.strict_folders;
-        let mut trials =
-            Trials { runner: runner.sharing(Arc::clone(&runs)), suite: None, seeds: Vec::new(), is_strict };
+        let mut trials = Trials { runner: runner.sharing(Arc::clone(&runs)), suite: None, seeds: Vec::new() };
         #[expect(clippy::print_stderr, reason = "it is the output of a test")]
         let tell = |label: &str, line: &str| eprintln!("{label}: {line}");
         if let Which::Seeds(seeds) = &mut which {
@@ -83,8 +80,7 @@ impl Runner for Trials {
             |place: u64| self.seeds.get(place as usize).copied().or_else(|| suite.seeds_from(1).nth(place as usize));
         let number = seed.checked_sub(1).and_then(nth).or_else(|| nth(seed % suite.count().unwrap_or(1)));
         let number = number.expect("the suite has a trial");
-        let plan = Plan { seed, ..suite.plan(number).unwrap_or_else(|why| panic!("{why}")) };
-        if self.is_strict { plan.with_strict_trial() } else { plan }
+        Plan { seed, ..suite.plan(number).unwrap_or_else(|why| panic!("{why}")) }
     }
 
     fn claims(&self) -> Option<Claims> {

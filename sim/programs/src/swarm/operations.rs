@@ -30,7 +30,7 @@ const EFFECTS_US: u64 = 1_000 * MS;
 
 /// Whether runs of this profile may have a fault of such a kind.
 pub(crate) fn is_met(family: Family, scenario: &dyn Scenario, hosts: &[HostSpec], profile: &Profile) -> bool {
-    let is_named = profile.name.contains(family.name());
+    let is_named = family.is_named_in(&profile.name);
     match family {
         Family::Restore => is_named && scenario.has_programs_on_bus(),
         Family::RollingUpdate => {

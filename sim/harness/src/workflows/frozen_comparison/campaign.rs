@@ -1,50 +1,36 @@
-//! The workflows of one seed of a campaign.
+//! The comparison of a seed's run.
 
-use std::{
-    collections::BTreeSet,
-    sync::{Mutex, PoisonError},
-};
+use std::collections::BTreeSet;
 
-use dacapo_core::{trace::Record, workflow::Variant};
-use dacapo_properties::{Operation, Scenario};
+use dacapo_core::workflow::Variant;
+use dacapo_properties::Operation;
 
 use super::{
     PROPERTY,
     baselines::without_faults,
     comparison::{Comparison, Judgement, run_baseline},
-    run::{NOT_SAMPLED, Run, recording},
+    rules::Deviation,
+    run::Run,
     sought::{Sought, message},
     usual::Usual,
 };
 use crate::{
+    Engine, RunOptions, Runner, Tested,
     acceptance::Acceptance,
-    campaign::result::SeedResult,
-    engine::Engine,
-    plan::{Expects, Plan, PlanDetails, PlanError, rest::has_bus},
-    run::{Outcome, RunOptions, Runner},
-    tested::ledger::Claims,
-    verify::Calls,
-    workflows::summary::{Found, Origin, WorkflowSummary},
+    campaign::{result::SeedResult, seed::Purpose},
+    plan::{Plan, PlanDetails},
+    workflows::{
+        summary::{Found, Origin, WorkflowSummary},
+        variants::{PassedRun, recording},
+    },
 };
 
 /// The seeds whose baselines all others are compared with. Each worker runs them once, as far as it needs them.
 const COMMON_SEEDS: usize = 3;
 const COMMON_SEEDS_OF_PROGRAMS: usize = 1;
 
-/// One of so many seeds is judged for shared keys and final reads, which takes a baseline of its own. That costs half of a
-/// seed. Campaigns of programs have fewer seeds, and their read models lie outside the log.
-const THOROUGH_EVERY: u64 = 4;
-const THOROUGH_OF_PROGRAMS_EVERY: u64 = 2;
-
-/// The baselines of programs cost more than their seed. A campaign that would only warn judges one of so many seeds.
-const SAMPLE_OF_PROGRAMS_EVERY: u64 = 20;
-const SAMPLE_OF_PROGRAMS_FIRST: u64 = 5;
-
 /// Of the workload's reads, so many are sent again at the end.
 const FINAL_READS_MAX: usize = 40;
-
-/// A seed runs as drawn, and perhaps again with the new kinds of faults.
-const RUNS_MAX: usize = 2;
 
 /// Draws the plan of a seed.
 type Draw<'a> = &'a dyn Fn(u64) -> Option<Plan>;
@@ -58,120 +44,53 @@ pub struct CommonBaselines {
     reported: BTreeSet<Variant>,
 }
 
-/// A runner that keeps the runs of one seed, to judge their workflows afterwards.
-pub struct WorkflowJudge<'a> {
-    runner: &'a dyn Runner,
-    has_bus: bool,
-    passed: Mutex<Vec<Passed>>,
+/// Compares the runs that it is handed.
+pub(crate) struct WorkflowJudge<'a> {
+    pub(crate) runner: &'a dyn Runner,
+    pub(crate) draw: Draw<'a>,
+    pub(crate) accepted: &'a [Acceptance],
+    pub(crate) common: &'a mut CommonBaselines,
 }
 
-struct Passed {
-    plan: Plan,
-    records: Vec<Record>,
-    had_faults: bool,
-}
-
-impl Runner for WorkflowJudge<'_> {
-    fn scenario(&self) -> &dyn Scenario {
-        self.runner.scenario()
+impl WorkflowJudge<'_> {
+    /// The plan whose run fails for the first deviation, if there is one.
+    pub(crate) fn deviating_plan(&mut self, run: PassedRun, thorough: bool, result: &mut SeedResult) -> Option<Plan> {
+        self.deviations(run, thorough, result).into_iter().next().map(|(_, plan)| plan)
     }
 
-    fn run(&self, plan: &Plan, options: &RunOptions) -> Result<Outcome, PlanError> {
-        self.keeping(plan, options, |options| self.runner.run(plan, options))
-    }
-
-    fn run_audited(&self, plan: &Plan, options: &RunOptions, calls: &mut Calls) -> Result<Outcome, PlanError> {
-        self.keeping(plan, options, |options| self.runner.run_audited(plan, options, calls))
-    }
-
-    fn claims(&self) -> Option<Claims> {
-        self.runner.claims()
-    }
-}
-
-impl<'a> WorkflowJudge<'a> {
-    pub fn new(runner: &'a dyn Runner) -> Self {
-        Self { runner, has_bus: has_bus(runner.scenario()), passed: Mutex::default() }
-    }
-
-    /// Adds the workflows of the seed to its result. If they are to fail it, returns the plan whose run does.
-    pub fn judge(
-        self,
-        result: &mut SeedResult,
-        common: &mut CommonBaselines,
-        draw: Draw<'_>,
-        accepted: &[Acceptance],
-    ) -> Option<Plan> {
-        if result.failure.is_some() || result.accepted.is_some() {
-            return None;
+    /// Notes each deviation as a warning.
+    pub(crate) fn warn(&mut self, run: PassedRun, result: &mut SeedResult) {
+        for (Deviation { what, requests, .. }, plan) in self.deviations(run, false, result) {
+            let first = || Found::new(Origin::of(&plan, result.engine), &plan, &requests);
+            result.tested.workflows.found.entry(what).or_insert_with(first).times += 1;
         }
-        let runner = self.runner;
-        let passed = self.passed.into_inner().unwrap_or_else(PoisonError::into_inner);
-        for (index, Passed { mut plan, records, had_faults }) in passed.into_iter().enumerate() {
-            let (mut run, summary) = (Run::of(&plan, &records), &mut result.tested.workflows);
-            let origin = Origin::of(&plan, result.seed, result.engine);
-            summary.add_variants(&run.variants, &origin, had_faults);
-            if !had_faults || run.steps.is_empty() {
-                continue;
-            }
-            let is_costly = plan.behaviour().costly_runs;
-            let is_asked_for = runner.scenario().demands_baseline_endings();
-            if is_costly && !is_asked_for && result.seed % SAMPLE_OF_PROGRAMS_EVERY != SAMPLE_OF_PROGRAMS_FIRST {
-                summary.add_unjudged(NOT_SAMPLED, run.workflows.len());
-                continue;
-            }
-            let every = if is_costly { THOROUGH_OF_PROGRAMS_EVERY } else { THOROUGH_EVERY };
-            let thorough = index == 0 && result.seed % every == 1;
-            if thorough
-                && !is_costly
-                && run.is_whole()
-                && run.final_reads.is_empty()
-                && let Some(reading) = with_final_reads(&plan)
-                && let Some(again) = run_passing(runner, &reading, result.engine)
-            {
+    }
+
+    /// The deviations that are not accepted, each with the plan that seeks it.
+    fn deviations(&mut self, passed: PassedRun, thorough: bool, result: &mut SeedResult) -> Vec<(Deviation, Plan)> {
+        let PassedRun { mut plan, records, had_faults } = passed;
+        let (mut run, tested, mut found) = (Run::of(&plan, &records), &mut result.tested, Vec::new());
+        if !had_faults || run.steps.is_empty() {
+            return found;
+        }
+        let lacks_reads = thorough && !plan.behaviour().costly_runs && run.is_whole() && run.final_reads.is_empty();
+        if lacks_reads && let Some(reading) = with_final_reads(&plan) {
+            tested.count_runs(Purpose::FinalReads, 1);
+            if let Some(again) = run_passing(self.runner, &reading, result.engine) {
                 (plan, run) = (reading, again);
             }
-            let (judgement, usual) = common.judge(runner, (&plan, &run), thorough, draw, summary);
-            summary.add_judgement(&run, &judgement);
-            // A second run mostly shows the same again.
-            let of_first_run: Vec<String> = summary.found.keys().cloned().collect();
-            for deviation in &judgement.deviations {
-                if let Some(acceptance) = accepted.iter().find(|it| it.fits(&plan, PROPERTY, &message(deviation))) {
-                    summary.add_accepted(acceptance, 1);
-                    continue;
-                }
-                let what = &deviation.what;
-                let seeking =
-                    || plan.clone().seeking(Some(Sought { what: what.clone(), thorough, usual: usual.clone() }));
-                if index == 0 && runner.scenario().demands_baseline_endings() {
-                    return Some(seeking());
-                }
-                if !of_first_run.contains(what) {
-                    let first = || Found::new(origin.clone(), &seeking(), &deviation.requests);
-                    summary.found.entry(what.clone()).or_insert_with(first).times += 1;
-                }
+        }
+        let (judgement, usual) = self.common.judge(self.runner, (&plan, &run), thorough, self.draw, tested);
+        tested.workflows.add_judgement(&run, &judgement);
+        for deviation in judgement.deviations {
+            if let Some(acceptance) = self.accepted.iter().find(|it| it.fits(&plan, PROPERTY, &message(&deviation))) {
+                tested.workflows.add_accepted(acceptance, 1);
+            } else {
+                let sought = Sought { what: deviation.what.clone(), thorough, usual: usual.clone() };
+                found.push((deviation, plan.clone().seeking(Some(sought))));
             }
         }
-        None
-    }
-
-    fn keeping(
-        &self,
-        plan: &Plan,
-        options: &RunOptions,
-        run: impl FnOnce(&RunOptions) -> Result<Outcome, PlanError>,
-    ) -> Result<Outcome, PlanError> {
-        // A bus with a planted bug or a lying disk says nothing about its services.
-        if !self.has_bus || plan.has_trial() || plan.bug.is_some() || plan.expects() == Expects::Detection {
-            return run(options);
-        }
-        let (outcome, records) = recording(options, run)?;
-        let mut passed = self.passed.lock().unwrap_or_else(PoisonError::into_inner);
-        if outcome.passed() && passed.len() < RUNS_MAX && passed.iter().all(|it| it.plan != *plan) {
-            let had_faults = outcome.faults.iter().any(|fault| fault.begun > 0);
-            passed.push(Passed { plan: plan.clone(), records, had_faults });
-        }
-        Ok(outcome)
+        found
     }
 }
 
@@ -183,7 +102,7 @@ impl CommonBaselines {
         (plan, run): (&Plan, &Run),
         is_thorough: bool,
         draw: Draw<'_>,
-        summary: &mut WorkflowSummary,
+        tested: &mut Tested,
     ) -> (Judgement, Usual) {
         let seeds_max = if plan.behaviour().costly_runs { COMMON_SEEDS_OF_PROGRAMS } else { COMMON_SEEDS };
         let mut comparison = Comparison::new(runner, plan, run);
@@ -196,13 +115,15 @@ impl CommonBaselines {
                 }
             }
             if self.usual.len() == seeds {
-                self.run_next(runner, draw, summary);
+                self.run_next(runner, draw, &mut tested.workflows);
+                tested.count_runs(Purpose::Baseline, 1);
             }
             usual = self.usual[seeds].clone();
             seeds += 1;
         };
         for (plan, baseline) in comparison.baselines.values().flatten() {
-            self.report(plan, baseline, summary);
+            self.report(plan, baseline, &mut tested.workflows);
+            tested.count_runs(Purpose::Baseline, 1);
         }
         (judgement, usual)
     }
@@ -233,7 +154,7 @@ impl WorkflowSummary {
         self.with_reads += u64::from(!run.final_reads.is_empty());
         self.with_compared_reads += u64::from(!run.final_reads.is_empty() && judgement.has_compared_reads);
         for why in judgement.unjudged.values() {
-            self.add_unjudged(why, 1);
+            *self.unjudged.entry((*why).to_owned()).or_default() += 1;
         }
     }
 }
@@ -257,6 +178,6 @@ fn with_final_reads(plan: &Plan) -> Option<Plan> {
 
 fn run_passing(runner: &dyn Runner, plan: &Plan, engine: Engine) -> Option<Run> {
     let options = RunOptions { engine, ..RunOptions::default() };
-    let (outcome, records) = recording(&options, |options| runner.run(plan, options)).ok()?;
+    let (outcome, records) = recording(&options, true, |options| runner.run(plan, options)).ok()?;
     outcome.passed().then(|| Run::of(plan, &records))
 }

@@ -9,13 +9,14 @@ use super::{
     baselines::{Baseline, is_contested, update_of},
     pair::Pair,
     rules::{self, Deviation, contested, direct_calls, final_reads::FinalRead, update},
-    run::{NO_BASELINE, Obstacle, Run, recording},
+    run::{NO_BASELINE, Obstacle, Run},
     usual::{Usual, shape_of},
 };
 use crate::{
     engine::Engine,
     plan::Plan,
     run::{End, RunOptions, Runner},
+    workflows::variants::recording,
 };
 
 /// What the rules say of a run.
@@ -40,7 +41,7 @@ pub(super) struct Comparison<'a> {
 /// Runs the plan of a baseline; none if it does not get to its end.
 pub(super) fn run_baseline(runner: &dyn Runner, plan: &Plan) -> Option<Run> {
     let options = RunOptions { engine: Engine::Event, ..RunOptions::default() };
-    let (outcome, records) = recording(&options, |options| runner.run(plan, options)).ok()?;
+    let (outcome, records) = recording(&options, true, |options| runner.run(plan, options)).ok()?;
     // A property of the end may count on a request that the baseline leaves out.
     let fails_at_end = outcome.end == End::Violated && outcome.violation.as_ref().is_some_and(|it| it.step == 0);
     (outcome.passed() || fails_at_end).then(|| Run::of(plan, &records))

@@ -35,10 +35,13 @@ mod usual;
 mod values;
 mod warnings;
 
-pub(crate) use self::sought::acceptance_of;
 pub use self::{
-    campaign::{CommonBaselines, WorkflowJudge},
+    campaign::CommonBaselines,
     sought::{Sought, run_seeking},
+};
+pub(crate) use self::{
+    campaign::WorkflowJudge,
+    sought::{SENTENCE, acceptance_of},
 };
 
 /// The name of the property.

@@ -94,9 +94,3 @@ fn words(text: &str) -> impl Iterator<Item = &str> {
 fn names(text: &str) -> impl Iterator<Item = &str> {
     words(text).chain(text.split(|c: char| !c.is_alphanumeric() && c != '-').filter(|name| name.contains('-')))
 }
-
-/// Whether the simulator's own operator or hostile client has published it.
-pub(super) fn is_of_simulator(event: &Event) -> bool {
-    let (source, event_type) = (event.source.as_str(), event.event_type.as_str());
-    source == "stranger" || (source == "operator" && event_type == "Noted")
-}

@@ -5,7 +5,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     ops::Deref,
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
 };
 
 use dacapo_core::{
@@ -25,11 +25,7 @@ use super::{
     traced_call::{TracedCall, route_of},
     values::{Values, values_of, without_ids, words_of},
 };
-use crate::{
-    campaign::pulse::tapped,
-    plan::{Plan, PlanError},
-    run::{Outcome, RunOptions},
-};
+use crate::{plan::Plan, workflows::variants};
 
 /// A request that more wait for prepares many workflows, as a sign-up does for orders.
 const FOLLOWERS_MAX: usize = 3;
@@ -42,7 +38,6 @@ pub(super) type Obstacle = &'static str;
 pub(super) const WAITING: Obstacle = "still waiting for a timer or a call";
 pub(super) const UNHANDLED: Obstacle = "with a skipped or parked event";
 pub(super) const NO_BASELINE: Obstacle = "without a baseline that ends";
-pub(super) const NOT_SAMPLED: Obstacle = "of programs, unless you call ends_as_in_baseline()";
 const RESTORED: Obstacle = "touched by a restore";
 const UNASKED: Obstacle = "begun by no request of the workload";
 
@@ -156,33 +151,6 @@ pub(super) struct Run {
 /// An event, with the record of its commit.
 type Committed<'a> = (&'a Arc<Event>, &'a Record);
 
-/// Makes a run, and returns the records that [`Run::of`] needs.
-pub(super) fn recording(
-    options: &RunOptions,
-    run: impl FnOnce(&RunOptions) -> Result<Outcome, PlanError>,
-) -> Result<(Outcome, Vec<Record>), PlanError> {
-    let kept = Arc::new(Mutex::new(Vec::new()));
-    let of_tap = Arc::clone(&kept);
-    let outcome = run(&tapped(options, move |record| {
-        let records = || of_tap.lock().unwrap_or_else(PoisonError::into_inner);
-        // A runner may repeat a run, and the last one counts.
-        if record.step == 1 {
-            records().clear();
-        }
-        if let What::OperationSent { .. }
-        | What::OperationAnswered { .. }
-        | What::CommitDurable { .. }
-        | What::LogReplaced { .. }
-        | What::Applied { .. }
-        | What::Called { .. } = record.what
-        {
-            records().push(record.clone());
-        }
-    }))?;
-    let records = std::mem::take(&mut *kept.lock().unwrap_or_else(PoisonError::into_inner));
-    Ok((outcome, records))
-}
-
 impl Run {
     pub(super) fn of(plan: &Plan, records: &[Record]) -> Self {
         let (mut run, mut log) = (Self::default(), Vec::new());
@@ -201,12 +169,7 @@ impl Run {
         }
         let of_log = steps.workflows();
         run.workflows = run.joined(plan, &of_log);
-        for workflow in &of_log {
-            // A restore leaves halves of workflows, which no code has brought about.
-            if !workflow.is_partial && !run.lost_keys.contains(&run.steps[workflow.steps[0]].key) {
-                *run.variants.entry(steps.variant(workflow)).or_default() += 1;
-            }
-        }
+        run.variants = variants::count(&steps, &of_log, &run.lost_keys);
         run
     }
 
@@ -265,7 +228,7 @@ impl Run {
             }
             What::CommitDurable { commit } => {
                 log.extend(
-                    commit.events.iter().filter(|it| !requests::is_of_simulator(it)).map(|event| (event, record)),
+                    commit.events.iter().filter(|it| !variants::is_of_simulator(it)).map(|event| (event, record)),
                 );
                 for it in &commit.completions {
                     self.completions.entry(it.position).or_default().push((it.service.clone(), it.ended, record.step));

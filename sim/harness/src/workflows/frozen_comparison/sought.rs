@@ -7,20 +7,15 @@ use dacapo_core::readable::readable;
 use dacapo_properties::{Judged, Violation};
 use serde::{Deserialize, Serialize};
 
-use super::{
-    PROPERTY,
-    comparison::Comparison,
-    rules::Deviation,
-    run::{Run, recording},
-    usual::Usual,
-};
+use super::{PROPERTY, comparison::Comparison, rules::Deviation, run::Run, usual::Usual};
 use crate::{
     acceptance::Acceptance,
     plan::{Plan, PlanDetails, PlanError},
     run::{End, Outcome, RunOptions, Runner},
+    workflows::variants::recording,
 };
 
-const SENTENCE: &str = "a workflow ends as it does without faults, unless the code knows the case";
+pub(crate) const SENTENCE: &str = "a workflow ends as it does without faults, unless the code knows the case";
 
 /// As much as a main thread has.
 const STACK_BYTES: usize = 8 << 20;
@@ -56,7 +51,7 @@ pub fn run_seeking(
     run: impl FnOnce(&RunOptions) -> Result<Outcome, PlanError>,
 ) -> Result<Outcome, PlanError> {
     let Some(sought) = plan.details().ending else { return run(options) };
-    let (mut outcome, records) = recording(options, run)?;
+    let (mut outcome, records) = recording(options, true, run)?;
     if !outcome.passed() {
         return Ok(outcome);
     }

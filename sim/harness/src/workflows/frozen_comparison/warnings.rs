@@ -2,12 +2,12 @@
 
 use std::{sync::Arc, time::Duration};
 
-use dacapo_core::{digest::digest_of, finding::Severity};
+use dacapo_core::digest::digest_of;
 
 use super::{PROPERTY, sought::acceptance_of};
 use crate::{
     Minimality, Plan, PlanError, RunOptions, Runner, ShrinkOptions,
-    campaign::result::run_plan,
+    campaign::{policy::Needs, result::run_plan},
     recorder::Keep,
     report::{Telling, size},
     shrink::shrink,
@@ -28,13 +28,10 @@ const FAULTS_NAMED_MAX: usize = 4;
 impl Teller<'_> {
     /// A warning for each finding, with the command that replays it.
     pub fn warnings(&self, summary: &WorkflowSummary, runner: &dyn Runner) -> Vec<(Warning, Option<String>)> {
-        // Where the property is demanded, only new kinds of faults leave a warning.
-        let severity =
-            if runner.scenario().demands_baseline_endings() { Severity::IfStrict } else { Severity::Warning };
         let mut all = Vec::new();
         for (what, found) in &summary.found {
             (self.progress)(all.len() + 1, summary.found.len());
-            let mut warning = Warning::new(PROPERTY, severity, found.heading(what));
+            let mut warning = Warning::new(PROPERTY, Needs::STRICT, found.heading(what));
             let told = self.tell(&mut warning, found, summary.found.len() as u32, runner);
             if let Err(error) = &told {
                 warning.text.extend(["\n  ", &error.to_string()]);

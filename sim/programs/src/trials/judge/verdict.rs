@@ -1,7 +1,8 @@
-//! Which verdicts a trial can get, and how severe each is.
+//! Which verdicts a trial can get. The harness's policy says how severe each is.
 
 use dacapo_core::finding::{Severity, TrialKind, Verdict};
-use dacapo_harness::plan::{Aim, Circumstance, Trial};
+pub(super) use dacapo_harness::campaign::policy::severity_of;
+use dacapo_harness::plan::{Circumstance, Trial};
 
 use crate::script::{HostRole, Played};
 
@@ -79,32 +80,4 @@ pub(crate) fn checked_properties(trial: &Trial, run: &Played) -> impl Iterator<I
     let judged = judged.chain((is_strike && has_restarted).then_some(V::RestartIsHarmless));
     let demanded = judged.filter(|verdict| severity_of(*verdict, trial) == Severity::Violation);
     demanded.map(move |verdict| (verdict.words(), is_checked))
-}
-
-pub(super) const fn severity_of(verdict: Verdict, trial: &Trial) -> Severity {
-    use Verdict as V;
-    let is_named = matches!(trial.aim, Some(Aim::Twice { is_named: true } | Aim::Swapped { is_named: true }));
-    match verdict {
-        V::AsIfInTurn | V::CreatedTwice if trial.tries_refusal && !trial.is_strict => Severity::IfStrict,
-        V::AsIfInTurn | V::CreatedTwice | V::ConfirmedIsDone | V::AllOrNothing | V::WorksAgain => Severity::Violation,
-        V::TwiceAsOnce | V::InAnyOrder if is_named => Severity::Violation,
-        V::NoErrorInTurn
-        | V::NoErrorInRace
-        | V::OneIsRefused
-        | V::CallTimesOut
-        | V::NoCallDropped
-        | V::NoRowDiffers
-        | V::StartsAgain
-        | V::JobRunsOnce
-        | V::JobIsResumed => {
-            if trial.is_strict {
-                Severity::Violation
-            } else {
-                Severity::IfStrict
-            }
-        }
-        _ if verdict.is_of_circumstance() && trial.is_strict => Severity::Violation,
-        _ if verdict.is_of_circumstance() => Severity::IfStrict,
-        _ => Severity::Warning,
-    }
 }

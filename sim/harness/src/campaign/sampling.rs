@@ -1,0 +1,76 @@
+//! Which further runs a seed gets when its first has passed. This follows from the seed, the policy and that run alone.
+//!
+//! * A seed that lacks the new kinds of faults runs again with them, if they can show anything. A strict seed has had them.
+//! * Baselines run only where `ends_as_in_baseline` is called.
+
+use super::policy::{Needs, Policy};
+
+/// Runs of programs are costly, so only one of so many seeds runs again for time alone.
+const PROGRAMS_AGAIN_EVERY: u64 = 10;
+
+/// One of so many seeds is judged for shared keys and final reads, which takes a baseline of its own. That costs half of a
+/// seed. Campaigns of programs have fewer seeds, and their read models lie outside the log.
+const THOROUGH_EVERY: u64 = 4;
+const THOROUGH_OF_PROGRAMS_EVERY: u64 = 2;
+
+/// What a first run has had.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Facts {
+    pub(super) programs: bool,
+    pub(super) timers: bool,
+    pub(super) calls: bool,
+}
+
+/// When a seed runs again with the plan that a strict campaign draws.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Again {
+    Never,
+    /// If that plan has a new fault of an external service.
+    ForProviders,
+    /// If it has any new fault.
+    ForNewFaults,
+    Always,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Baselines {
+    None,
+    Plain,
+    Thorough,
+}
+
+pub(super) fn further_runs(seed: u64, policy: &Policy, facts: Facts) -> (Again, Baselines) {
+    let tries_time = !facts.programs || seed.is_multiple_of(PROGRAMS_AGAIN_EVERY);
+    let again = match facts {
+        _ if policy.draws_new_faults => Again::Never,
+        Facts { timers: true, .. } if tries_time => Again::Always,
+        Facts { calls: true, .. } if tries_time => Again::ForNewFaults,
+        _ => Again::ForProviders,
+    };
+    let every = if facts.programs { THOROUGH_OF_PROGRAMS_EVERY } else { THOROUGH_EVERY };
+    let baselines = if seed % every == 1 { Baselines::Thorough } else { Baselines::Plain };
+    (again, if policy.fails(Needs::BASELINES) { baselines } else { Baselines::None })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_strict_seed_has_one_run() {
+        let facts = Facts { timers: true, calls: true, ..Facts::default() };
+        for seed in 0..20 {
+            assert_eq!(further_runs(seed, &Policy::strict_if(true), facts), (Again::Never, Baselines::None));
+        }
+    }
+
+    #[test]
+    fn timers_give_each_seed_of_services_a_second_run_and_each_tenth_of_programs() {
+        let second_runs = |programs| {
+            let facts = Facts { programs, timers: true, ..Facts::default() };
+            let runs = (1..=20).map(|seed| further_runs(seed, &Policy::default(), facts));
+            runs.filter(|runs| *runs == (Again::Always, Baselines::None)).count()
+        };
+        assert_eq!([false, true].map(second_runs), [20, 2]);
+    }
+}

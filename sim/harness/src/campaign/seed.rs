@@ -1,0 +1,172 @@
+//! The runs of one seed, for `dacapo sim`, `cargo test` and `replay`.
+//!
+//! 1. Its plan runs as it was drawn. Unless that passes, nothing follows.
+//! 2. It may run again as in a strict campaign. What fails there is a warning.
+//! 3. Both runs may be compared with baselines. A deviation of the first gets a plan, whose run fails the seed.
+//!
+//! [`sampling`] says which of these a seed gets, and an [`Examination`] verifies and explains each.
+
+use serde::{Deserialize, Serialize};
+
+use super::{
+    examination::Examination,
+    policy::{Needs, Policy},
+    result::{FinishedRun, SeedFailure, SeedResult},
+    sampling::{self, Again, Baselines, Facts},
+};
+use crate::{
+    Plan, PlanError, Profile, RunOptions, Runner, Tester,
+    report::Telling,
+    workflows::{
+        CommonBaselines,
+        frozen_comparison::WorkflowJudge,
+        variants::{PassedRun, recording},
+    },
+};
+
+/// Why a run is made.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Purpose {
+    AsDrawn,
+    AsIfStrict,
+    FinalReads,
+    Baseline,
+    Deviation,
+}
+
+impl Purpose {
+    pub(crate) const fn words(self) -> &'static str {
+        match self {
+            Self::AsDrawn => "as drawn",
+            Self::AsIfStrict => "as if strict",
+            Self::FinalReads => "with final reads",
+            Self::Baseline => "baselines",
+            Self::Deviation => "for a deviation",
+        }
+    }
+}
+
+/// What the runs of a seed are made with.
+pub struct SeedRuns<'a> {
+    pub runner: &'a dyn Runner,
+    pub policy: &'a Policy,
+    /// The profile that the user has asked for.
+    pub profile: &'a Profile,
+    /// Draws a plan, without the marks of a policy.
+    pub draw: &'a dyn Fn(u64, &Profile) -> Result<Plan, PlanError>,
+    pub tester: &'a Tester,
+    pub examination: Examination<'a>,
+    /// Whether a violation is worth the runs that explain it.
+    pub explains: &'a dyn Fn(&SeedResult) -> bool,
+    /// Says how to repeat the seed strictly. Without it, no run is made that could only warn.
+    pub repeat_strictly: Option<&'a dyn Fn() -> String>,
+}
+
+impl SeedRuns<'_> {
+    /// Makes the runs of the seed that has this first plan. Returns the run that decides, with the counts and warnings of all.
+    pub fn run(
+        &self,
+        plan: &Plan,
+        options: &RunOptions,
+        common: &mut CommonBaselines,
+    ) -> Result<FinishedRun, PlanError> {
+        let (mut run, first) = self.examine(&self.examination, plan, options)?;
+        run.result = run.result.watched_by(self.tester);
+        let result = &mut run.result;
+        result.tested.changed_keys.excuse_for(plan, self.examination.accepted);
+        if plan.has_trial() {
+            return Ok(run);
+        }
+        result.tested.count_runs(Purpose::AsDrawn, 1);
+        if !result.has_passed() {
+            return Ok(run);
+        }
+        let (scenario, options) =
+            (self.runner.scenario(), RunOptions { engine: options.engine, ..RunOptions::default() });
+        let facts = Facts { programs: scenario.has_programs_on_bus(), ..result.local.timing.facts };
+        let (again, baselines) = sampling::further_runs(plan.seed, self.policy, facts);
+        let second = self.as_if_strict(again, result, &options)?.filter(|second| second.plan != *plan);
+        for passed in first.iter().chain(&second) {
+            passed.count_variants(result);
+        }
+        if baselines == Baselines::None {
+            return Ok(run);
+        }
+
+        let profile = self.policy.profile(self.profile, scenario);
+        let draw = &|seed| Some(self.policy.mark_drawn((self.draw)(seed, &profile).ok()?, scenario));
+        let mut judge = WorkflowJudge { runner: self.runner, draw, accepted: self.examination.accepted, common };
+        let is_thorough = baselines == Baselines::Thorough;
+        if let Some(deviating) = first.and_then(|first| judge.deviating_plan(first, is_thorough, result)) {
+            return self.fail_with(deviating, &options, run.result);
+        }
+        if let Some(second) = second {
+            judge.warn(second, result);
+        }
+        Ok(run)
+    }
+
+    /// Runs a drawn plan. Also returns what its workflows are made of, if it passes.
+    fn examine(
+        &self,
+        examination: &Examination<'_>,
+        plan: &Plan,
+        options: &RunOptions,
+    ) -> Result<(FinishedRun, Option<PassedRun>), PlanError> {
+        let options = self.tester.watching(options.clone());
+        let run = |options: &RunOptions| examination.run_drawn(self.runner, plan, options, self.explains);
+        if !plan.has_workflows(self.runner.scenario()) {
+            return Ok((run(&options)?, None));
+        }
+        let (run, records) = recording(&options, self.policy.fails(Needs::BASELINES), run)?;
+        let had_faults = run.outcome.faults.iter().any(|fault| fault.begun > 0);
+        let passed = PassedRun { plan: run.result.judged_plan(plan).clone(), records, had_faults };
+        let passed = run.result.has_passed().then_some(passed);
+        Ok((run, passed))
+    }
+
+    fn as_if_strict(
+        &self,
+        again: Again,
+        result: &mut SeedResult,
+        options: &RunOptions,
+    ) -> Result<Option<PassedRun>, PlanError> {
+        let Some(repeat) = self.repeat_strictly else { return Ok(None) };
+        let Some(plan) = self.second_plan(result.seed, again)? else { return Ok(None) };
+        let examination =
+            Examination { telling: Telling::Story, accepted: self.examination.accepted, ..Examination::PLAIN };
+        let (tried, passed) = match self.examine(&examination, &plan, options) {
+            Ok((run, passed)) => (run.result, passed),
+            Err(error) => (SeedResult::unusable(plan.seed, options.engine, error.to_string()), None),
+        };
+        result.tested.count_runs(Purpose::AsIfStrict, 1);
+        result.tested.add_called(&self.tester.take());
+        result.warn_of(tried, &plan, repeat);
+        Ok(passed)
+    }
+
+    /// The plan with the new kinds of faults and the longer run; none if it can show nothing new.
+    fn second_plan(&self, seed: u64, again: Again) -> Result<Option<Plan>, PlanError> {
+        let scenario = self.runner.scenario();
+        if again == Again::Never || (again == Again::ForProviders && scenario.calls().is_empty()) {
+            return Ok(None);
+        }
+        let profile = Policy::strict_if(true).profile(self.profile, scenario);
+        let plan = (self.draw)(seed, &profile)?.with_strict_end(scenario);
+        let has_fault = plan.new_faults().any(|fault| again == Again::ForNewFaults || !fault.family.is_of_deadlines());
+        Ok((again == Again::Always || has_fault).then_some(plan))
+    }
+
+    fn fail_with(&self, plan: Plan, options: &RunOptions, mut result: SeedResult) -> Result<FinishedRun, PlanError> {
+        let run = self.examination.run(self.runner, &plan, options)?;
+        if run.result.violated().is_none() {
+            let why = "a workflow ended otherwise than in its baseline, and in a second run it did not";
+            result.failure = Some(SeedFailure::Differs(why.to_owned()));
+        }
+        result.take_violation(run.result);
+        result.tested.count_runs(Purpose::Deviation, 1);
+        result.local.other_plan = Some(Box::new(plan));
+        Ok(FinishedRun { result, ..run })
+    }
+}

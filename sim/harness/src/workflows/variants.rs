@@ -1,0 +1,99 @@
+//! The variants of the workflows in a run. They follow from its log alone, as those of production do.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{Arc, Mutex, PoisonError},
+};
+
+use dacapo_core::{
+    Event, Key,
+    trace::{Record, What},
+    workflow::{Steps, Variant, Workflow},
+};
+use dacapo_properties::Scenario;
+
+use super::Origin;
+use crate::{
+    RunOptions,
+    campaign::{pulse::tapped, result::SeedResult},
+    plan::{Expects, Plan, PlanError, rest::has_bus},
+};
+
+pub(crate) struct PassedRun {
+    pub(crate) plan: Plan,
+    pub(crate) records: Vec<Record>,
+    pub(crate) had_faults: bool,
+}
+
+impl PassedRun {
+    pub(crate) fn count_variants(&self, result: &mut SeedResult) {
+        let (mut log, mut lost_keys, mut steps) = (Vec::<&Arc<Event>>::new(), BTreeSet::new(), Steps::default());
+        for record in &self.records {
+            if let What::CommitDurable { commit } = &record.what {
+                log.extend(commit.events.iter().filter(|event| !is_of_simulator(event)));
+            } else if let What::LogReplaced { position, .. } = record.what {
+                let kept = log.partition_point(|event| event.position <= position);
+                lost_keys.extend(log.drain(kept..).map(|event| event.key.clone()));
+            }
+        }
+        for event in log {
+            steps.push(event);
+        }
+        let (variants, origin) = (count(&steps, &steps.workflows(), &lost_keys), Origin::of(&self.plan, result.engine));
+        result.tested.workflows.add_variants(&variants, &origin, self.had_faults);
+    }
+}
+
+impl Plan {
+    /// A bus with a planted bug or a lying disk says nothing about its services.
+    pub(crate) fn has_workflows(&self, scenario: &dyn Scenario) -> bool {
+        has_bus(scenario) && !self.has_trial() && self.bug.is_none() && self.expects() != Expects::Detection
+    }
+}
+
+/// Makes a run, and returns the records of its log. If it `is_compared`, also those of its requests, states and calls.
+pub(crate) fn recording<T>(
+    options: &RunOptions,
+    is_compared: bool,
+    run: impl FnOnce(&RunOptions) -> Result<T, PlanError>,
+) -> Result<(T, Vec<Record>), PlanError> {
+    let kept = Arc::new(Mutex::new(Vec::new()));
+    let of_tap = Arc::clone(&kept);
+    let outcome = run(&tapped(options, move |record| {
+        let records = || of_tap.lock().unwrap_or_else(PoisonError::into_inner);
+        // A runner may repeat a run, and the last one counts.
+        if record.step == 1 {
+            records().clear();
+        }
+        let is_kept = match record.what {
+            What::CommitDurable { .. } | What::LogReplaced { .. } => true,
+            What::OperationSent { .. }
+            | What::OperationAnswered { .. }
+            | What::Applied { .. }
+            | What::Called { .. } => is_compared,
+            _ => false,
+        };
+        if is_kept {
+            records().push(record.clone());
+        }
+    }))?;
+    let records = std::mem::take(&mut *kept.lock().unwrap_or_else(PoisonError::into_inner));
+    Ok((outcome, records))
+}
+
+pub(super) fn count(steps: &Steps, workflows: &[Workflow], lost_keys: &BTreeSet<Key>) -> BTreeMap<Variant, u64> {
+    let mut variants = BTreeMap::new();
+    for workflow in workflows {
+        // A restore leaves halves of workflows, which no code has brought about.
+        if !workflow.is_partial && !lost_keys.contains(&steps.all()[workflow.steps[0]].key) {
+            *variants.entry(steps.variant(workflow)).or_default() += 1;
+        }
+    }
+    variants
+}
+
+/// Whether the simulator's own operator or hostile client has published it.
+pub(super) fn is_of_simulator(event: &Event) -> bool {
+    let (source, event_type) = (event.source.as_str(), event.event_type.as_str());
+    source == "stranger" || (source == "operator" && event_type == "Noted")
+}
