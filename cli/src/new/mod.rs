@@ -84,7 +84,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &NewArguments) -> anyhow::Resu
         return Err(Usage::error(format!("{name} exists already; choose another name, or remove it")));
     }
     let python = if Path::new(SYSTEM_PYTHON).exists() { SYSTEM_PYTHON } else { "python3" };
-    let (simulate, read) = ("dacapo sim --strict", "and follow README.md, which begins with installing the client");
+    let (simulate, read) = ("dacapo sim", "and follow README.md, which begins with installing the client");
     let (files, next) = match (arguments.what, arguments.language) {
         (NewWhat::Service, None | Some(Language::Lua)) => (SERVICE, simulate),
         (NewWhat::Service, Some(Language::Python | Language::Typescript)) if name == "bus" => {

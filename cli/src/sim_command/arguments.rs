@@ -188,7 +188,8 @@ pub(crate) struct SimArguments {
     ///
     /// Without a test, the campaign is inconclusive if, for example, a handler or a route is never called, no two
     /// requests overlap, or a program is not ready in time. A directory that a program misses is not created for it. On
-    /// the bus, `one_key_per_intent` must hold, and a violation that needs a new kind of fault fails.
+    /// the bus, `one_key_per_intent` and `update_parks_no_key` must hold, and a violation that needs a new kind of
+    /// fault fails. The line `-- sim: --strict` in a workload sets this flag.
     #[arg(long)]
     pub(super) strict: bool,
     /// Print the details too: each finding in full, faults by kind, checks by property, coverage marks

@@ -68,13 +68,14 @@ impl CampaignConfig {
             bug,
             verify,
             telling: Telling::Attributed,
-            is_strict: false,
+            is_strict: super::project::is_strict(subject)?,
             images: subject.images(),
         })
     }
 
-    pub(crate) fn strict_if(self, is_strict: bool) -> Self {
-        Self { is_strict, ..self }
+    /// Applies the flag `--strict`. A workload may be strict without it.
+    pub(crate) fn strict_if(self, has_flag: bool) -> Self {
+        Self { is_strict: self.is_strict || has_flag, ..self }
     }
 
     /// The same with engines that can run its profile.

@@ -12,8 +12,31 @@ use crate::{
 const WORKLOAD: &str = "workload.lua";
 const SERVICES: &str = "services";
 
-/// Begins the line of a workload that has the flags of its programs.
+/// Begins the line of a workload that has flags: those of its programs, and `--strict`.
 const FLAGS: &str = "-- sim:";
+
+/// What those lines say.
+struct WorkloadFlags {
+    is_strict: bool,
+    of_programs: String,
+}
+
+impl WorkloadFlags {
+    fn parse(workload: &str) -> Self {
+        let lines: Vec<&str> = workload.lines().filter_map(|line| line.trim().strip_prefix(FLAGS)).collect();
+        let flags = lines.join(" ");
+        // Whoever reads the flags of programs reports an open quotation mark.
+        let Some(words) = shlex::split(&flags) else { return Self { is_strict: false, of_programs: flags } };
+        let (strict, others): (Vec<_>, Vec<_>) = words.iter().map(super::word).partition(|word| word == "--strict");
+        Self { is_strict: !strict.is_empty(), of_programs: others.join(" ") }
+    }
+}
+
+/// Whether its workload makes each campaign strict, also one that names the workload by a flag.
+pub(super) fn is_strict(subject: &Subject) -> anyhow::Result<bool> {
+    let Some(workload) = subject.workload() else { return Ok(false) };
+    Ok(WorkloadFlags::parse(&files::read(workload, "the workload")?).is_strict)
+}
 
 /// Its scenario; none if this folder is no project.
 pub(super) fn here(env_files: &[String]) -> anyhow::Result<Option<Subject>> {
@@ -21,13 +44,12 @@ pub(super) fn here(env_files: &[String]) -> anyhow::Result<Option<Subject>> {
     if !workload.is_file() {
         return composed_here(env_files);
     }
-    let text = files::read(workload, "the workload")?;
-    let flags: Vec<&str> = text.lines().filter_map(|line| line.trim().strip_prefix(FLAGS)).collect();
+    let flags = WorkloadFlags::parse(&files::read(workload, "the workload")?).of_programs;
     let wrong = |why: String| Usage::error(format!("{WORKLOAD}: its lines `{FLAGS} …` cannot be used: {why}"));
     // Compose projects often keep their own code in a folder of that name.
     let has_services = has_scripts(services) || (services.is_dir() && compose_files(env_files).is_empty());
     match (flags.is_empty(), has_services) {
-        (false, _) => Programs::of_workload(&flags.join(" "), workload).map(|it| Some(it.into())).map_err(wrong),
+        (false, _) => Programs::of_workload(&flags, workload).map(|it| Some(it.into())).map_err(wrong),
         (true, true) => Subject::scripts(services, Some(workload)).map(Some),
         (true, false) => composed_here(env_files),
     }
@@ -88,4 +110,18 @@ pub(super) fn of_compose_files(env_files: &[String]) -> anyhow::Result<Option<Su
 /// Whether a command that names no scenario would run the example here.
 pub(super) fn is_none_here() -> bool {
     here(&[]).is_ok_and(|project| project.is_none())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_strict_of_a_program_is_not_that_of_the_campaign() {
+        let program = "--program 'app=./app --strict'";
+        for (more, is_strict) in [("", false), (" --strict", true), ("\n-- sim: --strict", true)] {
+            let flags = WorkloadFlags::parse(&format!("-- sim: {program}{more}"));
+            assert_eq!((flags.is_strict, flags.of_programs.as_str()), (is_strict, program));
+        }
+    }
 }

@@ -176,7 +176,7 @@ fn a_newcomer_finds_the_first_bug() {
     let shop = directory.join("shop");
     let next = stdout(&made);
     let next = next.lines().last().expect("says what to do next").trim();
-    assert!(next.ends_with(" --strict"), "{next}");
+    assert_eq!(next, "dacapo sim");
     assert!(fs::read_to_string(shop.join("README.md")).expect("is written").contains(next));
     let simulated: Vec<&str> = next.split(' ').skip(1).chain(["-j1", "-n", "12", "--no-shrink"]).collect();
     let right = run(&shop, &simulated);

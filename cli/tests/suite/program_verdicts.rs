@@ -327,7 +327,7 @@ fn a_new_program_passes_and_fails_with_its_mistake() {
     let Some(trial) = Trial::of("new", &[]) else { return };
     assert_eq!(code(&run(trial.scratch.path(), &["new", "program", "notes"])), 0);
     let folder = trial.scratch.join("notes");
-    let passed = run(&folder, &["sim", "--strict", "--seeds", "3"]);
+    let passed = run(&folder, &["sim", "--seeds", "3"]);
     assert!(code(&passed) == 0 && stdout(&passed).contains("confirmed_note_is_there"), "{passed:?}");
     trial.write("notes/app.py", &trial.read("notes/app.py").replace("SYNC = True", "SYNC = False"));
     let failed = run(&folder, &["sim", "-j1", "--no-shrink", "--stats", "--settling", "6s"]);

@@ -72,9 +72,7 @@ impl Run<'_> {
         let (count, request) = self.suspects.requests.entry((to, from)).or_default();
         *count = count.saturating_sub(1);
         // The bus answers 503 while it recovers its log, and its clients try again.
-        let is_starting_bus = line.starts_with("503")
-            && request.as_deref() == Some("GET /v1/bus")
-            && self.specs.get(from).is_some_and(|spec| spec.is_bus);
+        let is_starting_bus = line.starts_with("503") && self.specs.get(from).is_some_and(|spec| spec.is_bus);
         if !line.starts_with('5') || is_starting_bus {
             return Ok(());
         }
