@@ -70,3 +70,63 @@ fn the_full_stack_carries_a_rolling_update_out() {
             .check(seeds(4));
     }
 }
+
+/// Its new release writes an amount as a text, and its former one handles only numbers.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Orders {
+    New,
+    FailsBySerde,
+    FailsInOwnWords,
+    ReadsBoth,
+}
+
+impl Service for Orders {
+    type State = ();
+
+    fn name(&self) -> ServiceName {
+        ServiceName::of("orders")
+    }
+
+    fn types(&self) -> Vec<EventType> {
+        vec![EventType::of("Placed")]
+    }
+
+    fn apply(&self, _: &Key, (): &mut (), _: &Event) {}
+
+    fn handle(&self, event: &Event, _: &mut Context<'_, ()>) -> Result<(), Interrupt> {
+        match (self, event.data.to::<u64>()) {
+            (Self::FailsBySerde, Err(error)) => Err(error.into()),
+            (Self::FailsInOwnWords, Err(_)) => Err(Interrupt::Failed("no amount".to_owned())),
+            _ => Ok(()),
+        }
+    }
+
+    fn routes(&self) -> Vec<Route> {
+        vec![Route { method: Method::Post, path: "/{key}" }]
+    }
+
+    fn request(&self, request: &Request, context: &mut Context<'_, ()>) -> Result<Response, Interrupt> {
+        let amount: serde_json::Value = if *self == Self::New { "5".into() } else { 5.into() };
+        context.emit(EventType::of("Placed"), Key::of(&request.parameters["key"]), &amount);
+        Ok(Response::json(200, "taken"))
+    }
+}
+
+#[test]
+fn a_shape_that_stops_the_former_release_fails_only_a_strict_check() {
+    let from = |former: Orders| {
+        Simulation::of([service(Orders::New, 2)])
+            .updated_from(former)
+            .workload(|draw, shape| {
+                shape.operations(draw, |draw, _| Operation::post("orders", format!("/k{}", draw.below(99))))
+            })
+            .faults(Faults::only([Family::RollingUpdate]))
+            .shrink_within(Duration::ZERO)
+    };
+    for former in [Orders::FailsBySerde, Orders::FailsInOwnWords] {
+        let error = from(former).strict().try_check(seeds(20)).expect_err("keys are parked");
+        assert_eq!(error.broken().map(|failure| failure.property), Some("update_parks_no_key"), "{error}");
+        from(former).check(seeds(4));
+    }
+    assert!(from(Orders::ReadsBoth).strict().check(seeds(4)).checks["update_parks_no_key"] > 0);
+}

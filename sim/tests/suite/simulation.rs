@@ -438,6 +438,23 @@ fn the_environment_overrides_the_seeds() {
 }
 
 #[test]
+fn regressions_are_read_before_any_seed() {
+    let error = boards(BOARDS).regressions("no/such/folder").try_check(seeds(2)).expect_err("there is no such folder");
+    assert!(error.to_string().contains("no/such/folder"), "{error}");
+}
+
+#[test]
+fn more_seeds_keep_the_regressions_and_one_seed_says_that_it_does_not() {
+    for (variable, words) in [("DACAPO_SEEDS", "1 passed"), ("DACAPO_SEED", "without the regressions in no/such")] {
+        let mut command = Command::new(std::env::current_exe().expect("a program has a place"));
+        command.args(["--exact", "simulation::regressions_are_read_before_any_seed"]);
+        let output = command.env(variable, "1").output().expect("it can be started");
+        let said = String::from_utf8_lossy(&output.stdout) + String::from_utf8_lossy(&output.stderr);
+        assert!(said.contains(words), "{said}");
+    }
+}
+
+#[test]
 fn own_services_run_on_a_cluster() {
     let simulation = boards(BOARDS).always(said_once()).faults(Faults::cluster()).lasting(Duration::from_secs(4));
     simulation.planned([at(Duration::from_secs(1)).cut("bus-1", "database")]).check(seeds(2));

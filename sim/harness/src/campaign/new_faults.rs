@@ -17,7 +17,11 @@ use dacapo_picture::words::count;
 use dacapo_properties::Scenario;
 use serde::{Deserialize, Serialize};
 
-use super::result::{SeedFailure, SeedResult};
+use super::{
+    policy::Needs,
+    properties::needs_of,
+    result::{SeedFailure, SeedResult},
+};
 use crate::{
     fault::{Family, Fault},
     plan::{Plan, rest::has_bus},
@@ -38,9 +42,6 @@ const NEW_KINDS: &[(Family, Family)] = &[
 
 /// Many faults of deadlines meet none, or meet services that other faults have stopped.
 const OF_DEADLINES: Strength = Strength { count_min: 2, count_max: 5 };
-
-/// How each warning begins.
-const HEADING: &str = "a new kind of fault would fail a strict campaign";
 
 impl Family {
     pub(crate) fn is_new(self) -> bool {
@@ -143,8 +144,12 @@ impl Warnings {
     }
 
     pub(crate) fn texts(&self) -> impl Iterator<Item = String> {
-        self.0.values().map(|Warning { runs, seed, report }| {
-            format!("{HEADING} ({}, first in seed {seed}):\n{report}", count(*runs, "run", "runs"))
+        self.0.iter().map(|(property, Warning { runs, seed, report })| {
+            let cause = if needs_of(property) == Needs::STRICT { property } else { "a new kind of fault" };
+            format!(
+                "{cause} would fail a strict campaign ({}, first in seed {seed}):\n{report}",
+                count(*runs, "run", "runs")
+            )
         })
     }
 }

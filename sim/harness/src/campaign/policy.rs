@@ -10,6 +10,7 @@ use dacapo_properties::{Judge, Property, Scenario, of_programs::ticks};
 use super::properties;
 use crate::{
     Family, Plan, Profile,
+    engine::update_parks_no_key::UpdateParksNoKey,
     plan::{Aim, PlanDetails, Trial},
 };
 
@@ -191,6 +192,16 @@ pub fn severity_of(verdict: Verdict, trial: &Trial) -> Severity {
 /// Adds the properties that the marks of a plan demand of programs on a bus.
 pub fn demanded_of_programs(details: &PlanDetails, properties: Vec<Box<dyn Property>>) -> Vec<Box<dyn Property>> {
     ticks::added_to(properties, has_strict_programs(details))
+}
+
+/// Adds the properties that the marks of a plan demand of services in Lua and Rust.
+pub(crate) fn demanded_of_services(plan: &Plan, mut properties: Vec<Box<dyn Property>>) -> Vec<Box<dyn Property>> {
+    if let Some(of_update) = UpdateParksNoKey::of(plan)
+        && Policy::strict_if(plan.has_strict_end()).fails(properties::needs_of(of_update.name()))
+    {
+        properties.push(Box::new(of_update));
+    }
+    properties
 }
 
 /// Adds `one_key_per_intent`, as far as the marks of a plan demand it.

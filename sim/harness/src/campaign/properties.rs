@@ -1,6 +1,6 @@
 //! Every built-in property, whom it judges, and when it fails. `dacapo list properties` and the manual are made from this table.
 //!
-//! A property has a second row if programs with a workload fail for it sooner. The first row is its default.
+//! A property has a second row if another kind of campaign fails for it sooner. The first row is its default.
 
 use std::sync::LazyLock;
 
@@ -87,6 +87,7 @@ fn table() -> Vec<Row> {
         ("Lua, Rust", Needs::NOTHING, promises(of_engines)),
         ("Lua, Rust", Needs::NOTHING, promises([cluster::PROMISES, &[&follower_holds_a_commit::PROMISE]].concat())),
         ("Lua, Rust", Needs::NOTHING, of_stores),
+        ("Lua, Rust", Needs::STRICT, vec![UPDATE_PARKS_NO_KEY]),
         ("Lua", Needs::NOTHING, words(&handlers::properties())),
         ("Rust", Needs::NOTHING, words(&[handlers::of_timers()])),
         ("--with-bus", Needs::NOTHING, promises(only_of_programs)),

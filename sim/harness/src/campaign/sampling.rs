@@ -1,6 +1,7 @@
 //! Which further runs a seed gets when its first has passed. This follows from the seed, the policy and that run alone.
 //!
 //! * A seed that lacks the new kinds of faults runs again with them, if they can show anything. A strict seed has had them.
+//! * It also runs again if handlers in Lua or Rust have failed beside an update, since only a strict plan is judged for that.
 //! * Baselines run only where `ends_as_in_baseline` is called.
 
 use super::policy::{Needs, Policy};
@@ -15,10 +16,13 @@ const THOROUGH_OF_PROGRAMS_EVERY: u64 = 2;
 
 /// What a first run has had.
 #[derive(Debug, Clone, Copy, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
 pub(super) struct Facts {
     pub(super) programs: bool,
     pub(super) timers: bool,
     pub(super) calls: bool,
+    pub(super) update: bool,
+    pub(super) failed_handlers: bool,
 }
 
 /// When a seed runs again with the plan that a strict campaign draws.
@@ -43,6 +47,7 @@ pub(super) fn further_runs(seed: u64, policy: &Policy, facts: Facts) -> (Again, 
     let tries_time = !facts.programs || seed.is_multiple_of(PROGRAMS_AGAIN_EVERY);
     let again = match facts {
         _ if policy.draws_new_faults => Again::Never,
+        Facts { update: true, failed_handlers: true, programs: false, .. } => Again::Always,
         Facts { timers: true, .. } if tries_time => Again::Always,
         Facts { calls: true, .. } if tries_time => Again::ForNewFaults,
         _ => Again::ForProviders,

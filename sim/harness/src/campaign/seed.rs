@@ -15,7 +15,7 @@ use super::{
     sampling::{self, Again, Baselines, Facts},
 };
 use crate::{
-    Plan, PlanError, Profile, RunOptions, Runner, Tester,
+    Harm, Plan, PlanError, Profile, RunOptions, Runner, Tester,
     report::Telling,
     workflows::{
         CommonBaselines,
@@ -84,7 +84,8 @@ impl SeedRuns<'_> {
         }
         let (scenario, options) =
             (self.runner.scenario(), RunOptions { engine: options.engine, ..RunOptions::default() });
-        let facts = Facts { programs: scenario.has_programs_on_bus(), ..result.local.timing.facts };
+        let update = plan.faults.iter().any(|fault| matches!(fault.what, Harm::RollingUpdate { .. }));
+        let facts = Facts { update, programs: scenario.has_programs_on_bus(), ..result.local.timing.facts };
         let (again, baselines) = sampling::further_runs(plan.seed, self.policy, facts);
         let second = self.as_if_strict(again, result, &options)?.filter(|second| second.plan != *plan);
         for passed in first.iter().chain(&second) {

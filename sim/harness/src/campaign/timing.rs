@@ -15,7 +15,8 @@ use std::{
 use dacapo_core::{
     bookkeeping::CALL_REQUESTED,
     timer,
-    trace::{Record, What},
+    trace::{Frame, Record, What},
+    wire::ToBus,
 };
 
 use super::{pulse::tapped, sampling::Facts};
@@ -68,6 +69,9 @@ impl TimingTap {
                 if matches!(status, 401 | 403) {
                     timing.unauthorized.insert(*operation);
                 }
+            }
+            What::FrameSent { frame: Frame::ToBus(frame), .. } if matches!(**frame, ToBus::Nack(_)) => {
+                self.timing().facts.failed_handlers = true;
             }
             What::Said { .. } if time_jump::recorded(record).is_some() => {
                 let mut timing = self.timing();

@@ -34,6 +34,7 @@ pub mod phases;
 pub mod releases;
 pub mod times;
 pub mod trouble;
+pub(crate) mod update_parks_no_key;
 pub mod waiting_timers;
 mod wall_clocks;
 pub mod wanted_state;

@@ -20,11 +20,12 @@ pub fn simulator() -> NodeName {
 
 /// Who judges a run of this plan: the promises of the bus, and the properties of the scenario.
 pub fn judge(scenario: &dyn Scenario, plan: &Plan) -> Judge {
+    let properties = || policy::demanded_of_services(plan, scenario.properties());
     if plan.is_of_cluster() {
-        return Judge::of_cluster(&plan.settings.limits, scenario.properties());
+        return Judge::of_cluster(&plan.settings.limits, properties());
     }
-    let spares = (0..plan.restores()).map(|_| scenario.properties()).collect();
-    let (judge, details) = (Judge::new(&plan.settings.limits, scenario.properties()).renewing(spares), plan.details());
+    let spares = (0..plan.restores()).map(|_| properties()).collect();
+    let (judge, details) = (Judge::new(&plan.settings.limits, properties()).renewing(spares), plan.details());
     let has_follower = plan.faults.iter().any(|fault| fault.what.follower_crashes().is_some());
     let judge = if has_follower { judge.judging_follower() } else { judge };
     policy::judging_keys(judge, &details)

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Plan, PlanDetails};
 
-/// Why a run goes on until its workflows rest. It makes no difference to the run.
+/// Why a run goes on until its workflows rest. The run is the same either way, but a strict one has more properties.
 #[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]

@@ -115,7 +115,10 @@ impl Check<'_> {
             regressions: 0,
         };
         let mut tally = Tally::default();
-        let folder = self.regressions.filter(|_| which == asked_for);
+        let folder = self.regressions.filter(|_| which == asked_for || !environment.names_one());
+        if let Some(skipped) = self.regressions.filter(|_| folder.is_none()) {
+            tell(&format!("note: DACAPO_SEED runs one seed, without the regressions in {}", skipped.display()));
+        }
         let ran = folder.map_or(Ok(()), |folder| runs.regressions(folder, &mut tally));
         let regressions = tally.chained.0;
         let ran = ran.and_then(|()| match which {

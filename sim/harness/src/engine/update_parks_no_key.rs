@@ -1,0 +1,160 @@
+//! `update_parks_no_key` for services in Lua and Rust. Programs are judged by their supervisor, which lets an update wait.
+//!
+//! A simulated update takes a second, and a real one minutes. So an event *stops* a former release in two cases:
+//!
+//! * The release cannot read it. No retry helps, so a real bus would park the key.
+//! * The release fails at it until the key is parked, while no other fault is on.
+//!
+//! That is a violation once the new release handles the event. What stops both is not the update's doing. Failures at a type
+//! count for nothing if they began before the update, which may be their fix.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use dacapo_core::{
+    Event, EventType, NodeName, Position, ServiceName,
+    readable::readable,
+    store::{Commit, LaneChange, LaneRecord},
+    trace::{Frame, Record, What},
+    wire::{Nack, ToBus},
+};
+use dacapo_properties::{Moment, Promise, Property, Verdict, releases::of_former_release};
+
+use crate::{Family, Harm, Plan, campaign::properties::UPDATE_PARKS_NO_KEY};
+
+const PROMISE: Promise =
+    Promise { name: UPDATE_PARKS_NO_KEY.0, sentence: UPDATE_PARKS_NO_KEY.1, source: "docs/guides/test-services.md" };
+
+#[derive(Default)]
+pub(crate) struct UpdateParksNoKey {
+    /// The id of the update's fault.
+    update: u32,
+    has_begun: bool,
+    other_faults_on: BTreeSet<u32>,
+    /// The plan makes handlers fail, whatever their code.
+    injects_failures: bool,
+    instances: BTreeMap<NodeName, Instance>,
+    log: BTreeMap<Position, Arc<Event>>,
+    failed_before: BTreeSet<(ServiceName, EventType)>,
+    failing: BTreeMap<(ServiceName, Position), Failure>,
+    checks: u64,
+}
+
+#[derive(Clone)]
+struct Instance {
+    service: ServiceName,
+    is_former: bool,
+}
+
+/// The last failure of a former release at an event.
+struct Failure {
+    event: Arc<Event>,
+    reason: String,
+    at: Moment,
+    /// A fault may explain this failure, or an earlier one.
+    is_disturbed: bool,
+    is_stopped: bool,
+}
+
+impl UpdateParksNoKey {
+    /// None if the plan has no update.
+    pub(crate) fn of(plan: &Plan) -> Option<Self> {
+        let update = plan.faults.iter().find(|fault| matches!(fault.what, Harm::RollingUpdate { .. }))?.id;
+        let injects_failures =
+            plan.faults.iter().any(|it| matches!(it.family, Family::FailingHandler | Family::PoisonEvent));
+        Some(Self { update, injects_failures, ..Self::default() })
+    }
+
+    fn sent(&mut self, record: &Record, frame: &ToBus) -> Verdict {
+        match (frame, self.instances.get(&record.node).cloned()) {
+            (ToBus::Hello(hello), _) => {
+                let is_former = of_former_release(hello.incarnation) == hello.incarnation;
+                self.instances.insert(record.node.clone(), Instance { service: hello.service.clone(), is_former });
+            }
+            (ToBus::Nack(nack), Some(instance)) if nack.pause().is_none() => self.failed(record, instance, nack),
+            (ToBus::Complete(complete), Some(instance)) => return self.handled(record, instance, complete.position),
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn failed(&mut self, record: &Record, Instance { service, is_former }: Instance, nack: &Nack) {
+        let Some(event) = self.log.get(&nack.position).cloned() else { return };
+        let (handler, delivery) = ((service.clone(), event.event_type.clone()), (service, nack.position));
+        let earlier = self.failing.remove(&delivery);
+        let (was_disturbed, was_stopped) = earlier.map_or((false, false), |it| (it.is_disturbed, it.is_stopped));
+        let is_disturbed = was_disturbed || self.injects_failures || !self.other_faults_on.is_empty();
+        let is_stopped = was_stopped || is_unreadable(nack.text());
+        if !self.has_begun {
+            self.failed_before.insert(handler);
+        } else if is_former && !self.failed_before.contains(&handler) {
+            let reason = nack.text().to_owned();
+            self.failing.insert(delivery, Failure { event, reason, at: record.into(), is_disturbed, is_stopped });
+        }
+    }
+
+    fn handled(&mut self, record: &Record, Instance { service, is_former }: Instance, position: Position) -> Verdict {
+        self.checks += u64::from(is_former && self.has_begun);
+        match self.failing.remove(&(service.clone(), position)) {
+            Some(Failure { event, reason, at, is_stopped: true, .. }) if !is_former => {
+                let Event { event_type, key, version, .. } = &*event;
+                let message = format!(
+                    "the former release of {service} cannot handle {event_type} on {key}@{version}, which parks the key: {}; \
+                     first deploy a release that reads what the new one writes",
+                    readable(reason.trim_end_matches("; add its older form"))
+                );
+                PROMISE.broken(record, message, &[at])
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn committed(&mut self, commit: &Commit) {
+        self.log.extend(commit.events.iter().map(|event| (event.position, Arc::clone(event))));
+        // After a restore, a position may get another event.
+        self.failing.retain(|(_, position), _| commit.events.iter().all(|event| event.position != *position));
+        for change in &commit.lanes {
+            let LaneChange::Put(LaneRecord { service, key, parked: Some(_), .. }) = change else { continue };
+            for ((failed, _), failure) in &mut self.failing {
+                failure.is_stopped |= failed == service && failure.event.key == *key && !failure.is_disturbed;
+            }
+        }
+    }
+}
+
+/// Whether a form or serde has refused data. A `nack` has only their words.
+fn is_unreadable(reason: &str) -> bool {
+    reason.contains(" cannot be read by ") || reason.contains(" at line 1 column ")
+}
+
+impl Property for UpdateParksNoKey {
+    fn name(&self) -> &'static str {
+        PROMISE.name
+    }
+
+    fn sentence(&self) -> &'static str {
+        PROMISE.sentence
+    }
+
+    fn source(&self) -> &'static str {
+        PROMISE.source
+    }
+
+    fn observe(&mut self, record: &Record) -> Verdict {
+        match &record.what {
+            What::FaultBegun { fault } if *fault == self.update => self.has_begun = true,
+            What::FaultBegun { fault } => _ = self.other_faults_on.insert(*fault),
+            What::FaultEnded { fault } => _ = self.other_faults_on.remove(fault),
+            What::CommitDurable { commit } => self.committed(commit),
+            What::FrameSent { frame: Frame::ToBus(frame), .. } => return self.sent(record, frame),
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn checks(&self) -> u64 {
+        self.checks
+    }
+}
