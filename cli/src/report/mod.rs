@@ -90,6 +90,8 @@ pub(crate) struct Entry {
     summary: Shown,
     /// The lines below the summary, with their indentation.
     details: Vec<Shown>,
+    /// With this, the terminal prints it below the counts, and in full only with `--stats`.
+    one_line: Option<String>,
     /// What to do, unless the summary or the story says that.
     advice: Option<&'static str>,
     /// The command that shows it again.

@@ -23,7 +23,13 @@ const MANY: usize = 4;
 pub(crate) fn write(out: &dyn Printer, report: &Report, page: Option<&Path>) {
     let form = form_of(report);
     let (mut failures, mut warnings, mut remarks) = (Vec::new(), Vec::new(), Vec::new());
+    let mut below_counts = Vec::new();
     for entry in &report.entries {
+        if let Some(line) = &entry.one_line {
+            let line: &str = if form == Form::WithRecords { &entry.summary } else { line };
+            below_counts.push((&entry.property, line));
+            continue;
+        }
         match entry.level {
             Level::Violation | Level::Error | Level::Undecided => failures.push(entry),
             Level::IfStrict | Level::Warning => warnings.push(entry),
@@ -61,6 +67,9 @@ pub(crate) fn write(out: &dyn Printer, report: &Report, page: Option<&Path>) {
         out.print(Layout::Status(""), "With --strict, the campaign fails instead.");
     }
     report.campaign.counts.write(out);
+    for (label, line) in below_counts {
+        out.print(Layout::Status(label), line);
+    }
     if let Some(page) = page {
         out.print(Layout::Status("report"), &page.display().to_string());
     }

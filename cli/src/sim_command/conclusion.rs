@@ -31,6 +31,7 @@ use crate::{
         junit::Junit,
         page,
     },
+    subject::Subject,
     terminal::Terminal,
     view::record,
 };
@@ -79,6 +80,13 @@ pub(super) fn report(
     info: &CampaignInfo<'_>,
     Files { directory, junit }: Files<'_>,
 ) -> anyhow::Result<()> {
+    let cannot_run = tally.failed.iter().any(|result| matches!(result.failure, Some(SeedFailure::Unusable(_))));
+    if let Subject::Programs(programs) = info.subject
+        && cannot_run
+    {
+        // The date explains a certificate or a token that is not valid.
+        terminal.aside(programs.date_line());
+    }
     if let [SeedResult { seed, failure: Some(SeedFailure::Unusable(reason)), .. }] = &tally.failed[..] {
         let which = if tally.seeds > 1 { format!("{} {seed}: ", info.subject.run_noun()) } else { String::new() };
         return Err(Usage::error(which + reason));

@@ -128,6 +128,9 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ReplayArguments) -> anyhow::R
         // The code is that of the user's command, as with `docker exec`, and so no `Exit`.
         std::process::exit(code.into());
     }
+    if let (Err(_), Subject::Programs(programs)) = (&ran, &subject) {
+        terminal.aside(programs.date_line());
+    }
     let ran = ran.map_err(|error| match elsewhere.as_ref().and_then(Elsewhere::obstacles) {
         Some(obstacles) => Usage::error(format!("{error}\nNot all is as where it was found: {obstacles}")),
         None => Usage::error(error.to_string()),

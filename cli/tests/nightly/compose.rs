@@ -22,7 +22,7 @@ fn redis_loses_what_it_has_not_synced_and_its_control_passes() {
     assert_prints(
         &with_drivers(trial.scratch.path(), &words, &[("CONTROL", "1")]).expect("it is installed"),
         0,
-        &["among them set"],
+        &["invariants set"],
     );
 }
 

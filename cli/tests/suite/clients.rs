@@ -30,7 +30,7 @@ fn a_correct_store_passes_all_faults_twice_alike_with_no_workload() {
     else {
         return;
     };
-    assert_prints(&passed, 0, &["48 operations", "among them set", "client add"]);
+    assert_prints(&passed, 0, &["48 operations", "invariants set", "client add"]);
 }
 
 #[test]

@@ -54,7 +54,7 @@ fn a_program_with_the_sdk_fails_by_its_always_and_is_inconclusive_by_its_sometim
     );
     assert!(junit.contains("name=\"it_lives_only_once\" time=\"0\">\n      <failure"), "{junit}");
     let (calm, junit) = sim("", &["--profile", "calm"]);
-    assert_prints(&calm, 3, &["the assertion `it_starts_again` was never met", "among them it_lives_only_once"]);
+    assert_prints(&calm, 3, &["the assertion `it_starts_again` was never met", "invariants it_lives_only_once"]);
     assert!(junit.contains("name=\"it_lives_only_once\" time=\"0\"/>") && junit.contains("it_starts_again"), "{junit}");
     assert_prints(&sim("patient", &["--faults", "graceful-restart"]).0, 0, &["6 of 6 properties"]);
     let program = format!("p={python} asserts.py");

@@ -251,7 +251,7 @@ fn a_workload_sends_headers_texts_forms_and_cookies_and_sees_times_and_attempts(
         "busy",
         &format!("{CALM} --stats"),
         0,
-        &["POST /text 200: 1", "POST /other 200: 1", "among them as_it_was_sent"],
+        &["POST /text 200: 1", "POST /other 200: 1", "invariants as_it_was_sent"],
     );
 }
 

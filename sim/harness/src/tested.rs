@@ -309,9 +309,15 @@ impl Tested {
     /// Prints the calls that the simulator refused, and how programs ended by themselves.
     #[doc(hidden)]
     pub fn print_incidents(&self, out: &dyn Printer) {
+        self.print_incidents_within(out, None);
+    }
+
+    /// Prints the incidents. With a width, the refused calls share one line.
+    #[doc(hidden)]
+    pub fn print_incidents_within(&self, out: &dyn Printer, width: Option<usize>) {
         // The calm runs of a test are refused the same calls, and pass. Any other refusal leaves its trial undecided.
         if self.routes.is_empty() {
-            self.traffic.print_refusals(out);
+            self.traffic.print_refusals(out, width);
         }
         self.traffic.print_exits(out);
     }

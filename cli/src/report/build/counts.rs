@@ -2,11 +2,12 @@
 
 use dacapo_harness::{
     campaign::{end::CampaignEnd, result::SeedResult, tally::Tally, verdict::Conclusion},
+    report::within,
     tested::TrialKind,
 };
 use dacapo_properties::of_programs;
 
-use super::Sources;
+use super::{LINE_CHARS, Sources};
 use crate::{
     report::{campaign::Detail, passage::Passage, some_of},
     sim_command::CampaignInfo,
@@ -15,6 +16,9 @@ use crate::{
 
 pub(super) fn of(sources: &Sources<'_>, detail: Detail) -> Passage {
     let (Sources { tally, info, .. }, out) = (sources, Passage::default());
+    if tally.failed.is_empty() {
+        checked_invariants(&out, sources, detail);
+    }
     if detail == Detail::Stats {
         every_counter(&out, tally);
     }
@@ -30,7 +34,7 @@ pub(super) fn of(sources: &Sources<'_>, detail: Detail) -> Passage {
     if tally.failed.is_empty() {
         tested(&out, sources, detail);
     }
-    tally.tested.print_incidents(&out);
+    tally.tested.print_incidents_within(&out, (detail != Detail::Stats).then_some(LINE_CHARS));
     out
 }
 
@@ -68,7 +72,9 @@ fn tested(out: &Passage, sources: &Sources<'_>, detail: Detail) {
         totals_of_trials(out, tally);
     } else {
         totals(out, sources);
-        checked_properties(out, sources, detail);
+        if info.subject.is_programs() {
+            checked_of_programs(out, sources, detail);
+        }
         if let Some(sentence) = tally.tested.workflows.sentence() {
             out.status("workflows", sentence);
         }
@@ -124,33 +130,36 @@ fn totals(out: &Passage, sources: &Sources<'_>) {
     );
 }
 
-/// Names the properties whose situations arose. Authors look for their own first.
-fn checked_properties(out: &Passage, &Sources { tally, info, .. }: &Sources<'_>, detail: Detail) {
-    let declared = info.subject.scenario().map(|scenario| scenario.properties()).unwrap_or_default();
-    let mut own: Vec<&str> = declared.iter().map(|property| property.name()).collect();
-    let mut of_bus: Vec<&str> = Vec::new();
-    if info.subject.is_programs_on_bus() {
-        // Those about states come first, since they judge the user's code.
-        of_bus.extend(of_programs::UNSEEN.iter().chain(of_programs::PROMISES).map(|promise| promise.name));
+/// Names the user's own properties whose situations arose.
+fn checked_invariants(out: &Passage, sources: &Sources<'_>, detail: Detail) {
+    /// Two lines, with room for a break between names.
+    const CHARS_MAX: usize = 140;
+    let mut names = sources.invariants();
+    names.retain(|name| sources.tally.checks.get(*name).is_some_and(|checks| *checks > 0));
+    if detail != Detail::Brief {
+        listed(out, "invariants", names.into_iter().map(str::to_owned));
+    } else if !names.is_empty() {
+        out.status("invariants", within(CHARS_MAX, &names));
     }
-    if info.subject.is_programs() {
-        // Programs name their assertions only while they run.
-        for name in tally.checks.keys().map(String::as_str) {
-            if !own.contains(&name) && !of_bus.contains(&name) {
-                own.push(name);
-            }
+}
+
+/// Names the built-in properties whose situations arose. With programs, that depends on what can be seen of them.
+fn checked_of_programs(out: &Passage, sources: &Sources<'_>, detail: Detail) {
+    let (invariants, promises) = (sources.invariants(), [of_programs::UNSEEN, of_programs::PROMISES].concat());
+    let (mut of_bus, mut others) = (Vec::new(), Vec::new());
+    for (name, _) in sources.tally.checks.iter().filter(|(_, checks)| **checks > 0) {
+        if promises.iter().any(|promise| promise.name == name) {
+            of_bus.push(name.as_str());
+        } else if !invariants.contains(&name.as_str()) {
+            others.push(name.as_str());
         }
     }
-    for names in [&mut own, &mut of_bus] {
-        names.retain(|name| tally.checks.get(*name).is_some_and(|checks| *checks > 0));
-    }
-    let own = own.into_iter().map(str::to_owned);
     if detail != Detail::Brief {
-        listed(out, "among them", own);
+        listed(out, "among them", others.into_iter().map(str::to_owned));
         return listed(out, "of the bus", of_bus.into_iter().map(str::to_owned));
     }
-    if own.len() > 0 {
-        out.status("among them", some_of(own));
+    if !others.is_empty() {
+        out.status("among them", some_of(others.into_iter().map(str::to_owned)));
     }
     if !of_bus.is_empty() {
         out.status("of the bus", promises_in_one_line(&of_bus));
@@ -194,6 +203,7 @@ fn every_counter(out: &Passage, tally: &Tally) {
         pairs(out, label, counts.iter().map(|(name, n)| (name.as_str(), *n)));
     }
     pairs(out, "marks", tally.marks.counts());
+    pairs(out, "runs", tally.tested.runs());
     pairs(out, "engines", tally.engines.iter().map(|(name, seeds)| (*name, *seeds)));
     out.status(
         "trace",

@@ -20,7 +20,7 @@ use std::collections::BTreeMap;
 
 use dacapo_core::finding::{Diagnosis, Verdict};
 use dacapo_harness::{
-    campaign::{tally::Tally, verdict::Conclusion},
+    campaign::{properties, tally::Tally, verdict::Conclusion},
     simulation::MergedCheck,
     tested::Warning,
 };
@@ -91,7 +91,30 @@ pub(crate) fn of_check(check: &MergedCheck, differing: Option<u64>) -> Report {
     report
 }
 
+/// The room behind a label, in a line of 100 columns.
+const LINE_CHARS: usize = 88;
+
 impl Sources<'_> {
+    /// The properties that the user has written or chosen. One of them may have the name of a built-in one.
+    fn invariants(&self) -> Vec<&str> {
+        let Ok(scenario) = self.info.subject.scenario() else { return Vec::new() };
+        let mut own = Vec::new();
+        for property in scenario.properties() {
+            if properties::named(property.name()).is_none_or(|row| row.sentence != property.sentence()) {
+                own.push(property.name());
+            }
+        }
+        // Programs name their assertions only while they run.
+        for name in self.tally.checks.keys().map(String::as_str) {
+            if !own.contains(&name) && properties::named(name).is_none() {
+                own.push(name);
+            }
+        }
+        let situations = scenario.situations();
+        own.retain(|name| !situations.contains(name));
+        own
+    }
+
     /// How often the situation of each property arose. What is demanded of every program is judged once a run.
     fn checks(&self) -> BTreeMap<&str, u64> {
         let mut checks = BTreeMap::new();
@@ -123,6 +146,7 @@ impl Entry {
             diagnosis: Diagnosis::default(),
             summary,
             details,
+            one_line: None,
             advice: None,
             repeat: None,
             violation: None,

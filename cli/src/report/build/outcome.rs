@@ -26,10 +26,20 @@ pub(super) fn of(sources: &Sources<'_>, entries: &[Entry]) -> Outcome {
     if let Some(cut) = &info.cut {
         why.extend(["; ", cut]);
     }
+    if tally.failed.is_empty() && lacks_invariants(sources) {
+        why.push_str("; you have declared no invariant");
+    }
     if has_passed {
         why.push_str(&count_of_warnings(entries));
     }
     Outcome { exit: info.verdict.conclusion.into(), word, why }
+}
+
+/// Without an invariant, nothing judges what services decide. A test is compared with its baselines instead.
+fn lacks_invariants(sources: &Sources<'_>) -> bool {
+    let subject = sources.info.subject;
+    let is_of_services = !subject.is_programs() || (subject.is_programs_on_bus() && !subject.has_test());
+    is_of_services && !sources.info.is_replay && sources.invariants().is_empty()
 }
 
 /// What can be said of the properties if none is violated.

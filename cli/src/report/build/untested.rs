@@ -4,10 +4,10 @@
 
 use std::collections::BTreeMap;
 
-use dacapo_harness::tested::Routes;
+use dacapo_harness::{report::within, tested::Routes};
 use dacapo_properties::of_programs;
 
-use super::Sources;
+use super::{LINE_CHARS, Sources};
 use crate::{
     report::{Entry, Level, Shown, campaign::KINDS, some_of},
     sim_command::learned,
@@ -107,15 +107,18 @@ fn of_routes(routes: &Routes) -> Vec<Entry> {
 
 /// The properties whose situations never arose.
 fn of_properties(sources: &Sources<'_>) -> Vec<Entry> {
+    const NOTHING: &str = "nothing to check for ";
     let (checks, mut entries) = (sources.checks(), Vec::new());
     let of_states = if sources.info.subject.is_programs_on_bus() { of_programs::UNSEEN } else { &[] };
     let of_states: Vec<&str> = of_states.iter().map(|promise| promise.name).collect();
     let is_unchecked = |name: &&str| checks.get(name).is_none_or(|checks| *checks == 0);
 
-    let mut never: Vec<&str> = checks.keys().copied().filter(is_unchecked).collect();
-    never.retain(|name| !of_states.contains(name));
-    if !never.is_empty() {
-        entries.push(entry("unchecked", &format!("nothing to check for {}", never.join(", "))));
+    let invariants = sources.invariants();
+    let never = checks.keys().copied().filter(is_unchecked);
+    let (own, mut built_in): (Vec<&str>, Vec<&str>) = never.partition(|name| invariants.contains(name));
+    built_in.retain(|name| !of_states.contains(name));
+    if !own.is_empty() {
+        entries.push(entry("unchecked", &format!("{NOTHING}{}", own.join(", "))));
     }
 
     let (both, silent) = (of_states.join(" and "), sources.tally.tested.without_folds().join(", "));
@@ -126,7 +129,11 @@ fn of_properties(sources: &Sources<'_>) -> Vec<Entry> {
         entries.push(entry("not_judged", &format!("{both} for {silent}, which reported no fold")));
     }
     if let [name] = unchecked[..] {
-        entries.push(entry("not_judged", &format!("{name}, since no state was folded twice")));
+        built_in.insert(0, name);
+    }
+    if !built_in.is_empty() {
+        let one_line = Some(format!("{NOTHING}{}", within(LINE_CHARS - NOTHING.len(), &built_in)));
+        entries.push(Entry { one_line, ..entry("unchecked", &format!("{NOTHING}{}", built_in.join(", "))) });
     }
     entries
 }

@@ -24,7 +24,7 @@ use dacapo_core::{
 use dacapo_picture::words::{count, says_more};
 
 pub use self::{
-    printer::{Layout, Plain, Printer, Style},
+    printer::{Layout, Plain, Printer, Style, within},
     violated::{FaultLine, Telling, Violated},
     warning::{warn, warn_of_parked, warn_of_suspicious},
 };

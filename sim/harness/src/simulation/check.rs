@@ -38,7 +38,7 @@ use crate::{
     logs::logged,
     neighbours::Nearby,
     partition::share::Share,
-    plan::{Plan, PlanError},
+    plan::{Plan, PlanError, rest::has_bus},
     profile::Profile,
     recorder::Keep,
     recording,
@@ -147,7 +147,7 @@ impl Check<'_> {
         if let Some(claims) = self.runner.claims() {
             tally.tested.routes.settle(&claims, tally.trials.keys().copied());
         }
-        summarise(&tally.tested);
+        summarise(self, &tally.tested);
         warn_of_programs(&tally.tested);
         workflows::conclude(self, &tally);
         for sentence in tally.cut_short.sentences() {
@@ -254,12 +254,18 @@ pub(super) fn tell(text: &str) {
 
 /// Prints what the runs were like. Cargo shows it if the test fails, or with `--nocapture`.
 #[expect(clippy::print_stderr, reason = "it is the summary of a test")]
-fn summarise(tested: &Tested) {
-    let plain = Plain::default();
+fn summarise(check: &Check<'_>, tested: &Tested) {
+    let (plain, invariants) = (Plain::default(), check.demands.invariants());
+    if !invariants.is_empty() {
+        plain.print(Layout::Status("invariants"), &invariants.join(", "));
+    }
     tested.print_answers(&plain);
     tested.print_incidents(&plain);
     if let Some(sentence) = tested.workflows.sentence() {
         plain.print(Layout::Status("workflows"), &sentence);
+    }
+    if invariants.is_empty() && has_bus(check.runner.scenario()) && tested.routes.is_empty() {
+        plain.print(Layout::Sentence, "you have declared no invariant; add one with `.always(…)`");
     }
     eprintln!("{}", plain.text());
 }

@@ -83,11 +83,16 @@ impl Demands {
         }
     }
 
+    /// The names of the test's own properties.
+    pub(super) fn invariants(&self) -> Vec<&'static str> {
+        self.promises.iter().map(|make| make().name()).collect()
+    }
+
     /// What never happened, and what was never checked, in sentences.
     pub(super) fn missed(&self, checked: &Checked) -> Vec<String> {
         let never = self.situations.iter().filter(|situation| checked.met.count(situation.name) == 0);
         let mut missed: Vec<String> = never.map(|it| format!("`{}` never happened", it.name)).collect();
-        let promises = self.promises.iter().map(|make| make().name());
+        let promises = self.invariants().into_iter();
         let idle = promises.filter(|name| checked.checks.get(name).is_none_or(|checks| *checks == 0));
         missed.extend(idle.map(|name| format!("`{name}` was never checked")));
         missed.extend(never_began(&self.faults, |family| checked.faults.contains_key(&family)));

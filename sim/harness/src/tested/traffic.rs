@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     engine::asking,
-    report::{Layout, Printer},
+    report::{Layout, Printer, within},
 };
 
 /// Rows of the table of answers, and kinds of exits, that are printed.
@@ -152,10 +152,15 @@ impl Traffic {
         }
     }
 
-    pub(super) fn print_refusals(&self, out: &dyn Printer) {
+    /// With a width, they share one line.
+    pub(super) fn print_refusals(&self, out: &dyn Printer, width: Option<usize>) {
         // Runtimes look there for a description of the hardware, and do without it.
         let notable = self.refused_calls.iter().filter(|(what, _)| !what.contains("the real machine's /sys/"));
-        print(out, "refused", notable.map(with_times));
+        let mut lines: Vec<String> = notable.map(with_times).collect();
+        if let Some(width) = width.filter(|_| !lines.is_empty()) {
+            lines = vec![within(width, &lines)];
+        }
+        print(out, "refused", lines.into_iter());
     }
 
     pub(super) fn print_exits(&self, out: &dyn Printer) {
@@ -366,6 +371,18 @@ mod tests {
             "responses  shop PUT /users/*/cart  201: 4\n           shop PUT /v1/items/*    201: 2\n           \
              shop PUT /login         201: 1\noverlap    4 of 7 requests met another"
         );
+    }
+
+    #[test]
+    fn refused_calls_share_one_line_unless_all_are_asked_for() {
+        let refused_calls = (10..46).map(|n| (format!("db-{n}: mlock"), 2)).collect();
+        let traffic = Traffic { refused_calls, ..Traffic::default() };
+        let [brief, all] = [Some(40), None].map(|width| {
+            let plain = Plain::default();
+            traffic.print_refusals(&plain, width);
+            plain.text()
+        });
+        assert_eq!((brief.as_str(), all.lines().count()), ("refused    db-10: mlock (2 times) and 35 more", 36));
     }
 
     #[test]
