@@ -35,6 +35,7 @@ mod own_servers;
 mod page;
 mod past;
 mod planted;
+mod policy;
 mod postgres;
 mod program_assertions;
 mod program_causes;

@@ -46,38 +46,64 @@ fn campaign(more: &str) -> String {
     format!("sim {FLAGS} --no-shrink {more}")
 }
 
-fn findings(text: &str) -> Vec<String> {
-    let words = text.split_whitespace().collect::<Vec<_>>().join(" ");
-    words.split("only under faults, ").skip(1).filter_map(|rest| rest.split(" (").next()).map(str::to_owned).collect()
+/// Calls the comparison, and accepts these findings.
+fn accepting(findings: &[&str]) -> String {
+    let line = |what| {
+        format!(r#"-- accept: {{ "property": "ends_as_in_baseline", "message": "{what}; **", "reason": "known" }}"#)
+    };
+    DEMAND.to_owned() + &findings.iter().map(line).collect::<Vec<_>>().join("\n")
+}
+
+/// The campaign passes, so it has no other finding.
+#[track_caller]
+fn assert_accepts(directory: &Path, line: &str, findings: &[&str]) {
+    let words = says(directory, line, 0).split_whitespace().collect::<Vec<_>>().join(" ");
+    for what in findings {
+        assert!(words.contains(&format!("accepted ends_as_in_baseline: {what},")), "{what}: {words}");
+    }
+}
+
+/// The command that replays what a campaign fails for.
+#[track_caller]
+fn replay_of_failure(directory: &Path, line: &str) -> String {
+    let text = says(directory, line, 1);
+    format!("replay {}", text.split_whitespace().find(|word| word.starts_with("bug-")).expect("it is saved"))
 }
 
 #[test]
-fn each_mistake_warns_once_with_a_plan_that_replays_and_can_be_accepted() {
-    let scratch = Scratch::new("workflows-warn");
+fn each_mistake_is_found_and_can_be_accepted_and_its_plan_replays() {
+    let scratch = Scratch::new("workflows-found");
     let directory = scratch.path();
-    write(directory, false, "");
-    let text = says(directory, &campaign("--seeds 1"), 0);
-    assert_eq!(findings(&text), FINDINGS, "{text}");
+    write(directory, false, &accepting(&FINDINGS));
+    assert_accepts(directory, &campaign("--seeds 1"), &FINDINGS);
 
-    let plan = text.split_whitespace().find(|word| word.contains("/ending-")).expect("a plan is named");
-    let replay = format!("replay {plan} --engine event");
+    write(directory, false, &accepting(&FINDINGS[1..]));
+    let replay = replay_of_failure(directory, &campaign("--seeds 1"));
     assert!(says(directory, &replay, 1).contains(FINDINGS[0]));
 
-    let acceptances: Vec<&str> = text.lines().filter(|line| line.contains("-- accept:")).collect();
-    write(directory, false, &[DEMAND, &acceptances.join("\n").replace(r#""" }"#, r#""known" }"#)].concat());
-    assert!(says(directory, &campaign("--seeds 1 --bugs none"), 0).contains("Charged happens twice"));
-
-    write(directory, true, "");
-    says(directory, &replay, 0);
+    write(directory, true, DEMAND);
+    says(directory, &format!("{replay} --json"), 0);
 }
 
-fn write_depot(directory: &Path, is_fixed: bool) {
+#[test]
+fn without_the_call_no_acceptance_and_no_saved_bug_brings_a_comparison() {
+    let scratch = Scratch::new("workflows-uncalled");
+    write(&scratch, false, DEMAND);
+    says(&scratch, &campaign("--seeds 1"), 1);
+    write(&scratch, false, &accepting(&FINDINGS[..1]).replace(DEMAND, ""));
+    let text = says(&scratch, &campaign("--seeds 2 --stats"), 0);
+    assert!(!text.contains("baseline") && text.contains("as drawn 2"), "{text}");
+    let variants = fs::read_to_string(scratch.join(".dacapo").join(ReachedVariants::FILE)).expect("is written");
+    assert!(variants.contains("Enrolled"), "{variants}");
+}
+
+fn write_depot(directory: &Path, is_fixed: bool, accepted: &[&str]) {
     let depot = include_str!("workflows/depot.lua").replace("FIXED = false", &format!("FIXED = {is_fixed}"));
     fs::create_dir_all(directory.join("services/former")).expect("is made");
     for (name, text) in [
         ("services/former/depot.lua", depot.replace("FORMER = false", "FORMER = true")),
         ("services/depot.lua", depot),
-        ("workload.lua", include_str!("workflows/depot_workload.lua").to_owned()),
+        ("workload.lua", include_str!("workflows/depot_workload.lua").to_owned() + &accepting(accepted)),
     ] {
         fs::write(directory.join(name), text).expect("is written");
     }
@@ -87,23 +113,20 @@ fn write_depot(directory: &Path, is_fixed: bool) {
 fn a_lost_job_a_misread_failure_and_a_wrong_read_are_found_and_their_twins_are_not() {
     let scratch = Scratch::new("workflows-depot");
     let (directory, line) = (scratch.path(), campaign("--seeds 1").replace("4s", "7s"));
-    write_depot(directory, false);
-    let text = says(directory, &line, 0);
     let expected = [
         "Ordered is not followed by Exported across an update",
         "POST /restock of warehouse takes no effect, and its failure is taken for a success",
         "the final read /labels/* of depot differs",
     ];
-    assert_eq!(findings(&text), expected, "{text}");
-    let plans: Vec<&str> = text.split_whitespace().filter(|word| word.contains("/ending-")).collect();
-    assert_eq!(plans.len(), expected.len(), "{text}");
-    for plan in plans {
-        assert!(says(directory, &format!("replay {plan} --engine event"), 1).contains("VIOLATED ends_as_in_baseline"));
+    write_depot(directory, true, &[]);
+    says(directory, &line, 0);
+    write_depot(directory, false, &expected);
+    assert_accepts(directory, &line, &expected);
+    for what in expected {
+        write_depot(directory, false, &expected.into_iter().filter(|other| *other != what).collect::<Vec<_>>());
+        let replay = replay_of_failure(directory, &line.replace("--seeds", "--seed"));
+        assert!(says(directory, &replay, 1).contains(what));
     }
-
-    write_depot(directory, true);
-    let text = says(directory, &line, 0);
-    assert!(findings(&text).is_empty(), "{text}");
 }
 
 #[test]
