@@ -107,7 +107,7 @@ impl Service for Orders {
 
     fn request(&self, request: &Request, context: &mut Context<'_, ()>) -> Result<Response, Interrupt> {
         let amount: serde_json::Value = if *self == Self::New { "5".into() } else { 5.into() };
-        context.emit(EventType::of("Placed"), Key::of(&request.parameters["key"]), &amount);
+        context.emit(EventType::of("Placed"), Key::of(request.parameters["key"].as_str()), &amount);
         Ok(Response::json(200, "taken"))
     }
 }
@@ -125,7 +125,7 @@ fn a_shape_that_stops_the_former_release_fails_only_a_strict_check() {
     };
     for former in [Orders::FailsBySerde, Orders::FailsInOwnWords] {
         let error = from(former).strict().try_check(seeds(20)).expect_err("keys are parked");
-        assert_eq!(error.broken().map(|failure| failure.property), Some("update_parks_no_key"), "{error}");
+        assert_eq!(error.broken().map(|failure| &*failure.property), Some("update_parks_no_key"), "{error}");
         from(former).check(seeds(4));
     }
     assert!(from(Orders::ReadsBoth).strict().check(seeds(4)).checks["update_parks_no_key"] > 0);

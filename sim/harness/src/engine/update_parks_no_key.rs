@@ -88,7 +88,7 @@ impl UpdateParksNoKey {
         let is_disturbed = was_disturbed || self.injects_failures || !self.other_faults_on.is_empty();
         let is_stopped = was_stopped || is_unreadable(nack.text());
         if !self.has_begun {
-            self.failed_before.insert(handler);
+            self.failed_before.extend((is_stopped || !is_disturbed).then_some(handler));
         } else if is_former && !self.failed_before.contains(&handler) {
             let reason = nack.text().to_owned();
             self.failing.insert(delivery, Failure { event, reason, at: record.into(), is_disturbed, is_stopped });
