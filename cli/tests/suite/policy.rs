@@ -100,7 +100,9 @@ fn an_update_that_the_former_release_cannot_read_warns_and_fails_if_strict() {
     says(&scratch, "new service shop", 0);
     let project = scratch.join("shop");
     let read = |file| fs::read_to_string(project.join(file)).expect("is there");
-    save(&project, "workload.lua", &read("workload.lua").replace("-- sim: --strict", ""));
+    // Taking reads a shelf, and such a route fails any campaign.
+    let only_adding = read("workload.lua").replace("math.random(3) == 1", "true");
+    save(&project, "workload.lua", &only_adding.replace("-- sim: --strict", "bus:untested('Taken', '/shelves/*')"));
     let former = read("services/shop.lua");
     save(&project, "services/shop.lua", &former.replace("{ count = count }", "{ count = count, unit = 'kg' }"));
     let sim = "sim --seeds 4 --faults rolling-update --no-shrink -j1";
