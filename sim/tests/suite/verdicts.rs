@@ -246,7 +246,7 @@ fn logs_are_shown_once_and_of_one_seed() {
         return;
     };
     let said = |command: &mut Command| {
-        let is_summary = |line: &&str| line.starts_with("responses ") || line.starts_with("overlap ");
+        let is_summary = |line: &&str| ["invariants ", "responses ", "overlap "].iter().any(|it| line.starts_with(it));
         said(command).split_inclusive('\n').filter(|line| !is_summary(line)).collect::<String>()
     };
     assert_eq!(said(&mut command), "");
