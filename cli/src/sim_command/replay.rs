@@ -198,7 +198,8 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ReplayArguments) -> anyhow::R
         view::show_run(terminal, &path)?;
     }
     // What a release has saved has no fingerprint, and keeps its exit code.
-    let fails_for_gaps = Policy::strict_if(arguments.plan.strict).fails(Needs::GAP);
+    let is_strict = arguments.plan.strict || super::project::is_strict(&subject)?;
+    let fails_for_gaps = Policy::strict_if(is_strict).fails(Needs::GAP);
     let is_refused =
         fails_for_gaps && other_run.is_some_and(|it| it.saved_fingerprint.is_some()) && exit == Exit::Passed;
     Ok(if is_refused { Exit::Inconclusive } else { exit })

@@ -116,6 +116,14 @@ fn an_update_that_the_former_release_cannot_read_warns_and_fails_if_strict() {
     save(&project, "services/former/shop.lua", &former.replace("if not count_of(data) then", "if data.unit then"));
     assert!(says(&project, sim, 0).contains("WARNING update_parks_no_key would fail a strict campaign"));
     assert!(says(&project, &format!("{sim} --strict"), 1).contains("VIOLATED update_parks_no_key"));
+
+    // This former release cannot read some of its own events, and the update is the fix.
+    let broken =
+        read("services/former/shop.lua").replace("{ count = count }", "{ count = count, unit = count == 3 or nil }");
+    save(&project, "services/former/shop.lua", &broken);
+    save(&project, "services/shop.lua", &former);
+    fs::remove_dir_all(project.join(".dacapo")).expect("is there");
+    says(&project, &format!("{sim} --strict"), 0);
 }
 
 #[test]

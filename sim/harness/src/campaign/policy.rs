@@ -92,7 +92,15 @@ impl Policy {
             trial.is_strict = self.strict;
         }
         plan.set_details(&details);
-        plan.with_strict_keys(self.strict, scenario)
+        self.mark_update(plan).with_strict_keys(self.strict, scenario)
+    }
+
+    /// Says in a plan of services with an update whether that is judged strictly.
+    pub(super) fn mark_update(&self, mut plan: Plan) -> Plan {
+        if !plan.is_of_programs() && UpdateParksNoKey::of(&plan).is_some() {
+            plan.set_details(&PlanDetails { strict_update: self.strict, ..plan.details() });
+        }
+        plan
     }
 }
 
@@ -197,7 +205,7 @@ pub fn demanded_of_programs(details: &PlanDetails, properties: Vec<Box<dyn Prope
 /// Adds the properties that the marks of a plan demand of services in Lua and Rust.
 pub(crate) fn demanded_of_services(plan: &Plan, mut properties: Vec<Box<dyn Property>>) -> Vec<Box<dyn Property>> {
     if let Some(of_update) = UpdateParksNoKey::of(plan)
-        && Policy::strict_if(plan.has_strict_end()).fails(properties::needs_of(of_update.name()))
+        && Policy::strict_if(plan.details().strict_update).fails(properties::needs_of(of_update.name()))
     {
         properties.push(Box::new(of_update));
     }

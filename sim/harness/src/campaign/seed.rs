@@ -153,8 +153,9 @@ impl SeedRuns<'_> {
         if again == Again::Never || (again == Again::ForProviders && scenario.calls().is_empty()) {
             return Ok(None);
         }
-        let profile = Policy::strict_if(true).profile(self.profile, scenario);
-        let plan = (self.draw)(seed, &profile)?.with_strict_end(scenario);
+        let strict = Policy::strict_if(true);
+        let profile = strict.profile(self.profile, scenario);
+        let plan = strict.mark_update((self.draw)(seed, &profile)?).with_strict_end(scenario);
         let has_fault = plan.new_faults().any(|fault| again == Again::ForNewFaults || !fault.family.is_of_deadlines());
         Ok((again == Again::Always || has_fault).then_some(plan))
     }

@@ -6,7 +6,7 @@
 //! * The release fails at it until the key is parked, while no other fault is on.
 //!
 //! That is a violation once the new release handles the event. What stops both is not the update's doing. Failures at a type
-//! count for nothing if they began before the update, which may be their fix.
+//! count for nothing if they began before the update, which may be their fix. So do those at an event that no new release has written.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -14,7 +14,7 @@ use std::{
 };
 
 use dacapo_core::{
-    Event, EventType, NodeName, Position, ServiceName,
+    Event, EventId, EventType, NewEvent, NodeName, Position, ServiceName,
     readable::readable,
     store::{Commit, LaneChange, LaneRecord},
     trace::{Frame, Record, What},
@@ -37,6 +37,9 @@ pub(crate) struct UpdateParksNoKey {
     injects_failures: bool,
     instances: BTreeMap<NodeName, Instance>,
     log: BTreeMap<Position, Arc<Event>>,
+    /// The services that have had an instance of a former release, and the events that such instances have written.
+    updated: BTreeSet<String>,
+    written_by_former: BTreeSet<EventId>,
     failed_before: BTreeSet<(ServiceName, EventType)>,
     failing: BTreeMap<(ServiceName, Position), Failure>,
     checks: u64,
@@ -71,13 +74,30 @@ impl UpdateParksNoKey {
         match (frame, self.instances.get(&record.node).cloned()) {
             (ToBus::Hello(hello), _) => {
                 let is_former = of_former_release(hello.incarnation) == hello.incarnation;
+                self.updated.extend(is_former.then(|| hello.service.to_string()));
                 self.instances.insert(record.node.clone(), Instance { service: hello.service.clone(), is_former });
             }
             (ToBus::Nack(nack), Some(instance)) if nack.pause().is_none() => self.failed(record, instance, nack),
-            (ToBus::Complete(complete), Some(instance)) => return self.handled(record, instance, complete.position),
+            (ToBus::Complete(complete), Some(instance)) => {
+                self.wrote(&instance, &complete.events);
+                return self.handled(record, instance, complete.position);
+            }
+            (ToBus::Publish(publish), Some(instance)) => self.wrote(&instance, &publish.events),
             _ => {}
         }
         Ok(())
+    }
+
+    fn wrote(&mut self, instance: &Instance, events: &[NewEvent]) {
+        if instance.is_former {
+            self.written_by_former.extend(events.iter().map(|event| event.id.clone()));
+        }
+    }
+
+    fn is_of_new_release(&self, event: &Event) -> bool {
+        // The data of a timer's event is that of its request.
+        let request = event.causation.as_ref().filter(|_| event.id.is_reserved());
+        self.updated.contains(event.source.as_str()) && !self.written_by_former.contains(request.unwrap_or(&event.id))
     }
 
     fn failed(&mut self, record: &Record, Instance { service, is_former }: Instance, nack: &Nack) {
@@ -89,7 +109,7 @@ impl UpdateParksNoKey {
         let is_stopped = was_stopped || is_unreadable(nack.text());
         if !self.has_begun {
             self.failed_before.extend((is_stopped || !is_disturbed).then_some(handler));
-        } else if is_former && !self.failed_before.contains(&handler) {
+        } else if is_former && self.is_of_new_release(&event) && !self.failed_before.contains(&handler) {
             let reason = nack.text().to_owned();
             self.failing.insert(delivery, Failure { event, reason, at: record.into(), is_disturbed, is_stopped });
         }

@@ -84,6 +84,10 @@ pub struct PlanDetails {
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub strict_own_keys: bool,
+    /// `update_parks_no_key` is demanded of services in Lua and Rust.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub strict_update: bool,
     /// After each restore, the operator brings back what was lost. That promise is demanded then, too.
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
