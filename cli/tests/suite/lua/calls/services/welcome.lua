@@ -1,5 +1,5 @@
-bus:register("welcome")
-bus:outside("mail")
+bus:register("welcome", { start = "now" })
+bus:outside("mail", { key_lifetime = 86400 })
 
 bus:add_route("/guests/{name}", POST, function(method, route, args, data)
   bus:call("mail", args.name, { path = "/letters", json = { to = args.name }, answer = "MailAnswered" })
