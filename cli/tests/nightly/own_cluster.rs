@@ -15,7 +15,10 @@ fn nothing_is_lost_when_the_standby_is_promoted_and_no_bus_gives_up() {
     let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/cluster/compose.yaml");
     let mut campaign = dacapo(scratch.path());
     let seeds = dacapo_testkit::repeats("1", "4");
-    let output = campaign.args(["sim", "--compose", file, "--seeds", seeds, "--no-shrink"]).env("PATH", path).output();
+    let output = campaign
+        .args(["sim", "--compose", file, "--seeds", seeds, "--no-shrink", "--stats"])
+        .env("PATH", path)
+        .output();
     let printed = output.map(|output| (code(&output), stdout(&output) + &stderr(&output))).expect("starts");
     assert_prints(&printed, 0, &["the_chain_verifies", "the_standby_is_promoted"]);
     assert!(!printed.1.contains("ends with code 70"), "{}", printed.1);
