@@ -45,6 +45,7 @@
 //! | let it work at intervals, or call other systems | [`Timer`], [`outside`] |
 //! | read events of older releases; ask what a key held at some moment | [`form`], [`past`] |
 //! | run it | [`serve`], or [`ServiceRunner`] with HTTP, TLS, a token, … |
+//! | say what must hold of the log | [`invariants`] |
 //! | test it | `dacapo_sim::Simulation`, under crashes, lost messages and partitions |
 //! | publish, read and follow events from a program that is no service | [`Client`] |
 //! | call the HTTP routes of a service | [`ServiceClient`] |
@@ -63,6 +64,7 @@ pub mod driver;
 pub mod form;
 pub mod instance;
 mod intern;
+pub mod invariants;
 #[cfg(feature = "lua")]
 pub mod lua;
 pub mod outside;

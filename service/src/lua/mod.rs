@@ -14,6 +14,7 @@
 //! | `numbers` | counting, so that each number is given once |
 //! | `old` | scripts of the old platform, whose listeners and routes write the state |
 //! | `checks`, `sent_from` | checks of a script's determinism; the line that sent an event |
+//! | `declared` | workflows and invariants with a table; what invariants read in vain |
 //! | `watch`, `workload`, `judging` | invariants of a script's state; the requests of customers in a simulation; calls of invariants |
 //!
 //! **The state of a key.** The redis key with the name of the handled event's key holds the state of that key: the rebuild
@@ -32,6 +33,7 @@ mod calls;
 mod checks;
 mod date;
 mod decimal;
+mod declared;
 mod forms;
 mod gathered;
 mod http;
@@ -58,6 +60,8 @@ mod watch;
 mod workload;
 
 pub use api::LATER;
+#[doc(hidden)]
+pub use declared::AuditedFunction;
 #[doc(hidden)]
 pub use judging::Objection;
 pub use limits::{INSTRUCTIONS_STEP, LuaLimits};

@@ -54,6 +54,8 @@ pub(super) struct Registered {
     pub(super) endings: BTreeMap<String, Handler>,
     /// Of a workload: its invariants without a function, by name.
     pub(super) type_rules: BTreeMap<String, TypeRule>,
+    /// Of a workload: its workflows, and its invariants with a table.
+    pub(super) declared: Vec<super::declared::Declared>,
     /// Of a workload: what goes wrong at which time.
     pub(super) faults: Vec<serde_json::Value>,
     /// Of a workload: events in the words of the domain.

@@ -188,3 +188,22 @@ unsafe fn push(state: *mut ffi::lua_State, value: &serde_json::Value) {
         }
     }
 }
+
+/// The name, the address and the value of an upvalue, counted from 1. Closures that share a variable get the same address.
+pub(super) fn upvalue(lua: &Lua, function: &mlua::Function, index: u8) -> Option<(String, usize, mlua::Value)> {
+    let mut found = None;
+    // SAFETY: the function is at place 1, and a C function has room for the one value that takes its place. None of these
+    // calls raises an error, and the name lives as long as the function.
+    let value = unsafe {
+        lua.exec_raw::<mlua::Value>(function, |state| {
+            let name = ffi::lua_getupvalue(state, 1, index.into());
+            if !name.is_null() {
+                let address = ffi::lua_upvalueid(state, 1, index.into()) as usize;
+                found = Some((CStr::from_ptr(name).to_string_lossy().into_owned(), address));
+                ffi::lua_replace(state, 1);
+            }
+        })
+    };
+    let (name, address) = found?;
+    Some((name, address, value.ok()?))
+}

@@ -116,6 +116,7 @@ impl Vm {
             }));
         }
         let registered = std::mem::take(&mut *registered.lock().unwrap_or_else(PoisonError::into_inner));
+        registered.check_declared().map_err(ScriptError::Broken)?;
         Ok(Self { registered, initial: called.run, ..vm })
     }
 
@@ -288,7 +289,7 @@ pub(super) fn is_raised(error: &Error) -> bool {
 }
 
 /// `shop.lua:12`, and what comes after it.
-fn split_place<'a>(text: &'a str, end: &str) -> Option<(&'a str, &'a str)> {
+pub(super) fn split_place<'a>(text: &'a str, end: &str) -> Option<(&'a str, &'a str)> {
     let (place, rest) = text.split_once(end)?;
     let (_, line) = place.rsplit_once(':')?;
     (!line.is_empty() && line.bytes().all(|byte| byte.is_ascii_digit())).then_some((place, rest))

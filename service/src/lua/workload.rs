@@ -8,7 +8,11 @@
 //! The workloads of programs without a bus have no events: an invariant is called with what customers and
 //! programs see ([`judge`](LuaWorkload::judge)), and `bus:inspect(function)` returns what customers ask in the end.
 
-use std::{collections::BTreeSet, fmt};
+use std::{
+    collections::BTreeSet,
+    fmt,
+    sync::{Arc, OnceLock},
+};
 
 use dacapo_core::{
     Event, EventType, Key, Position, ServiceName, WallTime,
@@ -77,21 +81,23 @@ fn post() -> Method {
 
 /// A loaded workload.
 pub struct LuaWorkload {
-    script: Script,
-    settings: LuaSettings,
-    vm: Vm,
+    pub(super) script: Script,
+    pub(super) settings: LuaSettings,
+    pub(super) vm: Vm,
+    /// Clones share it.
+    pub(super) survey: Arc<OnceLock<Arc<super::declared::Survey>>>,
     position: Position,
 }
 
 impl LuaWorkload {
     /// Loads the workload of services.
     pub fn load(script: &Script, settings: &LuaSettings) -> Result<Self, ScriptError> {
-        Self::read(script, settings)?.with_requests()?.without_service()?.of_services()
+        Self::read(script, settings)?.with_requests()?.without_service()?.without_programs_as_mocks()
     }
 
     /// The same where the requests come from elsewhere, so that it need not have any.
     pub fn without_requests(script: &Script, settings: &LuaSettings) -> Result<Self, ScriptError> {
-        Self::read(script, settings)?.without_service()?.of_services()
+        Self::read(script, settings)?.without_service()?.without_programs_as_mocks()
     }
 
     /// Loads the workload of programs on a bus. Clients may bring the operations.
@@ -118,17 +124,6 @@ impl LuaWorkload {
         Ok(self)
     }
 
-    fn of_services(self) -> Result<Self, ScriptError> {
-        if let Some(inspect) = &self.vm.registered.inspect {
-            return Err(ScriptError::Broken(format!(
-                "{}: bus:inspect is for programs; an invariant of services sees every event, so nothing has to be \
-                 asked at the end",
-                inspect.line
-            )));
-        }
-        self.without_programs_as_mocks()
-    }
-
     fn without_programs_as_mocks(self) -> Result<Self, ScriptError> {
         if let Some(name) = self.outsides().into_iter().find(|name| !self.serves(name)) {
             return Err(ScriptError::Broken(format!(
@@ -152,6 +147,7 @@ impl LuaWorkload {
         let of_events = [
             (workload.has_failing(), "bus:failing"),
             (!registered.publishers.is_empty(), "bus:publisher"),
+            (!registered.declared.is_empty(), "bus:workflow, or bus:invariant with a table"),
             (!registered.type_rules.is_empty(), "bus:followed_by or bus:at_most_one"),
         ];
         match registered.of_a_service().or_else(|| of_events.into_iter().find_map(|(is, call)| is.then_some(call))) {
@@ -164,9 +160,15 @@ impl LuaWorkload {
         }
     }
 
-    fn read(script: &Script, settings: &LuaSettings) -> Result<Self, ScriptError> {
+    pub(super) fn read(script: &Script, settings: &LuaSettings) -> Result<Self, ScriptError> {
         let vm = Vm::load(script, &settings.limits)?;
-        Ok(Self { script: script.clone(), settings: settings.clone(), vm, position: Position::ZERO })
+        Ok(Self {
+            script: script.clone(),
+            settings: settings.clone(),
+            vm,
+            survey: Arc::default(),
+            position: Position::ZERO,
+        })
     }
 
     fn with_requests(self) -> Result<Self, ScriptError> {
@@ -485,7 +487,8 @@ fn take_details(request: &mut Value) -> Result<RequestDetails, String> {
 
 impl Clone for LuaWorkload {
     fn clone(&self) -> Self {
-        Self::read(&self.script, &self.settings).expect("a workload that was loaded once loads again")
+        let loaded = Self::read(&self.script, &self.settings).expect("a workload that was loaded once loads again");
+        Self { survey: Arc::clone(&self.survey), ..loaded }
     }
 }
 

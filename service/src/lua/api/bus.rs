@@ -109,8 +109,12 @@ pub(super) fn bus(lua: &Lua, host: &Host) -> mlua::Result<Table> {
         lua,
         &bus,
         "bus:invariant(name, function)",
-        registering(|lua, arguments, registered| named(lua, arguments, &mut registered.invariants)),
+        registering(|lua, arguments, registered| match arguments.values.get(1) {
+            Some(LuaValue::Table(_)) => super::declare::invariant(lua, arguments, registered),
+            _ => named(lua, arguments, &mut registered.invariants),
+        }),
     )?;
+    method(lua, &bus, "bus:workflow(name, options)", registering(super::declare::workflow))?;
     method(
         lua,
         &bus,
@@ -185,6 +189,8 @@ pub(super) fn bus(lua: &Lua, host: &Host) -> mlua::Result<Table> {
         registering(|lua, arguments, registered| match arguments.json()? {
             serde_json::Value::String(name) => {
                 registered.untested.push(name);
+                let more = arguments.values.iter().filter_map(LuaValue::as_string);
+                registered.untested.extend(more.map(mlua::LuaString::to_string_lossy));
                 Ok(())
             }
             _ => fail(lua, "bus:untested needs the type of an event or a path, as a text"),

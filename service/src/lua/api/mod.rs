@@ -4,6 +4,7 @@
 //! The error for a wrong call contains the file and line, the name of the function, and its arguments.
 
 mod bus;
+mod declare;
 mod order;
 mod outside;
 mod patterns;

@@ -1,0 +1,139 @@
+//! A workflow or an invariant as the evaluator takes it, whichever language it was written in.
+
+use std::{collections::BTreeSet, fmt, sync::Arc, time::Duration};
+
+use dacapo_core::{EventType, WallTime, call::Called};
+use serde_json::Value;
+
+use super::{Objection, Observed, Reading, Steps, observed::line_of_caller};
+
+/// Says which ids an event belongs to.
+pub(crate) type By = Arc<dyn Fn(&Observed<'_>) -> Result<Vec<String>, Objection> + Send + Sync>;
+
+/// Says what the functions of a script have read, given the calls that reached its mocks.
+type Audit = Arc<dyn Fn(&[Called]) -> Reading + Send + Sync>;
+
+/// Workflows and invariants together. Each of them converts into this.
+#[derive(Clone, Default)]
+pub struct Declarations {
+    pub(crate) list: Vec<Declaration>,
+    pub(crate) audit: Option<Audit>,
+}
+
+impl Declarations {
+    /// Adds a workflow, an invariant, or several.
+    #[must_use]
+    pub fn and(mut self, more: impl Into<Self>) -> Self {
+        let more = more.into();
+        self.list.extend(more.list);
+        Self { audit: self.audit.or(more.audit), ..self }
+    }
+
+    #[doc(hidden)]
+    pub fn list(&self) -> &[Declaration] {
+        &self.list
+    }
+
+    /// What their functions have read so far. Only scripts can tell.
+    #[doc(hidden)]
+    pub fn reading(&self, calls_of_mocks: &[Called]) -> Reading {
+        self.audit.as_ref().map(|audit| audit(calls_of_mocks)).unwrap_or_default()
+    }
+}
+
+impl fmt::Debug for Declarations {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_list().entries(&self.list).finish()
+    }
+}
+
+impl From<Declaration> for Declarations {
+    fn from(declaration: Declaration) -> Self {
+        Self { list: vec![declaration], audit: None }
+    }
+}
+
+/// One workflow or invariant.
+#[doc(hidden)]
+#[derive(Clone)]
+#[non_exhaustive]
+pub struct Declaration {
+    pub name: String,
+    /// Where it was declared, as in `invariants.lua:12`.
+    pub line: String,
+    /// The types that it names. It sees no others.
+    pub types: BTreeSet<EventType>,
+    /// For how long an id of a real log may be unsatisfied.
+    pub within: Option<Duration>,
+    /// Without it, the id is the key.
+    pub(crate) by: Option<By>,
+    pub(crate) rule: Rule,
+}
+
+#[derive(Clone)]
+pub(crate) enum Rule {
+    Steps(Steps),
+    Fold(Arc<dyn Fold>),
+}
+
+/// The functions of an invariant.
+pub(crate) trait Fold: Send + Sync {
+    fn start(&self) -> Value;
+    /// What the function has changed before it objects stays changed.
+    fn step(&self, state: &mut Value, event: &Observed<'_>, id: &str) -> Result<(), Objection>;
+    fn has_at_rest(&self) -> bool;
+    /// `time` is that of the id's last event.
+    fn at_rest(&self, state: &Value, id: &str, time: WallTime) -> Result<(), Objection>;
+}
+
+impl Declaration {
+    /// Its steps, if it is a workflow.
+    pub fn steps(&self) -> Option<&Steps> {
+        if let Rule::Steps(steps) = &self.rule { Some(steps) } else { None }
+    }
+
+    /// Whether an id can be unsatisfied, and so get stuck.
+    pub fn demands_rest(&self) -> bool {
+        match &self.rule {
+            Rule::Steps(_) => true,
+            Rule::Fold(fold) => fold.has_at_rest(),
+        }
+    }
+}
+
+impl fmt::Debug for Declaration {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} at {}", self.name, self.line)
+    }
+}
+
+/// What the builders of both forms have in common.
+#[derive(Clone)]
+pub(super) struct Heading {
+    pub(super) name: String,
+    line: String,
+    pub(super) within: Option<Duration>,
+    by: Option<By>,
+}
+
+impl Heading {
+    #[track_caller]
+    pub(super) fn new(name: &str) -> Self {
+        Self { name: name.to_owned(), line: line_of_caller(), within: None, by: None }
+    }
+
+    pub(super) fn set_by<I: IntoIterator<Item: ToString>>(
+        &mut self,
+        by: impl Fn(&Observed<'_>) -> Result<I, Objection> + Send + Sync + 'static,
+    ) {
+        self.by = Some(Arc::new(move |event| {
+            let ids = Objection::catching(|| by(event))?;
+            Ok(ids.into_iter().map(|id| id.to_string()).collect())
+        }));
+    }
+
+    pub(super) fn declare(self, types: BTreeSet<EventType>, rule: Rule) -> Declarations {
+        let Self { name, line, within, by } = self;
+        Declaration { name, line, types, within, by, rule }.into()
+    }
+}

@@ -1,0 +1,229 @@
+//! Judges a log by its declarations. It does no IO and reads no clock, so simulations and real logs get the same verdicts.
+//!
+//! * Events come in the order of the log, as they are stored. A declaration sees only the types that it names.
+//! * A violation belongs to one id, whose fold goes on. No declaration affects another.
+//! * An id with a forgotten value is not judged from then on.
+//! * An id is *unsatisfied* while it fails at rest. The caller says when to look, and decides whether that id is stuck.
+//! * All that lasts is in the caller's [`Memory`]. After [`settle`](Evaluator::settle), a new evaluator can go on with that.
+
+use std::{
+    collections::{BTreeMap, BTreeSet, VecDeque},
+    time::Duration,
+};
+
+use dacapo_core::{Event, EventId, EventType, Position, WallTime, personal::FORGOTTEN};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::{Declaration, Declarations, Objection, Observed, OpenCall, declaration::Rule};
+
+/// What is known of one id of one declaration.
+#[doc(hidden)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Entry {
+    /// The state of an invariant. It is null for a workflow.
+    pub state: Value,
+    /// The last step of a workflow.
+    pub step: Option<EventType>,
+    /// When each open case of a workflow began, the oldest first.
+    pub cases: VecDeque<WallTime>,
+    /// The position of its last event; zero before the first.
+    pub position: Position,
+    /// The time of its last event.
+    pub time: WallTime,
+    /// This is as of the last [`settle`](Evaluator::settle).
+    pub unsatisfied: Option<Unsatisfied>,
+    /// It was unsatisfied for longer than `within`, and has recovered.
+    pub is_late: bool,
+    pub is_forgotten: bool,
+}
+
+/// Why an id may not stay as it is.
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Unsatisfied {
+    /// When it became so, or when its oldest open case began, if that is later.
+    pub since: WallTime,
+    pub message: String,
+    pub line: Option<String>,
+}
+
+impl Unsatisfied {
+    /// Whether it has lasted too long by now. Without a limit, it never has.
+    pub fn is_overdue(&self, within: Option<Duration>, now: WallTime) -> bool {
+        within.is_some_and(|within| now.since(self.since) > within)
+    }
+}
+
+/// Keeps the entries and the open calls. A declaration is known by its place in the list.
+#[doc(hidden)]
+pub trait Memory {
+    /// Returns the entry to be changed. That of a new id is the default.
+    fn entry(&mut self, declaration: usize, id: &str) -> &mut Entry;
+    fn put_call(&mut self, request: &EventId, call: OpenCall);
+    fn take_call(&mut self, request: &EventId) -> Option<OpenCall>;
+}
+
+/// The memory for a short log.
+#[doc(hidden)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct InMemory {
+    pub entries: BTreeMap<(usize, String), Entry>,
+    calls: BTreeMap<EventId, OpenCall>,
+}
+
+impl Memory for InMemory {
+    fn entry(&mut self, declaration: usize, id: &str) -> &mut Entry {
+        self.entries.entry((declaration, id.to_owned())).or_default()
+    }
+
+    fn put_call(&mut self, request: &EventId, call: OpenCall) {
+        self.calls.insert(request.clone(), call);
+    }
+
+    fn take_call(&mut self, request: &EventId) -> Option<OpenCall> {
+        self.calls.remove(request)
+    }
+}
+
+/// A declaration has looked at an id.
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Notice {
+    pub declaration: usize,
+    /// If `by` has objected, this is the event's key.
+    pub id: String,
+    pub objection: Option<Objection>,
+}
+
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct Evaluator {
+    declarations: Declarations,
+    /// The declarations that name each type.
+    by_type: BTreeMap<EventType, Vec<usize>>,
+    unsettled: BTreeSet<(usize, String)>,
+}
+
+impl Evaluator {
+    pub fn new(declarations: Declarations) -> Self {
+        let mut by_type: BTreeMap<EventType, Vec<usize>> = BTreeMap::new();
+        for (place, declaration) in declarations.list.iter().enumerate() {
+            for event_type in &declaration.types {
+                by_type.entry(event_type.clone()).or_default().push(place);
+            }
+        }
+        Self { declarations, by_type, unsettled: BTreeSet::new() }
+    }
+
+    pub fn declarations(&self) -> &Declarations {
+        &self.declarations
+    }
+
+    /// Folds the next event of the log. Returns a notice for each declaration and id that it belongs to.
+    pub fn observe(&mut self, memory: &mut dyn Memory, event: &Event) -> Vec<Notice> {
+        if let Some(call) = OpenCall::asked_by(event).filter(|call| self.by_type.contains_key(&call.answer)) {
+            memory.put_call(&event.id, call);
+        }
+        let mut notices = Vec::new();
+        let Some(places) = self.by_type.get(&event.event_type) else { return notices };
+        let call = call_answered_by(memory, event);
+        let is_forgotten = event.attributes.get(FORGOTTEN).is_some() || call.as_ref().is_some_and(|it| it.is_forgotten);
+        let mut observed = Observed::new(event);
+        observed.call = call.map(|call| call.answered_by(observed.parsed()));
+
+        for &place in places {
+            let declaration = &self.declarations.list[place];
+            let ids = match ids_of(declaration, &observed) {
+                Ok(ids) => ids,
+                Err(_) if is_forgotten => [event.key.to_string()].into(),
+                Err(objection) => {
+                    notices.push(Notice { declaration: place, id: event.key.to_string(), objection: Some(objection) });
+                    continue;
+                }
+            };
+            for id in ids {
+                let entry = memory.entry(place, &id);
+                if is_forgotten {
+                    *entry = Entry { is_forgotten, ..Entry::default() };
+                }
+                let objection = fold(declaration, entry, &observed, &id).err();
+                if declaration.demands_rest() {
+                    self.unsettled.insert((place, id.clone()));
+                }
+                notices.push(Notice { declaration: place, id, objection });
+            }
+        }
+        notices
+    }
+
+    /// Finds out which of the ids that have changed are unsatisfied. Call it between commits. Returns the mistakes of `at_rest`.
+    pub fn settle(&mut self, memory: &mut dyn Memory) -> Vec<Notice> {
+        let mut mistakes = Vec::new();
+        for (place, id) in std::mem::take(&mut self.unsettled) {
+            let (declaration, entry) = (&self.declarations.list[place], memory.entry(place, &id));
+            let verdict = match &declaration.rule {
+                _ if entry.is_forgotten => continue,
+                Rule::Steps(steps) => steps.at_rest(entry),
+                Rule::Fold(fold) => fold.at_rest(&entry.state, &id, entry.time),
+            };
+            match verdict {
+                Err(mistake) if mistake.is_mistake => {
+                    mistakes.push(Notice { declaration: place, id, objection: Some(mistake) });
+                }
+                verdict => entry.note_rest(verdict.err(), declaration.within),
+            }
+        }
+        mistakes
+    }
+}
+
+impl Entry {
+    fn note_rest(&mut self, objection: Option<Objection>, within: Option<Duration>) {
+        let former = self.unsatisfied.take();
+        let since = former.as_ref().map_or(self.time, |former| former.since);
+        let since = since.max(self.cases.front().copied().unwrap_or(since));
+        if let Some(former) = former {
+            let has_recovered = objection.is_none() || since > former.since;
+            self.is_late |= has_recovered && former.is_overdue(within, self.time);
+        }
+        self.unsatisfied = objection.map(|Objection { message, line, .. }| Unsatisfied { since, message, line });
+    }
+}
+
+fn call_answered_by(memory: &mut dyn Memory, event: &Event) -> Option<OpenCall> {
+    let cause = event.causation.as_ref()?;
+    let call = memory.take_call(cause)?;
+    if call.answer == event.event_type {
+        return Some(call);
+    }
+    // Another service has handled the request's event.
+    memory.put_call(cause, call);
+    None
+}
+
+fn ids_of(declaration: &Declaration, event: &Observed<'_>) -> Result<BTreeSet<String>, Objection> {
+    match &declaration.by {
+        Some(by) => Ok(by(event)?.into_iter().collect()),
+        None => Ok([event.key.to_string()].into()),
+    }
+}
+
+fn fold(declaration: &Declaration, entry: &mut Entry, event: &Observed<'_>, id: &str) -> Result<(), Objection> {
+    let is_first = entry.position == Position::ZERO;
+    (entry.position, entry.time) = (event.position, event.time);
+    match &declaration.rule {
+        _ if entry.is_forgotten => Ok(()),
+        Rule::Steps(steps) => steps.take(entry, &event.event_type, event.time),
+        Rule::Fold(fold) => {
+            if is_first {
+                entry.state = fold.start();
+            }
+            fold.step(&mut entry.state, event, id)
+        }
+    }
+}

@@ -1,0 +1,118 @@
+//! An invariant in Rust: a fold for each id, made of closures.
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use dacapo_core::{EventType, WallTime};
+use serde::{Serialize, de::DeserializeOwned};
+use serde_json::Value;
+
+use super::{
+    Declarations, Objection, Observed,
+    declaration::{Fold, Heading, Rule},
+};
+
+type Step<S> = Arc<dyn Fn(&mut S, &Observed<'_>, &str) -> Result<(), Objection> + Send + Sync>;
+type AtRest<S> = Arc<dyn Fn(&S, &str) -> Result<(), Objection> + Send + Sync>;
+
+/// A fold over the events of each id. Only its state lasts between events, and is kept as JSON.
+///
+/// A closure reports a violation by [`ensure`](super::ensure), by returning a text as its error, or by a panic. The fold goes on
+/// after that. [The module](super) has an example.
+#[derive(Clone)]
+#[must_use = "nothing is judged before it is declared"]
+pub struct Invariant<S> {
+    heading: Heading,
+    start: Value,
+    on: BTreeMap<EventType, Step<S>>,
+    at_rest: Option<AtRest<S>>,
+}
+
+impl<S: Serialize + DeserializeOwned + 'static> Invariant<S> {
+    /// Each id begins with this state.
+    ///
+    /// # Panics
+    /// If the state cannot be written as JSON.
+    #[track_caller]
+    pub fn new(name: &str, start: S) -> Self {
+        let start = serde_json::to_value(start).expect("the state of an invariant can be written as JSON");
+        Self { heading: Heading::new(name), start, on: BTreeMap::new(), at_rest: None }
+    }
+
+    /// Says which ids an event belongs to: none, one or several, as an `Option` or a list. By default the id is the key.
+    pub fn by<I: IntoIterator<Item: ToString>>(
+        mut self,
+        by: impl Fn(&Observed<'_>) -> Result<I, Objection> + Send + Sync + 'static,
+    ) -> Self {
+        self.heading.set_by(by);
+        self
+    }
+
+    /// Folds the events of a type.
+    ///
+    /// # Panics
+    /// If the type is no valid name, or has a closure already.
+    #[track_caller]
+    pub fn on(
+        self,
+        event_type: &str,
+        step: impl Fn(&mut S, &Observed<'_>) -> Result<(), Objection> + Send + Sync + 'static,
+    ) -> Self {
+        self.on_with_id(event_type, move |state, event, _| step(state, event))
+    }
+
+    /// Like [`on`](Self::on), for an event that belongs to several ids. The closure also gets the id of the state.
+    #[track_caller]
+    pub fn on_with_id(
+        mut self,
+        event_type: &str,
+        step: impl Fn(&mut S, &Observed<'_>, &str) -> Result<(), Objection> + Send + Sync + 'static,
+    ) -> Self {
+        let former = self.on.insert(EventType::of(event_type.to_owned()), Arc::new(step));
+        assert!(former.is_none(), "{} has two closures for {event_type}; combine them", self.heading.name);
+        self
+    }
+
+    /// What must hold of the state of an id when nothing more happens to it. The closure also gets the id.
+    pub fn at_rest(self, check: impl Fn(&S, &str) -> Result<(), Objection> + Send + Sync + 'static) -> Self {
+        Self { at_rest: Some(Arc::new(check)), ..self }
+    }
+
+    /// On a real log, an id is stuck once [`at_rest`](Self::at_rest) has failed for so long. A simulation judges at its end instead.
+    pub fn within(mut self, limit: Duration) -> Self {
+        self.heading.within = Some(limit);
+        self
+    }
+}
+
+impl<S: Serialize + DeserializeOwned + 'static> From<Invariant<S>> for Declarations {
+    /// Panics if the invariant names no type, or has `within` without `at_rest`.
+    fn from(invariant: Invariant<S>) -> Self {
+        let Heading { name, within, .. } = &invariant.heading;
+        assert!(!invariant.on.is_empty(), "{name} names no type; add `.on(…)`");
+        assert!(within.is_none() || invariant.at_rest.is_some(), "{name} has `within`; add `.at_rest(…)`");
+        let (heading, types) = (invariant.heading.clone(), invariant.on.keys().cloned().collect());
+        heading.declare(types, Rule::Fold(Arc::new(invariant)))
+    }
+}
+
+impl<S: Serialize + DeserializeOwned> Fold for Invariant<S> {
+    fn start(&self) -> Value {
+        self.start.clone()
+    }
+
+    fn step(&self, state: &mut Value, event: &Observed<'_>, id: &str) -> Result<(), Objection> {
+        let mut typed = S::deserialize(&*state)?;
+        let verdict = Objection::catching(|| self.on[&event.event_type](&mut typed, event, id));
+        *state = serde_json::to_value(typed)?;
+        verdict
+    }
+
+    fn has_at_rest(&self) -> bool {
+        self.at_rest.is_some()
+    }
+
+    fn at_rest(&self, state: &Value, id: &str, _: WallTime) -> Result<(), Objection> {
+        let Some(check) = &self.at_rest else { return Ok(()) };
+        Objection::catching(|| check(&S::deserialize(state)?, id))
+    }
+}

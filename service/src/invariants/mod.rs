@@ -1,0 +1,47 @@
+//! What must hold of a log: [workflows](Workflow) that begin and end, and [invariants](Invariant) that fold each id.
+//!
+//! ```
+//! use dacapo_service::invariants::{Declarations, Invariant, Workflow, ensure};
+//!
+//! let orders = Workflow::new("order", ["Placed"], ["Shipped", "Cancelled"]);
+//! let refunds = Invariant::new("refunds_are_covered", 0_i64)
+//!     .on("Paid", |left, event| {
+//!         *left = event.field("amount")?;
+//!         Ok(())
+//!     })
+//!     .on("Refunded", |left, event| {
+//!         *left -= event.field::<i64>("amount")?;
+//!         ensure(*left >= 0, "too much is refunded")
+//!     });
+//! let all = Declarations::from(orders).and(refunds);
+//! ```
+//!
+//! `dacapo_sim::Simulation::declare` takes them. Lua has the same as `bus:workflow` and `bus:invariant`.
+
+mod calls;
+mod declaration;
+mod evaluator;
+mod invariant;
+mod observed;
+mod reading;
+#[cfg(test)]
+mod tests;
+mod workflow;
+
+#[cfg(feature = "lua")]
+pub(crate) use self::declaration::{Fold, Rule};
+pub use self::{
+    calls::Answered,
+    declaration::Declarations,
+    invariant::Invariant,
+    observed::{Objection, Observed, ensure},
+    workflow::Workflow,
+};
+#[doc(hidden)]
+pub use self::{
+    calls::{OpenCall, body_value},
+    declaration::Declaration,
+    evaluator::{Entry, Evaluator, InMemory, Memory, Notice, Unsatisfied},
+    reading::{Fields, Reading, SharedVariable},
+    workflow::Steps,
+};

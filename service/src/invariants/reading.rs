@@ -1,0 +1,120 @@
+//! What invariants have read. One that reads what is never there passes whatever happens.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+/// The reads of one run, or of many.
+#[doc(hidden)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Reading {
+    /// The types that each invariant names, unless it has a [`Declaration`](super::Declaration).
+    pub types: BTreeMap<String, BTreeSet<String>>,
+    /// The types that came, and that the text of such an invariant mentions.
+    pub mentioned: BTreeSet<String>,
+    /// By invariant, and by the function or state that they belong to.
+    pub fields: BTreeMap<String, BTreeMap<String, Fields>>,
+    /// Each invariant with a field of its state that is written, and named nowhere else.
+    pub unread: BTreeSet<(String, String)>,
+    pub shared: BTreeSet<SharedVariable>,
+    /// Each function with the number of a variable that it has changed.
+    pub written: BTreeSet<(String, usize)>,
+}
+
+/// Paths such as `event.data.amount`.
+#[doc(hidden)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Fields {
+    /// Those that were read where they were absent.
+    pub missed: BTreeSet<String>,
+    pub present: BTreeSet<String>,
+}
+
+/// An invariant uses a variable of its script, and so does another function. Each has its own copy.
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct SharedVariable {
+    pub reader: String,
+    pub name: String,
+    /// Tells variables of the same name apart.
+    pub number: usize,
+    /// The other function, in words.
+    pub writer: String,
+    /// Both are functions that may count in the variable, each for itself.
+    pub may_be_own: bool,
+}
+
+impl Reading {
+    pub fn add(&mut self, other: &Self) {
+        self.types.extend(other.types.clone());
+        self.mentioned.extend(other.mentioned.iter().cloned());
+        for (invariant, groups) in &other.fields {
+            for (group, more) in groups {
+                let fields = self.fields.entry(invariant.clone()).or_default().entry(group.clone()).or_default();
+                fields.missed.extend(more.missed.iter().cloned());
+                fields.present.extend(more.present.iter().cloned());
+            }
+        }
+        self.unread.extend(other.unread.iter().cloned());
+        self.shared.extend(other.shared.iter().cloned());
+        self.written.extend(other.written.iter().cloned());
+    }
+
+    /// Names the fields that were read and never there, and those that are never read.
+    pub fn slips(&self) -> Vec<String> {
+        let mut sentences = BTreeSet::new();
+        for (invariant, groups) in &self.fields {
+            for Fields { missed, present } in groups.values() {
+                for path in missed.difference(present) {
+                    let hint = Self::hint(path, present);
+                    sentences.insert(format!("`{invariant}` reads {path}, which was never there{hint}"));
+                }
+            }
+        }
+        for (invariant, path) in &self.unread {
+            sentences.insert(format!("`{invariant}` sets {path}, and never reads it"));
+        }
+        sentences.into_iter().collect()
+    }
+
+    /// Names the invariants that have judged by a variable which does not hold what it seems to.
+    pub fn copies(&self) -> Vec<String> {
+        let mut sentences = BTreeMap::new();
+        for SharedVariable { reader, name, number, writer, may_be_own } in &self.shared {
+            let writes = |function: &String| self.written.contains(&(function.clone(), *number));
+            if !writes(writer) || (*may_be_own && writes(reader)) {
+                continue;
+            }
+            let sentence = if reader == writer {
+                format!("{reader} changes the variable `{name}`, but only `state` lasts; keep the value there")
+            } else {
+                format!(
+                    "{reader} reads its own copy of `{name}`, and never sees what {writer} writes; count from events, \
+                     or use the third argument of bus:at_the_end"
+                )
+            };
+            sentences.entry((reader, number)).or_insert(sentence);
+        }
+        sentences.into_values().collect()
+    }
+
+    /// Suggests the real name that is nearest to a wrong one, if any is near. Paths are compared by their last parts.
+    pub fn hint(wrong: &str, real: &BTreeSet<String>) -> String {
+        let last_part = |path: &str| path.rsplit('.').next().unwrap_or(path).to_lowercase();
+        let wrong = last_part(wrong);
+        let mut near = Vec::new();
+        for name in real {
+            let part = last_part(name);
+            let distance = strsim::osa_distance(&wrong, &part);
+            if distance <= wrong.len().div_ceil(3) || part.contains(&wrong) || (part.len() > 3 && wrong.contains(&part))
+            {
+                near.push((distance, name));
+            }
+        }
+        near.into_iter().min().map(|(_, name)| format!("; the nearest is {name}")).unwrap_or_default()
+    }
+}

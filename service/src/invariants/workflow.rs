@@ -1,0 +1,156 @@
+//! How a workflow begins and ends. Its *steps* are the types that it names.
+//!
+//! * Nothing precedes its beginning. `next` lists all that may follow a step. Otherwise anything may, but nothing after an ending.
+//! * The last step decides: an id is satisfied after an ending, and after a step at which it may wait.
+//! * An id is one *case*. If the workflow repeats, each beginning opens a case, and each ending closes the oldest.
+//! * A wrong step of an open case is a violation, and is taken all the same. So one mistake is told once.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+use dacapo_core::{EventType, WallTime};
+
+use super::{
+    Declarations, Entry, Objection, Observed,
+    declaration::{Heading, Rule},
+};
+
+/// Says how a workflow begins and ends. An id that has begun and does not end is *stuck*.
+///
+/// ```
+/// # use dacapo_service::invariants::Workflow;
+/// let order = Workflow::new("order", ["Placed"], ["Shipped", "Cancelled"])
+///     .waits_after(["Offered"])
+///     .next("Offered", ["Paid", "Cancelled"]);
+/// ```
+///
+/// # Panics
+/// Each method panics for a type that is no valid name.
+#[derive(Clone)]
+#[must_use = "nothing is judged before it is declared"]
+pub struct Workflow {
+    heading: Heading,
+    steps: Steps,
+}
+
+impl Workflow {
+    /// Each id begins with one of the first types, and ends with one of the others. Neither list may be empty.
+    #[track_caller]
+    pub fn new<'a>(
+        name: &str,
+        begins: impl IntoIterator<Item = &'a str>,
+        ends: impl IntoIterator<Item = &'a str>,
+    ) -> Self {
+        let steps = Steps { begins: types(begins), ends: types(ends), ..Steps::default() };
+        assert!(!steps.begins.is_empty() && !steps.ends.is_empty(), "{name} needs a beginning and an ending");
+        Self { heading: Heading::new(name), steps }
+    }
+
+    /// Says which ids an event belongs to: none, one or several, as an `Option` or a list. By default the id is the key.
+    pub fn by<I: IntoIterator<Item: ToString>>(
+        mut self,
+        by: impl Fn(&Observed<'_>) -> Result<I, Objection> + Send + Sync + 'static,
+    ) -> Self {
+        self.heading.set_by(by);
+        self
+    }
+
+    /// After these steps it may wait for ever, as for a customer. Name the step that ends the wait, too.
+    pub fn waits_after<'a>(mut self, steps: impl IntoIterator<Item = &'a str>) -> Self {
+        self.steps.waits_after.extend(types(steps));
+        self
+    }
+
+    /// Lists all steps that may follow this one.
+    pub fn next<'a>(mut self, step: &str, followers: impl IntoIterator<Item = &'a str>) -> Self {
+        self.steps.next.entry(EventType::of(step.to_owned())).or_default().extend(types(followers));
+        self
+    }
+
+    /// An id may begin again, and must end as often as it has begun.
+    pub fn repeats(mut self) -> Self {
+        self.steps.repeats = true;
+        self
+    }
+
+    /// On a real log, an id is stuck after so long. A simulation judges at its end instead.
+    pub fn within(mut self, limit: Duration) -> Self {
+        self.heading.within = Some(limit);
+        self
+    }
+}
+
+impl From<Workflow> for Declarations {
+    fn from(Workflow { heading, steps }: Workflow) -> Self {
+        heading.declare(steps.types(), Rule::Steps(steps))
+    }
+}
+
+fn types<'a>(names: impl IntoIterator<Item = &'a str>) -> BTreeSet<EventType> {
+    names.into_iter().map(|name| EventType::of(name.to_owned())).collect()
+}
+
+/// The steps of a workflow, and their order.
+#[doc(hidden)]
+#[derive(Debug, Clone, Default)]
+#[non_exhaustive]
+pub struct Steps {
+    pub begins: BTreeSet<EventType>,
+    pub ends: BTreeSet<EventType>,
+    pub waits_after: BTreeSet<EventType>,
+    pub next: BTreeMap<EventType, BTreeSet<EventType>>,
+    pub repeats: bool,
+}
+
+impl Steps {
+    pub(crate) fn types(&self) -> BTreeSet<EventType> {
+        let in_next = self.next.keys().chain(self.next.values().flatten());
+        self.begins.iter().chain(&self.ends).chain(&self.waits_after).chain(in_next).cloned().collect()
+    }
+
+    /// Takes the next step of an id.
+    pub(super) fn take(&self, entry: &mut Entry, step: &EventType, time: WallTime) -> Result<(), Objection> {
+        let begins_case = self.begins.contains(step) && (self.repeats || entry.step.is_none());
+        let has_case = begins_case || !entry.cases.is_empty();
+        let wrong = self.wrong_order(entry.step.as_ref(), step, has_case);
+        if has_case || wrong.is_none() {
+            // `next` may let a step follow an ending, which opens the case again.
+            if begins_case || !has_case {
+                entry.cases.push_back(time);
+            }
+            if self.ends.contains(step) {
+                entry.cases.pop_front();
+            }
+            entry.step = Some(step.clone());
+        }
+        wrong.map_or(Ok(()), |why| Err(why.into()))
+    }
+
+    fn wrong_order(&self, last: Option<&EventType>, step: &EventType, has_case: bool) -> Option<String> {
+        let Some(last) = last else {
+            return (!has_case).then(|| format!("{step} comes before its beginning"));
+        };
+        match self.next.get(last) {
+            Some(followers) if followers.contains(step) => None,
+            Some(_) => Some(format!("{step} follows {last}")),
+            None if has_case => None,
+            None if self.begins.contains(step) => {
+                Some(format!("{step} follows the ending {last}; if ids are used again, declare `repeats`"))
+            }
+            None => Some(format!("{step} follows the ending {last}")),
+        }
+    }
+
+    pub(super) fn at_rest(&self, entry: &Entry) -> Result<(), Objection> {
+        let Some(last) = &entry.step else { return Ok(()) };
+        if entry.cases.is_empty() || self.waits_after.contains(last) {
+            Ok(())
+        } else if self.ends.contains(last) {
+            Err("stuck, since it has begun more often than it has ended".into())
+        } else {
+            Err(format!("stuck after {last}").into())
+        }
+    }
+}

@@ -1,0 +1,219 @@
+//! Finds invariants that judge nothing, since they read what is not there.
+//!
+//! * Each function of a workload runs in its own interpreter, with its own copy of the script's variables.
+//! * An invariant that uses a variable which another function writes sees nothing of that. Only runs show who writes.
+//! * That is harmless if both use the variable only through the same helpers: the invariant then counts for itself.
+//! * A declared form may keep nothing in variables, since a real log is judged in parts.
+
+use std::sync::Arc;
+
+use dacapo_core::{
+    WallTime,
+    call::{Called, Served},
+};
+use mlua::{Function, IntoLuaMulti as _, Lua};
+use serde_json::Value;
+
+use super::{
+    Declared,
+    fields::FieldWatch,
+    variables::{Uses, Variables},
+    words::Words,
+};
+use crate::{
+    invariants::{Reading, SharedVariable},
+    lua::{
+        LuaLimits, LuaSettings, LuaWorkload, Script,
+        judging::{Objection, ask},
+        registered::Handler,
+        value,
+        vm::Vm,
+    },
+};
+
+pub(super) const DECLARED: &str = "an invariant with a table";
+const WORKLOAD: &str = "bus:workload";
+
+/// The types of what a function sees besides events.
+const NO_EVENTS: [&str; 4] = ["answer", "said", "message", "end"];
+
+/// What is known of a script before any run.
+pub(in crate::lua) struct Survey {
+    pub(super) words: Words,
+    reading: Reading,
+}
+
+/// The functions that run in one interpreter.
+struct Party {
+    name: String,
+    /// The name of an invariant that is one function.
+    invariant: Option<String>,
+    uses: Uses,
+}
+
+impl LuaWorkload {
+    pub(super) fn survey(&self) -> Arc<Survey> {
+        Arc::clone(self.survey.get_or_init(|| Arc::new(Survey::of(&self.clone()))))
+    }
+
+    /// The function of `bus:invariant` or `bus:at_the_end` with this name, for one run.
+    #[doc(hidden)]
+    pub fn audited(&self, name: &str) -> AuditedFunction {
+        let (workload, survey) = (self.clone(), self.survey());
+        let variables = survey.watch_variables(&invariant(name), &workload.vm);
+        let (fields, reading) = (FieldWatch::new(Arc::clone(&survey)), Reading::default());
+        AuditedFunction { name: name.to_owned(), workload, survey, variables, fields, reading }
+    }
+}
+
+impl Survey {
+    fn of(fresh: &LuaWorkload) -> Self {
+        let (words, mut reading) = (Words::of(&fresh.script), Reading::default());
+        let (variables, parties) = parties(&fresh.vm, &words);
+        for reader in parties.iter().filter(|party| party.invariant.is_some() || party.name == DECLARED) {
+            for writer in &parties {
+                reading.shared.extend(reader.shared_with(writer, &variables));
+            }
+            if let Some(name) = &reader.invariant {
+                let types = reader.uses.functions.iter().flat_map(|function| words.types_in(function));
+                reading.types.insert(name.clone(), types.filter(|it| !NO_EVENTS.contains(&it.as_str())).collect());
+            }
+        }
+        // A function that fails is told of where plans are drawn.
+        if reading.shared.iter().any(|it| it.writer == WORKLOAD) && fresh.draw(1, 4, 80, 9.0).is_ok() {
+            reading.written.extend(variables.changed_by(WORKLOAD, &fresh.vm));
+        }
+        Self { words, reading }
+    }
+
+    fn is_watched(&self, party: &str) -> bool {
+        self.reading.shared.iter().any(|it| it.writer == party || (it.may_be_own && it.reader == party))
+    }
+
+    /// Notes the variables of a new interpreter, if its changes can matter.
+    pub(super) fn watch_variables(&self, party: &str, vm: &Vm) -> Variables {
+        if self.is_watched(party) { parties(vm, &self.words).0 } else { Variables::default() }
+    }
+
+    /// A mock may run in another process, so a copy of it gets its calls again.
+    pub(super) fn reading_with_mocks(&self, script: &Script, limits: &LuaLimits, calls: &[Called]) -> Reading {
+        let mut reading = self.reading.clone();
+        let settings = LuaSettings { limits: limits.clone(), ..LuaSettings::default() };
+        let outsides: std::collections::BTreeSet<_> = calls.iter().map(|call| &call.outside).collect();
+        for outside in outsides.into_iter().filter(|outside| self.is_watched(&mock(outside.as_str()))) {
+            let Ok(copy) = LuaWorkload::read(script, &settings) else { continue };
+            let (variables, _) = parties(&copy.vm, &self.words);
+            for call in calls.iter().filter(|call| call.outside == *outside && call.served != Served::Not) {
+                copy.serve(outside, &call.request);
+            }
+            reading.written.extend(variables.changed_by(&mock(outside.as_str()), &copy.vm));
+        }
+        reading
+    }
+}
+
+impl Party {
+    fn shared_with(&self, writer: &Self, variables: &Variables) -> Vec<SharedVariable> {
+        let mut shared = Vec::new();
+        for (number, own_closures) in &self.uses.variables {
+            let Some(closures) = writer.uses.variables.get(number) else { continue };
+            if !closures.is_subset(own_closures) || (self.name == DECLARED && writer.name == DECLARED) {
+                shared.push(SharedVariable {
+                    reader: self.name.clone(),
+                    name: variables.name(*number).to_owned(),
+                    number: *number,
+                    writer: writer.name.clone(),
+                    may_be_own: self.invariant.is_some() && (writer.invariant.is_some() || writer.name == WORKLOAD),
+                });
+            }
+        }
+        shared
+    }
+}
+
+fn invariant(name: &str) -> String {
+    format!("`{name}`")
+}
+
+fn mock(name: &str) -> String {
+    format!("the mock {name}")
+}
+
+fn parties(vm: &Vm, words: &Words) -> (Variables, Vec<Party>) {
+    let (registered, mut variables, mut parties) = (&vm.registered, Variables::default(), Vec::new());
+    let mut add = |name: String, invariant: Option<&String>, handlers: Vec<&Handler>| {
+        let roots: Vec<Function> = handlers.into_iter().map(|handler| handler.function.clone()).collect();
+        parties.push(Party { name, invariant: invariant.cloned(), uses: variables.used_by(vm.lua(), words, roots) });
+    };
+    for (name, handler) in registered.invariants.iter().chain(&registered.endings) {
+        add(invariant(name), Some(name), vec![handler]);
+    }
+    add(DECLARED.to_owned(), None, registered.declared.iter().flat_map(Declared::handlers).collect());
+    for (name, handler) in &registered.outsides {
+        add(mock(name.as_str()), None, Vec::from_iter(handler));
+    }
+    add(WORKLOAD.to_owned(), None, Vec::from_iter(&registered.workload));
+    (variables, parties)
+}
+
+/// An invariant that is one function, with its own interpreter. It notes what the function reads of events.
+#[doc(hidden)]
+pub struct AuditedFunction {
+    name: String,
+    workload: LuaWorkload,
+    survey: Arc<Survey>,
+    variables: Variables,
+    fields: FieldWatch,
+    reading: Reading,
+}
+
+impl AuditedFunction {
+    pub fn workload(&self) -> &LuaWorkload {
+        &self.workload
+    }
+
+    /// Calls the function of `bus:invariant` with an event.
+    pub fn ask(&mut self, event: &Value, time: WallTime) -> Result<(), Objection> {
+        self.note_type(event);
+        let Self { name, workload: LuaWorkload { vm, .. }, fields, .. } = self;
+        let Some(handler) = vm.registered.invariants.get(name) else { return Ok(()) };
+        ask(vm, handler, time, |lua| fields.of(name, "").data_of_event(lua, event)?.into_lua_multi(lua))
+    }
+
+    /// Calls the function of `bus:at_the_end`.
+    pub fn ask_at_the_end(
+        &mut self,
+        events: &[Value],
+        responses: &[Value],
+        mocks: &Value,
+        time: WallTime,
+    ) -> Result<(), Objection> {
+        for event in events {
+            self.note_type(event);
+        }
+        let Self { name, workload: LuaWorkload { vm, .. }, fields, .. } = self;
+        let Some(handler) = vm.registered.endings.get(name) else { return Ok(()) };
+        ask(vm, handler, time, |lua: &Lua| {
+            let list = lua.create_table()?;
+            for event in events {
+                list.raw_push(fields.of(name, "").data_of_event(lua, event)?)?;
+            }
+            value::mark_as_list(lua, &list)?;
+            (list, value::to_lua(lua, &responses.into())?, value::to_lua(lua, mocks)?).into_lua_multi(lua)
+        })
+    }
+
+    pub fn reading(&self) -> Reading {
+        let mut reading = self.reading.clone();
+        self.fields.add_to(&mut reading);
+        reading.written.extend(self.variables.changed_by(&invariant(&self.name), &self.workload.vm));
+        reading
+    }
+
+    fn note_type(&mut self, event: &Value) {
+        let name = event["type"].as_str().unwrap_or_default();
+        if !self.reading.mentioned.contains(name) && self.survey.words.has(name) {
+            self.reading.mentioned.insert(name.to_owned());
+        }
+    }
+}

@@ -1,0 +1,167 @@
+//! Notes which fields a function reads in vain. In Lua a misspelt field is nil, and no error.
+//!
+//! * Each table that a function gets has a metatable, which sees the reads of absent fields.
+//! * A field counts as present if any event of that function has had it. So `data.amount or data.credit` is no slip.
+//! * Only names in the script's text count. Others are values, as in `state[sku]`.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{Arc, Mutex, PoisonError},
+};
+
+use mlua::{Lua, Table, Value as LuaValue};
+use serde_json::Value;
+
+use super::audit::Survey;
+use crate::{
+    invariants::{Fields, Reading},
+    lua::value,
+};
+
+/// A table may have ids as its keys. Beyond so many, only names of the script are kept.
+const NAMES_MAX: usize = 24;
+
+/// Stands for any item of a list.
+const ITEM: &str = "[]";
+
+/// The fields of all functions of one interpreter.
+pub(super) struct FieldWatch {
+    survey: Arc<Survey>,
+    /// By invariant, and by function.
+    roots: BTreeMap<String, BTreeMap<String, Root>>,
+}
+
+/// One argument of a function.
+pub(super) struct Root {
+    survey: Arc<Survey>,
+    is_state: bool,
+    place: Place,
+}
+
+/// What has been at one path.
+#[derive(Default)]
+struct Place {
+    present: BTreeMap<String, Place>,
+    missed: Arc<Mutex<BTreeSet<String>>>,
+    metatable: Option<Table>,
+}
+
+impl FieldWatch {
+    pub(super) fn new(survey: Arc<Survey>) -> Self {
+        Self { survey, roots: BTreeMap::new() }
+    }
+
+    pub(super) fn of(&mut self, invariant: &str, function: &str) -> &mut Root {
+        let new = || Root { survey: Arc::clone(&self.survey), is_state: false, place: Place::default() };
+        entry(entry(&mut self.roots, invariant, BTreeMap::new), function, new)
+    }
+
+    pub(super) fn add_to(&self, reading: &mut Reading) {
+        for (invariant, roots) in &self.roots {
+            for (function, root) in roots {
+                let mut fields = Fields::default();
+                root.place.list(if root.is_state { "state" } else { "event" }, &mut fields);
+                reading.fields.entry(invariant.clone()).or_default().insert(function.clone(), fields);
+                for name in root.place.present.keys() {
+                    if root.is_state && self.survey.words.is_only_assigned(name) {
+                        reading.unread.insert((invariant.clone(), format!("state.{name}")));
+                    }
+                }
+            }
+        }
+    }
+}
+
+impl Root {
+    /// Makes the watched table of an event.
+    pub(super) fn event(&mut self, lua: &Lua, event: &Value) -> mlua::Result<LuaValue> {
+        let table = value::to_lua(lua, event)?;
+        self.place.watch(lua, &self.survey, event, &table)?;
+        Ok(table)
+    }
+
+    /// Watches only the data, for a function that gets other things besides events.
+    pub(super) fn data_of_event(&mut self, lua: &Lua, event: &Value) -> mlua::Result<LuaValue> {
+        let table = value::to_lua(lua, event)?;
+        if let LuaValue::Table(table) = &table {
+            let data = entry(&mut self.place.present, "data", Place::default);
+            data.watch(lua, &self.survey, &event["data"], &table.raw_get("data")?)?;
+        }
+        Ok(table)
+    }
+
+    /// Makes the table of a state, whose top level is watched.
+    pub(super) fn state(&mut self, lua: &Lua, state: &Value) -> mlua::Result<LuaValue> {
+        self.is_state = true;
+        let table = value::to_lua(lua, state)?;
+        if let (Value::Object(_), LuaValue::Table(table)) = (state, &table) {
+            self.place.watch_absent(lua, &self.survey, table)?;
+        }
+        Ok(table)
+    }
+
+    pub(super) fn note_state(&mut self, state: &Value) {
+        for name in state.as_object().into_iter().flat_map(serde_json::Map::keys) {
+            self.place.note(&self.survey, name);
+        }
+    }
+}
+
+impl Place {
+    fn note(&mut self, survey: &Survey, name: &str) {
+        if !self.present.contains_key(name) && (self.present.len() < NAMES_MAX || survey.words.has(name)) {
+            self.present.insert(name.to_owned(), Self::default());
+        }
+    }
+
+    /// `made` is the same value in Lua.
+    fn watch(&mut self, lua: &Lua, survey: &Arc<Survey>, value: &Value, made: &LuaValue) -> mlua::Result<()> {
+        let LuaValue::Table(table) = made else { return Ok(()) };
+        let is_table = |value: &Value| value.is_object() || value.is_array();
+        if let Value::Array(items) = value {
+            for (index, item) in (1_i64..).zip(items).filter(|(_, item)| is_table(item)) {
+                entry(&mut self.present, ITEM, Self::default).watch(lua, survey, item, &table.raw_get(index)?)?;
+            }
+            return Ok(());
+        }
+        for (name, field) in value.as_object().into_iter().flatten() {
+            self.note(survey, name);
+            if is_table(field) && survey.words.has(name) {
+                let below = entry(&mut self.present, name, Self::default);
+                below.watch(lua, survey, field, &table.raw_get(name.as_str())?)?;
+            }
+        }
+        self.watch_absent(lua, survey, table)
+    }
+
+    fn watch_absent(&mut self, lua: &Lua, survey: &Arc<Survey>, table: &Table) -> mlua::Result<()> {
+        if self.metatable.is_none() {
+            let (survey, missed) = (Arc::clone(survey), Arc::clone(&self.missed));
+            let note = lua.create_function(move |_, (_, name): (LuaValue, LuaValue)| {
+                let name = name.as_string().map(mlua::LuaString::to_string_lossy);
+                missed.lock().unwrap_or_else(PoisonError::into_inner).extend(name.filter(|it| survey.words.has(it)));
+                Ok(())
+            })?;
+            self.metatable = Some(lua.create_table_from([("__index", note)])?);
+        }
+        table.set_metatable(self.metatable.clone())
+    }
+
+    fn list(&self, path: &str, fields: &mut Fields) {
+        let missed = self.missed.lock().unwrap_or_else(PoisonError::into_inner);
+        fields.missed.extend(missed.iter().map(|name| format!("{path}.{name}")));
+        for (name, place) in &self.present {
+            let below = if name == ITEM { format!("{path}{ITEM}") } else { format!("{path}.{name}") };
+            place.list(&below, fields);
+            fields.present.insert(below);
+        }
+    }
+}
+
+/// Copies the name only if it is new.
+fn entry<'a, T>(map: &'a mut BTreeMap<String, T>, name: &str, new: impl FnOnce() -> T) -> &'a mut T {
+    if !map.contains_key(name) {
+        map.insert(name.to_owned(), new());
+    }
+    map.get_mut(name).expect("it has just been put there")
+}

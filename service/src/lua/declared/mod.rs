@@ -1,0 +1,79 @@
+//! `bus:workflow` and `bus:invariant` with a table, for [the evaluator](crate::invariants); and the audit of all invariants.
+//!
+//! | module | content |
+//! |---|---|
+//! | `interpreter` | calls the declared functions |
+//! | `audit` | what is known of a script before any run; watches the functions that are no tables |
+//! | `fields` | the fields that were read and absent |
+//! | `variables` | the variables that functions share |
+//! | `words` | the names in the text of a script |
+
+mod audit;
+mod fields;
+mod interpreter;
+#[cfg(test)]
+mod tests;
+mod variables;
+mod words;
+
+use std::{collections::BTreeMap, time::Duration};
+
+use dacapo_core::EventType;
+use serde_json::Value;
+
+pub use self::audit::AuditedFunction;
+pub(super) use self::audit::Survey;
+use super::registered::{Handler, Registered};
+use crate::invariants::Steps;
+
+/// One such call of a script.
+#[derive(Debug)]
+pub(super) struct Declared {
+    pub(super) name: String,
+    pub(super) line: String,
+    pub(super) by: Option<Handler>,
+    pub(super) within: Option<Duration>,
+    pub(super) body: Body,
+}
+
+#[derive(Debug)]
+pub(super) enum Body {
+    Steps(Steps),
+    Fold(Functions),
+}
+
+#[derive(Debug)]
+pub(super) struct Functions {
+    pub(super) start: Value,
+    pub(super) on: BTreeMap<EventType, Handler>,
+    pub(super) at_rest: Option<Handler>,
+}
+
+impl Declared {
+    fn functions(&self) -> Option<&Functions> {
+        if let Body::Fold(functions) = &self.body { Some(functions) } else { None }
+    }
+
+    fn handlers(&self) -> impl Iterator<Item = &Handler> {
+        self.functions().into_iter().flat_map(|it| it.on.values().chain(&it.at_rest)).chain(&self.by)
+    }
+}
+
+impl Registered {
+    /// Refuses a declaration that nothing would judge, or that could not be told from another.
+    pub(super) fn check_declared(&self) -> Result<(), String> {
+        for (place, Declared { name, line, .. }) in self.declared.iter().enumerate() {
+            if self.name.is_some() {
+                return Err(format!("{line}: {name} is declared in a service; move it to the workload"));
+            }
+            let functions = [&self.invariants, &self.endings, &self.situations];
+            let is_taken = functions.iter().any(|by_name| by_name.contains_key(name))
+                || self.type_rules.contains_key(name)
+                || self.declared[..place].iter().any(|earlier| earlier.name == *name);
+            if is_taken {
+                return Err(format!("{line}: there is another invariant {name}; choose another name"));
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,162 @@
+//! The names and quoted texts of a script, and of the modules that it requires. Comments have none.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use mlua::Function;
+
+use crate::lua::Script;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum Token {
+    Name(String),
+    Text(String),
+    Sign(&'static str),
+}
+
+/// The signs that matter here. Any other is the empty one.
+const SIGNS: [&str; 8] = ["..", "==", "~=", ".", ":", "=", "{", ","];
+
+#[derive(Debug, Default)]
+pub(super) struct Words {
+    /// The tokens of each file, with their lines.
+    files: BTreeMap<String, Vec<(usize, Token)>>,
+    counts: BTreeMap<String, usize>,
+    /// The names that stand as in `.name =`.
+    assigned: BTreeSet<String>,
+    /// The names that a statement assigns to, and those that follow `local`.
+    targets: BTreeSet<String>,
+    locals: BTreeSet<String>,
+}
+
+impl Words {
+    pub(super) fn of(script: &Script) -> Self {
+        let mut words = Self::default();
+        let mut unread = vec![(script.file().to_owned(), script.text())];
+        while let Some((file, text)) = unread.pop() {
+            if words.files.contains_key(&file) {
+                continue;
+            }
+            let tokens = tokens(text);
+            for (place, (_, token)) in tokens.iter().enumerate() {
+                let (Token::Name(word) | Token::Text(word)) = token else { continue };
+                *words.counts.entry(word.clone()).or_default() += 1;
+                match (&tokens[..place], &tokens[place + 1..]) {
+                    ([.., (_, Token::Sign("."))], [(_, Token::Sign("=")), ..]) => {
+                        _ = words.assigned.insert(word.clone())
+                    }
+                    (_, [(_, Token::Text(name)), ..] | [_, (_, Token::Text(name)), ..]) if word == "require" => {
+                        unread
+                            .extend(script.module(name).map(|text| (format!("{}.lua", name.replace('.', "/")), text)));
+                    }
+                    ([.., (_, Token::Name(before))], _) if before == "local" || before == "for" => {
+                        words.locals.insert(word.clone());
+                    }
+                    ([.., (_, before)], [(_, Token::Sign("=")), ..]) if !matches!(before, Token::Sign("{" | ",")) => {
+                        words.targets.insert(word.clone());
+                    }
+                    _ => {}
+                }
+            }
+            words.files.insert(file, tokens);
+        }
+        words
+    }
+
+    pub(super) fn has(&self, word: &str) -> bool {
+        self.counts.contains_key(word)
+    }
+
+    /// Whether a function may make a global of this name.
+    pub(super) fn may_be_global(&self, name: &str) -> bool {
+        self.targets.contains(name) && !self.locals.contains(name)
+    }
+
+    pub(super) fn is_only_assigned(&self, field: &str) -> bool {
+        self.assigned.contains(field) && self.counts.get(field) == Some(&1)
+    }
+
+    /// The names in the lines of a function that are no fields.
+    pub(super) fn variables_in(&self, function: &Function) -> BTreeSet<&str> {
+        let mut names = BTreeSet::new();
+        for pair in self.tokens_of(function).windows(2) {
+            if let [(_, before), (_, Token::Name(name))] = pair
+                && !matches!(before, Token::Sign("." | ":"))
+            {
+                names.insert(name.as_str());
+            }
+        }
+        names
+    }
+
+    /// The texts that a function compares as in `event.type == "Paid"`.
+    pub(super) fn types_in(&self, function: &Function) -> BTreeSet<String> {
+        use Token::{Name, Sign, Text};
+        let tokens: Vec<&Token> = self.tokens_of(function).iter().map(|(_, token)| token).collect();
+        let mut types = BTreeSet::new();
+        for window in tokens.windows(7) {
+            if let [before, Name(_), Sign("."), Name(field), Sign("==" | "~="), Text(name), after] = window
+                && field == "type"
+                && **before != Sign(".")
+                && **after != Sign("..")
+            {
+                types.insert(name.clone());
+            }
+        }
+        types
+    }
+
+    fn tokens_of(&self, function: &Function) -> &[(usize, Token)] {
+        let info = function.info();
+        let Some(tokens) = info.source.and_then(|source| self.files.get(source.strip_prefix('@')?)) else { return &[] };
+        let first = tokens.partition_point(|(line, _)| Some(*line) < info.line_defined);
+        let end = tokens.partition_point(|(line, _)| Some(*line) <= info.last_line_defined);
+        tokens.get(first..end).unwrap_or_default()
+    }
+}
+
+fn tokens(mut text: &str) -> Vec<(usize, Token)> {
+    let (mut tokens, mut line) = (Vec::new(), 1);
+    while let Some(first) = text.chars().next() {
+        let (token, length) = token_at(text, first);
+        tokens.extend(token.map(|token| (line, token)));
+        line += text[..length].matches('\n').count();
+        text = &text[length..];
+    }
+    tokens
+}
+
+/// Returns the token with which a text begins, if any, and how many bytes to go on.
+fn token_at(text: &str, first: char) -> (Option<Token>, usize) {
+    let is_of_name = |letter: char| letter.is_ascii_alphanumeric() || letter == '_';
+    if let Some(comment) = text.strip_prefix("--") {
+        (None, 2 + long_bracket(comment).or(comment.find('\n')).unwrap_or(comment.len()))
+    } else if let Some(length) = long_bracket(text) {
+        (None, length)
+    } else if matches!(first, '"' | '\'') {
+        let mut letters = text.char_indices().skip(1);
+        while let Some((at, letter)) = letters.next() {
+            if letter == first {
+                return (Some(Token::Text(text[1..at].to_owned())), at + 1);
+            } else if letter == '\\' {
+                letters.next();
+            }
+        }
+        (None, text.len())
+    } else if is_of_name(first) {
+        let length = text.find(|letter| !is_of_name(letter)).unwrap_or(text.len());
+        (Some(Token::Name(text[..length].to_owned())), length)
+    } else if let Some(sign) = SIGNS.into_iter().find(|sign| text.starts_with(sign)) {
+        (Some(Token::Sign(sign)), sign.len())
+    } else {
+        ((!first.is_whitespace()).then_some(Token::Sign("")), first.len_utf8())
+    }
+}
+
+/// The length of a text such as `[[…]]` or `[==[…]==]` at the beginning.
+fn long_bracket(text: &str) -> Option<usize> {
+    let after = text.strip_prefix('[')?;
+    let level = after.len() - after.trim_start_matches('=').len();
+    after[level..].strip_prefix('[')?;
+    let end = format!("]{}]", &after[..level]);
+    Some(text.find(&end)? + end.len())
+}
