@@ -7,6 +7,7 @@ use dacapo_core::{
     store::Commit,
     trace::{Record, What},
 };
+use dacapo_service::invariants::Reading;
 use serde::Serialize;
 
 use crate::{
@@ -182,6 +183,16 @@ impl Judge {
             Judged { name, sentence, source, checks, sometimes }
         });
         observed.chain(own).collect()
+    }
+
+    /// What the scenario's properties have read.
+    #[doc(hidden)]
+    pub fn reading(&self) -> Reading {
+        let mut all = Reading::default();
+        for reading in self.properties.iter().filter_map(|property| property.reading()) {
+            all.add(&reading);
+        }
+        all
     }
 
     fn judge(&mut self, record: &Record) -> Verdict {

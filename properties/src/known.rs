@@ -48,6 +48,12 @@ impl Known {
         self.logs.shared_with(node)
     }
 
+    /// Whether the database of a cluster has lost writes. What services promise is not judged after that.
+    #[doc(hidden)]
+    pub fn has_lost_writes(&self) -> bool {
+        self.leaders.has_lost()
+    }
+
     /// The connections.
     pub fn connections(&self) -> &Connections {
         &self.connections

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use dacapo_core::{Timestamp, trace::Record};
+use dacapo_service::invariants::Reading;
 use serde::Serialize;
 
 use crate::kinds::Kinds;
@@ -99,6 +100,11 @@ pub trait Property: Send {
     /// Interesting situations, and how often each happened.
     fn sometimes(&self) -> Vec<(&'static str, u64)> {
         vec![]
+    }
+    /// For an invariant of a user, the types, fields and variables that it has read.
+    #[doc(hidden)]
+    fn reading(&self) -> Option<Reading> {
+        None
     }
     /// For a checker of the histories of clients, the values of `f` that it knows.
     #[doc(hidden)]

@@ -61,7 +61,7 @@ impl Renewal {
             let kinds = fresh.looks_at();
             for record in self.records.iter().filter(|record| kinds.holds(Kinds::of(&record.what))) {
                 // It was judged when it happened.
-                let _ = fresh.observe(record);
+                let _ = dacapo_core::underway::repeating(|| fresh.observe(record));
             }
             let total = add(former, &(old.checks(), old.sometimes()), u64::wrapping_add);
             *former = add(&total, &(fresh.checks(), fresh.sometimes()), u64::wrapping_sub);

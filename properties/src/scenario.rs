@@ -7,7 +7,7 @@ use dacapo_core::{
     call::{CallRequest, Served},
     store::Commit,
 };
-use dacapo_service::{HandlerFault, Instance, InstanceConfig, Machine, Service};
+use dacapo_service::{HandlerFault, Instance, InstanceConfig, Machine, Service, invariants::Declarations};
 
 pub use crate::operation::Operation;
 use crate::property::Property;
@@ -182,6 +182,10 @@ pub trait Scenario: Send + Sync {
     fn tell_state(&self, key: &Key, events: &[&Event]) -> Option<String> {
         let _ = (key, events);
         None
+    }
+    /// Its workflows and invariants, for one run.
+    fn declarations(&self) -> Declarations {
+        Declarations::default()
     }
     /// The scenario's own properties, besides those of the bus.
     fn properties(&self) -> Vec<Box<dyn Property>>;

@@ -84,6 +84,8 @@ pub(super) struct Property {
     pub(super) checks: Option<u64>,
     /// In how many runs it was violated.
     pub(super) violations: u64,
+    /// It was violated in a run whose report is about another property.
+    pub(super) is_also_broken: bool,
     /// The reason of each accepted finding, and a sentence on the runs that it has stopped.
     pub(super) accepted: Vec<(String, String)>,
 }

@@ -52,6 +52,8 @@ pub(super) struct Totals {
     pub(super) finding_warnings: Vec<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) cut_short: Option<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) invariants: Vec<dacapo_harness::invariants::Row>,
 }
 
 #[derive(Serialize)]
@@ -68,6 +70,9 @@ pub(super) struct FailedSeed {
     /// The plan of a saved or promoted bug has failed, which this seed once drew.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(super) saved: bool,
+    /// The property and the message of each further violation.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) also_violated: Vec<(String, String)>,
 }
 
 /// A finding of trials, or a saved bug that does not fail.

@@ -115,6 +115,6 @@ impl Reading {
                 near.push((distance, name));
             }
         }
-        near.into_iter().min().map(|(_, name)| format!("; the nearest is {name}")).unwrap_or_default()
+        near.into_iter().min().map(|(_, name)| format!(" (the nearest is {name})")).unwrap_or_default()
     }
 }

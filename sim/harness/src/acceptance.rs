@@ -1,6 +1,6 @@
 //! Findings that a project knows of and accepts, such as what a dependency loses at a power cut.
 
-mod pattern;
+pub(crate) mod pattern;
 
 use std::collections::BTreeMap;
 

@@ -26,6 +26,7 @@
 //! | [`logs`] | what handlers log in a run |
 //! | [`hangs`] | telling a run that does not go on |
 //! | [`shapes`] | whether a campaign still sees something new |
+//! | `invariants` | how declared workflows and invariants are judged |
 //! | [`tested`] | whether a campaign has tested anything |
 //! | [`liveness`] | when a run without further faults must be complete |
 //! | [`campaign`] | many seeds |
@@ -60,6 +61,8 @@ pub mod hangs;
 #[doc(hidden)]
 pub mod host_logs;
 mod intern;
+#[doc(hidden)]
+pub mod invariants;
 pub mod liveness;
 pub mod logs;
 #[cfg(feature = "lua")]

@@ -1,20 +1,21 @@
-//! What handlers log. A campaign shows none of it: thousands of runs say the same. Whoever looks at one run gets its
+//! What handlers and invariants log. A campaign shows none of it: thousands of runs say the same. Whoever looks at one run gets its
 //! lines once, each with its time in the run and its host.
 
 use std::{
     backtrace::{Backtrace, BacktraceStatus},
-    cell::RefCell,
+    cell::{Cell, RefCell},
     fmt::{self, Write as _},
 };
 
 use dacapo_core::{
+    Timestamp,
     narrate::{self, StoryLine},
     readable::readable,
     trace::{Record, What},
     underway::{self, Begun},
 };
 use tracing::{
-    Event, Metadata, Subscriber,
+    Dispatch, Event, Metadata, Subscriber, dispatcher,
     field::{Field, Visit},
     span,
     subscriber::{DefaultGuard, NoSubscriber, set_default},
@@ -23,6 +24,8 @@ use tracing::{
 thread_local! {
     /// What the next run logs; none if nobody wants it.
     static WANTED: RefCell<Option<Logged>> = const { RefCell::new(None) };
+    /// The record that invariants look at.
+    static JUDGED: Cell<(u64, Timestamp)> = const { Cell::new((0, Timestamp::ZERO)) };
     /// What that run has logged, once it is over.
     static GIVEN: RefCell<Option<Logged>> = const { RefCell::new(None) };
 }
@@ -76,7 +79,7 @@ pub struct Noted {
 /// The run of this seed begins on this thread.
 pub fn begin(seed: u64) -> Noted {
     let keeps = WANTED.with(|wanted| wanted.borrow().is_some());
-    let logs = if keeps { set_default(Lines) } else { set_default(NoSubscriber::default()) };
+    let logs = if keeps { set_default(Lines::OfHandlers) } else { set_default(NoSubscriber::default()) };
     Noted { keeps, _logs: logs, _begun: underway::begin(seed) }
 }
 
@@ -88,8 +91,55 @@ impl Drop for Noted {
     }
 }
 
-/// Keeps the lines of handlers. What the server and the clients log is in the trace.
-struct Lines;
+/// Keeps what the invariants of one run print, if its lines are wanted.
+#[derive(Default)]
+pub(crate) struct OfInvariants(Option<Dispatch>);
+
+impl OfInvariants {
+    pub(crate) fn if_wanted() -> Self {
+        Self(WANTED.with_borrow(Option::is_some).then(|| Dispatch::new(Lines::OfInvariants)))
+    }
+
+    pub(crate) fn reach(&self, step: u64, at: Timestamp) {
+        if self.0.is_some() {
+            JUDGED.set((step, at));
+        }
+    }
+
+    pub(crate) fn during<T>(&self, judge: impl FnOnce() -> T) -> T {
+        match &self.0 {
+            Some(lines) => dispatcher::with_default(lines, judge),
+            None => judge(),
+        }
+    }
+
+    /// A run of programs has no [`Noted`] that would hand the lines over.
+    pub(crate) fn end(self) {
+        if self.0.is_some()
+            && underway::here().is_none()
+            && let Some(logged) = WANTED.take()
+        {
+            GIVEN.set(Some(logged));
+        }
+    }
+}
+
+/// Keeps the lines of users' code. What the server and the clients log is in the trace.
+enum Lines {
+    OfHandlers,
+    OfInvariants,
+}
+
+impl Lines {
+    /// Who writes now, after which step, and when.
+    fn writer(&self) -> Option<(String, (u64, Timestamp))> {
+        if matches!(self, Self::OfInvariants) {
+            return Some(("invariant".to_owned(), JUDGED.get()));
+        }
+        let run = underway::here()?;
+        Some((run.doing()?.host.to_string(), run.step()))
+    }
+}
 
 impl Subscriber for Lines {
     fn enabled(&self, _: &Metadata<'_>) -> bool {
@@ -105,12 +155,10 @@ impl Subscriber for Lines {
     fn record_follows_from(&self, _: &span::Id, _: &span::Id) {}
 
     fn event(&self, event: &Event<'_>) {
-        let Some(run) = underway::here() else { return };
-        let Some(doing) = run.doing().filter(|_| !underway::is_repeating()) else { return };
-        let (step, at) = run.step();
+        let Some((node, (step, at))) = self.writer().filter(|_| !underway::is_repeating()) else { return };
         let mut text = Text(event.metadata().level().to_string());
         event.record(&mut text);
-        let line = StoryLine { step, at_us: at.0, node: doing.host.to_string(), text: readable(&text.0).to_string() };
+        let line = StoryLine { step, at_us: at.0, node, text: readable(&text.0).to_string() };
         WANTED.with(|wanted| {
             if let Some(Logged { lines, .. }) = &mut *wanted.borrow_mut() {
                 lines.push(line);

@@ -1,6 +1,7 @@
 //! Workloads in Lua: their requests as operations of a plan, and the answers as they see them.
 
 mod invariant;
+mod mocks;
 
 use std::collections::BTreeSet;
 
@@ -120,7 +121,7 @@ pub fn fails(function: &str, why: &str) -> String {
 
 /// What is JSON as its value, and what is not as a text.
 pub fn value_of(body: &str) -> Value {
-    if body.is_empty() { Value::Null } else { serde_json::from_str(body).unwrap_or_else(|_| body.into()) }
+    dacapo_service::invariants::body_value(body)
 }
 
 /// An answer as the functions of a workload see it.

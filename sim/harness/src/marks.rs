@@ -331,9 +331,22 @@ pub fn marks() -> Vec<Mark> {
 /// Counts what was reached.
 #[derive(Debug, Clone, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 #[serde(transparent)]
-pub struct Reached(BTreeMap<String, u64>);
+pub struct Reached {
+    counts: BTreeMap<String, u64>,
+    /// What the invariants say of one run. The released `Outcome` has no other room for it.
+    #[serde(skip)]
+    pub(crate) invariants: Box<crate::invariants::Judgement>,
+}
 
 impl Reached {
+    /// Changes the messages of the run's further violations, as to mask secrets.
+    #[doc(hidden)]
+    pub fn rewrite_violations(&mut self, rewrite: &dyn Fn(&str) -> String) {
+        for violation in &mut self.invariants.others {
+            violation.message = rewrite(&violation.message);
+        }
+    }
+
     /// Looks at one record: marks may be records.
     pub(crate) fn observe(&mut self, record: &Record) {
         if let What::Mark { name } = &record.what {
@@ -349,27 +362,27 @@ impl Reached {
     }
 
     pub(crate) fn count_in(&mut self, name: &str, count: u64) {
-        match self.0.get_mut(name) {
+        match self.counts.get_mut(name) {
             Some(counted) => *counted += count,
-            None => drop(self.0.insert(name.to_owned(), count)),
+            None => drop(self.counts.insert(name.to_owned(), count)),
         }
     }
 
     /// Adds another run's counts.
     pub fn add(&mut self, other: &Self) {
-        for (name, count) in &other.0 {
+        for (name, count) in &other.counts {
             self.count_in(name, *count);
         }
     }
 
     /// How often a mark was reached.
     pub fn count(&self, name: &str) -> u64 {
-        self.0.get(name).copied().unwrap_or_default()
+        self.counts.get(name).copied().unwrap_or_default()
     }
 
     /// Name and count of every mark that was met at least by name, by name.
     pub fn counts(&self) -> impl Iterator<Item = (&str, u64)> {
-        self.0.iter().map(|(name, count)| (name.as_str(), *count))
+        self.counts.iter().map(|(name, count)| (name.as_str(), *count))
     }
 
     /// The marks that a campaign of this reach should have reached, and has not.

@@ -422,6 +422,7 @@ impl Plan {
     pub fn add_planned(&mut self, scenario: &dyn Scenario) {
         let planned: Vec<Planned> = scenario.planned().iter().filter_map(|it| planned::read(it).ok()).collect();
         planned::add(self, &planned);
+        self.mark_end(scenario);
     }
 
     /// What must come of it.

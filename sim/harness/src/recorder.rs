@@ -1,6 +1,7 @@
 //! The recorder: numbers every trace record, computes the fingerprint, and passes the record to the properties.
 //!
 //! It keeps records only on request. After the first violation it ignores further records: the run is over.
+//! [Declared invariants](crate::invariants) are the exception.
 
 mod portable;
 
@@ -14,9 +15,9 @@ use dacapo_core::{
     trace::{Fingerprint, Record, What},
     underway,
 };
-use dacapo_properties::{Judge, Judged, Known, Violation};
+use dacapo_properties::{Judge, Judged, Known, Scenario, Violation};
 
-use crate::{marks::Reached, shapes::Shapes};
+use crate::{invariants::RunJudge, logs::OfInvariants, marks::Reached, plan::Plan, shapes::Shapes};
 
 /// Records between two checkpoints of the fingerprint.
 pub const CHECKPOINT_RECORDS: u64 = 256;
@@ -55,6 +56,8 @@ pub struct Recorder {
     records: VecDeque<Record>,
     until: Option<u64>,
     judge: Judge,
+    declared: Option<RunJudge>,
+    prints: OfInvariants,
     violation: Option<Box<Violation>>,
     reached: Reached,
     faults_begun: BTreeMap<u32, u64>,
@@ -77,6 +80,8 @@ impl Recorder {
             records: VecDeque::new(),
             until,
             judge,
+            declared: None,
+            prints: OfInvariants::default(),
             violation: None,
             reached: Reached::default(),
             faults_begun: BTreeMap::new(),
@@ -92,6 +97,13 @@ impl Recorder {
     #[must_use]
     pub fn tapped_by(self, tap: Option<Tap>) -> Self {
         Self { tap, ..self }
+    }
+
+    /// Also judges the workflows and invariants that a scenario declares.
+    #[must_use]
+    pub fn judging_declarations(self, scenario: &dyn Scenario, plan: &Plan) -> Self {
+        let declared = Some(RunJudge::new(scenario.declarations(), plan.details().passed_over));
+        Self { declared, prints: OfInvariants::if_wanted(), ..self }
     }
 
     /// Makes the fingerprint the same wherever the project lies. Here it lies in this directory.
@@ -126,7 +138,11 @@ impl Recorder {
         if let What::FaultBegun { fault } = &record.what {
             *self.faults_begun.entry(*fault).or_default() += 1;
         }
-        let verdict = self.judge.observe(&record);
+        self.prints.reach(self.step, at);
+        let verdict = self.prints.during(|| {
+            let verdict = self.judge.observe(&record);
+            self.declared.as_mut().map_or(Ok(()), |it| it.observe(self.judge.known(), &record)).and(verdict)
+        });
         self.store(record);
         if let Err(violation) = verdict {
             self.violation = Some(violation);
@@ -160,7 +176,11 @@ impl Recorder {
     /// Lets the judge look back at the end of a run that was not stopped.
     pub fn finish(&mut self) {
         if !self.closed {
-            self.violation = self.judge.finish().err();
+            let verdict = self.prints.during(|| {
+                let verdict = self.judge.finish();
+                self.declared.as_mut().map_or(Ok(()), |it| it.finish(self.judge.known())).and(verdict)
+            });
+            self.violation = verdict.err();
             self.closed = true;
         }
     }
@@ -202,7 +222,11 @@ impl Recorder {
 
     /// What is left of it when the run is over.
     pub fn into_parts(mut self) -> Recorded {
-        let judged = self.judge.summary();
+        let mut judged = self.judge.summary();
+        if let Some(declared) = self.declared {
+            *self.reached.invariants = declared.conclude(self.judge.reading(), &mut self.violation, &mut judged);
+        }
+        self.prints.end();
         self.reached.take(&judged);
         self.shapes.take(&self.reached);
         Recorded {

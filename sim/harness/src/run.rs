@@ -151,6 +151,7 @@ impl Outcome {
             _ => (None, recorded.violation),
         };
         let end = match &violation {
+            Some(_) if recorded.reached.invariants.first.is_some() => End::Violated,
             _ if carried.panicked => End::Panicked,
             Some(_) if carried.stuck => End::Stuck,
             Some(_) => End::Violated,

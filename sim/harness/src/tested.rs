@@ -54,6 +54,7 @@ pub use self::{
 use crate::{
     campaign::{new_faults, policy::Needs, seed::Purpose},
     cast::Cast,
+    invariants::Coverage,
     report::Printer,
     run::RunOptions,
     simulation::INSPECTIONS_FROM,
@@ -120,6 +121,10 @@ pub struct Tested {
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "WorkflowSummary::is_empty")]
     pub workflows: WorkflowSummary,
+    /// What invariants have judged.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Coverage::is_empty")]
+    pub invariants: Coverage,
     /// What faults have met, if that is known.
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -159,6 +164,7 @@ impl Tested {
         self.new_faults.add(&other.new_faults);
         self.routes.add(&other.routes);
         self.workflows.add(&other.workflows);
+        self.invariants.add(&other.invariants);
         self.warned.add(&other.warned);
         self.seen_in_log.add(&other.seen_in_log);
         self.calls_differ = self.calls_differ.take().or_else(|| other.calls_differ.clone());
@@ -281,6 +287,15 @@ impl Tested {
     /// Says so if no two requests were ever under way at once.
     pub(crate) fn never_overlapped(&self) -> Option<String> {
         self.traffic.never_overlapped().filter(|_| self.routes.is_empty())
+    }
+
+    /// What invariants and the requests of a workload on a bus have looked for in vain, in sentences.
+    pub(crate) fn doubts(&self) -> Vec<String> {
+        let mut sentences = self.invariants.doubts();
+        if self.invariants.has_log() && self.routes.is_empty() && self.in_vain().is_empty() {
+            sentences.extend(self.traffic.never_succeeded(&self.invariants.untested));
+        }
+        sentences
     }
 
     /// The runs that excuses have left unjudged, in sentences.
@@ -433,6 +448,7 @@ impl Tester {
         } = std::mem::take(&mut *watched);
         tested.uses_bus = tested.uses_bus.or((!programs.is_empty()).then_some(false));
         tested.parked = parked.as_mut().map(std::mem::take).unwrap_or_default().found;
+        tested.invariants.untested.clone_from(&exempt);
         tested.exposure = Some(exposure.found);
         tested.traffic = counter.into_traffic();
         for (service, types) in types {
@@ -454,7 +470,7 @@ impl Tester {
     }
 }
 
-fn is_exempt(exempt: &[String], name: &str) -> bool {
+pub(crate) fn is_exempt(exempt: &[String], name: &str) -> bool {
     exempt.iter().any(|it| it.strip_suffix('*').map_or(it == name, |begin| name.starts_with(begin)))
 }
 

@@ -3,6 +3,7 @@
 use dacapo_core::{Event, Key, ServiceName};
 use dacapo_harness::{intern, outside};
 use dacapo_properties::{Operation, Property, Scenario, ServiceSpec, scenario::Draw};
+use dacapo_service::invariants::Declarations;
 use serde_json::Value;
 
 use crate::{
@@ -120,6 +121,10 @@ impl Scenario for ProgramScenario {
 
     fn try_inspections(&self, operations: &[Operation], first_id: u64) -> Result<Vec<Operation>, String> {
         self.workload.as_ref().map_or(Ok(Vec::new()), |it| it.try_inspections(operations, first_id))
+    }
+
+    fn declarations(&self) -> Declarations {
+        self.workload.as_deref().map(Scenario::declarations).unwrap_or_default()
     }
 
     fn properties(&self) -> Vec<Box<dyn Property>> {

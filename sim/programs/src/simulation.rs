@@ -17,6 +17,7 @@ use dacapo_harness::{
     },
 };
 use dacapo_properties::{Operation, Property, Scenario, ServiceSpec, of_programs, scenario::Draw};
+use dacapo_service::invariants::Declarations;
 
 use crate::{
     compose::{Compose, Origin},
@@ -180,6 +181,12 @@ impl Simulation {
     /// [`Property`].
     pub fn always(mut self, promise: impl Into<Always>) -> Self {
         self.definition.demands.always(promise);
+        self
+    }
+
+    /// A [workflow or invariant](dacapo_service::invariants), or several. A run goes on after one is violated. It needs a bus.
+    pub fn declare(mut self, declared: impl Into<Declarations>) -> Self {
+        self.definition.demands.declarations = self.definition.demands.declarations.and(declared);
         self
     }
 
@@ -463,6 +470,10 @@ impl Scenario for Composed {
 
     fn untested(&self) -> Vec<String> {
         self.0.untested.clone()
+    }
+
+    fn declarations(&self) -> Declarations {
+        self.0.definition.demands.declarations.clone()
     }
 
     fn properties(&self) -> Vec<Box<dyn Property>> {

@@ -25,6 +25,7 @@ use dacapo_properties::{
 };
 use dacapo_service::{
     InstanceConfig, Machine, Service as _,
+    invariants::Declarations,
     lua::{
         LuaLimits, LuaMachine, LuaService, LuaSettings, LuaWatch, LuaWorkload, Meaning, Script, ScriptError, SentFrom,
     },
@@ -328,11 +329,11 @@ impl Scenario for LuaScenario {
     }
 
     fn try_inspections(&self, operations: &[Operation], _: u64) -> Result<Vec<Operation>, String> {
-        // Only the workload of programs has any.
-        if self.programs.is_empty() {
-            return Ok(Vec::new());
-        }
         lua::inspections(&self.workload, operations, &self.names()).map_err(|why| fails("bus:inspect", &why))
+    }
+
+    fn declarations(&self) -> Declarations {
+        self.workload.declarations()
     }
 
     fn properties(&self) -> Vec<Box<dyn Property>> {

@@ -119,6 +119,7 @@ impl Scenario for Connected<'_> {
         clients() -> Vec<ServiceName>;
         spared() -> Vec<ServiceName>;
         demands_baseline_endings() -> bool;
+        declarations() -> dacapo_service::invariants::Declarations;
         has_programs_on_bus() -> bool;
         calls() -> Vec<(ServiceName, ServiceName)>;
         stand_in(outside: &ServiceName) -> Option<StandIn>;

@@ -124,6 +124,7 @@ impl Scenario for Recorded {
         clients() -> Vec<ServiceName>;
         spared() -> Vec<ServiceName>;
         demands_baseline_endings() -> bool;
+        declarations() -> dacapo_service::invariants::Declarations;
         calls() -> Vec<(ServiceName, ServiceName)>;
         stand_in(outside: &ServiceName) -> Option<StandIn>;
         inspections(operations: &[Operation], first_id: u64) -> Vec<Operation>;

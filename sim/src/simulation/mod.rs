@@ -26,7 +26,7 @@ pub use dacapo_harness::simulation::{
 };
 use dacapo_harness::simulation::{Check, Definition, Environment, planned};
 use dacapo_properties::{Operation, ServiceSpec, scenario::Draw};
-use dacapo_service::Service;
+use dacapo_service::{Service, invariants::Declarations};
 
 use self::scenario::{Composed, StandIns, Words};
 use crate::{engine::Engine, plan::Plan, run::Simulator};
@@ -111,6 +111,12 @@ impl Simulation {
     /// [`Property`](dacapo_properties::Property), such as `NoOverdraft::default`.
     pub fn always(mut self, promise: impl Into<Always>) -> Self {
         self.definition.demands.always(promise);
+        self
+    }
+
+    /// A [workflow or invariant](dacapo_service::invariants), or several. A run goes on after one is violated.
+    pub fn declare(mut self, declared: impl Into<Declarations>) -> Self {
+        self.definition.demands.declarations = self.definition.demands.declarations.and(declared);
         self
     }
 

@@ -8,6 +8,7 @@ use dacapo_properties::{
     Operation, Property, Scenario, ServiceSpec, handlers,
     scenario::{Draw, StandIn},
 };
+use dacapo_service::invariants::Declarations;
 
 use crate::outside;
 
@@ -85,6 +86,10 @@ impl Scenario for Composed {
 
     fn tell_state(&self, key: &Key, events: &[&Event]) -> Option<String> {
         self.words.state.as_ref()?(key, events)
+    }
+
+    fn declarations(&self) -> Declarations {
+        self.definition.demands.declarations.clone()
     }
 
     fn properties(&self) -> Vec<Box<dyn Property>> {

@@ -111,6 +111,16 @@ fn properties(sources: &Sources<'_>) -> Vec<Property> {
         by_name.entry(&violated.property).or_default().violations += 1;
         sentences.insert(&violated.property, &violated.sentence);
     }
+    let rows = tally.tested.invariants.rows();
+    for row in rows {
+        let property = by_name.entry(&row.name).or_default();
+        property.sentence = Some(Shown::verbatim(&row.figures()));
+    }
+    for result in &tally.failed {
+        for (name, property) in by_name.iter_mut().filter(|(name, _)| result.failed() != Some(**name)) {
+            property.is_also_broken |= result.also_violated.iter().any(|(other, _)| other == name);
+        }
+    }
     let stopped = tally.cut_short.sentences_about(info.subject.run_noun());
     for (finding, sentence) in tally.cut_short.by_finding().into_keys().zip(stopped) {
         by_name.entry(&finding.property).or_default().accepted.push((finding.reason.clone(), sentence));
@@ -119,6 +129,7 @@ fn properties(sources: &Sources<'_>) -> Vec<Property> {
     let mut properties = Vec::new();
     for (name, property) in by_name {
         let sentence = sentences.get(name).filter(|it| says_more(it, name)).map(|it| Shown::about(name, it));
+        let sentence = property.sentence.clone().or(sentence);
         properties.push(Property { name: name.to_owned(), sentence, ..property });
     }
     let is_built_in = |name: &str| sentences.contains_key(name) && own.iter().all(|property| property.name() != name);
@@ -182,6 +193,7 @@ fn totals(&Sources { tally, info, .. }: &Sources<'_>) -> Totals {
         seed: result.seed,
         property: result.failed().unwrap_or_default().to_owned(),
         saved: result.is_saved,
+        also_violated: result.also_violated.clone(),
     });
     let accepted = tally.cut_short.by_finding().into_iter();
     Totals {
@@ -211,6 +223,7 @@ fn totals(&Sources { tally, info, .. }: &Sources<'_>) -> Totals {
         accepted: accepted.map(|(finding, seeds)| AcceptedFinding { finding: finding.clone(), seeds }).collect(),
         trials: tally.tested.routes.clone(),
         finding_warnings: info.review.warnings.clone(),
+        invariants: tally.tested.invariants.rows().to_vec(),
         cut_short: info.cut.clone(),
     }
 }

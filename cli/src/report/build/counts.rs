@@ -16,6 +16,7 @@ use crate::{
 
 pub(super) fn of(sources: &Sources<'_>, detail: Detail) -> Passage {
     let (Sources { tally, info, .. }, out) = (sources, Passage::default());
+    declared_invariants(&out, tally, detail);
     if tally.failed.is_empty() {
         checked_invariants(&out, sources, detail);
     }
@@ -130,16 +131,32 @@ fn totals(out: &Passage, sources: &Sources<'_>) {
     );
 }
 
-/// Names the user's own properties whose situations arose.
+/// A row for each workflow and each invariant with a table, and the types that none looks at.
+fn declared_invariants(out: &Passage, tally: &Tally, detail: Detail) {
+    const NONE: &str = "none looks at ";
+    let (mut lines, unwatched) = (tally.tested.invariants.table(), tally.tested.invariants.unwatched());
+    if tally.failed.is_empty() && !unwatched.is_empty() {
+        let width = if detail == Detail::Stats { usize::MAX } else { LINE_CHARS - NONE.len() };
+        lines.push(format!("{NONE}{}", within(width, &unwatched)));
+    }
+    for (place, line) in lines.iter().enumerate() {
+        out.status(if place == 0 { "invariants" } else { "" }, line);
+    }
+}
+
+/// Names the user's other properties whose situations arose.
 fn checked_invariants(out: &Passage, sources: &Sources<'_>, detail: Detail) {
     /// Two lines, with room for a break between names.
     const CHARS_MAX: usize = 140;
     let mut names = sources.invariants();
     names.retain(|name| sources.tally.checks.get(*name).is_some_and(|checks| *checks > 0));
+    let rows = sources.tally.tested.invariants.rows();
+    names.retain(|name| rows.iter().all(|row| row.name != *name));
+    let label = if rows.is_empty() { "invariants" } else { "also held" };
     if detail != Detail::Brief {
-        listed(out, "invariants", names.into_iter().map(str::to_owned));
+        listed(out, label, names.into_iter().map(str::to_owned));
     } else if !names.is_empty() {
-        out.status("invariants", within(CHARS_MAX, &names));
+        out.status(label, within(CHARS_MAX, &names));
     }
 }
 

@@ -115,6 +115,9 @@ fn of_violation(
         add_saved(violation, result, saved, sources);
     }
     let is_shrunk = violation.unshrunk.is_some();
+    violation
+        .facts
+        .splice(..0, result.also_violated.iter().map(|(name, message)| ("also broken", format!("{name}: {message}"))));
     if !result.left_out.is_empty() {
         let note = "this happens without the faults of the accepted finding that the run met first";
         violation.facts.push(("note", note.to_owned()));

@@ -22,6 +22,12 @@ pub(super) fn entries(&Sources { tally, info, endings, .. }: &Sources<'_>) -> Ve
         entries.push(of_warning(&alike[0], &alike[1..], info));
     }
     entries.extend(of_parked(&tally.tested.parked(), &info.subject.runs(tally.seeds)));
+    // A replay or a failure ends too soon to say what never happens.
+    if !info.is_replay && tally.failed.is_empty() {
+        for sentence in info.verdict.doubts() {
+            entries.push(Entry::new(Level::Warning, "in_vain", &Shown::verbatim(sentence)));
+        }
+    }
     for sentence in &info.review.warnings {
         entries.push(Entry::new(Level::Warning, "earlier_findings", &Shown::verbatim(sentence)));
     }

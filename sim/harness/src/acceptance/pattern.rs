@@ -6,7 +6,7 @@ use crate::shrink::failure::{LINES, is_place};
 const BEFORE_A_CODE: [&str; 5] = ["code", "errno", "error", "signal", "status"];
 
 /// The pattern for a message: with a star for each number and id, but not for codes and places in the source.
-pub(super) fn of(message: &str) -> String {
+pub(crate) fn of(message: &str) -> String {
     let is_sign = |letter: char| !letter.is_alphanumeric();
     let (mut pattern, mut is_code) = (Vec::new(), false);
     for word in words(message) {
@@ -32,7 +32,7 @@ pub(super) fn of(message: &str) -> String {
 }
 
 /// Whether a pattern stands for the whole message.
-pub(super) fn matches(pattern: &str, message: &str) -> bool {
+pub(crate) fn matches(pattern: &str, message: &str) -> bool {
     let (pattern, text) = (words(pattern).join(" "), words(message).join(" ").into_bytes());
     // For each length: whether the pattern so far stands for that much of the text.
     let mut fits: Vec<bool> = (0..=text.len()).map(|length| length == 0).collect();

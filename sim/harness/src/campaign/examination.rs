@@ -16,6 +16,7 @@ use crate::{
     acceptance::Acceptance,
     engine::phases::BEYOND_LIMITS,
     finding::{FindingTap, Occurrence, message},
+    invariants::PassedOver,
     plan::{Plan, PlanError},
     recorder::Keep,
     report::{Telling, Violated, difference},
@@ -127,12 +128,19 @@ impl Examination<'_> {
                         return Ok(rest);
                     }
                 }
+                if let Some(behind) = passing_over(acceptance, plan, outcome) {
+                    let behind = self.run_without(left_out, runner, &behind, options, explains)?;
+                    if behind.result.failure.is_some() {
+                        return Ok(behind);
+                    }
+                }
                 result.accepted = Some(acceptance.clone());
                 result.accepted_as = identity.route.is_some().then_some(identity);
             }
             (Some((violation, occurrence)), None) => {
                 result.finding = occurrence.finding.map(Box::new);
                 result.failure = Some(SeedFailure::Violated(Violated::seen(plan, outcome, violation, &of_faults)));
+                result.also_violated = outcome.reached.invariants.also_violated(plan, self.accepted);
                 (self.seen)(&result);
             }
         }
@@ -214,4 +222,17 @@ impl Examination<'_> {
             .iter()
             .find(|it| it.covers(plan, occurrence) && (it.after.is_none() || it.faults_in(plan).iter().any(has_begun)))
     }
+}
+
+/// The plan in which an accepted violation of a declared invariant does not count; none if the run has no such violation.
+fn passing_over(acceptance: &Acceptance, plan: &Plan, outcome: &Outcome) -> Option<Plan> {
+    outcome.reached.invariants.first.as_ref()?;
+    let accepted = PassedOver { property: acceptance.property.clone(), message: acceptance.message.clone() };
+    let (mut plan, mut details) = (plan.clone(), plan.details());
+    if details.passed_over.contains(&accepted) {
+        return None;
+    }
+    details.passed_over.push(accepted);
+    plan.set_details(&details);
+    Some(plan)
 }

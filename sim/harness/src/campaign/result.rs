@@ -76,6 +76,10 @@ pub struct SeedResult {
     /// The faults of the seed that its plan lacks, since they lead to an accepted finding.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub left_out: Vec<u32>,
+    /// The property and the message of each further violation of its run.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub also_violated: Vec<(String, String)>,
     #[serde(skip)]
     pub(crate) local: Local,
 }
@@ -189,6 +193,7 @@ impl SeedResult {
             tester.passed(&self.local.judged);
         }
         self.tested = tester.take();
+        self.tested.invariants.add(&self.marks.invariants.coverage);
         self.operations = self.tested.operations();
         self.tested.set_seed(self.seed);
         let accepted = self.accepted.as_ref().map(|it| format!("{} (accepted)", it.property));
@@ -336,6 +341,7 @@ impl SeedResult {
             accepted_as: None,
             is_saved: false,
             left_out: Vec::new(),
+            also_violated: Vec::new(),
             local: Local {
                 noticed: outcome.noticed.is_some(),
                 answers: (outcome.operations_succeeded, outcome.operations_refused, outcome.operations_skipped),

@@ -143,6 +143,7 @@ impl SeedRuns<'_> {
         };
         result.tested.count_runs(Purpose::AsIfStrict, 1);
         result.tested.add_called(&self.tester.take());
+        result.tested.invariants.add_reach(&tried.marks.invariants.coverage);
         result.warn_of(tried, &plan, repeat);
         Ok(passed)
     }

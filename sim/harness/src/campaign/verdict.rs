@@ -48,6 +48,7 @@ pub struct Verdict {
     pub(crate) unreached: Vec<String>,
     /// Whether they count as untested. Otherwise they are only warned of.
     fails_for_gaps: bool,
+    doubts: Vec<String>,
 }
 
 impl Verdict {
@@ -86,6 +87,12 @@ impl Verdict {
         if self.fails_for_gaps { &[] } else { &self.unreached }
     }
 
+    /// What invariants and requests have looked for in vain, in sentences. It changes no conclusion.
+    #[doc(hidden)]
+    pub fn doubts(&self) -> &[String] {
+        &self.doubts
+    }
+
     /// From so many seeds on, requests should overlap, and each handler should be called.
     fn of(
         tally: &Tally,
@@ -97,6 +104,7 @@ impl Verdict {
         let policy = Policy::strict_if(is_strict);
         let fails_for_gaps = policy.fails(Needs::GAP);
         let (mut untested, mut unreached) = (tally.gaps.clone(), Vec::new());
+        let (invariants, mut doubts) = (&tally.tested.invariants, Vec::new());
         // A test is not to blame for the routes whose turn has not come.
         let is_premature = !tally.tested.routes.is_empty() && (ended == CampaignEnd::Interrupted || tally.seeds == 0);
         // Coverage is judged over all partitions together.
@@ -108,6 +116,14 @@ impl Verdict {
             if tally.seeds >= handlers_from {
                 unreached.extend(tally.tested.never_called());
             }
+            if tally.seeds >= SEEDS_OF_CAMPAIGN {
+                untested.extend(invariants.idle());
+                unreached.extend(invariants.gaps());
+            } else {
+                doubts = invariants.gaps();
+            }
+            doubts.extend(tally.tested.doubts());
+            unreached.extend(invariants.copies());
             unreached.extend(tally.tested.never_overlapped().filter(|_| tally.seeds >= overlap_from));
             unreached.extend(tally.tested.unprepared());
             unreached.extend(tally.tested.calls_differ.clone());
@@ -134,7 +150,7 @@ impl Verdict {
             _ if has_run_nothing || !untested.is_empty() => Conclusion::Inconclusive,
             _ => Conclusion::Passed,
         });
-        Self { conclusion, untested, unreached, fails_for_gaps }
+        Self { conclusion, untested, unreached, fails_for_gaps, doubts }
     }
 }
 

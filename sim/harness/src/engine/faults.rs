@@ -23,6 +23,7 @@ use crate::{
     },
     fault::{Fault, Harm, Trigger},
     plan::Plan,
+    simulation::planned::is_planned,
 };
 
 /// Where a backup cannot be made, such as while the bus is away, it is tried again so much later.
@@ -262,7 +263,7 @@ impl FaultTable {
     pub fn heal(&mut self, now_us: u64) -> (Vec<u32>, Vec<u32>) {
         self.healed = true;
         self.deadlines.heal();
-        self.wall_clocks.jump(u64::MAX);
+        self.wall_clocks.heal();
         let (mut ended, mut never) = (Vec::new(), Vec::new());
         for (fault, state) in self.faults.iter().zip(&mut self.states) {
             match state.begun_us {
@@ -451,6 +452,7 @@ impl FaultTable {
         let mut off = ClocksOff::default();
         for (fault, state) in self.on_clocks.iter().map(|index| (&self.faults[*index], &self.states[*index])) {
             let Some(begun) = state.begun_us else { continue };
+            let wall_before_us = off.monotonic_us + off.wall_us;
             match &fault.what {
                 Harm::ClockOffset { host, offset_us } if host == name && !state.ended => off.wall_us += offset_us,
                 Harm::ClockDrift { host, ppm } if host == name => {
@@ -463,6 +465,10 @@ impl FaultTable {
                     off.monotonic_us += *monotonic_us as i64;
                 }
                 _ => {}
+            }
+            // As by NTP. The monotonic clock keeps what it has gained.
+            if self.healed && self.wall_clocks.recovers && !is_planned(fault) {
+                off.wall_us = wall_before_us - off.monotonic_us;
             }
         }
         self.wall_clocks.moved(name, now_us, off)

@@ -49,3 +49,11 @@ impl Drop for Watch {
         NOTED.with(|noted| *noted.borrow_mut() = None);
     }
 }
+
+/// Calls code that catches its own panics. They are no panics of a simulated process.
+pub(crate) fn unwatched<T>(call: impl FnOnce() -> T) -> T {
+    let before = NOTED.with_borrow(|noted| noted.as_ref().map_or(0, Vec::len));
+    let returned = call();
+    NOTED.with_borrow_mut(|noted| noted.as_mut().map(|noted| noted.truncate(before)));
+    returned
+}

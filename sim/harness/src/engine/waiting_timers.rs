@@ -74,7 +74,7 @@ impl WaitingTimers {
         Some(self.waiting.get(timer)?.due)
     }
 
-    pub(super) fn correlation(&self, timer: &TimerId) -> Option<&CorrelationId> {
+    pub(crate) fn correlation(&self, timer: &TimerId) -> Option<&CorrelationId> {
         Some(&self.waiting.get(timer)?.correlation)
     }
 

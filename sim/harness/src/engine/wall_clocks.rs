@@ -17,6 +17,9 @@ pub(super) struct WallClocks {
     passed_us: u64,
     /// How much more the simulator may let pass.
     skippable_us: u64,
+    skippable_at_rest_us: u64,
+    /// Whether the end of the faults sets the clocks right.
+    pub(super) recovers: bool,
     /// The wall clocks of the buses show this for the rest of the run.
     pub(super) stopped_at: Option<WallTime>,
 }
@@ -24,10 +27,11 @@ pub(super) struct WallClocks {
 impl WallClocks {
     pub(super) fn of(plan: &Plan, epoch_us: u64) -> Self {
         let details = plan.details();
+        let (skippable_at_rest_us, recovers) = (details.skippable_at_rest_us(), details.clocks_recover);
         let (skippable_us, mut jumps) = (details.skippable_us(), details.time_jumps);
         jumps.sort_by_key(|jump| std::cmp::Reverse(jump.at_us.unwrap_or(u64::MAX)));
         let buses = if plan.is_of_cluster() { cluster::buses().into() } else { vec![cast::bus()] };
-        Self { epoch_us, buses, jumps, passed_us: 0, skippable_us, stopped_at: None }
+        Self { epoch_us, buses, jumps, passed_us: 0, skippable_us, skippable_at_rest_us, recovers, stopped_at: None }
     }
 
     pub(super) fn next_jump_us(&self) -> Option<u64> {
@@ -41,6 +45,12 @@ impl WallClocks {
             self.passed_us += jump.by_us;
         }
         before - self.jumps.len()
+    }
+
+    /// The faults end, and the workload's jumps with them.
+    pub(super) fn heal(&mut self) {
+        self.jump(u64::MAX);
+        self.skippable_us += std::mem::take(&mut self.skippable_at_rest_us);
     }
 
     /// The latest time to which the simulator may jump from this one.

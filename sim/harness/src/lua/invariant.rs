@@ -5,9 +5,13 @@ use std::collections::BTreeSet;
 use dacapo_core::{Event, EventType, Position, WallTime, trace::Record};
 use dacapo_picture::words::clipped;
 use dacapo_properties::{Property, Verdict, Violation};
-use dacapo_service::lua::{LuaWorkload, Objection, SentFrom, TypeRule};
+use dacapo_service::{
+    invariants::Reading,
+    lua::{AuditedFunction, LuaWorkload, Objection, SentFrom, TypeRule},
+};
 use serde_json::{Value, json};
 
+use super::mocks::MockCalls;
 use crate::{
     engine::EPOCH_US,
     intern,
@@ -74,8 +78,19 @@ impl Invariant {
     /// Its property for one run, which has variables of its own.
     pub fn property(&self, workload: &LuaWorkload) -> Box<dyn Property> {
         let (eye, events, others, position, time) = Default::default();
-        let (invariant, workload) = (self.clone(), workload.clone());
-        Box::new(Judging { invariant, workload, eye, events, others, position, time, checks: 0, had_subject: false })
+        let (invariant, function, mocks) = (self.clone(), workload.audited(self.name), MockCalls::of(workload));
+        Box::new(Judging {
+            invariant,
+            function,
+            mocks,
+            eye,
+            events,
+            others,
+            position,
+            time,
+            checks: 0,
+            had_subject: false,
+        })
     }
 
     /// The properties of `bus:followed_by` and `bus:at_most_one`, for one run.
@@ -135,11 +150,12 @@ fn about(workload: &LuaWorkload, name: &str, has_bus: bool) -> Vec<&'static str>
 /// An invariant in one run.
 struct Judging {
     invariant: Invariant,
-    workload: LuaWorkload,
+    function: AuditedFunction,
     eye: Eye,
     /// What is gathered for the end.
     events: Vec<Value>,
     others: Vec<Value>,
+    mocks: MockCalls,
     /// Of the last event.
     position: Position,
     /// What `os.time()` is at the end.
@@ -153,6 +169,10 @@ impl Judging {
     fn see(&mut self, observation: Observation<'_>, exchange: Option<&Exchange>, now: WallTime) -> Verdict {
         let seen = match (observation, exchange) {
             (Observation::Event(event), _) => return self.see_event(event),
+            (Observation::Called(called), _) if self.invariant.asked == Asked::InTheEnd => {
+                self.mocks.note(called);
+                return Ok(());
+            }
             (_, Some(exchange)) if self.takes("answer") => super::exchange(exchange),
             (Observation::Said(host, text), _) if self.takes("said") => {
                 json!({ "type": "said", "host": host, "text": text })
@@ -192,18 +212,20 @@ impl Judging {
     }
 
     fn ask(&mut self, seen: &Value, time: WallTime) -> Verdict {
-        let Self { invariant, workload, checks, had_subject, .. } = self;
+        let Self { invariant, function, checks, had_subject, .. } = self;
         *had_subject |= invariant.about.iter().all(|kind| *kind == "end")
             || invariant.about.iter().any(|kind| seen["type"] == *kind);
         match invariant.asked {
             Asked::OfEach => {
                 *checks += 1;
-                workload.ask(invariant.name, seen, time).map_err(|objection| invariant.objects(objection, Some(seen)))
+                function.ask(seen, time).map_err(|objection| invariant.objects(objection, Some(seen)))
             }
             Asked::InTheEnd => Ok(()),
             Asked::Sometimes => {
-                let is_met =
-                    workload.met(invariant.name, seen, time).map_err(|why| invariant.mistake(&why, Some(seen)))?;
+                let is_met = function
+                    .workload()
+                    .met(invariant.name, seen, time)
+                    .map_err(|why| invariant.mistake(&why, Some(seen)))?;
                 *checks += u64::from(is_met);
                 Ok(())
             }
@@ -245,9 +267,11 @@ impl Property for Judging {
     fn finish(&mut self) -> Verdict {
         let (Invariant { name, asked, has_bus, .. }, end) = (&self.invariant, json!({ "type": "end" }));
         let judged = match asked {
-            Asked::OfEach if self.takes("end") => self.workload.ask(name, &end, self.time),
-            Asked::InTheEnd if *has_bus => self.workload.ask_at_the_end(name, &[&self.events, &self.others], self.time),
-            Asked::InTheEnd => self.workload.ask_at_the_end(name, &[&self.others], self.time),
+            Asked::OfEach if self.takes("end") => self.function.ask(&end, self.time),
+            Asked::InTheEnd if *has_bus => {
+                self.function.ask_at_the_end(&self.events, &self.others, &self.mocks.table(), self.time)
+            }
+            Asked::InTheEnd => self.function.workload().ask_at_the_end(name, &[&self.others], self.time),
             Asked::OfEach | Asked::Sometimes => return Ok(()),
         };
         self.checks += 1;
@@ -257,6 +281,10 @@ impl Property for Judging {
 
     fn checks(&self) -> u64 {
         if self.had_subject { self.checks } else { 0 }
+    }
+
+    fn reading(&self) -> Option<Reading> {
+        Some(self.function.reading())
     }
 
     fn sometimes(&self) -> Vec<(&'static str, u64)> {

@@ -112,6 +112,18 @@ pub struct PlanDetails {
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until_rest: Option<super::Rest>,
+    /// That holds also where the workload lets time pass by itself.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub rests_after_jumps: bool,
+    /// When the faults end, the wall clocks that drawn faults have moved are set right.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub clocks_recover: bool,
+    /// Accepted violations of declared invariants, which would hide the one that this plan is about.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub passed_over: Vec<crate::invariants::PassedOver>,
 }
 
 /// How `dacapo restore --lost` is run.

@@ -1,9 +1,11 @@
 //! Whether a run goes on until its workflows rest. [`waiting_timers`](crate::engine::waiting_timers) says how it does.
 
 use dacapo_properties::Scenario;
+use dacapo_service::invariants::Declaration;
 use serde::{Deserialize, Serialize};
 
 use super::{Plan, PlanDetails};
+use crate::{Fault, Harm};
 
 /// Why a run goes on until its workflows rest. The run is the same either way, but a strict one has more properties.
 #[doc(hidden)]
@@ -18,6 +20,17 @@ pub enum Rest {
 }
 
 impl Plan {
+    /// Says in a new plan how it ends. On a bus, clocks recover; and an id that can get stuck is judged only at rest.
+    pub(super) fn mark_end(&mut self, scenario: &dyn Scenario) {
+        let mut details = self.details();
+        let outlasts = |fault: &Fault| matches!(fault.what, Harm::ClockStep { .. } | Harm::ClockDrift { .. });
+        details.clocks_recover = self.faults.iter().any(outlasts) && has_bus(scenario);
+        if scenario.declarations().list().iter().any(Declaration::demands_rest) {
+            (details.until_rest, details.rests_after_jumps) = (Some(Rest::Needed), true);
+        }
+        self.set_details(&details);
+    }
+
     /// The same plan, whose run goes on from timer to timer after its faults.
     #[doc(hidden)]
     #[must_use]

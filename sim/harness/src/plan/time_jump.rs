@@ -51,6 +51,11 @@ impl PlanDetails {
         timed.map(|jump| jump.by_us / 10).fold(SKIPPED_MAX_US, u64::min)
     }
 
+    /// How much further it may move them after the faults.
+    pub(crate) fn skippable_at_rest_us(&self) -> u64 {
+        if self.rests_after_jumps { SKIPPED_MAX_US - self.skippable_us() } else { 0 }
+    }
+
     /// The faults of a run cannot end before this time.
     pub(crate) fn last_time_jump_us(&self) -> u64 {
         self.time_jumps.iter().filter_map(|jump| jump.at_us).max().unwrap_or(0)

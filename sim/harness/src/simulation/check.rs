@@ -222,6 +222,11 @@ pub(super) fn reasons(verdict: &Verdict) -> Vec<String> {
 }
 
 fn warn(verdict: &Verdict, seeds: usize) {
+    if !verdict.doubts().is_empty() {
+        let plain = Plain::default();
+        report::warn_of_suspicious(&plain, test().as_deref().unwrap_or("this check"), verdict.doubts(), "");
+        tell(&plain.text());
+    }
     if verdict.warnings().is_empty() {
         return;
     }
@@ -256,16 +261,22 @@ pub(super) fn tell(text: &str) {
 #[expect(clippy::print_stderr, reason = "it is the summary of a test")]
 fn summarise(check: &Check<'_>, tested: &Tested) {
     let (plain, invariants) = (Plain::default(), check.demands.invariants());
-    if !invariants.is_empty() {
-        plain.print(Layout::Status("invariants"), &invariants.join(", "));
+    let (mut lines, unwatched) = (tested.invariants.table(), tested.invariants.unwatched());
+    lines.extend((!invariants.is_empty()).then(|| invariants.join(", ")));
+    for (place, line) in lines.iter().enumerate() {
+        plain.print(Layout::Status(if place == 0 { "invariants" } else { "" }), line);
+    }
+    // Nobody knows which types a closure of `promise` looks at.
+    if invariants.is_empty() && !unwatched.is_empty() {
+        plain.print(Layout::Status(""), &format!("none looks at {}", unwatched.join(", ")));
     }
     tested.print_answers(&plain);
     tested.print_incidents(&plain);
     if let Some(sentence) = tested.workflows.sentence() {
         plain.print(Layout::Status("workflows"), &sentence);
     }
-    if invariants.is_empty() && has_bus(check.runner.scenario()) && tested.routes.is_empty() {
-        plain.print(Layout::Sentence, "you have declared no invariant; add one with `.always(…)`");
+    if lines.is_empty() && has_bus(check.runner.scenario()) && tested.routes.is_empty() {
+        plain.print(Layout::Sentence, "you have declared no invariant; add one with `.declare(…)`");
     }
     eprintln!("{}", plain.text());
 }
@@ -570,6 +581,7 @@ impl Runs<'_> {
             test: test(),
             timeline,
             acceptance,
+            also_violated: failed.reached.invariants.also_violated(drawn, &self.check.demands.accepted),
         };
         if failure.saved.is_ok() {
             self.alarm.clear();

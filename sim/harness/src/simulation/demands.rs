@@ -1,6 +1,7 @@
 //! What a test demands of its runs.
 
 use dacapo_properties::Property;
+use dacapo_service::invariants::Declarations;
 
 use super::{
     checked::Checked,
@@ -21,6 +22,9 @@ pub struct Demands {
     /// Whether `ends_as_in_baseline` fails the check.
     #[doc(hidden)]
     pub baseline_endings: bool,
+    /// The workflows and invariants.
+    #[doc(hidden)]
+    pub declarations: Declarations,
     pub(super) is_strict: bool,
     pub(super) accepted: Vec<Acceptance>,
 }
@@ -68,8 +72,8 @@ impl Demands {
     /// Whether each has a name of its own, which is not `taken` by others, and whether all marks exist.
     pub fn check_names(&self, taken: impl IntoIterator<Item = &'static str>) -> Result<(), SetupError> {
         let mut names: Vec<&str> = taken.into_iter().collect();
-        for property in self.properties() {
-            let name = property.name();
+        let declared = self.declarations.list().iter().map(|declaration| declaration.name.as_str());
+        for name in declared.chain(self.properties().iter().map(|property| property.name())) {
             if names.contains(&name) {
                 return Err(SetupError::PromiseTwice(name.to_owned()));
             }

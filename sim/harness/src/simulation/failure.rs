@@ -69,6 +69,8 @@ pub struct Failure {
     pub(super) diagnosis: Diagnosis,
     /// What would accept it; none for a promise of the bus.
     pub(super) acceptance: Option<Acceptance>,
+    /// The further violations of the drawn plan.
+    pub(super) also_violated: Vec<(String, String)>,
 }
 
 impl fmt::Display for Failure {
@@ -86,6 +88,11 @@ impl fmt::Display for Failure {
             shrunk: self.minimality.map(|minimality| (&self.drawn, minimality)),
             shrink_further: if cfg!(debug_assertions) { DEBUG_BUILD } else { &[] },
             commands: self.commands(),
+            facts: self
+                .also_violated
+                .iter()
+                .map(|(name, message)| ("also broken", format!("{name}: {message}")))
+                .collect(),
             otherwise: self.otherwise.as_ref().map(|(message, file)| (message.as_str(), place(file))),
             picture: Some(self.picture.as_deref().map_err(String::as_str)),
             ..FailureReport::of(&violated, &self.plan)

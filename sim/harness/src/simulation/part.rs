@@ -133,6 +133,7 @@ impl MergedCheck {
         let parked = tally.tested.parked();
         let (mut accepted, mut suspicious) = (tally.cut_short.sentences(), tally.tested.suspicious());
         accepted.extend(tally.tested.workflows.accepted().map(|(_, sentence)| sentence));
+        suspicious.extend_from_slice(verdict.doubts());
         suspicious.extend(tally.tested.workflows.brief_warnings().map(|warning| warning.text));
         Ok(Self {
             test: whole.test,

@@ -13,6 +13,7 @@ use dacapo_core::{
     trace::{Record, What},
 };
 use dacapo_properties::{Property, Verdict, Violation};
+use dacapo_service::invariants::Reading;
 
 use super::{Always, Eventually};
 use crate::intern;
@@ -81,6 +82,12 @@ impl Rule {
         new
     }
 
+    fn reading(&self, first: Option<&EventType>) -> Reading {
+        let mut reading = Reading::default();
+        reading.types.insert(self.name.to_owned(), self.types.iter().chain(first).map(EventType::to_string).collect());
+        reading
+    }
+
     fn broken(&self, step: u64, message: String, earlier_step: u64) -> Verdict {
         let steps = if earlier_step == step { Vec::new() } else { vec![earlier_step] };
         Err(Box::new(Violation { property: self.name, sentence: self.sentence, step, message, steps }))
@@ -139,6 +146,10 @@ impl Property for FollowedBy {
         Ok(())
     }
 
+    fn reading(&self) -> Option<Reading> {
+        Some(self.rule.reading(Some(&self.first)))
+    }
+
     fn finish(&mut self) -> Verdict {
         let Some((key, step)) = self.open.values().next() else { return Ok(()) };
         let followers: Vec<&str> = self.rule.types.iter().map(EventType::as_str).collect();
@@ -185,6 +196,10 @@ impl Property for AtMostOne {
             }
         }
         Ok(())
+    }
+
+    fn reading(&self) -> Option<Reading> {
+        Some(self.rule.reading(None))
     }
 
     fn checks(&self) -> u64 {

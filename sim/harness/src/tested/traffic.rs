@@ -27,6 +27,9 @@ const ROUTES_MAX: usize = 500;
 /// So many routes that differ in one segment only are taken for one.
 const SIBLINGS: usize = 4;
 
+/// Fewer refusals of a route may be chance.
+const REFUSALS_TO_DOUBT: u64 = 10;
+
 /// In the place of a status. It is a key in stored JSON, and is printed as "no response".
 const NO_ANSWER: &str = "no answer";
 
@@ -115,6 +118,25 @@ impl Traffic {
                 "no two requests ever overlapped, so no race could show; {remedy}, and let them ask at the same time"
             )
         })
+    }
+
+    /// Names the routes that have refused every request.
+    pub(super) fn never_succeeded(&self, untested: &[String]) -> Vec<String> {
+        let mut sentences = Vec::new();
+        for (route, statuses) in folded(&self.answers) {
+            let refusals = || statuses.iter().filter(|(status, _)| status.starts_with('4'));
+            if let Some((status, _)) = refusals().max_by_key(|(_, times)| **times)
+                && let [service, method, path] = route.splitn(3, ' ').collect::<Vec<_>>()[..]
+                && refusals().map(|(_, times)| times).sum::<u64>() >= REFUSALS_TO_DOUBT
+                && !statuses.keys().any(|status| status.starts_with(['2', '3']))
+                && !super::is_exempt(untested, path)
+            {
+                let sentence =
+                    format!("the route {method} {path} of {service} never succeeded; most requests got {status}");
+                sentences.push(readable(&sentence).into_owned());
+            }
+        }
+        sentences
     }
 
     pub(super) fn not_ready(&self) -> impl Iterator<Item = String> {

@@ -47,6 +47,7 @@ pub(super) fn mask_run(recorded: &mut Recorded, hosts: &[HostSpec], plan: &Parse
     if let Some(violation) = &mut recorded.violation {
         violation.message = without(&violation.message, &known);
     }
+    recorded.reached.rewrite_violations(&|message| without(message, &known));
     known.extend(path_tokens(&recorded.records, hosts).into_iter().take(PATH_TOKENS_MAX));
     for record in &mut recorded.records {
         mask_record(&mut record.what, &known);

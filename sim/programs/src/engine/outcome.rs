@@ -38,8 +38,9 @@ impl<S: Scenario> Engine<S> {
     /// Makes a run whose records the scenario's properties see. The recorder still takes more.
     pub(crate) fn run(&self, request: &RunRequest, options: &RunOptions, calls: &mut Calls) -> (Run, Recorder) {
         let judge = self.judge(&request.plan);
-        let mut recorder =
-            Recorder::new(judge, options.keep, options.until, options.tamper.clone()).tapped_by(options.tap.clone());
+        let mut recorder = Recorder::new(judge, options.keep, options.until, options.tamper.clone())
+            .tapped_by(options.tap.clone())
+            .judging_declarations(&self.scenario, &request.plan);
         if request.plan.behaviour().portable {
             recorder.leave_out_directory(&std::env::current_dir().unwrap_or_default());
         }

@@ -15,6 +15,7 @@ use dacapo_harness::{
     simulation::planned,
 };
 use dacapo_properties::{Operation, Property, Scenario, ServiceSpec, scenario::Draw};
+use dacapo_service::invariants::Declarations;
 use dacapo_service::lua::{LuaSettings, LuaWorkload, Script, ScriptError};
 use serde_json::Value;
 
@@ -115,6 +116,10 @@ impl Scenario for LuaScenario {
 
     fn try_inspections(&self, operations: &[Operation], _: u64) -> Result<Vec<Operation>, String> {
         self.asked_at_the_end(operations).map_err(|why| fails("bus:inspect", &why))
+    }
+
+    fn declarations(&self) -> Declarations {
+        self.workload.declarations()
     }
 
     fn properties(&self) -> Vec<Box<dyn Property>> {

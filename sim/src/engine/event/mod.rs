@@ -66,8 +66,9 @@ use crate::{
 pub(crate) fn carry_out(scenario: &dyn Scenario, plan: &Plan, options: &RunOptions) -> Carried {
     let watch = Watch::begin();
     let judge = phases::judge(scenario, plan);
-    let recorder =
-        Recorder::new(judge, options.keep, options.until, options.tamper.clone()).tapped_by(options.tap.clone());
+    let recorder = Recorder::new(judge, options.keep, options.until, options.tamper.clone())
+        .tapped_by(options.tap.clone())
+        .judging_declarations(scenario, plan);
     let mut run = RunLoop::new(scenario, plan, recorder, options);
     let finished = catch_unwind(AssertUnwindSafe(|| run.go(scenario)));
     if finished.is_err() {

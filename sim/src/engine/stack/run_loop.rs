@@ -37,8 +37,9 @@ pub(crate) fn initial_state(
     network: impl FnOnce(Links) -> Box<dyn Sockets>,
 ) -> Arc<RunState> {
     let judge = phases::judge(scenario, plan);
-    let recorder =
-        Recorder::new(judge, options.keep, options.until, options.tamper.clone()).tapped_by(options.tap.clone());
+    let recorder = Recorder::new(judge, options.keep, options.until, options.tamper.clone())
+        .tapped_by(options.tap.clone())
+        .judging_declarations(scenario, plan);
     let chance = Chance::new(plan.seed, options.branch);
     let cast = Cast::of(scenario, plan.settings.customers);
     let instances = cast.services.iter().map(|(service, count)| (service.clone(), *count as u64)).collect();

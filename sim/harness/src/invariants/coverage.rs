@@ -1,0 +1,197 @@
+//! What the invariants of a campaign have judged. None may pass by judging nothing.
+//!
+//! | finding | means |
+//! |---|---|
+//! | a declaration has had no id | inconclusive |
+//! | a type of a declaration never came; all its ids were undecided; an invariant reads a copy of a variable | a gap: inconclusive if strict |
+//! | a type of another invariant never came; a type never had an id; a field was never there | a doubt: a warning |
+//!
+//! A type that is named as untested is no finding.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use dacapo_core::{
+    EventType,
+    bookkeeping::{CALL_REQUESTED, is_bookkeeping},
+    readable::readable,
+};
+use dacapo_picture::words::{count, grouped};
+use dacapo_service::invariants::{Declaration, Reading};
+use serde::{Deserialize, Serialize};
+
+use crate::tested::is_exempt;
+
+/// The sums over one run or many.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Coverage {
+    rows: Vec<Row>,
+    /// The types of all events.
+    types: BTreeSet<String>,
+    reading: Reading,
+    /// The types and paths that the workload leaves out on purpose.
+    pub(crate) untested: Vec<String>,
+}
+
+/// What one declaration has judged. An id counts once in each run.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Row {
+    pub name: String,
+    /// All ids but the forgotten ones.
+    pub ids: u64,
+    pub undecided: u64,
+    /// The ids that are violated or stuck.
+    pub violated: u64,
+    pub forgotten: u64,
+    /// How often each of its types was folded into an id.
+    types: BTreeMap<String, u64>,
+    ends: BTreeSet<String>,
+}
+
+impl Row {
+    pub(super) fn of(declaration: &Declaration) -> Self {
+        let types = declaration.types.iter().map(|it| (it.to_string(), 0)).collect();
+        let ends = declaration.steps().into_iter().flat_map(|steps| &steps.ends).map(EventType::to_string).collect();
+        Self { name: declaration.name.clone(), types, ends, ..Self::default() }
+    }
+
+    pub(super) fn note_type(&mut self, name: &str) {
+        if let Some(events) = self.types.get_mut(name) {
+            *events += 1;
+        }
+    }
+
+    /// `120 ids judged, 3 undecided`
+    pub fn figures(&self) -> String {
+        let judged = count(self.ids.saturating_sub(self.undecided), "id", "ids");
+        let mut parts = vec![format!("{judged} judged, {} undecided", grouped(self.undecided))];
+        for (ids, words) in [(self.violated, "violated"), (self.forgotten, "forgotten")] {
+            parts.extend((ids > 0).then(|| format!("{} {words}", grouped(ids))));
+        }
+        parts.join(", ")
+    }
+}
+
+impl Coverage {
+    pub(super) fn of_run(rows: Vec<Row>, types: BTreeSet<String>, reading: Reading) -> Self {
+        Self { rows, types, reading, untested: Vec::new() }
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+
+    pub(crate) fn has_log(&self) -> bool {
+        !self.types.is_empty()
+    }
+
+    pub(crate) fn add(&mut self, other: &Self) {
+        self.add_reach(other);
+        for (row, more) in self.rows.iter_mut().zip(&other.rows) {
+            row.ids += more.ids;
+            row.undecided += more.undecided;
+            row.violated += more.violated;
+            row.forgotten += more.forgotten;
+        }
+    }
+
+    /// Adds the types and fields of another run, but not its ids.
+    pub(crate) fn add_reach(&mut self, other: &Self) {
+        for more in other.rows.iter().skip(self.rows.len()) {
+            self.rows.push(Row { name: more.name.clone(), ends: more.ends.clone(), ..Row::default() });
+        }
+        for (row, more) in self.rows.iter_mut().zip(&other.rows) {
+            for (name, events) in &more.types {
+                *row.types.entry(name.clone()).or_default() += events;
+            }
+        }
+        self.types.extend(other.types.iter().cloned());
+        self.reading.add(&other.reading);
+        if self.untested.is_empty() {
+            self.untested.clone_from(&other.untested);
+        }
+    }
+
+    pub fn rows(&self) -> &[Row] {
+        &self.rows
+    }
+
+    /// A line for each declaration.
+    pub fn table(&self) -> Vec<String> {
+        let width = self.rows.iter().map(|row| row.name.chars().count()).max().unwrap_or(0);
+        self.rows.iter().map(|row| format!("{:<width$}  {}", row.name, row.figures())).collect()
+    }
+
+    /// The types of the services that no invariant names. It is empty where nothing is declared.
+    pub fn unwatched(&self) -> Vec<&str> {
+        let is_watched = |name: &String| {
+            self.rows.iter().any(|row| row.types.contains_key(name))
+                || self.reading.types.values().any(|types| types.contains(name))
+                || self.reading.mentioned.contains(name)
+        };
+        let unwatched =
+            self.types.iter().filter(|name| !self.rows.is_empty() && is_of_service(name) && !is_watched(name));
+        unwatched.map(String::as_str).collect()
+    }
+
+    /// Names the declarations that have had no id.
+    pub(crate) fn idle(&self) -> Vec<String> {
+        let idle = self.rows.iter().filter(|row| row.types.values().all(|events| *events == 0));
+        let idle = idle.filter(|row| self.missing_types(row).next().is_some());
+        idle.map(|row| format!("`{}` has judged no id", row.name)).collect()
+    }
+
+    pub(crate) fn gaps(&self) -> Vec<String> {
+        let mut sentences = Vec::new();
+        for row in &self.rows {
+            for name in self.missing_types(row).filter(|name| !self.types.contains(*name)) {
+                let role = if row.ends.contains(name) { "the ending " } else { "" };
+                sentences.push(self.never_came(&row.name, role, name));
+            }
+            if row.ids > 0 && row.undecided == row.ids {
+                sentences.push(format!(
+                    "`{}` has left every id undecided; let the workload end some, so that no timer of theirs waits",
+                    row.name
+                ));
+            }
+        }
+        sentences
+    }
+
+    /// These gaps show in a single run, too.
+    pub(crate) fn copies(&self) -> Vec<String> {
+        self.reading.copies()
+    }
+
+    pub(crate) fn doubts(&self) -> Vec<String> {
+        let mut sentences = Vec::new();
+        for row in &self.rows {
+            for name in self.missing_types(row).filter(|name| self.types.contains(*name)) {
+                sentences.push(format!("`{}` has seen no {name}, since `by` gave none of them an id", row.name));
+            }
+        }
+        for (invariant, types) in self.reading.types.iter().filter(|_| self.has_log()) {
+            for name in types.difference(&self.types).filter(|name| !is_exempt(&self.untested, name)) {
+                sentences.push(self.never_came(invariant, "", name));
+            }
+        }
+        sentences.extend(self.reading.slips());
+        sentences.iter().map(|sentence| readable(sentence).into_owned()).collect()
+    }
+
+    /// The types of a declaration that were never folded, and should have been.
+    fn missing_types<'a>(&'a self, row: &'a Row) -> impl Iterator<Item = &'a String> {
+        let missing = row.types.iter().filter(|(name, events)| **events == 0 && !is_exempt(&self.untested, name));
+        missing.map(|(name, _)| name)
+    }
+
+    fn never_came(&self, invariant: &str, role: &str, name: &str) -> String {
+        let real = self.types.iter().filter(|it| is_of_service(it) == is_of_service(name)).cloned().collect();
+        format!("`{invariant}` names {role}{name}, which no run had{}", Reading::hint(name, &real))
+    }
+}
+
+fn is_of_service(name: &str) -> bool {
+    !name.starts_with(CALL_REQUESTED) && EventType::new(name.to_owned()).is_ok_and(|it| !is_bookkeeping(&it))
+}

@@ -1,0 +1,281 @@
+//! Feeds the log of one run to the evaluator, and makes violations of what that finds.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use dacapo_core::{
+    Event, Position,
+    call::Called,
+    readable::readable,
+    trace::{Record, What},
+    underway,
+};
+use dacapo_picture::words::clipped;
+use dacapo_properties::{Judged, Known, Verdict, Violation, log::Log};
+use dacapo_service::invariants::{Declaration, Declarations, Evaluator, InMemory, Notice, Objection, Reading};
+use serde::{Deserialize, Serialize};
+
+use super::{Coverage, Row, pending::Pending};
+use crate::{
+    Plan,
+    acceptance::{Acceptance, pattern},
+    campaign::properties,
+    engine::panics,
+    intern,
+    mistake::MISTAKE,
+};
+
+const MESSAGE_CHARS_MAX: usize = 400;
+
+/// So many further kinds of violations are told of each invariant.
+const KINDS_MAX: usize = 3;
+
+/// A violation names the commits of so many of its id's last events.
+const STEPS_MAX: usize = 12;
+
+/// Violations that do not count in a plan. They are accepted, and the plan is about another one.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct PassedOver {
+    pub property: String,
+    /// A pattern, as in an acceptance.
+    pub message: String,
+}
+
+/// An id that has violated a declaration, or is stuck.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Breach {
+    pub(crate) violation: Violation,
+    /// The place of the declaration in its list.
+    pub(crate) declaration: usize,
+    pub(crate) id: String,
+    /// The line that has objected, or else that of the declaration.
+    pub(crate) line: String,
+    /// The id's events so far, in the log of that moment. Unless the id is stuck, the last one is the violation.
+    pub(crate) events: Vec<Position>,
+}
+
+/// What the invariants say of a run.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Judgement {
+    pub(crate) coverage: Coverage,
+    /// The breach that is the run's violation, if one is.
+    pub(crate) first: Option<Breach>,
+    /// The other violations, each of another kind.
+    pub(crate) others: Vec<Violation>,
+}
+
+impl Judgement {
+    /// The property and the message of each further violation that is not accepted.
+    pub(crate) fn also_violated(&self, plan: &Plan, accepted: &[Acceptance]) -> Vec<(String, String)> {
+        let (mut lines, mut told) = (Vec::new(), BTreeMap::new());
+        for Violation { property, message, .. } in &self.others {
+            let kinds: &mut usize = told.entry(property).or_default();
+            if *kinds < KINDS_MAX && !accepted.iter().any(|it| it.fits(plan, property, message)) {
+                *kinds += 1;
+                lines.push(((*property).to_owned(), readable(message.lines().next().unwrap_or_default()).into_owned()));
+            }
+        }
+        lines
+    }
+}
+
+pub(crate) struct RunJudge {
+    evaluator: Evaluator,
+    memory: InMemory,
+    passed_over: Vec<PassedOver>,
+    /// The events of each declaration and id.
+    trails: BTreeMap<(usize, String), Vec<Position>>,
+    folded: usize,
+    /// The store held the log up to here when the run began.
+    past: Position,
+    rows: Vec<Row>,
+    types: BTreeSet<String>,
+    calls: Vec<Called>,
+    breaches: Vec<Breach>,
+    /// The ids that have had a violation, also one that is passed over.
+    violated: BTreeSet<(usize, String)>,
+}
+
+impl RunJudge {
+    pub(crate) fn new(declarations: Declarations, passed_over: Vec<PassedOver>) -> Self {
+        Self {
+            rows: declarations.list().iter().map(Row::of).collect(),
+            evaluator: Evaluator::new(declarations),
+            memory: InMemory::default(),
+            passed_over,
+            trails: BTreeMap::new(),
+            folded: 0,
+            past: Position::ZERO,
+            types: BTreeSet::new(),
+            calls: Vec::new(),
+            breaches: Vec::new(),
+            violated: BTreeSet::new(),
+        }
+    }
+
+    /// Takes a record that `known` has taken. Only a mistake is an error.
+    pub(crate) fn observe(&mut self, known: &Known, record: &Record) -> Verdict {
+        let log = known.log();
+        match &record.what {
+            _ if known.has_lost_writes() => Ok(()),
+            What::Called { called } => {
+                self.calls.push(Called::clone(called));
+                Ok(())
+            }
+            What::LogReplaced { .. } => {
+                self.evaluator = Evaluator::new(self.evaluator.declarations().clone());
+                (self.memory, self.trails, self.folded) = Default::default();
+                underway::repeating(|| self.fold(log, None))
+            }
+            What::Found { .. } if known.replacements() == 0 => {
+                self.past = log.end();
+                self.fold(log, None)
+            }
+            What::CommitDurable { .. } | What::Found { .. } => self.fold(log, Some(record.step)),
+            _ => Ok(()),
+        }
+    }
+
+    /// Judges the ids at rest. Only a mistake is an error.
+    pub(crate) fn finish(&mut self, known: &Known) -> Verdict {
+        if self.rows.is_empty() || known.has_lost_writes() {
+            return Ok(());
+        }
+        let mistakes = panics::unwatched(|| self.evaluator.settle(&mut self.memory));
+        if let Some(Notice { declaration, id, objection: Some(mistake), .. }) = mistakes.first() {
+            let state = &self.memory.entries[&(*declaration, id.clone())].state;
+            return self.mistake(*declaration, mistake, &format!("the state {state} of {id}"));
+        }
+        let (log, mut pending, mut stuck) = (known.log(), None, Vec::new());
+        for (whose, entry) in &self.memory.entries {
+            let Some(unsatisfied) = entry.unsatisfied.as_ref().filter(|_| !self.violated.contains(whose)) else {
+                continue;
+            };
+            let pending = pending.get_or_insert_with(|| Pending::of(log));
+            let mut events = self.trails[whose].iter().filter_map(|position| log.at(*position));
+            if entry.position <= self.past || events.any(|it| pending.concerns(&it.event)) {
+                self.rows[whose.0].undecided += 1;
+            } else {
+                stuck.push((entry.position, whose.clone(), unsatisfied.clone()));
+            }
+        }
+        stuck.sort_by_key(|(position, ..)| *position);
+        for (_, whose, unsatisfied) in stuck {
+            self.accuse(log, whose, &unsatisfied.message, unsatisfied.line, 0);
+        }
+        Ok(())
+    }
+
+    /// Folds the events that are new. Without a step, they are not accused.
+    fn fold(&mut self, log: &Log, step: Option<u64>) -> Verdict {
+        while let Some(event) = log.entries().get(self.folded).map(|entry| &*entry.event) {
+            self.folded += 1;
+            let name = event.event_type.as_str();
+            let notices = panics::unwatched(|| self.evaluator.observe(&mut self.memory, event));
+            if !self.types.contains(name) {
+                self.types.insert(name.to_owned());
+            }
+            for Notice { declaration, id, objection, .. } in notices {
+                self.rows[declaration].note_type(name);
+                self.trails.entry((declaration, id.clone())).or_default().push(event.position);
+                match (objection, step) {
+                    (Some(mistake), _) if mistake.is_mistake => {
+                        return self.mistake(declaration, &mistake, &told(event));
+                    }
+                    (Some(it), Some(step)) => self.accuse(log, (declaration, id), &it.message, it.line, step),
+                    _ => {}
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn accuse(&mut self, log: &Log, whose: (usize, String), why: &str, line: Option<String>, step: u64) {
+        let (events, (place, id)) = (self.trails[&whose].clone(), whose.clone());
+        self.rows[place].violated += u64::from(self.violated.insert(whose));
+        let message = if why.starts_with(&format!("{id} ")) { why.to_owned() } else { format!("{id}: {why}") };
+        let message = readable(&clipped(&message, MESSAGE_CHARS_MAX)).into_owned();
+        let declaration = self.declaration(place);
+        let covers = |it: &PassedOver| it.property == declaration.name && pattern::matches(&it.message, &message);
+        if self.passed_over.iter().any(covers) {
+            return;
+        }
+        let mut steps: Vec<u64> = events.iter().filter_map(|it| Some(log.at(*it)?.durable.step)).collect();
+        steps.dedup();
+        steps.retain(|earlier| *earlier != step);
+        steps.drain(..steps.len().saturating_sub(STEPS_MAX));
+        let (property, sentence) = words(declaration);
+        let line = line.unwrap_or_else(|| declaration.line.clone());
+        let violation = Violation { property, sentence, step, message, steps };
+        self.breaches.push(Breach { violation, declaration: place, id, line, events });
+    }
+
+    fn declaration(&self, place: usize) -> &Declaration {
+        &self.evaluator.declarations().list()[place]
+    }
+
+    fn mistake(&self, place: usize, mistake: &Objection, argument: &str) -> Verdict {
+        let Declaration { name, line, .. } = self.declaration(place);
+        let (line, argument) = (mistake.line.as_ref().unwrap_or(line), clipped(argument, MESSAGE_CHARS_MAX));
+        let message = format!(
+            "the invariant `{name}` has a mistake: {line}: {}; correct it\n  It was called with: {}",
+            readable(&mistake.message),
+            readable(&argument)
+        );
+        Err(Box::new(Violation { property: MISTAKE, sentence: "", step: 0, message, steps: Vec::new() }))
+    }
+
+    /// Ends the run. Its violation becomes the earliest of all, and each declaration joins the judged properties.
+    pub(crate) fn conclude(
+        mut self,
+        mut reading: Reading,
+        violation: &mut Option<Box<Violation>>,
+        judged: &mut Vec<Judged>,
+    ) -> Judgement {
+        for ((place, _), entry) in &self.memory.entries {
+            let row = &mut self.rows[*place];
+            if entry.is_forgotten { row.forgotten += 1 } else { row.ids += 1 }
+        }
+        let declarations = self.evaluator.declarations();
+        for (declaration, row) in declarations.list().iter().zip(&self.rows) {
+            let (name, sentence) = words(declaration);
+            judged.push(Judged {
+                name,
+                sentence,
+                source: intern(&declaration.line),
+                checks: row.ids,
+                sometimes: Vec::new(),
+            });
+        }
+        reading.add(&declarations.reading(&self.calls));
+
+        let mut kinds = BTreeSet::new();
+        self.breaches
+            .retain(|it| kinds.insert((it.declaration, pattern::of(&it.violation.message.replace(&it.id, "")))));
+        let mut breaches = self.breaches.into_iter().peekable();
+        let first = breaches.next_if(|it| violation.as_deref().is_none_or(|other| comes_first(&it.violation, other)));
+        let displaced = first.as_ref().and_then(|first| violation.replace(Box::new(first.violation.clone())));
+        let others = displaced.map(|it| *it).into_iter().chain(breaches.map(|it| it.violation)).collect();
+        Judgement { coverage: Coverage::of_run(self.rows, self.types, reading), first, others }
+    }
+}
+
+/// At the same step, a built-in property comes first. A service that hangs explains a stuck id, for example.
+fn comes_first(declared: &Violation, other: &Violation) -> bool {
+    if other.property == MISTAKE {
+        false
+    } else if declared.step == other.step {
+        properties::named(other.property).is_none()
+    } else {
+        declared.step > 0
+    }
+}
+
+fn words(declaration: &Declaration) -> (&'static str, &'static str) {
+    (intern(&declaration.name), intern(&format!("the invariant {} holds for each id", declaration.name)))
+}
+
+fn told(Event { event_type, key, version, data, .. }: &Event) -> String {
+    format!("{event_type} on {key}@{version} {}", data.as_str())
+}

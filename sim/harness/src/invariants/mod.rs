@@ -1,0 +1,22 @@
+//! How a simulation judges [declared workflows and invariants](dacapo_service::invariants).
+//!
+//! * A violation of one does not end its run, so a wrong invariant hides no other. The earliest is the run's violation.
+//! * At the end, an unsatisfied id is *stuck*. It is *undecided* instead if work for it is pending; `within` is ignored.
+//! * After a restore, the present log is folded anew. What a run finds in its store is folded, and never accused.
+//! * A mistake in a function makes the run unusable.
+//!
+//! | module | content |
+//! |---|---|
+//! | `judge` | follows the log of one run |
+//! | `pending` | the work that is left at its end |
+//! | `coverage` | what the invariants of a campaign have judged, and what they have not |
+
+mod coverage;
+mod judge;
+mod pending;
+
+pub(crate) use self::judge::{Judgement, RunJudge};
+pub use self::{
+    coverage::{Coverage, Row},
+    judge::PassedOver,
+};
