@@ -26,6 +26,8 @@ bus:inspect(function()
   return { { service = "orders", path = "/orders" }, { service = "payments", path = "/charges" } }
 end)
 
+require("invariants")
+
 local STATUSES = { OrderPlaced = "placed", PaymentBegun = "charging", OrderPaid = "paid", OrderCancelled = "cancelled" }
 
 -- The status of each order by the log, and how many orders there are.

@@ -16,8 +16,11 @@ use crate::{
 const SERVICE: &[(&str, &str)] = &[
     ("services/NAME.lua", include_str!("service/service.lua")),
     ("workload.lua", include_str!("service/workload.lua")),
+    ("invariants.lua", include_str!("service/invariants.lua")),
     ("README.md", include_str!("service/README.md")),
 ];
+
+const INVARIANTS_ON_BUS: &str = concat!(include_str!("service/invariants.lua"), include_str!("on_bus/invariants.lua"));
 
 const PYTHON_SERVICE: &[(&str, &str)] = &[
     ("service.py", include_str!("python/service.py")),
@@ -25,6 +28,7 @@ const PYTHON_SERVICE: &[(&str, &str)] = &[
     ("e2e.py", include_str!("python/e2e.py")),
     ("test_service.py", include_str!("python/test_service.py")),
     ("workload.lua", concat!(include_str!("python/flags.lua"), include_str!("on_bus/workload.lua"))),
+    ("invariants.lua", INVARIANTS_ON_BUS),
     ("README.md", concat!(include_str!("python/README.md"), include_str!("on_bus/README.md"))),
 ];
 
@@ -38,6 +42,7 @@ const TYPESCRIPT_SERVICE: &[(&str, &str)] = &[
     (".npmrc", "install-links=false\n"),
     ("tsconfig.json", include_str!("typescript/tsconfig.json")),
     ("workload.lua", concat!(include_str!("typescript/flags.lua"), include_str!("on_bus/workload.lua"))),
+    ("invariants.lua", INVARIANTS_ON_BUS),
     ("README.md", concat!(include_str!("typescript/README.md"), include_str!("on_bus/README.md"))),
 ];
 

@@ -127,6 +127,9 @@ pub(super) fn xml(report: &Report) -> String {
 }
 
 fn flaw_of_property(property: &Property) -> Option<Flaw> {
+    if property.is_also_broken && property.violations == 0 {
+        return Some(Flaw::new("failure", "it is also broken, in a run that has failed for another property", ""));
+    }
     if let Some((reason, _)) = property.accepted.last() {
         let text: String = property.accepted.iter().flat_map(|(_, sentence)| [sentence.as_str(), "\n"]).collect();
         return Some(Flaw::new("skipped", format!("accepted: {reason}"), text));

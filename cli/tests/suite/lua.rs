@@ -191,7 +191,7 @@ fn a_newcomer_finds_the_first_bug() {
     let found = run(&shop, &simulated);
     let said = stdout(&found);
     assert_eq!(code(&found), 1, "{said}{}", stderr(&found));
-    for words in ["VIOLATED no_shelf_is_below_zero", "workload.lua:", "sent at shop.lua:", "replay bug-"] {
+    for words in ["VIOLATED no_shelf_is_below_zero", "invariants.lua:", "shop.lua:", "replay bug-"] {
         assert!(said.contains(words), "{words}: {said}");
     }
     let again = said.lines().find(|line| line.contains("replay ")).expect("says how to run it again");

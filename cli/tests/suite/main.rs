@@ -21,6 +21,7 @@ mod fuzz;
 mod guarded;
 mod hold;
 mod images;
+mod invariants;
 mod judging;
 mod kill9;
 mod languages;

@@ -25,7 +25,7 @@ mod invariant;
 mod observed;
 mod reading;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 mod workflow;
 
 #[cfg(feature = "lua")]

@@ -179,7 +179,9 @@ fn call(
     arguments: impl FnOnce(&Lua) -> mlua::Result<MultiValue>,
 ) -> Result<MultiValue, Objection> {
     judging::call(vm, handler, time, arguments).map_err(|judging::Objection { sentence, is_mistake }| {
-        let (line, said) = split_place(&sentence, ": ").unwrap_or((&handler.line, &sentence));
+        // A message may begin like a place, as with a time of day.
+        let place = split_place(&sentence, ": ").filter(|(place, _)| place.contains(".lua:"));
+        let (line, said) = place.unwrap_or((&handler.line, &sentence));
         let message =
             if said == "assertion failed!" { format!("the assertion at {line} fails") } else { said.to_owned() };
         Objection { message, is_mistake, line: Some(line.to_owned()) }
