@@ -1,19 +1,16 @@
--- A file counts as clean only if its last revision is indexed.
-do
-  local keys = {}
-  bus:invariant("clean_files_are_indexed", function(event)
-    local key, data = event.key, event.data
-    if not key then return end
-    keys[key] = keys[key] or { saved = {}, indexed = {} }
-    local seen = keys[key]
-    if event.type == "FileSaved" then
-      seen.saved[data.path] = data.revision
-    elseif event.type == "FilesIndexed" then
-      for path, file in pairs(data.files) do seen.indexed[path] = file.revision end
-    elseif event.type == "SyncEnded" then
-      for _, path in ipairs(data.clean) do
-        if seen.saved[path] ~= seen.indexed[path] then return false, key .. ": the last change of " .. path .. " is never indexed" end
-      end
+bus:invariant("index_ends_as_folder", {
+  start = { saved = {}, indexed = {} },
+  on = {
+    FileSaved = function(state, event) state.saved[event.data.path] = event.data.content end,
+    FilesIndexed = function(state, event)
+      for path, file in pairs(event.data.files) do state.indexed[path] = file.content end
+    end,
+  },
+  at_rest = function(state)
+    for path, content in pairs(state.saved) do
+      assert(state.indexed[path] == content, ("%s is indexed as '%s', not '%s'"):format(path, state.indexed[path], content))
     end
-  end)
-end
+  end,
+})
+
+bus:workflow("syncs_end_one_at_a_time", { begins = "SyncBegan", ends = "SyncEnded", next = { SyncBegan = "SyncEnded" }, repeats = true })

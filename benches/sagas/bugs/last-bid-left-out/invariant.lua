@@ -1,10 +1,28 @@
--- The highest accepted bid wins.
-do
-  local highest = {}
-  bus:invariant("highest_bid_wins", function(event)
-    if event.type == "BidAccepted" then highest[event.key] = math.max(highest[event.key] or 0, event.data.price) end
-    if event.type == "AuctionClosed" and event.data.price < (highest[event.key] or 0) then
-      return false, event.key .. " went for " .. event.data.price .. " despite a bid of " .. highest[event.key]
-    end
-  end)
-end
+bus:workflow("auctions_close_for_good", {
+  begins = "AuctionOpened",
+  ends = "AuctionClosed",
+  next = { BidAccepted = { "BidAccepted", "AuctionClosed" } },
+})
+
+bus:invariant("best_bid_wins", {
+  start = { bids = {} },
+  on = {
+    BidAccepted = function(state, event)
+      state.best = math.max(state.best or 0, event.data.price)
+      state.bids[event.data.bidder] = event.data.price
+    end,
+    AuctionClosed = function(state, event)
+      local bidder, price = event.data.bidder, event.data.price
+      assert(price == state.best and state.bids[bidder] == state.best, ("%s wins with %s, the best is %s"):format(bidder, price, state.best))
+    end,
+  },
+})
+
+bus:invariant("one_bid_each", {
+  on = {
+    BidAccepted = function(bidders, event)
+      assert(not bidders[event.data.bidder], event.data.bidder .. " bids twice")
+      bidders[event.data.bidder] = true
+    end,
+  },
+})

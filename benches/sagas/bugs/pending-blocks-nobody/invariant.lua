@@ -1,21 +1,26 @@
--- Confirmed bookings of one bike have no day in common.
-do
-  local bikes = {}
-  bus:invariant("one_rider_a_day", function(event)
-    local key, data = event.key, event.data
-    if event.type == "BookingBegun" then
-      bikes[key] = bikes[key] or {}
-      bikes[key][data.booking] = { first = data.first, last = data.last }
-    elseif event.type == "BookingCancelled" then
-      bikes[key][data.booking] = nil
-    elseif event.type == "BookingConfirmed" then
-      local new = bikes[key][data.booking]
-      for id, other in pairs(bikes[key]) do
-        if other.confirmed and other.first <= new.last and new.first <= other.last then
-          return false, key .. " is promised to " .. id .. " and " .. data.booking
-        end
-      end
-      new.confirmed = true
-    end
-  end)
+local function take(state, event)
+  local booking = tostring(event.data.booking)
+  local mine = state.days[booking] or event.data
+  state.days[booking], state.living[booking] = mine, mine
+  for other, days in pairs(state.living) do
+    assert(other == booking or days.last < mine.first or days.first > mine.last, booking .. " overlaps " .. other)
+  end
 end
+
+local function free(state, event) state.living[tostring(event.data.booking)] = nil end
+
+bus:invariant("no_double_booking", {
+  start = { days = {}, living = {} },
+  on = { BookingBegun = take, BookingConfirmed = take, BookingCancelled = free, BookingLapsed = free },
+})
+
+bus:workflow("booking_life_cycle", {
+  by = function(event) return event.key .. " booking " .. event.data.booking end,
+  begins = "BookingBegun",
+  ends = { "BookingLapsed", "BookingCancelled" },
+  waits_after = "BookingConfirmed",
+  next = {
+    BookingBegun = { "BookingConfirmed", "BookingLapsed", "BookingCancelled" },
+    BookingConfirmed = "BookingCancelled",
+  },
+})

@@ -1,14 +1,33 @@
--- In the end, each balance is the sum of the account's lines in the ledger.
-bus:at_the_end("balances_match_the_ledger", function(events)
-  local gaps = {}
-  for _, event in ipairs(events) do
-    if event.type == "EntryPosted" then
-      for account, change in pairs(event.data.lines) do gaps[account] = (gaps[account] or 0) + change end
-    elseif event.type == "BalanceChanged" then
-      gaps[event.key] = (gaps[event.key] or 0) - event.data.change
-    end
-  end
-  for account, gap in pairs(gaps) do
-    if gap ~= 0 then return false, account .. " differs from the ledger by " .. gap end
-  end
-end)
+bus:invariant("balance_is_sum_of_entries", {
+  by = function(event)
+    if event.type == "BalanceChanged" then return event.key end
+    local accounts = {}
+    for account in pairs(event.data.lines) do table.insert(accounts, account) end
+    return accounts
+  end,
+  start = { off = 0 },
+  on = {
+    EntryPosted = function(state, event, account) state.off = state.off - event.data.lines[account] end,
+    BalanceChanged = function(state, event) state.off = state.off + event.data.change end,
+  },
+  at_rest = function(state) assert(state.off == 0, "is off by " .. state.off) end,
+})
+
+bus:invariant("posted_once", {
+  on = {
+    EntryPosted = function(state)
+      assert(not state.is_posted, "is posted twice")
+      state.is_posted = true
+    end,
+  },
+})
+
+bus:invariant("entry_changes_account_once", {
+  on = {
+    BalanceChanged = function(counted, event)
+      local entry = tostring(event.data.entry)
+      assert(not counted[entry], entry .. " counts twice")
+      counted[entry] = true
+    end,
+  },
+})
