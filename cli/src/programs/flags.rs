@@ -102,7 +102,7 @@ pub(crate) struct ProgramArguments {
     /// compare the result with baseline runs. Each such run is a trial.
     ///
     /// Without --compose or --program, the services are those of this directory's compose files.
-    #[arg(long, value_name = "COMMAND", conflicts_with_all = ["client", "workload"])]
+    #[arg(long, value_name = "COMMAND", conflicts_with = "client")]
     pub(crate) test: Option<String>,
     /// Treat this route of the test as a read, such as `"POST /report"`; repeatable
     #[arg(long, value_name = "ROUTE")]

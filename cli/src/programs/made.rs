@@ -241,6 +241,11 @@ fn made(named: &Programs) -> anyhow::Result<Made> {
             "the trials of a test have no rolling update; use --former with --workload or --client",
         ));
     }
+    if has_test && workload.is_some() && arguments.with_bus.is_none() {
+        return Err(Usage::error(
+            "--test cannot be used with --workload, unless that gives invariants to --with-bus; leave one of them out",
+        ));
+    }
     // The clients of a compose file do not run beside a test.
     checkers.retain(|_| !has_test);
     let mut forbidden: BTreeSet<Warning> = compose.iter().flat_map(Compose::forbidden).copied().collect();

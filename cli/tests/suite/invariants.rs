@@ -23,6 +23,8 @@ end)
 "#;
 
 const ORDER: &str = "bus:workflow('order', { begins = 'Placed', ends = 'Shipped' })\n";
+/// It fails for a state that a violation has left half changed.
+const FOLLOWS: &str = "Shipped = function(state) return state.count > 0 end";
 const SIM: &str = "sim --profile calm --lasting 2s --seeds 2 --no-shrink -j1";
 
 fn shop(name: &str, orders: u32, invariants: &str) -> Scratch {
@@ -64,7 +66,9 @@ fn an_id_is_stuck_only_if_nothing_waits_for_it_also_where_time_passes() {
 
 #[test]
 fn a_wrong_invariant_hides_no_other_even_if_it_is_accepted() {
-    let both = format!("{ORDER}bus:invariant('wrong', {{ on = {{ Placed = function() error('is placed') end }} }})\n");
+    let both = format!(
+        "{ORDER}bus:invariant('wrong', {{ on = {{ Placed = function() error('is placed') end, {FOLLOWS} }} }})\n"
+    );
     says(&shop("invariants-both", 3, &both), SIM, 1, &["VIOLATED wrong", "also broken order: order-3: stuck"]);
     let accepted = both + r#"-- accept: { "property": "wrong", "message": "order-*: is placed", "reason": "known" }"#;
     let project = shop("invariants-accepted", 3, &accepted);
@@ -95,6 +99,7 @@ fn what_judges_nothing_is_named_and_only_some_of_it_keeps_a_campaign_from_passin
         ("bus:at_most_one('once', 'Placed', 'Shiped')", [0, 0], "`once` names Shiped"),
         ("bus:invariant('f', function(event) return event.type ~= 'Shiped' end)", [0, 0], "`f` names Shiped"),
         ("bus:at_the_end('f', function() assert(charges == 0) end)", [0, 3], "own copy of `charges`"),
+        ("bus:at_the_end('f', function(_, _, mocks) print(mocks.bank[1].efect) end)", [0, 0], "mocks.bank[].efect"),
         (closed, [0, 0], "GET /closed of shop never succeeded"),
     ] {
         let project = shop("invariants-in-vain", 2, invariants);

@@ -64,6 +64,13 @@ impl Reading {
         self.written.extend(other.written.iter().cloned());
     }
 
+    /// Takes the fields out that are absent on purpose.
+    pub fn excuse(&mut self, is_meant: impl Fn(&str) -> bool) {
+        for fields in self.fields.values_mut().flat_map(BTreeMap::values_mut) {
+            fields.missed.retain(|path| !is_meant(path));
+        }
+    }
+
     /// Names the fields that were read and never there, and those that are never read.
     pub fn slips(&self) -> Vec<String> {
         let mut sentences = BTreeSet::new();
@@ -97,7 +104,7 @@ impl Reading {
                      or use the third argument of bus:at_the_end"
                 )
             };
-            sentences.entry((reader, number)).or_insert(sentence);
+            sentences.entry((reader, name)).or_insert(sentence);
         }
         sentences.into_values().collect()
     }

@@ -82,8 +82,8 @@ struct Options<'a> {
 impl<'a> Options<'a> {
     fn take(lua: &'a Lua, arguments: &mut Arguments<'_>, known: &[&str]) -> mlua::Result<Self> {
         let name = arguments.text()?;
-        if name.is_empty() || name.len() > 100 || name.contains(char::is_control) {
-            return fail(lua, "the name of an invariant has 1 to 100 bytes, and no control character");
+        if name.is_empty() || name.len() > 100 || name.contains(char::is_control) || name.contains(['/', '\\']) {
+            return fail(lua, "the name of an invariant has 1 to 100 bytes, and no slash or control character");
         }
         let options = match arguments.value() {
             LuaValue::Table(table) => Self { lua, name, table },

@@ -2,7 +2,7 @@
 //!
 //! * Each function of a workload runs in its own interpreter, with its own copy of the script's variables.
 //! * An invariant that uses a variable which another function writes sees nothing of that. Only runs show who writes.
-//! * That is harmless if both use the variable only through the same helpers: the invariant then counts for itself.
+//! * That is harmless if two invariants use it only through the same helpers: each then counts for itself.
 //! * A declared form may keep nothing in variables, since a real log is judged in parts.
 
 use std::sync::Arc;
@@ -115,15 +115,17 @@ impl Survey {
 impl Party {
     fn shared_with(&self, writer: &Self, variables: &Variables) -> Vec<SharedVariable> {
         let mut shared = Vec::new();
-        for (number, own_closures) in &self.uses.variables {
-            let Some(closures) = writer.uses.variables.get(number) else { continue };
-            if !closures.is_subset(own_closures) || (self.name == DECLARED && writer.name == DECLARED) {
+        let may_be_own = self.invariant.is_some() && (writer.invariant.is_some() || writer.name == WORKLOAD);
+        for number in self.uses.variables.keys() {
+            let [own, others] = [self, writer].map(|party| variables.closures(&party.uses, *number));
+            let is_harmless = others.is_empty() || (may_be_own && others.is_subset(&own));
+            if !is_harmless {
                 shared.push(SharedVariable {
                     reader: self.name.clone(),
                     name: variables.name(*number).to_owned(),
                     number: *number,
                     writer: writer.name.clone(),
-                    may_be_own: self.invariant.is_some() && (writer.invariant.is_some() || writer.name == WORKLOAD),
+                    may_be_own,
                 });
             }
         }
@@ -196,10 +198,11 @@ impl AuditedFunction {
         ask(vm, handler, time, |lua: &Lua| {
             let list = lua.create_table()?;
             for event in events {
-                list.raw_push(fields.of(name, "").data_of_event(lua, event)?)?;
+                list.raw_push(fields.of(name, "").event(lua, event)?)?;
             }
             value::mark_as_list(lua, &list)?;
-            (list, value::to_lua(lua, &responses.into())?, value::to_lua(lua, mocks)?).into_lua_multi(lua)
+            (list, value::to_lua(lua, &responses.into())?, fields.of(name, "mocks").mocks(lua, mocks)?)
+                .into_lua_multi(lua)
         })
     }
 

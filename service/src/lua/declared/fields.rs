@@ -34,7 +34,8 @@ pub(super) struct FieldWatch {
 /// One argument of a function.
 pub(super) struct Root {
     survey: Arc<Survey>,
-    is_state: bool,
+    /// How paths begin: `event`, `state` or `mocks`.
+    name: &'static str,
     place: Place,
 }
 
@@ -52,7 +53,7 @@ impl FieldWatch {
     }
 
     pub(super) fn of(&mut self, invariant: &str, function: &str) -> &mut Root {
-        let new = || Root { survey: Arc::clone(&self.survey), is_state: false, place: Place::default() };
+        let new = || Root { survey: Arc::clone(&self.survey), name: "event", place: Place::default() };
         entry(entry(&mut self.roots, invariant, BTreeMap::new), function, new)
     }
 
@@ -60,10 +61,10 @@ impl FieldWatch {
         for (invariant, roots) in &self.roots {
             for (function, root) in roots {
                 let mut fields = Fields::default();
-                root.place.list(if root.is_state { "state" } else { "event" }, &mut fields);
+                root.place.list(root.name, &mut fields);
                 reading.fields.entry(invariant.clone()).or_default().insert(function.clone(), fields);
                 for name in root.place.present.keys() {
-                    if root.is_state && self.survey.words.is_only_assigned(name) {
+                    if root.name == "state" && self.survey.words.is_only_assigned(name) {
                         reading.unread.insert((invariant.clone(), format!("state.{name}")));
                     }
                 }
@@ -80,6 +81,11 @@ impl Root {
         Ok(table)
     }
 
+    pub(super) fn mocks(&mut self, lua: &Lua, mocks: &Value) -> mlua::Result<LuaValue> {
+        self.name = "mocks";
+        self.event(lua, mocks)
+    }
+
     /// Watches only the data, for a function that gets other things besides events.
     pub(super) fn data_of_event(&mut self, lua: &Lua, event: &Value) -> mlua::Result<LuaValue> {
         let table = value::to_lua(lua, event)?;
@@ -92,7 +98,7 @@ impl Root {
 
     /// Makes the table of a state, whose top level is watched.
     pub(super) fn state(&mut self, lua: &Lua, state: &Value) -> mlua::Result<LuaValue> {
-        self.is_state = true;
+        self.name = "state";
         let table = value::to_lua(lua, state)?;
         if let (Value::Object(_), LuaValue::Table(table)) = (state, &table) {
             self.place.watch_absent(lua, &self.survey, table)?;

@@ -194,6 +194,7 @@ fn verdict_of(handler: &Handler, mut returned: MultiValue, state: Option<&LuaVal
         // `return state.paid, "is not paid"` means a violation, although a missing field is nil.
         (Some(LuaValue::Boolean(false) | LuaValue::Nil), Some(LuaValue::String(why))) => why.to_string_lossy(),
         (Some(LuaValue::Boolean(false)), _) => format!("the function at {} returns false", handler.line),
+        (Some(LuaValue::Nil), _) => format!("the function at {} returns nil, which counts as false", handler.line),
         (Some(new @ LuaValue::Table(_)), None) if state.is_some_and(|state| *state != new) => {
             return Err(mistake(handler, "it returns a new table, but must change `state` in place".to_owned()));
         }

@@ -1,6 +1,7 @@
 //! The variables that the functions of a script use, and whether they have changed since it was loaded.
 //!
 //! * A function uses its upvalues and the globals that it names, and all that the functions in those use.
+//! * A function that only takes some fields of a table uses only those. Each such view of a variable has its own number.
 //! * Variables are numbered in a fixed order, so a number means the same in every interpreter of a script.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,17 +22,18 @@ const LIBRARIES: [&str; 13] =
 #[derive(Default)]
 pub(super) struct Variables {
     list: Vec<Variable>,
-    numbers: BTreeMap<Identity, usize>,
 }
 
 struct Variable {
     name: String,
+    identity: Identity,
+    fields: Option<BTreeSet<String>>,
     /// The closure and the index of an upvalue; none for a global.
     upvalue: Option<(Function, u8)>,
     first_digest: u64,
 }
 
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
+#[derive(PartialEq, Eq)]
 enum Identity {
     Upvalue(usize),
     Global(String),
@@ -73,6 +75,13 @@ impl Variables {
         uses
     }
 
+    /// The closures among some that name a variable, in any view.
+    pub(super) fn closures(&self, uses: &Uses, number: usize) -> BTreeSet<usize> {
+        let views =
+            uses.variables.iter().filter(|(other, _)| self.list[**other].identity == self.list[number].identity);
+        views.flat_map(|(_, closures)| closures).copied().collect()
+    }
+
     pub(super) fn name(&self, number: usize) -> &str {
         &self.list[number].name
     }
@@ -84,27 +93,32 @@ impl Variables {
     }
 
     fn named_by(&mut self, lua: &Lua, words: &Words, function: &Function) -> Vec<usize> {
+        let view = |identity, name: &str, upvalue| {
+            let fields = words.fields_in(function, name);
+            Variable { name: name.to_owned(), identity, fields, upvalue, first_digest: 0 }
+        };
         let mut numbers = Vec::new();
         for index in 1..=u8::MAX {
             let Some((name, address, _)) = stack::upvalue(lua, function, index) else { break };
             if name != "_ENV" {
-                numbers.push(self.number(lua, Identity::Upvalue(address), &name, Some((function.clone(), index))));
+                numbers
+                    .push(self.number(lua, view(Identity::Upvalue(address), &name, Some((function.clone(), index)))));
                 continue;
             }
             for name in words.variables_in(function) {
                 let is_global = lua.globals().raw_get::<LuaValue>(name).is_ok_and(|value| !value.is_nil());
                 if (is_global || words.may_be_global(name)) && !LIBRARIES.contains(&name) && !name.starts_with("HTTP_")
                 {
-                    numbers.push(self.number(lua, Identity::Global(name.to_owned()), name, None));
+                    numbers.push(self.number(lua, view(Identity::Global(name.to_owned()), name, None)));
                 }
             }
         }
         numbers
     }
 
-    fn number(&mut self, lua: &Lua, identity: Identity, name: &str, upvalue: Option<(Function, u8)>) -> usize {
-        *self.numbers.entry(identity).or_insert_with(|| {
-            let variable = Variable { name: name.to_owned(), upvalue, first_digest: 0 };
+    fn number(&mut self, lua: &Lua, variable: Variable) -> usize {
+        let known = self.list.iter().position(|it| it.identity == variable.identity && it.fields == variable.fields);
+        known.unwrap_or_else(|| {
             self.list.push(Variable { first_digest: variable.digest(lua), ..variable });
             self.list.len() - 1
         })
@@ -121,7 +135,10 @@ impl Variable {
     }
 
     fn digest(&self, lua: &Lua) -> u64 {
-        digest(&self.value(lua), 0, &mut BTreeSet::new())
+        let (value, visited) = (self.value(lua), &mut BTreeSet::new());
+        let (LuaValue::Table(table), Some(fields)) = (&value, &self.fields) else { return digest(&value, 0, visited) };
+        let values = fields.iter().map(|field| table.raw_get(field.as_str()).unwrap_or(LuaValue::Nil));
+        values.fold(0, |sum, value| digest_of(sum, &digest(&value, 1, visited)))
     }
 }
 

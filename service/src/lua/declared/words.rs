@@ -88,6 +88,18 @@ impl Words {
         names
     }
 
+    /// The fields that a function takes of a variable, if it uses that in no other way than `variable.field`.
+    pub(super) fn fields_in(&self, function: &Function, variable: &str) -> Option<BTreeSet<String>> {
+        let (tokens, mut fields) = (self.tokens_of(function), BTreeSet::new());
+        for (place, (_, token)) in tokens.iter().enumerate() {
+            if matches!(token, Token::Name(name) if name == variable) {
+                let [(_, Token::Sign(".")), (_, Token::Name(field)), ..] = &tokens[place + 1..] else { return None };
+                fields.insert(field.clone());
+            }
+        }
+        Some(fields).filter(|fields| !fields.is_empty())
+    }
+
     /// The texts that a function compares as in `event.type == "Paid"`.
     pub(super) fn types_in(&self, function: &Function) -> BTreeSet<String> {
         use Token::{Name, Sign, Text};

@@ -3,10 +3,10 @@
 //! | finding | means |
 //! |---|---|
 //! | a declaration has had no id | inconclusive |
-//! | a type of a declaration never came; all its ids were undecided; an invariant reads a copy of a variable | a gap: inconclusive if strict |
+//! | a type of a declaration never came; most of its ids were undecided; an invariant reads a copy of a variable | a gap: inconclusive if strict |
 //! | a type of another invariant never came; a type never had an id; a field was never there | a doubt: a warning |
 //!
-//! A type that is named as untested is no finding.
+//! A type or a field that is named as untested is no finding.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -149,9 +149,10 @@ impl Coverage {
                 let role = if row.ends.contains(name) { "the ending " } else { "" };
                 sentences.push(self.never_came(&row.name, role, name));
             }
-            if row.ids > 0 && row.undecided == row.ids {
+            if row.undecided > row.ids / 2 {
                 sentences.push(format!(
-                    "`{}` has left every id undecided; let the workload end some, so that no timer of theirs waits",
+                    "`{}` has left most ids undecided, since a timer on one of their keys never stops; let the workload end it, \
+                     or name the step in `waits_after`",
                     row.name
                 ));
             }
@@ -172,11 +173,13 @@ impl Coverage {
             }
         }
         for (invariant, types) in self.reading.types.iter().filter(|_| self.has_log()) {
-            for name in types.difference(&self.types).filter(|name| !is_exempt(&self.untested, name)) {
+            for name in types.difference(&self.types).filter(|name| self.may_be_missing(name)) {
                 sentences.push(self.never_came(invariant, "", name));
             }
         }
-        sentences.extend(self.reading.slips());
+        let mut reading = self.reading.clone();
+        reading.excuse(|path| is_exempt(&self.untested, path));
+        sentences.extend(reading.slips());
         sentences.iter().map(|sentence| readable(sentence).into_owned()).collect()
     }
 
@@ -184,6 +187,13 @@ impl Coverage {
     fn missing_types<'a>(&'a self, row: &'a Row) -> impl Iterator<Item = &'a String> {
         let missing = row.types.iter().filter(|(name, events)| **events == 0 && !is_exempt(&self.untested, name));
         missing.map(|(name, _)| name)
+    }
+
+    /// A function may compare any field called `type`. So a name must resemble a real type, at least by its first letter's case.
+    fn may_be_missing(&self, name: &str) -> bool {
+        let is_capital = |name: &str| name.starts_with(char::is_uppercase);
+        let has_peer = self.types.iter().any(|real| is_of_service(real) && is_capital(real) == is_capital(name));
+        (has_peer || !Reading::hint(name, &self.types).is_empty()) && !is_exempt(&self.untested, name)
     }
 
     fn never_came(&self, invariant: &str, role: &str, name: &str) -> String {

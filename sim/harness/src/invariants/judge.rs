@@ -24,6 +24,9 @@ use crate::{
     mistake::MISTAKE,
 };
 
+/// The types and sources of the events that an older store and a hostile client bring.
+const OF_SIMULATOR: [(&str, &str); 2] = [("Inherited", "attic"), ("Rumour", "stranger")];
+
 const MESSAGE_CHARS_MAX: usize = 400;
 
 /// So many further kinds of violations are told of each invariant.
@@ -87,6 +90,7 @@ pub(crate) struct RunJudge {
     /// The events of each declaration and id.
     trails: BTreeMap<(usize, String), Vec<Position>>,
     folded: usize,
+    is_finished: bool,
     /// The store held the log up to here when the run began.
     past: Position,
     rows: Vec<Row>,
@@ -106,6 +110,7 @@ impl RunJudge {
             passed_over,
             trails: BTreeMap::new(),
             folded: 0,
+            is_finished: false,
             past: Position::ZERO,
             types: BTreeSet::new(),
             calls: Vec::new(),
@@ -142,14 +147,18 @@ impl RunJudge {
         if self.rows.is_empty() || known.has_lost_writes() {
             return Ok(());
         }
+        self.is_finished = true;
         let mistakes = panics::unwatched(|| self.evaluator.settle(&mut self.memory));
-        if let Some(Notice { declaration, id, objection: Some(mistake), .. }) = mistakes.first() {
+        if let Some(Notice { declaration, id, objection: Some(mistake), .. }) =
+            mistakes.iter().find(|it| !self.was_violated(it.declaration, &it.id))
+        {
             let state = &self.memory.entries[&(*declaration, id.clone())].state;
             return self.mistake(*declaration, mistake, &format!("the state {state} of {id}"));
         }
         let (log, mut pending, mut stuck) = (known.log(), None, Vec::new());
         for (whose, entry) in &self.memory.entries {
-            let Some(unsatisfied) = entry.unsatisfied.as_ref().filter(|_| !self.violated.contains(whose)) else {
+            let is_told = self.breaches.iter().any(|it| it.declaration == whose.0 && it.id == whose.1);
+            let Some(unsatisfied) = entry.unsatisfied.as_ref().filter(|_| !is_told) else {
                 continue;
             };
             let pending = pending.get_or_insert_with(|| Pending::of(log));
@@ -173,13 +182,14 @@ impl RunJudge {
             self.folded += 1;
             let name = event.event_type.as_str();
             let notices = panics::unwatched(|| self.evaluator.observe(&mut self.memory, event));
-            if !self.types.contains(name) {
+            if !self.types.contains(name) && !OF_SIMULATOR.contains(&(name, event.source.as_str())) {
                 self.types.insert(name.to_owned());
             }
             for Notice { declaration, id, objection, .. } in notices {
                 self.rows[declaration].note_type(name);
                 self.trails.entry((declaration, id.clone())).or_default().push(event.position);
                 match (objection, step) {
+                    (Some(it), _) if it.is_mistake && self.was_violated(declaration, &id) => {}
                     (Some(mistake), _) if mistake.is_mistake => {
                         return self.mistake(declaration, &mistake, &told(event));
                     }
@@ -189,6 +199,11 @@ impl RunJudge {
             }
         }
         Ok(())
+    }
+
+    /// A violation may leave a state half changed, so a later error of that id is no mistake of the invariant.
+    fn was_violated(&self, declaration: usize, id: &str) -> bool {
+        self.violated.contains(&(declaration, id.to_owned()))
     }
 
     fn accuse(&mut self, log: &Log, whose: (usize, String), why: &str, line: Option<String>, step: u64) {
@@ -233,8 +248,13 @@ impl RunJudge {
         violation: &mut Option<Box<Violation>>,
         judged: &mut Vec<Judged>,
     ) -> Judgement {
+        if !self.is_finished {
+            // The run was cut short, so what is still open is undecided.
+            panics::unwatched(|| self.evaluator.settle(&mut self.memory));
+        }
         for ((place, _), entry) in &self.memory.entries {
             let row = &mut self.rows[*place];
+            row.undecided += u64::from(!self.is_finished && entry.unsatisfied.is_some());
             if entry.is_forgotten { row.forgotten += 1 } else { row.ids += 1 }
         }
         let declarations = self.evaluator.declarations();
