@@ -74,5 +74,7 @@ pub(crate) fn follow_readme(language: &str, file: &str, mistake: [&str; 2]) {
     if tries_test {
         let words = ["`log.Confirmed` has two events", "The log from that request on"];
         assert_prints(&in_shell(&folder, "", &with_test), 1, &words);
+        let declared = in_shell(&folder, "", &format!("{with_test} --workload invariants.lua --bugs declared"));
+        assert_prints(&declared, 1, &["VIOLATED no_shelf_is_below_zero"]);
     }
 }
