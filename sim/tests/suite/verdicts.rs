@@ -11,6 +11,7 @@ use std::{
     time::Duration,
 };
 
+use dacapo_service::invariants::{Invariant, Workflow};
 use dacapo_sim::{
     Engine,
     dacapo_core::{Data, Expectation},
@@ -93,6 +94,21 @@ fn told(simulation: &Simulation, count: usize) -> String {
 
 fn broken(simulation: &Simulation) -> Failure {
     simulation.try_check(seeds(20)).expect_err("it fails").broken().expect("a property is violated").clone()
+}
+
+#[test]
+fn a_test_is_told_each_declared_invariant_that_it_breaks_in_any_engine() {
+    for engine in [Engine::Event, Engine::Stack] {
+        let simulation = asking(TICKETS, &["/tickets/1"])
+            .declare(Workflow::new("loan", ["Sold"], ["Returned"]))
+            .declare(Invariant::new("unsold", ()).on("Sold", |(), _| panic!("is sold")))
+            .engine(engine);
+        let failure = broken(&simulation);
+        assert_eq!((failure.property.as_str(), failure.message.as_str()), ("unsold", "ticket-1: is sold"));
+        assert!(failure.to_string().contains("loan: ticket-1: stuck after Sold"), "{failure}");
+    }
+    let misspelt = asking(TICKETS, &["/tickets/1"]).declare(Workflow::new("loan", ["Sould"], ["Returned"]));
+    assert!(told(&misspelt, 2).contains("`loan` has judged no id"));
 }
 
 #[test]

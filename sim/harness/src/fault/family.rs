@@ -113,7 +113,7 @@ families! {
     SlowReader = "slow-reader",
     /// A host's clocks run too fast or too slow.
     ClockDrift = "clock-drift",
-    /// A host's clocks jump, and are not set right again.
+    /// A host's clocks jump, and stay wrong. On a bus, its wall clock is set right when the faults end.
     ClockStep = "clock-step",
     /// The instances of a service are restarted, one after the other.
     RollingRestart = "rolling-restart",

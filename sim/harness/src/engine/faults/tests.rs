@@ -84,3 +84,19 @@ fn what_meets_a_completion_depends_on_its_event_and_not_on_its_place_in_the_log(
     assert_eq!(of_whole, of_rest);
     assert!(of_whole.contains(&None) && of_whole.contains(&Some(Completing::Lost)), "{of_whole:?}");
 }
+
+#[test]
+fn only_a_marked_plan_sets_wall_clocks_right_and_never_after_a_planned_fault() {
+    let bus = NodeName::of("bus");
+    for (recovers, id, wrong_us) in [(true, 1, 0), (false, 1, 57), (true, u32::MAX, 57)] {
+        let step = Harm::ClockStep { host: bus.clone(), wall_us: 50, monotonic_us: 7 };
+        let mut table = FaultTable::new(Chance::new(1, None), &[fault(id, 0, 10, step)]);
+        table.wall_clocks.recovers = recovers;
+        table.begin_due(0);
+        table.end_due(10);
+        assert_eq!(table.clocks(&bus, 20).wall_us, 50);
+        table.heal(30);
+        let off = table.clocks(&bus, 40);
+        assert_eq!((off.monotonic_us, off.monotonic_us + off.wall_us), (7, wrong_us));
+    }
+}
