@@ -73,7 +73,7 @@ async def end(name: str, step: Step[Line]) -> None:
 @accounts.fold("Deposited", "Withdrawn", "Paid", "Signed")
 def fold(account: Line, event: Event) -> Line:
     if "says_folds" in SETTINGS:
-        say(folds=event.key)
+        say(folds=event.key, event={name: getattr(event, name) for name in event.__slots__})
     amount = event.data.get("amount", 0) * (-1 if event.type == "Withdrawn" else 1)
     return {"balance": account["balance"] + amount, "name": event.data.get("name", account["name"])}
 

@@ -21,6 +21,7 @@ TOPICS = [
     "projections",
     "limits",
     "history",
+    "costs",
 ]
 
 CAPABILITIES = {

@@ -161,8 +161,9 @@ async function carryOut(order: Order, step: SchedulingStep<Account, Events>): Pr
 }
 
 accounts
-  .fold(["Deposited", "Withdrawn", "Paid"], ({ balance, name }, { type, key, data: { amount = zero } }) => {
-    if (settings.says_folds) say({ folds: key });
+  .fold(["Deposited", "Withdrawn", "Paid"], ({ balance, name }, event) => {
+    const { type, key, data: { amount = zero } } = event;
+    if (settings.says_folds) say({ folds: key, event });
     return { balance: type === "Withdrawn" ? balance - amount : balance + amount, name };
   })
   .fold("Signed", (account, { data }) => ({ ...account, name: data.name }))

@@ -99,7 +99,9 @@ class Client:
             with contextlib.suppress(Lost):
                 return await attempt()
 
-    async def publish(self, events: Sequence[NewEvent], guards: Guards, check: Callable[[], None] = lambda: None) -> list[Receipt]:
+    async def publish(
+        self, events: Sequence[NewEvent], guards: Guards, check: Callable[[], None] = lambda: None, *, is_well_formed: bool = False
+    ) -> list[Receipt]:
         """`check` runs before each attempt, and raises if the events must not be sent any more."""
         frame = {"kind": "publish", "events": [event.to_frame(self.source) for event in events], **guards.to_frame()}
         rests_on_log, replacements = bool(guards.versions) or any(event.expectation is not None for event in events), self.replacements
@@ -109,7 +111,7 @@ class Client:
             if rests_on_log and replacements != self.replacements:
                 raise LogReplaced()
             resumed = self._resumed
-            match receipts := (await self.link.ask(frame))["receipts"]:
+            match receipts := (await self.link.ask(frame, is_well_formed=is_well_formed))["receipts"]:
                 case [{"status": "throttled"}, *_]:
                     await resumed.wait()
                     raise Busy()

@@ -13,11 +13,12 @@ import time
 from dataclasses import dataclass, field, replace
 
 from . import calls, ids, key_lifetime
+from .answered import Answered
 from .bus_clock import BusClock
 from .call_keys import PLACE
 from .calls import Outcome
 from .definition import Definition
-from .doubt import BusPast, Doubt, is_final, may_have_key
+from .doubt import BusPast, Doubt, is_final
 from .errors import BusError, Lost, log
 from .events import Event, Frame, Mark
 from .instance import Instance, Options
@@ -86,7 +87,7 @@ class Courier(Instance[None]):
         self._progress: dict[Mark, _Progress] = {}
         self._may_pause = False
         self._bus_past = BusPast()
-        self._bus_clock, self._histories = BusClock(), Histories()
+        self._bus_clock, self._histories, self._answered = BusClock(), Histories(self.page), Answered(self)
         # The deliveries that are being handled, each with what tells of its end.
         self._handling: dict[Delivery, asyncio.Event] = {}
 
@@ -120,7 +121,7 @@ class Courier(Instance[None]):
             self._bus_clock.hear(frame["event"]["position"], frame["event"].get("attributes", {}))
         elif frame["kind"] in ("welcome", "events"):
             # The log may be another, or have lost personal values.
-            self._histories = Histories()
+            self._histories, self._answered = Histories(self.page), Answered(self)
         if frame.get("request") == PAUSES_GRANTED:
             self._may_pause, self._bus_past.inherited = True, frame["position"]
         else:
@@ -141,13 +142,12 @@ class Courier(Instance[None]):
         self._progress.pop(Mark.of(delivery.event), None)
 
     async def _answer(self, event: Event, step: Step[None]) -> None:
-        # In a log that was imported, calls have their answers and no completions.
-        answers = await self.read(event.key, event.version, [event.data["answer"]])
-        if any(answer.causation == event.id and answer.source == self.source for answer in answers.events):
+        if await self._answered.has(event):
             return
         progress = self._progress_of(event)
         outcome = await self._call(event, progress)
-        outcome = replace(outcome, in_doubt=progress.doubt.is_in_doubt(outcome.status))
+        if progress.doubt.is_in_doubt(outcome.status):
+            outcome = replace(outcome, in_doubt=True)
         if outcome.status and not outcome.succeeded:
             effect = "may have taken effect" if outcome.in_doubt else "is refused"
             log.warning("a call of %s for %s ends with status %d, and %s", self.source, event.key, outcome.status, effect)
@@ -189,12 +189,8 @@ class Courier(Instance[None]):
             return
         if PLACE in event.attributes or not event.data["call"]["request"].get("idempotency_key"):
             return
-        histories = self._histories
-        history = histories.take(event)
-        for other in (await self.read(event.key, history.read, [event.type, event.data["answer"]])).events:
-            history.add(other, event.type)
+        history = await self.repeated(lambda: self._histories.of(event))
         progress.earlier = history.before(event)
-        histories.keep(event, history)
 
     def _is_key_forgotten(self, event: Event, progress: _Progress) -> bool:
         """Gives the call back instead, if only the own clock says that it is too late for an attempt."""
@@ -246,13 +242,7 @@ class Courier(Instance[None]):
             return False
         with contextlib.suppress(TimeoutError, BusError, Lost):
             async with asyncio.timeout(READ_MAX):
-                after = 0
-                while True:
-                    page = await self.page(event.key, after, [event.type])
-                    if any(other.version < event.version and may_have_key(other, key) for other in page.events):
-                        return True
-                    if not page.has_more or (after := page.events[-1].version) >= event.version:
-                        return False
+                return (await self._histories.of(event)).may_have_used(key, before=event.version)
         return True
 
     async def _wait_to_repeat(self, event: Event, progress: _Progress, reply: Reply) -> Outcome | None:

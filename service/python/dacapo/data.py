@@ -32,7 +32,7 @@ def plain(value: Any) -> Any:
     match value:
         # The test for a `dict` is much quicker.
         case dict() | Mapping():
-            return {name if type(name) is str else _name(name): plain(item) for name, item in value.items()}
+            return {name if type(name) is str else _name(name): item if type(item) is str else plain(item) for name, item in value.items()}
         case list() | tuple():
             return [plain(item) for item in value]
         case Enum() | _StandIn():

@@ -3,11 +3,15 @@
 The first event of a decision has an id that is made of the decision's. An id enters the log once, so of all copies of a request
 one takes effect, and the others find its events. A refusal writes an answer under that id.
 
+Few requests are repeats. So a decision runs at once, and the log is asked only if it does not get in. An id that this instance
+has met lately is looked up first.
+
 A result is kept in an answer at the end of the batch. The other events are the same with and without it, so releases that keep
 results and releases that do not can serve copies of one request. A decision without events has its answer under the first id.
 """
 
 import asyncio
+from collections import OrderedDict
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any, Generic
@@ -16,7 +20,7 @@ from . import call_keys, exact, ids, lineages, schedule
 from .data import plain
 from .definition import Decision
 from .errors import Declined, Inconsistent, Refused
-from .events import Event, NewEvent, Receipt, new_id
+from .events import Event, NewEvent, Receipt, is_name, new_id
 from .guards import Guards
 from .instance import Instance
 from .recorded import Record
@@ -26,6 +30,8 @@ from .turns import Turn
 REQUEST_ANSWERED = "RequestAnswered"
 # The route of a decision whose request is not on record.
 UNRECORDED = "decision"
+# They take about 10 MB.
+IDS_MET_MAX = 65_536
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,6 +81,7 @@ class Decisions(Generic[S]):
     def __init__(self, instance: Instance[S]) -> None:
         self.instance = instance
         self.open: list[asyncio.Event] = []
+        self._ids_met: OrderedDict[str, None] = OrderedDict()
 
     async def decide(self, decision: Decision[S], terms: Terms) -> Decided:
         self.open.append(ended := asyncio.Event())
@@ -87,11 +94,13 @@ class Decisions(Generic[S]):
     async def _decide(self, decision: Decision[S], terms: Terms) -> Decided:
         own_id, may_be_made = terms.id or new_id(), bool(terms.id)
         name = ids.step_name(self.instance.source, own_id)
+        looks_first = may_be_made and self._meets_again(name)
         while True:
-            if may_be_made:
+            if looks_first:
                 name, first = await self._look_up(own_id)
                 if first:
                     return await self._outcome(name, first, terms)
+            looks_first = True
             try:
                 made = await self._make(decision, name, terms)
             except Anew:
@@ -105,6 +114,13 @@ class Decisions(Generic[S]):
             if isinstance(made, Declined):
                 raise made
             return made
+
+    def _meets_again(self, name: str) -> bool:
+        was_met = name in self._ids_met
+        self._ids_met[name] = None
+        if len(self._ids_met) > IDS_MET_MAX:
+            self._ids_met.popitem(last=False)
+        return was_met
 
     def turn(self) -> Turn[S]:
         return Turn(self.instance.turns_of_decisions, self.instance.states, self.instance, self.instance.turns)
@@ -120,8 +136,10 @@ class Decisions(Generic[S]):
             if era != self.instance.era:
                 raise Anew()
 
+        # All else in the events of a step is derived, or was checked.
+        has_valid_names = all(is_name(name) for event in events for name in (event.id, event.type, event.key))
         try:
-            receipts = await self.instance.publish(events, guards, check)
+            receipts = await self.instance.publish(events, guards, check, is_well_formed=has_valid_names)
         except Refused as error:
             raise schedule.explained(error.reason, str(error), events) from None
         for event, receipt in zip(events, receipts):
@@ -174,11 +192,11 @@ class Decisions(Generic[S]):
         if terms.trace:
             batch = [replace(event, attributes={**(event.attributes or {}), **terms.trace}) for event in batch]
         receipts = await self.commit(batch, guards)
-        if declined:
-            return declined
-        # The first copy may have had more events.
+        # The first copy may have had more events, or values that are forgotten by now.
         if terms.id and receipts[0].is_duplicate:
             raise Anew()
+        if declined:
+            return declined
         result = self._read(answer.data["body"]) if answer else None
         return Decided(result, terms.keeps_result, receipts[: len(events)], receipts[-1].position, False)
 

@@ -22,7 +22,7 @@ import math
 import time
 from dataclasses import dataclass
 
-from .events import Event, Frame
+from .events import Frame
 from .lanes import Delivery
 from .outside import Reply
 
@@ -118,11 +118,3 @@ class Doubt:
 
 def is_final(call: Frame, status: int | None) -> bool:
     return status is not None and status < 500 and status not in (408, 425, 429, *call.get("retry_on", ()))
-
-
-def may_have_key(call: Event, key: str) -> bool:
-    """Whether a call has this idempotency key, or a forgotten one."""
-    match call.data:
-        case {"call": {"request": {"path": path} as request}} if path:
-            return bool(request.get("idempotency_key") == key)
-    return True

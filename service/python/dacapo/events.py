@@ -25,6 +25,8 @@ _required_of_frame, _required_of_event = operator.itemgetter(*_REQUIRED), operat
 
 def is_name(name: object) -> bool:
     """Whether a bus takes it as a type, a key or an id."""
+    if type(name) is str and name.isascii():
+        return 0 < len(name) <= NAME_BYTES_MAX and name.isprintable()
     return isinstance(name, str) and _NAME.fullmatch(name) is not None and len(name.encode()) <= NAME_BYTES_MAX
 
 

@@ -10,7 +10,7 @@ Numbers = Literal["native", "decimal"]
 
 def loads(text: str | bytes, numbers: Numbers = "native") -> Any:
     """Whole numbers stay `int`, since versions and positions are among them; `as_data` goes on from there."""
-    return json.loads(text, parse_float=Decimal if numbers == "decimal" else _number)
+    return _decoder(numbers).decode(text if isinstance(text, str) else text.decode())
 
 
 def as_data(value: Any, numbers: Numbers) -> Any:
@@ -42,6 +42,11 @@ def dumps(value: object, *, ensure_ascii: bool = True) -> str:
 @functools.cache
 def _encoder(ensure_ascii: bool) -> json.JSONEncoder:
     return json.JSONEncoder(allow_nan=False, ensure_ascii=ensure_ascii, separators=(",", ":"))
+
+
+@functools.cache
+def _decoder(numbers: Numbers) -> json.JSONDecoder:
+    return json.JSONDecoder(parse_float=Decimal if numbers == "decimal" else _number)
 
 
 def _number(text: str) -> float | Decimal:

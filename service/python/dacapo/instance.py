@@ -9,7 +9,7 @@ import socket
 from dataclasses import dataclass, field
 from typing import Generic
 
-from . import call_keys, fold_report, ids, keyed_facts, lineages, schedule
+from . import call_keys, fold_report, ids, keyed_facts, lineages, own_events, schedule
 from .client import Client
 from .definition import Definition
 from .errors import BusError, Lost, Refused, Unreadable
@@ -184,16 +184,31 @@ class Instance(Client, Generic[S]):
         with Turn(self.turns, self.states, self, self.turns_of_decisions) as turn:
             while True:
                 step = await turn.step(lambda: self._run(event))
-                answer = await self._complete(delivery, step, name)
+                sent = self._complete(delivery, step, name)
+                answer = await delivery.answers.get()
                 if answer.get("reason") in ids.TAKEN and await self._is_of_another(name, event):
                     name = ids.spare_name(self.source, "produced", event.id)
                     continue
                 if answer["kind"] == "completed":
-                    for sent, produced in zip(step._events, () if answer["already"] else answer.get("produced", ())):
-                        self.states.moved(sent.key, produced["version"], sent.type)
+                    for own, produced in zip(sent, () if answer["already"] else answer.get("produced", ())):
+                        self._fold_own(delivery, own, produced)
                     return
                 if answer["kind"] != "conflict":
                     raise schedule.explained(answer.get("reason") or answer["code"], answer["message"], step._events)
+
+    def _fold_own(self, delivery: Delivery, sent: Frame, produced: Frame) -> None:
+        """Takes an event of a completion into its key's state, if that is at hand and lacks nothing before it."""
+        type, key, version = sent["type"], sent["key"], produced["version"]
+        # An expectation that has held shows that no folded type is in between.
+        previous = sent.get("expectation", version - 1)
+        if delivery.generation == self.states.generation and self.states.is_between(key, previous, version):
+            if type not in self.definition.folds:
+                self.states.pass_over(key, version)
+            elif own_events.is_predictable(type, delivery, {declared for declared, _, _ in self._personal.declared}):
+                # If the fold fails, it does so again at the event's delivery, which tells of it.
+                with contextlib.suppress(Exception):
+                    self.states.offer(self.seen(own_events.as_stored(sent, produced, delivery, self.source, self.settings.numbers)), previous)
+        self.states.moved(key, version, type)
 
     async def _acknowledge(self, delivery: Delivery) -> None:
         """Completes an event that is only folded. It needs no step and no turn."""
@@ -251,7 +266,8 @@ class Instance(Client, Generic[S]):
         await self._handlers.pace()
         return known
 
-    async def _complete(self, delivery: Delivery, step: Step[S], name: str) -> Frame:
+    def _complete(self, delivery: Delivery, step: Step[S], name: str) -> list[Frame]:
+        """Returns the events as they were sent."""
         events, guards = step._demands(name)
         keyed_fact = keyed_facts.of(delivery.event, itertools.chain(self.definition.handlers, self.definition.folds))
         events = call_keys.assigned(delivery.event, events, in_request=self.has_personal_fields, keyed_fact=keyed_fact)
@@ -260,4 +276,4 @@ class Instance(Client, Generic[S]):
         events = lineages.assigned(self.source, delivery.event, events, is_personal=self.has_personal_fields)
         frames = [event.to_frame(None) for event in events]
         self.link.send(delivery.frame("complete") | {"events": frames, **guards.to_frame()}, is_well_formed=step._has_valid_names())
-        return await delivery.answers.get()
+        return frames

@@ -9,10 +9,12 @@
 """
 
 import math
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 
 from .bus_clock import time_in
 from .calls import Outcome
+from .client import Page
 from .events import Event
 
 # The attribute that tells the simulator and `dacapo why` the lifetime, in milliseconds.
@@ -24,10 +26,10 @@ AGE_TO_WARN = 20 * 3600
 RESPONSE_DELAY_FIRST, RESPONSE_DELAY_MAX = 0.1, 600.0
 # A call that the bus has marked waits as if it had so many earlier ones, since its handler may take a new key each time.
 EARLIER_CALLS_IF_MARKED = 5
-# Shorter histories are read in one page.
-KEPT_FROM_KEYS = 250
-# Idempotency keys in all kept histories, which take about 100 MB then.
-KEPT_KEYS_MAX = 250_000
+# A shorter history costs little to read again.
+KEPT_FROM_CALLS = 16
+# Calls in all kept histories, which take about 100 MB then.
+KEPT_CALLS_MAX = 250_000
 
 # Whether the request was forgotten; its correlation if so, and else its idempotency key.
 _Name = tuple[bool, str]
@@ -38,13 +40,18 @@ class History:
     """The calls of one key that may have taken effect, with their versions and times."""
 
     read: int = 0
+    size: int = 0
+    first_uses: dict[str | None, int] = field(default_factory=dict)
+    """The version of the first call with each idempotency key, refused or not. A forgotten request has `None`."""
     calls: dict[_Name, dict[int, float]] = field(default_factory=dict)
     unanswered: dict[str, tuple[_Name, int]] = field(default_factory=dict)
 
     def add(self, event: Event, call_type: str) -> None:
         self.read = event.version
         if event.type == call_type:
-            name = _name_of(event)
+            is_forgotten, key = name = _name_of(event)
+            self.size += 1
+            self.first_uses.setdefault(None if is_forgotten else key, event.version)
             self.calls.setdefault(name, {})[event.version] = time_in(event.attributes, REPEATS) or event.time / 1e6
             self.unanswered[event.id] = name, event.version
         elif (call := self.unanswered.pop(event.causation or "", None)) and isinstance(event.data, dict):
@@ -52,6 +59,10 @@ class History:
             effect = Outcome(event.data.get("status"), in_doubt=event.data.get("in_doubt", False)).effect
             if effect == "refused" or (effect == "done" and name[0]):
                 del self.calls[name][version]
+
+    def may_have_used(self, key: str, before: int) -> bool:
+        """Whether a call before this version has this idempotency key, or a forgotten one."""
+        return any(self.first_uses.get(it, before) < before for it in (key, None))
 
     def before(self, call: Event) -> list[float]:
         """The times of the calls that this one repeats."""
@@ -62,17 +73,35 @@ class History:
 class Histories:
     """Long histories are kept, so that each further call of a busy key reads only what is new."""
 
-    def __init__(self) -> None:
+    def __init__(self, read_page: Callable[[str, int, list[str]], Awaitable[Page]]) -> None:
+        self._read_page, self._size = read_page, 0
         self._kept: dict[tuple[str, str], History] = {}
 
-    def take(self, call: Event) -> History:
-        return self._kept.pop((call.key, call.data["answer"]), History())
+    async def of(self, call: Event) -> History:
+        """The history of a call's key, brought up to date. What was read is kept also if this is cancelled."""
+        name = call.key, call.data["answer"]
+        history = self._take(name)
+        try:
+            while True:
+                page = await self._read_page(call.key, history.read, [call.type, call.data["answer"]])
+                for event in page.events:
+                    history.add(event, call.type)
+                if not page.has_more:
+                    return history
+        finally:
+            self._keep(name, history)
 
-    def keep(self, call: Event, history: History) -> None:
-        if len(history.calls) >= KEPT_FROM_KEYS:
-            self._kept[call.key, call.data["answer"]] = history
-            while sum(len(it.calls) for it in self._kept.values()) > KEPT_KEYS_MAX:
-                del self._kept[next(iter(self._kept))]
+    def _take(self, name: tuple[str, str]) -> History:
+        history = self._kept.pop(name, History())
+        self._size -= history.size
+        return history
+
+    def _keep(self, name: tuple[str, str], history: History) -> None:
+        if history.size >= KEPT_FROM_CALLS:
+            self._kept[name] = history
+            self._size += history.size
+        while self._size > KEPT_CALLS_MAX:
+            self._take(next(iter(self._kept)))
 
 
 def first_possible_effect(call: Event, may_have_acted: bool, earlier: list[float]) -> float:

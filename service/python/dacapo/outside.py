@@ -9,11 +9,10 @@ import inspect
 import io
 import socket
 import ssl
-import threading
 import zlib
 from base64 import b64encode
 from collections.abc import Awaitable, Callable, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from datetime import UTC, datetime
 from email.message import Message
 from email.utils import parsedate_to_datetime
@@ -22,6 +21,7 @@ from typing import Literal
 from urllib.parse import quote, urlsplit
 
 from .calls import BODY_BYTES_MAX, Outcome, flaw_of_headers
+from .connections import Condition, Connections
 from .errors import log
 from .events import Frame
 from .key_lifetime import flaw_of_lifetime
@@ -62,7 +62,8 @@ class Outside:
             raise ValueError(f"the outside {name}: {why}")
         self.rate, self.at_once, self.key_lifetime = rate, at_once, key_lifetime
         self._name, self._url, self._tls, self._holds_unauthorized = name, url, tls, hold_unauthorized
-        self._headers = headers if callable(headers) else dict(headers)
+        self._headers = headers if callable(headers) else _in_lower_case(headers)
+        self._connections = Connections(self._connection)
 
     def holds(self, reply: Reply) -> bool:
         """Whether the call waits until the credentials work."""
@@ -71,8 +72,7 @@ class Outside:
     async def attempt(self, request: Frame, timeout: float) -> Reply:
         ends_at = asyncio.get_running_loop().time() + timeout
         try:
-            async with asyncio.timeout_at(ends_at):
-                own_headers = await self._current_headers()
+            own_headers = await self._current_headers(ends_at)
         except Exception as error:
             # It may name a secret, so it stays out of the log of the bus.
             log.error("the function for the headers of %s failed: %r", self._name, error)
@@ -81,87 +81,123 @@ class Outside:
         # The path `/` is the address itself, such as that of a webhook.
         target = base + path[1:] if path[1:2] in ("", "?") else base.rstrip("/") + path
         headers = {"user-agent": "dacapo", **request.get("headers", {}), **own_headers, "idempotency-key": request["idempotency_key"]}
-        exchange, loop, ended = _Exchange(self._connection(timeout)), asyncio.get_running_loop(), asyncio.Event()
-
-        def run() -> None:
-            exchange.run(request["method"], target, headers, request.get("body", ""))
-            # The program may have ended meanwhile.
-            with contextlib.suppress(RuntimeError):
-                loop.call_soon_threadsafe(ended.set)
-
-        # A slow outside would fill the loop's own few threads.
+        exchange = _Exchange(request["method"], target, headers, request.get("body", ""), timeout)
         try:
-            threading.Thread(target=run, name="dacapo-call", daemon=True).start()
+            self._connections.begin(exchange)
         except RuntimeError as error:
             return Reply(Outcome(error=str(error)), "no")
-        try:
-            with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout_at(ends_at):
-                    await ended.wait()
-            late = Outcome(error=f"no {'whole body' if exchange.status else 'answer'} within {round(timeout * 1000)} ms")
-            is_unsent = ended.is_set() and not exchange.has_connected
-            return Reply(replace(exchange.body or late, status=exchange.status), "no" if is_unsent else "perhaps", exchange.retry_after)
-        finally:
-            exchange.abort()
+        return await exchange.reply(ends_at)
 
-    async def _current_headers(self) -> dict[str, str]:
-        # A plain function may block while it fetches a token.
-        given = await asyncio.to_thread(self._headers) if callable(self._headers) else self._headers
-        headers = await given if inspect.isawaitable(given) else given
+    async def _current_headers(self, ends_at: float) -> dict[str, str]:
+        if not callable(self._headers):
+            return self._headers
+        async with asyncio.timeout_at(ends_at):
+            # A plain function may block while it fetches a token.
+            given = await asyncio.to_thread(self._headers)
+            headers = await given if inspect.isawaitable(given) else given
         if why := flaw_of_headers(headers):
             raise ValueError(why)
-        return {name.lower(): value for name, value in headers.items()}
+        return _in_lower_case(headers)
 
-    def _connection(self, timeout: float) -> HTTPConnection:
+    def _connection(self) -> HTTPConnection:
         if self._url.scheme == "http":
-            return HTTPConnection(self._url.netloc, timeout=timeout)
-        return HTTPSConnection(self._url.netloc, timeout=timeout, context=self._tls or _default_tls())
+            return HTTPConnection(self._url.netloc)
+        return HTTPSConnection(self._url.netloc, context=self._tls or _default_tls())
+
+
+class _FinalResponse(HTTPResponse):
+    """Passes over heads such as 103."""
+
+    @property
+    def final_status(self) -> int | None:
+        return self.status if isinstance(self.status, int) and self.status >= 200 else None
+
+    def begin(self) -> None:
+        while not self.final_status:
+            # Only without headers does it read another head.
+            vars(self)["headers"] = None
+            super().begin()
 
 
 class _Exchange:
-    """A request and as much of its answer as has come. The status counts, whatever becomes of the rest."""
+    """A request and as much of its answer as has come. The status counts, whatever becomes of the rest.
 
-    def __init__(self, connection: HTTPConnection) -> None:
-        self.body: Outcome | None = None
-        self.retry_after = 0.0
-        self.has_connected = False
-        self._connection, self._is_aborted = connection, False
-        self._response: HTTPResponse | None = None
+    `run` and `end` are for the connection's thread.
+    """
+
+    def __init__(self, method: str, target: str, headers: dict[str, str], body: str, timeout: float) -> None:
+        self._method, self._target, self._headers, self._content, self._timeout = method, target, headers, body, timeout
+        self._loop, self._woken = asyncio.get_running_loop(), asyncio.Event()
+        self._socket: socket.socket | None = None
+        self._response: _FinalResponse | None = None
+        self._body: Outcome | None = None
+        self._retry_after = 0.0
+        self._is_aborted = self._has_ended = False
+
+    async def reply(self, ends_at: float) -> Reply:
+        limit = self._loop.call_at(ends_at, self._woken.set)
+        try:
+            await self._woken.wait()
+            is_unsent, body, status = self._has_ended and not self._socket, self._body, self._status
+            body = body or Outcome(error=f"no {'whole body' if status else 'answer'} within {round(self._timeout * 1000)} ms")
+            return Reply(Outcome(status, body.body, body.base64, body.error), "no" if is_unsent else "perhaps", self._retry_after)
+        finally:
+            limit.cancel()
+            self._abort()
+
+    def run(self, connection: HTTPConnection) -> Condition:
+        try:
+            condition = self._ask(connection)
+        except TimeoutError:
+            condition = "spent"
+        except (OSError, HTTPException, ValueError) as error:
+            self._body = Outcome(error=f"{'the answer broke off: ' if self._status else ''}{str(error)[:200] or type(error).__name__}")
+            condition = "broken"
+        # Each side sets its flag before it reads the other's, so a socket that is shut down is never used again.
+        self._has_ended = True
+        return "spent" if self._is_aborted else condition
+
+    def end(self) -> None:
+        # The program may have ended meanwhile.
+        with contextlib.suppress(RuntimeError):
+            self._loop.call_soon_threadsafe(self._woken.set)
 
     @property
-    def status(self) -> int | None:
-        status = self._response and self._response.status
-        return status if isinstance(status, int) and status >= 200 else None
+    def _status(self) -> int | None:
+        return self._response.final_status if self._response else None
 
-    def run(self, method: str, target: str, headers: dict[str, str], body: str) -> None:
-        try:
-            with contextlib.closing(self._connection) as connection:
-                connection.connect()
-                self.has_connected = True
-                if not self._is_aborted:
-                    connection.request(method, target, body.encode() or None, {name: it.encode() for name, it in headers.items()})
-                    with HTTPResponse(connection.sock, method=method) as self._response:
-                        self.body = self._read(self._response)
-        except TimeoutError:
-            pass
-        except (OSError, HTTPException, ValueError) as error:
-            self.body = Outcome(error=f"{'the answer broke off: ' if self.status else ''}{str(error)[:200] or type(error).__name__}")
-
-    def abort(self) -> None:
+    def _abort(self) -> None:
         self._is_aborted = True
-        if opened := self._connection.sock:
+        if self._socket and not self._has_ended:
             with contextlib.suppress(OSError):
-                socket.socket.shutdown(opened, socket.SHUT_RDWR)
+                socket.socket.shutdown(self._socket, socket.SHUT_RDWR)
+
+    def _ask(self, connection: HTTPConnection) -> Condition:
+        if connection.sock:
+            connection.sock.settimeout(self._timeout)
+        else:
+            connection.timeout = self._timeout
+            connection.connect()
+        self._socket = connection.sock
+        if self._is_aborted:
+            return "spent"
+        connection.request(self._method, self._target, self._content.encode() or None, {name: it.encode() for name, it in self._headers.items()})
+        # It is made here, so that its status is known even if the rest of its head never comes.
+        response = self._response = _FinalResponse(connection.sock, method=self._method)
+        vars(connection)["response_class"] = lambda *_, **__: response
+        with connection.getresponse():
+            self._body = self._read(response)
+            return "reusable" if response.isclosed() and not self._body.error else "spent"
 
     def _read(self, response: HTTPResponse) -> Outcome:
-        while not self.status:
-            # Without headers it reads another head, as it must after one such as 103.
-            vars(response)["headers"] = None
-            response.begin()
-        self.retry_after = _retry_after(response.headers)
+        self._retry_after = _retry_after(response.headers) if "retry-after" in response.headers else 0
         if (response.length or 0) > BODY_BYTES_MAX or len(content := response.read(BODY_BYTES_MAX + 1)) > BODY_BYTES_MAX:
             return _TOO_LARGE
         return Outcome(error="the body broke off") if response.length else decoded(response.headers, content)
+
+
+def _in_lower_case(headers: Mapping[str, str]) -> dict[str, str]:
+    return {name.lower(): value for name, value in headers.items()}
 
 
 def decoded(headers: Message, content: bytes) -> Outcome:

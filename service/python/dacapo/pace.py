@@ -31,6 +31,8 @@ class Pace:
 
     async def admits(self, within: float) -> bool:
         """Waits in line, for at most so many seconds. If it is true, call `count` before anything else is awaited."""
+        if not self._gap and self._at_once == math.inf:
+            return within > 0
         try:
             async with asyncio.timeout(within if math.isfinite(within) else None), self._line:
                 while len(self._under_way) >= self._at_once:

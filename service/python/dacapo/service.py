@@ -228,7 +228,7 @@ class Service(Bus, Generic[S]):
         """Makes a step that no event has caused, such as one for a request. What `decision` raises is passed on.
 
         All calls with the same `id`, such as an idempotency key, have the outcome of the first: its receipts, or its `Declined`.
-        Other exceptions are not remembered.
+        Other exceptions are not remembered. `decision` may run for a repeat too, so give it no side effects.
 
         With `keep`, the log keeps what `decision` returns, and each call gets it in a `Decided`. A `request` does that too, and is
         recorded; another request under its `id` is declined with 422. The events continue the trace of a valid `traceparent`.

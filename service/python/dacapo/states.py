@@ -81,6 +81,15 @@ class States(Generic[S]):
             return False
         return (max(entry.version, entry.head) if is_whole else entry.changed) > version
 
+    def is_between(self, key: str, previous: int, version: int) -> bool:
+        """Whether a key's state is at hand, has the version `previous`, and lacks this one."""
+        entry = self._entries.get(key)
+        return entry is not None and previous <= entry.version < version
+
+    def pass_over(self, key: str, version: int) -> None:
+        """Takes a state to a version up to which no event is folded."""
+        self._entries[key].version = version
+
     def offer(self, event: Event, previous: int, how: str = "live") -> None:
         """Applies an event, unless its key's state lacks the one before it, which has the version `previous`."""
         entry = self._entries.get(event.key)

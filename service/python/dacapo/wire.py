@@ -28,6 +28,8 @@ NOTICE = (1 << 53) - 1
 PAUSES_GRANTED = NOTICE - 1
 # Frames share a message up to this size. A larger one would save nothing more.
 SHARED_BYTES_MAX = 64 << 10
+# So long after a write, the thread looks for frames again by itself. A loop that blocks delays a frame by no more.
+LOOK_AGAIN_AFTER = 0.02
 
 
 @dataclass(frozen=True, slots=True)
@@ -100,6 +102,7 @@ class Wire:
         self._outbox, self._has_frames = Outbox(), asyncio.Event()
         # Whether the writer is sure to look into the outbox again.
         self._is_writer_woken = False
+        self._will_look_again = False
         if hello:
             self._send_own(hello)
         self._welcomed, self._ended = asyncio.Event(), asyncio.Event()
@@ -132,10 +135,15 @@ class Wire:
         return frames
 
     def send(self, text: str, is_well_formed: bool) -> None:
-        """Wakes the thread at once, since the caller's loop may block next. What is sent until the thread runs goes along."""
+        """Waking the thread costs more than a frame. So while it is busy, the frames of one turn of the caller's loop go together."""
         self._outbox.put(text, is_well_formed)
-        if not self._is_writer_woken:
-            self._is_writer_woken = True
+        if self._is_writer_woken:
+            return
+        self._is_writer_woken = True
+        if self._will_look_again and not self._home.is_closed():
+            self._home.call_soon(self._on_thread, self._has_frames.set)
+        else:
+            # The caller's loop may block next.
             self._on_thread(self._has_frames.set)
 
     def release(self, position: int, token: Frame) -> None:
@@ -143,6 +151,7 @@ class Wire:
         self._on_thread(lambda: self._release(position, token))
 
     async def close(self) -> None:
+        self._on_thread(self._has_frames.set)
         # One turn later, so that what was sent is written first.
         self._on_thread(lambda: self._loop.call_soon(self._task.cancel))
         await self._ended.wait()
@@ -224,9 +233,16 @@ class Wire:
             while True:
                 await self._has_frames.wait()
                 self._has_frames.clear()
+                if self._is_writer_woken and not self._will_look_again:
+                    self._will_look_again = True
+                    self._loop.call_later(LOOK_AGAIN_AFTER, self._look_again)
                 self._is_writer_woken = False
                 while message := self._outbox.take():
                     await socket.send(message)
+
+    def _look_again(self) -> None:
+        self._will_look_again = False
+        self._has_frames.set()
 
     def _send_own(self, frame: Frame) -> None:
         self._outbox.put(exact.dumps(frame), is_well_formed=False)

@@ -227,7 +227,7 @@ asyncio.run(main())"""
         heard = queue.Queue()
 
         def listen(socket):
-            for _ in range(3):
+            for _ in range(6):
                 heard.put(socket.recv())
 
         # No ping comes that could take the frame along.
@@ -236,7 +236,7 @@ asyncio.run(main())"""
             wire = Wire("http://%s:%d" % server.socket.getsockname(), Settings([], {}, None, 60, "native"), None)
             await wire.receive()
             self.assertIn("ping", heard.get(timeout=60))
-            for text in ("1", "2"):
+            for text in "12345":
                 wire.send(text, is_well_formed=True)
                 self.assertEqual(heard.get(timeout=60), text)
             await wire.close()

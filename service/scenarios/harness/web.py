@@ -32,12 +32,16 @@ class Request:
     time: float
     # How many requests for this path came before it.
     earlier: int
+    # That of its sender, which tells connections apart.
+    port: int
 
 
 class Server(http.server.ThreadingHTTPServer):
     """`answer` takes a request, and returns the bytes to send before the connection is closed."""
 
     request_queue_size = 128
+    # If so, only an empty answer closes a connection.
+    keeps_connections = False
 
     def __init__(self, answer):
         super().__init__(("127.0.0.1", 0), Handler)
@@ -53,12 +57,17 @@ class Server(http.server.ThreadingHTTPServer):
 
 
 class Handler(http.server.BaseHTTPRequestHandler):
+    def handle(self):
+        with contextlib.suppress(ConnectionResetError):
+            super().handle()
+
     def do_GET(self):
         body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
         earlier = sum(it.path == self.path for it in self.server.requests)
-        self.server.requests.append(request := Request(self.command, self.path, self.headers, body, time.time(), earlier))
+        self.server.requests.append(request := Request(self.command, self.path, self.headers, body, time.time(), earlier, self.client_address[1]))
         with contextlib.suppress(OSError):
-            self.wfile.write(self.server.answer(request))
+            self.wfile.write(answer := self.server.answer(request))
+            self.close_connection = not (answer and self.server.keeps_connections)
 
     do_POST = do_PUT = do_PATCH = do_DELETE = do_CONNECT = do_GET
 

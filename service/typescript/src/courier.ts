@@ -8,11 +8,12 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 
+import { Answered } from "./answered.js";
 import { BusClock } from "./bus-clock.js";
 import { PLACE } from "./call-keys.js";
 import { type Outcome, type Requested, answered, check, withTrace } from "./calls.js";
 import { Definition } from "./definition.js";
-import { BusPast, Doubt, isFinal, mayHaveKey } from "./doubt.js";
+import { BusPast, Doubt, isFinal } from "./doubt.js";
 import { Unanswered } from "./errors.js";
 import { type Event, markOf } from "./events.js";
 import { type Frame, PAUSES_GRANTED } from "./frames.js";
@@ -91,7 +92,8 @@ export class Courier extends Instance<null> {
   private isStopping = false;
   private readonly busPast = new BusPast();
   private readonly busClock = new BusClock();
-  private histories = new Histories();
+  private histories = new Histories(this);
+  private answeredCalls = new Answered(this);
 
   constructor(name: string, private readonly outside: Outside, options: Options, settings: Settings) {
     const credit = Math.max(options.credit, outside.pace.atOnce ?? 0);
@@ -100,9 +102,7 @@ export class Courier extends Instance<null> {
     this.pace = new Pace(outside.pace);
     this.definition.handlers.set(CALL_REQUESTED + name, async (event, step) => {
       const requested = event.data as Requested;
-      // In a log that was imported, calls have their answers and no completions.
-      const answers = await this.read(event.key, event.version, [requested.answer], step.signal);
-      if (answers.events.some(({ causation, source }) => causation === event.id && source === name)) return;
+      if (await this.answeredCalls.has({ ...event, data: requested }, step.signal)) return;
       step.signal.throwIfAborted();
       step.emit(requested.answer, event.key, answered(requested, await this.outcomeOf({ ...event, data: requested }, step.signal)));
     });
@@ -138,7 +138,7 @@ export class Courier extends Instance<null> {
     if (frame.kind === "welcome") this.busPast.noteWelcome(frame);
     if (frame.kind === "deliver") this.busClock.hear(frame.event);
     // The log may be another, or have lost personal values.
-    if (frame.kind === "welcome" || frame.kind === "events") this.histories = new Histories();
+    if (frame.kind === "welcome" || frame.kind === "events") [this.histories, this.answeredCalls] = [new Histories(this), new Answered(this)];
     if (frame.kind === "events" && frame.request === PAUSES_GRANTED) [this.mayPause, this.busPast.inherited] = [true, frame.position];
     else super.hear(frame);
   }
@@ -214,14 +214,7 @@ export class Courier extends Instance<null> {
     // It was forgotten, so nobody can tell.
     if (!path) return true;
     if (!key) return false;
-    for (let after = 0; after < event.version; ) {
-      signal.throwIfAborted();
-      const { events, hasMore } = await this.page(event.key, after, [event.type]);
-      if (events.some((other) => other.version < event.version && mayHaveKey(other, key))) return true;
-      if (!hasMore) break;
-      after = events.at(-1)?.version ?? after;
-    }
-    return false;
+    return (await this.histories.of(event, signal)).mayHaveUsed(key, event.version);
   }
 
   /** Returns the outcome instead, if there can be no other attempt. */
@@ -285,7 +278,7 @@ export class Courier extends Instance<null> {
   private async readEarlierCalls(event: CallEvent, progress: Progress, signal: AbortSignal): Promise<void> {
     if (this.outside.keyLifetimeMs === undefined || progress.doubt.isAskedAgain === false) return;
     if (event.attributes?.[PLACE] || !event.data.call.request.idempotency_key) return;
-    progress.earlier ??= await this.histories.before(event, (after, types) => this.read(event.key, after, types, signal));
+    progress.earlier ??= (await this.repeated(() => this.histories.of(event, signal), signal)).before(event);
   }
 
   /** Gives the call back instead, if only the own clock says that it is too late for an attempt. */

@@ -4,6 +4,9 @@
  * The first event of a decision has an id that is made of the decision's. An id enters the log once, so of all copies of a request
  * one takes effect, and the others find its events. A refusal writes an answer under that id.
  *
+ * Few requests are repeats. So a decision runs at once, and the log is asked only if it does not get in. An id that this instance
+ * has met lately is looked up first.
+ *
  * A result is kept in an answer at the end of the batch. The other events are the same with and without it, so releases that keep
  * results and releases that do not can serve copies of one request. A decision without events has its answer under the first id.
  */
@@ -20,6 +23,7 @@ import type { Guards } from "./guards.js";
 import { digest, spareName, stepName } from "./ids.js";
 import type { Instance } from "./instance.js";
 import { withLineages } from "./lineages.js";
+import { RecentlyUsed } from "./recently-used.js";
 import type { Recorded } from "./recorded.js";
 import { explained } from "./schedule.js";
 import { OpenStep } from "./step.js";
@@ -29,6 +33,8 @@ import { unlessAborted } from "./waiting.js";
 const REQUEST_ANSWERED = "RequestAnswered";
 // The route of a decision whose request is not on record.
 const UNRECORDED = "decision";
+// They take about 10 MB.
+const IDS_MET_MAX = 65_536;
 
 /** The names of a request without a body or a caller, as an instance in Rust derives them. */
 export class RequestNames {
@@ -77,6 +83,7 @@ interface Asked extends Terms {
 
 export class Decisions<State> {
   readonly open = new Set<Promise<unknown>>();
+  private readonly idsMet = new RecentlyUsed<true>(IDS_MET_MAX);
 
   constructor(readonly instance: Instance<State>) {}
 
@@ -111,7 +118,8 @@ export class Decisions<State> {
 
   private async once(decision: Decision<State>, terms: Terms, signal: AbortSignal): Promise<Decided> {
     for (const asked = { ...terms, signal, name: stepName(this.instance.source, terms.id ?? newId()), wasSent: false }; ; asked.wasSent = true) {
-      const [first, name] = [await this.lookUp(asked), asked.name];
+      const first = asked.wasSent || this.meetsAgain(asked) ? await this.lookUp(asked) : undefined;
+      const { name } = asked;
       if (first) return this.outcome(asked, first);
       const made = await this.turn().during((turn) => this.make(decision, asked, turn)).catch(async (error: unknown) => {
         // Another copy may have been quicker, and this one has failed at its ids or at what it did.
@@ -120,6 +128,12 @@ export class Decisions<State> {
       if (made instanceof Declined) throw made;
       if (made) return made;
     }
+  }
+
+  private meetsAgain({ id, name }: Asked): boolean {
+    const wasMet = this.idsMet.get(name) ?? false;
+    if (id) this.idsMet.use(name, true);
+    return wasMet;
   }
 
   /** Nothing if the log must be asked again whether the decision was made. */
@@ -166,9 +180,9 @@ export class Decisions<State> {
     }
     if (trace) batch = batch.map((event) => ({ ...event, attributes: { ...event.attributes, ...trace } }));
     const receipts = await this.commit({ events: batch, guards }, asked.signal);
-    if (declined) return declined;
-    // The first copy may have had more events.
+    // The first copy may have had more events, or values that are forgotten by now.
     if (id && receipts[0]?.isDuplicate) return undefined;
+    if (declined) return declined;
     const commit = { receipts: receipts.slice(0, events.length), position: receipts.at(-1)?.position ?? 0, isRepeat: false };
     return asked.keepsResult ? { ...commit, hasResult: true, result: this.read(stringify(step.result)) } : { ...commit, hasResult: false };
   }

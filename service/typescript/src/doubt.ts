@@ -20,7 +20,6 @@
  */
 
 import type { Requested } from "./calls.js";
-import type { Event } from "./events.js";
 import type { Token, Welcome } from "./frames.js";
 import type { Delivery } from "./lanes.js";
 import type { Reply } from "./outside.js";
@@ -111,10 +110,4 @@ export class Doubt {
 
 export function isFinal({ call: { retry_on = [] } }: Requested, status?: number): boolean {
   return status !== undefined && status < 500 && ![408, 425, 429, ...retry_on].includes(status);
-}
-
-/** Whether a call has this idempotency key, or a forgotten one. */
-export function mayHaveKey({ data }: Event, key: string): boolean {
-  const request = (data as Partial<Requested> | null)?.call?.request;
-  return !request?.path || request.idempotency_key === key;
 }

@@ -46,7 +46,9 @@ export function asData(value: unknown, numbers: Numbers = "native"): unknown {
   }
   if (Array.isArray(value)) return value.map((item) => asData(item, numbers));
   if (typeof value !== "object" || value === null) return value;
-  return Object.fromEntries(Object.entries(value).map(([name, item]) => [name, asData(item, numbers)]));
+  const copy: Record<string, unknown> = { ...value };
+  for (const name of Object.keys(copy)) copy[name] = asData(copy[name], numbers);
+  return copy;
 }
 
 /** A copy that is written as this is now, whatever becomes of it. */

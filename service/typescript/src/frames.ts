@@ -26,6 +26,12 @@ export interface Head {
   version: number;
 }
 
+export interface Produced extends Head {
+  id: string;
+  position: number;
+  time: number;
+}
+
 export interface Page {
   kind: "events" | "rebuilt";
   request: number;
@@ -65,7 +71,7 @@ export interface Failure {
 
 /** What becomes of a delivery. */
 export type Ending =
-  | { kind: "completed"; position: number; produced?: Head[] }
+  | { kind: "completed"; position: number; already: boolean; produced?: Produced[] }
   | { kind: "conflict"; position: number; token: Token; heads: Head[] }
   | { kind: "fenced"; position: number; token: Token }
   | { kind: "rejected"; position: number; token: Token; reason: string; message: string }

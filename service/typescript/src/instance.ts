@@ -9,9 +9,9 @@ import { withCallKeys } from "./call-keys.js";
 import { Client } from "./client.js";
 import type { Definition } from "./definition.js";
 import { Lost, Refused, Unanswered } from "./errors.js";
-import type { Event } from "./events.js";
+import type { Event, NewEvent } from "./events.js";
 import { FoldReport } from "./fold-report.js";
-import type { Ending, Frame } from "./frames.js";
+import type { Frame, Produced } from "./frames.js";
 import { Handlers } from "./handlers.js";
 import { TAKEN, spareName, stepName, withFacts } from "./ids.js";
 import { keyedFactOf, withKeyedFacts } from "./keyed-facts.js";
@@ -19,6 +19,7 @@ import { Delivery, Lanes } from "./lanes.js";
 import { parentOf, withLineages } from "./lineages.js";
 import { type Settings, refusal } from "./link.js";
 import { OldEvents } from "./old-events.js";
+import { asStored, isPredictable } from "./own-events.js";
 import { Personal } from "./personal.js";
 import { explained } from "./schedule.js";
 import { Skips, States } from "./states.js";
@@ -179,7 +180,8 @@ export class Instance<State> extends Client {
     await new Turn(this.turns, this.states, this, this.turnsOfDecisions).during(async (turn) => {
       for (;;) {
         const step = await turn.step(() => this.run(delivery));
-        const answer = await this.complete(delivery, step, name);
+        const sent = this.complete(delivery, step, name);
+        const answer = await delivery.answers.take();
         if (answer?.kind === "rejected" && TAKEN.includes(answer.reason) && (await this.isOfAnother(name, delivery))) {
           name = spareName(this.source, "produced", delivery.event.id);
           continue;
@@ -188,11 +190,27 @@ export class Instance<State> extends Client {
         if (answer?.kind === "error") throw refusal(answer);
         if (answer?.kind === "rejected") throw explained(answer, step.events);
         if (answer?.kind === "completed") {
-          answer.produced?.forEach(({ key, version }, n) => this.states.moved(key, version, step.events[n]?.type));
+          if (!answer.already) answer.produced?.forEach((produced, n) => this.foldOwn(delivery, sent[n] as NewEvent, produced));
           return;
         }
       }
     });
+  }
+
+  /** Takes an event of a completion into its key's state, if that is at hand and lacks nothing before it. */
+  private foldOwn(delivery: Delivery, sent: NewEvent, produced: Produced): void {
+    const [{ type, key }, { version }] = [sent, produced];
+    // An expectation that has held shows that no folded type is in between.
+    const previous = sent.expectation ?? version - 1;
+    this.states.moved(key, version, type);
+    if (delivery.generation !== this.states.generation || !this.states.isBetween(key, previous, version)) return;
+    if (!this.definition.folds.has(type)) return this.states.passOver(key, version);
+    if (!isPredictable(type, delivery, this.personal.declared)) return;
+    try {
+      this.states.offer(this.seen(asStored(sent, produced, delivery.event, this.source, this.settings.numbers)), previous);
+    } catch {
+      // The fold fails again at the event's delivery, which tells of it.
+    }
   }
 
   /** Completes an event that is only folded. It needs no step and no turn. */
@@ -264,7 +282,8 @@ export class Instance<State> extends Client {
     return this.statesAtEvents.at(event);
   }
 
-  private complete(delivery: Delivery, step: OpenStep<State>, name: string): Promise<Ending | undefined> {
+  /** Returns the events as they were sent. */
+  private complete(delivery: Delivery, step: OpenStep<State>, name: string): NewEvent[] {
     const { events, guards } = step.demands(name);
     delivery.dropped.signal.throwIfAborted();
     const keyedFact = keyedFactOf(delivery.event, () => [...this.definition.handlers.keys(), ...this.definition.folds.keys()]);
@@ -272,6 +291,6 @@ export class Instance<State> extends Client {
     const keyed = withCallKeys(delivery.event, paired, this.hasPersonalFields, keyedFact);
     const named = withLineages(this.source, delivery.event, keyed, { isPersonal: this.hasPersonalFields });
     this.link.send({ ...delivery.frame("complete"), events: named, guards: guards.heads, only: guards.only });
-    return delivery.answers.take();
+    return named;
   }
 }

@@ -11,6 +11,7 @@
 
 import { timeIn } from "./bus-clock.js";
 import { type Outcome, type Requested, effectOf } from "./calls.js";
+import type { Client } from "./client.js";
 import type { Event } from "./events.js";
 
 /** The attribute that tells the simulator and `dacapo why` the lifetime, in milliseconds. */
@@ -18,14 +19,14 @@ export const KEY_LIFETIME = "dacapokeylifetime";
 export const KEY_FORGOTTEN = "not sent again, since the external service may have forgotten its idempotency key";
 /** A call in doubt of this age is warned of if it has no key lifetime. */
 export const AGE_TO_WARN_MS = 20 * 3_600_000;
-const REPEATS = "dacaporepeats";
+export const REPEATS = "dacaporepeats";
 const [RESPONSE_DELAY_FIRST_MS, RESPONSE_DELAY_MAX_MS] = [100, 600_000];
 // A call that the bus has marked waits as if it had so many earlier ones, since its handler may take a new key each time.
 const EARLIER_CALLS_IF_MARKED = 5;
-// Shorter histories are read in one page.
-const KEPT_FROM_KEYS = 250;
-// Idempotency keys in all kept histories, which take about 100 MB then.
-const KEPT_KEYS_MAX = 250_000;
+// A shorter history costs little to read again.
+const KEPT_FROM_CALLS = 16;
+// Calls in all kept histories, which take about 100 MB then.
+const KEPT_CALLS_MAX = 250_000;
 // Stands before the correlation in the name of a forgotten request. No idempotency key has it.
 const FORGOTTEN = "\n";
 
@@ -34,7 +35,10 @@ export type CallEvent = Event<string, Requested>;
 /** The calls of one key that may have taken effect, with their versions and times. */
 class History {
   read = 0;
-  readonly calls = new Map<string, Map<number, number>>();
+  size = 0;
+  /** The version of the first call with each idempotency key, refused or not. Forgotten requests share one entry. */
+  private readonly firstUses = new Map<string, number>();
+  private readonly calls = new Map<string, Map<number, number>>();
   private readonly unanswered = new Map<string, { name: string; version: number }>();
 
   add(event: Event, callType: string): void {
@@ -42,6 +46,9 @@ class History {
     this.read = version;
     if (event.type === callType) {
       const name = nameOf(event);
+      const key = name.startsWith(FORGOTTEN) ? FORGOTTEN : name;
+      if (!this.firstUses.has(key)) this.firstUses.set(key, version);
+      this.size++;
       const alike = this.calls.get(name) ?? new Map<number, number>();
       this.calls.set(name, alike.set(version, timeIn(event, REPEATS) ?? event.time / 1000));
       this.unanswered.set(id, { name, version });
@@ -55,6 +62,11 @@ class History {
     if (effect === "refused" || (effect === "done" && call.name.startsWith(FORGOTTEN))) this.calls.get(call.name)?.delete(call.version);
   }
 
+  /** Whether a call before this version has this idempotency key, or a forgotten one. */
+  mayHaveUsed(key: string, before: number): boolean {
+    return [key, FORGOTTEN].some((name) => (this.firstUses.get(name) ?? before) < before);
+  }
+
   /** The times of the calls that this one repeats. */
   before(call: Event): number[] {
     const alike = [nameOf(call), FORGOTTEN + call.correlation].flatMap((name) => [...(this.calls.get(name) ?? [])]);
@@ -65,24 +77,38 @@ class History {
 /** Long histories are kept, so that each further call of a busy key reads only what is new. */
 export class Histories {
   private readonly kept = new Map<string, History>();
+  private size = 0;
 
-  /** Brings the history of a call's key up to date, and returns the times of the calls that it repeats. */
-  async before(call: CallEvent, read: (after: number, types: string[]) => Promise<{ events: Event[] }>): Promise<number[]> {
+  constructor(private readonly client: Client) {}
+
+  /** The history of a call's key, brought up to date. What was read is kept also if this is aborted. */
+  async of(call: CallEvent, signal: AbortSignal): Promise<History> {
     const name = `${call.key}\n${call.data.answer}`;
+    const history = this.take(name);
+    try {
+      for (;;) {
+        signal.throwIfAborted();
+        const { events, hasMore } = await this.client.page(call.key, history.read, [call.type, call.data.answer]);
+        for (const event of events) history.add(event, call.type);
+        if (!hasMore) return history;
+      }
+    } finally {
+      this.keep(name, history);
+    }
+  }
+
+  private take(name: string): History {
     const history = this.kept.get(name) ?? new History();
     this.kept.delete(name);
-    for (const event of (await read(history.read, [call.type, call.data.answer])).events) history.add(event, call.type);
-    if (history.calls.size >= KEPT_FROM_KEYS) this.keep(name, history);
-    return history.before(call);
+    this.size -= history.size;
+    return history;
   }
 
   private keep(name: string, history: History): void {
-    let keys = [...this.kept.set(name, history).values()].reduce((sum, it) => sum + it.calls.size, 0);
-    for (const [oldest, { calls }] of this.kept) {
-      if (keys <= KEPT_KEYS_MAX) break;
-      keys -= calls.size;
-      this.kept.delete(oldest);
-    }
+    if (history.size < KEPT_FROM_CALLS || this.kept.has(name)) return;
+    this.kept.set(name, history);
+    this.size += history.size;
+    while (this.size > KEPT_CALLS_MAX) this.take(this.kept.keys().next().value as string);
   }
 }
 

@@ -5,6 +5,7 @@ import https from "node:https";
 import { gunzipSync, inflateRawSync, inflateSync } from "node:zlib";
 
 import { BODY_BYTES_MAX, type Outcome, type Request, flawOfHeaders, inLowerCase } from "./calls.js";
+import { Connections } from "./connections.js";
 import { flawOfLifetime } from "./key-lifetime.js";
 import { type PaceOptions, flawOfPace } from "./pace.js";
 import { timerMs, within } from "./waiting.js";
@@ -40,7 +41,7 @@ export class Outside {
   readonly keyLifetimeMs?: number;
   private readonly url: URL;
   private readonly headers: Record<string, string>;
-  private readonly agent: http.Agent;
+  private readonly connections: Connections;
   private readonly headersFrom: OutsideOptions["headersFrom"];
   private readonly holdsUnauthorized: boolean;
 
@@ -56,7 +57,7 @@ export class Outside {
       : "its address is not valid; write one like https://pay.example/v1, without a query or a password";
     if (why) throw new TypeError(`the outside ${name}: ${why}`);
     [this.url, this.headers] = [new URL(address), inLowerCase(Object.entries(headers))];
-    this.agent = this.url.protocol === "https:" ? new https.Agent({ ca }) : new http.Agent();
+    this.connections = new Connections(this.url.protocol === "https:", ca);
   }
 
   /** Whether the call waits until the credentials work. */
@@ -67,9 +68,9 @@ export class Outside {
   /** The status counts, whatever becomes of the rest. */
   async attempt(request: Request, timeoutMs: number, warn: (text: string) => void): Promise<Reply> {
     const endsAt = performance.now() + timeoutMs;
-    let headers: Headers;
+    let headers: Headers = this.headers;
     try {
-      headers = await within(timeoutMs, () => new Error(`no result within ${timeoutMs} ms`), () => this.currentHeaders());
+      if (this.headersFrom) headers = await within(timeoutMs, () => new Error(`no result within ${timeoutMs} ms`), () => this.currentHeaders());
     } catch (error) {
       // It may name a secret, so it stays out of the log of the bus.
       warn(`the function for the headers of a call failed: ${String(error)}`);
@@ -80,7 +81,7 @@ export class Outside {
 
   /** Ends the attempts that are under way. */
   hangUp(): void {
-    this.agent.destroy();
+    this.connections.close();
   }
 
   private async currentHeaders(): Promise<Headers> {
@@ -95,21 +96,27 @@ export class Outside {
     let isConnecting = false;
     sent.on("socket", (socket) => {
       isConnecting = socket.connecting;
-      socket.once("connect", () => (isConnecting = false));
+      if (isConnecting) socket.once("connect", () => (isConnecting = false));
     });
     let [beginning, answer] = ["", undefined as IncomingMessage | undefined];
+    const noteBeginning = (bytes: Buffer) => (beginning = (beginning + bytes.toString("latin1", 0, 16)).slice(0, 16));
     return new Promise((resolve) => {
       const status = () => answer?.statusCode ?? (Number(/^HTTP\/1\.[01] ([2-9]\d\d)\s/.exec(beginning)?.[1]) || undefined);
       const end = (body: Outcome) => {
         clearTimeout(late);
         resolve({ ...body, status: status(), retryAfterMs: retryAfterMs(answer?.headers ?? {}), sent: isConnecting ? "no" : "perhaps" });
-        sent.destroy();
+        sent.socket?.off("data", noteBeginning);
+        // After a whole response, the connection may already serve another request.
+        if (!answer?.readableEnded || !sent.writableFinished) sent.destroy();
       };
       const fail = ({ message, code }: NodeJS.ErrnoException) => end({ body: "", error: `${status() ? "the answer broke off: " : ""}${message || code}` });
       // If a handler has blocked the loop, the answer may be there and unread.
       const giveUp = () => setImmediate(() => end({ body: "", error: `no ${status() ? "whole body" : "answer"} within ${timeoutMs} ms` }));
       const late = setTimeout(giveUp, timerMs(Math.max(1, endsAt - performance.now()))).unref();
-      sent.on("socket", (socket) => socket.prependListener("data", (bytes: Buffer) => (beginning = (beginning + bytes.toString("latin1", 0, 16)).slice(0, 16))));
+      sent.on("socket", (socket) => socket.prependListener("data", noteBeginning));
+      sent.on("error", () => {
+        if (sent.reusedSocket && performance.now() < endsAt) this.connections.noteFailureOfKept();
+      });
       sent.on("response", (response) => void bodyOf((answer = response)).then(end, fail));
       sent.on("error", fail).end(Buffer.from(request.body ?? ""));
     });
@@ -124,7 +131,7 @@ export class Outside {
       path: /^\/(\?|$)/.test(path) ? this.url.pathname + path.slice(1) : this.url.pathname.replace(/\/+$/, "") + path,
       // Node writes each character of a header as one byte.
       headers: Object.fromEntries(all.map(([name, value]) => [name, Buffer.from(value).toString("latin1")])),
-      agent: this.agent,
+      agent: this.connections.agent(),
       maxHeaderSize: HEAD_BYTES_MAX,
     };
   }

@@ -5,6 +5,7 @@ import type { Definition } from "./definition.js";
 import { LogReplaced } from "./errors.js";
 import type { Event } from "./events.js";
 import type { FoldReport, How } from "./fold-report.js";
+import { RecentlyUsed } from "./recently-used.js";
 import type { Known } from "./step.js";
 
 const KEYS_MAX = 100_000;
@@ -40,8 +41,7 @@ export class States<State> {
   /** It grows whenever all states are dropped or doubted. What was read before that must not be used. */
   generation = 0;
   report?: FoldReport;
-  /** The one that was used last is the last. */
-  private readonly entries = new Map<string, Entry<State>>();
+  private readonly entries = new RecentlyUsed<Entry<State>>(KEYS_MAX);
   private readonly reading = new Map<string, Promise<void>>();
   private clock = 0;
   private forgetting = 0;
@@ -73,6 +73,17 @@ export class States<State> {
   isPast(key: string, version: number, isWhole: boolean): boolean {
     const entry = this.entries.get(key);
     return entry !== undefined && (isWhole ? Math.max(entry.version, entry.head) : entry.changed) > version;
+  }
+
+  /** Whether a key's state is at hand, has the version `previous`, and lacks this one. */
+  isBetween(key: string, previous: number, version: number): boolean {
+    const entry = this.entries.get(key);
+    return entry !== undefined && previous <= entry.version && entry.version < version;
+  }
+
+  /** Takes a state to a version up to which no event is folded. */
+  passOver(key: string, version: number): void {
+    this.entry(key).version = version;
   }
 
   /** Applies an event, unless its key's state lacks the one before it, which has the version `previous`. */
@@ -184,8 +195,8 @@ export class States<State> {
 
   private entry(key: string): Entry<State> {
     const entry = this.entries.get(key) ?? { state: this.definition.initial(), version: 0, head: 0, changed: 0, seen: 0, asked: 0, isDoubted: false };
-    this.entries.delete(key);
-    if (this.entries.set(key, entry).size > KEYS_MAX) this.drop(this.entries.keys().next().value as string);
+    const dropped = this.entries.use(key, entry);
+    if (dropped) this.report?.dropped(dropped);
     return entry;
   }
 

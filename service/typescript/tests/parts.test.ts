@@ -6,6 +6,7 @@ import { test } from "node:test";
 import { canonical } from "../src/fold-report.js";
 import { digest } from "../src/ids.js";
 import { type Call, type Change, Decimal, type Due, Fixture, type Numbers, type Outcome, Service, type Step } from "../src/index.js";
+import { RecentlyUsed } from "../src/recently-used.js";
 import { READS, type Ticket, Turns, WRITES } from "../src/turns.js";
 
 function stored(data: unknown, numbers?: Numbers): unknown {
@@ -140,4 +141,16 @@ await test("a fixture returns results and feeds read models", async () => {
     await fixture.feed(table);
   }
   assert.deepEqual(taken.map((it) => it.kind === "appended" && [it.event.position, it.event.data]), [[1, 200], [3, 200]]);
+});
+
+await test("the key that was used longest ago makes room", () => {
+  const [draw, keys] = [draws(2), new RecentlyUsed<number>(5)];
+  let model: string[] = [];
+  for (let round = 0; round < 2000; round++) {
+    const key = String(draw(9));
+    model = model.filter((other) => other !== key);
+    if (draw(4) === 0) keys.delete(key);
+    else assert.equal(keys.use(key, round), model.push(key) > 5 ? model.shift() : undefined);
+    assert.equal(keys.size, model.length);
+  }
 });

@@ -1,0 +1,108 @@
+"""What a service reads and opens as its past and its backlog grow. These scenarios count, and do not time."""
+
+import json
+
+from .calls import begin, outcomes
+from .harness import deposit, order, rule, same, told, until
+from .harness.web import reply
+from .refusals import heard, in_turn, shorten_pauses
+
+
+def events_read(service):
+    """How many events have come as responses to `read`. Only those have heads."""
+    return sum(len(page.get("events", ())) for page in service.relay.all("events") if page.get("heads"))
+
+
+def keeping(request):
+    return in_turn(request).replace(b"connection: close\r\n", b"")
+
+
+@rule()
+def a_backlog_of_calls_is_read_once(world):
+    """For a call that waits behind others of its key, do not read their responses again."""
+    service, _ = begin(world, lambda _: reply(201))
+    world.publish(told("k", calls=[{"path": f"/{n}"} for n in range(60)]))
+    world.events(60, type="Answered")
+    assert events_read(service) <= 3 * 60, events_read(service)
+
+
+@rule()
+def refusals_do_not_read_the_past_again(world):
+    """To judge a refusal on a key with many calls, read only those that are new."""
+    service, _ = begin(world, lambda _: reply(404))
+    world.publish(told("k", calls=[{"path": "/", "idempotency_key": str(n)} for n in [*range(70), 3]]))
+    same(heard(world, "k", 71), [(404, "refused")] * 70 + [(404, "unknown")])
+    assert events_read(service) <= 5 * 71, events_read(service)
+
+
+@rule()
+def a_rush_does_not_read_the_past_again(world):
+    """Once a key's state is at hand, read nothing of its past for further decisions."""
+    world.serve()
+    world.publish(*[deposit(1)] * 1000)
+    service = world.service(start="now")
+    world.handled(world.publish(order("first")))
+    before = events_read(service)
+    world.publish(*(order(f"o-{n}") for n in range(50)))
+    world.decided(51)
+    assert events_read(service) - before <= 50, events_read(service) - before
+
+
+@rule("embedded")
+def own_events_are_folded_as_the_log_has_them(world):
+    """Fold the events of your own completion without a read, with all fields as the log has them. Leave those to their
+    deliveries that the bus marks after a restore."""
+    world.serve()
+    service = world.service(says_folds=True)
+    world.handled(world.publish(deposit(9)))
+    service.relay.change = lambda frame: None if frame["kind"] == "deliver" and frame["event"]["type"] == "Withdrawn" else frame
+    trace = {"traceparent": f"00-{'ab' * 16}-{'cd' * 8}-01", "baggage": "a=1", "other": "x"}
+    world.publish(*(order(f"o-{n}") | {"attributes": trace} for n in range(3)))
+
+    def folded():
+        return [it for it in service.all("event") if it["type"] == "Withdrawn"]
+
+    until(lambda: len(folded()) == 3)
+    same((folded(), [it for it in service.relay.all("read") if '"ann"' in json.dumps(it)]), (world.events(type="Withdrawn"), []))
+    service.relay.change = lambda frame: frame
+    service.relay.hold("complete", "Withdrawn")
+    world.publish(order("lost"))
+    service.relay.held()
+    world.back_up()
+    world.replace_log()
+    marked = world.events(4, type="Withdrawn")[-1]
+    assert "dacaporepeats" in marked["attributes"]
+    same(until(lambda: [it for it in folded() if it["id"] == marked["id"]]), [marked])
+
+
+@rule("decide")
+def a_new_decision_is_not_looked_up(world):
+    """Ask the log for a decision only if it does not get in, or if you have met its id lately. Do not run it again then."""
+    world.serve()
+    service = world.service()
+    sockets = len(service.relay.sockets)
+    first = service.request("r", 0, pause=0.01)
+    same((first[0], len(service.relay.sockets)), ("Done", sockets))
+    same((service.request("r", 0, pause=0.01), len(service.all("pauses"))), (first, 1))
+
+
+@rule()
+def connections_to_an_outside_are_kept(world):
+    """Send calls that follow each other closely over one connection. If that is closed without a response, the call is in doubt."""
+    service, outside = begin(world, keeping)
+    outside.keeps_connections = True
+    shorten_pauses(service)
+    world.publish(told("k", calls=[{"path": path} for path in ["/201"] * 20 + ["/402", "/closed/402", "/402"]]))
+    same(heard(world, "k", 23)[19:], [(201, "done"), (402, "refused"), (402, "unknown"), (402, "refused")])
+    same(len(outside.requests), 24)
+    assert len({it.port for it in outside.requests[:20]}) <= 10, outside.requests
+
+
+@rule()
+def a_connection_with_an_unread_body_is_not_kept(world):
+    """Keep no connection whose response you have not read to its end."""
+    _, outside = begin(world, lambda request: reply(402, b"x" * int(request.path[1:]), connection=None))
+    outside.keeps_connections = True
+    world.publish(told("k", calls=[{"path": "/200000"}, {"path": "/1"}]))
+    same(heard(world, "k", 2), [(402, "refused")] * 2)
+    same(outcomes(world, ["/2"])["/2"], {"status": 402, "body": "xx"})

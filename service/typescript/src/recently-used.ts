@@ -1,0 +1,66 @@
+/**
+ * A map that knows which key was used longest ago.
+ *
+ * The order of a `Map` would do that too, but V8 walks over deleted entries: in a large map, both moving one key to the end again
+ * and again and finding the first key take time in proportion to its size.
+ */
+
+interface Place<Value> {
+  key: string;
+  value: Value;
+  older?: Place<Value>;
+  newer?: Place<Value>;
+}
+
+export class RecentlyUsed<Value> {
+  private readonly places = new Map<string, Place<Value>>();
+  private oldest?: Place<Value>;
+  private newest?: Place<Value>;
+
+  constructor(private readonly sizeMax: number) {}
+
+  get size(): number {
+    return this.places.size;
+  }
+
+  /** This is no use of the key. */
+  get(key: string): Value | undefined {
+    return this.places.get(key)?.value;
+  }
+
+  *values(): Iterable<Value> {
+    for (const { value } of this.places.values()) yield value;
+  }
+
+  /** Returns the key that was dropped to make room, if any. */
+  use(key: string, value: Value): string | undefined {
+    const [former, place]: [Place<Value> | undefined, Place<Value>] = [this.places.get(key), { key, value }];
+    if (former) this.unlink(former);
+    place.older = this.newest;
+    if (this.newest) this.newest.newer = place;
+    this.newest = place;
+    this.oldest ??= place;
+    if (this.places.set(key, place).size <= this.sizeMax) return undefined;
+    const dropped = this.oldest.key;
+    this.delete(dropped);
+    return dropped;
+  }
+
+  delete(key: string): void {
+    const place = this.places.get(key);
+    if (place) this.unlink(place);
+    this.places.delete(key);
+  }
+
+  clear(): void {
+    this.places.clear();
+    this.oldest = this.newest = undefined;
+  }
+
+  private unlink({ older, newer }: Place<Value>): void {
+    if (older) older.newer = newer;
+    else this.oldest = newer;
+    if (newer) newer.older = older;
+    else this.newest = older;
+  }
+}
