@@ -206,16 +206,8 @@ impl ScriptInstance {
         if let StateAt::Sqlite(path) = &state {
             check_writable(path)?;
         }
-        let opened = state.open_trusting(
-            service.name().as_str(),
-            name.as_str(),
-            service.code(),
-            arguments.client.tls_ca.as_deref(),
-        )?;
-        let service = match opened {
-            Some(opened) => service.kept_in(opened.snapshot, opened.store),
-            None => service,
-        };
+        let service = service.kept_at(&state, name.as_str(), arguments.client.tls_ca.as_deref())?;
+        let read_failure = service.read_failure();
         let service_name = service.name();
         let make = move |config| -> Box<dyn Machine> { Box::new(LuaMachine::new(service, config)) };
         let runner = runner(arguments, service_name, &name, make, listener)?;
@@ -233,6 +225,9 @@ impl ScriptInstance {
         let runtime =
             tokio::runtime::Builder::new_current_thread().enable_all().build().context("cannot start the runtime")?;
         runtime.block_on(runner.shutdown(asked).run())?;
+        if let Some(error) = read_failure.get() {
+            anyhow::bail!("{state}: {error}");
+        }
         Ok(changed_script.try_recv().ok())
     }
 }

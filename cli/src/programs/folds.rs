@@ -153,6 +153,10 @@ impl Machine for Reporting {
         self.machine.undeclared()
     }
 
+    fn catching_up(&self) -> Option<dacapo_service::CatchingUp> {
+        self.machine.catching_up()
+    }
+
     fn trace_request(&mut self, id: u64, trace: Attributes) {
         self.machine.trace_request(id, trace);
     }

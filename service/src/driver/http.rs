@@ -75,6 +75,8 @@ pub(super) struct Health {
     pub(super) undeclared: Option<String>,
     /// They change no status, since a restart would not mend them.
     pub(super) failing_timers: Vec<(&'static str, String)>,
+    /// Only `/health_check` fails for it, so that a check of `/healthz` restarts no instance that makes progress.
+    pub(super) catching_up: Option<crate::CatchingUp>,
 }
 
 impl Health {
@@ -89,6 +91,16 @@ impl Health {
             (None, None) => away.to_owned(),
         };
         self.with_timers(503, json!({ "error": sentence }))
+    }
+
+    fn readiness(&self) -> Response {
+        match (self.answer(), self.catching_up) {
+            (Response { status: 200, .. }, Some(progress)) => {
+                let body = json!({ "error": progress.to_string(), "position": progress.position, "end": progress.end });
+                self.with_timers(503, body)
+            }
+            (response, _) => response,
+        }
     }
 
     fn with_timers(&self, status: u16, mut body: Value) -> Response {
@@ -137,8 +149,10 @@ impl Drop for Waiting<'_> {
 }
 
 async fn handle(State(http_state): State<Arc<HttpState>>, http: axum::http::Request<Body>) -> HttpResponse {
-    if matches!(http.uri().path(), "/healthz" | "/health_check") {
-        return to_http(http_state.health().answer());
+    match http.uri().path() {
+        "/healthz" => return to_http(http_state.health().answer()),
+        "/health_check" => return to_http(http_state.health().readiness()),
+        _ => {}
     }
     let Ok(_permit) = http_state.permits.try_acquire() else {
         return to_http(Response::error(503, "too many requests are in hand; repeat the request later"));

@@ -385,6 +385,10 @@ impl<C: Connect> Driver<'_, C> {
                 self.world.record(What::FrameReceived { connection, frame: frame.clone().into() });
             }
             self.tell(Input::Frame(frame)).await?;
+            if self.machine.catching_up().is_some() && !self.world.hooks.recording() {
+                // The next page is always there already, and health checks share this thread.
+                tokio::task::yield_now().await;
+            }
         }
         if self.logs_replaced != self.machine.logs_replaced() {
             self.logs_replaced = self.machine.logs_replaced();
@@ -416,6 +420,7 @@ impl<C: Connect> Driver<'_, C> {
     /// Both at once, so that nobody sees a `welcome` without the declarations that it begins.
     fn show_health(&self) {
         let mut health = self.http_state.health();
+        health.catching_up = self.machine.catching_up();
         health.welcomed = self.welcomed;
         health.failing_timers = self.machine.failing_timers();
         health.undeclared = self.machine.undeclared().map(str::to_owned);

@@ -74,6 +74,8 @@ pub(super) struct HandlerRun {
     pub(super) queried: BTreeSet<Key>,
     /// The last version that it was shown of each.
     pub(super) listed: BTreeMap<Key, Version>,
+    /// The run has asked only for the events of its key after this version.
+    pub(super) lacks_page_after: Option<Version>,
     /// Whether contributions to the view were read.
     pub(super) gathered: bool,
     /// See [`Context::defer`].

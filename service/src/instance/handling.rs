@@ -145,7 +145,10 @@ impl<S: Service> Instance<S> {
             _ if ran.viewed && !self.view_suffices(waiter, ran.at_least) => "waits".to_owned(),
             _ if self.waits_its_turn(waiter, &ran, is_to_be_sent) => "waits".to_owned(),
             Err(Interrupt::Unread(key)) => {
-                self.query(&key, waiter);
+                match ran.lacks_page_after {
+                    Some(after) => self.ask_for_page(key, after, position),
+                    None => self.query(&key, waiter),
+                }
                 "waits".to_owned()
             }
             Err(Interrupt::Behind) => {
@@ -182,6 +185,7 @@ impl<S: Service> Instance<S> {
         if outcome != "waits" {
             self.end_invocation(&ran, outcome.strip_prefix("failed: "));
             self.queries.forget(&ran.queried);
+            ran.queried.iter().for_each(|key| self.states.set_page(key, None));
             // What was seen on ground that was not there yet is void.
             self.record_all(ran.records);
         }

@@ -1,7 +1,9 @@
 //! What goes into an instance and what comes out of it, and the trait by which drivers and engines hold one.
 
+use std::fmt;
+
 use dacapo_core::{
-    Attributes, Now, ServiceName, Timestamp,
+    Attributes, Now, Position, ServiceName, Timestamp,
     trace::What,
     wire::{FromBus, ToBus},
 };
@@ -62,6 +64,22 @@ pub enum Output {
     Exit,
 }
 
+/// How far an instance has read the log that its requests wait for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct CatchingUp {
+    /// It has read up to here.
+    pub position: Position,
+    /// The log goes at least so far.
+    pub end: Position,
+}
+
+impl fmt::Display for CatchingUp {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "the instance reads the log, and is at position {} of {}", self.position, self.end)
+    }
+}
+
 /// An instance of any service, as drivers and engines hold it.
 pub trait Machine: Send {
     /// Takes one input. Drain [`poll_output`](Self::poll_output) afterwards.
@@ -87,6 +105,10 @@ pub trait Machine: Send {
     }
     /// Which life of the instance this is.
     fn incarnation(&self) -> u64;
+    /// Its progress, while its view has not reached the end of the log.
+    fn catching_up(&self) -> Option<CatchingUp> {
+        None
+    }
     /// How often it has found another log than before: a backup was restored, or the store was replaced.
     fn logs_replaced(&self) -> u64 {
         0

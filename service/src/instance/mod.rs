@@ -16,7 +16,7 @@
 //! | `states`, `fetches` | the states in memory; bringing one up to its head |
 //! | `forms` | events in today's form; keys that an unreadable event stops |
 //! | `panics` | what becomes of a panic in the service's code |
-//! | `queries` | whole keys read for a handler |
+//! | `queries`, `pages` | whole keys and single pages, read for a handler |
 //! | `context`, `decision`, `ids` | what a handler sees; what becomes of what it read and emitted; derived ids |
 //! | `narrowing` | which expectations and guards count only the types that are folded |
 //! | `deliveries`, `handling` | what is open; handling it and taking the bus's answer |
@@ -46,6 +46,7 @@ mod io;
 pub(crate) mod keyed_facts;
 mod lineages;
 mod narrowing;
+mod pages;
 mod panics;
 pub mod past;
 mod queries;
@@ -82,7 +83,7 @@ pub(crate) use self::session::is_lasting;
 pub use self::{
     config::{HandlerFaults, InstanceConfig},
     context::Context,
-    io::{Input, Machine, Output},
+    io::{CatchingUp, Input, Machine, Output},
     requests::REQUEST_ANSWERED,
 };
 use self::{
@@ -327,6 +328,7 @@ impl<S: Service> Instance<S> {
             Purpose::Rebuild => self.rebuild_page(page.request, &page),
             Purpose::State(key) => self.hydrated(&key, &page),
             Purpose::Query(key) => self.queried(&key, &page),
+            Purpose::Page { key, after, delivery } => self.page_read(&key, after, delivery, &page),
             Purpose::Answer(id) => self.looked_up(id, &page),
             Purpose::Skips(asked_at) => self.skips_read(asked_at, &page),
             Purpose::Heads => self.heads_page(page),
@@ -507,6 +509,10 @@ impl<S: Service> Machine for Instance<S> {
 
     fn failing_timers(&self) -> Vec<(&'static str, String)> {
         self.timers.failing()
+    }
+
+    fn catching_up(&self) -> Option<CatchingUp> {
+        self.view_progress()
     }
 
     fn logs_replaced(&self) -> u64 {

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use dacapo_core::{Key, Timestamp};
+use dacapo_core::{Key, Position, Timestamp, Version};
 
 /// Who asked.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -18,6 +18,8 @@ pub(super) enum Purpose {
     State(Key),
     /// Every event of this key, for a handler.
     Query(Key),
+    /// One page of a key, for the handler of this delivery.
+    Page { key: Key, after: Version, delivery: Position },
     /// Whether this request was answered before.
     Answer(u64),
     /// This request's batch.

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use dacapo_core::{Event, Key, Position, Timestamp, Version};
 
-use super::panics::Panics;
+use super::{pages::KeyPage, panics::Panics};
 use crate::{
     form::{UNREADABLE_MAX, Unreadable},
     service::Service,
@@ -38,6 +38,8 @@ pub(super) struct Entry<State> {
     told_at: Position,
     /// The head that was told then.
     told: Version,
+    /// What the handler of its open delivery has asked for.
+    pub(super) page: Option<Box<KeyPage>>,
     used: u64,
 }
 
@@ -52,6 +54,7 @@ impl<State: Default> Entry<State> {
             compared: None,
             told_at: Position::ZERO,
             told: Version::ZERO,
+            page: None,
             used,
         }
     }
@@ -121,6 +124,12 @@ impl<State: Default> States<State> {
             order.insert(*uses, key.clone());
             Entry::empty(*uses)
         })
+    }
+
+    pub(super) fn set_page(&mut self, key: &Key, page: Option<KeyPage>) {
+        if let Some(entry) = self.entries.get_mut(key) {
+            entry.page = page.map(Box::new);
+        }
     }
 
     /// Puts an entry back that was copied earlier.

@@ -16,7 +16,7 @@ use dacapo_core::{
     wire::{Credit, Events, Rebuild},
 };
 
-use super::{Instance, Purpose, Waiter};
+use super::{CatchingUp, Instance, Purpose, Waiter};
 use crate::{form::Unreadable, service::Service};
 
 /// Pages that the bus may send ahead: one is worked on while others are under way.
@@ -97,6 +97,15 @@ impl View {
 }
 
 impl<S: Service> Instance<S> {
+    /// None once the view has reached the end of the log.
+    pub(super) fn view_progress(&self) -> Option<CatchingUp> {
+        if self.view_types.is_empty() || self.view.met_present {
+            return None;
+        }
+        let position = self.view.position;
+        Some(CatchingUp { position, end: self.connection.session()?.welcome.position.max(position) })
+    }
+
     /// Opens the stream, after what was seen last.
     pub(super) fn follow_view(&mut self) {
         if !self.view_types.is_empty() {

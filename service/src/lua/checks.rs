@@ -70,11 +70,19 @@ pub(super) fn of_rebuild(service: &LuaService, event: &Event, visible: &VisibleS
     let call = || service.rebuild(event, &mut |asked| Ok(base(asked)));
     let (Some(first), Some(again)) = (call(), call()) else { return (Check::Errors, None) };
     if let Err(CallError::Failed(sentence)) = first.result {
-        let flaw = format!("{sentence} (in the rebuild handler for {})", event.event_type);
-        return (Check::Errors, Some(flaw));
+        return (Check::Errors, failure_in_order(service, event, &first.run, &sentence));
     }
     let again = again.result.map(|_| again.run).map_err(interrupt_of);
     against_again(&first.run, &again).map_or((Check::Errors, None), |flaw| (Check::SecondCall, Some(flaw)))
+}
+
+/// What a listener sees may hold later events, and a rebuild handler need not work after those. So its failure counts only if
+/// it fails in the order of the log too.
+fn failure_in_order(service: &LuaService, event: &Event, run: &Run, sentence: &str) -> Option<String> {
+    // The key's own state has the event, and is not broken.
+    let reads_only_its_key = || run.reads.iter().all(|name| name == event.key.as_str());
+    let works = service.gathered().has_folded(event.position).unwrap_or_else(reads_only_its_key);
+    (!works).then(|| format!("{sentence} (in the rebuild handler for {})", event.event_type))
 }
 
 /// What the rebuild handler makes otherwise than the listener did; none if they agree.
@@ -100,7 +108,7 @@ pub(super) fn against_rebuild(
         ));
     };
     if let Err(CallError::Failed(sentence)) = &called.result {
-        return Some(format!("{sentence} (in the rebuild handler for {})", event.event_type));
+        return failure_in_order(service, event, &called.run, sentence);
     }
     let rebuilt = called.run.writes;
     let after = |writes: &Writes, key: &String| match writes.get(key) {

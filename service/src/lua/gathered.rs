@@ -10,13 +10,15 @@ use std::{
     sync::Arc,
 };
 
-use dacapo_core::{Event, Key, Position, Version};
+use dacapo_core::{Event, Key, Position, Version, glob};
 use serde::Deserialize as _;
 use serde_json::Value;
 
 use super::{
+    former::{Former, is_large},
     run::Written,
-    store::{Change, Live, Snapshot},
+    store::{Change, Live, Saved, Snapshot},
+    tables::Tables,
 };
 
 /// Events whose effect can be taken back: a listener is shown the state without its own event, and comes soon after it.
@@ -57,34 +59,39 @@ fn is_like_a_counter(value: &Value) -> bool {
 struct Recent {
     position: Position,
     event: Arc<Event>,
-    before: Writes,
-    /// Nobody will ask what was there, so `before` has only the names.
+    before: BTreeMap<String, Former>,
+    /// Nobody will ask what was there, so `before` has only the names, and what earlier differences build on.
     lacks_values: bool,
 }
 
 /// What gathers over keys.
-#[derive(Debug, Clone, Default)]
+#[derive(Default)]
 pub(super) struct Gathered {
-    values: BTreeMap<String, Arc<Value>>,
-    /// What an event of another key has written.
-    foreign: BTreeSet<String>,
-    /// The latest event of each key that is in it.
-    versions: BTreeMap<Key, Version>,
+    pub(super) tables: Tables,
     position: Position,
     recent: VecDeque<Recent>,
     /// What listeners wrote that no rebuild handler rebuilds: here alone, as long as the store lasts.
     live: BTreeMap<String, Live>,
     /// Up to here the log is followed a second time: what listeners wrote is newer than what it tells.
     again_until: Position,
-    /// Of how many events it is saved what they found.
-    found: usize,
+    /// The names under which it is saved what events have found.
+    found: BTreeSet<String>,
+    /// The latest events whose rebuild handlers have failed.
+    failed: BTreeSet<Position>,
 }
 
 impl Gathered {
     pub(super) fn of(snapshot: Snapshot) -> Self {
         let Snapshot { position, values, foreign, versions, live } = snapshot;
-        let found = values.range(name_of_found(Position::ZERO)..name_of_found(Position(u64::MAX))).count();
-        Self { values, foreign, versions, position, live, found, ..Self::default() }
+        let tables = Tables::of(values, foreign, versions);
+        let found = tables.names(&hidden("found", ""));
+        Self { tables, position, live, found, ..Self::default() }
+    }
+
+    /// Lets the store hold what memory has no room for. If `is_partial`, the snapshot has left that out.
+    pub(super) fn back_by(&mut self, saved: Saved, is_partial: bool) {
+        self.tables.back_by(saved, is_partial);
+        self.found = self.tables.names(&hidden("found", ""));
     }
 
     /// What is left of a snapshot if all that the log can tell is made again from it.
@@ -94,7 +101,8 @@ impl Gathered {
 
     /// The same for what is gathered now.
     pub(super) fn follow_again(&mut self) {
-        let Self { live, position, again_until, .. } = std::mem::take(self);
+        let Self { live, position, again_until, tables, .. } = std::mem::take(self);
+        self.tables = tables.emptied();
         (self.live, self.again_until) = (live, position.max(again_until));
     }
 
@@ -102,7 +110,8 @@ impl Gathered {
     pub(super) fn begin_anew(&mut self) -> Vec<String> {
         let former = std::mem::take(self);
         self.live = former.live;
-        self.live.retain(|key, live| !former.values.contains_key(key) && *live != Live::Deleted);
+        self.live.retain(|key, live| former.tables.value(key).is_none() && *live != Live::Deleted);
+        self.tables = former.tables.emptied();
         self.live.keys().cloned().collect()
     }
 
@@ -111,21 +120,21 @@ impl Gathered {
     }
 
     pub(super) fn value(&self, key: &str) -> Option<Arc<Value>> {
-        self.values.get(key).cloned()
+        self.tables.value(key)
     }
 
     /// The latest followed version of a key.
     pub(super) fn version(&self, key: &Key) -> Version {
-        self.versions.get(key).copied().unwrap_or_default()
+        self.tables.version(key)
     }
 
     /// Whether reads of this key are answered from here.
     pub(super) fn is_foreign(&self, key: &str) -> bool {
-        self.foreign.contains(key)
+        self.tables.is_foreign(key)
     }
 
     pub(super) fn has_foreign(&self) -> bool {
-        !self.foreign.is_empty()
+        self.tables.has_foreign()
     }
 
     /// What a listener wrote and nothing rebuilds.
@@ -133,9 +142,25 @@ impl Gathered {
         self.live.get(key)
     }
 
-    pub(super) fn keys(&self) -> impl Iterator<Item = &String> {
-        let live = self.live.iter().filter(|(_, live)| **live != Live::Deleted).map(|(key, _)| key);
-        self.values.keys().filter(|key| !is_hidden(key) && !self.live.contains_key(*key)).chain(live)
+    /// The names with a value that match a pattern of `redis:keys`.
+    pub(super) fn keys(&self, pattern: &str) -> BTreeSet<String> {
+        let mut keys = self.tables.names(pattern.split(['*', '?']).next().unwrap_or_default());
+        keys.retain(|key| !is_hidden(key) && !self.live.contains_key(key) && glob::matches_redis(pattern, key));
+        let live = self.live.iter().filter(|(key, live)| **live != Live::Deleted && glob::matches_redis(pattern, key));
+        keys.extend(live.map(|(key, _)| key.clone()));
+        keys
+    }
+
+    pub(super) fn note_failure(&mut self, position: Position) {
+        self.failed.insert(position);
+        if self.failed.len() > RECENT_MAX {
+            self.failed.pop_first();
+        }
+    }
+
+    /// Whether the event's rebuild handler has worked in the order of the log. None if it was not called yet.
+    pub(super) fn has_folded(&self, position: Position) -> Option<bool> {
+        (position <= self.position).then(|| !self.failed.contains(&position))
     }
 
     /// Takes in what an event makes. The former values are kept if somebody may ask for them.
@@ -149,21 +174,18 @@ impl Gathered {
     }
 
     fn put(&mut self, event: &Event, writes: Writes, is_asked_for: bool) -> Change {
-        let mut before = Writes::new();
+        let mut before = BTreeMap::new();
         let mut change =
             Change { position: event.position, version: Some((event.key.clone(), event.version)), ..Change::default() };
         for (key, value) in writes {
-            if key != event.key.as_str() && !is_hidden(&key) && self.foreign.insert(key.clone()) {
+            if key != event.key.as_str() && !is_hidden(&key) && self.tables.make_foreign(&key) {
                 change.foreign.push(key.clone());
             }
             if event.position > self.again_until && self.live.remove(&key).is_some() {
                 change.live.push((key.clone(), None));
             }
-            let former = match &value {
-                Some(value) => self.values.insert(key.clone(), Arc::clone(value)),
-                None => self.values.remove(&key),
-            };
-            before.insert(key.clone(), former.filter(|_| is_asked_for));
+            before.insert(key.clone(), self.former(&key, value.as_ref(), is_asked_for));
+            self.tables.set(key.clone(), value.clone());
             change.values.push((key, value));
         }
         if !before.is_empty() {
@@ -173,33 +195,37 @@ impl Gathered {
             let event = Arc::new(event.clone());
             self.recent.push_back(Recent { position: event.position, event, before, lacks_values: !is_asked_for });
         }
-        self.versions.insert(event.key.clone(), event.version);
+        self.tables.set_version(event.key.clone(), event.version);
         self.position = event.position;
         change
     }
 
     /// From now on, reads of this key are answered from here.
     pub(super) fn make_foreign(&mut self, key: &Key, change: &mut Change) {
-        if self.foreign.insert(key.to_string()) {
+        if self.tables.make_foreign(key.as_str()) {
             change.foreign.push(key.to_string());
         }
     }
 
     /// Saves what the latest event found under these names, for a listener that is called much later.
     pub(super) fn save_found(&mut self, names: &BTreeSet<String>, change: &mut Change) {
-        let Some(latest) = self.recent.back().filter(|recent| recent.position == self.position) else { return };
-        let counters = names.iter().filter(|name| self.values.get(*name).is_some_and(|value| is_like_a_counter(value)));
-        let found: Vec<_> = counters.filter_map(|name| latest.before.get_key_value(name)).collect();
+        if names.is_empty() {
+            return;
+        }
+        let before = self.found_by(self.position);
+        let counters = names.iter().filter(|name| self.value(name).is_some_and(|value| is_like_a_counter(&value)));
+        let found: Vec<_> = counters.filter_map(|name| before.get_key_value(name)).collect();
         if found.is_empty() {
             return;
         }
-        let (name, found) = (name_of_found(self.position), Arc::new(serde_json::json!(found)));
-        self.values.insert(name.clone(), Arc::clone(&found));
-        change.values.push((name, Some(found)));
-        if self.found < FOUND_MAX {
-            self.found += 1;
-        } else if let Some(oldest) = self.values.range(name_of_found(Position::ZERO)..).next().map(|it| it.0.clone()) {
-            self.values.remove(&oldest);
+        let (name, found) = (name_of_found(self.position), Some(Arc::new(serde_json::json!(found))));
+        self.found.insert(name.clone());
+        self.tables.set(name.clone(), found.clone());
+        change.values.push((name, found));
+        if self.found.len() > FOUND_MAX
+            && let Some(oldest) = self.found.pop_first()
+        {
+            self.tables.set(oldest.clone(), None);
             change.values.push((oldest, None));
         }
     }
@@ -207,19 +233,41 @@ impl Gathered {
     /// What the values that an event changed were before it, as far as that is known.
     pub(super) fn found_by(&self, position: Position) -> Writes {
         if let Some(place) = self.place_of(position) {
-            return self.recent[place].before.clone();
+            return self.values_before(place);
         }
-        let saved = self.values.get(&name_of_found(position));
-        saved.and_then(|found| Vec::<(_, _)>::deserialize(&**found).ok()).into_iter().flatten().collect()
+        let saved = self.value(&name_of_found(position));
+        saved.and_then(|found| Vec::<(_, _)>::deserialize(&*found).ok()).into_iter().flatten().collect()
     }
 
     /// What the values were before an event, and the events that changed one of them afterwards.
     pub(super) fn before(&self, position: Position) -> Option<(Writes, Vec<Arc<Event>>)> {
         let place = self.place_of(position)?;
-        let before = self.recent[place].before.clone();
+        let before = self.values_before(place);
+        if !before.keys().any(|name| self.is_foreign(name)) {
+            // A key's own state is not read from here.
+            return Some((before, Vec::new()));
+        }
         let touches = |recent: &&Recent| recent.before.keys().any(|key| before.contains_key(key));
         let later = self.recent.range(place + 1..).filter(touches).map(|recent| Arc::clone(&recent.event)).collect();
         Some((before, later))
+    }
+
+    fn values_before(&self, place: usize) -> Writes {
+        let mut values = Writes::new();
+        for name in self.recent[place].before.keys() {
+            let writes = self.recent.range(place..).filter_map(|recent| recent.before.get(name));
+            values.insert(name.clone(), Former::restore(writes, || self.value(name)));
+        }
+        values
+    }
+
+    /// What to keep of a value that is about to be replaced.
+    fn former(&self, name: &str, after: Option<&Arc<Value>>, is_asked_for: bool) -> Former {
+        let before = self.value(name);
+        let previous = || self.recent.iter().rev().find_map(|recent| recent.before.get(name));
+        let is_built_on =
+            || before.as_deref().is_some_and(is_large) && matches!(previous(), Some(Former::Difference(_)));
+        if is_asked_for || is_built_on() { Former::of(before, after) } else { Former::Whole(None) }
     }
 
     /// The event's place among the recent ones, if the values before it were kept.

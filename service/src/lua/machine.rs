@@ -6,7 +6,7 @@ use dacapo_core::{Attributes, Now, ServiceName, Timestamp};
 
 use super::{LuaService, old::Beginning};
 use crate::{
-    instance::{Input, Instance, InstanceConfig, Machine, Output},
+    instance::{CatchingUp, Input, Instance, InstanceConfig, Machine, Output},
     service::Route,
     timer::Timer,
 };
@@ -17,12 +17,17 @@ pub struct LuaMachine {
     instance: Instance<LuaService>,
     /// Of an old script.
     beginning: Option<Beginning>,
+    has_failed: bool,
 }
 
 impl LuaMachine {
     /// An instance of a loaded script that has not started.
     pub fn new(service: LuaService, config: InstanceConfig) -> Self {
-        Self { beginning: service.is_old.then(Beginning::default), instance: Instance::new(service, config) }
+        Self {
+            beginning: service.is_old.then(Beginning::default),
+            instance: Instance::new(service, config),
+            has_failed: false,
+        }
     }
 }
 
@@ -43,6 +48,10 @@ impl Machine for LuaMachine {
     }
 
     fn poll_output(&mut self) -> Option<Output> {
+        if self.instance.service().read_failure.get().is_some() {
+            // Any other output may rest on a value that is missing.
+            return (!std::mem::replace(&mut self.has_failed, true)).then_some(Output::Exit);
+        }
         let mut outputs = std::iter::from_fn(|| self.instance.poll_output());
         outputs.find(|output| !self.beginning.as_mut().is_some_and(|beginning| beginning.takes(output)))
     }
@@ -91,6 +100,10 @@ impl Machine for LuaMachine {
 
     fn undeclared(&self) -> Option<&str> {
         self.instance.undeclared()
+    }
+
+    fn catching_up(&self) -> Option<CatchingUp> {
+        self.instance.catching_up()
     }
 
     fn logs_replaced(&self) -> u64 {

@@ -10,8 +10,13 @@ use std::{collections::VecDeque, sync::Arc};
 use dacapo_core::Position;
 use serde_json::Value;
 
+use super::former::is_large;
+
 /// Results that wait for their second use. Those of keys that other instances own never get one, and are pushed out.
 const EVENTS_MAX: usize = 1_024;
+
+/// Those of them that hold a large value.
+const LARGE_MAX: usize = 16;
 
 type Found = Option<Arc<Value>>;
 
@@ -28,6 +33,7 @@ struct Made {
     position: Position,
     before: Found,
     after: Found,
+    is_large: bool,
 }
 
 impl Memo {
@@ -51,7 +57,14 @@ impl Memo {
         if self.0.len() == EVENTS_MAX {
             self.0.pop_front();
         }
-        self.0.push_back(Made { position, before, after });
+        let is_large = before.iter().chain(&after).any(|value| is_large(value));
+        if is_large {
+            let mut large = self.0.iter().enumerate().filter(|(_, made)| made.is_large);
+            if let Some((oldest, _)) = large.nth_back(LARGE_MAX - 1) {
+                self.0.remove(oldest);
+            }
+        }
+        self.0.push_back(Made { position, before, after, is_large });
     }
 }
 

@@ -7,7 +7,8 @@
 //! | `script`, `limits` | a script with its modules; the limits of a call |
 //! | `vm`, `prelude.lua`, `api`, `date`, `decimal`, `http` | the sandbox, and the tables that a script can use |
 //! | `registered`, `run`, `value`, `stack` | the functions that a script registers; one call; conversion between Lua and JSON |
-//! | `state`, `gathered`, `store` | the state of a key; state over several keys; saving state |
+//! | `state`, `gathered`, `tables`, `store` | the state of a key; state over several keys; what of that is in memory; saving state |
+//! | `former`, `late` | values before recent writes; listeners that are later than those |
 //! | `calls`, `visible_state` | the arguments of calls; the state that a call sees |
 //! | `service`, `machine` | the script as a [`Service`](crate::Service); timers |
 //! | `forms` | old forms of events |
@@ -28,16 +29,20 @@
 //!
 //! Deliberately absent: IO inside a call, a clock, random numbers without a seed, bytecode, C modules.
 
+#[cfg(test)]
+mod ageing_tests;
 mod api;
 mod calls;
 mod checks;
 mod date;
 mod decimal;
 mod declared;
+mod former;
 mod forms;
 mod gathered;
 mod http;
 mod judging;
+mod late;
 mod limits;
 mod machine;
 mod memo;
@@ -51,6 +56,7 @@ mod service;
 mod stack;
 mod state;
 mod store;
+mod tables;
 #[cfg(test)]
 mod tests;
 mod value;

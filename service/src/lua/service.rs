@@ -10,8 +10,9 @@
 //! same event. Whether both are equal is checked: always in a simulation, sometimes in production.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     fmt,
+    path::Path,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
@@ -34,7 +35,7 @@ use super::{
     script::{Script, ScriptError},
     sent_from::SentFrom,
     state::LuaState,
-    store::{Change, Live, Snapshot, StateStore},
+    store::{Change, Live, Opened, ReadFailure, Readable, Snapshot, StateAt, StateStore, StoreError},
     visible_state::VisibleState,
     vm::{CallError, Vm},
 };
@@ -67,6 +68,9 @@ pub struct LuaService {
     pub(super) warned: Mutex<Warned>,
     pub(super) gathered: Mutex<Gathered>,
     pub(super) memo: Mutex<Memo>,
+    /// The types whose late listeners have needed the state without their event.
+    pub(super) stateful_listeners: Mutex<BTreeSet<EventType>>,
+    pub(super) read_failure: ReadFailure,
     /// What listeners wrote that nothing rebuilds, until their completion is committed.
     pending: Mutex<BTreeMap<Position, BTreeMap<String, Live>>>,
     store: Option<Arc<dyn StateStore>>,
@@ -108,6 +112,8 @@ impl LuaService {
             warned: Mutex::default(),
             gathered: Mutex::default(),
             memo: Mutex::default(),
+            stateful_listeners: Mutex::default(),
+            read_failure: ReadFailure::default(),
             pending: Mutex::default(),
             store: None,
             checkpoint: None,
@@ -135,6 +141,28 @@ impl LuaService {
         self.checkpoint = checkpoint;
         self.store = Some(store);
         self
+    }
+
+    /// Opens a state store, and goes on from it. Of a state in SQLite, only a part is held in memory.
+    #[doc(hidden)]
+    pub fn kept_at(self, at: &StateAt, instance: &str, tls_ca: Option<&Path>) -> Result<Self, StoreError> {
+        let StateAt::Sqlite(path) = at else {
+            return Ok(match at.open_trusting(self.name.as_str(), instance, self.code(), tls_ca)? {
+                Some(Opened { snapshot, store }) => self.kept_in(snapshot, store),
+                None => self,
+            });
+        };
+        let Readable { opened, saved, is_partial } = Readable::open(path, self.code(), self.read_failure())?;
+        let service = self.kept_in(opened.snapshot, opened.store);
+        // Without a checkpoint, the store is being cleared.
+        service.gathered().back_by(saved, is_partial && service.checkpoint.is_some());
+        Ok(service)
+    }
+
+    /// It is set if the instance has ended because that store could not be read.
+    #[doc(hidden)]
+    pub fn read_failure(&self) -> ReadFailure {
+        Arc::clone(&self.read_failure)
     }
 
     /// Its script.
@@ -288,6 +316,9 @@ impl Service for LuaService {
         if state.broken.is_some() {
             return;
         }
+        let may_be_late =
+            self.is_handled(&event.event_type) && self.vm.registered.rebuilds.contains_key(&event.event_type);
+        state.milestones.pass(event, state.value.as_ref(), may_be_late);
         if let Some(After(after)) = self.remembered(event, state.value.as_ref()) {
             state.step(event, after, self.is_handled(&event.event_type));
             return;
@@ -331,6 +362,12 @@ impl Service for LuaService {
         if self.gathered().has_foreign() {
             // What the lane's earlier events gathered must be seen, and this one told apart.
             context.must_have_seen(event.position);
+        }
+        if !self.settings.compares
+            && let Some(run) =
+                self.listen_without_state(event, context).inspect_err(|error| self.tell(error, Some(event), context))?
+        {
+            return self.send(Left::of(&run), event.id.as_str(), context);
         }
         let mut visible = self.visible_state_or_tell(event, context)?;
         let run = self
@@ -382,6 +419,7 @@ impl Service for LuaService {
         } else {
             changed(self.gather(event), stored);
         }
+        self.gathered().tables.make_room();
         digest
     }
 

@@ -15,6 +15,11 @@ use dacapo_core::{Event, Position, Version};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::{
+    former::Former,
+    late::{Milestones, SharedBacklog},
+};
+
 /// How many steps are kept: the fold runs ahead by what is open on a key, which is rarely more than a few.
 pub const STEPS_MAX: usize = 64;
 
@@ -22,7 +27,7 @@ pub const STEPS_MAX: usize = 64;
 #[derive(Debug, Clone)]
 pub(super) struct Step {
     pub(super) event: Arc<Event>,
-    pub(super) before: Option<Arc<Value>>,
+    before: Former,
 }
 
 /// The state of one key.
@@ -34,6 +39,10 @@ pub struct LuaState {
     /// The latest steps, oldest first. They are no part of the state: how it was reached makes no difference to it.
     #[serde(skip)]
     steps: VecDeque<Step>,
+    #[serde(skip)]
+    pub(super) milestones: Milestones,
+    #[serde(skip)]
+    pub(super) backlog: SharedBacklog,
     /// The latest event whose rebuild handler has counted: only what gathers over keys knows its number.
     #[serde(skip)]
     pub(super) counted_at: Position,
@@ -48,8 +57,7 @@ impl LuaState {
         self.value.as_deref()
     }
 
-    /// Takes a step. It is kept if somebody may ask for what there was before it, or before an earlier one: each kept
-    /// step holds a whole value.
+    /// Takes a step. It is kept if somebody may ask for what there was before it, or before an earlier one.
     pub(super) fn step(&mut self, event: &Event, after: Option<Arc<Value>>, is_asked_for: bool) {
         let before = std::mem::replace(&mut self.value, after);
         if !is_asked_for && self.steps.is_empty() {
@@ -58,6 +66,7 @@ impl LuaState {
         if self.steps.len() == STEPS_MAX {
             self.steps.pop_front();
         }
+        let before = Former::of(before, self.value.as_ref());
         self.steps.push_back(Step { event: Arc::new(event.clone()), before });
     }
 
@@ -66,11 +75,10 @@ impl LuaState {
     pub(super) fn without(&self, version: Version) -> Option<(Option<Arc<Value>>, impl Iterator<Item = &Arc<Event>>)> {
         let place = self.steps.iter().rposition(|step| step.event.version == version)?;
         let later = self.steps.range(place + 1..).map(|step| &step.event);
-        Some((self.steps[place].before.clone(), later))
+        let before = Former::restore(self.steps.range(place..).map(|step| &step.before), || self.value.clone());
+        Some((before, later))
     }
-}
 
-impl LuaState {
     /// Whether so many steps were taken since this version that what there was before it is not kept any more.
     pub(super) fn has_forgotten(&self, version: Version) -> bool {
         self.steps.len() == STEPS_MAX && self.steps.front().is_some_and(|oldest| version < oldest.event.version)

@@ -248,31 +248,6 @@ fn json_and_decimals_are_at_hand() {
 }
 
 #[test]
-fn what_is_too_long_ago_is_folded_again_from_the_keys_events() {
-    let service = loaded(
-        "bus:register('shop')
-         bus:add_rebuild_handler('Noted', function(event_type, key, correlation, data)
-           local list = redis:get(key) or json.decode('[]')
-           list[#list + 1] = data
-           redis:set(key, list)
-         end)
-         bus:add_event_listener('Noted', function() end)",
-    )
-    .unwrap();
-    let (key, count) = (Key::of("k"), super::STEPS_MAX as u64 + 20);
-    let events: Vec<Arc<Event>> = (1..=count).map(|version| Arc::new(noted(&key, version))).collect();
-    let mut state = LuaState::default();
-    for event in &events {
-        service.apply(&key, &mut state, event);
-    }
-    let without = |but: u64| Some(Arc::new(json!((1..=count).filter(|version| *version != but).collect::<Vec<_>>())));
-    let (early, late) = (&events[4], &events[count as usize - 10]);
-    assert!(state.has_forgotten(early.version) && !state.has_forgotten(late.version));
-    assert_eq!(service.folded_without(&events, early), without(5));
-    assert_eq!(service.own_without(&state, late.version), without(late.version.0));
-}
-
-#[test]
 fn an_event_that_nobody_listens_to_costs_one_call_and_leaves_no_former_value() {
     let script = "bus:register('shop')
          local calls = 0

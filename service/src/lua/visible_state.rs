@@ -2,11 +2,11 @@
 
 use std::{
     cmp::Ordering,
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeMap,
     sync::{Arc, MutexGuard, PoisonError},
 };
 
-use dacapo_core::{Event, Expectation, Key, Version, glob, invocation};
+use dacapo_core::{Event, Expectation, Key, Version, invocation};
 use mlua::MultiValue;
 use serde_json::{Value, json};
 
@@ -14,6 +14,7 @@ use super::{
     LuaService, LuaState,
     api::{EVENTS_OF, KEYS_OF},
     calls::{Left, told},
+    former::has_more_entries,
     forms::ANY_VALUE,
     gathered::{Gathered, Writes},
     memo::After,
@@ -26,6 +27,9 @@ use crate::{
     bookkeeping::SCRIPT_COUNTED,
     service::{Context, Interrupt},
 };
+
+/// A value with more entries, at any depth, is warned of.
+const ENTRIES_TO_WARN: usize = 1_000;
 
 /// What a call finds there: every event's effect but that of the one it is about.
 pub(super) struct VisibleState {
@@ -58,7 +62,25 @@ impl LuaService {
     /// What the rebuild handler makes of an event, where it finds these values.
     pub(super) fn rebuild(&self, event: &Event, look: &mut Look<'_>) -> Option<Called<MultiValue>> {
         let handler = self.vm.registered.rebuilds.get(&event.event_type)?;
-        Some(self.call_about(event, Doing::Rebuilding, handler, look, None))
+        let called = self.call_about(event, Doing::Rebuilding, handler, look, None);
+        self.warn_of_large_values(&called.run);
+        Some(called)
+    }
+
+    /// Scripts get and set copies, so nothing but another layout can make such a value cheap.
+    fn warn_of_large_values(&self, run: &Run) {
+        for (name, Written { value, line }) in &run.writes {
+            if value.as_ref().is_some_and(|value| has_more_entries(value, ENTRIES_TO_WARN))
+                && self.warned.lock().unwrap_or_else(PoisonError::into_inner).is_news(&format!("large {line}"))
+            {
+                tracing::warn!(
+                    target: "lua",
+                    "{line}: the value of {name} has more than {ENTRIES_TO_WARN} entries; redis:get and redis:set copy all of \
+                     them, so each event takes longer as it grows; keep only totals in it, and send the events of each \
+                     entry on a key of their own"
+                );
+            }
+        }
     }
 
     /// The same for a key's own state: what other events make is not there.
@@ -92,13 +114,18 @@ impl LuaService {
     pub(super) fn own_without(&self, state: &LuaState, version: Version) -> Option<Arc<Value>> {
         let Some((mut value, later)) = state.without(version) else { return state.value.clone() };
         for event in later {
-            if let Some((called, _)) = self.rebuild_own(value.as_ref(), event)
-                && let Some(written) = called.run.writes.get(event.key.as_str())
-            {
-                value.clone_from(&written.value);
-            }
+            self.fold_own(&mut value, event);
         }
         value
+    }
+
+    /// Applies an event to a value of its key.
+    pub(super) fn fold_own(&self, value: &mut Option<Arc<Value>>, event: &Event) {
+        if let Some((called, _)) = self.rebuild_own(value.as_ref(), event)
+            && let Some(written) = called.run.writes.get(event.key.as_str())
+        {
+            value.clone_from(&written.value);
+        }
     }
 
     /// The state in which an event is handled: everything that is known, but not the event itself.
@@ -114,9 +141,11 @@ impl LuaService {
         if state.counted_at > dacapo_core::Position::ZERO {
             context.must_have_seen(state.counted_at);
         }
-        let folds = self.vm.registered.rebuilds.contains_key(&event.event_type);
-        let own = if folds && state.has_forgotten(event.version) {
-            self.folded_without(context.events(&event.key)?, event)
+        if !state.has_forgotten(event.version) {
+            state.backlog.clear();
+        }
+        let own = if self.is_late(state, event) {
+            self.own_without_late(state, event, context)?
         } else {
             self.own_without(state, event.version)
         };
@@ -133,19 +162,6 @@ impl LuaService {
             }
         }
         Ok(visible)
-    }
-
-    /// A key's value with all of these in it but one.
-    pub(super) fn folded_without(&self, events: &[Arc<Event>], but: &Event) -> Option<Arc<Value>> {
-        let mut value = None;
-        for event in events.iter().filter(|event| event.version != but.version) {
-            if let Some((called, _)) = self.rebuild_own(value.as_ref(), event)
-                && let Some(written) = called.run.writes.get(event.key.as_str())
-            {
-                value.clone_from(&written.value);
-            }
-        }
-        value
     }
 
     /// Takes the next event of the log into what gathers over keys.
@@ -176,6 +192,7 @@ impl LuaService {
             // What it would have made is missing from then on, at every instance alike.
             Some(Called { result: Err(CallError::Failed(sentence)), .. }) => {
                 tracing::error!(target: "lua", key = %event.key, "{sentence}");
+                self.gathered().note_failure(event.position);
                 Run::idle()
             }
             _ => Run::idle(),
@@ -254,9 +271,7 @@ impl LuaService {
         context.viewing();
         self.demand_whole(asked, context)?;
         if let Some(pattern) = asked.strip_prefix(KEYS_OF) {
-            let gathered = self.gathered();
-            let keys: BTreeSet<&String> = gathered.keys().filter(|key| glob::matches_redis(pattern, key)).collect();
-            return Ok(Some(Arc::new(json!(keys))));
+            return Ok(Some(Arc::new(json!(self.gathered().keys(pattern)))));
         }
         {
             let gathered = self.gathered();

@@ -35,6 +35,7 @@ use super::{
     earlier_calls::Histories,
     open::{Next, Open, Progress, Retry},
     pace::Pace,
+    used_keys::UsedKeys,
 };
 use crate::{
     instance::{Context, Input, Instance, InstanceConfig, Machine, Output},
@@ -98,6 +99,7 @@ pub struct Courier<T> {
     ignores_key_lifetime: bool,
     clock: BusClock,
     histories: Histories,
+    used_keys: UsedKeys,
     open: BTreeMap<Position, Open>,
     /// Calls that were given back to the bus, with the ids of their events.
     paused: BTreeMap<Position, (EventId, Progress)>,
@@ -130,6 +132,7 @@ impl<T: Transport> Courier<T> {
             ignores_key_lifetime,
             clock: BusClock::default(),
             histories: Histories::default(),
+            used_keys: UsedKeys::default(),
             open,
             paused,
             attempts: 0,
@@ -245,6 +248,9 @@ impl<T: Transport> Courier<T> {
     fn ended(&mut self, now: Now, attempt: u64, body: Body, sent: Sent) {
         let Some(open) = self.open.values_mut().find(|open| open.attempt == Some(attempt)) else { return };
         let body = open.refusal.take().unwrap_or(body);
+        if let Some(uses) = open.uses.take() {
+            self.used_keys.keep(&open.event.key, uses);
+        }
         let status = open.status.map(|(status, _)| status);
         let is_unauthorized = matches!(status, Some(401 | 403)) || sent == Sent::LacksHeaders;
         let mut retry = match status {
@@ -262,7 +268,8 @@ impl<T: Transport> Courier<T> {
                 // This stands unless the read proves otherwise in time.
                 doubts.set_asked_again(&open.event, true);
                 (open.refusal, open.due) = (Some(body), now.monotonic + READ_DEADLINE);
-                return self.instance.send_if_up(read_of_calls(&open.event, attempt, Version::ZERO));
+                let after = open.uses.insert(self.used_keys.take(&open.event.key)).read;
+                return self.instance.send_if_up(read_of_calls(&open.event, attempt, after));
             }
             if retry == Retry::Never
                 && let Some(status @ (409 | 422)) = status
@@ -294,12 +301,14 @@ impl<T: Transport> Courier<T> {
     fn earlier_calls_read(&mut self, now: Now, page: &Events) {
         let attempt = page.request - READS_FROM;
         let Some(open) = self.open.values_mut().find(|open| open.attempt == Some(attempt)) else { return };
-        let is_asked_again = page.events.iter().any(|other| open.may_repeat(other));
-        if !is_asked_again
-            && page.more
-            && let Some(last) = page.events.last().filter(|last| last.version < open.event.version)
-        {
-            return self.instance.send_if_up(read_of_calls(&open.event, attempt, last.version));
+        let Some(uses) = &mut open.uses else {
+            let after = open.uses.insert(self.used_keys.take(&open.event.key)).read;
+            return self.instance.send_if_up(read_of_calls(&open.event, attempt, after));
+        };
+        uses.add(&page.events);
+        let is_asked_again = uses.may_have(&open.call.request.idempotency_key, open.event.version);
+        if !is_asked_again && page.more && uses.read < open.event.version {
+            return self.instance.send_if_up(read_of_calls(&open.event, attempt, uses.read));
         }
         if let Some(doubts) = &mut self.instance.service_mut().doubts {
             doubts.set_asked_again(&open.event, is_asked_again);
@@ -324,7 +333,11 @@ impl<T: Transport> Courier<T> {
             }
             FromBus::Deliver(deliver) => self.clock.hear(now, &deliver.event),
             // The log may be another, or have lost personal values.
-            FromBus::Welcome(_) | FromBus::Events(Events { request: NOTICE, .. }) => self.histories.clear(),
+            FromBus::Welcome(_) | FromBus::Events(Events { request: NOTICE, .. }) => {
+                self.histories.clear();
+                self.used_keys = UsedKeys::default();
+                self.open.values_mut().for_each(|open| open.uses = None);
+            }
             _ => {}
         }
         self.instance.handle_input(now, Input::Frame(frame));

@@ -42,6 +42,7 @@ pub(crate) mod pace;
 #[cfg(test)]
 mod tests;
 mod transport;
+mod used_keys;
 
 pub use dacapo_core::call::CallRequest;
 

@@ -13,6 +13,7 @@ use super::{
     Attempt, Body,
     call::{Call, Outcome, Requested},
     earlier_calls::{Earlier, History},
+    used_keys::Uses,
 };
 
 /// The first and the longest pause between two attempts. The second half of each is jitter.
@@ -45,6 +46,8 @@ pub(super) struct Open {
     pub(super) names_its_key: bool,
     /// The body of a refusal, while the earlier calls of its key are read. The attempt counts as under way until then.
     pub(super) refusal: Option<Body>,
+    /// What it has read of those. None if that may be outdated.
+    pub(super) uses: Option<Uses>,
     /// The read that its first attempt waits for, and what the pages before it had.
     pub(super) reading: Option<(u64, History)>,
 }
@@ -121,17 +124,9 @@ impl Open {
             due: now.monotonic,
             names_its_key,
             refusal: None,
+            uses: None,
             reading: None,
         }
-    }
-
-    /// Whether another call of its key is earlier, and has the same idempotency key or a forgotten one.
-    pub(super) fn may_repeat(&self, other: &Event) -> bool {
-        if other.version >= self.event.version {
-            return false;
-        }
-        let Ok(Requested { call, .. }) = other.data.to() else { return true };
-        call.request.path.is_empty() || call.request.idempotency_key == self.call.request.idempotency_key
     }
 
     /// Whether no attempt is under way, and none may begin. Either clock suffices, since the monotonic one stands still

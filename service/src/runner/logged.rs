@@ -1,6 +1,6 @@
 //! Logs what goes wrong between an instance and the bus.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, time::Duration};
 
 use dacapo_core::{
     Attributes, EventId, EventType, Key, Now, Position, ServiceName, Timestamp,
@@ -12,12 +12,15 @@ use super::{
     old_events::OldEvents,
 };
 use crate::{
-    instance::{Input, Machine, Output},
+    instance::{CatchingUp, Input, Machine, Output},
     service::Route,
 };
 
 /// Deliveries whose names are kept. Those behind a failed one end without a frame, so the oldest are dropped.
 const DELIVERED_MAX: usize = 16_384;
+
+/// How often an instance that reads the log tells how far it is.
+const PROGRESS_EVERY: Duration = Duration::from_secs(2);
 
 /// A machine whose errors are logged through `tracing`.
 pub(super) struct Logged {
@@ -35,6 +38,9 @@ struct Seen {
     notices: Option<Notices>,
     /// If the service makes calls.
     old_events: Option<OldEvents>,
+    /// When to tell the progress next, while the instance reads the log.
+    progress_due: Option<Timestamp>,
+    has_told_progress: bool,
 }
 
 impl Logged {
@@ -98,6 +104,21 @@ impl Seen {
         true
     }
 
+    fn tell_progress(&mut self, catching_up: Option<CatchingUp>) {
+        let Some(progress) = catching_up else {
+            self.progress_due = None;
+            if self.notices.is_some() && std::mem::take(&mut self.has_told_progress) {
+                tracing::info!("the instance has read the log");
+            }
+            return;
+        };
+        let next = self.now + PROGRESS_EVERY;
+        if *self.progress_due.get_or_insert(next) <= self.now {
+            tracing::info!("{progress}");
+            (self.progress_due, self.has_told_progress) = (Some(next), true);
+        }
+    }
+
     /// The next read that only the log needs, while there is a session.
     fn read_if_due(&mut self) -> Option<Read> {
         let of_notices = self.notices.as_mut()?.read_if_due(self.now);
@@ -139,6 +160,7 @@ impl Machine for Logged {
             _ => {}
         }
         self.machine.handle_input(now, input);
+        self.seen.tell_progress(self.machine.catching_up());
     }
 
     fn poll_output(&mut self) -> Option<Output> {
@@ -189,6 +211,10 @@ impl Machine for Logged {
 
     fn undeclared(&self) -> Option<&str> {
         self.machine.undeclared()
+    }
+
+    fn catching_up(&self) -> Option<CatchingUp> {
+        self.machine.catching_up()
     }
 
     fn logs_replaced(&self) -> u64 {

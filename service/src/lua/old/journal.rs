@@ -99,7 +99,8 @@ impl LuaService {
     pub(super) fn value_under(&self, over: &Writes, asked: &str) -> Option<Arc<Value>> {
         let (gathered, initial) = (self.gathered(), &self.vm.initial.writes);
         if let Some(pattern) = asked.strip_prefix(KEYS_OF) {
-            let all = gathered.keys().chain(over.keys()).chain(initial.keys());
+            let kept = gathered.keys(pattern);
+            let all = kept.iter().chain(over.keys()).chain(initial.keys());
             let found = all.filter(|key| over.get(*key) != Some(&None) && glob::matches_redis(pattern, key));
             return Some(Arc::new(json!(found.collect::<Vec<_>>())));
         }

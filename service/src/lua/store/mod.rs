@@ -1,10 +1,12 @@
 //! State stores: an instance saves its state, with its position in the log, to start faster the next time.
 //!
-//! The machine never waits for the store. Changes are written in order and in transactions; after a restart, the
+//! The machine waits for the store only if it holds just a part of the state in memory.
+//! Changes are written in order and in transactions; after a restart, the
 //! instance continues the log from the saved position. If a part or all of the state is lost, it is rebuilt from the
 //! log. A [`Checkpoint`], the event at the saved position, shows whether the log is still the same.
 
 mod redis;
+mod saved;
 mod sqlite;
 mod writer;
 
@@ -19,6 +21,10 @@ use std::{
 use dacapo_core::{Event, Key, NameError, Position, Version};
 use serde_json::Value;
 
+pub(super) use self::{
+    saved::{ROWS_IN_MEMORY_MAX, ReadFailure, Saved},
+    sqlite::Readable,
+};
 use crate::service::Checkpoint;
 
 /// What a listener has made of a key, where no rebuild handler does.

@@ -4,7 +4,12 @@
 //! change (`synchronous=NORMAL` with a write-ahead log keeps transactions atomic). After an orderly shutdown there is
 //! one file, since closing the last connection merges the write-ahead log into it.
 
-use std::{collections::BTreeMap, path::Path, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    path::Path,
+    sync::{Arc, Mutex, PoisonError},
+    time::Duration,
+};
 
 use dacapo_core::{Key, Position, Version};
 use rusqlite::{Connection, OptionalExtension as _, params};
@@ -12,6 +17,7 @@ use serde_json::Value;
 
 use super::{
     Change, Opened, Snapshot, StoreError,
+    saved::{ROWS_IN_MEMORY_MAX, ReadFailure, Saved, parse},
     writer::{Keeper, Writer},
 };
 use crate::service::Checkpoint;
@@ -39,8 +45,42 @@ const CHECKPOINT: &str = "
     );
 ";
 
-/// Opens the file, or makes a new one. What another code has made is thrown away.
+/// A store whose rows can be read one by one.
+pub(in crate::lua) struct Readable {
+    pub(in crate::lua) opened: Opened,
+    pub(in crate::lua) saved: Saved,
+    /// The snapshot has only the position and what listeners wrote.
+    pub(in crate::lua) is_partial: bool,
+}
+
+impl Readable {
+    pub(in crate::lua) fn open(path: &Path, code: u32, failure: ReadFailure) -> Result<Self, StoreError> {
+        let connection = connect(path, code)?;
+        let beyond = "SELECT EXISTS (SELECT 1 FROM state UNION ALL SELECT 1 FROM versions LIMIT 1 OFFSET ?1)";
+        let is_partial = connection.query_row(beyond, [ROWS_IN_MEMORY_MAX as i64], |row| row.get(0))?;
+        Self::start(connection, is_partial, failure)
+    }
+
+    fn start(connection: Connection, is_partial: bool, failure: ReadFailure) -> Result<Self, StoreError> {
+        let (mut snapshot, checkpoint) = (load_live(&connection)?, checkpoint(&connection)?);
+        if !is_partial {
+            load_rebuilt(&connection, &mut snapshot)?;
+        }
+        let connection = Arc::new(Mutex::new(connection));
+        let file = File { connection: Arc::clone(&connection), failure: Arc::clone(&failure) };
+        let writer = Arc::new(Writer::start(file, checkpoint)?);
+        let saved = Saved { connection, writer: Arc::clone(&writer), failure };
+        Ok(Self { opened: Opened { snapshot, store: writer }, saved, is_partial })
+    }
+}
+
+/// Opens a store, and loads all of it.
 pub(super) fn open(path: &Path, code: u32) -> Result<Opened, StoreError> {
+    Ok(Readable::start(connect(path, code)?, false, ReadFailure::default())?.opened)
+}
+
+/// Opens the file, or makes a new one. What another code has made is thrown away.
+fn connect(path: &Path, code: u32) -> Result<Connection, StoreError> {
     #[cfg(unix)]
     keep_private(path);
     let mut connection = Connection::open(path)?;
@@ -54,9 +94,8 @@ pub(super) fn open(path: &Path, code: u32) -> Result<Opened, StoreError> {
         SCHEMA => connection.query_row("SELECT code FROM about", [], |row| row.get(0)).optional()?,
         _ => None,
     };
-    let (snapshot, checkpoint) = if made_by == Some(code) {
+    if made_by == Some(code) {
         connection.execute_batch(CHECKPOINT)?;
-        (load(&connection)?, checkpoint(&connection)?)
     } else {
         let transaction = connection.transaction()?;
         for table in ["about", "state", "gathered", "versions", "live", "checkpoint"] {
@@ -67,9 +106,8 @@ pub(super) fn open(path: &Path, code: u32) -> Result<Opened, StoreError> {
         transaction.execute("INSERT INTO about VALUES (1, ?1, 0)", [code])?;
         transaction.pragma_update(None, "user_version", SCHEMA)?;
         transaction.commit()?;
-        (Snapshot::default(), None)
-    };
-    Ok(Opened { snapshot, store: Arc::new(Writer::start(File(connection), checkpoint)?) })
+    }
+    Ok(connection)
 }
 
 /// A state holds what the log holds, so it is for its owner alone, like every file that is made from a bus. SQLite gives
@@ -115,15 +153,11 @@ fn checkpoint(connection: &Connection) -> Result<Option<Checkpoint>, StoreError>
     }))
 }
 
-fn load(connection: &Connection) -> Result<Snapshot, StoreError> {
-    let mut snapshot = Snapshot {
-        position: Position(connection.query_row("SELECT position FROM about", [], |row| row.get::<_, i64>(0))? as u64),
-        ..Snapshot::default()
-    };
+fn load_rebuilt(connection: &Connection, snapshot: &mut Snapshot) -> Result<(), StoreError> {
     let mut values = connection.prepare("SELECT key, value FROM state")?;
     for row in values.query_map([], |row| Ok((row.get::<_, String>(0)?, row.get::<_, String>(1)?)))? {
         let (key, text) = row?;
-        snapshot.values.insert(key, Arc::new(serde_json::from_str(&text)?));
+        snapshot.values.insert(key, Arc::new(parse(&text)?));
     }
     let mut gathered = connection.prepare("SELECT key FROM gathered")?;
     snapshot.foreign = gathered.query_map([], |row| row.get(0))?.collect::<Result<_, _>>()?;
@@ -132,6 +166,14 @@ fn load(connection: &Connection) -> Result<Snapshot, StoreError> {
         let (key, version) = row?;
         snapshot.versions.insert(Key::new(key)?, Version(version as u64));
     }
+    Ok(())
+}
+
+fn load_live(connection: &Connection) -> Result<Snapshot, StoreError> {
+    let mut snapshot = Snapshot {
+        position: Position(connection.query_row("SELECT position FROM about", [], |row| row.get::<_, i64>(0))? as u64),
+        ..Snapshot::default()
+    };
     let mut live = connection.prepare("SELECT key, value FROM live")?;
     for row in live.query_map([], |row| Ok((row.get::<_, String>(0)?, row.get::<_, Option<String>>(1)?)))? {
         let (key, text) = row?;
@@ -141,13 +183,23 @@ fn load(connection: &Connection) -> Result<Snapshot, StoreError> {
     Ok(snapshot)
 }
 
-struct File(Connection);
+struct File {
+    connection: Arc<Mutex<Connection>>,
+    failure: ReadFailure,
+}
 
 impl Keeper for File {
+    // Reads wait for a transaction, so there should be few.
+    const GATHERS_FOR: Duration = Duration::from_millis(10);
+
     fn keep(&mut self, changes: &[Change], checkpoint: Option<&Checkpoint>) -> Result<(), StoreError> {
+        if self.failure.get().is_some() {
+            return Ok(());
+        }
         // The last of a key's values is the one that counts.
         let (mut values, mut versions) = (BTreeMap::new(), BTreeMap::new());
-        let transaction = self.0.transaction()?;
+        let mut connection = self.connection.lock().unwrap_or_else(PoisonError::into_inner);
+        let transaction = connection.transaction()?;
         for change in changes {
             values.extend(change.values.iter().map(|(key, value)| (key, value)));
             versions.extend(change.version.iter().map(|(key, version)| (key, version)));
@@ -191,15 +243,16 @@ impl Keeper for File {
     }
 
     fn clear(&mut self) -> Result<(), StoreError> {
-        let transaction = self.0.transaction()?;
+        let mut connection = self.connection.lock().unwrap_or_else(PoisonError::into_inner);
+        let transaction = connection.transaction()?;
         for table in ["state", "gathered", "versions", "checkpoint"] {
             transaction.execute(&format!("DELETE FROM {table}"), [])?;
         }
         transaction.execute("UPDATE about SET position = 0", [])?;
         transaction.commit()?;
         // Free pages and the write-ahead log may hold values that were forgotten.
-        self.0.execute_batch("VACUUM")?;
-        self.0.query_row("PRAGMA wal_checkpoint(TRUNCATE)", [], |_| Ok(()))?;
+        connection.execute_batch("VACUUM")?;
+        connection.query_row("PRAGMA wal_checkpoint(TRUNCATE)", [], |_| Ok(()))?;
         Ok(())
     }
 }

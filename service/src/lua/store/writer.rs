@@ -26,10 +26,16 @@ const AGAIN_AFTER: Duration = Duration::from_millis(500);
 /// The longest wait until a keeper tries to catch up again; the wait doubles, since an attempt may write the whole state.
 const CATCH_UP_AFTER_MAX: Duration = Duration::from_secs(4);
 
+/// How long a flush is waited for: less than the shortest heartbeat deadline that a bus has by default.
+const FLUSH_WITHIN: Duration = Duration::from_secs(1);
+
 /// Something that keeps changes durably, in order.
 pub(super) trait Keeper: Send + 'static {
     /// How long its last changes are waited for; none: until they are written.
     const END_WITHIN: Option<Duration> = None;
+
+    /// How long a change that the log can tell again waits for others, to share their transaction.
+    const GATHERS_FOR: Duration = Duration::ZERO;
 
     /// Writes them in one transaction, with the checkpoint that the last of them leaves, if there is a new one.
     fn keep(&mut self, changes: &[Change], checkpoint: Option<&Checkpoint>) -> Result<(), StoreError>;
@@ -47,6 +53,8 @@ pub(super) trait Keeper: Send + 'static {
 enum Message {
     Change(Change, Option<Checkpoint>),
     Clear,
+    /// Is answered when all before it is written.
+    Flush(Sender<()>),
 }
 
 /// A store behind its thread. Dropping it waits until everything is written, the last attempt has failed, or the
@@ -77,6 +85,13 @@ impl Writer {
             end_within: K::END_WITHIN,
             checkpoint,
         })
+    }
+
+    /// Waits until all is written that it was given. False if that takes too long.
+    pub(super) fn flush(&self) -> bool {
+        let (written, wait) = channel();
+        self.tell(Message::Flush(written));
+        wait.recv_timeout(FLUSH_WITHIN).is_ok()
     }
 
     fn tell(&self, message: Message) {
@@ -137,6 +152,11 @@ impl<K: Keeper> Work<K> {
             self.take_what_came();
             let done = match first {
                 Message::Clear => self.until_done(Keeper::clear),
+                Message::Flush(written) => {
+                    // Whoever asked may have given up.
+                    let _ = written.send(());
+                    true
+                }
                 Message::Change(change, mut checkpoint) => {
                     let mut changes = vec![change];
                     while changes.len() < BATCH_MAX {
@@ -145,8 +165,8 @@ impl<K: Keeper> Work<K> {
                                 changes.push(change);
                                 checkpoint = left.or(checkpoint);
                             }
-                            Some(Message::Clear) => {
-                                self.waiting.push_front(Message::Clear);
+                            Some(other) => {
+                                self.waiting.push_front(other);
                                 break;
                             }
                             None => break,
@@ -165,7 +185,11 @@ impl<K: Keeper> Work<K> {
         while self.waiting.is_empty() {
             let Err(error) = self.keeper.catch_up() else {
                 self.catch_up_after = AGAIN_AFTER;
-                return self.inbox.recv().ok();
+                let first = self.inbox.recv().ok()?;
+                if matches!(first, Message::Change(_, Some(_))) && !K::GATHERS_FOR.is_zero() {
+                    thread::park_timeout(K::GATHERS_FOR);
+                }
+                return Some(first);
             };
             if !self.wait_after(&error, self.catch_up_after) {
                 return None;

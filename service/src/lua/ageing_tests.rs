@@ -1,0 +1,256 @@
+//! What a script reads, folds and holds as its past, its backlog, its keys and its values grow. These tests count, and do not time.
+
+use std::{
+    collections::VecDeque,
+    sync::{Arc, Weak},
+};
+
+use dacapo_core::{
+    CorrelationId, Event, EventId, EventType, InstanceName, Key, NewEvent, Now, Position, Source, Term, Version,
+    WallTime,
+    trace::What,
+    wire::{Completed, Deliver, Events, FromBus, Head, Read, ReadWhat, Rebuild, Rebuilt, ToBus, Token, Welcome},
+};
+use dacapo_testkit::Scratch;
+use serde_json::{Value, json};
+
+use super::{LuaMachine, LuaService, LuaSettings, LuaState, Script, StateAt, store::ROWS_IN_MEMORY_MAX};
+use crate::{Input, Instance, InstanceConfig, Machine as _, Output, Service as _};
+
+const PAGE: usize = 50;
+
+/// A script with this rebuild handler, whose listener sends the value of `seen`.
+fn script(fold: &str, seen: &str, compares: bool) -> LuaService {
+    let text = format!(
+        "bus:register('shop') folds = 0
+         local function fold(_, key, _, n) folds = folds + 1 local value = redis:get(key) {fold} end
+         bus:add_rebuild_handler('Noted', fold)
+         bus:add_rebuild_handler('Unheard', fold)
+         bus:add_event_listener('Noted', function(_, key) bus:send('Seen', 'seen', true, nil, {seen}) end)"
+    );
+    let settings = LuaSettings { compares, ..LuaSettings::default() };
+    LuaService::load(&Script::of("shop.lua", &text), &settings).expect("it loads")
+}
+
+/// Its data is its position.
+fn event(event_type: &str, key: &str, position: u64, version: u64) -> Event {
+    NewEvent::new(EventId::of(format!("e-{position}")), EventType::of(event_type), Key::of(key), &position)
+        .with_correlation(CorrelationId::of("c"))
+        .with_source(Source::of("test"))
+        .accepted(Position(position), Version(version), WallTime(0))
+}
+
+/// An instance, and a bus whose log is one key.
+struct Rig {
+    instance: Instance<LuaService>,
+    log: Vec<Arc<Event>>,
+    inputs: VecDeque<Input>,
+    read: usize,
+    seen: Value,
+    flaws: Vec<String>,
+    progress: Vec<u64>,
+}
+
+impl Rig {
+    fn new(service: LuaService, event_type: &str, events: u64) -> Self {
+        let config = InstanceConfig { record: true, ..InstanceConfig::new(InstanceName::of("shop-1"), 1) };
+        let mut rig = Self {
+            instance: Instance::new(service, config),
+            log: (1..=events).map(|n| Arc::new(event(event_type, "k", n, n))).collect(),
+            inputs: [Input::Started].into(),
+            read: 0,
+            seen: Value::Null,
+            flaws: Vec::new(),
+            progress: Vec::new(),
+        };
+        rig.run();
+        rig
+    }
+
+    /// Returns what the listener has seen.
+    fn deliver(&mut self, version: u64) -> Value {
+        let token = Token { term: Term(1), session: 1, epoch: 1, attempt: 1 };
+        self.say(Deliver { token, previous: Version(version - 1), event: Arc::clone(&self.log[version as usize - 1]) });
+        self.run();
+        self.seen.take()
+    }
+
+    fn folds(&self) -> u64 {
+        self.instance.service().vm.lua().globals().get("folds").expect("the script counts")
+    }
+
+    fn say(&mut self, frame: impl Into<FromBus>) {
+        self.inputs.push_back(Input::Frame(frame.into()));
+    }
+
+    fn run(&mut self) {
+        while let Some(input) = self.inputs.pop_front() {
+            self.instance.handle_input(Now::default(), input);
+            self.progress.extend(self.instance.catching_up().map(|progress| progress.position.0));
+            while let Some(output) = self.instance.poll_output() {
+                match output {
+                    Output::Connect => self.inputs.push_back(Input::Connected),
+                    Output::Send(frame) => self.answer(frame),
+                    Output::Record(What::HandlerChecked { flaw, .. }) => self.flaws.extend(flaw),
+                    _ => {}
+                }
+            }
+        }
+    }
+
+    fn answer(&mut self, frame: ToBus) {
+        let position = Position(self.log.len() as u64);
+        match frame {
+            ToBus::Hello(_) => self.say(Welcome {
+                term: Term(1),
+                session: 1,
+                position,
+                heartbeat_deadline_ms: 5_000,
+                delivery_deadline_ms: 30_000,
+                credit: 64,
+            }),
+            ToBus::Read(Read { request, what: ReadWhat::Key { key, after, .. } }) => {
+                let rest = &self.log[after.0 as usize..];
+                let (events, more) = (rest[..rest.len().min(PAGE)].to_vec(), rest.len() > PAGE);
+                self.read += events.len();
+                self.say(Events {
+                    request,
+                    events,
+                    heads: vec![Head { key, version: Version(position.0) }],
+                    position,
+                    more,
+                });
+            }
+            ToBus::Rebuild(Rebuild { request, .. }) => {
+                for page in self.log.clone().chunks(PAGE) {
+                    let position = page[page.len() - 1].position;
+                    self.say(Events { request, events: page.to_vec(), heads: Vec::new(), position, more: true });
+                }
+                self.say(Rebuilt { request, position });
+            }
+            ToBus::Complete(complete) => {
+                self.seen = complete.events.first().and_then(|sent| sent.data.to().ok()).unwrap_or_default();
+                self.say(Completed { position: complete.position, already: false, produced: Vec::new() });
+            }
+            _ => {}
+        }
+    }
+}
+
+#[test]
+fn a_late_listener_sees_all_events_of_its_key_but_its_own() {
+    // The order matters, and with 7 values the folds of two listeners often meet.
+    for modulus in [7, 1_000_003] {
+        let fold = format!("redis:set(key, ((value or 0) * (n % 11 + 1) + n) % {modulus})");
+        let mut rig = Rig::new(script(&fold, "redis:get(key)", false), "Noted", 300);
+        for version in [200, 201, 201, 3].into_iter().chain(202..=300) {
+            if version == 220 {
+                rig.log.push(Arc::new(event("Noted", "k", 301, 301)));
+            }
+            // Only a listener that reads learns of an event which was not delivered.
+            let end = if (220..=236).contains(&version) { 301 } else { 300 };
+            let expected = (1..=end).filter(|n| *n != version).fold(0, |value, n| (value * (n % 11 + 1) + n) % modulus);
+            assert_eq!(rig.deliver(version), json!(expected), "at {version}");
+        }
+    }
+}
+
+#[test]
+fn a_backlog_costs_the_same_whatever_the_past_and_grows_with_its_length() {
+    for (fold, seen) in
+        [("redis:set(key, (value or 0) + n)", "1"), ("redis:set(key, (value or 0) + 1)", "redis:get(key)")]
+    {
+        for (past, backlog) in [(300, 100), (3_000, 100), (300, 1_000)] {
+            let mut rig = Rig::new(script(fold, seen, false), "Noted", past + backlog);
+            rig.deliver(past + backlog);
+            let (read, folds) = (rig.read, rig.folds());
+            for version in past + 1..=past + backlog - super::STEPS_MAX as u64 {
+                assert!(rig.deliver(version).is_number());
+            }
+            let (read, folds) = ((rig.read - read) as u64, rig.folds() - folds);
+            assert!(read <= 4 * backlog && folds <= 6 * backlog, "{past} + {backlog}: {read} read, {folds} folded");
+        }
+    }
+}
+
+#[test]
+fn a_rebuild_handler_is_blamed_only_if_it_fails_in_the_order_of_the_log() {
+    let flaws = |fold| {
+        let mut rig = Rig::new(script(fold, "1", true), "Unheard", 3);
+        rig.deliver(2);
+        rig.flaws.len()
+    };
+    assert_eq!(
+        flaws("if n == 1 then redis:set(key, 1) elseif n == 2 then redis:set(key, value + 1) else redis:del(key) end"),
+        0
+    );
+    assert_eq!(flaws("redis:set(key, redis:get('other') + 1)"), 1);
+}
+
+#[test]
+fn an_instance_tells_its_progress_until_it_has_read_the_log() {
+    let rig = Rig::new(script("", "1", false), "Noted", 120);
+    assert_eq!((rig.progress, rig.instance.catching_up()), (vec![0, 50, 100, 120], None));
+}
+
+#[test]
+fn a_value_that_grows_is_held_a_few_times_and_can_be_taken_back() {
+    let fold = "value = value or {} for _ = 1, 4 do value[#value + 1] = n end redis:set(key, value)";
+    let (service, mut state) = (script(fold, "1", false), LuaState::default());
+    let mut values: Vec<Weak<Value>> = Vec::new();
+    let events = (1..=300).map(|n| event(if n % 2 == 0 { "Noted" } else { "Unheard" }, "k", n, n));
+    for event in events.clone() {
+        service.follow(&event);
+        values.extend(service.gathered().value("k").as_ref().map(Arc::downgrade));
+    }
+    for event in events {
+        service.apply(&event.key, &mut state, &event);
+        values.extend(state.value.as_ref().map(Arc::downgrade));
+    }
+    let held = values.iter().filter_map(Weak::upgrade).filter(|value| super::former::is_large(value)).count();
+    assert!(held <= 30, "{held}");
+    let list =
+        |last: u64, but: u64| Some(Arc::new((1..=last).filter(|n| *n != but).flat_map(|n| [n; 4]).collect::<Value>()));
+    assert_eq!(service.own_without(&state, Version(280)), list(300, 280));
+    assert_eq!(service.gathered().found_by(Position(100))["k"], list(99, 0));
+    assert!(!service.warned.lock().unwrap().is_news("large shop.lua:2"), "it was warned of");
+}
+
+#[test]
+fn a_state_in_sqlite_is_the_same_as_in_memory_and_only_a_part_is_held() {
+    let fold = "redis:set(key, { n / 7, value and value[1] }) redis:set('by/' .. n, n) redis:del('by/' .. n // 3)";
+    let folder = Scratch::new("ageing");
+    let path = folder.join("state.db");
+    let open = || script(fold, "1", false).kept_at(&StateAt::Sqlite(path.clone()), "shop-1", None).unwrap();
+    let (in_memory, in_file) = (script(fold, "1", false), open());
+    for n in 1..=6_000 {
+        let event = event("Noted", &format!("k{}", n % 5_000), n, 1 + n / 5_001);
+        in_memory.follow(&event);
+        in_file.follow(&event);
+    }
+    let content = |service: &LuaService| {
+        let gathered = service.gathered();
+        let row = |name: String| (gathered.value(&name), gathered.is_foreign(&name), gathered.version(&Key::of(name)));
+        (gathered.keys("by/2?0*"), gathered.keys("*").into_iter().map(row).collect::<Vec<_>>())
+    };
+    let rows = |service: &LuaService| service.gathered().tables.rows_in_memory();
+    assert!(content(&in_file) == content(&in_memory));
+    assert!(rows(&in_file) <= ROWS_IN_MEMORY_MAX && rows(&in_memory) > 2 * ROWS_IN_MEMORY_MAX);
+    drop(in_file);
+    let restarted = open();
+    assert!(content(&restarted) == content(&in_memory) && rows(&restarted) == 0);
+    drop(restarted);
+
+    rusqlite::Connection::open(&path).unwrap().execute("UPDATE state SET value = '{' WHERE key = 'k7'", []).unwrap();
+    let damaged = open();
+    damaged.follow(&event("Noted", "k7", 6_001, 3));
+    let mut machine = LuaMachine::new(damaged, InstanceConfig::new(InstanceName::of("shop-1"), 1));
+    machine.handle_input(Now::default(), Input::Started);
+    assert_eq!([machine.poll_output(), machine.poll_output()], [Some(Output::Exit), None]);
+    drop(machine);
+
+    let forgetting = open();
+    assert_eq!(forgetting.followed(), Position(6_000), "nothing was saved after the damage");
+    forgetting.values_forgotten();
+    assert!(forgetting.gathered().keys("*").is_empty());
+}

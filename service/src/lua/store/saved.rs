@@ -1,0 +1,108 @@
+//! Reads single rows of a state in SQLite, while its writer goes on.
+//!
+//! A read that fails finds nothing, and is noted. From then on nothing is saved or sent, and the instance ends.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{Arc, Mutex, OnceLock, PoisonError},
+};
+
+use dacapo_core::{Key, Version};
+use rusqlite::{Connection, OptionalExtension as _, types::FromSql};
+use serde_json::{Value, value::RawValue};
+
+use super::{StoreError, writer::Writer};
+
+/// Values, versions and marks of gathered values that an instance holds before it reads them from the file instead.
+pub(in crate::lua) const ROWS_IN_MEMORY_MAX: usize = 8_192;
+
+/// Why the state store of a running instance could not be read.
+pub(in crate::lua) type ReadFailure = Arc<OnceLock<StoreError>>;
+
+pub(in crate::lua) struct Saved {
+    pub(super) connection: Arc<Mutex<Connection>>,
+    pub(super) writer: Arc<Writer>,
+    pub(super) failure: ReadFailure,
+}
+
+impl Saved {
+    /// Waits until the file has every change so far. False if that takes too long.
+    pub(in crate::lua) fn catches_up(&self) -> bool {
+        self.writer.flush()
+    }
+
+    pub(in crate::lua) fn value(&self, name: &str) -> Option<Arc<Value>> {
+        let text: String = self.cell("SELECT value FROM state WHERE key = ?1", name)?;
+        self.unless_failed(parse(&text).map_err(StoreError::from)).map(Arc::new)
+    }
+
+    pub(in crate::lua) fn version(&self, key: &Key) -> Option<Version> {
+        let version: i64 = self.cell("SELECT version FROM versions WHERE key = ?1", key.as_str())?;
+        Some(Version(version as u64))
+    }
+
+    pub(in crate::lua) fn is_foreign(&self, name: &str) -> bool {
+        self.cell("SELECT 1 FROM gathered WHERE key = ?1", name).unwrap_or(false)
+    }
+
+    pub(in crate::lua) fn has_foreign(&self) -> bool {
+        self.cell("SELECT 1 FROM gathered WHERE key >= ?1 LIMIT 1", "").unwrap_or(false)
+    }
+
+    pub(in crate::lua) fn names(&self, prefix: &str) -> BTreeSet<String> {
+        let names = self.read(|connection| {
+            let mut select = connection.prepare_cached("SELECT key FROM state WHERE key >= ?1 ORDER BY key")?;
+            let rows = select.query_map([prefix], |row| row.get::<_, String>(0))?;
+            rows.take_while(|row| row.as_ref().map_or(true, |name| name.starts_with(prefix))).collect()
+        });
+        names.unwrap_or_default()
+    }
+
+    fn cell<T: FromSql>(&self, select: &str, name: &str) -> Option<T> {
+        self.read(|connection| connection.prepare_cached(select)?.query_row([name], |row| row.get(0)).optional())?
+    }
+
+    fn read<T>(&self, read: impl FnOnce(&Connection) -> rusqlite::Result<T>) -> Option<T> {
+        let connection = self.connection.lock().unwrap_or_else(PoisonError::into_inner);
+        self.unless_failed(read(&connection).map_err(StoreError::from))
+    }
+
+    fn unless_failed<T>(&self, result: Result<T, StoreError>) -> Option<T> {
+        result.map_err(|error| self.failure.get_or_init(|| error)).ok()
+    }
+}
+
+/// The very value that was saved. `serde_json` alone may change the last digit of a float.
+pub(super) fn parse(text: &str) -> serde_json::Result<Value> {
+    let mut value = serde_json::from_str(text)?;
+    mend_floats(&mut value, text)?;
+    Ok(value)
+}
+
+fn mend_floats(value: &mut Value, text: &str) -> serde_json::Result<()> {
+    if !has_float(value) {
+        return Ok(());
+    }
+    match value {
+        Value::Array(items) => {
+            for (item, raw) in items.iter_mut().zip(serde_json::from_str::<Vec<&RawValue>>(text)?) {
+                mend_floats(item, raw.get())?;
+            }
+        }
+        Value::Object(fields) => {
+            for (name, raw) in serde_json::from_str::<BTreeMap<String, &RawValue>>(text)? {
+                mend_floats(&mut fields[&name], raw.get())?;
+            }
+        }
+        float => *float = text.trim().parse::<f64>().map_err(serde::de::Error::custom)?.into(),
+    }
+    Ok(())
+}
+
+fn has_float(value: &Value) -> bool {
+    match value {
+        Value::Array(items) => items.iter().any(has_float),
+        Value::Object(fields) => fields.values().any(has_float),
+        other => other.is_f64(),
+    }
+}

@@ -1,0 +1,125 @@
+//! The values that rebuild handlers have written, and the version of each key.
+//!
+//! With a store that can be read, memory holds only what was written lately. When that is too much, the instance waits until
+//! the store has it all, and drops it. With any other store, everything stays in memory.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::Bound,
+    sync::Arc,
+};
+
+use dacapo_core::{Key, Version};
+use serde_json::Value;
+
+use super::store::{ROWS_IN_MEMORY_MAX, Saved};
+
+#[derive(Default)]
+pub(super) struct Tables {
+    /// None hides a saved value that was deleted.
+    values: BTreeMap<String, Option<Arc<Value>>>,
+    /// What an event of another key has written.
+    foreign: BTreeSet<String>,
+    has_foreign: bool,
+    versions: BTreeMap<Key, Version>,
+    saved: Option<Saved>,
+    /// Whether the store has rows that memory lacks.
+    is_partial: bool,
+    /// The rows that stayed when the store last failed to keep up.
+    overdue: usize,
+}
+
+impl Tables {
+    pub(super) fn of(
+        values: BTreeMap<String, Arc<Value>>,
+        foreign: BTreeSet<String>,
+        versions: BTreeMap<Key, Version>,
+    ) -> Self {
+        let values = values.into_iter().map(|(name, value)| (name, Some(value))).collect();
+        Self { values, has_foreign: !foreign.is_empty(), foreign, versions, ..Self::default() }
+    }
+
+    pub(super) fn back_by(&mut self, saved: Saved, is_partial: bool) {
+        self.has_foreign |= is_partial && saved.has_foreign();
+        (self.saved, self.is_partial) = (Some(saved), is_partial);
+    }
+
+    /// Empty tables on the same store, which the caller clears.
+    pub(super) fn emptied(self) -> Self {
+        Self { saved: self.saved, ..Self::default() }
+    }
+
+    pub(super) fn value(&self, name: &str) -> Option<Arc<Value>> {
+        match self.values.get(name) {
+            Some(value) => value.clone(),
+            None => self.rest()?.value(name),
+        }
+    }
+
+    pub(super) fn set(&mut self, name: String, value: Option<Arc<Value>>) {
+        if value.is_some() || self.is_partial {
+            self.values.insert(name, value);
+        } else {
+            self.values.remove(&name);
+        }
+    }
+
+    /// The names with a value that begin so.
+    pub(super) fn names(&self, prefix: &str) -> BTreeSet<String> {
+        let mut names = self.rest().map(|saved| saved.names(prefix)).unwrap_or_default();
+        let from_prefix = self.values.range::<str, _>((Bound::Included(prefix), Bound::Unbounded));
+        for (name, value) in from_prefix.take_while(|(name, _)| name.starts_with(prefix)) {
+            if value.is_some() {
+                names.insert(name.clone());
+            } else {
+                names.remove(name);
+            }
+        }
+        names
+    }
+
+    pub(super) fn version(&self, key: &Key) -> Version {
+        self.versions.get(key).copied().or_else(|| self.rest()?.version(key)).unwrap_or_default()
+    }
+
+    pub(super) fn set_version(&mut self, key: Key, version: Version) {
+        self.versions.insert(key, version);
+    }
+
+    pub(super) fn has_foreign(&self) -> bool {
+        self.has_foreign
+    }
+
+    pub(super) fn is_foreign(&self, name: &str) -> bool {
+        self.has_foreign && (self.foreign.contains(name) || self.rest().is_some_and(|saved| saved.is_foreign(name)))
+    }
+
+    /// Returns whether the store may not know it yet.
+    pub(super) fn make_foreign(&mut self, name: &str) -> bool {
+        self.has_foreign = true;
+        self.foreign.insert(name.to_owned())
+    }
+
+    pub(super) fn rows_in_memory(&self) -> usize {
+        self.values.len() + self.foreign.len() + self.versions.len()
+    }
+
+    /// To be called only when the store was given every change.
+    pub(super) fn make_room(&mut self) {
+        let Some(saved) = &self.saved else { return };
+        if self.rows_in_memory() <= self.overdue + ROWS_IN_MEMORY_MAX {
+            return;
+        }
+        if saved.catches_up() {
+            self.values.clear();
+            self.foreign.clear();
+            self.versions.clear();
+            self.is_partial = true;
+        }
+        self.overdue = self.rows_in_memory();
+    }
+
+    fn rest(&self) -> Option<&Saved> {
+        self.saved.as_ref().filter(|_| self.is_partial)
+    }
+}
