@@ -167,7 +167,7 @@ export class Service<State, Events = AnyEvents> extends Bus<Events> {
   /**
    * Makes a step that no event has caused, such as one for a request. What `decision` throws is passed on.
    * All calls with the same `id`, such as an idempotency key, have the outcome of the first: its receipts, or its `Declined`.
-   * Other errors are not remembered.
+   * Other errors are not remembered. `decision` may run for a repeat too, so give it no side effects.
    */
   decide(decision: (step: SchedulingStep<State, Events>) => unknown, options?: DecideOptions): Promise<Receipt[]>;
   async decide(
