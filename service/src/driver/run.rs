@@ -52,6 +52,9 @@ const OVERTAKING_MAX: u32 = 256;
 /// While none of several buses can be reached, that is logged about every five seconds.
 const ROUNDS_PER_NOTE: u32 = 25;
 
+/// Turns of the runtime in which a connection is accepted, read and answered.
+const TURNS_OF_A_REQUEST: u32 = 4;
+
 /// Why a driver ended before it was asked to.
 ///
 /// Later versions may add variants: in a `match`, name those that you handle, and take the rest with `_`.
@@ -387,7 +390,9 @@ impl<C: Connect> Driver<'_, C> {
             self.tell(Input::Frame(frame)).await?;
             if self.machine.catching_up().is_some() && !self.world.hooks.recording() {
                 // The next page is always there already, and health checks share this thread.
-                tokio::task::yield_now().await;
+                for _ in 0..TURNS_OF_A_REQUEST {
+                    tokio::task::yield_now().await;
+                }
             }
         }
         if self.logs_replaced != self.machine.logs_replaced() {
