@@ -52,6 +52,9 @@ const OVERTAKING_MAX: u32 = 256;
 /// While none of several buses can be reached, that is logged about every five seconds.
 const ROUNDS_PER_NOTE: u32 = 25;
 
+/// Turns of the runtime in which a connection is accepted, read and answered.
+const TURNS_OF_A_REQUEST: u32 = 4;
+
 /// Why a driver ended before it was asked to.
 ///
 /// Later versions may add variants: in a `match`, name those that you handle, and take the rest with `_`.
@@ -385,6 +388,12 @@ impl<C: Connect> Driver<'_, C> {
                 self.world.record(What::FrameReceived { connection, frame: frame.clone().into() });
             }
             self.tell(Input::Frame(frame)).await?;
+            if self.machine.catching_up().is_some() && !self.world.hooks.recording() {
+                // The next page is always there already, and health checks share this thread.
+                for _ in 0..TURNS_OF_A_REQUEST {
+                    tokio::task::yield_now().await;
+                }
+            }
         }
         if self.logs_replaced != self.machine.logs_replaced() {
             self.logs_replaced = self.machine.logs_replaced();
@@ -416,6 +425,7 @@ impl<C: Connect> Driver<'_, C> {
     /// Both at once, so that nobody sees a `welcome` without the declarations that it begins.
     fn show_health(&self) {
         let mut health = self.http_state.health();
+        health.catching_up = self.machine.catching_up();
         health.welcomed = self.welcomed;
         health.failing_timers = self.machine.failing_timers();
         health.undeclared = self.machine.undeclared().map(str::to_owned);
