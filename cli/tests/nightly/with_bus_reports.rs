@@ -44,7 +44,7 @@ asyncio.run(service.run())"#;
     subject.trial.write("w.lua", &format!("{}\n{rule}", WORKLOAD.replace("0, 5", "0, 0")));
     let failed = subject.simulated(&[]);
     let words = [
-        "Asked is handled more than once in counts",
+        "handles Asked on k0 again (attempt 2)",
         "VIOLATED once",
         "It reads k0@1: 41.",
         "counts.py:4 in count, which begins the handler",

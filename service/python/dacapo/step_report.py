@@ -101,7 +101,7 @@ def _report_death(service: str, task: asyncio.Task[object]) -> None:
 
 
 def _caller() -> Stack:
-    return _stack(traceback.walk_stack(sys._getframe()), 1)
+    return _stack(traceback.walk_stack(sys._getframe()), 2)
 
 
 def _stack(frames: Iterable[tuple[FrameType, int]], most: int) -> Stack:

@@ -77,9 +77,9 @@ impl LuaService {
         run.correlation = Some(event.correlation.clone());
         invocation::note(|open| match (doing, open.kind) {
             (Doing::Listening, Kind::Delivery) => {
-                (open.kind, open.stack) = (Kind::Handler, self.script().line_in(&handler.line));
+                (open.kind, open.stack) = (Kind::Handler, handler.caller.stack(self.script(), &handler.line));
             }
-            (Doing::Rebuilding, Kind::Fold) => open.stack = self.script().line_in(&handler.line),
+            (Doing::Rebuilding, Kind::Fold) => open.stack = handler.caller.stack(self.script(), &handler.line),
             _ => {}
         });
         self.vm.invoke(run, look, &handler.function, |lua| arguments_of(lua, event, status))
@@ -170,7 +170,7 @@ impl LuaService {
         let Some((_, handler)) = registered.routes.iter().find(|(route, _)| matches(route)) else {
             return Ok((Response::error(404, "there is no such route"), Run::idle()));
         };
-        invocation::note(|open| open.stack = self.script().line_in(&handler.line));
+        invocation::note(|open| open.stack = handler.caller.stack(self.script(), &handler.line));
         let data: Value = match request.body.trim() {
             "" => Value::Null,
             body => match serde_json::from_str(body) {

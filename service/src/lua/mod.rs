@@ -29,6 +29,7 @@
 //! Deliberately absent: IO inside a call, a clock, random numbers without a seed, bytecode, C modules.
 
 mod api;
+mod caller;
 mod calls;
 mod checks;
 mod date;

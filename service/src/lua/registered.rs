@@ -8,6 +8,7 @@ use std::{
 use dacapo_core::{EventType, ServiceName, wire::Start};
 use mlua::Function;
 
+use crate::lua::caller::Caller;
 use crate::service::Route;
 
 /// A function of the script, and where it was registered.
@@ -16,6 +17,7 @@ pub(super) struct Handler {
     pub(super) function: Function,
     /// `accounts.lua:12`
     pub(super) line: String,
+    pub(super) caller: Caller,
 }
 
 /// An invariant that only names types of events. Later versions may add variants.

@@ -12,7 +12,7 @@ use std::{
 use dacapo_core::{CorrelationId, Data, EventType, Key, WallTime, digest::digest_of};
 use serde_json::Value;
 
-use super::{gathered::Writes, numbers::Counted};
+use super::{caller::Caller, gathered::Writes, numbers::Counted};
 use crate::service::Interrupt;
 
 /// What is being called.
@@ -76,6 +76,7 @@ pub(super) struct Sent {
     pub(super) correlation: Option<CorrelationId>,
     pub(super) data: Data,
     pub(super) line: String,
+    pub(super) caller: Caller,
 }
 
 /// One call.

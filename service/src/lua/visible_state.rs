@@ -306,11 +306,13 @@ impl LuaService {
                 versions.insert(sent.key.clone(), self.version(&sent.key, context)?);
             }
         }
-        for Sent { event_type, key, correlation, data, line, .. } in sends {
+        for Sent { event_type, key, correlation, data, line, caller, .. } in sends {
             if self.settings.compares {
                 sent_from::note(&event_type, &key, &data, cause, &line);
             }
-            invocation::note(|open| open.add_emit(event_type.as_str(), key.as_str(), self.script().line_in(&line)));
+            invocation::note(|open| {
+                open.add_emit(event_type.as_str(), key.as_str(), caller.stack(self.script(), &line))
+            });
             let expectation = versions.get(&key).map_or(Expectation::Any, |version| Expectation::Version(*version));
             context.emit_implied(event_type, key, data, expectation, correlation);
         }

@@ -72,7 +72,7 @@ export function reportFailure(service: string, kind: "delivery" | "read_model", 
 }
 
 function caller(): Place[] {
-  return placesOf(new Error(), 1);
+  return placesOf(new Error(), 2);
 }
 
 function write(fields: object): void {

@@ -40,6 +40,7 @@ pub(crate) fn detailed(runner: &dyn Runner, plan: &Plan, options: &RunOptions) -
     explain::complete_sources(&mut invocations);
     if let Some(detail) = calls.detail_mut() {
         detail.invocations.append(&mut invocations);
+        explain::name_callers(&mut detail.invocations);
     }
     Ok((outcome?, calls))
 }
@@ -47,12 +48,20 @@ pub(crate) fn detailed(runner: &dyn Runner, plan: &Plan, options: &RunOptions) -
 /// Marks the actions that the story of a violation tells, and adds what a crash has left undone, and the story itself.
 pub(crate) fn mark_cause(runner: &dyn Runner, plan: &Plan, engine: Engine, outcome: &Outcome, detail: &mut Detail) {
     let Some(violation) = outcome.violation.as_deref() else { return };
-    if detail.actions.is_empty() {
-        if !detail.invocations.is_empty() {
-            detail.story = explain::explain_with(runner.scenario(), plan, &outcome.records, detail, violation);
-        }
+    let needs = explain::Needs::of(runner, plan, engine, outcome);
+    if !detail.actions.is_empty() {
+        mark_actions(runner, plan, engine, outcome, detail);
+    } else if detail.invocations.is_empty() && needs.is_none() {
         return;
     }
+    if detail.story.is_empty() {
+        let (run, needs) = ((&outcome.records[..], &*detail), needs.unwrap_or_default());
+        detail.story = explain::explain_knowing(runner.scenario(), plan, run, violation, &needs);
+    }
+}
+
+fn mark_actions(runner: &dyn Runner, plan: &Plan, engine: Engine, outcome: &Outcome, detail: &mut Detail) {
+    let Some(violation) = outcome.violation.as_deref() else { return };
     explain::mark_actions(runner.scenario(), plan, &outcome.records, detail, violation);
     let actions = detail.actions.len();
     explain::add_undone(detail, &outcome.records, || {
@@ -63,7 +72,6 @@ pub(crate) fn mark_cause(runner: &dyn Runner, plan: &Plan, engine: Engine, outco
     if detail.actions.len() > actions {
         explain::mark_actions(runner.scenario(), plan, &outcome.records, detail, violation);
     }
-    detail.story = explain::explain_with(runner.scenario(), plan, &outcome.records, detail, violation);
 }
 
 /// Adds to the violation of a manifest what led to it. The outcome has all records of its run.

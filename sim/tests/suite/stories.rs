@@ -1,7 +1,10 @@
 //! A story names the handling that decides a violation, and its line. Each mistake has a twin that passes.
 #![cfg(feature = "lua")]
 
-use dacapo_harness::recording::run_in_detail;
+use dacapo_harness::{
+    recording::run_in_detail,
+    shrink::{ShrinkOptions, shrink},
+};
 use dacapo_service::lua::Script;
 use dacapo_sim::{
     Plan, Profile, RunOptions,
@@ -67,8 +70,8 @@ fn assert_has(story: &str, all: &[&str]) {
 fn an_event_that_comes_before_its_state_is_told_with_the_read() {
     let rule = r#"bus:followed_by("franked", "Labelled", "Franked", "Refused")"#;
     let expected = [
-        "Labelled is ignored before Weighed in post at post.lua:4",
-        "label-1 has Labelled, and no Franked or Refused follows",
+        "label-1 has Labelled, and no Franked or Refused follows at post.lua:4",
+        "Weighed on parcel-1 is still on its way.",
         "post.lua:3: bus:add_event_listener",
         "It emits nothing.",
     ];
@@ -85,11 +88,115 @@ fn a_follower_counts_only_on_its_key_or_for_its_cause() {
 
 #[test]
 fn a_late_event_is_told_with_what_has_overtaken_it() {
-    let rules = r#"bus:at_most_one("one_end", "Weighed", "Cancelled")
+    let rules = r#"bus:invariant("in_time", { on = { Weighed = function(state) state.gone = true end,
+          Cancelled = function(state) return not state.gone, "is gone" end } })
         bus:faults({ { at = 1.9, lasting = 1, pause = "post-0" }, { at = 1.9, lasting = 1, pause = "post-1" } })"#;
-    let expected = ["Late Booked is handled after Weighed in post at post.lua:3", "parcel-1@4 follows Weighed"];
+    let expected =
+        ["Late Booked is handled after Weighed in post at post.lua:3", "Weighed on parcel-1 has overtaken it"];
     assert_has(&told(LATE, rules), &expected);
     assert_eq!(told(&LATE.replace(", key, false", ", 'parcel-2', false"), rules), "");
+}
+
+#[test]
+fn a_fault_that_is_not_needed_gives_no_title() {
+    let rules = r#"bus:at_most_one("one_end", "Weighed", "Cancelled")
+        bus:faults({ { at = 1.9, lasting = 1, pause = "post-0" }, { at = 1.9, lasting = 1, pause = "post-1" } })"#;
+    let story = told(LATE, rules);
+    assert!(story.starts_with("Cancelled on parcel-1@4 follows Weighed at post.lua:3"), "{story}");
+    assert_has(&story, &["follows Weighed\nNo fault is needed", "The requests, in order:"]);
+}
+
+#[test]
+fn a_fold_is_told_with_its_states_its_causes_and_its_line() {
+    let rules = r#"local function count(state) state.steps = state.steps + 1
+          assert(state.steps < 2, "takes too long") end
+        bus:invariant("short", { start = { steps = 0 }, on = { Booked = count, Weighed = count } })"#;
+    let expected = [
+        "parcel-1: takes too long at depot.lua:8",
+        "emits Booked on parcel-1, for POST /parcels.",
+        r#"→ parcel-1: {"steps":1}"#,
+        "handles Collected on parcel-1.",
+        r#"→ parcel-1: {"steps":2}"#,
+        "short fails for parcel-1 at Weighed. [workload.lua:3]",
+    ];
+    assert_has(&told(EARLY, rules), &expected);
+}
+
+#[test]
+fn a_stuck_workflow_is_told_with_those_who_take_its_last_step() {
+    let rule = r#"bus:workflow("label", { begins = "Labelled", ends = "Franked" })"#;
+    assert_has(&told(EARLY, rule), &["post handles it: it emits nothing. [post.lua:3]"]);
+    assert_has(&told(LATE, rule), &["No service takes Labelled."]);
+}
+
+#[test]
+fn wrappers_are_told_with_their_callers() {
+    let post = r#"bus:register("post")
+        local function send(kind, key) bus:send(kind, key, false, nil, {}) end
+        local function on(kind, react) bus:add_event_listener(kind, function(_, key) react(key) end) end
+        on("Weighed", function(key)
+          send("Cancelled", key)
+        end)"#;
+    let story = told(post, r#"bus:at_most_one("one_end", "Weighed", "Cancelled")"#);
+    assert_has(&story, &["follows Weighed at post.lua:5", "[through post.lua:2]", r#"post.lua:4: on("Weighed""#]);
+}
+
+#[test]
+fn a_violation_at_a_response_is_told_with_the_line_of_its_call() {
+    let post = r#"bus:register("post") bus:outside("bank")
+        bus:add_event_listener("Weighed", function(_, key)
+          bus:call("bank", key, { path = "/charges", answer = "Charged" })
+        end)
+        bus:add_event_listener("Charged", function() end)"#;
+    let rules = r#"bus:outside("bank", function() return 201, {} end)
+        bus:invariant("free", { on = { Charged = function() return false, "is charged" end } })"#;
+    assert_has(&told(post, rules), &["is charged at post.lua:3", "bank gets POST /charges", "201, as Charged"]);
+}
+
+#[test]
+fn a_timer_that_still_waits_or_a_needed_jump_is_told_first() {
+    let post = r#"bus:register("post")
+        bus:add_event_listener("Booked", function(_, key) bus:schedule("Due", key, {}, { after = 86400 }) end)"#;
+    assert_has(&told(post, r#"bus:followed_by("due", "Booked", "Due")"#), &["follows\nThe run was cut short."]);
+    let rules = r#"bus:at_most_one("never", "Booked", "Due") bus:time_passes(3, 90000)"#;
+    assert_has(&told(post, rules), &["No fault is needed.\nThis run needs a jump of the clocks"]);
+}
+
+#[test]
+fn a_shrunk_plan_keeps_the_requests_that_end_its_workflows() {
+    const ORDERS: &str = r#"bus:register("orders")
+        bus:add_rebuild_handler("Revised", function(_, key) redis:set(key, true) end)
+        for _, step in ipairs({ "Placed", "Revised", "Finished", "Rated" }) do
+          bus:add_route("/orders/{id}/" .. step, POST, function(_, _, args)
+            bus:send(step, "order-" .. args.id, true, nil, {})
+            return HTTP_OK
+          end)
+        end
+        bus:add_event_listener("Finished", function(_, key)
+          if not redis:get(key) then bus:send("Done", key, true, nil, {}) end
+        end)"#;
+    const REQUESTS: &str = r#"bus:workload(function()
+          local requests = {}
+          for id = 1, 6 do
+            for at, step in ipairs({ "Placed", id == 3 and "Revised" or "Rated", "Finished", "Rated" }) do
+              table.insert(requests, { at = at / 4, service = "orders", path = "/orders/" .. id .. "/" .. step })
+            end
+          end
+          return requests
+        end)"#;
+    let workflow = r#"bus:workflow("order", { begins = "Placed", ends = "Done" })"#;
+    for rule in [r#"bus:followed_by("order", "Placed", "Done")"#, workflow] {
+        let workload = Script::of("workload.lua", &format!("{REQUESTS}\n{rule}"));
+        let [wrong, fixed] = [ORDERS, &ORDERS.replace("not redis:get(key)", "true")]
+            .map(|text| LuaScenario::of("lua:test", vec![Script::of("orders.lua", text)], &workload).expect("loads"));
+        let on_events = RunOptions { engine: Engine::Event, ..RunOptions::default() };
+        let options = ShrinkOptions { run: on_events.clone(), ..ShrinkOptions::default() };
+        let shrunk = shrink(&Simulator(&wrong), &Plan::draw(&wrong, 1, &Profile::calm()), &options).expect("fails");
+        let paths: Vec<&str> = shrunk.plan.operations.iter().map(Operation::target).collect();
+        assert_eq!(paths, ["/orders/3/Placed", "/orders/3/Revised", "/orders/3/Finished"], "{rule}");
+        assert!(shrunk.runs <= 30, "{} runs", shrunk.runs);
+        assert!(run(&fixed, &shrunk.plan, &on_events).expect("runs").passed(), "{rule}");
+    }
 }
 
 #[test]
@@ -152,7 +259,7 @@ fn a_test_in_rust_is_told_the_handler_that_emits_nothing() {
         .eventually(followed_by("orders_ship", "Ordered", &["Shipped"]))
         .faults(Faults::calm());
     let expected = [
-        "Nothing is emitted for Ordered in shipping\nVIOLATED orders_ship: each Ordered is followed by Shipped",
+        "order-1 has Ordered, and no Shipped follows\nVIOLATED orders_ship: each Ordered is followed by Shipped",
         "It reads order-1@1: false.",
         ": if *context.state(&event.key)? {",
         " in handle, which begins the handler",

@@ -16,6 +16,7 @@ use super::{
 use crate::{
     intern::intern,
     lua::{
+        caller::Caller,
         limits::LuaLimits,
         old::HINT,
         registered::{Handler, Registered},
@@ -99,7 +100,10 @@ pub(super) fn bus(lua: &Lua, host: &Host) -> mlua::Result<Table> {
                 other => return arguments.wrong("a number of seconds from 0.01", &other),
             };
             let (name, function) = (arguments.text()?, arguments.function()?);
-            match registered.timers.insert(name, (seconds, Handler { function, line: line(lua) })) {
+            match registered
+                .timers
+                .insert(name, (seconds, Handler { function, line: line(lua), caller: Caller::of(lua) }))
+            {
                 None => Ok(()),
                 Some((_, former)) => fail(lua, format!("a timer of this name is set at {} already", former.line)),
             }
@@ -267,7 +271,7 @@ fn add(
     registered: &mut Registered,
 ) -> mlua::Result<()> {
     let (event_type, function) = (arguments.name(EventType::new)?, arguments.function()?);
-    let handler = Handler { function, line: line(lua) };
+    let handler = Handler { function, line: line(lua), caller: Caller::of(lua) };
     match handlers(registered).insert(event_type.clone(), handler) {
         None => Ok(()),
         Some(_) if is_old(lua) => Ok(()),
@@ -278,7 +282,7 @@ fn add(
 }
 
 fn once(lua: &Lua, arguments: &mut Arguments<'_>, what: &str, place: &mut Option<Handler>) -> mlua::Result<()> {
-    match place.replace(Handler { function: arguments.function()?, line: line(lua) }) {
+    match place.replace(Handler { function: arguments.function()?, line: line(lua), caller: Caller::of(lua) }) {
         None => Ok(()),
         Some(former) => fail(lua, format!("{what} set at {} already", former.line)),
     }
@@ -286,7 +290,7 @@ fn once(lua: &Lua, arguments: &mut Arguments<'_>, what: &str, place: &mut Option
 
 fn named(lua: &Lua, arguments: &mut Arguments<'_>, handlers: &mut BTreeMap<String, Handler>) -> mlua::Result<()> {
     let (name, function) = (arguments.text()?, arguments.function()?);
-    match handlers.insert(name.clone(), Handler { function, line: line(lua) }) {
+    match handlers.insert(name.clone(), Handler { function, line: line(lua), caller: Caller::of(lua) }) {
         None => Ok(()),
         Some(former) => {
             fail(lua, format!("there is a function {name} already, set at {}; choose another name", former.line))
@@ -334,7 +338,7 @@ fn add_route(lua: &Lua, arguments: &mut Arguments<'_>, registered: &mut Register
         registered.routes.iter_mut().find(|(route, _)| route.method == method && route.path == path)
     {
         if is_old(lua) {
-            *former = Handler { function, line: line(lua) };
+            *former = Handler { function, line: line(lua), caller: Caller::of(lua) };
             return Ok(());
         }
         return fail(
@@ -342,7 +346,9 @@ fn add_route(lua: &Lua, arguments: &mut Arguments<'_>, registered: &mut Register
             format!("there is a route {text} {path} already, set at {}; choose another path", former.line),
         );
     }
-    registered.routes.push((Route { method, path: intern(&path) }, Handler { function, line: line(lua) }));
+    registered
+        .routes
+        .push((Route { method, path: intern(&path) }, Handler { function, line: line(lua), caller: Caller::of(lua) }));
     Ok(())
 }
 
@@ -401,6 +407,6 @@ fn send(lua: &Lua, arguments: &mut Arguments<'_>, shared: &Shared, limits: &LuaL
         drop(run);
         return fail(lua, format!("one call sends at most {} events; send fewer", limits.sends));
     }
-    run.sends.push(Sent { event_type, key, demand, correlation, data, line });
+    run.sends.push(Sent { event_type, key, demand, correlation, data, line, caller: Caller::if_noted(lua) });
     Ok(())
 }

@@ -13,6 +13,7 @@ use super::{Arguments, fail, line};
 use crate::{
     invariants::Steps,
     lua::{
+        caller::Caller,
         declared::{Body, Declared, Functions},
         registered::{Handler, Registered},
         value, vm,
@@ -70,7 +71,7 @@ pub(super) fn invariant(lua: &Lua, arguments: &mut Arguments<'_>, registered: &m
 fn handler(function: Function) -> Handler {
     let info = function.info();
     let line = format!("{}:{}", info.short_src.unwrap_or_default(), info.line_defined.unwrap_or_default());
-    Handler { function, line }
+    Handler { function, line, caller: Caller::default() }
 }
 
 struct Options<'a> {

@@ -24,6 +24,7 @@ use serde_json::Value;
 pub use self::bus::LATER;
 pub(super) use self::redis::{EVENTS_OF, KEYS_OF};
 use super::{
+    caller::Caller,
     date::seconds_of,
     decimal,
     limits::LuaLimits,
@@ -112,7 +113,15 @@ fn send_request(
             format!("a handler sends at most {} events, calls and timers; send fewer", host.limits.sends),
         );
     }
-    let sent = Sent { event_type, key, demand: Demand::State, correlation: None, data, line: line(lua) };
+    let sent = Sent {
+        event_type,
+        key,
+        demand: Demand::State,
+        correlation: None,
+        data,
+        line: line(lua),
+        caller: Caller::if_noted(lua),
+    };
     host.shared.lock().sends.push(sent);
     Ok(())
 }

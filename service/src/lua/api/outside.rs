@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 
 use super::{Host, fail, line, method, send_request};
 use crate::{
-    lua::{registered::Handler, run::Doing, value},
+    lua::{caller::Caller, registered::Handler, run::Doing, value},
     outside::{Call, Effect, courier_name},
 };
 
@@ -55,7 +55,9 @@ pub(super) fn install(lua: &Lua, bus: &Table, host: &Host) -> mlua::Result<()> {
         let name = arguments.name(ServiceName::new)?;
         let mut registered = at.registered.lock().unwrap_or_else(PoisonError::into_inner);
         let stand_in = match (arguments.value(), &registered.name) {
-            (LuaValue::Function(function), None) => Some(Handler { function, line: line(lua) }),
+            (LuaValue::Function(function), None) => {
+                Some(Handler { function, line: line(lua), caller: Caller::of(lua) })
+            }
             // In a workload, this names a program as the mock.
             (LuaValue::Nil, None) => None,
             (LuaValue::Nil, Some(service)) => {

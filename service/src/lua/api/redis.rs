@@ -8,6 +8,7 @@ use serde_json::Value;
 
 use super::{Host, fail, line, method};
 use crate::lua::{
+    caller::Caller,
     gathered::is_hidden,
     old::HINT,
     run::{Doing, Written},
@@ -94,7 +95,7 @@ fn get(lua: &Lua, host: &Host, key: &str) -> mlua::Result<Option<Arc<Value>>> {
     invocation::note(|open| {
         if host.shared.lock().doing.may_send() {
             let state = value.as_ref().map_or_else(|| "nil".to_owned(), ToString::to_string);
-            open.add_read(key, None, Some(&state), host.script.line_in(&line(lua)));
+            open.add_read(key, None, Some(&state), Caller::of(lua).stack(&host.script, &line(lua)));
         }
     });
     Ok(value)

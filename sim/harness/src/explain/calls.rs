@@ -1,18 +1,29 @@
 //! The calls of a key in words: what reached the other system, and what became of the answers.
 
-use dacapo_core::{Event, Key, bookkeeping::CALL_REQUESTED, call::Called, trace::What};
+use dacapo_core::{
+    Event,
+    bookkeeping::CALL_REQUESTED,
+    call::{CallRequest, Called},
+    trace::What,
+};
 use dacapo_service::outside::Outcome;
 
 use super::Past;
 
-/// The key of the call that violates, or else a key with calls that the violation names.
-pub(super) fn key_of<'a>(past: &Past<'a>) -> Option<&'a Key> {
-    past.records.iter().rev().find_map(|record| match &record.what {
-        What::Called { called } if record.step == past.violation.step || past.names(called.key.as_str()) => {
-            Some(&called.key)
-        }
-        _ => None,
-    })
+/// The event that has asked for the call at which the violation was seen.
+pub(super) fn violating<'a>(past: &Past<'a>) -> Option<&'a Event> {
+    let What::Called { called } = &past.at(past.violation.step)?.what else { return None };
+    let is_same = |it: CallRequest| it.path == called.request.path && it.body == called.request.body;
+    let mut of_key = past.writes.log.values().copied().filter(|event| event.key == called.key && is_call(event));
+    of_key.clone().rfind(|event| request_of(event).is_some_and(is_same)).or_else(|| of_key.next_back())
+}
+
+/// The request of an event that asks for a call.
+pub(super) fn request_of(event: &Event) -> Option<CallRequest> {
+    if !is_call(event) {
+        return None;
+    }
+    serde_json::from_value(event.data.to::<serde_json::Value>().ok()?.pointer_mut("/call/request")?.take()).ok()
 }
 
 /// The call that an event answers.

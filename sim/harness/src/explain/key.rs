@@ -59,6 +59,13 @@ impl<'a> History<'a> {
         (!events.is_empty()).then_some(Self { past, key, events })
     }
 
+    /// The events of a key up to this one.
+    pub(super) fn until(past: &'a Past<'a>, last: &Event) -> Option<Self> {
+        let log = past.writes.log.range(..=last.position).map(|(_, event)| *event);
+        let events: Vec<&Event> = log.filter(|event| event.key == last.key).collect();
+        (!events.is_empty()).then(|| Self { past, key: last.key.clone(), events })
+    }
+
     pub(super) const fn key(&self) -> &Key {
         &self.key
     }
@@ -73,6 +80,17 @@ impl<'a> History<'a> {
     /// The outcome of a call demands no version, and races with nothing.
     pub(super) fn is_race(&self) -> bool {
         self.overtaken().is_some() && self.events.last().is_some_and(|last| calls::answered(self.past, last).is_none())
+    }
+
+    /// Whether the event that violates has lost such a race.
+    pub(super) fn is_violating_race(&self) -> bool {
+        self.violating().is_some() && self.is_race()
+    }
+
+    /// Whether a route has written the event that violates, and has demanded no version.
+    pub(super) fn is_unchecked_decision(&self) -> bool {
+        let sending = self.violating().filter(|it| it.causation.is_none()).and_then(|it| self.past.writes.sending(it));
+        sending.is_some_and(|sending| sending.demanded.is_none())
     }
 
     /// The events that its sentences name.

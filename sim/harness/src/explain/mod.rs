@@ -5,6 +5,10 @@
 //! |---|---|
 //! | `steps` | the steps that belong to a violation |
 //! | `writes` | who wrote each event, knowing and demanding which version |
+//! | `subject` | the id that fails, and the events that its invariant saw |
+//! | `origins` | the request behind each event |
+//! | `failing_id` | what shrinking must keep of that id |
+//! | `needs` | whether a violation needs a fault or a jump of a clock |
 //! | `handlings` | how events were handled, and at which lines: for what services promise |
 //! | `key` | the versions of a key, and decisions that raced on it |
 //! | `calls` | calls to other systems, and their outcomes |
@@ -18,12 +22,16 @@
 
 mod calls;
 mod cause;
+mod failing_id;
 mod handlings;
 mod key;
 mod messages;
 mod missed_write;
+mod needs;
+mod origins;
 mod output;
 mod steps;
+mod subject;
 mod time;
 mod timeline;
 mod trial;
@@ -36,19 +44,26 @@ use dacapo_core::{
     readable::readable,
     trace::{Record, What},
 };
-use dacapo_picture::{detail::Detail, run::has_bus};
+use dacapo_picture::{detail::Detail, run::has_bus, words::clipped};
 use dacapo_properties::{PROMISES, Scenario, Violation, cluster, of_programs};
 
-pub(crate) use self::{cause::add_undone, handlings::sources::complete as complete_sources};
+pub(crate) use self::{
+    cause::add_undone,
+    failing_id::FailingId,
+    handlings::sources::{complete as complete_sources, name_callers},
+    needs::Needs,
+};
 pub use self::{
     key::{Decision, Race},
     steps::steps,
 };
-use self::{timeline::Timeline, writes::Writes};
-use crate::{engine::phases::BEYOND_LIMITS, plan::Plan};
+use self::{origins::Origins, subject::Subject, timeline::Timeline, writes::Writes};
+use crate::{campaign::properties, engine::phases::BEYOND_LIMITS, plan::Plan};
 
 /// With more faults than this, few of them have to do with it.
 const FAULTS_MAX: usize = 4;
+
+const TITLE_CHARS_MAX: usize = 160;
 
 /// What is judged of every program.
 const OF_PROCESSES: [&str; 5] = ["no_panic", "keeps_running", "starts_again", "everything_ends", BEYOND_LIMITS];
@@ -83,6 +98,20 @@ impl<'a> Past<'a> {
     /// Whether the story is one of events. That of a program which crashes or does not answer is not, also on a bus.
     fn is_about_events(&self) -> bool {
         self.has_bus && !(self.scenario.has_programs_on_bus() && OF_PROCESSES.contains(&self.violation.property))
+    }
+
+    /// Whether the violation is of a promise about services, and not about the bus or the check of a handler.
+    fn is_of_service(&self) -> bool {
+        let mut promises = PROMISES.iter().chain(cluster::PROMISES).chain(of_programs::PROMISES);
+        let is_of_bus = promises.any(|promise| promise.name == self.violation.property);
+        let is_of_handler =
+            self.at(self.violation.step).is_some_and(|it| matches!(it.what, What::HandlerChecked { .. }));
+        !is_of_bus && !is_of_handler
+    }
+
+    /// Whether the application itself has stated what is violated, on a bus.
+    fn is_of_invariant(&self) -> bool {
+        self.is_about_events() && self.is_of_service() && properties::named(self.violation.property).is_none()
     }
 
     fn is_stall(&self) -> bool {
@@ -124,6 +153,17 @@ pub(crate) fn explain_with(
     if !detail.story.is_empty() {
         return detail.story.clone();
     }
+    explain_knowing(scenario, plan, (records, detail), violation, &Needs::default())
+}
+
+/// Tells it with what further runs have shown.
+pub(crate) fn explain_knowing(
+    scenario: &dyn Scenario,
+    plan: &Plan,
+    (records, detail): (&[Record], &Detail),
+    violation: &Violation,
+    needs: &Needs,
+) -> Vec<Line> {
     let past = Past { detail, ..Past::of(scenario, records, violation) };
     if let Some(story) = trial::story(&past, plan) {
         return made_readable(story);
@@ -135,13 +175,8 @@ pub(crate) fn explain_with(
         }
         return made_readable(story);
     }
-    let mut promises = PROMISES.iter().chain(cluster::PROMISES).chain(of_programs::PROMISES);
-    let is_of_bus = promises.any(|promise| promise.name == violation.property);
-    let is_of_handler =
-        past.at(violation.step).is_some_and(|record| matches!(record.what, What::HandlerChecked { .. }));
-    let is_of_service = !is_of_bus && !is_of_handler;
-    let of_handlings = handlings::story::of_failure(&past, plan)
-        .or_else(|| if is_of_service { handlings::story::of_key(&past, plan) } else { None });
+    let subject = if past.is_of_service() { Subject::of(&past, plan) } else { None };
+    let of_handlings = handlings::story::of(&past, plan, subject.as_ref(), needs);
     let mut story = of_handlings.unwrap_or_else(|| {
         let sentences = messages::sentences(&past, plan).into_iter().map(|text| LineKind::Sentence.line(text));
         sentences.chain(handlings::story::of_fold(&past)).collect()
@@ -151,7 +186,30 @@ pub(crate) fn explain_with(
         time::insert(&mut story, sentence);
     }
     story.extend(pattern);
+    if past.is_of_invariant() && !plan.has_trial() {
+        story.splice(..0, [needs.opening(&past, plan), requests_of(&past, plan, subject.as_ref())].concat());
+        entitle_by_message(&mut story, violation);
+    }
+    if !detail.secrets.is_empty() {
+        for line in &mut story {
+            line.text = crate::secrets::masked(&line.text, &detail.secrets);
+        }
+    }
     made_readable(story)
+}
+
+fn requests_of(past: &Past<'_>, plan: &Plan, subject: Option<&Subject<'_>>) -> Vec<Line> {
+    let (origins, keys) = (Origins::of(past, plan), subject.map(Subject::keys).unwrap_or_default());
+    timeline::requests_in_order(past, &origins.of_keys(&keys).iter().map(|origin| origin.operation.id).collect())
+}
+
+/// A story that has shown no mistake gets the invariant's message as its title.
+fn entitle_by_message(story: &mut [Line], violation: &Violation) {
+    if story.iter().all(|line| line.mistake.is_none())
+        && let Some(last) = story.last_mut()
+    {
+        last.mistake = violation.message.lines().next().map(|message| clipped(message, TITLE_CHARS_MAX));
+    }
 }
 
 /// Marks the actions behind what [`explain_with`] tells.

@@ -22,7 +22,8 @@ pub(super) fn sentences(past: &Past<'_>, plan: &Plan) -> Vec<String> {
     let end_us = past.records.last().map_or(0, |record| record.at.0);
     let mut sentences = jumps(past, plan);
     sentences.extend(plan.tell_time_jumps(end_us));
-    if past.violation.step == 0 {
+    // The story of an invariant begins with them.
+    if !past.is_of_invariant() {
         sentences.extend(waiting_timers(past));
     }
     sentences
@@ -64,7 +65,10 @@ fn jumps(past: &Past<'_>, plan: &Plan) -> Vec<String> {
 }
 
 /// Those of the keys that the violation names come first.
-fn waiting_timers(past: &Past<'_>) -> Option<String> {
+pub(super) fn waiting_timers(past: &Past<'_>) -> Option<String> {
+    if past.violation.step > 0 {
+        return None;
+    }
     let mut log: Vec<&Event> = Vec::new();
     for record in past.records {
         match &record.what {

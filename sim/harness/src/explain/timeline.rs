@@ -27,6 +27,8 @@ use crate::{engine::asking, fault::Fault, plan::Plan, simulation::INSPECTIONS_FR
 
 /// Requests and faults that are all listed.
 const LINES_MAX: usize = 12;
+/// Requests that are listed at the beginning of a story.
+pub(super) const IN_ORDER_MAX: usize = 14;
 /// Faults that are listed among more than that.
 const FAULTS_MAX: usize = 4;
 /// Exits of programs that are listed, and files that a power cut has changed.
@@ -132,6 +134,24 @@ impl Timeline {
         let steps: BTreeSet<u64> = self.lines.iter().flat_map(|line| line.steps.iter().copied()).collect();
         steps.into_iter().collect()
     }
+}
+
+/// The requests of a run in their order, below a heading. Of many, it has the last of those that are `wanted`.
+pub(super) fn requests_in_order(past: &Past<'_>, wanted: &BTreeSet<u64>) -> Vec<finding::Line> {
+    let mut listed = requests(past);
+    let all = listed.len();
+    if all > IN_ORDER_MAX {
+        listed.retain(|request| wanted.contains(&request.operation) || past.names(request.path));
+        listed.drain(..listed.len().saturating_sub(IN_ORDER_MAX));
+    }
+    let heading = match listed.len() {
+        0 => return Vec::new(),
+        some if some < all => format!("{some} of the {all} requests, in order:"),
+        _ => "The requests, in order:".to_owned(),
+    };
+    let has_several = past.scenario.cast().len() > 1;
+    let lines = listed.iter().map(|request| LineKind::Detail.line(request.line(past, has_several).text));
+    [LineKind::Sentence.line(heading)].into_iter().chain(lines).collect()
 }
 
 /// The operations that touch what the violation names, the closest first.

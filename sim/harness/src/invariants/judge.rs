@@ -63,6 +63,8 @@ pub(crate) struct Judgement {
     pub(crate) first: Option<Breach>,
     /// The other violations, each of another kind.
     pub(crate) others: Vec<Violation>,
+    /// The declaration and the id of each stuck workflow.
+    pub(crate) stuck: BTreeSet<(usize, String)>,
 }
 
 impl Judgement {
@@ -226,6 +228,11 @@ impl RunJudge {
         Err(Box::new(Violation { property: MISTAKE, sentence: "", step: 0, message, steps: Vec::new() }))
     }
 
+    /// The first breach at a step; 0 is the end.
+    pub(super) fn into_breach_at(self, step: u64) -> Option<Breach> {
+        self.breaches.into_iter().find(|breach| breach.violation.step == step)
+    }
+
     /// Ends the run. Its violation becomes the earliest of all, and each declaration joins the judged properties.
     pub(crate) fn conclude(
         mut self,
@@ -250,6 +257,8 @@ impl RunJudge {
         }
         reading.add(&declarations.reading(&self.calls));
 
+        let is_stuck = |it: &&Breach| it.violation.step == 0 && self.declaration(it.declaration).steps().is_some();
+        let stuck = self.breaches.iter().filter(is_stuck).map(|it| (it.declaration, it.id.clone())).collect();
         let mut kinds = BTreeSet::new();
         self.breaches
             .retain(|it| kinds.insert((it.declaration, pattern::of(&it.violation.message.replace(&it.id, "")))));
@@ -257,7 +266,7 @@ impl RunJudge {
         let first = breaches.next_if(|it| violation.as_deref().is_none_or(|other| comes_first(&it.violation, other)));
         let displaced = first.as_ref().and_then(|first| violation.replace(Box::new(first.violation.clone())));
         let others = displaced.map(|it| *it).into_iter().chain(breaches.map(|it| it.violation)).collect();
-        Judgement { coverage: Coverage::of_run(self.rows, self.types, reading), first, others }
+        Judgement { coverage: Coverage::of_run(self.rows, self.types, reading), first, others, stuck }
     }
 }
 

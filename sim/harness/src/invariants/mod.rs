@@ -9,14 +9,19 @@
 //! |---|---|
 //! | `judge` | follows the log of one run |
 //! | `pending` | the work that is left at its end |
+//! | `retelling` | what a violated declaration saw, for its story |
 //! | `coverage` | what the invariants of a campaign have judged, and what they have not |
 
 mod coverage;
 mod judge;
 mod pending;
+mod retelling;
 
-pub(crate) use self::judge::{Judgement, RunJudge};
 pub use self::{
     coverage::{Coverage, Row},
     judge::PassedOver,
+};
+pub(crate) use self::{
+    judge::{Judgement, RunJudge},
+    retelling::Retelling,
 };

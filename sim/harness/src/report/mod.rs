@@ -103,8 +103,13 @@ impl<'a> FailureReport<'a> {
     #[doc(hidden)]
     pub fn print_with(&self, out: &dyn Printer, finding: Option<&Finding>, diagnosis: &Diagnosis) {
         self.print_beginning(out, finding, diagnosis);
-        if !self.violated.timeline.is_empty() {
-            self.violated.timeline.iter().for_each(|line| out.print(Layout::Item, &format!("  {line}")));
+        let Violated { timeline, told, .. } = self.violated;
+        let untold: Vec<&String> =
+            timeline.iter().filter(|line| !told.iter().any(|it| it.trim_start() == *line)).collect();
+        if !untold.is_empty() {
+            for line in untold {
+                out.print(Layout::Item, &format!("  {line}"));
+            }
             out.blank();
         }
         let faults = self
@@ -140,7 +145,7 @@ impl<'a> FailureReport<'a> {
         diagnosis: &Diagnosis,
         remark: &str,
     ) {
-        print_title(out, diagnosis);
+        self.print_title(out, diagnosis);
         let seen = self.print_headline(out, finding, remark);
         self.print_told(out, finding);
         if let Some(seen) = seen {
@@ -163,7 +168,7 @@ impl<'a> FailureReport<'a> {
     #[doc(hidden)]
     pub fn print_beginning(&self, out: &dyn Printer, finding: Option<&Finding>, diagnosis: &Diagnosis) {
         let Violated { step, at_us, told, story, .. } = self.violated;
-        print_title(out, diagnosis);
+        self.print_title(out, diagnosis);
         let seen = self.print_headline(out, finding, "");
         out.blank();
         if !told.is_empty() {
@@ -184,6 +189,15 @@ impl<'a> FailureReport<'a> {
             }
         }
         out.blank();
+    }
+
+    /// A title that only repeats the headline is left out.
+    fn print_title(&self, out: &dyn Printer, diagnosis: &Diagnosis) {
+        let Violated { property, sentence, message, .. } = self.violated;
+        let Some(title) = &diagnosis.title else { return };
+        if says_more(sentence, property) || !message.starts_with(title.trim_end_matches('…')) {
+            out.print(Layout::Sentence, &out.styled(Style::Strong, title));
+        }
     }
 
     /// Returns what the property saw, unless the headline or the story says that.
@@ -230,12 +244,6 @@ impl<'a> FailureReport<'a> {
 
 fn diagnosis_of(finding: Option<&Finding>) -> Diagnosis {
     finding.map(Diagnosis::of).unwrap_or_default()
-}
-
-fn print_title(out: &dyn Printer, diagnosis: &Diagnosis) {
-    if let Some(title) = &diagnosis.title {
-        out.print(Layout::Sentence, &out.styled(Style::Strong, title));
-    }
 }
 
 fn print_suspects(out: &dyn Printer, diagnosis: &Diagnosis) {

@@ -10,6 +10,8 @@
 //! | module | what lives there |
 //! |---|---|
 //! | `failure` | when two failures are the same |
+//! | `sought` | what else a smaller plan must keep, so that it passes after a fix |
+//! | `one_id` | the shorter way where the failing id is known |
 //! | `trials` | trying candidates, each once, on several threads |
 //! | `guess` | the named request with those that it met, or with one later fault |
 //! | `ddmin` | taking chunks out of any list |
@@ -29,9 +31,11 @@ pub(crate) mod failure;
 mod guess;
 mod items;
 mod lower;
+mod one_id;
 mod recorded;
 mod sendable;
 mod settings;
+mod sought;
 mod strike;
 mod trials;
 mod variations;
@@ -48,6 +52,7 @@ pub use self::watch::{Watch, default_budget};
 use self::{
     items::Item,
     sendable::FixedNumbers,
+    sought::Sought,
     trials::{Trials, size},
     watch::Progress,
 };
@@ -184,19 +189,30 @@ fn shrink_until(
     let named = explain::named_operations(runner.scenario(), &records, violation);
     let is_costly = plan.behaviour().costly_runs && size(plan) > STRUCK_ITEMS_MIN;
     let mut guesses = if is_costly { guess::candidates(plan, &records, &named) } else { Vec::new() };
+    let id = explain::FailingId::of(runner.scenario(), plan, &records, violation);
+    guesses.extend(id.iter().flat_map(|id| one_id::candidates(plan, &records, id)));
     guesses.extend((!named.is_empty()).then(|| items::with_only_operations(plan, named)));
     let trial = plan.details().trial.map(|trial| (trial, recorded::named(&records, violation)));
     drop(records);
     let kinds = Kinds::in_plans(runner.scenario(), &[plan]);
     let failing = kinds.of(violation.property, &violation.message);
-    let (sought, progress) = ((kinds.clone(), failing.clone()), Progress::of(watch, plan));
+    let (has_id, judgement) = (id.is_some(), &first.reached.invariants);
+    let has_workflow = runner.scenario().declarations().list().iter().any(|it| it.steps().is_some());
+    let goes_on = judgement.first.is_some() || violation.step == 0;
+    let sought = Sought {
+        kinds: kinds.clone(),
+        failing: failing.clone(),
+        resting: id.filter(|_| violation.step == 0),
+        stuck: (has_workflow && goes_on).then(|| judgement.stuck.clone()),
+    };
+    let progress = Progress::of(watch, plan);
     let trials = Trials::new(runner, &plain_run, sought, options.jobs, deadline, progress);
     let fixed = FixedNumbers::of(&plan.operations);
     let mut shrinking = Shrinking { plan: plan.clone(), trials, fixed: &fixed };
     shrinking.bound(violation.step);
     let done = match trial {
         Some((trial, named)) => shrinking.shrink_trial(&trial, &named),
-        None => shrinking.go(&first, guesses),
+        None => shrinking.go(&first, guesses, has_id),
     };
     let minimality = match done {
         Ok(()) => Minimality::Minimal,
@@ -219,9 +235,12 @@ struct Shrinking<'a> {
 
 impl Shrinking<'_> {
     /// `guesses` rest on what the violation names.
-    fn go(&mut self, first: &Outcome, guesses: Vec<Plan>) -> Result<(), OutOfTime> {
+    fn go(&mut self, first: &Outcome, guesses: Vec<Plan>, has_id: bool) -> Result<(), OutOfTime> {
         self.try_these(guesses)?;
         self.cut_what_came_too_late(first)?;
+        if has_id {
+            return self.go_for_one_id();
+        }
         self.cut_groups()?;
         self.take_kinds_of_variations_out()?;
         self.let_one_fault_strike()?;
@@ -243,9 +262,9 @@ impl Shrinking<'_> {
     }
 
     /// A failing run of fewer things has fewer records; one that goes on for much longer is taken to pass. What fails
-    /// at its end may take any number.
+    /// at its end may take any number, and only the end shows which workflows are stuck.
     fn bound(&mut self, step: u64) {
-        self.trials.steps_max = (step > 0).then_some(step * 2 + 1_000);
+        self.trials.steps_max = (step > 0 && self.trials.sought.stuck.is_none()).then_some(step * 2 + 1_000);
     }
 
     /// Takes the first of these that still fails, if any does.

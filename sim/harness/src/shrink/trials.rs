@@ -8,7 +8,7 @@ use std::{collections::BTreeMap, thread};
 use dacapo_core::{digest::digest_of, trace::Record};
 
 use super::{
-    failure::{Failing, Kinds},
+    sought::{Fate, Sought},
     watch::Progress,
 };
 use crate::{
@@ -18,23 +18,12 @@ use crate::{
     run::{RunOptions, Runner},
 };
 
-/// What came of a candidate.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Fate {
-    /// It passes, or breaks another property.
-    Passes,
-    /// It fails the same way, at this step; 0: at its end.
-    Fails(u64),
-    /// It breaks the property in another way.
-    FailsOtherwise,
-}
-
 /// Tries candidates.
 pub(super) struct Trials<'a> {
     runner: &'a dyn Runner,
     options: RunOptions,
     /// What candidates must break, and how.
-    sought: (Kinds, Failing),
+    pub(super) sought: Sought,
     jobs: usize,
     deadline: Option<Deadline>,
     progress: Progress<'a>,
@@ -54,7 +43,7 @@ impl<'a> Trials<'a> {
     pub(super) fn new(
         runner: &'a dyn Runner,
         options: &RunOptions,
-        sought: (Kinds, Failing),
+        sought: Sought,
         jobs: usize,
         deadline: Option<Deadline>,
         progress: Progress<'a>,
@@ -168,15 +157,9 @@ impl<'a> Trials<'a> {
     }
 
     fn fate(&self, plan: &Plan) -> Fate {
-        let options = RunOptions { until: self.steps_max, ..self.options.clone() };
+        let outcome = self.runner.run(plan, &self.sought.options(&self.options, self.steps_max));
         // A candidate that cannot be carried out is none.
-        let violation = self.runner.run(plan, &options).ok().and_then(|outcome| outcome.violation);
-        let (kinds, failing) = &self.sought;
-        match violation {
-            Some(violation) if kinds.is(failing, &violation) => Fate::Fails(violation.step),
-            Some(violation) if violation.property == failing.property => Fate::FailsOtherwise,
-            _ => Fate::Passes,
-        }
+        outcome.map_or(Fate::Passes, |outcome| self.sought.fate(self.runner.scenario(), plan, &outcome))
     }
 }
 

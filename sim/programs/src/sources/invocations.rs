@@ -42,27 +42,36 @@ impl Reported {
     }
 }
 
-/// Leaves each stack its innermost line of the application, and hides secrets.
+/// Leaves each stack its innermost line of the application with its caller, and hides secrets.
 pub(crate) fn resolve(invocations: &mut [Invocation], checkout: &mut Checkout<'_>, secrets: &BTreeSet<String>) {
-    let mut known: BTreeMap<(String, Vec<Frame>), Option<Source>> = BTreeMap::new();
+    let mut known: BTreeMap<(String, Vec<Frame>), Vec<Source>> = BTreeMap::new();
     for run in invocations {
         run.mask(&|text| masked(text, secrets));
         let host = run.host.clone();
         for stack in run.stacks_mut() {
             let frames = stack.drain(..).map(|place| Frame::new(&place.path, place.line, &place.function)).collect();
-            let find = |(host, frames): &(String, Vec<Frame>)| own_line(checkout, host, frames, secrets);
+            let find = |(host, frames): &(String, Vec<Frame>)| own_lines(checkout, host, frames, secrets);
             stack.extend(known.entry((host.clone(), frames)).or_insert_with_key(find).clone());
         }
     }
 }
 
-fn own_line(checkout: &mut Checkout<'_>, host: &str, frames: &[Frame], secrets: &BTreeSet<String>) -> Option<Source> {
+fn own_lines(checkout: &mut Checkout<'_>, host: &str, frames: &[Frame], secrets: &BTreeSet<String>) -> Vec<Source> {
+    let mut lines = Vec::new();
     for frame in frames.iter().filter(|frame| frame.line > 0) {
         match checkout.line_of(host, frame) {
-            Origin::Own(line) => return Some(checkout.show(&line, secrets)),
+            Origin::Own(line) => lines.push(checkout.show(&line, secrets)),
             Origin::Library => {}
-            Origin::Outdated => return None,
+            Origin::Outdated => break,
         }
     }
-    None
+    let has_caller = matches!(&lines[..], [inner, outer, ..] if calls(outer, inner));
+    lines.truncate(if has_caller { 2 } else { 1 });
+    lines
+}
+
+/// Frames of libraries are not reported, so the next one may only have started the event loop.
+fn calls(outer: &Source, inner: &Source) -> bool {
+    let name = inner.function.rsplit('.').next().unwrap_or_default();
+    !name.is_empty() && outer.text.contains(&format!("{name}(")) && !outer.text.contains(&format!("run({name}("))
 }

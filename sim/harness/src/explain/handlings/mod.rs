@@ -7,13 +7,14 @@
 //! |---|---|
 //! | `gather` | makes the handlings of records and invocations |
 //! | `order` | which event came late, and which too early |
-//! | `signs` | which handling decides a violation, and the name of its mistake |
-//! | `story`, `words` | what is told, and in which sentences |
+//! | `signs` | which handlings decide a violation, and when a mistake is named |
+//! | `story`, `scenes`, `words` | what is told, and in which sentences |
 //! | `unpublished` | an event that a program has never got into the log |
 //! | `sources` | the text of lines in Rust and Lua |
 
 mod gather;
 mod order;
+mod scenes;
 mod signs;
 pub(crate) mod sources;
 pub(super) mod story;

@@ -9,13 +9,12 @@ use std::collections::BTreeSet;
 
 use dacapo_core::{
     Event,
-    bookkeeping::is_bookkeeping,
     invocation::{Invocation, Kind},
 };
 use serde_json::{Map, Value};
 
 use super::{Handling, Handlings, is_of_timer};
-use crate::explain::calls::is_call;
+use crate::explain::{calls::is_call, subject::is_fact};
 
 impl<'a> Handlings<'a> {
     /// The event that has overtaken the handled one. It is the last that the service folds, or else the last.
@@ -105,11 +104,6 @@ impl<'a> Handlings<'a> {
         let mut folds = self.invocations.iter().filter(|it| it.kind == Kind::Fold && it.service == service).peekable();
         folds.peek().is_none() || folds.any(|fold| fold.position == event.position)
     }
-}
-
-/// Whether an event is the application's own.
-pub(super) fn is_fact(event: &Event) -> bool {
-    !is_bookkeeping(&event.event_type) && !is_call(event)
 }
 
 fn fields(event: &Event) -> BTreeSet<String> {

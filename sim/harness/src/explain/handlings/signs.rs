@@ -1,32 +1,37 @@
-//! Which handling decides a violation, and the name of its mistake. That changes no verdict, and a title says only what happened.
+//! Which handlings decide a violation, and when a mistake is named. That changes no verdict.
 //!
-//! * If the violation is about a failed handler, that one decides.
-//! * If an event violates, its producer decides, or a near cause that has a sign.
-//! * Otherwise all handlings around the named key compete. The first [`Sign`] wins, and of equal ones the latest.
+//! * If the violation quotes a failed handler, that one decides.
+//! * If an event violates, its producer decides. Otherwise the *dead ends* do: the handlings since the id's last event of which
+//!   nothing has followed.
+//! * A [`Sign`] stands only if the plan needs it: the run without its few faults passes, and lacks that sign.
 //! * A timer that finds nothing to do is the usual case, so its silence is no sign.
 
 use dacapo_core::{
-    Event, Key, Position,
+    Event, Key,
     call::{CallRequest, Served},
     finding::{Line, LineKind},
     invocation::Kind,
     trace::{Record, What},
 };
+use dacapo_properties::Violation;
 use dacapo_service::outside::Outcome;
-use serde_json::Value;
 
 use super::{Attempt, Handling, Handlings, Loss, is_of_timer};
-use crate::explain::calls::is_call;
+use crate::explain::{
+    Needs, Past,
+    calls::{is_call, request_of},
+    subject::{Ending, Subject},
+};
 
-/// So many handlings are looked at on the way back from an event that violates.
-const CAUSES_MAX: usize = 3;
+/// So many dead ends are told in full.
+const DEAD_ENDS_MAX: usize = 2;
 /// A host that stops later than this after a handling has hardly interrupted its work.
 const STOPS_WITHIN_US: u64 = 10_000_000;
 /// A message that has this much of an error is about it.
 const QUOTED_CHARS: usize = 40;
 
-/// What is remarkable about a handling, the strongest evidence first.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+/// What is remarkable about a handling.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Sign {
     Failed,
     Flawed,
@@ -38,7 +43,6 @@ pub(super) enum Sign {
     Repeated,
     OtherRelease,
     Late,
-    Silent,
     None,
 }
 
@@ -81,23 +85,65 @@ impl<'a> Handlings<'a> {
         self.all.iter().rfind(is_dead).map(|handling| Suspect { handling, sign: Sign::Failed, wrong: None })
     }
 
-    pub(super) fn behind(&self, violating: &'a Event) -> Option<Suspect<'_, 'a>> {
-        let mut wrong = violating;
-        for _ in 0..CAUSES_MAX {
-            let Some(handling) = self.producer_of(wrong) else { break };
-            let sign = self.sign_of_producer(handling);
-            if sign != Sign::None {
-                return Some(Suspect { handling, sign, wrong: Some(wrong) });
-            }
-            wrong = handling.event;
+    /// The handlings that decide, the nearest to the violation first. Only that one can have a sign.
+    pub(super) fn suspects(&self, subject: &Subject<'a>, needs: &Needs) -> Vec<Suspect<'_, 'a>> {
+        let plain = |handling| Suspect { handling, sign: Sign::None, wrong: None };
+        let mut suspects: Vec<_> = self.all.iter().filter(|it| self.is_pointed_at(it)).take(1).map(plain).collect();
+        if suspects.is_empty() && subject.ending != Ending::Violates {
+            suspects.extend(self.dead_ends(subject).into_iter().map(plain));
         }
-        Some(Suspect { handling: self.producer_of(violating)?, sign: Sign::None, wrong: Some(violating) })
+        if suspects.is_empty() || subject.ending == Ending::Precedes {
+            let wrong = self.asked_for(subject.last);
+            suspects.extend(self.producer_of(wrong).map(|it| Suspect { wrong: Some(wrong), ..plain(it) }));
+        }
+        if let Some(first) = suspects.first_mut() {
+            first.sign = self.needed_sign(first.handling, subject, needs).unwrap_or(Sign::None);
+        }
+        suspects
     }
 
-    pub(super) fn suspect<'h>(&self, handling: &'h Handling<'a>) -> Suspect<'h, 'a> {
-        let wrong = handling.emitted.iter().copied().find(|event| self.repeats_call(event));
-        let sign = if wrong.is_some() { Sign::CallRepeated } else { self.sign_of(handling) };
-        Suspect { handling, sign, wrong }
+    /// The call that an event answers, or else the event itself.
+    pub(super) fn asked_for(&self, event: &'a Event) -> &'a Event {
+        self.cause_of(event).filter(|cause| is_call(cause)).unwrap_or(event)
+    }
+
+    /// Whether a handling is the first in which a workflow differs from its baseline.
+    fn is_pointed_at(&self, handling: &Handling<'_>) -> bool {
+        let violation = self.past.violation;
+        violation.property == "ends_as_in_baseline"
+            && handling.completed.is_some_and(|(_, step)| violation.steps.last() == Some(&step))
+    }
+
+    /// The latest is first, but those of timers come last.
+    fn dead_ends(&self, subject: &Subject<'a>) -> Vec<&Handling<'a>> {
+        let (last, mut ends) = (subject.last, Vec::new());
+        for handling in self.all.iter().rev().filter(|it| it.event.position >= last.position) {
+            let is_of_id = handling.event.key == last.key || handling.event.correlation == last.correlation;
+            let has_failed = handling.completed.is_none() && handling.failure().is_some();
+            if is_of_id && (handling.is_silent() || has_failed) {
+                ends.push(handling);
+            }
+        }
+        ends.sort_by_key(|handling| is_of_timer(handling.event));
+        ends.truncate(DEAD_ENDS_MAX);
+        ends
+    }
+
+    fn needed_sign(&self, handling: &Handling<'a>, subject: &Subject<'a>, needs: &Needs) -> Option<Sign> {
+        let ((records, detail), sign) = (needs.baseline.as_ref()?, self.sign_of(handling));
+        let concerns_violation = match sign {
+            // The invariant must have seen both sides of the wrong order.
+            Sign::Late => subject.ending == Ending::Violates && subject.has(self.overtaker(handling)?),
+            Sign::Early | Sign::LateIgnored | Sign::Abandoned => subject.ending != Ending::Violates,
+            _ => true,
+        };
+        let at_the_end = Violation { step: 0, ..self.past.violation.clone() };
+        let past = Past { detail, ..Past::of(self.past.scenario, records, &at_the_end) };
+        let baseline = Handlings::of(&past);
+        let mut alike = baseline.all.iter().filter(|other| {
+            other.event.event_type == handling.event.event_type && other.service() == handling.service()
+        });
+        (concerns_violation && alike.all(|other| baseline.sign_of(other) != sign)).then_some(sign)
     }
 
     fn sign_of_producer(&self, handling: &Handling<'a>) -> Sign {
@@ -114,13 +160,14 @@ impl<'a> Handlings<'a> {
 
     fn sign_of(&self, handling: &Handling<'a>) -> Sign {
         if handling.completed.is_none() {
-            let is_stuck = handling.failure().is_some() && !handling.is_of_read_model();
-            return if is_stuck { Sign::Failed } else { Sign::None };
+            return Sign::None;
         }
         let is_silent = handling.is_silent() && !is_of_timer(handling.event);
         let is_seen =
             |it: &Event| handling.read_of(it.key.as_str()).is_some() && self.is_folded(it, handling.service());
-        if is_silent && self.missed(handling).is_some() {
+        if handling.emitted.iter().any(|event| self.repeats_call(event)) {
+            Sign::CallRepeated
+        } else if is_silent && self.missed(handling).is_some() {
             Sign::Early
         } else if is_silent && self.is_failed_call(handling.event) {
             Sign::FailureIgnored
@@ -134,8 +181,6 @@ impl<'a> Handlings<'a> {
             self.sign_of_producer(handling)
         } else if self.of_other_release(handling).is_some() {
             Sign::OtherRelease
-        } else if is_silent {
-            Sign::Silent
         } else {
             Sign::None
         }
@@ -156,17 +201,10 @@ impl<'a> Handlings<'a> {
     }
 
     /// A listener of a script has no effects but its events. Conflicts are common, so they count only with an effect that was seen.
-    fn may_repeat_effects(&self, handling: &Handling<'_>) -> bool {
+    pub(super) fn may_repeat_effects(&self, handling: &Handling<'_>) -> bool {
         let is_of_script = !is_of_program(handling) && handling.deciding().kind == Kind::Handler;
         let counts = |it: &&Attempt| it.loss != Some(Loss::Conflict) || self.side_effect(it).is_some();
         !is_of_script && handling.attempts.iter().filter(counts).count() > 1
-    }
-
-    /// Where the log first asks for the same call. Of two repeated calls, the later one may only compensate the earlier.
-    pub(super) fn first_asked(&self, call: &Event) -> Option<Position> {
-        let path = request_of(call)?.path;
-        let mut of_key = self.events().filter(|event| event.key == call.key);
-        of_key.find(|event| request_of(event).is_some_and(|it| it.path == path)).map(|event| event.position)
     }
 
     fn is_failed_call(&self, event: &Event) -> bool {
@@ -207,7 +245,10 @@ impl<'a> Handlings<'a> {
     }
 
     /// The title of the mistake, and its usual remedy.
-    pub(super) fn pattern(&self, Suspect { handling, sign, wrong }: Suspect<'_, 'a>) -> (String, Option<&'static str>) {
+    pub(super) fn pattern(
+        &self,
+        Suspect { handling, sign, .. }: Suspect<'_, 'a>,
+    ) -> Option<(String, Option<&'static str>)> {
         let (handled, service) = (&handling.event.event_type, handling.service());
         let type_of = |event: Option<&Event>| event.map(|event| event.event_type.to_string()).unwrap_or_default();
         let (title, remedy) = match sign {
@@ -232,11 +273,9 @@ impl<'a> Handlings<'a> {
                 let event = self.of_other_release(handling).map(|(event, _)| event);
                 (format!("{} of another release is read", type_of(event)), Some(FORM))
             }
-            Sign::Silent => (format!("Nothing is emitted for {handled}"), None),
-            Sign::None if wrong.is_some() => (format!("{} is emitted for {handled}", type_of(wrong)), None),
-            Sign::None => (format!("Wrong outcome after {handled}"), None),
+            Sign::None => return None,
         };
-        (format!("{title} in {service}"), remedy)
+        Some((format!("{title} in {service}"), remedy))
     }
 }
 
@@ -259,12 +298,4 @@ pub(super) fn conclude(story: &mut Vec<Line>, (title, remedy): (String, Option<&
 
 fn is_of_program(handling: &Handling<'_>) -> bool {
     handling.deciding().id != 0
-}
-
-/// The request of an event that asks for a call.
-pub(super) fn request_of(event: &Event) -> Option<CallRequest> {
-    if !is_call(event) {
-        return None;
-    }
-    serde_json::from_value(event.data.to::<Value>().ok()?.pointer_mut("/call/request")?.take()).ok()
 }

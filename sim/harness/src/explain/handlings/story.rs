@@ -1,91 +1,67 @@
-//! The story of the handlings around a key, across keys and services.
+//! Chooses the story of a violation, and ends it.
 //!
-//! It has the events and calls of the key, and the handlings that get, read or write it or share a correlation with its last events.
-//! The deciding handling is told in full, and every other in a sentence. A long story keeps what is nearest to the deciding one.
-
-use std::collections::BTreeSet;
+//! It is made of the [scenes](super::scenes) of the failing id. Only two have another form: a race of two decisions on one key,
+//! and an event that has never reached the log.
 
 use dacapo_core::{
-    Event, Key,
+    Event,
     finding::{Line, LineKind, Role, Source},
     invocation::Kind,
-    trace::{Record, What},
+    trace::What,
 };
-use dacapo_picture::words::count;
+use dacapo_properties::Known;
 
 use super::{
-    Handling, Handlings,
-    order::is_fact,
+    Handlings,
+    scenes::Scenes,
     signs::{Sign, Suspect, conclude},
     unpublished,
     words::{deciding, placed},
 };
 use crate::{
-    explain::{FAULTS_MAX, Past, calls, key::History, messages},
-    plan::{Plan, time_jump},
+    explain::{
+        Needs, Past,
+        key::History,
+        messages,
+        subject::{Ending, Subject},
+    },
+    plan::Plan,
 };
 
-/// So many things are told beside those that decide.
-const ITEMS_MAX: usize = 5;
-/// So many calls are told besides: the first ones that differ in their requests or results.
-const CALLS_MAX: usize = 4;
-/// The correlations of so many last events of a key belong to its story.
-const LAST_EVENTS: usize = 8;
-
-/// Something that is told.
-struct Item {
-    step: u64,
-    is_needed: bool,
-    lines: Vec<Line>,
-}
-
-/// The story of a violation that quotes the error of a handler or a read model.
-pub(in crate::explain) fn of_failure(past: &Past<'_>, plan: &Plan) -> Option<Vec<Line>> {
+/// Returns none if the violation is about no handler, and about no id of the log.
+pub(in crate::explain) fn of<'a>(
+    past: &'a Past<'a>,
+    plan: &'a Plan,
+    subject: Option<&Subject<'a>>,
+    needs: &Needs,
+) -> Option<Vec<Line>> {
     let handlings = Handlings::of(past);
-    let suspect = handlings.quoted()?;
-    Some(handlings.story(plan, &suspect.handling.event.key, Some(suspect)))
-}
-
-/// The story of a violated property of services. Returns none if it is about no key of the log.
-pub(in crate::explain) fn of_key(past: &Past<'_>, plan: &Plan) -> Option<Vec<Line>> {
-    let (handlings, history) = (Handlings::of(past), History::of(past));
-    let violating = history.as_ref().and_then(History::violating);
-    if violating.is_none()
-        && let Some(suspect) = handlings.dead_read_model()
-    {
-        return Some(handlings.story(plan, &suspect.handling.event.key, Some(suspect)));
+    let is_declared = subject.is_some_and(|it| it.line.is_some());
+    let is_at_event = subject.is_some_and(|it| it.ending == Ending::Violates);
+    let dead_read_model = || handlings.dead_read_model().filter(|_| past.is_of_service() && !is_at_event);
+    if !is_declared && let Some(failed) = handlings.quoted().or_else(dead_read_model) {
+        return Some(handlings.story(plan, &Subject::of_key(past, &failed.handling.event.key)?, &[failed]));
     }
     // No handler is the cause of a read model that hangs.
-    if past.violation.property == "read_models_keep_up" {
+    if !past.is_of_service() || past.violation.property == "read_models_keep_up" {
         return None;
     }
-    let key_with_calls = calls::key_of(past);
-    let Some(key) = history.as_ref().map(History::key).or(key_with_calls) else {
-        return unpublished::story(past, false);
-    };
-    let suspect = match violating {
-        Some(event) => handlings.behind(event),
-        None => handlings.likeliest_around(key),
-    };
-    // A handler that has read nothing has lost no race.
-    let explains_more = suspect.is_some_and(|it| match violating {
-        Some(event) => {
-            it.handling.has_emitted(event) && it.handling.deciding().reads.is_empty() && it.sign != Sign::None
-        }
-        None => it.sign <= Sign::LateIgnored,
-    });
-    if violating.is_none()
-        && !explains_more
-        && let Some(story) = unpublished::story(past, true)
+    let Some(subject) = subject else { return unpublished::story(past, false) };
+    let suspects = handlings.suspects(subject, needs);
+    if !is_at_event
+        && suspects.iter().all(|suspect| suspect.sign == Sign::None)
+        && let Some(lost) = unpublished::story(past, true)
     {
-        return Some(story);
+        return Some(if is_declared { [handlings.story(plan, subject, &suspects), lost].concat() } else { lost });
     }
-    let has_only_decisions = suspect.is_none() && key_with_calls.is_none();
-    Some(match &history {
-        Some(history) if has_only_decisions || (history.is_race() && !explains_more) => {
-            handlings.decisions(plan, history)
+    // A handler that has read nothing has lost no race.
+    let has_read = handlings.producer_of(subject.last).is_none_or(|it| !it.deciding().reads.is_empty());
+    let is_explained = !has_read && suspects.iter().any(|it| handlings.overtaker(it.handling).is_some());
+    Some(match History::of(past) {
+        Some(history) if !is_declared && !is_explained && history.is_violating_race() => {
+            handlings.race(plan, &history, subject.last)
         }
-        _ => handlings.story(plan, key, suspect),
+        _ => handlings.story(plan, subject, &suspects),
     })
 }
 
@@ -108,46 +84,11 @@ pub(in crate::explain) fn lines_of(past: &Past<'_>, events: &[&Event]) -> Vec<Op
 }
 
 impl<'a> Handlings<'a> {
-    fn around(&self, key: &Key) -> Vec<&Handling<'a>> {
-        let last = self.events().rev().filter(|event| event.key == *key).take(LAST_EVENTS);
-        let correlations: BTreeSet<_> = last.map(|event| &event.correlation).collect();
-        let belongs = |it: &&Handling<'_>| {
-            let has_key = it.emitted.iter().chain([&it.event]).any(|event| event.key == *key);
-            has_key || it.read_of(key.as_str()).is_some() || correlations.contains(&it.event.correlation)
-        };
-        self.all.iter().filter(belongs).collect()
-    }
-
-    fn likeliest_around(&self, key: &Key) -> Option<Suspect<'_, 'a>> {
-        let suspects = self.around(key).into_iter().rev().map(|handling| self.suspect(handling));
-        // Only a strong sign outweighs the property's own word.
-        suspects.min_by_key(|it| {
-            let first_asked = it.wrong.and_then(|call| self.first_asked(call));
-            (it.sign.min(Sign::Repeated), first_asked, !self.is_pointed_at(it.handling), it.sign)
-        })
-    }
-
-    /// Whether a handling is the first in which a workflow differs from its baseline.
-    fn is_pointed_at(&self, handling: &Handling<'_>) -> bool {
-        let violation = self.past.violation;
-        violation.property == "ends_as_in_baseline"
-            && handling.completed.is_some_and(|(_, step)| violation.steps.last() == Some(&step))
-    }
-
     /// The versions of a key with who demanded which, and the lines of the last decision.
-    fn decisions(&self, plan: &Plan, history: &History<'a>) -> Vec<Line> {
-        let told = history.told();
-        let sentences = [history.sentences(), messages::mishaps(self.past, plan, &told)].concat();
+    fn race(&self, plan: &Plan, history: &History<'a>, last: &Event) -> Vec<Line> {
+        let sentences = [history.sentences(), messages::mishaps(self.past, plan, &history.told())].concat();
         let mut story: Vec<Line> = sentences.into_iter().map(|text| LineKind::Sentence.line(text)).collect();
-        let Some(&last) = told.last().filter(|_| history.is_race() || history.violating().is_some()) else {
-            return story;
-        };
         let Event { event_type, key, source, .. } = last;
-        let (title, role) = if history.is_race() {
-            (format!("{event_type} is decided on a stale state in {source}"), Role::StaleWrite)
-        } else {
-            (format!("{event_type} is emitted for a request in {source}"), Role::Emit)
-        };
         if let Some((run, line)) = self.emitter_of(last).zip(self.line_of(last)) {
             let cause = self
                 .producer_of(last)
@@ -158,123 +99,64 @@ impl<'a> Handlings<'a> {
             if !is_state_told && let Some(read) = run.reads.iter().find(|read| read.key == key.as_str()) {
                 story.push(self.read_line(run, read, Some(Role::DecidingRead)));
             }
-            story.push(deciding(LineKind::Detail.line(format!("It emits {event_type}.")), Some(line), Some(role)));
+            story.push(deciding(
+                LineKind::Detail.line(format!("It emits {event_type}.")),
+                Some(line),
+                Some(Role::StaleWrite),
+            ));
         }
-        conclude(&mut story, (title, None));
+        conclude(&mut story, (format!("{event_type} is decided on a stale state in {source}"), None));
         story
     }
 
-    fn story(&self, plan: &Plan, key: &Key, suspect: Option<Suspect<'_, 'a>>) -> Vec<Line> {
-        let evidence = suspect.map(|suspect| self.evidence(suspect)).unwrap_or_default();
-        let mut told = self.around(key);
-        for producer in evidence.iter().filter_map(|event| self.producer_of(event)).chain(suspect.map(|it| it.handling))
+    fn story(&self, plan: &'a Plan, subject: &Subject<'a>, suspects: &[Suspect<'_, 'a>]) -> Vec<Line> {
+        let mut story = Scenes::new(self, plan, subject, suspects).told();
+        let Subject { id, last, .. } = subject;
+        let mut sentences = Vec::new();
+        if let Some(race) = History::until(self.past, last).filter(History::is_race).and_then(|it| it.race())
+            && self.emitter_of(last).is_none_or(|run| run.reads.iter().any(|read| read.key == last.key.as_str()))
         {
-            if !told.iter().any(|other| std::ptr::eq(*other, producer)) {
-                told.push(producer);
-            }
+            sentences.push(race.why);
         }
-        let mut items = self.of_records(plan, key, &evidence, &told);
-        for handling in told {
-            if let Some(suspect) = suspect.filter(|it| std::ptr::eq(it.handling, handling)) {
-                items.extend(self.in_full(suspect).into_iter().map(|(step, lines)| Item {
-                    step,
-                    is_needed: true,
-                    lines,
-                }));
-            } else {
-                let is_needed = self.is_pointed_at(handling) || evidence.iter().any(|it| handling.has_emitted(it));
-                items.push(Item { step: handling.deciding().step, is_needed, lines: vec![self.in_brief(handling)] });
-            }
+        let of_key: Vec<&Event> = self.events().filter(|event| event.key == last.key).collect();
+        sentences.extend(self.past.scenario.tell_state(&last.key, &of_key).map(|state| format!("Then {state}.")));
+        story.extend(sentences.into_iter().map(|text| LineKind::Sentence.line(text)));
+
+        let is_unsatisfied = subject.line.is_some() && subject.ending == Ending::Precedes;
+        if is_unsatisfied || matches!(subject.ending, Ending::Stuck(_)) {
+            story.push(LineKind::Sentence.line(format!("The last step of {id} is {}.", self.named(last))));
+            story.extend(self.takers(last));
         }
-        items.sort_by_key(|item| item.step);
-        let events: Vec<&Event> = self.events().filter(|event| event.key == *key).collect();
-        let mut story = abridged(items, suspect.map_or(u64::MAX, |it| it.handling.deciding().step));
-        let state = self.past.scenario.tell_state(key, &events);
-        story.extend(state.map(|state| LineKind::Sentence.line(format!("Then {state}."))));
-        if let Some(suspect) = suspect {
-            conclude(&mut story, self.pattern(suspect));
+        if let Some(line) = &subject.line {
+            let when = if subject.ending == Ending::Violates { last.event_type.as_str() } else { "rest" };
+            let name = self.past.violation.property;
+            story.push(LineKind::Sentence.line(format!("{name} fails for {id} at {when}. [{line}]")));
+        }
+        if let Some(pattern) = suspects.first().and_then(|suspect| self.pattern(*suspect)) {
+            conclude(&mut story, pattern);
         }
         story
     }
 
-    /// The events without which the deciding handling cannot be understood.
-    fn evidence(&self, Suspect { handling, .. }: Suspect<'_, 'a>) -> Vec<&'a Event> {
-        let other_form = self.of_other_release(handling).map(|(event, _)| event);
-        [Some(handling.event), self.overtaker(handling), self.missed(handling), other_form]
-            .into_iter()
-            .flatten()
-            .collect()
-    }
-
-    /// The faults, the calls and jumps of time for the key, and the events that none of the told handlings has emitted.
-    fn of_records(&self, plan: &Plan, key: &Key, evidence: &[&Event], told: &[&Handling<'_>]) -> Vec<Item> {
-        let faults = self.past.records.iter().filter(|record| matches!(record.what, What::FaultBegun { .. })).count();
-        let (mut items, mut last_call, mut last_words) = (Vec::new(), None, String::new());
-        let mut distinct_calls = Vec::new();
-        for record @ Record { step, at, what, .. } in self.past.records {
-            let mut tell = |words: String, is_needed: bool, event: Option<&Event>| {
-                if event.is_some() || words != last_words {
-                    let line = LineKind::Sentence.line(format!("At {at} {words}."));
-                    let lines = vec![placed(line, event.and_then(|event| self.line_of(event)))];
-                    items.push(Item { step: *step, is_needed, lines });
-                }
-                last_words = words;
+    /// What each service has done with an event, or that none takes it.
+    fn takers(&self, event: &Event) -> Vec<Line> {
+        let (mut known, mut lines) = (Known::default(), Vec::new());
+        for record in self.past.records {
+            known.observe(record);
+        }
+        for (service, log) in known.log().services().filter(|(_, log)| log.takes(event)) {
+            let handling = self.all.iter().find(|it| it.event.id == event.id && it.service() == service.as_str());
+            let deeds = match handling {
+                Some(handling) => format!("handles it: it {}", self.deeds(handling)),
+                None if log.done(event.position).is_some() => "takes it, but reads and emits nothing".to_owned(),
+                None => "has not got to it".to_owned(),
             };
-            match what {
-                What::FaultBegun { fault } if faults <= FAULTS_MAX => {
-                    for planned in plan.faults.iter().filter(|planned| planned.id == *fault) {
-                        tell(format!("a fault begins: {}", planned.what.describe()), true, None);
-                    }
-                }
-                What::Said { .. } if at.0 < plan.settings.duration_us => {
-                    if let Some(jump) = time_jump::recorded(record)
-                        && jump.split([' ', ',']).any(|word| word == key.as_str())
-                    {
-                        tell(format!("the simulator {jump}"), true, None);
-                    }
-                }
-                What::LogReplaced { position, .. } => {
-                    tell(format!("a backup with {position} events replaces the log"), true, None);
-                }
-                What::CommitDurable { commit } => {
-                    for event in &commit.events {
-                        let is_evidence = evidence.iter().any(|other| other.id == event.id);
-                        let is_own = event.key == *key && (is_fact(event) || calls::is_call(event));
-                        if (is_evidence || is_own) && !told.iter().any(|handling| handling.has_emitted(event)) {
-                            tell(self.written(event), is_evidence, Some(event));
-                        }
-                    }
-                }
-                What::Called { called } if called.key == *key => {
-                    let is_new = distinct_calls.len() < CALLS_MAX && !distinct_calls.contains(&called);
-                    if is_new {
-                        distinct_calls.push(called);
-                    }
-                    let is_needed = is_new || *step == self.past.violation.step;
-                    tell(calls::reached(called, last_call.replace(&**called)), is_needed, None);
-                }
-                _ => {}
-            }
+            let line = LineKind::Detail.line(format!("{service} {deeds}."));
+            lines.push(placed(line, handling.and_then(|it| it.deciding().stack.first())));
         }
-        items
-    }
-}
-
-/// Keeps the needed items, and the others that are nearest to a step.
-fn abridged(items: Vec<Item>, step: u64) -> Vec<Line> {
-    let middle = items.partition_point(|item| item.step < step);
-    let mut optional: Vec<usize> = (0..items.len()).filter(|place| !items[*place].is_needed).collect();
-    optional.sort_by_key(|place| place.abs_diff(middle));
-    let left_out: BTreeSet<usize> = optional.into_iter().skip(ITEMS_MAX).collect();
-    let mut story = Vec::new();
-    for (place, item) in items.into_iter().enumerate() {
-        if !left_out.contains(&place) {
-            story.extend(item.lines);
+        if lines.is_empty() {
+            lines.push(LineKind::Detail.line(format!("No service takes {}.", event.event_type)));
         }
+        lines
     }
-    if !left_out.is_empty() {
-        let others = count(left_out.len() as u64, "other step", "other steps");
-        story.push(LineKind::Sentence.line(format!("(Not listed: {others}.)")));
-    }
-    story
 }

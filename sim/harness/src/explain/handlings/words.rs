@@ -3,30 +3,37 @@
 use dacapo_core::{
     Event, Version,
     bookkeeping::is_bookkeeping,
-    finding::{Line, LineKind, Role, Source},
+    finding::{Line, LineKind, Role, Source, outermost},
     invocation::{Invocation, Read},
     timer::{self, Change},
 };
 use dacapo_picture::{
     detail::{Action, Effect, Kind},
-    words::{clipped, shortened, span},
+    words::{clipped, shortened},
 };
 
 use super::{
     Attempt, Handling, Handlings, Loss, is_of_timer,
-    signs::{Sign, Suspect, request_of},
+    signs::{Sign, Suspect},
 };
-use crate::explain::{calls, cause::ERROR_CHARS_MAX};
+use crate::{
+    explain::{
+        calls::{self, request_of},
+        cause::ERROR_CHARS_MAX,
+    },
+    plan::time_jump,
+};
 
 /// So many reads of one handling are told, and so many of its events.
-const DEEDS_MAX: usize = 4;
+pub(super) const DEEDS_MAX: usize = 4;
 /// So many attempts are told beside the deciding one.
 const ATTEMPTS_MAX: usize = 2;
-/// A state or a statement is cut at this length.
-const VALUE_CHARS_MAX: usize = 120;
+/// A state, a statement or the data of an event is cut at this length.
+pub(super) const VALUE_CHARS_MAX: usize = 280;
 
 impl<'a> Handlings<'a> {
-    pub(super) fn in_brief(&self, handling: &Handling<'a>) -> Line {
+    /// What came of a handling, in a few words.
+    pub(super) fn deeds(&self, handling: &Handling<'a>) -> String {
         let run = handling.deciding();
         let mut deeds: Vec<String> = Vec::new();
         if let Some(failure) = &run.failure {
@@ -36,36 +43,29 @@ impl<'a> Handlings<'a> {
         } else if handling.emitted.is_empty() {
             deeds.push("emits nothing".to_owned());
         }
-        deeds.extend(told_events(handling).map(|event| self.deed(event, Some(handling.event))));
+        deeds.extend(
+            handling.emitted.iter().filter(|event| is_told(event)).map(|event| self.deed(event, Some(handling.event))),
+        );
         if deeds.len() > DEEDS_MAX {
             let more = deeds.split_off(DEEDS_MAX - 1).len();
             deeds.push(format!("emits {more} more"));
         }
-        let overtaker = self.overtaker(handling).filter(|event| event.key == handling.event.key);
-        let late = overtaker.map(|event| format!(" after {}", event.event_type)).unwrap_or_default();
-        let text = format!("{}{late}: it {}.", head(handling, run), deeds.join(", "));
-        placed(LineKind::Sentence.line(text), run.stack.first())
+        deeds.join(", ")
     }
 
-    /// The attempts of the deciding handling, each with its step.
-    pub(super) fn in_full(&self, suspect: Suspect<'_, 'a>) -> Vec<(u64, Vec<Line>)> {
-        let Suspect { handling, sign, .. } = suspect;
-        let failed = if sign == Sign::Failed { handling.failure() } else { None };
-        let run = failed.map_or_else(|| handling.deciding(), |(run, _)| run);
+    /// The lost attempts of a handling that may have had effects, and the stop that has ended its work; each with its step.
+    pub(super) fn beside(
+        &self,
+        handling: &Handling<'a>,
+        run: &Invocation,
+        sign: Option<Sign>,
+    ) -> Vec<(u64, Vec<Line>)> {
         let mut told = Vec::new();
-        if sign == Sign::Repeated {
+        if sign != Some(Sign::Failed) && self.may_repeat_effects(handling) {
             let others = handling.attempts.iter().filter(|attempt| !std::ptr::eq(&raw const attempt.run, run));
             told.extend(others.take(ATTEMPTS_MAX).map(|attempt| (attempt.run.step, self.lost(handling, attempt))));
         }
-        let head = LineKind::Sentence.line(format!("{}.", head(handling, run)));
-        let mut lines = vec![deciding(head, run.stack.first(), Some(Role::Handler))];
-        lines.extend(self.ground(suspect, run));
-        lines.extend(self.result(suspect, run));
-        if lines[1..].iter().any(|line| line.role.is_some() && line.source == lines[0].source) {
-            lines[0].role = None;
-        }
-        told.push((run.step, lines));
-        if sign == Sign::Abandoned
+        if sign == Some(Sign::Abandoned)
             && let Some(stop) = self.stop_after(handling)
         {
             let text =
@@ -78,10 +78,10 @@ impl<'a> Handlings<'a> {
     /// An event that no handler has emitted.
     pub(super) fn written(&self, event: &Event) -> String {
         if let Some(outcome) = calls::outcome(self.past, event) {
-            return outcome;
+            return format!("{outcome}, as {}", self.named(event));
         }
         if is_of_timer(event) {
-            return format!("a timer appends {}", self.named(event));
+            return format!("a timer appends {}", self.with_data(event));
         }
         let writer = self.past.writes.sending(event).map_or(event.source.as_str(), |sending| sending.node.as_str());
         format!("{writer} {}", self.deed(event, None))
@@ -90,6 +90,13 @@ impl<'a> Handlings<'a> {
     pub(super) fn named(&self, event: &Event) -> String {
         let own_words = self.past.writes.own_words(self.past.scenario, event);
         format!("{} on {}{}", event.event_type, event.key, own_words.map(|it| format!(" ({it})")).unwrap_or_default())
+    }
+
+    fn with_data(&self, event: &Event) -> String {
+        match event.data.as_str() {
+            "null" | "{}" => self.named(event),
+            data => format!("{} {} on {}", event.event_type, clipped(data, VALUE_CHARS_MAX), event.key),
+        }
     }
 
     pub(super) fn read_line(&self, run: &Invocation, read: &Read, role: Option<Role>) -> Line {
@@ -102,18 +109,17 @@ impl<'a> Handlings<'a> {
         let state = state.map(|state| format!(": {}", clipped(state, VALUE_CHARS_MAX))).unwrap_or_default();
         let line = LineKind::Detail.line(format!("It reads {}{version}{state}.", read.key));
         // A line above the handler or in another file is that of a helper, which serves correct handlers too.
-        let places = read.stack.first().zip(run.stack.first());
+        let places = read.stack.first().map(outermost).zip(run.stack.first().map(outermost));
         let is_in_helper = places.is_some_and(|(read, handler)| read.path != handler.path || read.line < handler.line);
         deciding(line, read.stack.first(), if is_in_helper { None } else { role })
     }
 
     /// What the deciding attempt was given.
-    fn ground(&self, Suspect { handling, sign, .. }: Suspect<'_, 'a>, run: &Invocation) -> Vec<Line> {
+    pub(super) fn ground(&self, Suspect { handling, sign, .. }: Suspect<'_, 'a>, run: &Invocation) -> Vec<Line> {
         let (overtaker, missed) = (self.overtaker(handling), self.missed(handling));
         let mut lines = Vec::new();
         if let Some(event) = overtaker
-            && (sign != Sign::Failed || !run.reads.is_empty())
-            && sign != Sign::Early
+            && matches!(sign, Sign::Late | Sign::LateIgnored)
         {
             lines.push(LineKind::Detail.line(format!("It comes late: {} has overtaken it.", self.named(event))));
         }
@@ -124,11 +130,11 @@ impl<'a> Handlings<'a> {
             let decides = Some(read.key.as_str()) == changed || (changed.is_none() && handling.is_silent());
             lines.push(self.read_line(run, read, decides.then_some(Role::DecidingRead)));
         }
-        if sign == Sign::Late && run.reads.is_empty() {
+        if run.reads.is_empty() && run.failure.is_none() && !run.stack.is_empty() {
             lines.push(LineKind::Detail.line("It reads no state."));
         }
         if let Some(event) = missed {
-            lines.push(LineKind::Detail.line(format!("It comes early: {} is still on its way.", self.named(event))));
+            lines.push(LineKind::Detail.line(format!("{} is still on its way.", self.named(event))));
         }
         if let Some((event, fold)) = self.of_other_release(handling) {
             let text = format!("Another release has written {}.", self.past.writes.words(self.past.scenario, event));
@@ -137,29 +143,14 @@ impl<'a> Handlings<'a> {
         lines
     }
 
-    /// What came of the deciding attempt.
-    fn result(&self, Suspect { handling, sign, wrong }: Suspect<'_, 'a>, run: &Invocation) -> Vec<Line> {
+    /// The failure or the flaw of an attempt.
+    pub(super) fn mishap(run: &Invocation, decides: bool) -> Option<Line> {
         if let Some(failure) = &run.failure {
             let line = LineKind::Detail.line(format!("It fails: {}", shortened(&failure.error, ERROR_CHARS_MAX)));
-            return vec![deciding(line, failure.stack.first(), Some(Role::Failure))];
+            return Some(deciding(line, failure.stack.first(), decides.then_some(Role::Failure)));
         }
-        if let Some(flaw) = &run.flaw {
-            let line = LineKind::Detail.line("A second run or a rebuild does not do the same.");
-            return vec![deciding(line, flaw.stack.first(), Some(Role::WrongWrite))];
-        }
-        let mut lines = Vec::new();
-        for (place, event) in told_events(handling).enumerate() {
-            let is_wrong = wrong.map_or(sign == Sign::Late, |wrong| wrong.id == event.id);
-            let role = if sign == Sign::CallRepeated { Role::RepeatedCall } else { Role::Emit };
-            if is_wrong || place < DEEDS_MAX {
-                let line = LineKind::Detail.line(format!("It {}.", self.deed(event, None)));
-                lines.push(deciding(line, self.line_of(event), is_wrong.then_some(role)));
-            }
-        }
-        if handling.is_silent() {
-            lines.push(LineKind::Detail.line("It emits nothing."));
-        }
-        lines
+        let line = LineKind::Detail.line("A second run or a rebuild does not do the same.");
+        Some(deciding(line, run.flaw.as_ref().filter(|_| decides)?.stack.first(), Some(Role::WrongWrite)))
     }
 
     /// An attempt that has no effect in the log.
@@ -189,7 +180,7 @@ impl<'a> Handlings<'a> {
     }
 
     /// `emits Paid {} on order-3`. Beside the event that has caused it, it has no data, and only a key that differs.
-    fn deed(&self, event: &Event, cause: Option<&Event>) -> String {
+    pub(super) fn deed(&self, event: &Event, cause: Option<&Event>) -> String {
         if let Some(request) = request_of(event) {
             let key = if request.idempotency_key.is_empty() { "" } else { " under the key " };
             return format!("asks for the call {} {}{key}{}", request.method, request.path, request.idempotency_key);
@@ -198,14 +189,18 @@ impl<'a> Handlings<'a> {
             && let Some(Change { timer, due, .. }) = Change::of(event)
         {
             return match due {
-                Some(due) => format!("sets the timer {} to {}", timer.name, span(due.0.saturating_sub(event.time.0))),
+                Some(due) => format!(
+                    "sets the timer {} to {}",
+                    timer.name,
+                    time_jump::length(due.0.saturating_sub(event.time.0))
+                ),
                 None => format!("cancels the timer {}", timer.name),
             };
         }
         let has_own_words = self.past.writes.own_words(self.past.scenario, event).is_some();
         match cause {
             Some(cause) if cause.key == event.key && !has_own_words => format!("emits {}", event.event_type),
-            None if !has_own_words => format!("emits {}", self.past.writes.words(self.past.scenario, event)),
+            None if !has_own_words => format!("emits {}", self.with_data(event)),
             _ => format!("emits {}", self.named(event)),
         }
     }
@@ -234,7 +229,7 @@ pub(super) fn side_effect_line(action: &Action, role: Role) -> Line {
 }
 
 /// `At 3.200s shop-1 handles Paid on order-3 again (attempt 2)`
-fn head(handling: &Handling<'_>, run: &Invocation) -> String {
+pub(super) fn head(handling: &Handling<'_>, run: &Invocation) -> String {
     let who = if handling.is_of_read_model() { "a read model of " } else { "" };
     let again = match handling.attempts.iter().position(|attempt| std::ptr::eq(&raw const attempt.run, run)) {
         Some(earlier @ 1..) => format!(" again (attempt {})", earlier + 1),
@@ -243,6 +238,6 @@ fn head(handling: &Handling<'_>, run: &Invocation) -> String {
     format!("At {} {who}{} handles {} on {}{again}", run.at, run.host, handling.event.event_type, handling.event.key)
 }
 
-fn told_events<'a>(handling: &Handling<'a>) -> impl Iterator<Item = &'a Event> {
-    handling.emitted.iter().copied().filter(|it| timer::is_request(&it.event_type) || !is_bookkeeping(&it.event_type))
+pub(super) fn is_told(event: &Event) -> bool {
+    timer::is_request(&event.event_type) || !is_bookkeeping(&event.event_type)
 }

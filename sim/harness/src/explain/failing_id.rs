@@ -1,0 +1,114 @@
+//! What shrinking needs to know of the id that fails: its requests, and where it has come to rest.
+//!
+//! A workflow that nobody continues is stuck with any code. So a stuck id *awaits* its later requests, the first of each route:
+//!
+//! * none, if most ids of the run have left that step without a further request;
+//! * or else those of the routes by which ids have left it;
+//! * or all, if that is not known.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use dacapo_core::{
+    Event, EventType,
+    trace::{Record, What},
+};
+use dacapo_properties::{Scenario, Violation};
+
+use super::{
+    Past,
+    key::History,
+    origins::{Origin, Origins},
+    subject::{Ending, Subject},
+};
+use crate::plan::Plan;
+
+pub(crate) struct FailingId {
+    id: String,
+    /// Its requests, in circles that widen: those behind its events, those of its keys, and those of the keys around.
+    pub(crate) circles: [Vec<u64>; 3],
+    /// The type of its last event.
+    step: EventType,
+    /// The status of each request that was answered after that event.
+    later: BTreeMap<u64, u16>,
+    awaited: Vec<u64>,
+}
+
+impl FailingId {
+    /// Returns none if the violation is about no id, or may be a race of two decisions, for which requests have to be moved.
+    pub(crate) fn of(scenario: &dyn Scenario, plan: &Plan, records: &[Record], violation: &Violation) -> Option<Self> {
+        let past = Past::of(scenario, records, violation);
+        if !past.is_of_invariant() || plan.has_trial() {
+            return None;
+        }
+        let (subject, origins) = (Subject::of(&past, plan)?, Origins::of(&past, plan));
+        let may_be_race = History::of(&past).is_some_and(|it| it.is_violating_race() || it.is_unchecked_decision());
+        if subject.line.is_none() && may_be_race {
+            return None;
+        }
+        let (of_keys, later) = (origins.of_keys(&subject.keys()), answered_after(&past, subject.last));
+        let mut awaited = Vec::new();
+        if let Ending::Stuck(steps) = &subject.ending {
+            let (leading_on, mut met) = (routes_leading_on(&past, &origins, subject.last, steps), BTreeSet::new());
+            let own = origins.of_event(subject.last).map(|origin| origin.operation.id);
+            let mut candidates = of_keys.clone();
+            candidates.retain(|it| later.contains_key(&it.operation.id) && Some(it.operation.id) != own);
+            // A request that was granted stands for its route before one that was refused.
+            candidates.sort_by_key(|it| (later[&it.operation.id], it.operation.at_us));
+            for Origin { operation, route, .. } in candidates {
+                let may_lead_on = leading_on.as_ref().is_none_or(|routes| routes.contains(route));
+                if may_lead_on && operation.method_name() != "GET" && met.insert(route) {
+                    awaited.push(operation.id);
+                }
+            }
+        }
+        let behind_events = subject.events.iter().filter_map(|event| origins.of_event(event)).collect();
+        let circles = [behind_events, of_keys, origins.around_keys(&subject.keys())]
+            .map(|circle| circle.iter().map(|it| it.operation.id).chain(awaited.iter().copied()).collect());
+        Some(Self { step: subject.last.event_type.clone(), id: subject.id, circles, later, awaited })
+    }
+
+    /// Whether the id of another run rests at the same step, and has had the requests that this one awaits.
+    pub(crate) fn rests_like(&self, other: &Self) -> bool {
+        let is_kept = |request: &u64| other.id == self.id && other.later.get(request) == self.later.get(request);
+        other.step == self.step && self.awaited.iter().all(is_kept)
+    }
+}
+
+fn answered_after(past: &Past<'_>, event: &Event) -> BTreeMap<u64, u16> {
+    let mut statuses = BTreeMap::new();
+    for record in past.records.iter().rev() {
+        match &record.what {
+            What::CommitDurable { commit } if commit.events.iter().any(|it| it.id == event.id) => break,
+            What::OperationAnswered { operation, status, .. } => _ = statuses.insert(*operation, *status),
+            _ => {}
+        }
+    }
+    statuses
+}
+
+/// The routes that other ids have needed to leave the step of this event; none if the run does not show that.
+fn routes_leading_on(
+    past: &Past<'_>,
+    origins: &Origins<'_>,
+    stuck: &Event,
+    types: &BTreeSet<String>,
+) -> Option<Vec<String>> {
+    let log = past.writes.log.values().copied();
+    let steps: Vec<&Event> = log.filter(|event| types.contains(event.event_type.as_str())).collect();
+    let (mut unasked, mut routes) = (0, Vec::new());
+    for (place, step) in steps.iter().enumerate().filter(|(_, step)| step.event_type == stuck.event_type) {
+        let mut later = steps[place..].iter().filter(|next| next.event_type != step.event_type);
+        if later.clone().any(|next| next.correlation == step.correlation) {
+            unasked += 1;
+        } else if let Some(next) = later.find(|next| next.key == step.key) {
+            routes.push(origins.of_event(next).map(|origin| origin.route.clone()));
+        }
+    }
+    if unasked > routes.len() {
+        Some(Vec::new())
+    } else if routes.is_empty() {
+        None
+    } else {
+        routes.into_iter().collect()
+    }
+}

@@ -1,0 +1,300 @@
+//! What has happened to a failing id, in the order of the run. A *scene* is a handling, another event, a call or a fault.
+//!
+//! * Each event of the id is told with its cause, its line, and the invariant's state after it.
+//! * Its *context* is what shares a key or a correlation with those, or what their handlers have read. A shrunk plan needs all its
+//!   requests, so in a small plan everything is context.
+//! * A long story keeps the id's first and last scenes. Of the context it keeps what is rare, and then what is near the last event.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use dacapo_core::{
+    CorrelationId, Event, WallTime,
+    finding::{Line, LineKind, Role},
+    trace::{Record, What},
+};
+use dacapo_picture::words::{clipped, count, day_and_clock};
+
+use super::{
+    Handling, Handlings, is_of_timer,
+    signs::{Sign, Suspect},
+    words::{DEEDS_MAX, VALUE_CHARS_MAX, deciding, head, is_told},
+};
+use crate::{
+    explain::{FAULTS_MAX, calls, origins::Origins, subject::Subject, timeline::IN_ORDER_MAX},
+    plan::{Plan, time_jump},
+};
+
+/// So many of the first scenes with events of the id are told, and so many of the last.
+const OWN_MAX: (usize, usize) = (4, 12);
+/// So many scenes of context are told: of a small plan, and of any other.
+const CONTEXT_MAX: (usize, usize) = (18, 6);
+/// Context of one kind is told so often.
+const ALIKE_MAX: usize = 4;
+/// So many last events of the id are told with their code, and with what was read for them.
+const DETAILED_MAX: usize = 4;
+/// A scene has its date if the bus's clock is this much ahead of the run's time since the scene before.
+const JUMP_MIN_US: u64 = 60_000_000;
+
+pub(super) struct Scenes<'h, 'a> {
+    handlings: &'h Handlings<'a>,
+    plan: &'a Plan,
+    subject: &'h Subject<'a>,
+    suspects: &'h [Suspect<'h, 'a>],
+    origins: Origins<'a>,
+    keys: BTreeSet<&'h str>,
+    correlations: BTreeSet<&'a CorrelationId>,
+}
+
+struct Scene {
+    step: u64,
+    weight: Weight,
+    /// The bus's time, if the scene writes an event.
+    time: Option<WallTime>,
+    lines: Vec<Line>,
+}
+
+#[derive(PartialEq, Eq)]
+enum Weight {
+    Needed,
+    Own,
+    /// Scenes with the same text here are of one kind.
+    Context(String),
+}
+
+impl<'h, 'a> Scenes<'h, 'a> {
+    pub(super) fn new(
+        handlings: &'h Handlings<'a>,
+        plan: &'a Plan,
+        subject: &'h Subject<'a>,
+        suspects: &'h [Suspect<'h, 'a>],
+    ) -> Self {
+        let mut keys = subject.keys();
+        let deciding = suspects.iter().map(|it| it.handling.deciding()).chain(handlings.emitter_of(subject.last));
+        keys.extend(deciding.flat_map(|run| &run.reads).map(|read| read.key.as_str()));
+        let correlations = subject.events.iter().map(|event| &event.correlation).collect();
+        Self { handlings, plan, subject, suspects, origins: Origins::of(handlings.past, plan), keys, correlations }
+    }
+
+    pub(super) fn told(&self) -> Vec<Line> {
+        let mut scenes = self.of_records();
+        for handling in &self.handlings.all {
+            scenes.extend(self.of_handling(handling));
+        }
+        scenes.sort_by_key(|scene| scene.step);
+        let left_out = self.left_out(&scenes);
+        let (mut story, mut former_lead) = (Vec::new(), None);
+        for (_, mut scene) in scenes.into_iter().enumerate().filter(|(place, _)| !left_out.contains(place)) {
+            if let Some((time, record)) = scene.time.zip(self.handlings.past.at(scene.step)) {
+                let lead = time.0.saturating_sub(record.at.0);
+                add_date(&mut scene.lines[0], time, lead.saturating_sub(former_lead.replace(lead).unwrap_or(lead)));
+            }
+            story.extend(scene.lines);
+        }
+        if !left_out.is_empty() {
+            let others = count(left_out.len() as u64, "other step", "other steps");
+            story.push(LineKind::Sentence.line(format!("(Not listed: {others}.)")));
+        }
+        story
+    }
+
+    /// The places of the scenes that a long story lacks.
+    fn left_out(&self, scenes: &[Scene]) -> BTreeSet<usize> {
+        let own: Vec<usize> = (0..scenes.len()).filter(|place| scenes[*place].weight == Weight::Own).collect();
+        let mut left_out: BTreeSet<usize> = own.into_iter().skip(OWN_MAX.0).rev().skip(OWN_MAX.1).collect();
+        let last_step = self.handlings.commit_of(self.subject.last).map_or(u64::MAX, |commit| commit.step);
+        let middle = scenes.partition_point(|scene| scene.step < last_step);
+        let mut nearest_first: Vec<usize> = (0..scenes.len()).collect();
+        nearest_first.sort_by_key(|place| place.abs_diff(middle));
+        let (mut context, mut counts) = (Vec::new(), BTreeMap::new());
+        for place in nearest_first {
+            if let Weight::Context(kind) = &scenes[place].weight {
+                let alike: &mut usize = counts.entry(kind).or_default();
+                *alike += 1;
+                context.push((*alike, place));
+            }
+        }
+        context.sort_by_key(|(alike, _)| *alike);
+        let room = if self.is_small() { CONTEXT_MAX.0 } else { CONTEXT_MAX.1 };
+        let kept = context.partition_point(|(alike, _)| *alike <= ALIKE_MAX).min(room);
+        left_out.extend(context[kept..].iter().map(|(_, place)| place));
+        left_out
+    }
+
+    fn is_small(&self) -> bool {
+        (1..=IN_ORDER_MAX).contains(&self.plan.operations.len())
+    }
+
+    fn is_context(&self, event: &Event) -> bool {
+        self.is_small() || self.keys.contains(event.key.as_str()) || self.correlations.contains(&event.correlation)
+    }
+
+    fn is_detailed(&self, event: &Event) -> bool {
+        self.subject.events.iter().rev().take(DETAILED_MAX).any(|own| own.id == event.id)
+    }
+
+    /// A handling that decides has a scene for each of its first attempts.
+    fn of_handling(&self, handling: &'h Handling<'a>) -> Vec<Scene> {
+        let Handling { event, emitted, .. } = handling;
+        let suspect = self.suspects.iter().find(|it| std::ptr::eq(it.handling, handling)).copied();
+        let weight = if suspect.is_some() {
+            Weight::Needed
+        } else if emitted.iter().any(|it| self.subject.has(it)) {
+            Weight::Own
+        } else if emitted.iter().chain([event]).any(|it| self.is_context(it)) {
+            let result = emitted.first().map_or("", |it| it.event_type.as_str());
+            Weight::Context(format!("{} {} {result}", handling.service(), event.event_type))
+        } else {
+            return Vec::new();
+        };
+
+        let failed = handling.failure().filter(|_| suspect.is_some_and(|it| it.sign == Sign::Failed));
+        let run = failed.map_or_else(|| handling.deciding(), |(run, _)| run);
+        let head = LineKind::Sentence.line(format!("{}.", head(handling, run)));
+        let mut lines = vec![deciding(head, run.stack.first(), suspect.map(|_| Role::Handler))];
+        if let Some(suspect) = suspect {
+            lines.extend(self.handlings.ground(suspect, run));
+        } else if handling.is_silent() || emitted.iter().any(|it| self.is_detailed(it)) {
+            lines.extend(run.reads.iter().take(DEEDS_MAX).map(|read| self.handlings.read_line(run, read, None)));
+        }
+        match Handlings::mishap(run, suspect.is_some()) {
+            Some(mishap) => lines.push(mishap),
+            None => lines.extend(self.results(handling, suspect)),
+        }
+        if lines[1..].iter().any(|line| line.role.is_some() && line.source == lines[0].source) {
+            lines[0].role = None;
+        }
+
+        let mut scenes = Vec::new();
+        for (step, lines) in self.handlings.beside(handling, run, suspect.map(|it| it.sign)) {
+            let weight = if suspect.is_some() { Weight::Needed } else { Weight::Context("attempt".to_owned()) };
+            scenes.push(Scene { step, weight, time: None, lines });
+        }
+        // The invariant sees events in the order of their commits.
+        let commit = emitted.first().filter(|_| failed.is_none()).and_then(|it| self.handlings.commit_of(it));
+        let step = commit.map_or(run.step, |commit| commit.step);
+        scenes.push(Scene { step, weight, time: emitted.first().map(|it| it.time), lines });
+        scenes
+    }
+
+    fn results(&self, handling: &Handling<'a>, suspect: Option<Suspect<'_, 'a>>) -> Vec<Line> {
+        let (mut lines, mut others) = (Vec::new(), 0);
+        for (place, event) in handling.emitted.iter().filter(|event| is_told(event)).enumerate() {
+            let role = match suspect {
+                Some(Suspect { sign: Sign::CallRepeated, .. }) if calls::is_call(event) => Some(Role::RepeatedCall),
+                Some(Suspect { wrong: Some(wrong), .. }) if wrong.id == event.id => Some(Role::Emit),
+                _ => None,
+            };
+            let room = if self.subject.has(event) { OWN_MAX.1 } else { DEEDS_MAX };
+            if role.is_some() || place < room {
+                let line = LineKind::Detail.line(format!("It {}.", self.handlings.deed(event, None)));
+                lines.push(self.with_source(line, event, role));
+                lines.extend(self.state_after(event));
+            } else {
+                others += 1;
+            }
+        }
+        if others > 0 {
+            lines.push(LineKind::Detail.line(format!("It emits {others} more.")));
+        }
+        if handling.is_silent() {
+            lines.push(LineKind::Detail.line("It emits nothing."));
+        } else if handling.completed.is_none() {
+            lines.push(LineKind::Detail.line("It has not completed."));
+        }
+        lines
+    }
+
+    fn with_source(&self, line: Line, event: &Event, role: Option<Role>) -> Line {
+        let source = self.handlings.line_of(event);
+        let mut line = deciding(line, source, role);
+        line.is_deciding |= self.is_detailed(event) && source.is_some_and(|source| !source.text.is_empty());
+        line
+    }
+
+    fn state_after(&self, event: &Event) -> Option<Line> {
+        let state = clipped(self.subject.states.get(&event.position)?, VALUE_CHARS_MAX);
+        Some(LineKind::Detail.line(format!("→ {}: {state}", self.subject.id)))
+    }
+
+    /// An event of a request, a timer or a courier.
+    fn of_event(&self, commit: &Record, event: &'a Event) -> Option<Scene> {
+        let (handlings, is_own) = (self.handlings, self.subject.has(event));
+        let is_wrong = self.suspects.is_empty() && handlings.asked_for(self.subject.last).id == event.id;
+        let is_given = self.suspects.iter().any(|it| it.handling.event.id == event.id);
+        let weight = if is_wrong || is_given {
+            Weight::Needed
+        } else if is_own {
+            Weight::Own
+        } else if self.is_context(event) && is_told(event) {
+            Weight::Context(event.event_type.to_string())
+        } else {
+            return None;
+        };
+        let asked = handlings.asked_for(event);
+        let origin = self.origins.of_event(event).filter(|_| asked.id == event.id && !is_of_timer(event));
+        let request = origin.map(|it| format!(", for {} {}", it.operation.method_name(), it.operation.target()));
+        let text = format!("At {} {}{}.", commit.at, handlings.written(event), request.unwrap_or_default());
+        let mut lines = vec![self.with_source(LineKind::Sentence.line(text), asked, is_wrong.then_some(Role::Emit))];
+        if is_wrong && let Some(run) = handlings.emitter_of(event) {
+            for read in run.reads.iter().take(DEEDS_MAX) {
+                lines.push(handlings.read_line(
+                    run,
+                    read,
+                    (read.key == event.key.as_str()).then_some(Role::DecidingRead),
+                ));
+            }
+        }
+        if is_wrong && handlings.past.writes.sending(event).is_some_and(|sending| sending.demanded.is_none()) {
+            lines.push(LineKind::Detail.line(format!("It demands no version of {}.", event.key)));
+        }
+        lines.extend(self.state_after(event));
+        Some(Scene { step: commit.step, weight, time: Some(event.time), lines })
+    }
+
+    /// The faults, jumps and calls, and the events that no handler has emitted.
+    fn of_records(&self) -> Vec<Scene> {
+        let (past, mut scenes) = (self.handlings.past, Vec::new());
+        let of_handlers: BTreeSet<_> = self.handlings.all.iter().flat_map(|it| &it.emitted).map(|it| &it.id).collect();
+        for (event, commit) in self.handlings.log.values().filter(|(event, _)| !of_handlers.contains(&event.id)) {
+            scenes.extend(self.of_event(commit, event));
+        }
+        let faults = past.records.iter().filter(|record| matches!(record.what, What::FaultBegun { .. })).count();
+        let (mut last_call, mut last_words) = (None, String::new());
+        for record @ Record { step, at, what, .. } in past.records {
+            let mut weight = Weight::Needed;
+            let words = match what {
+                What::FaultBegun { fault } if faults <= FAULTS_MAX => {
+                    let planned = self.plan.faults.iter().find(|planned| planned.id == *fault);
+                    planned.map(|planned| format!("a fault begins: {}", planned.what.describe()))
+                }
+                What::Said { .. } if at.0 < self.plan.settings.duration_us => time_jump::recorded(record)
+                    .filter(|jump| jump.split([' ', ',']).any(|word| self.keys.contains(word)))
+                    .map(|jump| format!("the simulator {jump}")),
+                What::LogReplaced { position, .. } => Some(format!("a backup with {position} events replaces the log")),
+                What::Called { called } if self.is_small() || self.keys.contains(called.key.as_str()) => {
+                    if *step != past.violation.step {
+                        let is_repeat = last_call == Some(&**called);
+                        weight = Weight::Context(format!("{} {:?} {is_repeat}", called.request.path, called.mishap));
+                    }
+                    Some(calls::reached(called, last_call.replace(&**called)))
+                }
+                _ => None,
+            };
+            if let Some(words) = words.filter(|words| *words != last_words) {
+                let lines = vec![LineKind::Sentence.line(format!("At {at} {words}."))];
+                scenes.push(Scene { step: *step, weight, time: None, lines });
+                last_words = words;
+            }
+        }
+        scenes
+    }
+}
+
+/// Ends the first sentence of a scene with its date, if the clocks have jumped.
+fn add_date(head: &mut Line, time: WallTime, jumped_us: u64) {
+    if jumped_us >= JUMP_MIN_US {
+        let ((day, clock), jumped) = (day_and_clock(time), time_jump::length(jumped_us));
+        let minute = clock.rsplit_once(':').map_or("", |(minute, _)| minute);
+        head.text = format!("{} That is {jumped} later, on {day} at {minute}.", head.text);
+    }
+}

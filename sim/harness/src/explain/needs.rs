@@ -1,0 +1,106 @@
+//! What a violation needs. A story begins with that, and claims it only where a run without the thing has shown it.
+
+use dacapo_core::{
+    finding::{Line, LineKind},
+    trace::{Record, What},
+};
+use dacapo_picture::detail::Detail;
+
+use super::{FAULTS_MAX, Past, time};
+use crate::{
+    engine::Engine,
+    fault::{Fault, Harm},
+    plan::{Plan, PlanDetails},
+    recording,
+    run::{End, Outcome, RunOptions, Runner},
+};
+
+/// The default knows of no further run.
+#[derive(Default)]
+pub(crate) struct Needs {
+    /// The run without faults, if it passes and the plan has so few that they are the difference.
+    pub(super) baseline: Option<(Vec<Record>, Detail)>,
+    fails_without_faults: bool,
+    /// The faults that move clocks, if the plan passes without them.
+    clock_faults: Vec<String>,
+    needs_jumps_of_workload: bool,
+    is_ended_by_bound: bool,
+}
+
+impl Needs {
+    /// Makes up to three runs. The outcome has all its records.
+    pub(crate) fn of(runner: &dyn Runner, plan: &Plan, engine: Engine, outcome: &Outcome) -> Option<Self> {
+        let past = Past::of(runner.scenario(), &outcome.records, outcome.violation.as_deref()?);
+        if !past.is_of_invariant() || plan.has_trial() {
+            return None;
+        }
+        Some(Self { is_ended_by_bound: outcome.end == End::Stuck, ..Self::tried(runner, plan, engine, &past) })
+    }
+
+    fn tried(runner: &dyn Runner, plan: &Plan, engine: Engine, past: &Past<'_>) -> Self {
+        let options = RunOptions { engine, ..RunOptions::default() };
+        let passes = |plan: &Plan| runner.run(plan, &options).is_ok_and(|outcome| outcome.passed());
+        let (mut needs, begun) = (Self::default(), begun_faults(past, plan));
+        let without_faults = Plan { faults: Vec::new(), ..plan.clone() };
+        if !begun.is_empty()
+            && let Ok((outcome, detail)) = recording::observed(runner, &without_faults, engine)
+        {
+            needs.fails_without_faults =
+                outcome.violation.as_ref().is_some_and(|it| it.property == past.violation.property);
+            if outcome.passed() && plan.faults.len() <= FAULTS_MAX {
+                needs.baseline = Some((outcome.records, detail));
+            }
+        }
+
+        let of_clocks: Vec<&Fault> = begun.into_iter().filter(|fault| moves_clock(fault)).collect();
+        if !of_clocks.is_empty() && !needs.fails_without_faults {
+            let mut steady = plan.clone();
+            steady.faults.retain(|fault| !moves_clock(fault));
+            if (steady.faults.is_empty() && needs.baseline.is_some()) || passes(&steady) {
+                needs.clock_faults =
+                    of_clocks.iter().map(|it| format!("#{} ({})", it.id, it.what.describe())).collect();
+            }
+        }
+
+        if plan.tell_time_jumps(past.records.last().map_or(0, |record| record.at.0)).is_some() {
+            let mut steady = plan.clone();
+            steady.set_details(&PlanDetails { time_jumps: Vec::new(), ..plan.details() });
+            needs.needs_jumps_of_workload = passes(&steady);
+        }
+        needs
+    }
+
+    /// The first sentences of a story.
+    pub(super) fn opening(&self, past: &Past<'_>, plan: &Plan) -> Vec<Line> {
+        let mut sentences = Vec::new();
+        if self.is_ended_by_bound {
+            sentences.push("The run was cut short: work was left when its time for recovery ended.".to_owned());
+        }
+        sentences.extend(time::waiting_timers(past).map(|timers| format!("The run was cut short. {timers}")));
+        if !self.clock_faults.is_empty() {
+            let faults = self.clock_faults.join(" and ");
+            sentences.push(format!("This run needs a jump of a clock: it passes without fault {faults}."));
+        }
+        if self.fails_without_faults {
+            sentences.push("No fault is needed: the plan violates this without its faults too.".to_owned());
+        } else if plan.faults.is_empty() {
+            sentences.push("No fault is needed.".to_owned());
+        }
+        if self.needs_jumps_of_workload {
+            sentences
+                .push("This run needs a jump of the clocks: it passes if the workload lets no time pass.".to_owned());
+        }
+        sentences.into_iter().map(|text| LineKind::Sentence.line(text)).collect()
+    }
+}
+
+fn begun_faults<'p>(past: &Past<'_>, plan: &'p Plan) -> Vec<&'p Fault> {
+    let has_begun =
+        |id: u32| past.records.iter().any(|it| matches!(it.what, What::FaultBegun { fault } if fault == id));
+    plan.faults.iter().filter(|fault| has_begun(fault.id)).collect()
+}
+
+fn moves_clock(fault: &Fault) -> bool {
+    fault.awaits_workflow()
+        || matches!(fault.what, Harm::ClockStep { .. } | Harm::ClockOffset { .. } | Harm::ClockDrift { .. })
+}

@@ -1,0 +1,76 @@
+//! Which request each event comes of, and which requests belong to some keys.
+//!
+//! A service's record of a request has the correlation of all that follows from it. Programs may keep no such record. So a request
+//! also belongs to a key that it names, as `/orders/3` names `order-3`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use dacapo_core::{CorrelationId, Event, bookkeeping::REQUEST_ANSWERED};
+use dacapo_properties::Operation;
+use serde_json::Value;
+
+use super::{Past, steps::words, subject::is_fact};
+use crate::{engine::asking, plan::Plan};
+
+pub(super) struct Origins<'a> {
+    /// By the id of the operation.
+    all: BTreeMap<u64, Origin<'a>>,
+    by_correlation: BTreeMap<&'a CorrelationId, u64>,
+}
+
+pub(super) struct Origin<'a> {
+    pub(super) operation: &'a Operation,
+    /// Its path, if no service has recorded its route.
+    pub(super) route: String,
+    /// The keys that it has read, and those of the events that have come of it.
+    keys: BTreeSet<String>,
+}
+
+impl<'a> Origins<'a> {
+    pub(super) fn of(past: &Past<'a>, plan: &'a Plan) -> Self {
+        let (mut all, mut by_correlation, mut ids) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
+        for operation in &plan.operations {
+            all.insert(operation.id, Origin { operation, route: operation.target().to_owned(), keys: BTreeSet::new() });
+            ids.insert(asking::idempotency_key(operation.id), operation.id);
+        }
+        let log = past.writes.log.values().copied();
+        for answer in log.clone().filter(|event| event.event_type.as_str() == REQUEST_ANSWERED) {
+            let data: Value = answer.data.to().unwrap_or_default();
+            let request = &data["request"];
+            let Some(origin) = request["key"].as_str().and_then(|key| all.get_mut(ids.get(key)?)) else { continue };
+            origin.route = request["route"].to_string();
+            origin.keys.extend(request["read"].as_object().into_iter().flat_map(|read| read.keys().cloned()));
+            by_correlation.insert(&answer.correlation, origin.operation.id);
+        }
+        for event in log.filter(|event| is_fact(event)) {
+            if let Some(origin) = by_correlation.get(&event.correlation).and_then(|id| all.get_mut(id)) {
+                origin.keys.insert(event.key.to_string());
+            }
+        }
+        Self { all, by_correlation }
+    }
+
+    pub(super) fn of_event(&self, event: &Event) -> Option<&Origin<'a>> {
+        self.all.get(self.by_correlation.get(&event.correlation)?)
+    }
+
+    pub(super) fn of_keys(&self, keys: &BTreeSet<&str>) -> Vec<&Origin<'a>> {
+        self.all.values().filter(|origin| keys.iter().any(|key| origin.belongs_to(key))).collect()
+    }
+
+    /// The requests of these keys, and those that share any other key with them.
+    pub(super) fn around_keys(&self, keys: &BTreeSet<&str>) -> Vec<&Origin<'a>> {
+        let others = self.of_keys(keys).into_iter().flat_map(|origin| &origin.keys).map(String::as_str);
+        self.of_keys(&others.chain(keys.iter().copied()).collect())
+    }
+}
+
+impl Origin<'_> {
+    fn belongs_to(&self, key: &str) -> bool {
+        if !self.keys.is_empty() {
+            return self.keys.contains(key);
+        }
+        let ends_key = |word: &str| key.strip_suffix(word).is_some_and(|rest| !rest.ends_with(char::is_alphanumeric));
+        words(self.operation.target()).chain(words(&self.operation.body)).any(ends_key)
+    }
+}

@@ -1,0 +1,99 @@
+//! The id that a violation is about, and the events of it that its invariant saw.
+//!
+//! A declared workflow or invariant names both. For any other property, the id is the first key in its message.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use dacapo_core::{Event, Key, Position, bookkeeping::is_bookkeeping, trace::What};
+
+use super::{Past, calls, key::History};
+use crate::{invariants::Retelling, plan::Plan};
+
+pub(super) struct Subject<'a> {
+    pub(super) id: String,
+    /// In the order of the log.
+    pub(super) events: Vec<&'a Event>,
+    /// The last event that counts for the violation.
+    pub(super) last: &'a Event,
+    pub(super) ending: Ending,
+    /// Only a declaration has states, and a line.
+    pub(super) states: BTreeMap<Position, String>,
+    pub(super) line: Option<String>,
+}
+
+/// What the last event has to do with the violation.
+#[derive(PartialEq, Eq)]
+pub(super) enum Ending {
+    /// It is the violation, or asks for the call that is.
+    Violates,
+    /// A further step of a workflow has to follow it. These are the types of all steps.
+    Stuck(BTreeSet<String>),
+    /// The violation was seen later.
+    Precedes,
+}
+
+impl<'a> Subject<'a> {
+    pub(super) fn of(past: &'a Past<'a>, plan: &Plan) -> Option<Self> {
+        Self::of_declaration(past, plan).or_else(|| Self::of_message(past))
+    }
+
+    /// All that a key holds.
+    pub(super) fn of_key(past: &Past<'a>, key: &Key) -> Option<Self> {
+        let mut events: Vec<&Event> = past.writes.log.values().copied().filter(|event| event.key == *key).collect();
+        let last = *events.iter().rfind(|event| is_fact(event)).or(events.last())?;
+        events.retain(|event| is_fact(event));
+        Some(Self { id: key.to_string(), events, last, ending: Ending::Precedes, states: BTreeMap::new(), line: None })
+    }
+
+    pub(super) fn keys(&self) -> BTreeSet<&'a str> {
+        self.events.iter().chain([&self.last]).map(|event| event.key.as_str()).collect()
+    }
+
+    pub(super) fn has(&self, event: &Event) -> bool {
+        self.events.iter().any(|own| own.id == event.id)
+    }
+
+    fn of_declaration(past: &Past<'a>, plan: &Plan) -> Option<Self> {
+        let Retelling { declaration, breach, states } =
+            Retelling::of(past.scenario, plan, past.records, past.violation)?;
+        let events: Vec<&Event> = breach.events.iter().filter_map(|it| past.writes.log.get(it).copied()).collect();
+        let ending = if past.violation.step > 0 {
+            Ending::Violates
+        } else if declaration.steps().is_some() {
+            Ending::Stuck(declaration.types.iter().map(ToString::to_string).collect())
+        } else {
+            Ending::Precedes
+        };
+        Some(Self { id: breach.id, last: events.last().copied()?, events, ending, states, line: Some(breach.line) })
+    }
+
+    fn of_message(past: &'a Past<'a>) -> Option<Self> {
+        if let Some(call) = calls::violating(past) {
+            return Some(Self { last: call, ending: Ending::Violates, ..Self::of_key(past, &call.key)? });
+        }
+        let history = History::of(past)?;
+        let mut subject = Self::of_key(past, history.key())?;
+        if let Some(event) = history.violating() {
+            (subject.last, subject.ending) = (event, Ending::Violates);
+        } else if let Some((event, types)) = subject.without_follower(past) {
+            (subject.last, subject.ending) = (event, Ending::Stuck(types));
+        }
+        Some(subject)
+    }
+
+    /// The event that violates a `followed_by`, and the types of that rule.
+    fn without_follower(&self, past: &Past<'a>) -> Option<(&'a Event, BTreeSet<String>)> {
+        let violation = past.violation;
+        let (0, [step]) = (violation.step, &violation.steps[..]) else { return None };
+        let What::CommitDurable { commit } = &past.at(*step)?.what else { return None };
+        let rule = past.scenario.properties().into_iter().find(|it| it.name() == violation.property)?;
+        let types = rule.reading()?.types.remove(violation.property)?;
+        let event = commit.events.iter().rfind(|it| self.has(it) && types.contains(it.event_type.as_str()))?;
+        Some((&**event, types))
+    }
+}
+
+/// Whether an event is the application's own.
+pub(super) fn is_fact(event: &Event) -> bool {
+    !is_bookkeeping(&event.event_type) && !calls::is_call(event)
+}

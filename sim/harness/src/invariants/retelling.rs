@@ -1,0 +1,61 @@
+//! Judges the records of a failed run again, to learn what the violated declaration saw. So no other run keeps former states.
+
+use std::collections::BTreeMap;
+
+use dacapo_core::{Position, trace::Record, underway};
+use dacapo_properties::{Known, Scenario, Violation};
+use dacapo_service::invariants::{Declaration, Declarations, Evaluator, InMemory};
+
+use super::judge::{Breach, RunJudge};
+use crate::{Plan, engine::panics};
+
+/// A breach with the states of its id.
+pub(crate) struct Retelling {
+    pub(crate) declaration: Declaration,
+    pub(crate) breach: Breach,
+    /// The state after each of the id's events, in words.
+    pub(crate) states: BTreeMap<Position, String>,
+}
+
+impl Retelling {
+    /// The records end at the violation. Returns none if that is not of a declaration.
+    pub(crate) fn of(scenario: &dyn Scenario, plan: &Plan, records: &[Record], violation: &Violation) -> Option<Self> {
+        let declarations = scenario.declarations();
+        let declaration = declarations.list().iter().find(|it| it.name == violation.property)?.clone();
+        underway::repeating(|| {
+            let mut known = Known::default();
+            let mut judge = RunJudge::new(declaration.clone().into(), plan.details().passed_over);
+            for record in records {
+                known.observe(record);
+                judge.observe(&known, record).ok()?;
+            }
+            if violation.step == 0 {
+                judge.finish(&known).ok()?;
+            }
+            let breach = judge.into_breach_at(violation.step)?;
+            let states = panics::unwatched(|| states_of(&declaration, &breach, &known));
+            Some(Self { declaration, breach, states })
+        })
+    }
+}
+
+fn states_of(declaration: &Declaration, breach: &Breach, known: &Known) -> BTreeMap<Position, String> {
+    let mut evaluator = Evaluator::new(Declarations::from(declaration.clone()));
+    let (mut memory, mut states) = (InMemory::default(), BTreeMap::new());
+    for event in known.log().entries().iter().map(|entry| &*entry.event) {
+        evaluator.observe(&mut memory, event);
+        if breach.events.binary_search(&event.position).is_err() {
+            continue;
+        }
+        let Some(entry) = memory.entries.get(&(0, breach.id.clone())) else { continue };
+        let state = match (declaration.steps(), &entry.step, entry.cases.len()) {
+            (None, ..) => entry.state.to_string(),
+            (_, None, _) => "not begun".to_owned(),
+            (_, Some(step), 0) => format!("ended by {step}"),
+            (_, Some(step), 1) => format!("open at {step}"),
+            (_, Some(step), cases) => format!("open {cases} times, at {step}"),
+        };
+        states.insert(event.position, state);
+    }
+    states
+}

@@ -1,0 +1,69 @@
+//! What a smaller plan must keep of a failure, so that it passes once the bug is fixed.
+//!
+//! * It violates the same property, with a message of the same [kind](super::failure).
+//! * An id that fails at the end [rests as it did](FailingId::rests_like).
+//! * No further workflow is stuck. That one would only lack a request, and stay stuck after the fix.
+
+use std::collections::BTreeSet;
+
+use dacapo_properties::Scenario;
+
+use super::failure::{Failing, Kinds};
+use crate::{
+    explain::FailingId,
+    plan::Plan,
+    recorder::Keep,
+    run::{Outcome, RunOptions},
+};
+
+/// What came of a candidate.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Fate {
+    /// It passes, or fails in a way that says nothing of this bug.
+    Passes,
+    /// It fails the same way, at this step; 0: at its end.
+    Fails(u64),
+    /// It breaks the property in another way.
+    FailsOtherwise,
+}
+
+pub(super) struct Sought {
+    pub(super) kinds: Kinds,
+    pub(super) failing: Failing,
+    /// The id, if it fails at the end.
+    pub(super) resting: Option<FailingId>,
+    /// The stuck workflows of the whole plan. None if no workflow is declared, or if the violation ends its run.
+    pub(super) stuck: Option<BTreeSet<(usize, String)>>,
+}
+
+impl Sought {
+    /// How a candidate is run, so that it can be judged.
+    pub(super) fn options(&self, plain: &RunOptions, until: Option<u64>) -> RunOptions {
+        let keep = if self.resting.is_some() { Keep::All } else { Keep::None };
+        RunOptions { keep, until, ..plain.clone() }
+    }
+
+    pub(super) fn fate(&self, scenario: &dyn Scenario, plan: &Plan, outcome: &Outcome) -> Fate {
+        let Some(violation) = outcome.violation.as_deref().filter(|it| it.property == self.failing.property) else {
+            return Fate::Passes;
+        };
+        if self.has_further_stuck(outcome) {
+            return Fate::Passes;
+        }
+        if !self.kinds.is(&self.failing, violation) {
+            let may_lack_request = violation.step == 0 && (self.resting.is_some() || self.stuck.is_some());
+            return if may_lack_request { Fate::Passes } else { Fate::FailsOtherwise };
+        }
+        let rests_alike = self.resting.as_ref().is_none_or(|id| {
+            FailingId::of(scenario, plan, &outcome.records, violation).is_some_and(|other| id.rests_like(&other))
+        });
+        if rests_alike { Fate::Fails(violation.step) } else { Fate::Passes }
+    }
+
+    fn has_further_stuck(&self, outcome: &Outcome) -> bool {
+        let (Some(before), judgement) = (&self.stuck, &outcome.reached.invariants) else { return false };
+        // An id may have a serial number, which changes with the requests before it.
+        let failing = judgement.first.as_ref().map(|breach| (breach.declaration, breach.id.clone()));
+        judgement.stuck.difference(before).any(|whose| Some(whose) != failing.as_ref())
+    }
+}
