@@ -42,7 +42,7 @@ impl Shrinking<'_> {
         }
         loop {
             let before = self.plan.clone();
-            self.try_these(settings::plain(&self.plan).into_iter().chain(settings::without_spread(&self.plan)))?;
+            self.try_these(settings::plain(&self.plan))?;
             self.take_items_out()?;
             while self.try_these(clients::smaller(&self.plan))? {}
             self.take_variations_out()?;
