@@ -199,6 +199,11 @@ pub(crate) fn explain_knowing(
 }
 
 fn requests_of(past: &Past<'_>, plan: &Plan, subject: Option<&Subject<'_>>) -> Vec<Line> {
+    // Of a large plan, a race needs only its two decisions.
+    let is_race = key::History::of(past).is_some_and(|history| history.is_violating_race());
+    if is_race && plan.operations.len() > timeline::IN_ORDER_MAX {
+        return Vec::new();
+    }
     let (origins, keys) = (Origins::of(past, plan), subject.map(Subject::keys).unwrap_or_default());
     timeline::requests_in_order(past, &origins.of_keys(&keys).iter().map(|origin| origin.operation.id).collect())
 }

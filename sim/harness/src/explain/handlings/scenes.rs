@@ -125,7 +125,8 @@ impl<'h, 'a> Scenes<'h, 'a> {
     }
 
     fn is_context(&self, event: &Event) -> bool {
-        self.is_small() || self.keys.contains(event.key.as_str()) || self.correlations.contains(&event.correlation)
+        let is_of_plan = self.is_small() && !self.handlings.commit_of(event).is_some_and(is_found);
+        is_of_plan || self.keys.contains(event.key.as_str()) || self.correlations.contains(&event.correlation)
     }
 
     fn is_detailed(&self, event: &Event) -> bool {
@@ -248,7 +249,7 @@ impl<'h, 'a> Scenes<'h, 'a> {
             lines.push(LineKind::Detail.line(format!("It demands no version of {}.", event.key)));
         }
         lines.extend(self.state_after(event));
-        Some(Scene { step: commit.step, weight, time: Some(event.time), lines })
+        Some(Scene { step: commit.step, weight, time: (!is_found(commit)).then_some(event.time), lines })
     }
 
     /// The faults, jumps and calls, and the events that no handler has emitted.
@@ -288,6 +289,11 @@ impl<'h, 'a> Scenes<'h, 'a> {
         }
         scenes
     }
+}
+
+/// Whether the store held a commit before the run.
+fn is_found(commit: &Record) -> bool {
+    matches!(commit.what, What::Found { .. })
 }
 
 /// Ends the first sentence of a scene with its date, if the clocks have jumped.
