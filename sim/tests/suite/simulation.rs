@@ -286,23 +286,22 @@ fn a_broken_promise_panics_with_its_story() {
     let message = message.replace(&folder.display().to_string(), "FOLDER");
     expect![[r#"
 
-        Said is emitted for a request in boards
+        board-9 has it twice: as 9 and as 9
         VIOLATED said_once: what is said once stands on its board once
 
-          Said [9,"op-9"] on board-9 (boards-9 demanded version 9).
-          Said [9,"op-9"] on board-9, in the same write.
-          At 9.9s boards-9 has decided that for a request.
+          No fault is needed.
+          The requests, in order:
+              At 9.9s customer-9: POST /boards/9 → no response yet
+          At 9.9s boards-9 emits Said [9,"op-9"] on board-9, for POST /boards/9.
+                   sim/tests/suite/simulation.rs:9: context.emit(EventType::of("Said"), board.clone(), &(number, request.idempotency_key.as_deref()));
+          At 9.9s boards-9 emits Said [9,"op-9"] on board-9, for POST /boards/9. [sim/tests/suite/simulation.rs:9]
               It reads board-9, which has no events: 9.
                    sim/tests/suite/simulation.rs:9: let said = *context.state(&board)?;
-              It emits Said.
-                   sim/tests/suite/simulation.rs:9: context.emit(EventType::of("Said"), board.clone(), &(number, request.idempotency_key.as_deref()));
         look at    sim/tests/suite/simulation.rs:9, which emits the event
                    sim/tests/suite/simulation.rs:9, which reads the state that decides
 
         board-9 has it twice: as 9 and as 9 (at step 9, 9.9s, of seed 9)
           step …
-
-          At 9.9s customer-9: POST /boards/9 → no response yet
 
         plan       9 operation, 9 faults; minimal, shrunk from 9 operations, 9 faults
 

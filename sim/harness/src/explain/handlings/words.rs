@@ -232,7 +232,10 @@ pub(super) fn side_effect_line(action: &Action, role: Role) -> Line {
 pub(super) fn head(handling: &Handling<'_>, run: &Invocation) -> String {
     let who = if handling.is_of_read_model() { "a read model of " } else { "" };
     let again = match handling.attempts.iter().position(|attempt| std::ptr::eq(&raw const attempt.run, run)) {
-        Some(earlier @ 1..) => format!(" again (attempt {})", earlier + 1),
+        // A conflict only makes a handler start over.
+        Some(earlier) if handling.attempts[..earlier].iter().any(|it| it.loss != Some(Loss::Conflict)) => {
+            format!(" again (attempt {})", earlier + 1)
+        }
         _ => String::new(),
     };
     format!("At {} {who}{} handles {} on {}{again}", run.at, run.host, handling.event.event_type, handling.event.key)
