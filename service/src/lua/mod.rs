@@ -34,6 +34,7 @@
 mod ageing_tests;
 mod api;
 mod awaited;
+mod caller;
 mod calls;
 mod checks;
 mod date;
