@@ -64,6 +64,8 @@ pub(crate) enum Verb {
     Serve(ServeArguments),
     /// Let the buses go on after PostgreSQL has lost events
     AcceptLoss(crate::cluster::AcceptLossArguments),
+    /// Judge a real log by your invariants, once or as a monitor
+    Check(crate::check::CheckArguments),
     /// Check that a store is undamaged and that its log was not altered
     Verify(VerifyArguments),
     /// Create, list and revoke access tokens
@@ -148,6 +150,7 @@ impl Verb {
                 | Self::View(_)
                 | Self::Export(_)
                 | Self::Verify(_)
+                | Self::Check(_)
                 | Self::Doctor(_)
         )
     }
@@ -422,6 +425,9 @@ pub(crate) struct ViewArguments {
     /// Which events move money, as JSON [default: those of the demonstration bank]
     #[arg(long, value_name = "FILE")]
     pub(crate) money: Option<PathBuf>,
+    /// Show the workflows that this Lua file declares, and what breaks its invariants [default: invariants.lua, if it exists]
+    #[arg(long, value_name = "FILE")]
+    pub(crate) invariants: Option<PathBuf>,
     /// Mark the variants of workflows that this campaign has reached; repeatable [default: .dacapo/variants.json, if it exists]
     #[arg(long, value_name = "FILE")]
     pub(crate) variants: Vec<PathBuf>,
@@ -469,6 +475,9 @@ pub(crate) struct ExportArguments {
     /// Write the map of types in place of the events, as .html, .svg or .dot
     #[arg(long)]
     pub(crate) map: bool,
+    /// For .json and --map: use the workflows that this Lua file declares [default: invariants.lua, if it exists]
+    #[arg(long, value_name = "FILE")]
+    pub(crate) invariants: Option<PathBuf>,
     /// For .json: mark the variants that this campaign has reached; repeatable [default: .dacapo/variants.json, if it exists]
     #[arg(long, value_name = "FILE")]
     pub(crate) variants: Vec<PathBuf>,

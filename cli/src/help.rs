@@ -24,7 +24,7 @@ const GROUPS: &[(&str, &[&str])] = &[
     ("Start here", &["sim", "replay", "serve", "view", "new", "demo"]),
     ("Study a failure", &["bugs", "shrink", "blame", "diff", "export", "list"]),
     ("Operate the bus", &["service", "publish", "bridge", "types", "retry", "skip", "token"]),
-    ("Inspect the bus", &["events", "state", "why"]),
+    ("Inspect the bus", &["events", "state", "why", "check"]),
     ("Keep a store safe", &["backup", "restore", "verify", "copy", "accept-loss"]),
     ("Forget a person", &["personal", "forget"]),
     ("Change services", &["rehearse", "fork", "join", "readers", "retire"]),

@@ -14,6 +14,7 @@ mod backup;
 mod bench;
 mod bridge;
 mod bugs;
+mod check;
 mod client;
 mod cluster;
 mod completions;
@@ -103,6 +104,7 @@ fn run_verb(terminal: &Terminal, verb: Verb) -> Exit {
         Verb::Serve(arguments) => serve::run(terminal, &arguments),
         Verb::AcceptLoss(arguments) => cluster::accept_loss(terminal, &arguments),
         Verb::Token(arguments) => token::run(terminal, &arguments),
+        Verb::Check(arguments) => check::run(terminal, &arguments),
         Verb::Verify(arguments) => verify::run(terminal, &arguments),
         Verb::Service(arguments) => service::run(terminal, &arguments),
         Verb::Serviced(arguments) => service::serviced::run(terminal, arguments),

@@ -2,7 +2,8 @@
 //!
 //! * Bookkeeping has no node. A timer is an arrow from the step that has set it to the type that it appends.
 //! * A *read model* is a service that takes events and publishes none, or a reader that the bus has noted.
-//! * A parked event is counted however old it is. All other counts are of the part that was read.
+//! * A step of a declared workflow that has no cause gets an arrow from the step before it.
+//! * Parked events, and violated or stuck cases, are counted however old they are. All other counts are of the part that was read.
 
 use std::{
     cmp::Reverse,
@@ -11,8 +12,9 @@ use std::{
 };
 
 use dacapo_backends::Standing;
+use dacapo_check::{Selection, Snapshot, State};
 use dacapo_core::{
-    Event, EventType, Version,
+    Event, EventType, Position, Version,
     bookkeeping::is_bookkeeping,
     store::{Query, StoreError, Taken},
     streams::{READINGS_NOTED, Readings},
@@ -21,7 +23,7 @@ use dacapo_core::{
 };
 
 use crate::{
-    log::Log,
+    log::{Log, LogError},
     progress::{Progress, beginning, called, ending, step_name},
     words::{count, grouped},
     workflows::{Census, Part},
@@ -55,13 +57,15 @@ pub(crate) struct Node {
     failing: u64,
     parked: u64,
     ended: u64,
-    stopped: u64,
+    stuck: u64,
+    violated: u64,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum ArrowKind {
     Cause,
     Timer,
+    Order,
     Read,
 }
 
@@ -98,7 +102,8 @@ impl Node {
         let all = [
             ("bad", self.parked, "parked"),
             ("bad", self.failing, "failing"),
-            ("bad", self.stopped, "stopped"),
+            ("bad", self.violated, "violated"),
+("bad", self.stuck, "stuck"),
             ("warn", self.waiting, "waiting"),
             ("good", self.ended, "ended"),
         ];
@@ -107,7 +112,7 @@ impl Node {
     }
 
     pub(crate) fn has_problem(&self) -> bool {
-        self.parked + self.failing + self.stopped > 0
+        self.parked + self.failing + self.stuck + self.violated > 0
     }
 
     pub(crate) fn is_untaken(&self) -> bool {
@@ -132,10 +137,17 @@ impl Flow {
         standing: &Standing,
         census: &Census,
         readers: Readers,
-    ) -> Result<Self, StoreError> {
+        declared: Option<&Snapshot<'_>>,
+    ) -> Result<Self, LogError> {
         let mut counts = Counts::default();
         counts.add_events(census);
-        counts.add_endings(census);
+        match declared {
+            Some(snapshot) => {
+                counts.add_order(census, snapshot)?;
+                counts.add_cases(census.part, snapshot)?;
+            }
+            None => counts.add_endings(census),
+        }
         counts.add_older_parked(log, standing, census)?;
         let read_models = read_models(log, standing, &counts, readers)?;
         let mut flow = counts.into_flow(standing);
@@ -232,12 +244,47 @@ impl Counts {
     fn add_endings(&mut self, census: &Census) {
         for (_, row) in census.rows().filter(|(_, row)| row.progress == Progress::Completed) {
             for workflow in &row.workflows {
-                let stop = row.stop.as_ref().and_then(|stop| stop.event_in(workflow));
-                let last = stop.or_else(|| ending(&workflow.events).pop()).unwrap_or(&workflow.events[0]);
-                let Some(node) = self.nodes.get_mut(&last.event_type) else { continue };
-                if row.stop.is_some() { node.stopped += 1 } else { node.ended += 1 }
+                let last = ending(&workflow.events).pop().unwrap_or(&workflow.events[0]);
+                if let Some(node) = self.nodes.get_mut(&last.event_type) {
+                    node.ended += 1;
+                }
             }
         }
+    }
+
+    fn add_order(&mut self, census: &Census, snapshot: &Snapshot<'_>) -> Result<(), LogError> {
+        // Two workflows may have the same pair of events.
+        let mut pairs = BTreeSet::new();
+        for (workflow, row) in snapshot.rules.list().iter().zip(snapshot.rows()?) {
+            if workflow.steps().is_none() || row.mistake.is_some() {
+                continue;
+            }
+            let mut last_steps: Unordered<String, &Event> = Unordered::default();
+            for event in &census.events {
+                for id in workflow.ids_of(event) {
+                    let Some(last) = last_steps.insert(id, event) else { continue };
+                    if event.causation.is_none() && pairs.insert((last.position, event.position)) {
+                        *self.arrows.entry((last.event_type.clone(), event.event_type.clone(), ArrowKind::Order)).or_default() += 1;
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn add_cases(&mut self, part: Part, snapshot: &Snapshot<'_>) -> Result<(), LogError> {
+        let (after, before) = (Position(part.first.0.saturating_sub(1)), Some(part.last.next()));
+        let ended = snapshot.variants(Selection { after, before, ..Selection::default() }, &[State::Satisfied])?;
+        for variant in snapshot.variants(Selection::default(), &[State::Violated, State::Stuck])?.iter().chain(&ended) {
+            let Some(last) = snapshot.path(variant)?.steps.pop() else { continue };
+            let node = self.nodes.entry(last).or_default();
+            match variant.state {
+                State::Violated => node.violated += variant.count,
+                State::Stuck => node.stuck += variant.count,
+                _ => node.ended += variant.count,
+            }
+        }
+        Ok(())
     }
 
     fn add_older_parked(&mut self, log: &mut Log, standing: &Standing, census: &Census) -> Result<(), StoreError> {

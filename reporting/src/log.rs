@@ -49,6 +49,16 @@ pub enum LogError {
     Filter(#[from] NoFilter),
 }
 
+impl From<dacapo_check::Error> for LogError {
+    fn from(error: dacapo_check::Error) -> Self {
+        Self::Store(match error {
+            dacapo_check::Error::Store(error) => error,
+            // This variant adds no words of its own.
+            error => StoreError::NotAStore(error.to_string()),
+        })
+    }
+}
+
 /// A filter asks for the events after a position that the log never had.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error(

@@ -22,6 +22,7 @@ use axum::{
     },
 };
 use dacapo_backends::server::names;
+use dacapo_check::Monitor;
 use dacapo_core::{Position, store::StoreError};
 use futures_util::stream;
 pub use names::is_own_page;
@@ -104,6 +105,18 @@ pub fn router_with_campaigns(
     campaigns: Campaigns,
     hosts: Vec<String>,
 ) -> Result<Router, ViewError> {
+    router_with_monitor(shown, services, bus, campaigns, None, hosts)
+}
+
+/// Makes the routes as [`router_with_campaigns`] does. Workflows are those that this monitor of the store judges.
+pub fn router_with_monitor(
+    shown: Shown,
+    services: &Services,
+    bus: Option<&Arc<dyn RunningBus>>,
+    campaigns: Campaigns,
+    monitor: Option<&Arc<Monitor>>,
+    hosts: Vec<String>,
+) -> Result<Router, ViewError> {
     let (shown, campaigns) = (Arc::new(shown), Arc::new(campaigns));
     let (jobs, queue) = mpsc::channel::<Job>();
     let queue = Arc::new(Mutex::new(queue));
@@ -113,6 +126,7 @@ pub fn router_with_campaigns(
             .with_services(services.clone())
             .with_bus(bus.cloned())
             .with_campaigns(Arc::clone(&campaigns))
+            .with_monitor(monitor.cloned())
             .sharing(&scan);
         let queue = Arc::clone(&queue);
         thread::Builder::new()

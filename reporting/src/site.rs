@@ -1,7 +1,7 @@
 //! The routes of the viewer, independent of the HTTP server.
 //!
 //! Each thread of the server has its own site over the same files. A site keeps files open, but caches no content, so
-//! pages always show the current state of the files.
+//! pages always show the current state of the files. Only declared workflows come from a cache, which one monitor keeps current.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -10,6 +10,7 @@ use std::{
 };
 
 use dacapo_backends::overview::Overview;
+use dacapo_check::Monitor;
 use dacapo_core::{CorrelationId, Event, EventType, Position, store::StoreError};
 use maud::{Markup, html};
 
@@ -120,7 +121,7 @@ impl Reply {
         Self { status: 200, kind, body, location: None }
     }
 
-    fn to(location: String) -> Self {
+    pub(crate) fn to(location: String) -> Self {
         Self { status: 302, location: Some(location), ..Self::of(Kind::Html, String::new()) }
     }
 }
@@ -156,6 +157,7 @@ pub struct Site {
     services: Services,
     bus: Option<Arc<dyn RunningBus>>,
     campaigns: Arc<Campaigns>,
+    monitor: Option<Arc<Monitor>>,
 }
 
 impl Site {
@@ -165,7 +167,7 @@ impl Site {
             Some(path) => Some(Log::open(path)?),
             None => None,
         };
-        Ok(Self { shown, log, runs: BTreeMap::new(), services: Services::new(), bus: None, campaigns: Arc::default() })
+        Ok(Self { shown, log, runs: BTreeMap::new(), services: Services::new(), bus: None, campaigns: Arc::default(), monitor: None })
     }
 
     /// The same, showing what keys held in these services.
@@ -178,6 +180,12 @@ impl Site {
     #[must_use]
     pub fn with_campaigns(self, campaigns: Arc<Campaigns>) -> Self {
         Self { campaigns, ..self }
+    }
+
+    /// Lets it show the workflows and invariants that a monitor of the store judges.
+    #[must_use]
+    pub fn with_monitor(self, monitor: Option<Arc<Monitor>>) -> Self {
+        Self { monitor, ..self }
     }
 
     /// Lets it ask this bus what waits.
@@ -232,10 +240,6 @@ impl Site {
                 let bus = self.bus.clone();
                 Ok(Reply::page(page::waiting::show(&mut self.context()?, bus.as_deref())?))
             }
-            ["map"] => {
-                let bus = self.bus.clone();
-                page::flow::show(&mut self.context()?, ask, bus.as_deref())
-            }
             ["compare"] => self.compare(ask),
             ["run", id] => self.run_page(id, ask),
             ["in", id, ref rest @ ..] => {
@@ -251,7 +255,16 @@ impl Site {
                 context.run = Some(Arc::clone(&opened.run));
                 of_log(&mut context, &services, &Campaigns::default(), rest, ask)
             }
-            _ => of_log(&mut self.context()?, &services, &campaigns, &path, ask),
+            _ => {
+                let (bus, monitor) = (self.bus.clone(), self.monitor.clone());
+                let (context, bus) = (&mut self.context()?, bus.as_deref());
+                let declared = monitor.map(|it| page::workflows::declared::route(context, &it, &campaigns, bus, ask));
+                match declared.transpose()?.flatten() {
+                    Some(reply) => Ok(reply),
+                    None if path == ["map"] => page::flow::show(context, ask, bus, None),
+                    None => of_log(context, &services, &campaigns, &path, ask),
+                }
+            }
         }
     }
 
@@ -369,7 +382,7 @@ fn of_log(
         ["variant", id] => page::workflows::variant::show(context, campaigns, id, ask)?,
         ["workflow"] => return Ok(Reply::to(page::workflows::one::find(context, ask)?)),
         ["workflow", id] => page::workflows::one::show(context, campaigns, id, ask)?,
-        ["map"] => return page::flow::show(context, ask, None),
+        ["map"] => return page::flow::show(context, ask, None, None),
         ["map", "services"] => page::map::show(context)?,
         ["forged"] => page::forged::card(context),
         ["trace-money"] if ask.get("as") == Some("html") => {

@@ -319,6 +319,18 @@ pub(super) const SUMMARIES: &[Summary] = &[
         example: "dacapo rehearse stock.lua --db bus.db --since 2026-03-01T12:00Z",
     },
     Summary {
+        verb: "check",
+        flags: &[
+            ("db", "A store or a backup"),
+            ("bus", "A running bus"),
+            ("now", "Count `within` until this time, or `last`"),
+            ("follow", "Keep judging new events"),
+            ("listen", "With --follow: the address of /metrics"),
+            TOKEN,
+        ],
+        example: "dacapo check invariants.lua --db bus.db",
+    },
+    Summary {
         verb: "why",
         flags: &[
             ("service", "Only this service and its calls"),
@@ -394,6 +406,7 @@ pub(super) const SUMMARIES: &[Summary] = &[
         flags: &[
             ("listen", "The viewer's address"),
             ("services", "Show states, computed by these Lua scripts"),
+            ("invariants", "The Lua file that declares workflows"),
             ("variants", "A campaign's variants.json, to compare with"),
             ("bus", "Ask the store's bus for instances and calls"),
             TOKEN,

@@ -74,14 +74,14 @@ fn save_variants(teller: &Teller<'_>, tally: &Tally, report: Option<&Path>) -> a
     if !home.is_dir() && report.is_none() {
         return Ok(());
     }
-    let variants = teller.variants(&tally.tested.workflows, tally.seeds);
+    let variants = teller.variants_file(&tally.tested.workflows, tally.seeds);
     let Some(variants) = variants.with_context(|| format!("cannot save a plan in {}", teller.directory.display()))?
     else {
         return Ok(());
     };
     for directory in home.is_dir().then_some(home).into_iter().chain(report) {
         let file = directory.join(ReachedVariants::FILE);
-        let written = fs::create_dir_all(directory).and_then(|()| fs::write(&file, variants.to_json()));
+        let written = fs::create_dir_all(directory).and_then(|()| fs::write(&file, &variants));
         written.with_context(|| format!("cannot write {}", file.display()))?;
     }
     Ok(())

@@ -12,7 +12,7 @@ use dacapo_reporting::{
     export::{
         dot, html, lines,
         svg::{self, Theme},
-        workflows::Workflows,
+        workflows::{Workflows, declared_json},
     },
     filter::Filter,
     graph::Graph,
@@ -20,7 +20,7 @@ use dacapo_reporting::{
     run::{Knew, PACKETS, Run},
 };
 
-use super::{campaigns, declared, record::DIRECTORY};
+use super::{campaigns, declared, invariants, record::DIRECTORY};
 use crate::{
     arguments::{ExportArguments, ThemeName},
     exit::{Exit, Usage},
@@ -70,6 +70,9 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ExportArguments) -> anyhow::R
     }
     if !is_variants && !arguments.variants.is_empty() {
         terminal.note("--variants is for .json, and changes nothing here");
+    }
+    if !is_variants && !arguments.map && arguments.invariants.is_some() {
+        terminal.note("--invariants is for .json and --map, and changes nothing here");
     }
     let path = found(&arguments.what)?;
     let bytes = match format {
@@ -140,7 +143,16 @@ fn of_workflows(
     } else {
         Log::open(path).map_err(|error| Usage::error(store::told(error).to_string()))?
     };
-    let workflows = Workflows::read(&mut log, &filter)?;
+    let mut check = invariants(terminal, arguments.invariants.as_deref(), Some(path).filter(|it| !Run::is_at(it)))?;
+    if let Some(check) = &mut check {
+        check.catch_up(terminal)?;
+    }
+    let snapshot = check.as_ref().map(|check| check.checker.snapshot()).transpose()?;
+    let snapshot = snapshot.filter(|snapshot| snapshot.rules.has_workflows());
+    if let (Some(snapshot), None) = (&snapshot, format) {
+        return Ok(declared_json(&mut log, &filter, snapshot, &campaigns(terminal, &arguments.variants)?)?);
+    }
+    let workflows = Workflows::read_with(&mut log, &filter, snapshot.as_ref())?;
     if let Some(rest) = workflows.rest() {
         terminal.note(rest);
     }

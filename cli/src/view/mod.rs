@@ -14,6 +14,7 @@ use std::{
 
 use anyhow::Context as _;
 use dacapo_backends::location;
+use dacapo_check::Monitor;
 use dacapo_core::workflow::ReachedVariants;
 use dacapo_reporting::{
     code::Services,
@@ -31,6 +32,7 @@ pub(crate) use money::bank;
 
 use crate::{
     arguments::ViewArguments,
+    check::Check,
     exit::{Exit, Usage},
     files,
     interrupt::Interrupt,
@@ -53,6 +55,8 @@ its key without `account_key`:
 
 /// The stores that are looked for if none is named.
 const STORES: [&str; 2] = ["dacapo.db", "demo.db"];
+/// The file of invariants that is looked for if none is named.
+const INVARIANTS: &str = "invariants.lua";
 /// `replay --view` uses any free port.
 const LISTEN: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(std::net::Ipv4Addr::LOCALHOST), 0);
 
@@ -69,6 +73,7 @@ struct Extras {
     /// The store's running bus, with its address.
     bus: Option<(String, Client)>,
     campaigns: Campaigns,
+    monitor: Option<Arc<Monitor>>,
 }
 
 /// Shows it until Ctrl-C.
@@ -88,7 +93,9 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ViewArguments) -> anyhow::Res
         return Err(Usage::error("--variants needs a store to compare with; name its file or address"));
     }
     let campaigns = campaigns(terminal, &arguments.variants)?;
-    serve(terminal, shown, Extras { services, bus, campaigns }, &of, arguments.listen, arguments.host.clone())
+    let check = invariants(terminal, arguments.invariants.as_deref(), shown.store.as_deref())?;
+    let monitor = check.map(Check::follow).transpose()?.map(Arc::new);
+    serve(terminal, shown, Extras { services, bus, campaigns, monitor }, &of, arguments.listen, arguments.host.clone())
 }
 
 /// Shows a recorded run until Ctrl-C.
@@ -100,7 +107,7 @@ pub(crate) fn show_run(terminal: &Terminal, path: &Path) -> anyhow::Result<Exit>
 fn serve(
     terminal: &Terminal,
     shown: Shown,
-    Extras { services, bus, campaigns }: Extras,
+    Extras { services, bus, campaigns, monitor }: Extras,
     of: &str,
     listen: SocketAddr,
     hosts: Vec<String>,
@@ -112,7 +119,7 @@ fn serve(
         let bus = bus.map(|(url, client)| -> Arc<dyn RunningBus> {
             Arc::new(bus::ViewedBus { url, client, runtime: Handle::current() })
         });
-        let routes = server::router_with_campaigns(shown, &services, bus.as_ref(), campaigns, hosts).map_err(told)?;
+        let routes = server::router_with_monitor(shown, &services, bus.as_ref(), campaigns, monitor.as_ref(), hosts).map_err(told)?;
         terminal.object("viewing", &Viewing { viewer: format!("http://{address}/"), of });
         terminal.line(format_args!("{} http://{address}/  shows {of}  (Ctrl-C stops it)", strong("viewer")));
         tokio::select! {
@@ -184,14 +191,26 @@ fn told(error: ViewError) -> anyhow::Error {
     }
 }
 
+/// The file of `--invariants`, or else that of this directory, at work on a store.
+fn invariants(terminal: &Terminal, named: Option<&Path>, store: Option<&Path>) -> anyhow::Result<Option<Check>> {
+    match (named, store) {
+        (Some(file), Some(store)) => Check::of_store(file, store).map(Some),
+        (Some(_), None) => Err(Usage::error("--invariants needs a store to judge; name its file or address")),
+        (None, Some(store)) if Path::new(INVARIANTS).exists() => {
+            let note = |error| terminal.note(format_args!("workflows are only guessed: {error}"));
+            Ok(Check::of_store(Path::new(INVARIANTS), store).map_err(note).ok())
+        }
+        (None, _) => Ok(None),
+    }
+}
+
 /// The files of `--variants`, or else that of the campaigns in this directory.
 fn campaigns(terminal: &Terminal, named: &[PathBuf]) -> anyhow::Result<Campaigns> {
     let mut campaigns = Campaigns::default();
     let mut add = |file: &Path| {
         let name = file.display().to_string();
-        let reached = ReachedVariants::from_json(&files::read(file, "the variants of a campaign")?);
-        campaigns.add(&name, reached.map_err(|why| Usage::error(format!("cannot use {name}: {why}")))?);
-        anyhow::Ok(())
+        let text = files::read(file, "the variants of a campaign")?;
+        campaigns.read(&name, &text).map_err(|why| Usage::error(format!("cannot use {name}: {why}")))
     };
     for file in named {
         add(file)?;

@@ -309,6 +309,17 @@ async function refresh(card, before) {
 }
 for (const card of all("[data-refresh]")) refresh(card, card.innerHTML);
 
+// While the log is being judged, a page shows the progress. Then it loads itself again.
+async function judging(card) {
+  await new Promise((resolve) => setTimeout(resolve, 1000));
+  const page = document.hidden ? null : await fetched(location.href);
+  const fresh = page?.getElementById(card.id);
+  if (page && !fresh) return location.reload();
+  if (fresh) card.replaceChildren(...fresh.childNodes);
+  judging(card);
+}
+for (const card of all("#judging")) judging(card);
+
 function rowsChanged() {
   const { length } = one("#rows").rows;
   one("#searched .found")?.replaceChildren(`${length} ${length === 1 ? "event" : "events"}`);

@@ -58,7 +58,7 @@ pub(crate) fn draw(flow: &Flow, caption: Option<&str>, link: &dyn Fn(&Node) -> O
                 text.services x=(all.x) y=(all.y + all.height) { (caption) }
             }
             @for (arrow, route) in flow.arrows.iter().zip(&routes) {
-                path.edge.timer[arrow.kind == ArrowKind::Timer].read[arrow.kind == ArrowKind::Read].main[arrow.count * 3 > most]
+                path.edge.timer[arrow.kind == ArrowKind::Timer].order[arrow.kind == ArrowKind::Order].read[arrow.kind == ArrowKind::Read].main[arrow.count * 3 > most]
                     d=(route.path) data-from=(arrow.from) data-to=(arrow.to) marker-end="url(#arrow)" {
                     title { (flow.nodes[arrow.from].name) " → " (flow.nodes[arrow.to].name) " " (label(arrow)) }
                 }
@@ -84,6 +84,7 @@ pub(crate) fn label(arrow: &Arrow) -> String {
     match arrow.kind {
         ArrowKind::Cause => grouped(arrow.count),
         ArrowKind::Timer => format!("timer {}", grouped(arrow.count)),
+        ArrowKind::Order => format!("then {}", grouped(arrow.count)),
         ArrowKind::Read => String::new(),
     }
 }

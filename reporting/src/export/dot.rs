@@ -56,7 +56,7 @@ pub(crate) fn flow(flow: &Flow, part: &str) -> String {
     for arrow in &flow.arrows {
         let style = match arrow.kind {
             ArrowKind::Cause => "solid",
-            ArrowKind::Timer => "dashed",
+            ArrowKind::Timer | ArrowKind::Order => "dashed",
             ArrowKind::Read => "dotted",
         };
         let label = draw::flow::label(arrow);

@@ -2,6 +2,7 @@
 //!
 //! They contain no creation time, path or hash order, so that the same run always gives the same bytes.
 
+pub(crate) mod declared;
 pub mod dot;
 pub mod html;
 pub mod lines;

@@ -1,5 +1,6 @@
 //! The workflows of a log as files: their variants as JSON, and their map.
 
+use dacapo_check::Snapshot;
 use maud::html;
 use serde_json::{Value, json};
 
@@ -14,7 +15,7 @@ use crate::{
 };
 
 /// Examples of a variant in the file.
-const EXAMPLES_MAX: usize = 20;
+pub(super) const EXAMPLES_MAX: usize = 20;
 
 /// The workflows that began in the newest part of a span.
 pub struct Workflows {
@@ -30,12 +31,15 @@ impl Workflows {
 
     /// Reads the span that a filter names.
     pub fn read(log: &mut Log, filter: &Filter) -> Result<Self, LogError> {
-        let filter = log.ready(filter)?;
-        let (times, (after, before)) = (filter.query(None)?, filter.between());
-        let span = Span { from: times.from, until: times.until, after, before: Some(before) };
+        Self::read_with(log, filter, None)
+    }
+
+    /// Reads that span, and lets the map show declared workflows.
+    pub fn read_with(log: &mut Log, filter: &Filter, declared: Option<&Snapshot<'_>>) -> Result<Self, LogError> {
+        let span = span_of(log, filter)?;
         let standing = log.standing()?;
         let census = Census::of(log, &standing, span, None)?;
-        Ok(Self { flow: Flow::of(log, &standing, &census, Readers::new())?, census })
+        Ok(Self { flow: Flow::of(log, &standing, &census, Readers::new(), declared)?, census })
     }
 
     /// Says how to get the rest, if only a part of the span was read.
@@ -70,13 +74,25 @@ impl Workflows {
     }
 }
 
+/// The variants of the declared workflows that began in the span which a filter names.
+pub fn declared_json(log: &mut Log, filter: &Filter, snapshot: &Snapshot<'_>, campaigns: &Campaigns) -> Result<String, LogError> {
+    let selection = span_of(log, filter)?.into();
+    Ok(format!("{:#}\n", super::declared::json(log, snapshot, selection, campaigns)?))
+}
+
+fn span_of(log: &mut Log, filter: &Filter) -> Result<Span, LogError> {
+    let filter = log.ready(filter)?;
+    let (times, (after, before)) = (filter.query(None)?, filter.between());
+    Ok(Span { from: times.from, until: times.until, after, before: Some(before) })
+}
+
 pub(crate) fn svg(flow: &Flow, part: Part) -> String {
     dressed(&draw::flow::draw(flow, Some(&flow.caption(part)), &|_| None).into_string())
 }
 
 pub(crate) fn json(census: &Census, campaigns: &Campaigns) -> Value {
     let variants: Vec<Value> = census.rows().map(|(beginning, row)| variant(beginning, row, campaigns)).collect();
-    json!({ "read": census.part, "begun_earlier": census.begun_earlier, "variants": variants })
+    json!({ "read": census.part, "begun_earlier": census.begun_earlier, "grouping": "guessed", "variants": variants })
 }
 
 fn variant(beginning: &Beginning, row: &Row, campaigns: &Campaigns) -> Value {
@@ -98,7 +114,7 @@ fn variant(beginning: &Beginning, row: &Row, campaigns: &Campaigns) -> Value {
         "variant": row.example().variant,
         "state": state(row),
         "waits_for": awaited(row.example()),
-        "stopped": row.stop,
+        "stopped": null,
         "count": row.workflows.len(),
         "share": row.workflows.len() as f64 / beginning.total as f64,
         "median_us": median_us,
@@ -112,7 +128,6 @@ fn variant(beginning: &Beginning, row: &Row, campaigns: &Campaigns) -> Value {
 
 fn state(row: &Row) -> &'static str {
     match row.progress {
-        Progress::Completed if row.stop.is_some() => "stopped",
         Progress::Completed => "completed",
         Progress::Unknown => "unknown",
         Progress::Timer => "timer",

@@ -1,5 +1,6 @@
 //! `/map`: the types of events, from causes to effects.
 
+use dacapo_check::Snapshot;
 use maud::{Markup, html};
 
 use super::{
@@ -19,7 +20,7 @@ use crate::{
 };
 
 /// The page, or its file.
-pub(crate) fn show(context: &mut PageContext<'_>, ask: &Ask, bus: Option<&dyn RunningBus>) -> Result<Reply, PageError> {
+pub(crate) fn show(context: &mut PageContext<'_>, ask: &Ask, bus: Option<&dyn RunningBus>, declared: Option<&Snapshot<'_>>) -> Result<Reply, PageError> {
     let span = span::asked(context, ask)?;
     let census = Census::of(context.log, &context.standing, span, None)?;
     let (readers, bus_error) = match bus.map(RunningBus::readers) {
@@ -27,13 +28,14 @@ pub(crate) fn show(context: &mut PageContext<'_>, ask: &Ask, bus: Option<&dyn Ru
         Some(Err(error)) => (Readers::new(), Some(error)),
         None => (Readers::new(), None),
     };
-    let flow = Flow::of(context.log, &context.standing, &census, readers)?;
+    let flow = Flow::of(context.log, &context.standing, &census, readers, declared)?;
     match ask.get("as") {
         Some("svg") => return Ok(Reply::of(Kind::Svg, export::workflows::svg(&flow, census.part))),
         Some("dot") => return Ok(Reply::of(Kind::Dot, export::dot::flow(&flow, &flow.caption(census.part)))),
         Some(other) => return Err(PageError::Asked(format!("there is no format {other:?}; use svg or dot"))),
         None => {}
     }
+    let order = declared.map(|_| ("edge order", "then, without a cause"));
     let files = html! {
         a.small href=(span::link(context, ask, &["map"], &[("as", "svg")])) download="map.svg" { "SVG" }
         a.small href=(span::link(context, ask, &["map"], &[("as", "dot")])) download="map.dot" { "DOT" }
@@ -48,11 +50,11 @@ pub(crate) fn show(context: &mut PageContext<'_>, ask: &Ask, bus: Option<&dyn Ru
         @if flow.nodes.is_empty() { p.empty { "Nothing was published in this span." } }
         @else {
             p.legend {
-                @for (class, name) in [("edge", "causes"), ("edge timer", "after a timer"), ("edge read", "is read by")] {
+                @for (class, name) in [("edge", "causes"), ("edge timer", "after a timer"), ("edge read", "is read by")].into_iter().chain(order) {
                     span.line { svg width="26" height="10" aria-hidden="true" { path class=(class) d="M1 5H25" {} } (name) }
                 }
                 span { "In a box: who publishes → who takes. Click one to light its causes and effects." }
-                @if flow.nodes.iter().any(Node::has_problem) { a href=(span::link(context, ask, &["workflows"], &[("show", "stuck")])) { "Stuck workflows" } }
+                @if flow.nodes.iter().any(Node::has_problem) { a href=(span::link(context, ask, &["workflows"], &[])) { "Workflows that need attention" } }
             }
             div.picture data-zoom tabindex="0" aria-label="Map of types" { (draw::flow::draw(&flow, None, &|node| link(context, node))) }
             @if context.live && bus.is_none() {
@@ -85,7 +87,7 @@ fn table(context: &PageContext<'_>, flow: &Flow) -> Markup {
     html! { div.scroll { table {
         thead { tr {
             th scope="col" { "Type" } th scope="col" .number { "Events" }
-            @for name in ["Work here", "Published by", "Taken by", "Causes"] { th scope="col" { (name) } }
+            @for name in ["Work here", "Published by", "Taken by", "Leads to"] { th scope="col" { (name) } }
         } }
         tbody { @for (index, node) in flow.nodes.iter().enumerate().filter(|(_, node)| !node.is_read_model) { tr {
             th scope="row" { a href=[link(context, node)] { (node.name) } }

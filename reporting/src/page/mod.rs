@@ -164,3 +164,9 @@ impl From<StoreError> for PageError {
         Self::Log(LogError::Store(error))
     }
 }
+
+impl From<dacapo_check::Error> for PageError {
+    fn from(error: dacapo_check::Error) -> Self {
+        Self::Log(error.into())
+    }
+}

@@ -21,6 +21,11 @@ const LANES_SHOWN: usize = 8;
 
 /// The page.
 pub fn show(context: &mut PageContext<'_>) -> Result<Markup, PageError> {
+    with_invariants(context, &html! {})
+}
+
+/// The page, with the cards of violated and stuck ids before all others.
+pub(crate) fn with_invariants(context: &mut PageContext<'_>, cards: &Markup) -> Result<Markup, PageError> {
     let standing = context.standing.clone();
     let survey = Survey::of(context.log, &standing)?;
     let body = html! {
@@ -34,7 +39,7 @@ pub fn show(context: &mut PageContext<'_>) -> Result<Markup, PageError> {
             (parts::figure("Services", &grouped(standing.services.len() as u64)))
             (parts::figure("Term", &standing.term.to_string()))
         }
-        section aria-labelledby="attention" { h2 #attention { "What needs attention" } (attention(context, &survey)) }
+        section aria-labelledby="attention" { h2 #attention { "What needs attention" } (cards) (attention(context, &survey)) }
         p.actions {
             a.button href=(context.link(&["waiting"])) { "What waits, since when and why" }
             a.button href=(context.link(&["workflows"])) { "How workflows end, and which are stuck" }

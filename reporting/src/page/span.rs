@@ -16,11 +16,16 @@ const PRESETS: [(&str, &str); 3] = [("1h", "Last hour"), ("24h", "Last day"), ("
 const TIME_PARAMETERS: [&str; 3] = ["last", "from", "until"];
 
 pub(super) fn asked(context: &mut PageContext<'_>, ask: &Ask) -> Result<Span, PageError> {
+    ending_at(ask, last_time(context)?)
+}
+
+/// The span that is asked for, in a log whose last event has this time.
+pub(super) fn ending_at(ask: &Ask, last: WallTime) -> Result<Span, PageError> {
     let mut from = time(ask, "from")?;
     if let Some(text) = ask.get("last") {
         let wrong = || PageError::Asked(format!("{text:?} is not a duration; write it as 15m or 24h"));
         let length_us = duration::parse(text).ok_or_else(wrong)?.as_micros() as u64;
-        from = Some(WallTime(last_time(context)?.0.saturating_sub(length_us)));
+        from = Some(WallTime(last.0.saturating_sub(length_us)));
     }
     Ok(Span { from, until: time(ask, "until")?, before: position(ask, "before")?, ..Span::default() })
 }

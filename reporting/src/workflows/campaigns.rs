@@ -1,8 +1,13 @@
 //! The variants that campaigns have reached, to hold against those of a real log.
+//!
+//! Data can decide what steps do not. So a path that has both failed and passed counts as failed only for violated or stuck cases.
 
 use std::collections::BTreeMap;
 
-use dacapo_core::workflow::{ReachedVariant, ReachedVariants, Variant};
+use dacapo_check::State;
+use dacapo_core::{digest::digest_of, workflow::{ReachedVariant, ReachedVariants, Variant}};
+use dacapo_service::invariants::{Path, SimulatedPath};
+use serde::Deserialize;
 
 use super::Workflow;
 use crate::progress::Progress;
@@ -13,6 +18,25 @@ pub struct Campaigns {
     pub(crate) files: Vec<String>,
     pub(crate) seeds: u64,
     reached: BTreeMap<Variant, ReachedVariant>,
+    /// The paths of declared workflows, by their digests.
+    paths: BTreeMap<u64, Vec<SimulatedPath>>,
+}
+
+#[derive(Deserialize)]
+struct DeclaredPart {
+    #[serde(default)]
+    declared: Vec<SimulatedPath>,
+}
+
+/// What campaigns know of the path of a declared workflow.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum InCampaign<'a> {
+    /// No campaign with declared workflows was given.
+    Unknown,
+    Failed(&'a SimulatedPath),
+    Reached(&'a SimulatedPath),
+    NotEnded,
+    Never,
 }
 
 /// Whether a simulation has shown what a workflow did.
@@ -33,6 +57,37 @@ impl Campaigns {
         self.seeds = self.seeds.saturating_add(file.seeds);
         for reached in file.variants {
             self.reached.entry(reached.variant.clone()).or_insert(reached);
+        }
+    }
+
+    /// Adds the text of a campaign's file, with the paths of its declared workflows.
+    pub fn read(&mut self, name: &str, text: &str) -> Result<(), String> {
+        let guessed = ReachedVariants::from_json(text)?;
+        let DeclaredPart { declared } = serde_json::from_str(text).map_err(|error| format!("{error}; run `dacapo sim` again"))?;
+        self.add(name, guessed);
+        for simulated in declared {
+            self.paths.entry(digest_of(0, &simulated.path)).or_default().push(simulated);
+        }
+        Ok(())
+    }
+
+    pub(crate) fn has_paths(&self) -> bool {
+        !self.paths.is_empty()
+    }
+
+    pub(crate) fn judge_path(&self, workflow: &str, path: &Path, state: State) -> InCampaign<'_> {
+        self.judge_digest(workflow, digest_of(0, path), state)
+    }
+
+    pub(crate) fn judge_digest(&self, workflow: &str, path: u64, state: State) -> InCampaign<'_> {
+        let runs = || self.paths.get(&path).into_iter().flatten().filter(|run| run.workflow == workflow);
+        match (runs().find(|run| run.broken.is_some()), runs().find(|run| run.broken.is_none())) {
+            _ if !self.has_paths() => InCampaign::Unknown,
+            _ if state == State::Open => InCampaign::NotEnded,
+            (Some(failed), passed) if state.is_problem() || passed.is_none() => InCampaign::Failed(failed),
+            (_, Some(passed)) => InCampaign::Reached(passed),
+            _ if state == State::Waiting => InCampaign::NotEnded,
+            _ => InCampaign::Never,
         }
     }
 

@@ -1,33 +1,30 @@
-//! The workflows of a log, counted by their variants. [`dacapo_core::workflow`] defines both, as for campaigns.
+//! The guessed workflows of a log, counted by their variants. [`dacapo_core::workflow`] defines both, as for campaigns.
 //!
 //! A census counts the workflows that *began* in one part of the log, as they stand now. Its cost does not grow with
-//! the log.
+//! the log. Only a fact makes one stuck, such as a parked key. Declared workflows are counted by [`dacapo_check`].
 //!
 //! | module | its job |
 //! |---|---|
 //! | `part` | which events are read |
 //! | `beyond` | the rest of workflows that leave the part |
 //! | `workflow` | one workflow, and what it waits for |
-//! | `stops` | which have stopped where others went on |
 //! | `campaigns` | which a simulation has reached |
 
 mod beyond;
 mod campaigns;
 mod part;
-mod stops;
 mod workflow;
 
 use std::{cmp::Reverse, collections::BTreeMap, sync::Arc};
 
 use dacapo_backends::Standing;
-use dacapo_core::{Event, EventType, WallTime, digest::digest_of, store::StoreError};
+use dacapo_core::{Event, EventType, digest::digest_of, store::StoreError};
 
 pub use self::campaigns::Campaigns;
-use self::{beyond::Beyond, stops::Peers};
+use self::beyond::Beyond;
 pub(crate) use self::{
-    campaigns::Simulated,
+    campaigns::{InCampaign, Simulated},
     part::{Part, Span},
-    stops::Stop,
     workflow::Workflow,
 };
 use crate::{
@@ -36,7 +33,7 @@ use crate::{
 };
 
 /// A variant is rare if at most one in so many workflows of its beginning has it.
-const RARE_ONE_IN: usize = 100;
+pub(crate) const RARE_ONE_IN: usize = 100;
 /// Timers whose keys are searched beyond the part. Further ones count as waiting.
 const TIMERS_CHECKED_MAX: usize = 200;
 
@@ -51,8 +48,6 @@ pub(crate) struct Census {
     pub(crate) begun_earlier: usize,
     /// The workflow that was asked for, wherever it is in the log.
     pub(crate) focus: Option<Workflow>,
-    /// The time of the log's last event.
-    now: WallTime,
 }
 
 /// The workflows that begin with the same step.
@@ -68,7 +63,6 @@ pub(crate) struct Row {
     /// The oldest first; at least one.
     pub(crate) workflows: Vec<Workflow>,
     pub(crate) progress: Progress,
-    pub(crate) stop: Option<Stop>,
 }
 
 impl Census {
@@ -103,8 +97,7 @@ impl Census {
         events.retain(|event| part.contains(event.position));
         workflows.retain(|workflow| part.contains(workflow.first().position));
         let begun_earlier = workflows.extract_if(.., |workflow| workflow.is_partial).count();
-        let now = log.at(standing.end)?.map(|last| last.time).unwrap_or_default();
-        Ok(Self { part, events, obstacles, beginnings: beginnings(workflows, now), begun_earlier, focus, now })
+        Ok(Self { part, events, obstacles, beginnings: beginnings(workflows), begun_earlier, focus })
     }
 
     pub(crate) fn rows(&self) -> impl Iterator<Item = (&Beginning, &Row)> {
@@ -114,21 +107,12 @@ impl Census {
     pub(crate) fn beginning_of(&self, workflow: &Workflow) -> Option<&Beginning> {
         self.beginnings.iter().find(|beginning| beginning.name == workflow.variant.begins)
     }
-
-    /// Where a workflow has stopped. It need not be one of those that are counted.
-    pub(crate) fn stop_of(&self, workflow: &Workflow) -> Option<Stop> {
-        let rows = &self.beginning_of(workflow)?.rows;
-        let stop = Peers::of(rows).stop_of(workflow)?;
-        let alike = rows.iter().filter(|row| row.is_like(workflow)).flat_map(|row| &row.workflows);
-        let stopped = alike.filter(|other| stop.concerns(other, self.now)).count();
-        (stop.concerns(workflow, self.now) && stop.is_rare(stopped.max(1))).then_some(stop)
-    }
 }
 
 impl Beginning {
     /// The commonest variant that has ended well, or else the commonest.
     pub(crate) fn usual(&self) -> &Row {
-        self.rows.iter().find(|row| row.progress == Progress::Completed && !row.is_stuck()).unwrap_or(&self.rows[0])
+        self.rows.iter().find(|row| row.progress == Progress::Completed).unwrap_or(&self.rows[0])
     }
 
     pub(crate) fn is_rare(&self, row: &Row) -> bool {
@@ -144,7 +128,8 @@ impl Row {
     /// Its name in addresses. It is the same in every part of a log.
     pub(crate) fn id(&self) -> String {
         let example = self.example();
-        let identity = (&example.variant, self.progress.name(), awaited(example), self.stop.is_some());
+        // The last member keeps the addresses of 0.5.0.
+        let identity = (&example.variant, self.progress.name(), awaited(example), false);
         format!("{:016x}", digest_of(0, &identity))
     }
 
@@ -154,7 +139,7 @@ impl Row {
     }
 
     pub(crate) fn is_stuck(&self) -> bool {
-        self.stop.is_some() || self.progress.has_failed()
+        self.progress.has_failed()
     }
 
     /// The median and the longest time from the first step to the last.
@@ -191,19 +176,17 @@ fn obstacles(log: &mut Log, standing: &Standing, read: Part, events: &[Arc<Event
     Ok(obstacles)
 }
 
-fn beginnings(workflows: Vec<Workflow>, now: WallTime) -> Vec<Beginning> {
+fn beginnings(workflows: Vec<Workflow>) -> Vec<Beginning> {
     let mut alike: BTreeMap<_, Vec<Workflow>> = BTreeMap::new();
     for workflow in workflows {
         alike.entry((workflow.variant.clone(), workflow.progress(), awaited(&workflow))).or_default().push(workflow);
     }
     let mut by_name: BTreeMap<String, Vec<Row>> = BTreeMap::new();
     for ((variant, progress, _), workflows) in alike {
-        by_name.entry(variant.begins).or_default().push(Row { workflows, progress, stop: None });
+        by_name.entry(variant.begins).or_default().push(Row { workflows, progress });
     }
     let mut beginnings = Vec::new();
     for (name, mut rows) in by_name {
-        rows.sort_by_key(|row| Reverse(row.workflows.len()));
-        stops::separate(&mut rows, now);
         rows.sort_by_key(|row| Reverse(row.workflows.len()));
         beginnings.push(Beginning { name, total: rows.iter().map(|row| row.workflows.len()).sum(), rows });
     }

@@ -2,6 +2,7 @@
 
 use std::{fmt, sync::Arc};
 
+use dacapo_check::Selection;
 use dacapo_core::{
     Event, Position, WallTime,
     limits::PAGE_EVENTS_MAX,
@@ -26,6 +27,12 @@ pub(crate) struct Span {
     pub(crate) until: Option<WallTime>,
     pub(crate) after: Position,
     pub(crate) before: Option<Position>,
+}
+
+impl From<Span> for Selection {
+    fn from(Span { from, until, after, before }: Span) -> Self {
+        Self { from, until, after, before }
+    }
 }
 
 /// What was read. It is empty if `first` lies after `last`.

@@ -11,6 +11,7 @@ use dacapo_core::{
     unordered::Unordered,
     workflow::{Steps, Variant},
 };
+use dacapo_service::invariants::happened;
 
 use crate::progress::{Obstacle, Obstacles, Progress, called};
 
@@ -67,12 +68,17 @@ impl Workflow {
     }
 
     pub(crate) fn duration_us(&self) -> u64 {
-        self.last().time.0.saturating_sub(self.first().time.0)
+        self.offset_us(self.last())
+}
+
+/// How long after its first event this one happened.
+pub(crate) fn offset_us(&self, event: &Event) -> u64 {
+happened(event).0.saturating_sub(happened(self.first()).0)
     }
 
     /// Since when it stands as it does.
     pub(crate) fn since(&self) -> WallTime {
-        self.obstacle.as_ref().map_or(self.last().time, |obstacle| obstacle.event.time)
+        self.obstacle.as_ref().map_or(happened(self.last()), |obstacle| obstacle.event.time)
     }
 
     pub(crate) fn progress(&self) -> Progress {

@@ -2,6 +2,7 @@
 //!
 //! * Events come in the order of the log, as they are stored. A declaration sees only the types that it names.
 //! * A violation belongs to one id, whose fold goes on. No declaration affects another.
+//! * An imported event counts by its own time.
 //! * An id with a forgotten value is not judged from then on.
 //! * An id is *unsatisfied* while it fails at rest. The caller says when to look, and decides whether that id is stuck.
 //! * All that lasts is in the caller's [`Memory`]. After [`settle`](Evaluator::settle), a new evaluator can go on with that.
@@ -11,31 +12,51 @@ use std::{
     time::Duration,
 };
 
-use dacapo_core::{Event, EventId, EventType, Position, WallTime, personal::FORGOTTEN};
+use dacapo_core::{Event, EventId, EventType, Position, WallTime, calendar, personal::FORGOTTEN};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::{Declaration, Declarations, Objection, Observed, OpenCall, declaration::Rule};
 
+/// A state is converted at each event, so a large one makes its fold quadratic. The same limit holds for the open cases of an id.
+const STATE_VALUES_MAX: usize = 10_000;
+/// A text counts as one further value for so many bytes.
+const VALUE_BYTES: usize = 100;
+const ID_BYTES_MAX: usize = 1_024;
+
+/// When an event happened: its attribute `time`, which imports and CloudEvents have, or else when the bus accepted it.
+/// No event happens later than that, whatever its publisher's clock says.
+#[doc(hidden)]
+pub fn happened(event: &Event) -> WallTime {
+    event.attributes.get("time").and_then(calendar::parse).map_or(event.time, |own| own.time.min(event.time))
+}
+
 /// What is known of one id of one declaration.
 #[doc(hidden)]
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 #[non_exhaustive]
 pub struct Entry {
     /// The state of an invariant. It is null for a workflow.
+    #[serde(skip_serializing_if = "Value::is_null")]
     pub state: Value,
     /// The last step of a workflow.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub step: Option<EventType>,
     /// When each open case of a workflow began, the oldest first.
+    #[serde(skip_serializing_if = "VecDeque::is_empty")]
     pub cases: VecDeque<WallTime>,
     /// The position of its last event; zero before the first.
     pub position: Position,
     /// The time of its last event.
     pub time: WallTime,
     /// This is as of the last [`settle`](Evaluator::settle).
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub unsatisfied: Option<Unsatisfied>,
     /// It was unsatisfied for longer than `within`, and has recovered.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_late: bool,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_forgotten: bool,
 }
 
@@ -64,6 +85,11 @@ pub trait Memory {
     fn entry(&mut self, declaration: usize, id: &str) -> &mut Entry;
     fn put_call(&mut self, request: &EventId, call: OpenCall);
     fn take_call(&mut self, request: &EventId) -> Option<OpenCall>;
+
+    /// Is asked before the functions of a declaration run. If it returns false, they do not.
+    fn gives_turn(&mut self, _declaration: usize) -> bool {
+        true
+    }
 }
 
 /// The memory for a short log.
@@ -137,6 +163,9 @@ impl Evaluator {
         observed.call = call.map(|call| call.answered_by(observed.parsed()));
 
         for &place in places {
+            if !memory.gives_turn(place) {
+ continue;
+}
             let declaration = &self.declarations.list[place];
             let ids = match ids_of(declaration, &observed) {
                 Ok(ids) => ids,
@@ -165,6 +194,9 @@ impl Evaluator {
     pub fn settle(&mut self, memory: &mut dyn Memory) -> Vec<Notice> {
         let mut mistakes = Vec::new();
         for (place, id) in std::mem::take(&mut self.unsettled) {
+            if !memory.gives_turn(place) {
+ continue;
+}
             let (declaration, entry) = (&self.declarations.list[place], memory.entry(place, &id));
             let verdict = match &declaration.rule {
                 _ if entry.is_forgotten => continue,
@@ -179,6 +211,14 @@ impl Evaluator {
             }
         }
         mistakes
+    }
+}
+
+impl Declaration {
+    /// The ids that an event belongs to, as far as the event alone tells.
+    pub fn ids_of(&self, event: &Event) -> BTreeSet<String> {
+        let ids = self.types.contains(&event.event_type).then(|| ids_of(self, &Observed::new(event)));
+        ids.and_then(Result::ok).unwrap_or_default()
     }
 }
 
@@ -207,23 +247,41 @@ fn call_answered_by(memory: &mut dyn Memory, event: &Event) -> Option<OpenCall> 
 }
 
 fn ids_of(declaration: &Declaration, event: &Observed<'_>) -> Result<BTreeSet<String>, Objection> {
-    match &declaration.by {
-        Some(by) => Ok(by(event)?.into_iter().collect()),
-        None => Ok([event.key.to_string()].into()),
+    let Some(by) = &declaration.by else { return Ok([event.key.to_string()].into()) };
+    let ids = by(event)?;
+    if ids.iter().any(|id| id.len() > ID_BYTES_MAX) {
+        return Err(Objection::mistake(format!("`by` returns an id of more than {ID_BYTES_MAX} bytes; shorten it")));
     }
+    Ok(ids.into_iter().collect())
 }
 
 fn fold(declaration: &Declaration, entry: &mut Entry, event: &Observed<'_>, id: &str) -> Result<(), Objection> {
     let is_first = entry.position == Position::ZERO;
-    (entry.position, entry.time) = (event.position, event.time);
-    match &declaration.rule {
+    (entry.position, entry.time) = (event.position, event.happened);
+    let verdict = match &declaration.rule {
         _ if entry.is_forgotten => Ok(()),
-        Rule::Steps(steps) => steps.take(entry, &event.event_type, event.time),
+        Rule::Steps(steps) => steps.take(entry, &event.event_type, event.happened),
         Rule::Fold(fold) => {
             if is_first {
                 entry.state = fold.start();
             }
             fold.step(&mut entry.state, event, id)
         }
+    };
+    if values_in(&entry.state).max(entry.cases.len()) > STATE_VALUES_MAX {
+        entry.state = Value::Null;
+        return Err(Objection::mistake(format!(
+            "one id has more than {STATE_VALUES_MAX} values or open cases; keep less in its state, or let `by` return finer ids"
+        )));
+    }
+    verdict
+}
+
+fn values_in(state: &Value) -> usize {
+    1 + match state {
+        Value::Array(items) => items.iter().map(values_in).sum(),
+        Value::Object(fields) => fields.iter().map(|(name, field)| name.len() / VALUE_BYTES + values_in(field)).sum(),
+        Value::String(text) => text.len() / VALUE_BYTES,
+        _ => 0,
     }
 }

@@ -19,6 +19,7 @@
 //! `dacapo_sim::Simulation::declare` takes them. Lua has the same as `bus:workflow` and `bus:invariant`.
 
 mod calls;
+mod cases;
 mod declaration;
 mod evaluator;
 mod invariant;
@@ -40,8 +41,9 @@ pub use self::{
 #[doc(hidden)]
 pub use self::{
     calls::{OpenCall, body_value},
+    cases::{Case, Cases, Path, SimulatedPath},
     declaration::Declaration,
-    evaluator::{Entry, Evaluator, InMemory, Memory, Notice, Unsatisfied},
+    evaluator::{Entry, Evaluator, InMemory, Memory, Notice, Unsatisfied, happened},
     reading::{Fields, Reading, SharedVariable},
     workflow::Steps,
 };

@@ -6,7 +6,7 @@ use std::{
     sync::OnceLock,
 };
 
-use dacapo_core::Event;
+use dacapo_core::{Event, WallTime};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
@@ -18,6 +18,8 @@ use super::Answered;
 pub struct Observed<'a> {
     /// The call, if the event is its response.
     pub call: Option<Answered>,
+    /// The own time of an imported event, and else `time`.
+    pub happened: WallTime,
     event: &'a Event,
     /// All invariants share one parse.
     data: OnceLock<Value>,
@@ -29,6 +31,7 @@ impl<'a> Observed<'a> {
     pub(super) fn new(event: &'a Event) -> Self {
         Self {
             call: None,
+            happened: super::happened(event),
             event,
             data: OnceLock::new(),
             #[cfg(feature = "lua")]

@@ -4,11 +4,10 @@ use std::collections::BTreeSet;
 
 use maud::{Markup, html};
 
-use super::elements::{Pages, share};
+use super::elements::{Pages, lasting, share};
 use crate::{
     page::summary::summary,
     progress::step_name,
-    words::span,
     workflows::{Beginning, Workflow},
 };
 
@@ -65,7 +64,7 @@ fn cell(pages: &Pages<'_>, workflow: &Workflow, name: &str) -> Markup {
     let times = 1 + alike.count();
     html! {
         a href=(pages.context.event(event)) { (step_name(name)) } @if times > 1 { " ×" (times) } " "
-        span.mono.nowrap { "+" (span(event.time.0.saturating_sub(workflow.first().time.0))) }
+        span.mono.nowrap { "+" (lasting(workflow.offset_us(event))) }
         @if event.data.as_str() != "null" { div.small { bdi.data { (summary(pages.context.declared, event)) } } }
     }
 }

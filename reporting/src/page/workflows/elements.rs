@@ -1,14 +1,16 @@
 //! Elements that the pages of workflows share.
 
-use dacapo_core::workflow::{ReachedVariant, Variant};
+use std::ops::Range;
+
+use dacapo_core::workflow::Variant;
 use maud::{Markup, html};
 
 use crate::{
     ask::Ask,
     page::{PageContext, span, state},
     progress::{Progress, step_name},
-    words::{count, grouped, shortened},
-    workflows::{Beginning, Campaigns, Row, Simulated, Stop, Workflow, awaited},
+    words::{self, count, grouped, shortened},
+    workflows::{Beginning, Campaigns, Row, Simulated, Workflow, awaited},
 };
 
 /// Rows of a list on one page.
@@ -42,23 +44,50 @@ impl Pages<'_> {
         html! { a.mono href=(self.workflow_link(workflow)) title=(key) { (shortened(key.as_str(), 30)) } }
     }
 
+    pub(super) fn heading(&self, placeholder: &str) -> Markup {
+        html! { div.heading {
+            h1 { "Workflows" }
+            form.within method="get" action=(self.context.link(&["workflow"])) {
+                label for="key" { "What became of" }
+                input #key name="key" type="search" required spellcheck="false" placeholder=(placeholder);
+                button { "Find" }
+            }
+        } }
+    }
+
+    pub(super) fn no_campaign() -> Markup {
+        html! {
+            p.empty { "No campaign is known. " code { "dacapo sim" } " writes " code { ".dacapo/variants.json" } ". Start the viewer in that directory, or with " code { "--variants FILE" } "." }
+        }
+    }
+
+    pub(super) fn compared_with(&self) -> Markup {
+        html! { p.faint { "Compared with " (count(self.campaigns.seeds, "seed", "seeds")) " of " code { (self.campaigns.files.join(", ")) } "." } }
+    }
+
     pub(super) fn crumbs(&self, what: &str) -> Markup {
         html! { p.crumbs { a href=(self.link(&["workflows"], &[])) { "Workflows" } " › " (what) } }
     }
 
     /// The rows of the page that is asked for, and the way to the others.
     pub(super) fn page_of<'r, T>(&self, path: &[&str], all: &'r [T]) -> (&'r [T], Markup) {
-        let last = all.len().saturating_sub(1) / ROWS;
+        let (range, others) = self.range_of(path, all.len());
+        (&all[range], others)
+    }
+
+    /// The indices of those rows, in a list of so many.
+    pub(super) fn range_of(&self, path: &[&str], all: usize) -> (Range<usize>, Markup) {
+        let last = all.saturating_sub(1) / ROWS;
         let number = self.ask.get("page").and_then(|text| text.parse().ok()).unwrap_or(0_usize).min(last);
-        let (from, to) = (number * ROWS, all.len().min((number + 1) * ROWS));
+        let (from, to) = (number * ROWS, all.min((number + 1) * ROWS));
         let show = self.ask.get("show").unwrap_or_default();
         let link = |number: usize| self.link(path, &[("show", show), ("page", &number.to_string())]);
         let others = html! { @if last > 0 { nav.pages aria-label="Pages of the list" {
             @if number > 0 { a rel="prev" href=(link(number - 1)) { "Previous" } }
-            span { (from + 1) " to " (to) " of " (grouped(all.len() as u64)) }
+            span { (from + 1) " to " (to) " of " (grouped(all as u64)) }
             @if number < last { a rel="next" href=(link(number + 1)) { "Next" } }
         } } };
-        (&all[from..to], others)
+        (from..to, others)
     }
 
     /// Whether a campaign has reached the variant of a workflow, with the command that shows it.
@@ -68,13 +97,13 @@ impl Pages<'_> {
             Simulated::Reached(reached) => div.card.good.simulation {
                 h3 { "Reached in simulation" }
                 p { "Seed " (reached.seed) " has a workflow with the same steps and the same ending." }
-                (command(reached))
+                (command(&reached.replay))
             },
             Simulated::Never => div.card.warn.simulation {
                 h3 { "Never simulated" }
                 p { "No workflow went this way in " (count(self.campaigns.seeds, "seed", "seeds")) ". Add requests like these to the workload, or run more seeds." }
                 @match self.campaigns.nearest(&workflow.variant) {
-                    Some(nearest) => { (difference(&nearest.variant, &workflow.variant)) (command(nearest)) }
+                    Some(nearest) => { (difference(&nearest.variant, &workflow.variant)) (command(&nearest.replay)) }
                     None => p { "No simulated workflow begins with " strong { (step_name(&workflow.variant.begins)) } "." },
                 }
             },
@@ -82,19 +111,17 @@ impl Pages<'_> {
     }
 }
 
-/// How a workflow has ended, or where it stands.
-pub(super) fn title(workflow: &Workflow, stop: Option<&Stop>) -> String {
+/// Where a workflow stands. Nothing says whether its last step is an ending.
+pub(super) fn title(workflow: &Workflow) -> String {
     let awaited = awaited(workflow);
     let awaited = awaited.as_ref().map_or("", |event_type| event_type.as_str());
-    let last = ending(workflow);
-    let (words, step) = match (stop, workflow.progress()) {
-        (Some(stop), _) => ("Stopped at", stop.at.as_str()),
-        (None, Progress::Timer | Progress::Call) => ("Waits for", awaited),
-        (None, Progress::Pending) => ("Waits at", awaited),
-        (None, Progress::Failing) => ("Fails at", awaited),
-        (None, Progress::Parked) => ("Parked at", awaited),
-        (None, Progress::Unknown) => ("Read up to", last),
-        (None, Progress::Completed | Progress::Skipped | Progress::TimerFailed) => ("Ended with", last),
+    let (words, step) = match workflow.progress() {
+        Progress::Timer | Progress::Call => ("Waits for", awaited),
+        Progress::Pending => ("Waits at", awaited),
+        Progress::Failing => ("Fails at", awaited),
+        Progress::Parked => ("Parked at", awaited),
+        Progress::Unknown => ("Read up to", ending(workflow)),
+        Progress::Completed | Progress::Skipped | Progress::TimerFailed => ("Last step", ending(workflow)),
     };
     format!("{words} {}", step_name(step))
 }
@@ -107,14 +134,15 @@ fn ending(workflow: &Workflow) -> &str {
     }
 }
 
-pub(super) fn state_chip(progress: Progress, stop: Option<&Stop>) -> Markup {
-    html! { @if stop.is_some() { span.chip.bad { "stopped" } } @else if progress > Progress::Unknown { (state::chip(progress)) } }
+pub(super) fn state_chip(progress: Progress) -> Markup {
+    html! { @if progress > Progress::Unknown { (state::chip(progress)) } }
 }
 
-pub(super) fn why_stopped(stop: &Stop) -> Markup {
-    html! {
-        "No event, timer or call is open. " (grouped(stop.went_on as u64)) " others went on from here, usually to "
-        strong { (step_name(&stop.expected)) } "."
+/// A span of time. A long one is in days.
+pub(super) fn lasting(us: u64) -> String {
+    match us / 3_600_000_000 {
+        0..48 => words::span(us),
+        hours => format!("{} d {} h", grouped(hours / 24), hours % 24),
     }
 }
 
@@ -127,23 +155,26 @@ pub(super) fn steps(row: &Row, usual: &Row) -> Markup {
             li.extra[is_extra] { @if is_extra { "+ " } (step_name(name)) @if *is_repeated { strong { " (repeated)" } } }
         }
         @if names.len() > STEPS_MAX { li { (names.len() - STEPS_MAX) " more" } }
-        @if let Some(stop) = &row.stop { li.missing { "no " (step_name(&stop.expected)) } }
     } }
 }
 
 pub(super) fn share(beginning: &Beginning, row: &Row) -> String {
-    let percent = 100.0 * row.workflows.len() as f64 / beginning.total as f64;
-    if (1.0..=99.0).contains(&percent) || row.workflows.len() == beginning.total {
+    percent(row.workflows.len() as u64, beginning.total as u64)
+}
+
+pub(super) fn percent(part: u64, all: u64) -> String {
+    let percent = 100.0 * part as f64 / all as f64;
+    if (1.0..=99.0).contains(&percent) || part == all {
         format!("{percent:.0} %")
     } else {
         format!("{:.2} %", percent.clamp(0.01, 99.99))
     }
 }
 
-fn command(reached: &ReachedVariant) -> Markup {
+pub(super) fn command(replay: &str) -> Markup {
     html! { div.command-line {
-        code { (reached.replay) }
-        button type="button" data-copy=(reached.replay) data-what="Replay command" hidden { "Copy" }
+        code { (replay) }
+        button type="button" data-copy=(replay) data-what="Replay command" hidden { "Copy" }
     } }
 }
 

@@ -2,14 +2,14 @@
 
 use maud::{Markup, html};
 
-use super::elements::{Pages, share, state_chip, steps, title, why_stopped};
+use super::elements::{Pages, share, state_chip, steps, title, lasting};
 use crate::{
     ask::Ask,
     export,
     page::{PageContext, PageError, frame, parts, span},
     progress::step_name,
     site::{Kind, Reply},
-    words::{self, count, grouped},
+    words::{count, grouped},
     workflows::{Beginning, Campaigns, Census, Row, Simulated},
 };
 
@@ -26,7 +26,7 @@ struct Tab {
     has: fn(&Campaigns, &Beginning, &Row) -> bool,
 }
 
-const NEVER_SIMULATED: &str = "never-simulated";
+pub(super) const NEVER_SIMULATED: &str = "never-simulated";
 
 const TABS: [Tab; 5] = [
     Tab {
@@ -38,7 +38,7 @@ const TABS: [Tab; 5] = [
     Tab {
         parameter: "stuck",
         name: "Stuck",
-        explanation: "They stopped where nearly all others went on, or a handler or a timer has failed.",
+        explanation: "A handler or a timer has failed. A workflow that only stops is not noticed, unless it is declared.",
         has: |_, _, row| row.is_stuck(),
     },
     Tab {
@@ -81,29 +81,38 @@ pub(crate) fn show(context: &mut PageContext<'_>, campaigns: &Campaigns, ask: &A
     let listed: Vec<_> = census.rows().filter(|(beginning, row)| (tab.has)(campaigns, beginning, row)).collect();
     let (shown, other_pages) = pages.page_of(&["workflows"], &listed);
     let body = html! {
-        div.heading {
-            h1 { "Workflows" }
-            form.within method="get" action=(context.link(&["workflow"])) {
-                label for="key" { "What became of" }
-                input #key name="key" type="search" required spellcheck="false" placeholder=(example_key(&census));
-                button { "Find" }
-            }
-        }
+        (pages.heading(&example_key(&census)))
+        (guess(&census))
         (span::read(context, ask, &["workflows"], &census))
         (span::form(context, ask, "workflows"))
         @if asked.is_empty() { (stuck_cards(&pages, &census)) }
         (tabs(&pages, &census, asked))
         @if asked == NEVER_SIMULATED && campaigns.files.is_empty() {
-            p.empty { "No campaign is known. " code { "dacapo sim" } " writes " code { ".dacapo/variants.json" } ". Start the viewer in that directory, or with " code { "--variants FILE" } "." }
+            (Pages::no_campaign())
         } @else {
             p.faint { (tab.explanation) }
             @if shown.is_empty() { p.empty { "No such workflow began among these events." } }
         }
         @for rows in shown.chunk_by(|one, next| one.0.name == next.0.name) { (table(&pages, rows)) }
         (other_pages)
-        @if !campaigns.files.is_empty() { p.faint { "Compared with " (count(campaigns.seeds, "seed", "seeds")) " of " code { (campaigns.files.join(", ")) } "." } }
+        @if !campaigns.files.is_empty() { (pages.compared_with()) }
     };
     Ok(Reply::page(frame::of_list(context, frame::WORKFLOWS, "Workflows", &body)))
+}
+
+/// Says that the grouping is a guess, and drafts a declaration from the commonest variant.
+fn guess(census: &Census) -> Markup {
+    let usual = census.beginnings.first().map(|beginning| beginning.usual().example());
+    let [begins, ends] = usual.map_or(["Placed", "Shipped"], |it| [it.first(), it.last()].map(|event| event.event_type.as_str()));
+    let lines = format!("bus:workflow(\"order\", {{\n  begins = {begins:?},\n  ends = {{ {ends:?} }},\n  within = 3600, -- seconds\n}})");
+    html! { div.card #guess {
+        h3 { "This grouping is a guess" }
+        p {
+            "It goes by causes, correlations and keys, so counts may be wrong, and a workflow that stops is not noticed. Write lines like these into "
+            code { "invariants.lua" } ", and start the viewer in that directory, or with " code { "--invariants FILE" } ":"
+        }
+        pre { (lines) }
+    } }
 }
 
 fn example_key(census: &Census) -> String {
@@ -130,9 +139,9 @@ fn stuck_cards(pages: &Pages<'_>, census: &Census) -> Markup {
     html! { div.cards { @for (_, row) in census.rows().filter(|(_, row)| row.is_stuck()).take(CARDS_MAX) { div.card.bad {
         h3 {
             (count(row.workflows.len() as u64, "workflow is", "workflows are")) " stuck: "
-            a href=(pages.variant_link(row)) { (title(row.example(), row.stop.as_ref())) }
+            a href=(pages.variant_link(row)) { (title(row.example())) }
         }
-        p { @match &row.stop { Some(stop) => (why_stopped(stop)), None => (state_chip(row.progress, None)) } }
+        p { (state_chip(row.progress)) }
         (examples(pages, row))
     } } } }
 }
@@ -168,7 +177,7 @@ fn table_row(pages: &Pages<'_>, beginning: &Beginning, row: &Row) -> Markup {
     let (median_us, longest_us) = row.durations_us();
     html! { tr data-p=(row.example().first().position) {
         td.what {
-            a.event href=(link) { (title(row.example(), row.stop.as_ref())) } " " (state_chip(row.progress, row.stop.as_ref()))
+            a.event href=(link) { (title(row.example())) } " " (state_chip(row.progress))
             @if beginning.is_rare(row) { " " span.chip { "rare" } }
             @else if std::ptr::eq(row, usual) && beginning.rows.len() > 1 { " " span.chip { "usual" } }
             (steps(row, usual))
@@ -176,8 +185,8 @@ fn table_row(pages: &Pages<'_>, beginning: &Beginning, row: &Row) -> Markup {
         }
         td.number.mono data-label="workflows" { (grouped(row.workflows.len() as u64)) }
         td.number.mono data-label="share" { (share(beginning, row)) (parts::bar(row.workflows.len() as u64, beginning.total as u64)) }
-        td.number.mono data-label="median" { (words::span(median_us)) }
-        td.number.mono data-label="longest" { (words::span(longest_us)) }
+        td.number.mono data-label="median" { (lasting(median_us)) }
+        td.number.mono data-label="longest" { (lasting(longest_us)) }
         @match pages.campaigns.judge(row.example()) {
             Simulated::Unknown => {}
             Simulated::Reached(reached) => td { a.chip.good href=(link) { "reached: seed " (reached.seed) } },

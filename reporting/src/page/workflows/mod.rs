@@ -1,6 +1,7 @@
-//! The pages of workflows: all variants, one variant, and one workflow.
+//! The pages of workflows: all variants, one variant, and one workflow. Only those in `declared` do not guess.
 
 mod beside;
+pub(crate) mod declared;
 mod elements;
 pub(crate) mod list;
 pub(crate) mod one;

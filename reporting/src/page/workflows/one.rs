@@ -7,7 +7,7 @@ use maud::{Markup, html};
 
 use super::{
     beside,
-    elements::{Pages, share, state_chip, title, why_stopped},
+    elements::{Pages, share, state_chip, title, lasting},
 };
 use crate::{
     ask::Ask,
@@ -15,8 +15,8 @@ use crate::{
     page::{PageContext, PageError, event, frame, parts, personal, span, state, summary::summary},
     progress::{self, Progress, step_name},
     repeats,
-    words::{self, count, grouped},
-    workflows::{Campaigns, Census, Stop, Workflow},
+    words::{count, grouped},
+    workflows::{Campaigns, Census, Workflow},
 };
 
 /// Lines that are shown at each end of a long workflow.
@@ -66,6 +66,7 @@ pub(crate) fn show(
     let body = html! {
         (pages.crumbs("One workflow"))
         h1 { (workflow.key) }
+        p.faint { "No declared workflow has these events, so their grouping is a guess." }
         @if workflow.is_partial || workflow.has_more { p.alert { "Only a part of this workflow was read. The pages of its key and its correlations have the rest." } }
         div.cards {
             (verdict(&pages, &census, workflow, &outcomes))
@@ -84,15 +85,12 @@ pub(crate) fn show(
 }
 
 fn verdict(pages: &Pages<'_>, census: &Census, workflow: &Workflow, outcomes: &Outcomes) -> Markup {
-    let (stop, progress) = (census.stop_of(workflow), workflow.progress());
-    let is_stuck = stop.is_some() || progress.has_failed();
-    let alike = census.rows().find(|(_, row)| row.is_like(workflow) && row.stop.is_some() == stop.is_some());
+    let progress = workflow.progress();
+    let is_stuck = progress.has_failed();
+    let alike = census.rows().find(|(_, row)| row.is_like(workflow));
     html! { div.card.bad[is_stuck].warn[!is_stuck && progress != Progress::Completed] #verdict {
-        p.answer { (title(workflow, stop.as_ref())) " " (state_chip(progress, stop.as_ref())) }
-        @if let Some(stop) = &stop {
-            (expected_service(workflow, stop, outcomes))
-            p { (why_stopped(stop)) }
-        } @else if let Some(obstacle) = &workflow.obstacle {
+        p.answer { (title(workflow)) " " (state_chip(progress)) }
+        @if let Some(obstacle) = &workflow.obstacle {
             p { (state::obstacle(obstacle)) }
             @for handling in outcomes.of(obstacle.event.position) {
                 @if let State::Parked { reason, .. } = &handling.state { p { bdi { (reason) } } }
@@ -104,19 +102,6 @@ fn verdict(pages: &Pages<'_>, census: &Census, workflow: &Workflow, outcomes: &O
                 a href=(pages.variant_link(row)) { (count(row.workflows.len() as u64, "workflow", "workflows")) } " went this way (" (share(beginning, row)) ")."
             }
         }
-    } }
-}
-
-/// Who usually takes the next step, and whether it has handled the last one.
-fn expected_service(workflow: &Workflow, stop: &Stop, outcomes: &Outcomes) -> Markup {
-    let Some(event) = stop.event_in(workflow) else { return html! {} };
-    let service = stop.expected_from.as_str();
-    let handling = outcomes.of(event.position).iter().find(|handling| handling.service.as_str() == service);
-    html! { p {
-        "The next step usually comes from " strong { (service) }
-        @if stop.awaits_request { ", with a further request" }
-        @else if handling.and_then(emitted) == Some(0) { ", which has completed that event and " strong { "emitted nothing" } }
-        "."
     } }
 }
 
@@ -167,17 +152,19 @@ fn step(context: &PageContext<'_>, workflow: &Workflow, index: usize, outcomes: 
     let event = &workflow.events[index];
     html! { tr data-p=(event.position) {
         td.what { a.event href=(context.event(event)) { (step_name(&workflow.steps[index].name)) } (personal::chip(event)) " " (data(context, event)) }
-        td.number.mono data-label="after" { (words::span(event.time.0.saturating_sub(workflow.first().time.0))) }
+        td.number.mono data-label="after" { (lasting(workflow.offset_us(event))) }
         td.nowrap { (parts::key(context, &event.key)) }
         td.nowrap { (parts::service(context, event.source.as_str())) }
-        td { @for handling in outcomes.of(event.position) {
-            @match emitted(handling) {
-                Some(0) => { span.chip { (handling.service) " emitted nothing" } " " }
-                Some(number) => { span.chip.good { (handling.service) " emitted " (number) } " " }
-                None => (parts::outcome_chips(std::slice::from_ref(handling))),
-            }
-        } }
+        td { (handlings(outcomes.of(event.position))) }
     } }
+}
+
+pub(super) fn handlings(all: &[Handling]) -> Markup {
+    html! { @for handling in all { @match emitted(handling) {
+        Some(0) => { span.chip { (handling.service) " emitted nothing" } " " }
+        Some(number) => { span.chip.good { (handling.service) " emitted " (number) } " " }
+        None => (parts::outcome_chips(std::slice::from_ref(handling))),
+    } } }
 }
 
 fn data(context: &PageContext<'_>, event: &Event) -> Markup {

@@ -2,11 +2,11 @@
 
 use maud::{Markup, html};
 
-use super::elements::{Pages, share, state_chip, steps, title, why_stopped};
+use super::elements::{Pages, share, state_chip, steps, title, lasting};
 use crate::{
     ask::Ask,
     page::{PageContext, PageError, frame, parts, span, state, summary::summary},
-    words::{self, grouped},
+    words::{grouped},
     workflows::{Beginning, Campaigns, Census, Row},
 };
 
@@ -21,10 +21,10 @@ pub(crate) fn show(
     let census = Census::of(context.log, &context.standing, span, None)?;
     let pages = Pages { context, ask, campaigns };
     let found = census.rows().find(|(_, row)| row.id() == id);
-    let title = found.map_or_else(|| "Variant".to_owned(), |(_, row)| title(row.example(), row.stop.as_ref()));
+    let title = found.map_or_else(|| "Variant".to_owned(), |(_, row)| title(row.example()));
     let body = html! {
         (pages.crumbs("Variant"))
-        h1 { (title) @if let Some((_, row)) = found { " " (state_chip(row.progress, row.stop.as_ref())) } }
+        h1 { (title) @if let Some((_, row)) = found { " " (state_chip(row.progress)) } }
         (span::read(context, ask, &["variant", id], &census))
         @match found {
             Some((beginning, row)) => { (facts(&pages, beginning, row)) (examples(&pages, beginning, row)) }
@@ -41,11 +41,10 @@ fn facts(pages: &Pages<'_>, beginning: &Beginning, row: &Row) -> Markup {
         dl.figures {
             (parts::figure("Workflows", &format!("{} of {}", grouped(row.workflows.len() as u64), grouped(beginning.total as u64))))
             (parts::figure("Share", &share(beginning, row)))
-            (parts::figure("Median", &words::span(median_us)))
-            (parts::figure("Longest", &words::span(longest_us)))
+            (parts::figure("Median", &lasting(median_us)))
+            (parts::figure("Longest", &lasting(longest_us)))
         }
         div.cards {
-            @if let Some(stop) = &row.stop { div.card.bad { h3 { "They stopped where nearly all others went on" } p { (why_stopped(stop)) } } }
             (pages.simulation_card(row.example()))
         }
     }
@@ -69,7 +68,7 @@ fn examples(pages: &Pages<'_>, beginning: &Beginning, row: &Row) -> Markup {
                 td.what { bdi.data { (summary(pages.context.declared, workflow.first())) } }
                 @if let Some(obstacle) = &workflow.obstacle { td.state { (state::obstacle(obstacle)) } }
                 td.mono.nowrap data-label="since" { (parts::time(workflow.since())) }
-                td.number.mono data-label="took" { (words::span(workflow.duration_us())) }
+                td.number.mono data-label="took" { (lasting(workflow.duration_us())) }
                 @if is_unusual { td.nowrap { a href={ (pages.workflow_link(workflow)) "#usual" } { "beside the usual" } } }
             } } }
         } }

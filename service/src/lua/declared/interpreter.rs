@@ -122,7 +122,7 @@ impl Interpreter {
         let Self { vm, fields, .. } = self;
         let Declared { name, by, .. } = &vm.registered.declared[place];
         let by = by.as_ref().expect("it is asked only if it has `by`");
-        let returned = call(vm, by, event.time, |lua| {
+        let returned = call(vm, by, event.happened, |lua| {
             fields.of(name, &by.line).event(lua, event.in_script(shown))?.into_lua_multi(lua)
         })?;
         let ids = match returned.into_iter().next() {
@@ -138,7 +138,7 @@ impl Interpreter {
         let declared = &vm.registered.declared[place];
         let handler = &declared.functions().expect("it is a fold").on[&event.event_type];
         let mut table = LuaValue::Nil;
-        let returned = call(vm, handler, event.time, |lua| {
+        let returned = call(vm, handler, event.happened, |lua| {
             table = fields.of(&declared.name, STATE).state(lua, state)?;
             let event = fields.of(&declared.name, &handler.line).event(lua, event.in_script(shown))?;
             (&table, event, id).into_lua_multi(lua)
@@ -163,6 +163,7 @@ impl Interpreter {
 
 fn shown(event: &Observed<'_>) -> Value {
     let mut shown = crate::lua::calls::told(event);
+    shown["timestamp"] = (event.happened.0 / 1_000).into();
     if let Some(call) = &event.call {
         shown["call"] = json!({
             "to": call.to, "method": call.method, "path": call.path, "idempotency_key": call.idempotency_key,

@@ -3,6 +3,7 @@
 //! | module | content |
 //! |---|---|
 //! | `interpreter` | calls the declared functions |
+//! | `real_log` | what `dacapo check` takes of a script |
 //! | `audit` | what is known of a script before any run; watches the functions that are no tables |
 //! | `fields` | the fields that were read and absent |
 //! | `variables` | the variables that functions share |
@@ -11,6 +12,7 @@
 mod audit;
 mod fields;
 mod interpreter;
+mod real_log;
 #[cfg(test)]
 mod tests;
 mod variables;

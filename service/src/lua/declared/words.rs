@@ -66,6 +66,17 @@ impl Words {
         self.counts.contains_key(word)
     }
 
+    /// Whether the script may load this file. A `require` of a computed name may load any.
+    pub(super) fn may_require(&self, file: &str) -> bool {
+        let is_computed = |window: &[(usize, Token)]| match window {
+            [(_, Token::Name(word)), after @ ..] if word == "require" => {
+                !matches!(after, [(_, Token::Text(_)), ..] | [_, (_, Token::Text(_)), (_, Token::Sign(""))])
+            }
+            _ => false,
+        };
+        self.files.contains_key(file) || self.files.values().any(|tokens| tokens.windows(4).any(is_computed))
+    }
+
     /// Whether a function may make a global of this name.
     pub(super) fn may_be_global(&self, name: &str) -> bool {
         self.targets.contains(name) && !self.locals.contains(name)

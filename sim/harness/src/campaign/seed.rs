@@ -18,7 +18,7 @@ use crate::{
     Harm, Plan, PlanError, Profile, RunOptions, Runner, Tester,
     report::Telling,
     workflows::{
-        CommonBaselines,
+        CommonBaselines, WorkflowSummary,
         frozen_comparison::WorkflowJudge,
         variants::{PassedRun, recording},
     },
@@ -75,6 +75,8 @@ impl SeedRuns<'_> {
         run.result = run.result.watched_by(self.tester);
         let result = &mut run.result;
         result.tested.changed_keys.excuse_for(plan, self.examination.accepted);
+        let declared = WorkflowSummary::of_declared(result, plan);
+        result.tested.workflows.add(&declared);
         if plan.has_trial() {
             return Ok(run);
         }
@@ -144,6 +146,7 @@ impl SeedRuns<'_> {
         result.tested.count_runs(Purpose::AsIfStrict, 1);
         result.tested.add_called(&self.tester.take());
         result.tested.invariants.add_reach(&tried.marks.invariants.coverage);
+        result.tested.workflows.add(&WorkflowSummary::of_declared(&tried, &plan));
         result.warn_of(tried, &plan, repeat);
         Ok(passed)
     }

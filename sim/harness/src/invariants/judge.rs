@@ -22,6 +22,7 @@ use crate::{
     engine::panics,
     intern,
     mistake::MISTAKE,
+    workflows::declared::{DeclaredVariant, RunPaths},
 };
 
 const MESSAGE_CHARS_MAX: usize = 400;
@@ -59,6 +60,7 @@ pub(crate) struct Breach {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Judgement {
     pub(crate) coverage: Coverage,
+    pub(crate) variants: BTreeMap<DeclaredVariant, u64>,
     /// The breach that is the run's violation, if one is.
     pub(crate) first: Option<Breach>,
     /// The other violations, each of another kind.
@@ -86,6 +88,7 @@ pub(crate) struct RunJudge {
     passed_over: Vec<PassedOver>,
     /// The events of each declaration and id.
     trails: BTreeMap<(usize, String), Vec<Position>>,
+    paths: RunPaths,
     folded: usize,
     /// The store held the log up to here when the run began.
     past: Position,
@@ -105,6 +108,7 @@ impl RunJudge {
             memory: InMemory::default(),
             passed_over,
             trails: BTreeMap::new(),
+            paths: RunPaths::default(),
             folded: 0,
             past: Position::ZERO,
             types: BTreeSet::new(),
@@ -125,7 +129,7 @@ impl RunJudge {
             }
             What::LogReplaced { .. } => {
                 self.evaluator = Evaluator::new(self.evaluator.declarations().clone());
-                (self.memory, self.trails, self.folded) = Default::default();
+                (self.memory, self.trails, self.paths, self.folded) = Default::default();
                 underway::repeating(|| self.fold(log, None))
             }
             What::Found { .. } if known.replacements() == 0 => {
@@ -173,6 +177,7 @@ impl RunJudge {
             self.folded += 1;
             let name = event.event_type.as_str();
             let notices = panics::unwatched(|| self.evaluator.observe(&mut self.memory, event));
+            self.paths.observe(self.evaluator.declarations().list(), &self.memory, event, &notices, step);
             if !self.types.contains(name) {
                 self.types.insert(name.to_owned());
             }
@@ -208,6 +213,7 @@ impl RunJudge {
         let (property, sentence) = words(declaration);
         let line = line.unwrap_or_else(|| declaration.line.clone());
         let violation = Violation { property, sentence, step, message, steps };
+        self.paths.accuse(&id, property);
         self.breaches.push(Breach { violation, declaration: place, id, line, events });
     }
 
@@ -249,6 +255,7 @@ impl RunJudge {
             });
         }
         reading.add(&declarations.reading(&self.calls));
+        let variants = self.paths.count(declarations.list(), violation.as_deref());
 
         let mut kinds = BTreeSet::new();
         self.breaches
@@ -257,7 +264,7 @@ impl RunJudge {
         let first = breaches.next_if(|it| violation.as_deref().is_none_or(|other| comes_first(&it.violation, other)));
         let displaced = first.as_ref().and_then(|first| violation.replace(Box::new(first.violation.clone())));
         let others = displaced.map(|it| *it).into_iter().chain(breaches.map(|it| it.violation)).collect();
-        Judgement { coverage: Coverage::of_run(self.rows, self.types, reading), first, others }
+        Judgement { coverage: Coverage::of_run(self.rows, self.types, reading), variants, first, others }
     }
 }
 

@@ -36,10 +36,10 @@ pub(super) fn conclude(check: &Check<'_>, tally: &Tally) {
     }
     // One seed is mostly the replay of a variant in this very file.
     if tally.seeds > 1 {
-        let written = teller.variants(summary, tally.seeds).and_then(|variants| {
+        let written = teller.variants_file(summary, tally.seeds).and_then(|variants| {
             let Some(variants) = variants else { return Ok(()) };
             fs::create_dir_all(&directory)?;
-            fs::write(directory.join(ReachedVariants::FILE), variants.to_json())
+            fs::write(directory.join(ReachedVariants::FILE), variants)
         });
         if let Err(error) = written {
             tell(&format!("cannot save the variants in {}: {error}", directory.display()));

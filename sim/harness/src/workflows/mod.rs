@@ -1,5 +1,6 @@
 //! The workflows of a campaign: their variants, and where `ends_as_in_baseline` is called, their comparison with baselines.
 
+pub(crate) mod declared;
 pub(crate) mod frozen_comparison;
 mod summary;
 mod telling;

@@ -8,8 +8,11 @@ use dacapo_core::{readable::readable, workflow::Variant};
 use dacapo_picture::words::count;
 use serde::{Deserialize, Serialize};
 
-use super::PROPERTY;
-use crate::{acceptance::Acceptance, campaign::policy::Needs, engine::Engine, plan::Plan, tested::Warning};
+use super::{PROPERTY, declared::DeclaredVariant};
+use crate::{acceptance::Acceptance, campaign::{policy::Needs, result::SeedResult}, engine::Engine, plan::Plan, tested::Warning};
+
+/// Further paths of declared workflows are not kept. Those that have broken an invariant have twice the room.
+const DECLARED_MAX: usize = 10_000;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -22,6 +25,9 @@ pub struct WorkflowSummary {
     pub(super) with_compared_reads: u64,
     /// Sorted.
     pub(super) variants: Vec<(Variant, Reach)>,
+    /// Sorted; each with its number of cases, and its first run.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) declared: Vec<(DeclaredVariant, u64, Origin)>,
     /// What only the second runs of seeds have shown, by what differs.
     pub(super) found: BTreeMap<String, Found>,
     accepted: Vec<(Acceptance, u64)>,
@@ -102,7 +108,8 @@ impl WorkflowSummary {
 
     /// Keeps only the variants. The journals of 0.5.0 have comparisons that nobody has asked for.
     pub fn forget_comparison(&mut self) {
-        *self = Self { variants: std::mem::take(&mut self.variants), ..Self::default() };
+        let Self { variants, declared, .. } = std::mem::take(self);
+*self = Self { variants, declared, ..Self::default() };
     }
 
     pub fn has_findings(&self) -> bool {
@@ -132,6 +139,9 @@ impl WorkflowSummary {
         for (variant, reach) in &other.variants {
             self.add_reach(variant, reach.clone());
         }
+        for (variant, count, origin) in &other.declared {
+ self.add_declared(variant, *count, origin);
+}
         for (what, more) in &other.found {
             let sum = self.found.entry(what.clone()).or_insert_with(|| Found { times: 0, seeds: 0, ..more.clone() });
             sum.times += more.times;
@@ -139,6 +149,25 @@ impl WorkflowSummary {
         }
         for (acceptance, times) in &other.accepted {
             self.add_accepted(acceptance, *times);
+        }
+    }
+
+    /// The paths of the declared workflows in a run. What is accepted has not failed the campaign.
+    pub(crate) fn of_declared(run: &SeedResult, plan: &Plan) -> Self {
+        let (mut summary, origin) = (Self::default(), Origin::of(plan, run.engine));
+        for (variant, count) in &run.marks.invariants.variants {
+            let broken = variant.broken.clone().filter(|_| run.violated().is_some());
+            summary.add_declared(&DeclaredVariant { broken, ..variant.clone() }, *count, &origin);
+        }
+        summary
+    }
+
+    fn add_declared(&mut self, variant: &DeclaredVariant, count: u64, origin: &Origin) {
+        let room = if variant.broken.is_some() { 2 * DECLARED_MAX } else { DECLARED_MAX };
+        match self.declared.binary_search_by(|(known, ..)| known.cmp(variant)) {
+            Ok(index) => self.declared[index].1 += count,
+            Err(index) if self.declared.len() < room => self.declared.insert(index, (variant.clone(), count, origin.clone())),
+            Err(_) => {}
         }
     }
 

@@ -12,8 +12,10 @@ use dacapo_core::{
     hooks::Clock,
     workflow::{ReachedVariant, ReachedVariants},
 };
+use dacapo_service::invariants::SimulatedPath;
+use serde::Serialize;
 
-use super::summary::{Origin, WorkflowSummary};
+use super::{declared::DeclaredVariant, summary::{Origin, WorkflowSummary}};
 use crate::{acceptance::Acceptance, engine::Engine, plan::Plan};
 
 /// What `dacapo sim` and a test do in different ways.
@@ -35,8 +37,30 @@ pub struct Teller<'a> {
     pub jobs: usize,
 }
 
+#[derive(Serialize)]
+struct VariantsFile {
+    #[serde(flatten)]
+    guessed: ReachedVariants,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    declared: Vec<SimulatedPath>,
+}
+
 impl Teller<'_> {
-    /// The file of variants; none if there are none. Saves the plans of those that only baselines have.
+    /// The text of `variants.json`; none if there are no variants.
+    pub fn variants_file(&self, summary: &WorkflowSummary, seeds: u64) -> io::Result<Option<String>> {
+        let mut declared = Vec::new();
+        for (DeclaredVariant { workflow, path, broken }, count, origin) in summary.declared.iter().cloned() {
+            let (seed, replay) = (origin.seed, (self.replay_seed)(&origin));
+            declared.push(SimulatedPath { workflow, path, broken, count, seed, replay });
+        }
+        let guessed = match self.variants(summary, seeds)? {
+            None if declared.is_empty() => return Ok(None),
+            guessed => guessed.unwrap_or_else(|| ReachedVariants::new(seeds, Vec::new())),
+        };
+        Ok(Some(serde_json::to_string_pretty(&VariantsFile { guessed, declared })? + "\n"))
+    }
+
+    /// The variants of guessed workflows; none if there are none. Saves the plans of those that only baselines have.
     pub fn variants(&self, summary: &WorkflowSummary, seeds: u64) -> io::Result<Option<ReachedVariants>> {
         let mut variants = Vec::new();
         for (variant, reach) in &summary.variants {

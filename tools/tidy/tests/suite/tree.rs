@@ -25,7 +25,8 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
     ("reporting/picture", &["core"]),
     ("sim/harness", &["core", "sim/disk", "reporting/picture", "service", "properties"]),
     ("sim", &["core", "sim/disk", "service", "backends", "properties", "sim/harness"]),
-    ("reporting", &["core", "reporting/picture", "backends"]),
+    ("check", &["core", "reporting/picture", "service", "backends"]),
+    ("reporting", &["core", "reporting/picture", "service", "backends", "check"]),
     ("bank/web", &["core", "service", "backends", "properties", "bank", "reporting"]),
     (
         "cli",
@@ -42,6 +43,7 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
             "reporting",
             "bank/web",
             "bridge",
+            "check",
         ],
     ),
     ("benches", &["core", "service", "backends", "properties", "bank", "sim"]),

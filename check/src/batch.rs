@@ -1,0 +1,268 @@
+//! Folds some events into the cache. Only the ids that they touch are in memory.
+//!
+//! The first mistake of a declaration stops it, since its states are wrong from there on. The others go on.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use dacapo_backends::clock::SystemClock;
+use dacapo_core::{
+    Event, EventId, Timestamp, WallTime,
+    digest::{checksum, digest_of},
+    hooks::Clock as _,
+    unordered::Unordered,
+};
+use dacapo_picture::words::clipped;
+use dacapo_service::invariants::{Case, Entry, Evaluator, Memory, Notice, Objection, OpenCall, happened};
+use rusqlite::Connection;
+
+use crate::{
+    Dossier, Error, Record, Rules, State,
+    cache::{self, Head, execute},
+    dossier::{Violation, standing_of_ended},
+};
+
+const MESSAGE_CHARS_MAX: usize = 400;
+
+/// So many types of the log are kept for hints, besides those that are declared.
+const TYPES_MAX: usize = 2_000;
+
+pub(crate) struct Batch<'a> {
+    pub(crate) head: Head,
+    cache: &'a Connection,
+    rules: &'a Rules,
+    /// The dossiers in the order of their first use. Their rows in the indexes are taken out until they are saved.
+    dossiers: Vec<(String, Dossier)>,
+    places: Unordered<String, usize>,
+    /// None stands for a call that has had its response.
+    calls: BTreeMap<EventId, Option<OpenCall>>,
+    has_stored_calls: bool,
+    stored_paths: BTreeSet<i64>,
+    /// The evaluator cannot take an error, so the first one waits here.
+    failure: Option<Error>,
+    clock: SystemClock,
+    /// The declaration that is running, and since when.
+    turn: Option<(usize, Timestamp)>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Change {
+    Add,
+    Remove,
+}
+
+impl<'a> Batch<'a> {
+    pub(crate) fn new(cache: &'a Connection, rules: &'a Rules, head: Head) -> Result<Self, Error> {
+        let has_stored_calls = cache.prepare_cached("SELECT 1 FROM calls")?.exists([])?;
+        let (dossiers, places, calls, stored_paths, failure, clock, turn) = Default::default();
+        Ok(Self { head, cache, rules, dossiers, places, calls, has_stored_calls, stored_paths, failure, clock, turn })
+    }
+
+    /// Folds the events of one commit, or a part of them.
+    pub(crate) fn fold(&mut self, evaluator: &mut Evaluator, events: &[impl AsRef<Event>]) -> Result<(), Error> {
+        for event in events.iter().map(AsRef::as_ref) {
+            // An import brings the events of years in one commit.
+            let times = (happened(event), event.time);
+            if times != (self.head.happened, self.head.accepted_at) {
+                self.settle(evaluator);
+            }
+            (self.head.position, (self.head.happened, self.head.accepted_at)) = (event.position, times);
+            self.observe(evaluator, event)?;
+        }
+        if let Some(last) = events.last() {
+            self.head.checksum = checksum(last.as_ref());
+        }
+        Ok(())
+    }
+
+    pub(crate) fn save(mut self, evaluator: &mut Evaluator) -> Result<Head, Error> {
+        self.settle(evaluator);
+        self.failure.take().map_or(Ok(()), Err)?;
+        for (id, dossier) in std::mem::take(&mut self.dossiers) {
+            self.index(&id, &dossier, Change::Add)?;
+            let sql = "INSERT INTO dossiers VALUES (?1, ?2) ON CONFLICT (id) DO UPDATE SET json = ?2";
+            execute(self.cache, sql, (id, serde_json::to_string(&dossier)?))?;
+        }
+        for (request, call) in &self.calls {
+            let request = request.as_str();
+            match call {
+                Some(call) => execute(self.cache, "REPLACE INTO calls VALUES (?, ?)", (request, serde_json::to_string(call)?))?,
+                None => execute(self.cache, "DELETE FROM calls WHERE request = ?", [request])?,
+            }
+        }
+        self.head.reading.add(&self.rules.reading());
+        self.head.write(self.cache)?;
+        Ok(self.head)
+    }
+
+    fn observe(&mut self, evaluator: &mut Evaluator, event: &Event) -> Result<(), Error> {
+        let notices = evaluator.observe(self, event);
+        self.pass_turn(None);
+        if self.head.types.len() < TYPES_MAX {
+            self.head.types.insert(event.event_type.clone());
+        }
+        let rules = self.rules;
+        for Notice { declaration, id, .. } in &notices {
+            self.head.tallies[*declaration].types.insert(event.event_type.clone());
+            let record = self.record(*declaration, id);
+            record.note_event(event.position);
+            let Some(steps) = rules.list()[*declaration].steps() else { continue };
+            for ended in record.cases.take(steps, &record.entry, event) {
+                self.index_case(*declaration, id, &ended, standing_of_ended(&ended), Change::Add)?;
+            }
+        }
+        for Notice { declaration, id, objection, .. } in notices {
+            match objection {
+                Some(mistake) if mistake.is_mistake => self.stop(declaration, &id, &mistake),
+                Some(violation) => self.accuse(declaration, &id, violation, event),
+                None => {}
+            }
+        }
+        Ok(())
+    }
+
+    fn settle(&mut self, evaluator: &mut Evaluator) {
+        let mistakes = evaluator.settle(self);
+        self.pass_turn(None);
+        for Notice { declaration, id, objection, .. } in mistakes {
+            if let Some(mistake) = objection {
+                self.stop(declaration, &id, &mistake);
+            }
+        }
+    }
+
+    fn stop(&mut self, declaration: usize, id: &str, mistake: &Objection) {
+        let line = mistake.line.as_ref().unwrap_or(&self.rules.list()[declaration].line);
+        let (message, position) = (clipped(&mistake.message, MESSAGE_CHARS_MAX), self.head.position);
+        self.head.tallies[declaration].mistake.get_or_insert(format!("{line}: {message} (for {id}, at position {position})"));
+    }
+
+    fn accuse(&mut self, declaration: usize, id: &str, Objection { message, line, .. }: Objection, event: &Event) {
+        let (is_accepted, time) = (self.rules.accepts_violation(declaration, event), self.head.happened);
+        let record = self.record(declaration, id);
+        if is_accepted {
+            record.has_accepted_violation = true;
+            return;
+        }
+        if record.violation.is_none() {
+            let (message, trail) = (clipped(&message, MESSAGE_CHARS_MAX), record.trail.clone());
+            record.violation = Some(Violation { message, line, time, position: event.position, trail });
+        }
+        for record in self.dossier(id).records.values_mut() {
+            record.cases.mark_violated();
+        }
+    }
+
+    fn record(&mut self, declaration: usize, id: &str) -> &mut Record {
+        self.dossier(id).records.entry(declaration).or_default()
+    }
+
+    fn dossier(&mut self, id: &str) -> &mut Dossier {
+        let place = self.places.get(id).copied().unwrap_or(self.dossiers.len());
+        if place == self.dossiers.len() {
+            // The disk's time is not that of a declaration.
+            let running = self.pass_turn(None);
+            let loaded = self.load(id);
+            let dossier = self.or_fail(loaded);
+            self.dossiers.push((id.to_owned(), dossier));
+            self.places.insert(id.to_owned(), place);
+            self.pass_turn(running);
+        }
+        &mut self.dossiers[place].1
+    }
+
+    fn load(&mut self, id: &str) -> Result<Dossier, Error> {
+        let dossier = Dossier::read(self.cache, id)?.unwrap_or_default();
+        self.index(id, &dossier, Change::Remove)?;
+        Ok(dossier)
+    }
+
+    fn or_fail<T: Default>(&mut self, result: Result<T, Error>) -> T {
+        result.unwrap_or_else(|error| {
+            self.failure.get_or_insert(error);
+            T::default()
+        })
+    }
+
+    /// Adds a dossier to the sums and indexes, or takes it out.
+    fn index(&mut self, id: &str, dossier: &Dossier, change: Change) -> Result<(), Error> {
+        for (&declaration, record) in &dossier.records {
+            let (state, since) = record.standing(self.rules, declaration);
+            let tally = &mut self.head.tallies[declaration];
+            for (sum, counts) in [
+                (&mut tally.ids, state != State::Forgotten),
+                (&mut tally.forgotten, state == State::Forgotten),
+                (&mut tally.accepted, state == State::Accepted),
+                (&mut tally.late, record.entry.is_late),
+            ] {
+                *sum = if change == Change::Add { *sum + u64::from(counts) } else { *sum - u64::from(counts) };
+            }
+            if state <= State::Open {
+                let position = record.violation.as_ref().map_or(record.entry.position, |it| it.position);
+                let sql = match change {
+                    Change::Add => "INSERT INTO problems VALUES (?, ?, ?, ?, ?)",
+                    Change::Remove => "DELETE FROM problems WHERE (declaration, state, since, position, id) = (?, ?, ?, ?, ?)",
+                };
+                execute(self.cache, sql, (declaration as i64, state.stored(), since.0 as i64, position.0 as i64, id))?;
+            }
+            for (index, case) in record.cases.list().iter().enumerate() {
+                self.index_case(declaration, id, case, record.standing_of_case(self.rules, declaration, index), change)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn index_case(&mut self, declaration: usize, id: &str, case: &Case, (state, since): (State, WallTime), change: Change) -> Result<(), Error> {
+        let (declaration, path, first) = (declaration as i64, digest_of(0, &case.path) as i64, case.first.0 as i64);
+        if change == Change::Remove {
+            let sql = "DELETE FROM cases WHERE (declaration, state, path, first, id) = (?, ?, ?, ?, ?)";
+            return execute(self.cache, sql, (declaration, state.stored(), path, first, id));
+        }
+        if self.stored_paths.insert(path) {
+            execute(self.cache, "INSERT OR IGNORE INTO paths VALUES (?, ?)", (path, serde_json::to_string(&case.path)?))?;
+        }
+        let [began, duration, since] = [case.began.0, case.time.0.saturating_sub(case.began.0), since.0].map(|us| us as i64);
+        let row = (declaration, state.stored(), path, first, id, began, duration, since);
+        execute(self.cache, "INSERT INTO cases VALUES (?, ?, ?, ?, ?, ?, ?, ?)", row)
+    }
+
+    /// Charges the running declaration with its time, and returns it.
+    fn pass_turn(&mut self, next: Option<usize>) -> Option<usize> {
+        if self.turn.is_none() && next.is_none() {
+            return None;
+        }
+        let now = self.clock.now().monotonic;
+        let (running, since) = std::mem::replace(&mut self.turn, next.map(|next| (next, now)))?;
+        self.head.tallies[running].spent_us += now.since(since).as_micros() as u64;
+        Some(running)
+    }
+}
+
+impl Memory for Batch<'_> {
+    fn entry(&mut self, declaration: usize, id: &str) -> &mut Entry {
+        &mut self.record(declaration, id).entry
+    }
+
+    fn put_call(&mut self, request: &EventId, call: OpenCall) {
+        self.calls.insert(request.clone(), Some(call));
+    }
+
+    fn take_call(&mut self, request: &EventId) -> Option<OpenCall> {
+        if let Some(known) = self.calls.get_mut(request) {
+            return known.take();
+        }
+        if !self.has_stored_calls {
+            return None;
+        }
+        let stored = cache::json(self.cache, "SELECT json FROM calls WHERE request = ?", [request.as_str()]);
+        let call = self.or_fail(stored)?;
+        self.calls.insert(request.clone(), None);
+        Some(call)
+    }
+
+    fn gives_turn(&mut self, declaration: usize) -> bool {
+        let is_judging = self.head.tallies[declaration].mistake.is_none();
+        self.head.tallies[declaration].turns += u64::from(is_judging);
+        self.pass_turn(is_judging.then_some(declaration));
+        is_judging
+    }
+}

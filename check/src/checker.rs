@@ -1,0 +1,202 @@
+//! Brings a cache up to date with its log, a batch at a time.
+//!
+//! * The fold begins again if the rules have changed, if the log no longer has the last folded event, or after a forgetting.
+//! * A batch ends between two commits, unless one of them alone is too long. The events of a commit have the same time.
+//! * Nothing is known of the time after the last read. So an id gets stuck only as of that moment, however long the log is away.
+
+use std::{
+    path::{Path, PathBuf},
+    sync::{
+        Arc,
+        mpsc::{self, SyncSender},
+    },
+    thread,
+    time::Duration,
+};
+
+use dacapo_backends::clock::SystemClock;
+use dacapo_core::{
+    Event, Position, WallTime, digest::checksum, hooks::Clock as _, limits::PAGE_EVENTS_MAX, store::QueryPage,
+};
+use dacapo_service::invariants::Evaluator;
+use rusqlite::{Connection, Transaction, TransactionBehavior};
+
+use crate::{
+    Error, Report, Rules, Snapshot, Source,
+    batch::Batch,
+    cache::{self, Head},
+};
+
+/// These bound the memory of a batch, and what a kill loses.
+const BATCH_EVENTS_MAX: usize = 10_000;
+const BATCH_TIME_MAX: Duration = Duration::from_secs(1);
+
+const FORGOTTEN: &str = "$Forgotten";
+
+#[doc(hidden)]
+pub struct Checker {
+    pub(crate) rules: Arc<Rules>,
+    pub(crate) file: Option<PathBuf>,
+    source: Source,
+    cache: Connection,
+    clock: SystemClock,
+    last: Step,
+    is_scrubbed: bool,
+}
+
+/// Where a batch has left the fold.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, Default)]
+#[non_exhaustive]
+pub struct Step {
+    pub position: Position,
+    pub end: Position,
+    /// The cache holds the whole log.
+    pub is_current: bool,
+    /// All that happened before this time is folded.
+    pub as_of: WallTime,
+    /// Why the cache was dropped.
+    pub restart: Option<&'static str>,
+    /// The events that this batch has folded.
+    pub folded: u64,
+}
+
+impl Step {
+    /// Whether a check that began when the log had this end is done. A busy log may never let it become current.
+    pub fn has_reached(&self, end: Position) -> bool {
+        self.is_current || (self.folded > 0 && self.position >= end)
+    }
+}
+
+/// How the reading for a batch has ended.
+enum Read {
+    /// The log ended here.
+    Until(Position),
+    /// What is cached no longer holds, for this reason.
+    Outdated(&'static str),
+}
+
+impl Checker {
+    /// `file` is that of the cache, and ends in `.db`.
+    pub fn open(rules: Rules, source: Source, file: Option<&Path>) -> Result<Self, Error> {
+        let (rules, cache, file) = (Arc::new(rules), cache::open(file)?, file.map(Path::to_owned));
+        Ok(Self { rules, file, source, cache, clock: SystemClock::new(), last: Step::default(), is_scrubbed: false })
+    }
+
+    pub fn set_rules(&mut self, rules: Rules) {
+        self.rules = Arc::new(rules);
+    }
+
+    pub fn step(&mut self) -> Result<Step, Error> {
+        self.step_by(BATCH_EVENTS_MAX)
+    }
+
+    /// Folds at most so many events.
+    pub fn step_by(&mut self, events_max: usize) -> Result<Step, Error> {
+        let step = self.try_step(events_max);
+        self.source.release();
+        self.last = step?;
+        if !self.is_scrubbed || self.last.restart.is_some() {
+            self.is_scrubbed = cache::scrub(&self.cache)?;
+        }
+        Ok(self.last)
+    }
+
+    pub fn snapshot(&self) -> Result<Snapshot<'_>, Error> {
+        Snapshot::of(&self.cache, Arc::clone(&self.rules), &self.last)
+    }
+
+    /// `now` replaces the time of the last read.
+    pub fn report(&mut self, now: Option<WallTime>) -> Result<Report, Error> {
+        let mut snapshot = Snapshot::of(&self.cache, Arc::clone(&self.rules), &self.last)?;
+        if snapshot.position() < self.last.position {
+            return Err(Error::Cache("another process has emptied it meanwhile".to_owned()));
+        }
+        snapshot.now = now.unwrap_or(snapshot.now);
+        Report::of(&snapshot, &mut self.source)
+    }
+
+    fn try_step(&mut self, events_max: usize) -> Result<Step, Error> {
+        let transaction = match Transaction::new_unchecked(&self.cache, TransactionBehavior::Immediate) {
+            // Another process does the work.
+            Err(error) if cache::is_busy(&error) => {
+                let Head { position, happened, .. } = Head::read(&self.cache)?.unwrap_or_default();
+                let end = self.source.after(Position::ZERO, 1)?.read_at;
+                return Ok(Step { position, end, as_of: happened, ..Step::default() });
+            }
+            transaction => transaction?,
+        };
+        let asked = self.clock.now().wall;
+        let head = Head::read(&transaction)?.unwrap_or_else(|| Head::new(&self.rules));
+        let (from, mut evaluator) = (head.position, Evaluator::new(self.rules.declarations.clone()));
+        let mut batch = Batch::new(&transaction, &self.rules, head)?;
+        let read = if batch.head.rules == self.rules.digest {
+            fold(&mut batch, &mut evaluator, &mut self.source, events_max)?
+        } else {
+            Read::Outdated("the invariants have changed")
+        };
+        let step = match read {
+            Read::Outdated(why) => {
+                cache::clear(&transaction)?;
+                Step { end: self.last.end, restart: Some(why), ..Step::default() }
+            }
+            Read::Until(end) => {
+                let folded = batch.head.position.0 - from.0;
+                let Head { position, happened, .. } = if folded > 0 { batch.save(&mut evaluator)? } else { batch.head };
+                let as_of = if position >= end { asked } else { happened };
+                Step { position, end, is_current: position >= end, as_of, restart: None, folded }
+            }
+        };
+        transaction.commit()?;
+        Ok(step)
+    }
+}
+
+/// Folds pages while another thread reads the next ones.
+fn fold(batch: &mut Batch<'_>, evaluator: &mut Evaluator, source: &mut Source, events_max: usize) -> Result<Read, Error> {
+    let (clock, from) = (SystemClock::new(), (batch.head.position, batch.head.checksum));
+    let deadline = clock.now().monotonic + BATCH_TIME_MAX;
+    thread::scope(|scope| {
+        let (sender, pages) = mpsc::sync_channel(1);
+        let reader = scope.spawn(move || read(source, from, events_max, &sender));
+        'pages: for page in pages {
+            if batch.head.position == Position::ZERO {
+                batch.head.first_end = page.read_at;
+            }
+            let forgets = |event: &Arc<Event>| event.position > batch.head.first_end && event.event_type.as_str() == FORGOTTEN;
+            if page.events.iter().any(forgets) {
+                return Ok(Read::Outdated("a person was forgotten"));
+            }
+            for commit in page.events.chunk_by(|one, next| one.time == next.time) {
+                let may_end = batch.head.position > from.0 && commit[0].time != batch.head.accepted_at;
+                if may_end && clock.now().monotonic > deadline {
+                    break 'pages;
+                }
+                batch.fold(evaluator, commit)?;
+            }
+        }
+        reader.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+    })
+}
+
+/// Sends the pages that follow the event with this position and checksum.
+fn read(source: &mut Source, mut last: (Position, u64), mut left: usize, pages: &SyncSender<QueryPage>) -> Result<Read, Error> {
+    loop {
+        let mut page = source.after(last.0, left.min(PAGE_EVENTS_MAX))?;
+        // This comes second, so that a restore between both reads is noticed.
+        if source.at(last.0)?.map_or(0, |event| checksum(&event)) != last.1 {
+            return Ok(Read::Outdated("the log was restored, or values in it were forgotten"));
+        }
+        let end = page.read_at;
+        let Some(newest) = page.events.last().cloned() else { return Ok(Read::Until(end)) };
+        (last, left) = ((newest.position, checksum(&newest)), left.saturating_sub(page.events.len()));
+        let has_more = newest.position < end;
+        if has_more && left == 0 {
+            let end_of_commit = page.events.iter().rposition(|event| event.time != newest.time);
+            page.events.truncate(end_of_commit.map_or(usize::MAX, |index| index + 1));
+        }
+        if pages.send(page).is_err() || left == 0 || !has_more {
+            return Ok(Read::Until(end));
+        }
+    }
+}

@@ -1,0 +1,131 @@
+//! All that is known of one id.
+//!
+//! * An id keeps its first violation that is not accepted. It stays violated, and is not counted as stuck besides.
+//! * A case is violated if any declaration objects to its id during that case.
+//! * *Stuck* is never stored. It is *open* for longer than `within`, and so depends on when one asks.
+
+use std::collections::BTreeMap;
+
+use dacapo_core::{Position, WallTime};
+use dacapo_service::invariants::{Case, Cases, Entry};
+use rusqlite::Connection;
+use serde::{Deserialize, Serialize};
+
+use crate::{Error, Rules, cache};
+
+/// An id keeps the positions of its first event and of its newest ones, so many in all.
+const TRAIL_MAX: usize = 100;
+
+/// How an id or a case stands, the worst first.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum State {
+    Violated,
+    Stuck,
+    Open,
+    /// It may wait for ever.
+    Waiting,
+    Accepted,
+    Forgotten,
+    Satisfied,
+}
+
+impl State {
+    pub const ALL: [Self; 7] =
+        [Self::Violated, Self::Stuck, Self::Open, Self::Waiting, Self::Accepted, Self::Forgotten, Self::Satisfied];
+
+    pub fn is_problem(self) -> bool {
+        self <= Self::Stuck
+    }
+
+    /// Its number in the tables.
+    pub(crate) fn stored(self) -> i64 {
+        (if self == Self::Stuck { Self::Open } else { self }) as i64
+    }
+}
+
+#[doc(hidden)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct Dossier {
+    /// By the place of the declaration.
+    pub records: BTreeMap<usize, Box<Record>>,
+}
+
+/// What one declaration knows of an id.
+#[doc(hidden)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Record {
+    pub entry: Entry,
+    pub events: u64,
+    pub trail: Vec<Position>,
+    #[serde(skip_serializing_if = "Cases::is_empty")]
+    pub cases: Cases,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) violation: Option<Violation>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_accepted_violation: bool,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Violation {
+    pub(crate) message: String,
+    pub(crate) line: Option<String>,
+    pub(crate) time: WallTime,
+    pub(crate) position: Position,
+    /// The id's events up to that one.
+    pub(crate) trail: Vec<Position>,
+}
+
+impl Dossier {
+    pub(crate) fn read(cache: &Connection, id: &str) -> Result<Option<Self>, Error> {
+        cache::json(cache, "SELECT json FROM dossiers WHERE id = ?", [id])
+    }
+}
+
+impl Record {
+    pub(crate) fn note_event(&mut self, position: Position) {
+        if self.trail.len() == TRAIL_MAX {
+            self.trail.remove(1);
+        }
+        self.trail.push(position);
+        self.events += 1;
+    }
+
+    /// Returns its state as it is stored, and since when it has had that.
+    pub(crate) fn standing(&self, rules: &Rules, declaration: usize) -> (State, WallTime) {
+        match &self.violation {
+            Some(violation) => (State::Violated, violation.time),
+            None => self.at_rest(rules, declaration),
+        }
+    }
+
+    /// Returns the stored state of the case at an index, and since when it has had that.
+    pub(crate) fn standing_of_case(&self, rules: &Rules, declaration: usize, index: usize) -> (State, WallTime) {
+        let case = &self.cases.list()[index];
+        let is_present = self.cases.is_open(index) || index + 1 == self.cases.list().len();
+        if case.is_violated || !is_present {
+            return standing_of_ended(case);
+        }
+        let (state, since) = self.at_rest(rules, declaration);
+        (state, since.max(case.began))
+    }
+
+    fn at_rest(&self, rules: &Rules, declaration: usize) -> (State, WallTime) {
+        let entry = &self.entry;
+        let state = match &entry.unsatisfied {
+            _ if entry.is_forgotten => State::Forgotten,
+            Some(_) if rules.accepts_stuck(declaration, entry) => State::Accepted,
+            Some(unsatisfied) => return (State::Open, unsatisfied.since),
+            None if self.has_accepted_violation => State::Accepted,
+            None if entry.cases.is_empty() => State::Satisfied,
+            None => State::Waiting,
+        };
+        (state, entry.time)
+    }
+}
+
+pub(crate) fn standing_of_ended(case: &Case) -> (State, WallTime) {
+    (if case.is_violated { State::Violated } else { State::Satisfied }, case.time)
+}

@@ -1,0 +1,101 @@
+//! Judges a real log by [the workflows and invariants](dacapo_service::invariants) of a simulation. It only reads the log.
+//!
+//! ```no_run
+//! use std::time::Duration;
+//!
+//! use dacapo_check::{Source, check};
+//! use dacapo_service::invariants::Workflow;
+//!
+//! let orders = Workflow::new("order", ["Placed"], ["Shipped"]).within(Duration::from_secs(3600));
+//! let report = check(orders, Source::store("bus.db"))?;
+//! assert!(report.has_passed(), "{report}");
+//! # Ok::<(), dacapo_check::Error>(())
+//! ```
+//!
+//! `dacapo check` and the viewer use the same parts:
+//!
+//! | module | its job |
+//! |---|---|
+//! | `rules` | what is judged, and what is accepted |
+//! | `source` | reads a store or a bus, and notices a gap |
+//! | `checker`, `batch` | bring the cache up to date, a batch of events at a time |
+//! | `cache`, `dossier` | the file; what it keeps of one id |
+//! | `snapshot`, `variants` | questions to the cache |
+//! | `report` | the verdict, in words |
+//! | `monitor`, `metrics` | follow a log in a thread; tell Prometheus |
+
+mod batch;
+mod cache;
+mod checker;
+mod dossier;
+mod metrics;
+mod monitor;
+mod report;
+mod rules;
+mod snapshot;
+mod source;
+mod variants;
+
+use std::{panic, thread};
+
+use dacapo_core::{Position, store::StoreError};
+use dacapo_service::{ClientError, invariants::Declarations};
+
+#[doc(hidden)]
+pub use self::{
+    checker::{Checker, Step},
+    dossier::{Dossier, Record, State},
+    monitor::{Monitor, Status},
+    rules::Rules,
+    snapshot::Snapshot,
+    variants::{Example, Selection, Variant},
+};
+pub use self::{
+    report::{Problem, Report, Row, Verdict},
+    source::Source,
+};
+
+/// Judges a whole log as of now. It blocks until that is done, and keeps no cache.
+pub fn check(declarations: impl Into<Declarations>, source: Source) -> Result<Report, Error> {
+    let rules = Rules::new("", declarations.into());
+    // The readers of a bus and of PostgreSQL have runtimes of their own, which must not run inside the caller's.
+    let judging = thread::spawn(move || {
+        let mut checker = Checker::open(rules, source, None)?;
+        let end = checker.step()?.end;
+        while !checker.step()?.has_reached(end) {}
+        checker.report(None)
+    });
+    judging.join().unwrap_or_else(|panic| panic::resume_unwind(panic))
+}
+
+/// Why a log cannot be judged.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum Error {
+    /// The store cannot be read.
+    #[error(transparent)]
+    Store(#[from] StoreError),
+    /// The bus cannot be read.
+    #[error(transparent)]
+    Bus(Box<ClientError>),
+    /// The bus hides the event at this position.
+    #[error(
+        "only a part of the log can be seen, since the event at position {0} is hidden; use a token that may read all types"
+    )]
+    Partial(Position),
+    /// The file that holds the states cannot be used.
+    #[error("the cache of the check cannot be used: {0}; make room on its disk, or delete .dacapo/check and start again")]
+    Cache(String),
+}
+
+impl From<rusqlite::Error> for Error {
+    fn from(error: rusqlite::Error) -> Self {
+        Self::Cache(error.to_string())
+    }
+}
+
+impl From<serde_json::Error> for Error {
+    fn from(error: serde_json::Error) -> Self {
+        Self::Cache(error.to_string())
+    }
+}

@@ -1,0 +1,152 @@
+//! Follows a log in a thread of its own, and answers from the cache meanwhile.
+//!
+//! It asks for pages as any reader does, so no bus ever waits for it. After an error it keeps what it knows, and tries again.
+//! A file that is edited badly leaves the former rules in force.
+
+use std::{
+    fmt,
+    sync::{
+        Arc, Condvar, Mutex, PoisonError,
+        mpsc::{self, Receiver, RecvTimeoutError, SyncSender},
+    },
+    thread::{self, JoinHandle},
+    time::Duration,
+};
+
+use dacapo_backends::clock::SystemClock;
+use dacapo_core::{Timestamp, hooks::Clock as _};
+use rusqlite::Connection;
+
+use crate::{Checker, Error, Rules, Snapshot, Step, cache};
+
+const POLL_EVERY: Duration = Duration::from_millis(500);
+
+/// Its thread ends when it is dropped.
+#[doc(hidden)]
+pub struct Monitor {
+    shared: Arc<Shared>,
+    cache: Mutex<Connection>,
+    wake: SyncSender<()>,
+    thread: JoinHandle<()>,
+}
+
+struct Shared {
+    status: Mutex<Status>,
+    changed: Condvar,
+    clock: SystemClock,
+}
+
+#[doc(hidden)]
+#[derive(Debug, Clone)]
+pub struct Status {
+    pub rules: Arc<Rules>,
+    pub step: Step,
+    /// It has been current since its fold began.
+    pub has_caught_up: bool,
+    /// How often the fold has begun again, and the last reason.
+    pub restarts: (u64, &'static str),
+    /// The events that this process has folded.
+    pub folded: u64,
+    /// Why the last step has failed.
+    pub error: Option<Arc<Error>>,
+    /// Why the edited file cannot be used.
+    pub bad_edit: Option<String>,
+    /// When the last step began that made it current; at first, when it started.
+    current_at: Timestamp,
+}
+
+impl Monitor {
+    /// The checker must have a file. `edited` returns new rules if there are any.
+    pub fn start(checker: Checker, edited: impl FnMut() -> Result<Option<Rules>, String> + Send + 'static) -> Result<Self, Error> {
+        let (cache, clock) = (Mutex::new(cache::open(checker.file.as_deref())?), SystemClock::new());
+        let status = Mutex::new(Status {
+            rules: Arc::clone(&checker.rules),
+            step: Step::default(),
+            has_caught_up: false,
+            restarts: (0, ""),
+            folded: 0,
+            error: None,
+            bad_edit: None,
+            current_at: clock.now().monotonic,
+        });
+        let shared = Arc::new(Shared { status, changed: Condvar::new(), clock });
+        let ((wake, woken), of_thread) = (mpsc::sync_channel(1), Arc::clone(&shared));
+        let thread = thread::spawn(move || of_thread.follow(checker, edited, &woken));
+        Ok(Self { shared, cache, wake, thread })
+    }
+
+    pub fn status(&self) -> Status {
+        self.shared.status.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Waits at most so long until all that is in the log now is folded.
+    pub fn refresh(&self, patience: Duration) {
+        let asked = self.shared.clock.now().monotonic;
+        // If that is full, the thread is about to look anyway.
+        let _ = self.wake.try_send(());
+        let status = self.shared.status.lock().unwrap_or_else(PoisonError::into_inner);
+        drop(self.shared.changed.wait_timeout_while(status, patience, |status| status.current_at < asked));
+    }
+
+    /// For how long it has not been current.
+    pub fn lag(&self) -> Duration {
+        self.shared.clock.now().monotonic.since(self.status().current_at)
+    }
+
+    /// Only a panic ends its thread.
+    pub fn has_died(&self) -> bool {
+        self.thread.is_finished()
+    }
+
+    pub fn look<T, E: From<Error>>(&self, ask: impl FnOnce(&Snapshot<'_>, &Status) -> Result<T, E>) -> Result<T, E> {
+        let cache = self.cache.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut status = self.status();
+        let snapshot = Snapshot::of(&cache, Arc::clone(&status.rules), &status.step)?;
+        status.has_caught_up &= snapshot.position() >= status.step.position;
+        ask(&snapshot, &status)
+    }
+}
+
+impl fmt::Debug for Monitor {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.status().fmt(f)
+    }
+}
+
+impl Shared {
+    fn follow(&self, mut checker: Checker, mut edited: impl FnMut() -> Result<Option<Rules>, String>, woken: &Receiver<()>) {
+        loop {
+            let began = self.clock.now().monotonic;
+            let bad_edit = edited().map(|rules| rules.map(|rules| checker.set_rules(rules))).err();
+            let step = checker.step();
+            let pause = if step.as_ref().is_ok_and(|step| !step.is_current) { Duration::ZERO } else { POLL_EVERY };
+
+            let mut status = self.status.lock().unwrap_or_else(PoisonError::into_inner);
+            (status.rules, status.bad_edit) = (Arc::clone(&checker.rules), bad_edit);
+            status.error = step.map(|step| status.note(step, began)).err().map(Arc::new);
+            drop(status);
+            self.changed.notify_all();
+            if woken.recv_timeout(pause) == Err(RecvTimeoutError::Disconnected) {
+                return;
+            }
+        }
+    }
+}
+
+impl Status {
+    fn note(&mut self, mut step: Step, began: Timestamp) {
+        if let Some(why) = step.restart {
+            self.restarts = (self.restarts.0 + 1, why);
+        }
+        if step.is_current {
+            (self.has_caught_up, self.current_at) = (true, began);
+        } else if step.position < self.step.position {
+            self.has_caught_up = false;
+        } else if self.has_caught_up {
+            // An import of old events must not free the ids that are stuck.
+            step.as_of = step.as_of.max(self.step.as_of);
+        }
+        self.folded += step.folded;
+        self.step = step;
+    }
+}

@@ -1,0 +1,121 @@
+//! What a log is judged by.
+//!
+//! An acceptance has a position and a time, and covers only what lies before both. So it hides nothing new after a restore,
+//! which uses positions again, or in a shorter log.
+
+use dacapo_core::{Event, Position, WallTime, calendar, digest::digest_of};
+use dacapo_service::invariants::{Declaration, Declarations, Entry, Fields, Reading};
+use serde::Deserialize;
+use serde_json::json;
+
+/// Begins the comment of an acceptance. Campaigns pass over it.
+const COMMENT: &str = "-- accept-old:";
+
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct Rules {
+    /// The file, as messages name it.
+    pub name: String,
+    pub declarations: Declarations,
+    /// A cache of another digest is dropped.
+    pub digest: u64,
+    /// The invariants that only a simulation can judge.
+    pub not_run: Vec<String>,
+    accepted: Vec<Accepted>,
+    /// The texts of all its scripts.
+    text: String,
+}
+
+/// The old violations and stuck ids of one declaration.
+#[derive(Debug)]
+struct Accepted {
+    declaration: usize,
+    position: Position,
+    time: WallTime,
+    reason: String,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Written {
+    invariant: String,
+    position: Position,
+    time: String,
+    reason: String,
+}
+
+impl Rules {
+    pub fn new(name: &str, declarations: Declarations) -> Self {
+        Self { name: name.to_owned(), declarations, digest: 0, text: String::new(), accepted: Vec::new(), not_run: Vec::new() }
+    }
+
+    pub fn list(&self) -> &[Declaration] {
+        self.declarations.list()
+    }
+
+    pub fn has_workflows(&self) -> bool {
+        self.list().iter().any(|declaration| declaration.steps().is_some())
+    }
+
+    /// Adds a script to the digest, and reads the acceptances in its comments.
+    pub fn add_source(&mut self, file: &str, text: &str) -> Result<(), String> {
+        self.digest = digest_of(self.digest, text);
+        self.text.push_str(text);
+        for (number, line) in (1..).zip(text.lines()) {
+            let Some(json) = line.trim().strip_prefix(COMMENT) else { continue };
+            let accepted = self.read(json).map_err(|why| format!("{file}:{number}: cannot accept this: {why}"))?;
+            self.accepted.push(accepted);
+        }
+        Ok(())
+    }
+
+    fn read(&self, json: &str) -> Result<Accepted, String> {
+        let Written { invariant, position, time, reason } =
+            serde_json::from_str(json).map_err(|error| format!("{error}; copy the line that `dacapo check` prints"))?;
+        let Some(declaration) = self.list().iter().position(|it| it.name == invariant) else {
+            return Err(format!("no workflow or invariant is named {invariant:?}; correct the name, or delete the line"));
+        };
+        let parsed = calendar::parse(&time).ok_or(format!("{time:?} is no time; write it as 2027-03-01T12:00:00Z"))?;
+        if reason.trim().is_empty() {
+            return Err("its reason is empty; say why these ids may stay as they are".to_owned());
+        }
+        Ok(Accepted { declaration, position, time: parsed.time, reason })
+    }
+
+    /// What the functions have read. The names of other fields are left out, since data may have personal values as names.
+    pub(crate) fn reading(&self) -> Reading {
+        let mut reading = self.declarations.reading(&[]);
+        for Fields { missed, present, .. } in reading.fields.values_mut().flat_map(|groups| groups.values_mut()) {
+            present.retain(|path| {
+                let is_named = path.split(['.', '[', ']']).skip(1).all(|name| self.text.contains(name));
+                is_named || missed.iter().any(|wrong| !Reading::hint(wrong, &[path.clone()].into()).is_empty())
+            });
+        }
+        reading
+    }
+
+    pub(crate) fn accepts_violation(&self, declaration: usize, event: &Event) -> bool {
+        self.accepted_of(declaration).any(|it| event.position <= it.position && event.time <= it.time)
+    }
+
+    /// Whether the id was stuck already when it was accepted, and has had no event since.
+    pub(crate) fn accepts_stuck(&self, declaration: usize, entry: &Entry) -> bool {
+        let Some(unsatisfied) = &entry.unsatisfied else { return false };
+        let within = self.list()[declaration].within;
+        self.accepted_of(declaration).any(|it| entry.position <= it.position && unsatisfied.is_overdue(within, it.time))
+    }
+
+    pub fn reasons(&self, declaration: usize) -> Vec<String> {
+        self.accepted_of(declaration).map(|it| it.reason.clone()).collect()
+    }
+
+    fn accepted_of(&self, declaration: usize) -> impl Iterator<Item = &Accepted> {
+        self.accepted.iter().filter(move |it| it.declaration == declaration)
+    }
+}
+
+/// The comment that accepts all that is wrong so far. Its reason is empty.
+pub(crate) fn accepting(name: &str, position: Position, time: WallTime) -> String {
+    let (name, time) = (json!(name), calendar::rfc3339_micros(time));
+    format!(r#"{COMMENT} {{"invariant": {name}, "position": {position}, "time": "{time}", "reason": ""}}"#)
+}

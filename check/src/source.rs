@@ -1,0 +1,87 @@
+//! Reads a log in pages. Positions have no gaps, so a gap means that events are hidden.
+
+use std::{path::PathBuf, sync::Arc};
+
+use dacapo_backends::{StoreReader, location};
+use dacapo_core::{
+    Event, Position,
+    store::{Query, QueryPage, Reader as _, StoreError},
+};
+use dacapo_service::Client;
+use tokio::runtime::{Builder, Runtime};
+use tracing::subscriber::{NoSubscriber, with_default};
+
+use crate::Error;
+
+/// Where a log is read from.
+pub struct Source(Kind);
+
+enum Kind {
+    Store { location: PathBuf, reader: Option<Box<StoreReader>>, was_opened: bool },
+    Bus { client: Client, runtime: Option<Runtime> },
+}
+
+impl Source {
+    /// A SQLite file or a backup. With the feature `postgres` of `dacapo-backends`, also a `postgres://` address.
+    pub fn store(location: impl Into<PathBuf>) -> Self {
+        Self(Kind::Store { location: location.into(), reader: None, was_opened: false })
+    }
+
+    /// A running bus. Use a new client, from `Client::builder(url).build()`. Its token must read all types.
+    pub fn bus(client: Client) -> Self {
+        Self(Kind::Bus { client, runtime: None })
+    }
+
+    pub(crate) fn after(&mut self, cursor: Position, limit: usize) -> Result<QueryPage, Error> {
+        let page = self.query(&Query { cursor: Some(cursor), limit, ..Query::default() })?;
+        let mut expected = cursor.next();
+        for event in &page.events {
+            if event.position != expected {
+                return Err(Error::Partial(expected));
+            }
+            expected = expected.next();
+        }
+        if page.events.is_empty() && page.read_at > cursor {
+            return Err(Error::Partial(expected));
+        }
+        Ok(page)
+    }
+
+    pub(crate) fn at(&mut self, position: Position) -> Result<Option<Arc<Event>>, Error> {
+        let Some(before) = position.0.checked_sub(1) else { return Ok(None) };
+        Ok(self.after(Position(before), 1)?.events.pop())
+    }
+
+    /// Closes a file, since a restore or a following backup may put another in its place.
+    pub(crate) fn release(&mut self) {
+        if let Kind::Store { location, reader, .. } = &mut self.0
+            && !location::is_address(location)
+        {
+            *reader = None;
+        }
+    }
+
+    fn query(&mut self, query: &Query) -> Result<QueryPage, Error> {
+        match &mut self.0 {
+            Kind::Store { location, reader, was_opened } => {
+                let mut open = match reader.take() {
+                    Some(open) => open,
+                    // It has warned of missing personal values already.
+                    None if *was_opened => Box::new(with_default(NoSubscriber::new(), || StoreReader::open(location))?),
+                    None => Box::new(StoreReader::open(location)?),
+                };
+                *was_opened = true;
+                let page = open.query(query)?;
+                *reader = Some(open);
+                Ok(page)
+            }
+            Kind::Bus { client, runtime } => {
+                let own = runtime.take().map_or_else(|| Builder::new_current_thread().enable_all().build(), Ok);
+                let own = runtime.insert(own.map_err(|error| StoreError::Io(error.to_string()))?);
+                let page = own.block_on(client.query(query)).map_err(|error| Error::Bus(Box::new(error)))?;
+                let events = page.events.into_iter().map(Arc::new).collect();
+                Ok(QueryPage { events, next: page.next, read_at: page.position })
+            }
+        }
+    }
+}

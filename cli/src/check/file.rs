@@ -1,0 +1,84 @@
+//! The file of invariants: its rules, its edits, and the place of its cache.
+
+use std::{
+    fs,
+    path::{self, Path, PathBuf},
+};
+
+use dacapo_backends::location;
+use dacapo_check::{Checker, Monitor, Rules, Source};
+use dacapo_core::digest::digest_of;
+use dacapo_service::lua::{LuaSettings, LuaWorkload, Script};
+
+use super::told;
+use crate::exit::Usage;
+
+const CACHES: &str = ".dacapo/check";
+
+/// A file of invariants, at work on one log.
+pub(crate) struct Check {
+    pub(crate) checker: Checker,
+    pub(super) file: RulesFile,
+}
+
+pub(super) struct RulesFile {
+    path: PathBuf,
+    /// The script and its modules, as they were last read.
+    contents: Vec<(PathBuf, Option<Vec<u8>>)>,
+}
+
+impl Check {
+    pub(crate) fn of_store(file: &Path, store: &Path) -> anyhow::Result<Self> {
+        let whole = if location::is_address(store) { store.to_owned() } else { path::absolute(store)? };
+        Self::open(file, Source::store(store), &location::shown(&whole))
+    }
+
+    /// Each file has a cache for each log.
+    pub(super) fn open(path: &Path, source: Source, log: &str) -> anyhow::Result<Self> {
+        let mut file = RulesFile { path: path.to_owned(), contents: Vec::new() };
+        let rules = file.read().map_err(Usage::error)?;
+        dacapo_harness::secrets::create_directory(Path::new(CACHES)).map_err(|error| {
+            Usage::error(format!("cannot make {CACHES}: {error}; use a working directory that you may write to"))
+        })?;
+        let cache = Path::new(CACHES).join(format!("{:016x}.db", digest_of(0, &(path::absolute(path)?, log))));
+        Ok(Self { checker: Checker::open(rules, source, Some(&cache)).map_err(told)?, file })
+    }
+
+    pub(crate) fn follow(self) -> anyhow::Result<Monitor> {
+        let Self { checker, mut file } = self;
+        Monitor::start(checker, move || file.edited()).map_err(told)
+    }
+}
+
+impl RulesFile {
+    /// Returns new rules if the file differs from the last one that could be used.
+    pub(super) fn edited(&mut self) -> Result<Option<Rules>, String> {
+        let is_same = self.contents.iter().all(|(path, bytes)| fs::read(path).ok() == *bytes);
+        if is_same { Ok(None) } else { self.read().map(Some) }
+    }
+
+    fn read(&mut self) -> Result<Rules, String> {
+        // This comes first, so that an edit during the loading is noticed.
+        let mut contents = vec![(self.path.clone(), fs::read(&self.path).ok())];
+        let script = Script::read(&self.path).map_err(|error| error.to_string())?;
+        let workload = LuaWorkload::for_real_log(&script, &LuaSettings::default()).map_err(|error| error.to_string())?;
+        let (declarations, not_run) = workload.of_real_log();
+        let name = self.path.display().to_string();
+        if declarations.list().is_empty() {
+            return Err(format!(
+                "{name} declares nothing that can judge a real log; write bus:workflow, or bus:invariant with a table"
+            ));
+        }
+        let mut rules = Rules::new(&name, declarations);
+        (rules.not_run, rules.digest) = (not_run, digest_of(0, env!("CARGO_PKG_VERSION")));
+        for (file, text) in workload.sources() {
+            rules.add_source(&file, text)?;
+            if file != script.file() {
+                let path = self.path.with_file_name(file);
+                contents.push((path.clone(), fs::read(path).ok()));
+            }
+        }
+        self.contents = contents;
+        Ok(rules)
+    }
+}

@@ -1,0 +1,129 @@
+//! `dacapo check`: judges a real log by a file of invariants.
+
+mod file;
+mod follow;
+
+use std::{net::SocketAddr, path::PathBuf, time::Duration};
+
+use anyhow::Context as _;
+use clap::Args;
+use dacapo_check::{Error, Source, Verdict};
+use dacapo_core::WallTime;
+use dacapo_reporting::{calendar, words::grouped};
+use dacapo_service::ClientError;
+
+pub(crate) use self::file::Check;
+use crate::{
+    arguments::address,
+    client::ClientArguments,
+    exit::{Exit, Usage},
+    stopwatch::Stopwatch,
+    store,
+    terminal::Terminal,
+};
+
+const PROGRESS_EVERY: Duration = Duration::from_secs(5);
+
+/// `check`
+#[derive(Debug, Args)]
+pub(crate) struct CheckArguments {
+    /// The Lua file that declares workflows and invariants, as campaigns use it
+    #[arg(value_name = "FILE")]
+    file: PathBuf,
+    /// Read this store or backup directly; no bus is needed
+    #[arg(long, alias = "store", value_name = "FILE|URL", conflicts_with = "bus", required_unless_present = "bus")]
+    db: Option<PathBuf>,
+    /// Ask this running bus, such as `http://127.0.0.1:7171`
+    #[arg(long, value_name = "URL")]
+    bus: Option<String>,
+    /// Count `within` until this time; `last` is that of the last event, as suits a backup [default: now]
+    #[arg(long, value_name = "TIME", value_parser = moment, conflicts_with = "follow")]
+    now: Option<Moment>,
+    /// Keep judging new events, and print what changes
+    #[arg(long)]
+    follow: bool,
+    /// With --follow: serve /metrics at this address
+    #[arg(long, value_name = "ADDR", value_parser = address, requires = "follow")]
+    listen: Option<SocketAddr>,
+    #[command(flatten)]
+    client: ClientArguments,
+}
+
+#[derive(Debug, Clone, Copy)]
+enum Moment {
+    LastEvent,
+    At(WallTime),
+}
+
+pub(crate) fn run(terminal: &Terminal, arguments: &CheckArguments) -> anyhow::Result<Exit> {
+    let mut check = match &arguments.bus {
+        Some(url) => Check::open(&arguments.file, Source::bus(arguments.client.bus(url)?), url)?,
+        None => Check::of_store(&arguments.file, arguments.db.as_deref().context("clap demands --db or --bus")?)?,
+    };
+    if arguments.follow {
+        return follow::run(terminal, check.follow()?, arguments.listen);
+    }
+    check.catch_up(terminal)?;
+    let now = match arguments.now {
+        Some(Moment::LastEvent) => Some(check.checker.snapshot().map_err(told)?.last_time()),
+        Some(Moment::At(time)) => Some(time),
+        None => None,
+    };
+    let report = check.checker.report(now).map_err(told)?;
+    terminal.object("checked", &report);
+    terminal.line(&report);
+    if report.verdict == Verdict::Violated {
+        terminal.line(format_args!("\nTo accept all of these, add to {} with a reason:", arguments.file.display()));
+        terminal.line(report.acceptances().join("\n"));
+    }
+    Ok(match report.verdict {
+        Verdict::Passed => Exit::Passed,
+        Verdict::Violated => Exit::Violated,
+        Verdict::Mistake => Exit::Usage,
+        _ => Exit::Inconclusive,
+    })
+}
+
+impl Check {
+    /// Judges all that is in the log now.
+    pub(crate) fn catch_up(&mut self, terminal: &Terminal) -> anyhow::Result<()> {
+        let (mut quiet, mut end) = (Stopwatch::start(), None);
+        loop {
+            let step = self.checker.step().map_err(told)?;
+            if let Some(why) = step.restart {
+                terminal.note(format_args!("reading the whole log again, since {why}"));
+                // A monitor with the same cache may have seen an edit.
+                if let Some(rules) = self.file.edited().map_err(Usage::error)? {
+                    self.checker.set_rules(rules);
+                }
+            } else if step.has_reached(*end.get_or_insert(step.end)) {
+                return Ok(());
+            } else if quiet.elapsed() >= PROGRESS_EVERY {
+                quiet = Stopwatch::start();
+                terminal.note(format_args!("judged {} of {} events", grouped(step.position.0), grouped(step.end.0)));
+            }
+        }
+    }
+}
+
+pub(crate) fn told(error: Error) -> anyhow::Error {
+    match error {
+        _ if is_of_token(&error) => Usage::error(error.to_string()),
+        Error::Store(error) => store::told(error),
+        error => anyhow::anyhow!("{error}"),
+    }
+}
+
+fn is_of_token(error: &Error) -> bool {
+    match error {
+        Error::Bus(error) => matches!(**error, ClientError::Answered { status: 401 | 403, .. }),
+        error => matches!(error, Error::Partial(_)),
+    }
+}
+
+fn moment(text: &str) -> Result<Moment, String> {
+    if text == "last" {
+        return Ok(Moment::LastEvent);
+    }
+    calendar::parse(text).map(Moment::At).ok_or_else(|| "write a time such as 2027-03-01T12:00Z, or `last`".to_owned())
+}

@@ -1,0 +1,122 @@
+//! Elements that the pages of declared workflows share.
+
+use dacapo_check::{Selection, Snapshot, State, Status, Variant};
+use dacapo_core::WallTime;
+use dacapo_service::invariants::Path;
+use maud::{Markup, html};
+
+use crate::{
+    ask::Ask,
+    page::{
+        PageContext, PageError, parts, span,
+        workflows::elements::{Pages, command, lasting},
+    },
+    words::{count, encoded, grouped, shortened},
+    workflows::{Campaigns, InCampaign},
+};
+
+/// What these pages work with.
+pub(super) struct Judged<'a> {
+    pub(super) snapshot: &'a Snapshot<'a>,
+    pub(super) status: &'a Status,
+    pub(super) campaigns: &'a Campaigns,
+    pub(super) ask: &'a Ask,
+}
+
+impl Judged<'_> {
+    pub(super) fn pages<'a>(&'a self, context: &'a PageContext<'a>) -> Pages<'a> {
+        Pages { context, ask: self.ask, campaigns: self.campaigns }
+    }
+
+    pub(super) fn name(&self, declaration: usize) -> &str {
+        &self.snapshot.rules.list()[declaration].name
+    }
+
+    pub(super) fn selection(&self) -> Result<Selection, PageError> {
+        Ok(span::ending_at(self.ask, self.snapshot.last_time())?.into())
+    }
+
+    pub(super) fn variant_id(&self, variant: &Variant) -> String {
+        self.snapshot.variant_id(variant.declaration, variant.state, variant.digest)
+    }
+
+    pub(super) fn since(&self, time: WallTime) -> Markup {
+        html! { span.dated.nowrap { (parts::time(time)) } " " span.nowrap { "(" (self.age(time)) ")" } }
+    }
+
+    pub(super) fn age(&self, time: WallTime) -> String {
+        format!("{} ago", lasting(self.snapshot.now.0.saturating_sub(time.0)))
+    }
+
+    /// Says why the figures may be wrong or old.
+    pub(super) fn alerts(&self) -> Markup {
+        let (status, behind) = (self.status, self.status.step.end.0.saturating_sub(self.snapshot.position().0));
+        html! {
+            @if let Some(why) = &status.bad_edit { p.alert { "The edited file cannot be used, so the former one judges: " (why) } }
+            @if let Some(error) = &status.error { p.alert { "New events are not judged: " (error) } }
+            @else if behind > 0 { p.alert { "The newest " (grouped(behind)) " events are not judged yet." } }
+            @for mistake in self.snapshot.mistakes() { p.alert { bdi { (mistake) } } }
+        }
+    }
+
+    pub(super) fn simulation_card(&self, declaration: usize, path: &Path, state: State) -> Markup {
+        let workflow = self.name(declaration);
+        html! { @match self.campaigns.judge_path(workflow, path, state) {
+            InCampaign::Unknown | InCampaign::NotEnded => {}
+            InCampaign::Failed(run) => div.card.bad.simulation {
+                h3 { "Failed in simulation" }
+                p { "In seed " (run.seed) ", a case with these steps broke " strong { (run.broken.as_deref().unwrap_or_default()) } ". This replays the bug:" }
+                (command(&run.replay))
+            },
+            InCampaign::Reached(run) => div.card.simulation.good[!state.is_problem()] {
+                h3 { "Reached in simulation" }
+                p { "Seed " (run.seed) " has the same steps in the same order" @if state.is_problem() { ", but they broke nothing there" } "." }
+                (command(&run.replay))
+            },
+            InCampaign::Never => div.card.warn.simulation {
+                h3 { "Never simulated" }
+                p { "No " (workflow) " went this way in " (count(self.campaigns.seeds, "seed", "seeds")) ". Add requests like these to the workload, or run more seeds." }
+            },
+        } }
+    }
+}
+
+pub(super) fn id_link(context: &PageContext<'_>, id: &str) -> String {
+    format!("{}?key={}", context.link(&["workflow"]), encoded(id))
+}
+
+pub(super) fn id(context: &PageContext<'_>, id: &str) -> Markup {
+    html! { a.mono href=(id_link(context, id)) title=(id) { bdi { (shortened(id, 30)) } } }
+}
+
+pub(super) fn title(path: &Path, state: State) -> String {
+    let words = match state {
+        State::Satisfied => "Ended with",
+        State::Stuck => "Stuck after",
+        State::Open => "Open after",
+        State::Waiting => "Waits after",
+        State::Violated | State::Accepted | State::Forgotten => "Last step",
+    };
+    format!("{words} {}", path.last())
+}
+
+pub(super) fn chip(state: State) -> Markup {
+    let (class, words) = match state {
+        State::Violated => ("bad", "violated"),
+        State::Stuck => ("bad", "stuck"),
+        State::Open => ("warn", "open"),
+        State::Waiting => ("quiet", "may wait"),
+        State::Accepted => ("quiet", "accepted"),
+        State::Forgotten => ("quiet", "not judged: a value is forgotten"),
+        State::Satisfied => return html! {},
+    };
+    html! { span .chip .(class) { (words) } }
+}
+
+pub(super) fn steps(path: &Path) -> Markup {
+    let whole = &path.steps[..path.steps.len() - usize::from(path.is_cut)];
+    html! { ol.path {
+        @for run in whole.chunk_by(PartialEq::eq) { li { (run[0]) @if run.len() > 1 { strong { " ×" (run.len()) } } } }
+        @if path.is_cut { li { "…" } li { (path.last()) } }
+    } }
+}

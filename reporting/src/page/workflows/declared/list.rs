@@ -1,0 +1,198 @@
+//! `/workflows`: what is violated or stuck, and the variants of each workflow.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use dacapo_check::{Row, State, Variant};
+use maud::{Markup, html};
+
+use super::{
+    elements::{Judged, chip, steps, title},
+    problems::number,
+};
+use crate::{
+    export,
+    page::{
+        PageContext, PageError, frame, parts, span,
+        workflows::{
+            elements::{Pages, lasting, percent},
+            list::NEVER_SIMULATED,
+        },
+    },
+    site::{Kind, Reply},
+    words::{count, grouped},
+    workflows::{InCampaign, RARE_ONE_IN},
+};
+
+struct Tab {
+    /// Its value of `?show=`.
+    parameter: &'static str,
+    name: &'static str,
+    explanation: &'static str,
+    lists: Lists,
+}
+
+#[derive(Clone, Copy)]
+enum Lists {
+    Ids(State),
+    Variants(fn(&Line<'_>) -> bool),
+}
+
+const TABS: [Tab; 6] = [
+    Tab {
+        parameter: "",
+        name: "All",
+        explanation: "Cases with the same declared steps in the same order are one variant. Times run from the first step to the last.",
+        lists: Lists::Variants(|_| true),
+    },
+    Tab {
+        parameter: "violated",
+        name: "Violated",
+        explanation: "These ids of the whole log have broken an invariant. The oldest come first.",
+        lists: Lists::Ids(State::Violated),
+    },
+    Tab {
+        parameter: "stuck",
+        name: "Stuck",
+        explanation: "These ids of the whole log have been open for longer than their declaration allows. The oldest come first.",
+        lists: Lists::Ids(State::Stuck),
+    },
+    Tab {
+        parameter: "waiting",
+        name: "Waiting",
+        explanation: "They have not ended, and are in time.",
+        lists: Lists::Variants(|line| matches!(line.variant.state, State::Open | State::Waiting)),
+    },
+    Tab {
+        parameter: "rare",
+        name: "Rare",
+        explanation: "At most 1 % of the cases of their workflow went this way.",
+        lists: Lists::Variants(|line| line.variant.count * RARE_ONE_IN as u64 <= line.total),
+    },
+    Tab {
+        parameter: NEVER_SIMULATED,
+        name: "Never simulated",
+        explanation: "These variants are in this log, and no seed has reached them.",
+        lists: Lists::Variants(|line| line.simulated == InCampaign::Never),
+    },
+];
+
+struct Line<'a> {
+    variant: Variant,
+    /// The cases of its workflow.
+    total: u64,
+    simulated: InCampaign<'a>,
+}
+
+/// The page, or the same as JSON.
+pub(super) fn show(context: &mut PageContext<'_>, judged: &Judged<'_>) -> Result<Reply, PageError> {
+    let Judged { snapshot, campaigns, ask, .. } = *judged;
+    let asked = ask.get("show").unwrap_or_default();
+    let unknown = format!("there is no list {asked:?}; use violated, stuck, waiting, rare or {NEVER_SIMULATED}");
+    let tab = TABS.iter().find(|tab| tab.parameter == asked).ok_or(PageError::Asked(unknown))?;
+    match ask.get("as") {
+        Some("json") => {
+            let json = export::declared::json(context.log, snapshot, judged.selection()?, campaigns)?;
+            return Ok(Reply::of(Kind::JsonLines, format!("{json}\n")));
+        }
+        Some(other) => return Err(PageError::Asked(format!("there is no format {other:?}; use json"))),
+        None => {}
+    }
+    let (pages, rows, lines) = (judged.pages(context), snapshot.rows()?, lines(judged)?);
+    let body = html! {
+        (pages.heading("an id"))
+        p.part { "The whole log: " (count(snapshot.position().0, "event", "events")) ", judged by " code { (snapshot.rules.name) } "." }
+        @if let Lists::Variants(_) = tab.lists { (span::form(context, ask, "workflows")) }
+        @if asked.is_empty() { (judged.attention(context)?) } @else { (judged.alerts()) }
+        (tabs(&pages, &rows, &lines, asked))
+        p.faint { (tab.explanation) }
+        @match tab.lists {
+            _ if asked == NEVER_SIMULATED && !campaigns.has_paths() => (Pages::no_campaign()),
+            Lists::Ids(state) => (judged.problems(context, &rows, state)?),
+            Lists::Variants(has) => (tables(judged, &pages, &lines, has)?),
+        }
+        @if campaigns.has_paths() { (pages.compared_with()) }
+        @if asked.is_empty() {
+            h2 { "What was judged" }
+            ul #judged {
+                @for row in &rows { li { strong { (row.name) } ": " (row) } }
+                @for warning in snapshot.warnings() { li { span.chip.warn { "warning" } " " (warning) } }
+            }
+        }
+    };
+    Ok(Reply::page(frame::of_list(context, frame::WORKFLOWS, "Workflows", &body)))
+}
+
+fn lines<'a>(judged: &Judged<'a>) -> Result<Vec<Line<'a>>, PageError> {
+    let variants = judged.snapshot.variants(judged.selection()?, &State::ALL)?;
+    let mut totals: BTreeMap<usize, u64> = BTreeMap::new();
+    for variant in &variants {
+        *totals.entry(variant.declaration).or_default() += variant.count;
+    }
+    let line = |variant: Variant| Line {
+        total: totals[&variant.declaration],
+        simulated: judged.campaigns.judge_digest(judged.name(variant.declaration), variant.digest, variant.state),
+        variant,
+    };
+    Ok(variants.into_iter().map(line).collect())
+}
+
+fn tabs(pages: &Pages<'_>, rows: &[Row], lines: &[Line<'_>], asked: &str) -> Markup {
+    let size = |tab: &Tab| match tab.lists {
+        Lists::Ids(state) => rows.iter().map(|row| number(row, state)).sum(),
+        Lists::Variants(has) => lines.iter().filter(|line| has(line)).map(|line| line.variant.count).sum(),
+    };
+    html! { nav.tabs aria-label="Lists" {
+        @for (key, tab) in (1..).zip(&TABS) {
+            a href=(pages.link(&["workflows"], &[("show", tab.parameter)])) aria-current=[(tab.parameter == asked).then_some("page")] data-key=(key) {
+                (tab.name)
+                @if tab.parameter != NEVER_SIMULATED || pages.campaigns.has_paths() { " " span.chip { (grouped(size(tab))) } }
+            }
+        }
+        span.grow {}
+        a.small href=(pages.link(&["workflows"], &[("as", "json")])) download="workflows.json" { "JSON" }
+    } }
+}
+
+fn tables(judged: &Judged<'_>, pages: &Pages<'_>, all: &[Line<'_>], has: fn(&Line<'_>) -> bool) -> Result<Markup, PageError> {
+    let listed: Vec<&Line<'_>> = all.iter().filter(|line| has(line)).collect();
+    let (shown, other_pages) = pages.page_of(&["workflows"], &listed);
+    Ok(html! {
+        @if shown.is_empty() { p.empty { "There is no such case." } }
+        @for lines in shown.chunk_by(|one, next| one.variant.declaration == next.variant.declaration) { section {
+            @let workflow = lines[0].variant.declaration;
+            @let paths: BTreeSet<u64> = all.iter().filter(|it| it.variant.declaration == workflow).map(|it| it.variant.digest).collect();
+            h2 {
+                (judged.name(workflow)) " "
+                span.faint.small { (count(lines[0].total, "case", "cases")) ", " (count(paths.len() as u64, "variant", "variants")) }
+            }
+            div.scroll { table.variants.stacked {
+                thead { tr {
+                    th scope="col" { "Variant" }
+                    @for name in ["Cases", "Share", "Median", "Longest"] { th scope="col" .number { (name) } }
+                    @if pages.campaigns.has_paths() { th scope="col" { "Simulation" } }
+                } }
+                tbody { @for line in lines { (table_row(judged, pages, line)?) } }
+            } }
+        } }
+        (other_pages)
+    })
+}
+
+fn table_row(judged: &Judged<'_>, pages: &Pages<'_>, line: &Line<'_>) -> Result<Markup, PageError> {
+    let Line { variant, total, simulated } = line;
+    let (path, link) = (judged.snapshot.path(variant)?, pages.link(&["variant", &judged.variant_id(variant)], &[]));
+    Ok(html! { tr {
+        td.what { a.event href=(link) { (title(&path, variant.state)) } " " (chip(variant.state)) (steps(&path)) }
+        td.number.mono data-label="cases" { (grouped(variant.count)) }
+        td.number.mono data-label="share" { (percent(variant.count, *total)) (parts::bar(variant.count, *total)) }
+        td.number.mono data-label="median" { (lasting(variant.median_us)) }
+        td.number.mono data-label="longest" { (lasting(variant.longest_us)) }
+        @match simulated {
+            InCampaign::Unknown => {}
+            InCampaign::Failed(run) => td { a.chip.bad href=(link) { strong { "failed: seed " (run.seed) } } },
+            InCampaign::Reached(run) => td { a.chip.good[!variant.state.is_problem()] href=(link) { "reached: seed " (run.seed) } },
+            InCampaign::NotEnded => td.faint.nowrap { "not ended yet" },
+            InCampaign::Never => td { a.chip.warn href=(link) { strong { "never simulated" } } },
+        }
+    } })
+}

@@ -1,0 +1,48 @@
+//! `/variant/{id}`: one variant, and its cases.
+
+use dacapo_check::State;
+use maud::{Markup, html};
+
+use super::elements::{self, Judged, chip, steps, title};
+use crate::{
+    page::{
+        PageContext, PageError, frame, parts,
+        workflows::elements::{lasting, percent},
+    },
+    words::grouped,
+};
+
+/// The page; none if no case has this variant now.
+pub(super) fn show(context: &PageContext<'_>, judged: &Judged<'_>, id: &str) -> Result<Option<Markup>, PageError> {
+    let (snapshot, selection, pages) = (judged.snapshot, judged.selection()?, judged.pages(context));
+    let all = snapshot.variants(selection, &State::ALL)?;
+    let Some(variant) = all.iter().find(|variant| judged.variant_id(variant) == id) else { return Ok(None) };
+    let total: u64 = all.iter().filter(|other| other.declaration == variant.declaration).map(|it| it.count).sum();
+    let (range, other_pages) = pages.range_of(&["variant", id], variant.count as usize);
+    let path = snapshot.path(variant)?;
+    let title = title(&path, variant.state);
+    let body = html! {
+        (pages.crumbs(judged.name(variant.declaration)))
+        h1 { (title) " " (chip(variant.state)) }
+        (judged.alerts())
+        (steps(&path))
+        dl.figures {
+            (parts::figure("Cases", &format!("{} of {}", grouped(variant.count), grouped(total))))
+            (parts::figure("Share", &percent(variant.count, total)))
+            (parts::figure("Median", &lasting(variant.median_us)))
+            (parts::figure("Longest", &lasting(variant.longest_us)))
+        }
+        div.cards { (judged.simulation_card(variant.declaration, &path, variant.state)) }
+        h2 { @if variant.state.is_problem() { "Cases, oldest first" } @else { "Cases, newest first" } }
+        div.scroll { table.stacked #examples {
+            thead { tr { th scope="col" { "Id" } th scope="col" { "Since (" span.zone { "UTC" } ")" } th scope="col" .number { "Duration" } } }
+            tbody { @for case in snapshot.examples(variant, selection, range.start as u64, range.len())? { tr {
+                td.what { (elements::id(context, &case.id)) }
+                td data-label="since" { (judged.since(case.since)) }
+                td.number.mono data-label="took" { (lasting(case.duration_us)) }
+            } } }
+        } }
+        (other_pages)
+    };
+    Ok(Some(frame::of_list(context, frame::WORKFLOWS, &title, &body)))
+}
