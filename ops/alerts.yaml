@@ -9,7 +9,7 @@ groups:
         expr: >
           max without (instance) (dacapo_ready) == 0
           or (
-            max without (instance) (up{job=~"dacapo.*", job!~".*bridge.*"}) == 0
+            max without (instance) (up{job=~"dacapo.*", job!~".*bridge.*|dacapo-check(-.*)?"}) == 0
             or max without (instance) (up) == 0 and on (job) last_over_time(dacapo_ready[15d])
             or on (job) max by (job) (last_over_time(dacapo_ready[1d]))
           ) unless on (job) dacapo_ready

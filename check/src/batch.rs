@@ -85,7 +85,9 @@ impl<'a> Batch<'a> {
         for (request, call) in &self.calls {
             let request = request.as_str();
             match call {
-                Some(call) => execute(self.cache, "REPLACE INTO calls VALUES (?, ?)", (request, serde_json::to_string(call)?))?,
+                Some(call) => {
+                    execute(self.cache, "REPLACE INTO calls VALUES (?, ?)", (request, serde_json::to_string(call)?))?
+                }
                 None => execute(self.cache, "DELETE FROM calls WHERE request = ?", [request])?,
             }
         }
@@ -133,7 +135,9 @@ impl<'a> Batch<'a> {
     fn stop(&mut self, declaration: usize, id: &str, mistake: &Objection) {
         let line = mistake.line.as_ref().unwrap_or(&self.rules.list()[declaration].line);
         let (message, position) = (clipped(&mistake.message, MESSAGE_CHARS_MAX), self.head.position);
-        self.head.tallies[declaration].mistake.get_or_insert(format!("{line}: {message} (for {id}, at position {position})"));
+        self.head.tallies[declaration]
+            .mistake
+            .get_or_insert(format!("{line}: {message} (for {id}, at position {position})"));
     }
 
     fn accuse(&mut self, declaration: usize, id: &str, Objection { message, line, .. }: Objection, event: &Event) {
@@ -200,27 +204,47 @@ impl<'a> Batch<'a> {
                 let position = record.violation.as_ref().map_or(record.entry.position, |it| it.position);
                 let sql = match change {
                     Change::Add => "INSERT INTO problems VALUES (?, ?, ?, ?, ?)",
-                    Change::Remove => "DELETE FROM problems WHERE (declaration, state, since, position, id) = (?, ?, ?, ?, ?)",
+                    Change::Remove => {
+                        "DELETE FROM problems WHERE (declaration, state, since, position, id) = (?, ?, ?, ?, ?)"
+                    }
                 };
                 execute(self.cache, sql, (declaration as i64, state.stored(), since.0 as i64, position.0 as i64, id))?;
             }
             for (index, case) in record.cases.list().iter().enumerate() {
-                self.index_case(declaration, id, case, record.standing_of_case(self.rules, declaration, index), change)?;
+                self.index_case(
+                    declaration,
+                    id,
+                    case,
+                    record.standing_of_case(self.rules, declaration, index),
+                    change,
+                )?;
             }
         }
         Ok(())
     }
 
-    fn index_case(&mut self, declaration: usize, id: &str, case: &Case, (state, since): (State, WallTime), change: Change) -> Result<(), Error> {
+    fn index_case(
+        &mut self,
+        declaration: usize,
+        id: &str,
+        case: &Case,
+        (state, since): (State, WallTime),
+        change: Change,
+    ) -> Result<(), Error> {
         let (declaration, path, first) = (declaration as i64, digest_of(0, &case.path) as i64, case.first.0 as i64);
         if change == Change::Remove {
             let sql = "DELETE FROM cases WHERE (declaration, state, path, first, id) = (?, ?, ?, ?, ?)";
             return execute(self.cache, sql, (declaration, state.stored(), path, first, id));
         }
         if self.stored_paths.insert(path) {
-            execute(self.cache, "INSERT OR IGNORE INTO paths VALUES (?, ?)", (path, serde_json::to_string(&case.path)?))?;
+            execute(
+                self.cache,
+                "INSERT OR IGNORE INTO paths VALUES (?, ?)",
+                (path, serde_json::to_string(&case.path)?),
+            )?;
         }
-        let [began, duration, since] = [case.began.0, case.time.0.saturating_sub(case.began.0), since.0].map(|us| us as i64);
+        let [began, duration, since] =
+            [case.began.0, case.time.0.saturating_sub(case.began.0), since.0].map(|us| us as i64);
         let row = (declaration, state.stored(), path, first, id, began, duration, since);
         execute(self.cache, "INSERT INTO cases VALUES (?, ?, ?, ?, ?, ?, ?, ?)", row)
     }

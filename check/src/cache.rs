@@ -89,7 +89,7 @@ impl Head {
 pub(crate) fn open(file: Option<&Path>) -> Result<Connection, Error> {
     let Some(file) = file else { return with_tables(Connection::open("")?) };
     let cache = connect(file)?;
-    let is_usable = match cache.pragma_query_value(None, "user_version", |row| row.get(0)) {
+    let is_usable = match cache.pragma_query_value(None, "user_version", |row| row.get::<_, i64>(0)) {
         Ok(0) => return with_tables(cache),
         Ok(format) => FORMAT == format && Head::read(&cache).is_ok(),
         Err(error) if is_busy(&error) => return Err(error.into()),
@@ -146,7 +146,11 @@ pub(crate) fn execute(cache: &Connection, sql: &str, parameters: impl Params) ->
 }
 
 /// Reads the JSON that a query selects.
-pub(crate) fn json<T: DeserializeOwned>(cache: &Connection, sql: &str, parameters: impl Params) -> Result<Option<T>, Error> {
+pub(crate) fn json<T: DeserializeOwned>(
+    cache: &Connection,
+    sql: &str,
+    parameters: impl Params,
+) -> Result<Option<T>, Error> {
     let text: Option<String> = cache.prepare_cached(sql)?.query_row(parameters, |row| row.get(0)).optional()?;
     Ok(text.as_deref().map(serde_json::from_str).transpose()?)
 }

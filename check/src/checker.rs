@@ -153,7 +153,12 @@ impl Checker {
 }
 
 /// Folds pages while another thread reads the next ones.
-fn fold(batch: &mut Batch<'_>, evaluator: &mut Evaluator, source: &mut Source, events_max: usize) -> Result<Read, Error> {
+fn fold(
+    batch: &mut Batch<'_>,
+    evaluator: &mut Evaluator,
+    source: &mut Source,
+    events_max: usize,
+) -> Result<Read, Error> {
     let (clock, from) = (SystemClock::new(), (batch.head.position, batch.head.checksum));
     let deadline = clock.now().monotonic + BATCH_TIME_MAX;
     thread::scope(|scope| {
@@ -163,7 +168,8 @@ fn fold(batch: &mut Batch<'_>, evaluator: &mut Evaluator, source: &mut Source, e
             if batch.head.position == Position::ZERO {
                 batch.head.first_end = page.read_at;
             }
-            let forgets = |event: &Arc<Event>| event.position > batch.head.first_end && event.event_type.as_str() == FORGOTTEN;
+            let forgets =
+                |event: &Arc<Event>| event.position > batch.head.first_end && event.event_type.as_str() == FORGOTTEN;
             if page.events.iter().any(forgets) {
                 return Ok(Read::Outdated("a person was forgotten"));
             }
@@ -180,7 +186,12 @@ fn fold(batch: &mut Batch<'_>, evaluator: &mut Evaluator, source: &mut Source, e
 }
 
 /// Sends the pages that follow the event with this position and checksum.
-fn read(source: &mut Source, mut last: (Position, u64), mut left: usize, pages: &SyncSender<QueryPage>) -> Result<Read, Error> {
+fn read(
+    source: &mut Source,
+    mut last: (Position, u64),
+    mut left: usize,
+    pages: &SyncSender<QueryPage>,
+) -> Result<Read, Error> {
     loop {
         let mut page = source.after(last.0, left.min(PAGE_EVENTS_MAX))?;
         // This comes second, so that a restore between both reads is noticed.

@@ -84,7 +84,9 @@ pub enum Error {
     )]
     Partial(Position),
     /// The file that holds the states cannot be used.
-    #[error("the cache of the check cannot be used: {0}; make room on its disk, or delete .dacapo/check and start again")]
+    #[error(
+        "the cache of the check cannot be used: {0}; make room on its disk, or delete .dacapo/check and start again"
+    )]
     Cache(String),
 }
 

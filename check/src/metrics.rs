@@ -30,7 +30,11 @@ impl Monitor {
             let position = snapshot.position().0;
             for (name, help, value) in [
                 ("position", "The last event that was judged.", position as f64),
-                ("lag_events", "Events that are known and not judged.", status.step.end.0.saturating_sub(position) as f64),
+                (
+                    "lag_events",
+                    "Events that are known and not judged.",
+                    status.step.end.0.saturating_sub(position) as f64,
+                ),
                 ("lag_seconds", "Time since the whole log was judged.", self.lag().as_secs_f64()),
                 ("events_total", "Events that this process has judged.", status.folded as f64),
                 ("file_broken", "1 if the edited file cannot be used.", status.bad_edit.is_some().into()),

@@ -57,7 +57,10 @@ pub struct Status {
 
 impl Monitor {
     /// The checker must have a file. `edited` returns new rules if there are any.
-    pub fn start(checker: Checker, edited: impl FnMut() -> Result<Option<Rules>, String> + Send + 'static) -> Result<Self, Error> {
+    pub fn start(
+        checker: Checker,
+        edited: impl FnMut() -> Result<Option<Rules>, String> + Send + 'static,
+    ) -> Result<Self, Error> {
         let (cache, clock) = (Mutex::new(cache::open(checker.file.as_deref())?), SystemClock::new());
         let status = Mutex::new(Status {
             rules: Arc::clone(&checker.rules),
@@ -114,7 +117,12 @@ impl fmt::Debug for Monitor {
 }
 
 impl Shared {
-    fn follow(&self, mut checker: Checker, mut edited: impl FnMut() -> Result<Option<Rules>, String>, woken: &Receiver<()>) {
+    fn follow(
+        &self,
+        mut checker: Checker,
+        mut edited: impl FnMut() -> Result<Option<Rules>, String>,
+        woken: &Receiver<()>,
+    ) {
         loop {
             let began = self.clock.now().monotonic;
             let bad_edit = edited().map(|rules| rules.map(|rules| checker.set_rules(rules))).err();

@@ -163,7 +163,11 @@ impl fmt::Display for Report {
             }
         }
         if !self.unwatched.is_empty() {
-            writeln!(f, "no invariant looks at {}", one_line(&clipped(&self.unwatched.join(", "), UNWATCHED_CHARS_MAX)))?;
+            writeln!(
+                f,
+                "no invariant looks at {}",
+                one_line(&clipped(&self.unwatched.join(", "), UNWATCHED_CHARS_MAX))
+            )?;
         }
         match self.verdict {
             Verdict::Violated => write!(f, "FAILED: {} violated and {} stuck", grouped(violated), grouped(stuck))?,

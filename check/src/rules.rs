@@ -46,7 +46,14 @@ struct Written {
 
 impl Rules {
     pub fn new(name: &str, declarations: Declarations) -> Self {
-        Self { name: name.to_owned(), declarations, digest: 0, text: String::new(), accepted: Vec::new(), not_run: Vec::new() }
+        Self {
+            name: name.to_owned(),
+            declarations,
+            digest: 0,
+            text: String::new(),
+            accepted: Vec::new(),
+            not_run: Vec::new(),
+        }
     }
 
     pub fn list(&self) -> &[Declaration] {
@@ -73,7 +80,9 @@ impl Rules {
         let Written { invariant, position, time, reason } =
             serde_json::from_str(json).map_err(|error| format!("{error}; copy the line that `dacapo check` prints"))?;
         let Some(declaration) = self.list().iter().position(|it| it.name == invariant) else {
-            return Err(format!("no workflow or invariant is named {invariant:?}; correct the name, or delete the line"));
+            return Err(format!(
+                "no workflow or invariant is named {invariant:?}; correct the name, or delete the line"
+            ));
         };
         let parsed = calendar::parse(&time).ok_or(format!("{time:?} is no time; write it as 2027-03-01T12:00:00Z"))?;
         if reason.trim().is_empty() {

@@ -65,7 +65,13 @@ impl<'a> Snapshot<'a> {
     }
 
     /// The violated or the stuck ids of a declaration, the oldest first.
-    pub fn problems(&self, declaration: usize, state: State, skipped: u64, limit: usize) -> Result<Vec<Problem>, Error> {
+    pub fn problems(
+        &self,
+        declaration: usize,
+        state: State,
+        skipped: u64,
+        limit: usize,
+    ) -> Result<Vec<Problem>, Error> {
         let sql = format!("SELECT id {OF_STATE} ORDER BY since, position, id LIMIT {limit} OFFSET {skipped}");
         let (mut ids, mut problems) = (self.cache.prepare(&sql)?, Vec::new());
         for id in ids.query_map(self.bounds(declaration, state), |row| row.get::<_, String>(0))? {
@@ -86,7 +92,9 @@ impl<'a> Snapshot<'a> {
 
     /// What is wrong with an id, if anything is.
     pub fn problem(&self, declaration: usize, id: &str) -> Result<Option<Problem>, Error> {
-        let Some(record) = self.dossier(id)?.and_then(|mut it| it.records.remove(&declaration)) else { return Ok(None) };
+        let Some(record) = self.dossier(id)?.and_then(|mut it| it.records.remove(&declaration)) else {
+            return Ok(None);
+        };
         let (state, since) = self.standing(declaration, &record);
         let (message, line, positions) = match (record.violation, record.entry.unsatisfied) {
             (Some(violation), _) => (violation.message, violation.line, violation.trail),
@@ -142,7 +150,10 @@ impl<'a> Snapshot<'a> {
                 sentences.push(if self.head.types.contains(missing) {
                     format!("`{name}` has seen no {missing}, since `by` gave none of them an id")
                 } else {
-                    format!("`{name}` names {missing}, which is not in the log{}", Reading::hint(missing.as_str(), &real))
+                    format!(
+                        "`{name}` names {missing}, which is not in the log{}",
+                        Reading::hint(missing.as_str(), &real)
+                    )
                 });
             }
             if declaration.demands_rest() && declaration.within.is_none() {
@@ -163,7 +174,11 @@ impl<'a> Snapshot<'a> {
         let mut sentences = Vec::new();
         for (declaration, tally) in self.rules.list().iter().zip(&self.head.tallies) {
             if tally.spent_us >= SLOW_TOTAL_US.max(tally.turns * SLOW_TURN_US) && tally.mistake.is_none() {
-                sentences.push(format!("`{}` is slow: a call takes more than {}", declaration.name, span(SLOW_TURN_US)));
+                sentences.push(format!(
+                    "`{}` is slow: a call takes more than {}",
+                    declaration.name,
+                    span(SLOW_TURN_US)
+                ));
             }
         }
         sentences

@@ -74,7 +74,14 @@ impl Snapshot<'_> {
                     let last = durations.len() - 1;
                     let median_us = u64::midpoint(durations[last / 2], durations[last.div_ceil(2)]);
                     let (digest, count) = (digest as u64, durations.len() as u64);
-                    variants.push(Variant { declaration, state, digest, count, median_us, longest_us: durations[last] });
+                    variants.push(Variant {
+                        declaration,
+                        state,
+                        digest,
+                        count,
+                        median_us,
+                        longest_us: durations[last],
+                    });
                 }
             }
         }
@@ -93,7 +100,13 @@ impl Snapshot<'_> {
     }
 
     /// Some cases of a variant: the oldest first if they are violated or stuck, and else the newest.
-    pub fn examples(&self, variant: &Variant, selection: Selection, skipped: u64, limit: usize) -> Result<Vec<Example>, Error> {
+    pub fn examples(
+        &self,
+        variant: &Variant,
+        selection: Selection,
+        skipped: u64,
+        limit: usize,
+    ) -> Result<Vec<Example>, Error> {
         let order = if variant.state.is_problem() { "since, first" } else { "first DESC" };
         let (clauses, path) = (selection.clauses(), variant.digest as i64);
         let mut cases = self.cache.prepare(&format!(
@@ -101,7 +114,12 @@ impl Snapshot<'_> {
         ))?;
         let examples = cases.query_map(self.bounds(variant.declaration, variant.state), |row| {
             let number = |column: usize| row.get(column).map(|number: i64| number as u64);
-            Ok(Example { id: row.get(0)?, first: Position(number(1)?), since: WallTime(number(2)?), duration_us: number(3)? })
+            Ok(Example {
+                id: row.get(0)?,
+                first: Position(number(1)?),
+                since: WallTime(number(2)?),
+                duration_us: number(3)?,
+            })
         })?;
         Ok(examples.collect::<Result<_, _>>()?)
     }

@@ -103,7 +103,7 @@ impl Node {
             ("bad", self.parked, "parked"),
             ("bad", self.failing, "failing"),
             ("bad", self.violated, "violated"),
-("bad", self.stuck, "stuck"),
+            ("bad", self.stuck, "stuck"),
             ("warn", self.waiting, "waiting"),
             ("good", self.ended, "ended"),
         ];
@@ -264,7 +264,10 @@ impl Counts {
                 for id in workflow.ids_of(event) {
                     let Some(last) = last_steps.insert(id, event) else { continue };
                     if event.causation.is_none() && pairs.insert((last.position, event.position)) {
-                        *self.arrows.entry((last.event_type.clone(), event.event_type.clone(), ArrowKind::Order)).or_default() += 1;
+                        *self
+                            .arrows
+                            .entry((last.event_type.clone(), event.event_type.clone(), ArrowKind::Order))
+                            .or_default() += 1;
                     }
                 }
             }

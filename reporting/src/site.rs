@@ -167,7 +167,15 @@ impl Site {
             Some(path) => Some(Log::open(path)?),
             None => None,
         };
-        Ok(Self { shown, log, runs: BTreeMap::new(), services: Services::new(), bus: None, campaigns: Arc::default(), monitor: None })
+        Ok(Self {
+            shown,
+            log,
+            runs: BTreeMap::new(),
+            services: Services::new(),
+            bus: None,
+            campaigns: Arc::default(),
+            monitor: None,
+        })
     }
 
     /// The same, showing what keys held in these services.

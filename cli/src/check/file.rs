@@ -61,7 +61,8 @@ impl RulesFile {
         // This comes first, so that an edit during the loading is noticed.
         let mut contents = vec![(self.path.clone(), fs::read(&self.path).ok())];
         let script = Script::read(&self.path).map_err(|error| error.to_string())?;
-        let workload = LuaWorkload::for_real_log(&script, &LuaSettings::default()).map_err(|error| error.to_string())?;
+        let workload =
+            LuaWorkload::for_real_log(&script, &LuaSettings::default()).map_err(|error| error.to_string())?;
         let (declarations, not_run) = workload.of_real_log();
         let name = self.path.display().to_string();
         if declarations.list().is_empty() {

@@ -61,7 +61,9 @@ async fn watch(terminal: &Terminal, monitor: &Monitor) -> anyhow::Result<Exit> {
                 return Ok(Exit::Refused);
             }
             // Later on, a restore may take the file away for a while.
-            Some(Error::Store(StoreError::NotAStore(why))) if monitor.status().step.as_of.0 == 0 && printed.is_empty() => {
+            Some(Error::Store(StoreError::NotAStore(why)))
+                if monitor.status().step.as_of.0 == 0 && printed.is_empty() =>
+            {
                 return Err(Usage::error(why));
             }
             _ => {}
@@ -110,7 +112,8 @@ fn news(snapshot: &Snapshot<'_>, status: &Status) -> Result<News, Error> {
 /// ` (…, order-7, order-8, order-9)`
 fn ids(snapshot: &Snapshot<'_>, declaration: usize, state: State, count: u64) -> Result<String, Error> {
     let older = count.saturating_sub(IDS_MAX as u64);
-    let newest: Vec<String> = snapshot.problems(declaration, state, older, IDS_MAX)?.into_iter().map(|it| it.id).collect();
+    let newest: Vec<String> =
+        snapshot.problems(declaration, state, older, IDS_MAX)?.into_iter().map(|it| it.id).collect();
     let more = if older > 0 { "…, " } else { "" };
     Ok(if newest.is_empty() { String::new() } else { format!(" ({more}{})", newest.join(", ")) })
 }

@@ -119,7 +119,8 @@ fn serve(
         let bus = bus.map(|(url, client)| -> Arc<dyn RunningBus> {
             Arc::new(bus::ViewedBus { url, client, runtime: Handle::current() })
         });
-        let routes = server::router_with_monitor(shown, &services, bus.as_ref(), campaigns, monitor.as_ref(), hosts).map_err(told)?;
+        let routes = server::router_with_monitor(shown, &services, bus.as_ref(), campaigns, monitor.as_ref(), hosts)
+            .map_err(told)?;
         terminal.object("viewing", &Viewing { viewer: format!("http://{address}/"), of });
         terminal.line(format_args!("{} http://{address}/  shows {of}  (Ctrl-C stops it)", strong("viewer")));
         tokio::select! {

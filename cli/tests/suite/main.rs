@@ -6,6 +6,7 @@ mod bugs;
 mod calm_runs;
 mod campaign_report;
 mod changed_routes;
+mod check;
 mod cli;
 mod clients;
 mod compose;

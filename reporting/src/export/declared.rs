@@ -16,7 +16,12 @@ use crate::{
 /// Variants of each workflow in the file. Violated and stuck ones come first, and then the commonest.
 const VARIANTS_MAX: usize = 2_000;
 
-pub(crate) fn json(log: &mut Log, snapshot: &Snapshot<'_>, selection: Selection, campaigns: &Campaigns) -> Result<Value, LogError> {
+pub(crate) fn json(
+    log: &mut Log,
+    snapshot: &Snapshot<'_>,
+    selection: Selection,
+    campaigns: &Campaigns,
+) -> Result<Value, LogError> {
     let (all, mut variants) = (snapshot.variants(selection, &State::ALL)?, Vec::new());
     for of_workflow in all.chunk_by(|one, next| one.declaration == next.declaration) {
         let total: u64 = of_workflow.iter().map(|variant| variant.count).sum();
@@ -56,7 +61,8 @@ fn entry(snapshot: &Snapshot<'_>, variant: &Variant, campaigns: &Campaigns) -> R
         State::Forgotten => "unknown",
         State::Satisfied => "completed",
     };
-    let stopped = json!({ "at": path.last(), "expected": "", "expected_from": "", "awaits_request": false, "went_on": 0 });
+    let stopped =
+        json!({ "at": path.last(), "expected": "", "expected_from": "", "awaits_request": false, "went_on": 0 });
     Ok(json!({
         "workflow": workflow,
         "path": path,
@@ -83,7 +89,12 @@ fn without_order(path: &Path) -> Value {
     json!({ "begins": path.steps.first(), "ends": path.last(), "steps": steps, "repeated": repeated })
 }
 
-fn examples(log: &mut Log, snapshot: &Snapshot<'_>, variant: &Variant, selection: Selection) -> Result<Vec<Value>, LogError> {
+fn examples(
+    log: &mut Log,
+    snapshot: &Snapshot<'_>,
+    variant: &Variant,
+    selection: Selection,
+) -> Result<Vec<Value>, LogError> {
     let mut examples = Vec::new();
     for example in snapshot.examples(variant, selection, 0, EXAMPLES_MAX)? {
         let correlation = log.at(example.first)?.map(|first| first.correlation.clone());

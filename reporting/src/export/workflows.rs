@@ -75,7 +75,12 @@ impl Workflows {
 }
 
 /// The variants of the declared workflows that began in the span which a filter names.
-pub fn declared_json(log: &mut Log, filter: &Filter, snapshot: &Snapshot<'_>, campaigns: &Campaigns) -> Result<String, LogError> {
+pub fn declared_json(
+    log: &mut Log,
+    filter: &Filter,
+    snapshot: &Snapshot<'_>,
+    campaigns: &Campaigns,
+) -> Result<String, LogError> {
     let selection = span_of(log, filter)?.into();
     Ok(format!("{:#}\n", super::declared::json(log, snapshot, selection, campaigns)?))
 }

@@ -20,7 +20,12 @@ use crate::{
 };
 
 /// The page, or its file.
-pub(crate) fn show(context: &mut PageContext<'_>, ask: &Ask, bus: Option<&dyn RunningBus>, declared: Option<&Snapshot<'_>>) -> Result<Reply, PageError> {
+pub(crate) fn show(
+    context: &mut PageContext<'_>,
+    ask: &Ask,
+    bus: Option<&dyn RunningBus>,
+    declared: Option<&Snapshot<'_>>,
+) -> Result<Reply, PageError> {
     let span = span::asked(context, ask)?;
     let census = Census::of(context.log, &context.standing, span, None)?;
     let (readers, bus_error) = match bus.map(RunningBus::readers) {

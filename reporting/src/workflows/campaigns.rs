@@ -5,7 +5,10 @@
 use std::collections::BTreeMap;
 
 use dacapo_check::State;
-use dacapo_core::{digest::digest_of, workflow::{ReachedVariant, ReachedVariants, Variant}};
+use dacapo_core::{
+    digest::digest_of,
+    workflow::{ReachedVariant, ReachedVariants, Variant},
+};
 use dacapo_service::invariants::{Path, SimulatedPath};
 use serde::Deserialize;
 
@@ -63,7 +66,8 @@ impl Campaigns {
     /// Adds the text of a campaign's file, with the paths of its declared workflows.
     pub fn read(&mut self, name: &str, text: &str) -> Result<(), String> {
         let guessed = ReachedVariants::from_json(text)?;
-        let DeclaredPart { declared } = serde_json::from_str(text).map_err(|error| format!("{error}; run `dacapo sim` again"))?;
+        let DeclaredPart { declared } =
+            serde_json::from_str(text).map_err(|error| format!("{error}; run `dacapo sim` again"))?;
         self.add(name, guessed);
         for simulated in declared {
             self.paths.entry(digest_of(0, &simulated.path)).or_default().push(simulated);

@@ -20,8 +20,8 @@ use std::{cmp::Reverse, collections::BTreeMap, sync::Arc};
 use dacapo_backends::Standing;
 use dacapo_core::{Event, EventType, digest::digest_of, store::StoreError};
 
-pub use self::campaigns::Campaigns;
 use self::beyond::Beyond;
+pub use self::campaigns::Campaigns;
 pub(crate) use self::{
     campaigns::{InCampaign, Simulated},
     part::{Part, Span},

@@ -69,11 +69,11 @@ impl Workflow {
 
     pub(crate) fn duration_us(&self) -> u64 {
         self.offset_us(self.last())
-}
+    }
 
-/// How long after its first event this one happened.
-pub(crate) fn offset_us(&self, event: &Event) -> u64 {
-happened(event).0.saturating_sub(happened(self.first()).0)
+    /// How long after its first event this one happened.
+    pub(crate) fn offset_us(&self, event: &Event) -> u64 {
+        happened(event).0.saturating_sub(happened(self.first()).0)
     }
 
     /// Since when it stands as it does.

@@ -2,6 +2,7 @@
 
 mod contrast;
 mod correlations;
+mod declared;
 mod forged;
 mod golden;
 mod large;

@@ -66,14 +66,13 @@ fn workflow_of(site: &mut Site, key: &str, parameters: &str) -> String {
 }
 
 #[test]
-fn only_workflows_that_should_have_gone_on_have_stopped() {
+fn without_a_declaration_only_facts_make_a_workflow_stuck() {
     let scratch = Scratch::new("workflows-stopped");
     let mut site = shop(&scratch);
     let all = census(&mut site, "");
     for (key, state, count) in [
-        ("stranded", "stopped", 1),
-        ("never-shipped", "stopped", 1),
-        ("just-paid", "completed", 1),
+        ("stranded", "completed", 1),
+        ("just-paid", "completed", 2),
         ("cancelled-early", "completed", 1),
         ("waits", "timer", 1),
         ("parked", "parked", 1),
@@ -82,11 +81,14 @@ fn only_workflows_that_should_have_gone_on_have_stopped() {
         let variant = variant_of(&all, key);
         assert_eq!((&variant["state"], &variant["count"]), (&json!(state), &json!(count)), "{key}");
     }
-    assert_eq!(variant_of(&all, "stranded")["stopped"]["expected"], "Paid");
+    assert_eq!(variant_of(&all, "stranded").get("stopped"), Some(&Value::Null));
+    let list = page(&mut site, "/workflows");
+    assert!(list.contains("This grouping is a guess") && list.contains("begins = &quot;Placed&quot;"), "{list}");
+    assert_eq!(list.matches(" stuck: ").count(), 1, "only the parked one");
     assert_eq!(variant_of(&all, "order-38")["median_us"], SECOND_US);
     assert!(workflow_of(&mut site, "parked", "").contains("no such account"));
     let outside_the_span = workflow_of(&mut site, "stranded", "last=1m");
-    assert!(outside_the_span.contains("Stopped at Reserved") && outside_the_span.contains("Beside the usual"));
+    assert!(outside_the_span.contains("Last step Reserved") && outside_the_span.contains("Beside the usual"));
 }
 
 #[test]
@@ -167,7 +169,7 @@ fn the_map_has_timers_endings_untaken_types_and_read_models() {
     let mut site = shop(&scratch);
     let map = page(&mut site, "/map?as=dot");
     for part in [
-        r"Reserved\nshop → nobody\n43 events\n1 stopped",
+        r"Reserved\nshop → nobody\n43 events\n1 ended",
         r"GraceOver\nshop → nobody\n0 events\n1 waiting",
         r"ConfirmedDebit\nshop → accounts\n1 event\n1 parked",
         r"20 events\n20 ended",

@@ -164,8 +164,8 @@ impl Evaluator {
 
         for &place in places {
             if !memory.gives_turn(place) {
- continue;
-}
+                continue;
+            }
             let declaration = &self.declarations.list[place];
             let ids = match ids_of(declaration, &observed) {
                 Ok(ids) => ids,
@@ -195,8 +195,8 @@ impl Evaluator {
         let mut mistakes = Vec::new();
         for (place, id) in std::mem::take(&mut self.unsettled) {
             if !memory.gives_turn(place) {
- continue;
-}
+                continue;
+            }
             let (declaration, entry) = (&self.declarations.list[place], memory.entry(place, &id));
             let verdict = match &declaration.rule {
                 _ if entry.is_forgotten => continue,

@@ -41,8 +41,7 @@ pub(super) fn call(
     arguments: impl FnOnce(&Lua) -> mlua::Result<MultiValue>,
 ) -> Result<MultiValue, Objection> {
     let (run, mut is_mistake) = (Run::new(Doing::Judging, digest_of(0, &handler.line), time), true);
-    let called =
-        vm.invoke_noting(run, &mut |_| Ok(None), &handler.function, arguments, |it| is_mistake = !is_raised(it));
+    let called = vm.invoke_noting(run, None, &handler.function, arguments, |it| is_mistake = !is_raised(it));
     called.result.map_err(|error| {
         let sentence = match error {
             CallError::Failed(sentence) => sentence,

@@ -53,6 +53,8 @@ pub(super) struct Vm {
     shared: Shared,
     /// Holds, while a call is made, the function that looks at states.
     look: Table,
+    /// Takes its place in calls without states. Making a function for each call costs as much as a short call.
+    finds_nothing: Function,
     pub(super) registered: Registered,
     pub(super) limits: LuaLimits,
     /// What an old script wrote and sent while it was loaded.
@@ -83,6 +85,7 @@ impl Vm {
         }
         let shared = Shared(Arc::new(Mutex::new(Run::idle())));
         let look = lua.create_table().map_err(broken)?;
+        let finds_nothing = lua.create_function(|_, ()| Ok(())).map_err(broken)?;
         let registered = Arc::new(Mutex::new(Registered::default()));
         api::install(
             &lua,
@@ -97,8 +100,15 @@ impl Vm {
         .map_err(broken)?;
         lua.set_memory_limit(limits.memory_bytes).map_err(broken)?;
         watch(&lua, &shared, limits).map_err(broken)?;
-        let vm =
-            Self { lua, shared, look, registered: Registered::default(), limits: limits.clone(), initial: Run::idle() };
+        let vm = Self {
+            lua,
+            shared,
+            look,
+            finds_nothing,
+            registered: Registered::default(),
+            limits: limits.clone(),
+            initial: Run::idle(),
+        };
         // As in a file that Lua itself runs, the first line may name the interpreter.
         let comment = if script.text().starts_with('#') { "--" } else { "" };
         let chunk = vm
@@ -123,8 +133,17 @@ impl Vm {
     /// Makes one call: `body` makes the arguments and calls a function.
     pub(super) fn call<R>(
         &self,
-        mut run: Run,
+        run: Run,
         look: &mut Look<'_>,
+        body: impl FnOnce(&Lua) -> mlua::Result<R>,
+    ) -> Called<R> {
+        self.call_with(run, Some(look), body)
+    }
+
+    fn call_with<R>(
+        &self,
+        mut run: Run,
+        look: Option<&mut Look<'_>>,
         body: impl FnOnce(&Lua) -> mlua::Result<R>,
     ) -> Called<R> {
         if let Some((clock, most)) = &self.limits.time {
@@ -132,6 +151,10 @@ impl Vm {
         }
         *self.shared.lock() = run;
         let result = self.lua.scope(|scope| {
+            let Some(look) = look else {
+                self.look.raw_set(1, &self.finds_nothing)?;
+                return body(&self.lua);
+            };
             let shared = self.shared.clone();
             let looking = scope.create_function_mut(move |_, key: mlua::LuaString| match look(&key.to_str()?) {
                 Ok(value) => {
@@ -164,19 +187,19 @@ impl Vm {
         function: &Function,
         arguments: impl FnOnce(&Lua) -> mlua::Result<MultiValue>,
     ) -> Called<MultiValue> {
-        self.invoke_noting(run, look, function, arguments, |_| {})
+        self.invoke_noting(run, Some(look), function, arguments, |_| {})
     }
 
     /// The same; `note` sees an error while it still has its stack.
     pub(super) fn invoke_noting(
         &self,
         run: Run,
-        look: &mut Look<'_>,
+        look: Option<&mut Look<'_>>,
         function: &Function,
         arguments: impl FnOnce(&Lua) -> mlua::Result<MultiValue>,
         note: impl FnOnce(&Error),
     ) -> Called<MultiValue> {
-        self.call(run, look, |lua| {
+        self.call_with(run, look, |lua| {
             function.call(arguments(lua)?).inspect_err(note).map_err(|error| {
                 let sentence = sentence_with_line(&error);
                 if split_place(&sentence, ": ").is_some() {

@@ -6,9 +6,10 @@ use serde_json::{Value, json};
 
 use crate::support::{Scratch, stderr, stdout};
 
-const RULES: [&str; 2] = [
+const RULES: [&str; 3] = [
     concat!(env!("CARGO_MANIFEST_DIR"), "/../ops/alerts.yaml"),
     concat!(env!("CARGO_MANIFEST_DIR"), "/../ops/bridge/alerts.yaml"),
+    concat!(env!("CARGO_MANIFEST_DIR"), "/../ops/check/alerts.yaml"),
 ];
 
 // Values in promtool's notation, one a minute.
@@ -39,6 +40,14 @@ const TROUBLES: &[(&str, &str, &str, &str)] = &[
     ("DacapoClocksDiffer", "dacapo_clock_skew_seconds", ZERO, HIGH),
     ("DacapoClockJumped", "dacapo_clock_jumps_total", ZERO, "0x4 1x25"),
     ("DacapoTickFailed", "dacapo_tick_failed_timestamp_seconds", ZERO, GROWS),
+    ("DacapoIdsViolated", "dacapo_check_violated", ZERO, ONE),
+    ("DacapoIdsStuck", "dacapo_check_stuck", ZERO, ONE),
+    ("DacapoInvariantStopped", "dacapo_check_stopped", ZERO, ONE),
+    ("DacapoInvariantIdle", "dacapo_check_ids", ONE, ZERO),
+    ("DacapoInvariantSlow", "dacapo_check_spent_seconds_total", ZERO, GROWS),
+    ("DacapoCheckFileBroken", "dacapo_check_file_broken", ZERO, ONE),
+    ("DacapoCheckLags", "dacapo_check_lag_seconds", ZERO, GROWS),
+    ("DacapoCheckDown", "dacapo_check_position", ONE, ENDS),
     ("DacapoBridgeDown", "up", ONE, DROPS),
     ("DacapoBridgeUnhealthy", "dacapo_bridge_healthy", ONE, DROPS),
     ("DacapoBridgeLags", "dacapo_bridge_lag_seconds", ZERO, GROWS),

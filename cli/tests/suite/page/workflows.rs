@@ -15,15 +15,18 @@ bus:add_event_listener("Placed", function(_, key) bus:send("Paid", key, false, n
 "#;
 const WORKLOAD: &str = r#"
 bus:publisher("till")
+require("invariants")
 bus:workload(function() return { { at = 0, event = { type = "Placed", key = "order-1", data = {} } } } end)
 "#;
+const INVARIANTS: &str = r#"bus:workflow("order", { begins = "Placed", ends = "Paid", within = 0.001 })"#;
 /// A key with all that means something in a path or in a page.
 const STRANDED: &str = "zoë/a b?c#<i>e</i>";
 const ADDRESS: &str = "ann@example.com";
 
-/// Ten orders are paid, and one is not. Forty other types cause each other.
+/// Ten orders are paid, one is not, and one is of a forgotten person. Forty other types cause each other.
 async fn publish(bus: &Client) {
-    let mut events = vec![event("stranded", "Placed", STRANDED, &json!({"email": ADDRESS, "note": "<i>x</i>"}))];
+    let mut events = vec![event("stranded", "Placed", STRANDED, &json!({"note": "<i>x</i>"}))];
+    events.push(event("ann", "Placed", "ann", &json!({"email": ADDRESS})));
     for number in 0..10 {
         let key = format!("order-{number}");
         events.push(event(&key, "Placed", &key, &json!({})));
@@ -62,25 +65,27 @@ fn a_stranded_order_is_found_and_was_never_simulated() {
         fs::create_dir(here.join("services")).expect("can be made");
         fs::write(here.join("services/shop.lua"), SHOP).expect("can be written");
         fs::write(here.join("workload.lua"), WORKLOAD).expect("can be written");
+        fs::write(here.join("invariants.lua"), INVARIANTS).expect("can be written");
         succeeds(here, &["sim", "--services", "services", "--workload", "workload.lua", "--seeds", "1"]);
         let mut serve = Running::start(here, &["serve", "--db", "bus.db", "--listen", "127.0.0.1:0"]);
         let url = serve.line()["bus"].as_str().expect("an address").to_owned();
         succeeds(here, &["personal", "Placed", "email", "--bus", &url]);
         publish(&Client::builder(&url).connect().await.expect("is there")).await;
-        succeeds(here, &["forget", STRANDED, "--bus", &url]);
+        succeeds(here, &["forget", "ann", "--bus", &url]);
         let mut view = Running::start(here, &["view", "bus.db", "--bus", &url, "--listen", "127.0.0.1:0"]);
         let viewer = view.line()["viewer"].as_str().expect("an address").to_owned();
 
         let looks = [(390, true), (1_440, false)];
         for &(width, is_dark) in dacapo_testkit::repeats(&looks[..1], &looks) {
             browser.look(width, 900, is_dark).await;
-            browser.go(&format!("{viewer}workflows")).await;
-            open(&mut browser, ".card.bad .examples a").await;
+            browser.go(&viewer).await;
+            browser.shows("#problems", "order: 1 stuck").await;
+            open(&mut browser, "#problems li a").await;
             browser.shows("h1", STRANDED).await;
-            browser.shows("#verdict", "Stopped at Placed").await;
+            browser.shows("#verdict", "stuck after Placed").await;
             browser.shows(".simulation", "Never simulated").await;
-            browser.shows(".usual .differs", "Paid").await;
-            open(&mut browser, ".usual th a").await;
+            open(&mut browser, ".crumbs a").await;
+            open(&mut browser, ".variants .chip.good").await;
             browser.shows(".simulation.good code", "dacapo replay").await;
             open(&mut browser, ".crumbs a").await;
             browser.keep(&format!("workflows-{width}")).await;
@@ -88,7 +93,7 @@ fn a_stranded_order_is_found_and_was_never_simulated() {
             browser.shows(".flow .reader", "read model of 1 type").await;
             browser.until("document.querySelector('.flow').viewBox.baseVal.width < 1440").await;
             browser.click(".flow .node.wrong").await;
-            browser.shows("#beside", "1 stopped").await;
+            browser.shows("#beside", "1 stuck").await;
         }
         assert_eq!(browser.errors(), Vec::<String>::new());
 
@@ -96,8 +101,8 @@ fn a_stranded_order_is_found_and_was_never_simulated() {
         succeeds(here, &["export", "bus.db", "--map", "-o", "map.svg"]);
         let read = |name: &str| fs::read_to_string(here.join(name)).expect("is written");
         let exported: Value = serde_json::from_str(&read("variants.json")).expect("is JSON");
-        assert_eq!([0, 1].map(|row| &exported["variants"][row]["simulated"]), ["reached", "never"]);
-        assert!(read("map.svg").contains("1 stopped"));
+        assert_eq!([0, 1].map(|row| &exported["variants"][row]["simulated"]), ["never", "reached"]);
+        assert!(read("map.svg").contains("1 stuck"));
         assert_eq!(code(&run(here, &["export", "bus.db", "-o", "other.json", "--variants", "map.svg"])), 2);
     });
 }

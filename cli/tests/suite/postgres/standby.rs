@@ -101,7 +101,11 @@ fn a_commit_that_no_replica_has_is_neither_acknowledged_nor_shown() {
     let metrics = standby.get("/metrics").body;
     let manual = include_str!("../../../../docs/reference/metrics.md");
     let (_, of_clusters) = manual.split_once("## Metrics of a cluster").expect("has that section");
-    for name in of_clusters.lines().filter_map(|line| line.strip_prefix("| `dacapo_")?.split('`').next()) {
+    for name in of_clusters
+        .lines()
+        .take_while(|line| !line.starts_with("## "))
+        .filter_map(|line| line.strip_prefix("| `dacapo_")?.split('`').next())
+    {
         assert!(metrics.contains(&format!("# TYPE dacapo_{name} gauge")), "{name}");
     }
     // Just after a beat, so that the commit is what waits.

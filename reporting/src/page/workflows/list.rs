@@ -2,7 +2,7 @@
 
 use maud::{Markup, html};
 
-use super::elements::{Pages, share, state_chip, steps, title, lasting};
+use super::elements::{Pages, lasting, share, state_chip, steps, title};
 use crate::{
     ask::Ask,
     export,
@@ -103,8 +103,11 @@ pub(crate) fn show(context: &mut PageContext<'_>, campaigns: &Campaigns, ask: &A
 /// Says that the grouping is a guess, and drafts a declaration from the commonest variant.
 fn guess(census: &Census) -> Markup {
     let usual = census.beginnings.first().map(|beginning| beginning.usual().example());
-    let [begins, ends] = usual.map_or(["Placed", "Shipped"], |it| [it.first(), it.last()].map(|event| event.event_type.as_str()));
-    let lines = format!("bus:workflow(\"order\", {{\n  begins = {begins:?},\n  ends = {{ {ends:?} }},\n  within = 3600, -- seconds\n}})");
+    let [begins, ends] =
+        usual.map_or(["Placed", "Shipped"], |it| [it.first(), it.last()].map(|event| event.event_type.as_str()));
+    let lines = format!(
+        "bus:workflow(\"order\", {{\n  begins = {begins:?},\n  ends = {{ {ends:?} }},\n  within = 3600, -- seconds\n}})"
+    );
     html! { div.card #guess {
         h3 { "This grouping is a guess" }
         p {

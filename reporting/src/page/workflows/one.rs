@@ -7,7 +7,7 @@ use maud::{Markup, html};
 
 use super::{
     beside,
-    elements::{Pages, share, state_chip, title, lasting},
+    elements::{Pages, lasting, share, state_chip, title},
 };
 use crate::{
     ask::Ask,

@@ -2,11 +2,11 @@
 
 use maud::{Markup, html};
 
-use super::elements::{Pages, share, state_chip, steps, title, lasting};
+use super::elements::{Pages, lasting, share, state_chip, steps, title};
 use crate::{
     ask::Ask,
     page::{PageContext, PageError, frame, parts, span, state, summary::summary},
-    words::{grouped},
+    words::grouped,
     workflows::{Beginning, Campaigns, Census, Row},
 };
 

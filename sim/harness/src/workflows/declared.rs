@@ -35,7 +35,14 @@ struct OfId {
 
 impl RunPaths {
     /// Takes an event that the evaluator has just taken.
-    pub(crate) fn observe(&mut self, all: &[Declaration], memory: &InMemory, event: &Event, notices: &[Notice], step: Option<u64>) {
+    pub(crate) fn observe(
+        &mut self,
+        all: &[Declaration],
+        memory: &InMemory,
+        event: &Event,
+        notices: &[Notice],
+        step: Option<u64>,
+    ) {
         for Notice { declaration, id, .. } in notices {
             let Some(steps) = all[*declaration].steps() else { continue };
             let Some(entry) = memory.entries.get(&(*declaration, id.clone())) else { continue };
@@ -65,7 +72,8 @@ impl RunPaths {
             }
             for (workflow, Case { path, is_violated, .. }) in of_id.ended {
                 let broken = of_id.broken.clone().filter(|_| is_violated);
-                *variants.entry(DeclaredVariant { workflow: all[workflow].name.clone(), path, broken }).or_default() += 1;
+                *variants.entry(DeclaredVariant { workflow: all[workflow].name.clone(), path, broken }).or_default() +=
+                    1;
             }
         }
         variants

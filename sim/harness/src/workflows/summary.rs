@@ -9,7 +9,13 @@ use dacapo_picture::words::count;
 use serde::{Deserialize, Serialize};
 
 use super::{PROPERTY, declared::DeclaredVariant};
-use crate::{acceptance::Acceptance, campaign::{policy::Needs, result::SeedResult}, engine::Engine, plan::Plan, tested::Warning};
+use crate::{
+    acceptance::Acceptance,
+    campaign::{policy::Needs, result::SeedResult},
+    engine::Engine,
+    plan::Plan,
+    tested::Warning,
+};
 
 /// Further paths of declared workflows are not kept. Those that have broken an invariant have twice the room.
 const DECLARED_MAX: usize = 10_000;
@@ -109,7 +115,7 @@ impl WorkflowSummary {
     /// Keeps only the variants. The journals of 0.5.0 have comparisons that nobody has asked for.
     pub fn forget_comparison(&mut self) {
         let Self { variants, declared, .. } = std::mem::take(self);
-*self = Self { variants, declared, ..Self::default() };
+        *self = Self { variants, declared, ..Self::default() };
     }
 
     pub fn has_findings(&self) -> bool {
@@ -140,8 +146,8 @@ impl WorkflowSummary {
             self.add_reach(variant, reach.clone());
         }
         for (variant, count, origin) in &other.declared {
- self.add_declared(variant, *count, origin);
-}
+            self.add_declared(variant, *count, origin);
+        }
         for (what, more) in &other.found {
             let sum = self.found.entry(what.clone()).or_insert_with(|| Found { times: 0, seeds: 0, ..more.clone() });
             sum.times += more.times;
@@ -166,7 +172,9 @@ impl WorkflowSummary {
         let room = if variant.broken.is_some() { 2 * DECLARED_MAX } else { DECLARED_MAX };
         match self.declared.binary_search_by(|(known, ..)| known.cmp(variant)) {
             Ok(index) => self.declared[index].1 += count,
-            Err(index) if self.declared.len() < room => self.declared.insert(index, (variant.clone(), count, origin.clone())),
+            Err(index) if self.declared.len() < room => {
+                self.declared.insert(index, (variant.clone(), count, origin.clone()))
+            }
             Err(_) => {}
         }
     }

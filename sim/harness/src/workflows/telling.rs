@@ -15,7 +15,10 @@ use dacapo_core::{
 use dacapo_service::invariants::SimulatedPath;
 use serde::Serialize;
 
-use super::{declared::DeclaredVariant, summary::{Origin, WorkflowSummary}};
+use super::{
+    declared::DeclaredVariant,
+    summary::{Origin, WorkflowSummary},
+};
 use crate::{acceptance::Acceptance, engine::Engine, plan::Plan};
 
 /// What `dacapo sim` and a test do in different ways.

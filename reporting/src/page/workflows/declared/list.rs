@@ -153,7 +153,12 @@ fn tabs(pages: &Pages<'_>, rows: &[Row], lines: &[Line<'_>], asked: &str) -> Mar
     } }
 }
 
-fn tables(judged: &Judged<'_>, pages: &Pages<'_>, all: &[Line<'_>], has: fn(&Line<'_>) -> bool) -> Result<Markup, PageError> {
+fn tables(
+    judged: &Judged<'_>,
+    pages: &Pages<'_>,
+    all: &[Line<'_>],
+    has: fn(&Line<'_>) -> bool,
+) -> Result<Markup, PageError> {
     let listed: Vec<&Line<'_>> = all.iter().filter(|line| has(line)).collect();
     let (shown, other_pages) = pages.page_of(&["workflows"], &listed);
     Ok(html! {

@@ -44,7 +44,8 @@ pub(crate) fn route(
         let lists_problems = matches!(ask.get("show"), Some("violated" | "stuck"));
         Ok(Some(match path[..] {
             [] | ["overview"] => {
-                let cards = if status.has_caught_up { judged.attention(context)? } else { progress(context, snapshot, status) };
+                let cards =
+                    if status.has_caught_up { judged.attention(context)? } else { progress(context, snapshot, status) };
                 Reply::page(overview::with_invariants(context, &cards)?)
             }
             _ if !status.has_caught_up => {

@@ -23,7 +23,11 @@ const PROBLEMS_MAX: usize = 12;
 const CORRELATIONS_MAX: usize = 5;
 
 /// The address of the id that an event belongs to, by itself or by its nearest cause, or else of the one that is its key.
-pub(super) fn of_event(context: &mut PageContext<'_>, judged: &Judged<'_>, id: &str) -> Result<Option<String>, PageError> {
+pub(super) fn of_event(
+    context: &mut PageContext<'_>,
+    judged: &Judged<'_>,
+    id: &str,
+) -> Result<Option<String>, PageError> {
     let asked = event::find(context, id)?;
     let related = of_correlation(context, &asked.correlation)?;
     let cause = |effect: &&Arc<Event>| related.iter().find(|it| Some(&it.id) == effect.causation.as_ref());

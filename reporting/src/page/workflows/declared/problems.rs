@@ -38,7 +38,13 @@ impl Judged<'_> {
         })
     }
 
-    fn card(&self, context: &PageContext<'_>, declaration: usize, row: &Row, state: State) -> Result<Markup, PageError> {
+    fn card(
+        &self,
+        context: &PageContext<'_>,
+        declaration: usize,
+        row: &Row,
+        state: State,
+    ) -> Result<Markup, PageError> {
         let (word, all) = (if state == State::Violated { "violated" } else { "stuck" }, number(row, state));
         let oldest = self.snapshot.problems(declaration, state, 0, NAMED_MAX)?;
         Ok(html! { div.card.bad {

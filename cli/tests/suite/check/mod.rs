@@ -1,0 +1,124 @@
+//! `dacapo check`: once, as a monitor, and beside the simulator.
+
+mod as_simulated;
+mod monitor;
+
+use std::{fs, path::Path, time::Duration};
+
+use dacapo_check::{Source, check};
+use dacapo_service::{Client, invariants::Workflow};
+use serde_json::json;
+
+use crate::support::{
+    Scratch, code,
+    process::{Bus, bus, bus_at},
+    run, stderr, stdout,
+};
+
+const ORDER: &str = "bus:workflow('order', { begins = 'Placed', ends = 'Shipped', within = 3600 })\n";
+const OF_STORE: &str = "check invariants.lua --db bus.db";
+
+fn write(here: &Path, file: &str, text: &str) {
+    fs::write(here.join(file), text).expect("can be written");
+}
+
+/// Runs a command, and returns all that it prints.
+#[track_caller]
+fn says(here: &Path, command: &str, exit: i32, parts: &[&str]) -> String {
+    let output = run(here, &command.split(' ').collect::<Vec<_>>());
+    let text = stdout(&output) + &stderr(&output);
+    assert_eq!(code(&output), exit, "{text}");
+    for part in parts {
+        assert!(text.contains(part), "{part} is not in {text}");
+    }
+    text
+}
+
+/// Imports an order that was placed years ago.
+fn place_old(bus: &Bus, key: &str) {
+    let attributes = json!({ "time": "2021-03-01T12:00:00Z" });
+    let event = json!({ "id": key, "type": "Placed", "key": key, "source": "old", "attributes": attributes });
+    assert_eq!(bus.ask("POST", "/v1/events", &event.to_string()).0, 200);
+}
+
+fn shop(here: &Path) -> Bus {
+    write(here, "invariants.lua", ORDER);
+    let bus = bus(here);
+    place_old(&bus, "old");
+    bus.publish("Placed", &["right", "twice", "young"], &json!({}));
+    bus.publish("Shipped", &["right", "twice", "twice"], &json!({}));
+    bus
+}
+
+#[test]
+fn violated_and_stuck_ids_fail_until_they_are_accepted_and_new_ones_fail_again() {
+    let scratch = Scratch::new("check-accept");
+    let (here, bus) = (scratch.path(), shop(scratch.path()));
+    let parts = ["VIOLATED order: twice", "Shipped on twice@3", "STUCK order: old", "1 violated, 1 stuck, 1 open"];
+    says(here, &format!("check invariants.lua --bus {}", bus.url), 1, &parts);
+    let told = says(here, OF_STORE, 1, &parts);
+    let line = told.lines().find(|line| line.starts_with("-- accept-old:")).expect("is printed");
+    write(here, "invariants.lua", &format!("{ORDER}{line}"));
+    says(here, OF_STORE, 2, &["invariants.lua:2", "reason is empty"]);
+    write(here, "invariants.lua", &format!("{ORDER}{}", line.replace("\"\"", "\"by hand\"")));
+    says(here, OF_STORE, 0, &["2 accepted (by hand)"]);
+    says(here, &format!("{OF_STORE} --now 2099-01-01"), 1, &["STUCK order: young", "0 violated and 1 stuck"]);
+    bus.publish("Shipped", &["twice"], &json!({}));
+    says(here, OF_STORE, 1, &["Shipped on twice@4"]);
+}
+
+#[test]
+fn what_judges_nothing_or_fails_gets_no_pass_and_stops_no_other() {
+    let scratch = Scratch::new("check-mistakes");
+    let (here, _bus) = (scratch.path(), shop(scratch.path()));
+    write(here, "invariants.lua", "require('rules')");
+    for (on, exit, said) in [
+        ("Plased = function() end", 3, "the nearest is Placed"),
+        ("Placed = function(_, event) assert(not event.data.amuont) end", 0, "event.data.amuont"),
+        ("Placed = function() while true do end end", 2, "endless loop"),
+        ("Placed = function(state) state.all = {} for n = 1, 10000 do state.all[n] = n end end", 2, "keep less"),
+    ] {
+        write(
+            here,
+            "rules.lua",
+            &format!("bus:invariant('odd', {{ on = {{ {on} }} }}) bus:at_most_one('one', 'Placed')"),
+        );
+        says(here, OF_STORE, exit, &["`odd`", said, "one  4 ids judged"]);
+    }
+}
+
+#[test]
+fn a_token_that_sees_a_part_gets_no_pass() {
+    let scratch = Scratch::new("check-token");
+    let here = scratch.path();
+    drop(shop(here));
+    says(here, "token new part --read --read-types Placed --db bus.db -o token", 0, &[]);
+    let bus = bus_at(here, "127.0.0.1:0", &["--auth"]);
+    let command = format!("check invariants.lua --bus {} --token-file token", bus.url);
+    says(here, &command, 2, &["only a part of the log"]);
+    says(here, &format!("{command} --follow"), 77, &["only a part of the log"]);
+}
+
+#[test]
+fn a_damaged_cache_is_replaced() {
+    let scratch = Scratch::new("check-damaged");
+    let (here, _bus) = (scratch.path(), shop(scratch.path()));
+    says(here, OF_STORE, 1, &[]);
+    for file in fs::read_dir(here.join(".dacapo/check")).unwrap() {
+        fs::write(file.unwrap().path(), "no database ".repeat(100)).unwrap();
+    }
+    says(here, OF_STORE, 1, &["1 violated and 1 stuck"]);
+}
+
+#[test]
+fn rust_checks_a_store_or_a_bus_by_one_call_also_inside_a_runtime() {
+    let scratch = Scratch::new("check-rust");
+    let bus = shop(scratch.path());
+    let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
+    for source in [Source::store(scratch.join("bus.db")), Source::bus(Client::builder(&bus.url).build().unwrap())] {
+        let orders = Workflow::new("order", ["Placed"], ["Shipped"]).within(Duration::from_secs(999));
+        let report = runtime.block_on(async { check(orders, source) }).unwrap();
+        let found: Vec<_> = report.problems.iter().map(|it| (it.id.as_str(), it.is_stuck, it.events.len())).collect();
+        assert_eq!(found, [("twice", false, 3), ("old", true, 1)]);
+    }
+}
