@@ -22,6 +22,7 @@ use crate::{
     engine::panics,
     intern,
     mistake::MISTAKE,
+    workflows::declared::{DeclaredVariant, RunPaths},
 };
 
 /// The types and sources of the events that an older store and a hostile client bring.
@@ -62,6 +63,7 @@ pub(crate) struct Breach {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Judgement {
     pub(crate) coverage: Coverage,
+    pub(crate) variants: BTreeMap<DeclaredVariant, u64>,
     /// The breach that is the run's violation, if one is.
     pub(crate) first: Option<Breach>,
     /// The other violations, each of another kind.
@@ -91,6 +93,7 @@ pub(crate) struct RunJudge {
     passed_over: Vec<PassedOver>,
     /// The events of each declaration and id.
     trails: BTreeMap<(usize, String), Vec<Position>>,
+    paths: RunPaths,
     folded: usize,
     is_finished: bool,
     /// The store held the log up to here when the run began.
@@ -111,6 +114,7 @@ impl RunJudge {
             memory: InMemory::default(),
             passed_over,
             trails: BTreeMap::new(),
+            paths: RunPaths::default(),
             folded: 0,
             is_finished: false,
             past: Position::ZERO,
@@ -132,7 +136,7 @@ impl RunJudge {
             }
             What::LogReplaced { .. } => {
                 self.evaluator = Evaluator::new(self.evaluator.declarations().clone());
-                (self.memory, self.trails, self.folded) = Default::default();
+                (self.memory, self.trails, self.paths, self.folded) = Default::default();
                 underway::repeating(|| self.fold(log, None))
             }
             What::Found { .. } if known.replacements() == 0 => {
@@ -184,6 +188,7 @@ impl RunJudge {
             self.folded += 1;
             let name = event.event_type.as_str();
             let notices = panics::unwatched(|| self.evaluator.observe(&mut self.memory, event));
+            self.paths.observe(self.evaluator.declarations().list(), &self.memory, event, &notices, step);
             if !self.types.contains(name) && !OF_SIMULATOR.contains(&(name, event.source.as_str())) {
                 self.types.insert(name.to_owned());
             }
@@ -225,6 +230,7 @@ impl RunJudge {
         let (property, sentence) = words(declaration);
         let line = line.unwrap_or_else(|| declaration.line.clone());
         let violation = Violation { property, sentence, step, message, steps };
+        self.paths.accuse(&id, property);
         self.breaches.push(Breach { violation, declaration: place, id, line, events });
     }
 
@@ -276,6 +282,7 @@ impl RunJudge {
             });
         }
         reading.add(&declarations.reading(&self.calls));
+        let variants = self.paths.count(declarations.list(), violation.as_deref());
 
         let is_stuck = |it: &&Breach| it.violation.step == 0 && self.declaration(it.declaration).steps().is_some();
         let stuck = self.breaches.iter().filter(is_stuck).map(|it| (it.declaration, it.id.clone())).collect();
@@ -286,7 +293,7 @@ impl RunJudge {
         let first = breaches.next_if(|it| violation.as_deref().is_none_or(|other| comes_first(&it.violation, other)));
         let displaced = first.as_ref().and_then(|first| violation.replace(Box::new(first.violation.clone())));
         let others = displaced.map(|it| *it).into_iter().chain(breaches.map(|it| it.violation)).collect();
-        Judgement { coverage: Coverage::of_run(self.rows, self.types, reading), first, others, stuck }
+        Judgement { coverage: Coverage::of_run(self.rows, self.types, reading), variants, first, others, stuck }
     }
 }
 
