@@ -23,6 +23,17 @@ const ERRORS: Promise = Promise {
 const TIMERS: Promise =
     Promise { name: "timers_do_not_fail", sentence: "no timer ends with an error", source: "docs/guides/timers.md" };
 
+const READ_MODELS: Promise = Promise {
+    name: "read_models_do_not_fail",
+    sentence: "no read model ends with an error",
+    source: "docs/guides/rust-read-models.md",
+};
+
+/// The promise of read models in Rust. It must stand before that of timers, which takes every error for a timer's.
+pub fn of_read_models() -> Box<dyn Property> {
+    Box::new(Checked { promise: &READ_MODELS, check: Check::Errors, checks: 0 })
+}
+
 /// The promise of timers in Rust. Nobody waits for a timer, so its errors show nowhere else.
 pub fn of_timers() -> Box<dyn Property> {
     Box::new(Checked { promise: &TIMERS, check: Check::Errors, checks: 0 })
@@ -61,8 +72,9 @@ impl Property for Checked {
     }
 
     fn observe(&mut self, record: &Record) -> Verdict {
-        let What::HandlerChecked { check, flaw, .. } = &record.what else { return Ok(()) };
-        if *check != self.check {
+        let What::HandlerChecked { check, flaw, position } = &record.what else { return Ok(()) };
+        // A tick has no position.
+        if *check != self.check || (*self.promise == READ_MODELS && position.0 == 0) {
             return Ok(());
         }
         self.checks += 1;

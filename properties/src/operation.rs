@@ -73,7 +73,7 @@ impl Operation {
     }
 
     /// A request with any method, such as `HEAD`, as [`get`](Self::get). Services on the bus have only the four of
-    /// [`Method`]. With another, read the path by [`target`](Self::target).
+    /// [`Method`], and `PATCH`. Beyond the four, read the path by [`target`](Self::target).
     #[track_caller]
     pub fn request(method: &str, service: &str, path: impl Into<String>) -> Self {
         let (service, path, body) = (ServiceName::of(service), path.into(), String::new());

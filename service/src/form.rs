@@ -13,10 +13,14 @@ const WHY_CHARS_MAX: usize = 200;
 
 /// The event's data as it is, if it can be read as a `T`; else why not, such as "`why` is missing".
 pub fn strictly<T: DeserializeOwned>(event: &Event) -> Result<Data, String> {
-    let Err(error) = event.data.to::<T>() else { return Ok(event.data.clone()) };
+    event.data.to::<T>().map(|_| event.data.clone()).map_err(|error| in_words(&error))
+}
+
+/// Why JSON does not fit a type, without line and column.
+pub(crate) fn in_words(error: &serde_json::Error) -> String {
     let error = error.to_string();
     let why = error.rsplit_once(" at line ").map_or(error.as_str(), |(why, _)| why);
-    Err(why.strip_prefix("missing field ").map_or_else(|| why.to_owned(), |field| format!("{field} is missing")))
+    why.strip_prefix("missing field ").map_or_else(|| why.to_owned(), |field| format!("{field} is missing"))
 }
 
 /// An event that no form of a service reads. It is shown as a sentence that says what to do.

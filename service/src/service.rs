@@ -15,6 +15,8 @@ use crate::{
 
 /// An event-sourced service: a fold over each key's events, and decisions taken on the folded states.
 ///
+/// [`Typed`](crate::typed::Typed) implements it from enums and functions, which the compiler can check. Prefer that.
+///
 /// | to | write |
 /// |---|---|
 /// | have a state for each key | [`name`](Self::name), [`types`](Self::types), [`apply`](Self::apply): required of every service |
@@ -126,6 +128,11 @@ pub trait Service: Clone + Send + Sync + 'static {
     fn contribute(&self, event: &Event) -> Option<Contribution> {
         let _ = event;
         None
+    }
+
+    /// Its [read models](crate::read_model), which [`Context::read_model`] queries.
+    fn read_models(&self) -> Vec<crate::read_model::AnyReadModel> {
+        Vec::new()
     }
 
     /// Whether [`inconsistent`](Self::inconsistent) is called when a request emitted an event of this type and the bus
@@ -349,6 +356,12 @@ impl From<Box<dyn std::error::Error>> for Interrupt {
     }
 }
 
+impl From<anyhow::Error> for Interrupt {
+    fn from(error: anyhow::Error) -> Self {
+        Self::failed(error.as_ref())
+    }
+}
+
 /// What a simulator makes of a handler call; see [`InstanceConfig::handler_faults`](crate::InstanceConfig).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum HandlerFault {
@@ -356,7 +369,7 @@ pub enum HandlerFault {
     Fail(String),
 }
 
-/// An HTTP method.
+/// An HTTP method. For `PATCH`, see [`Route::patch`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "UPPERCASE")]
 #[expect(missing_docs, reason = "they are HTTP's own")]
@@ -375,6 +388,37 @@ pub struct Route {
     /// The path; `{name}` stands for one segment.
     pub path: &'static str,
 }
+
+/// How the path of a `PATCH` route begins. [`Method`] is released, and cannot grow.
+const PATCH: &str = "PATCH ";
+
+impl Route {
+    /// A `PATCH` route. It and its requests have the method `Post`, and a path such as `PATCH /accounts/{id}`.
+    pub fn patch(path: &str) -> Self {
+        Self { method: Method::Post, path: crate::intern::intern(&[PATCH, path].concat()) }
+    }
+
+    /// The method as HTTP has it.
+    pub fn method_name(&self) -> &'static str {
+        if self.path.starts_with(PATCH) { PATCH.trim_end() } else { crate::driver::routing::method_name(self.method) }
+    }
+
+    /// The path alone, also of a `PATCH` route.
+    pub fn template(&self) -> &'static str {
+        self.path.strip_prefix(PATCH).unwrap_or(self.path)
+    }
+}
+
+/// Who asks. Each caller has idempotency keys of their own. The name stays in the log, so use an id, and no e-mail address.
+///
+/// | where the route runs | the caller is |
+/// |---|---|
+/// | in your own router | what your middleware has put into the request's extensions |
+/// | on the runner's own port | the header `Caller`, unchecked |
+/// | in a simulation | `customer-0`, `customer-1` and so on |
+/// | in a fixture | what [`Fixture::caller`](crate::fixture::Fixture::caller) has named |
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Caller(pub String);
 
 /// A request from outside, after routing.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -397,6 +441,11 @@ pub struct Request {
 }
 
 impl Request {
+    /// The route that it has reached.
+    pub(crate) fn routed(&self) -> Route {
+        Route { method: self.method, path: self.route }
+    }
+
     /// A parameter of the path or query, or the empty text.
     pub fn parameter(&self, name: &str) -> &str {
         self.parameters.get(name).map_or("", String::as_str)

@@ -56,6 +56,5 @@ pub struct Tick<'a> {
     pub timer: &'a str,
     /// When the interval began. It is the same in every instance and attempt, so a decision may rest on it.
     pub time: WallTime,
-    #[cfg_attr(not(feature = "lua"), expect(dead_code, reason = "scripts answer it as a request"))]
     pub(crate) request: &'a Request,
 }

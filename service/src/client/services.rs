@@ -3,18 +3,14 @@
 use std::{fmt, sync::Arc, time::Duration};
 
 use dacapo_core::Position;
-use hyper::{Uri, header::HeaderName};
+use hyper::{Method, Uri, header::HeaderName};
 use serde::Serialize;
 
 use super::{
     ClientError,
-    http::{self, Ask, Deadlines, Http},
+    http::{Ask, Deadlines, Http},
 };
-use crate::{
-    driver::POSITION_HEADER,
-    reach::Reach,
-    service::{Method, Response},
-};
+use crate::{driver::POSITION_HEADER, reach::Reach, service::Response};
 
 /// A service answers within milliseconds, or has just crashed.
 const ATTEMPT: Duration = Duration::from_secs(3);
@@ -41,7 +37,7 @@ pub struct Call {
 impl Call {
     /// A `GET`. The path may have a query; both must be percent-encoded.
     pub fn get(target: impl Into<String>) -> Self {
-        Self { method: Method::Get, target: target.into(), body: String::new(), headers: Vec::new() }
+        Self { method: Method::GET, target: target.into(), body: String::new(), headers: Vec::new() }
     }
 
     /// A `POST` with a JSON body.
@@ -51,10 +47,27 @@ impl Call {
     #[track_caller]
     pub fn post<T: Serialize + ?Sized>(target: impl Into<String>, body: &T) -> Self {
         let body = dacapo_core::Data::of(body).as_str().to_owned();
-        Self { method: Method::Post, body, ..Self::get(target) }
+        Self { method: Method::POST, body, ..Self::get(target) }
     }
 
-    /// Makes the request idempotent: repeated with the same key, it takes effect once. Without it, a `POST` is not
+    /// A `PUT` with a JSON body.
+    #[track_caller]
+    pub fn put<T: Serialize + ?Sized>(target: impl Into<String>, body: &T) -> Self {
+        Self { method: Method::PUT, ..Self::post(target, body) }
+    }
+
+    /// A `PATCH` with a JSON body.
+    #[track_caller]
+    pub fn patch<T: Serialize + ?Sized>(target: impl Into<String>, body: &T) -> Self {
+        Self { method: Method::PATCH, ..Self::post(target, body) }
+    }
+
+    /// A `DELETE`.
+    pub fn delete(target: impl Into<String>) -> Self {
+        Self { method: Method::DELETE, ..Self::get(target) }
+    }
+
+    /// Makes the request idempotent: repeated with the same key, it takes effect once. Without it, only a `GET` is
     /// retried.
     #[must_use]
     pub fn idempotency_key(self, key: impl Into<String>) -> Self {
@@ -103,8 +116,8 @@ impl ServiceClient {
         if let Err(error) = call.target.parse::<Uri>() {
             return Err(unsendable(format!("{:?} is not a valid path: {error}", call.target)));
         }
-        let is_idempotent = call.method == Method::Get || call.headers.iter().any(|(name, _)| *name == IDEMPOTENCY_KEY);
-        let mut ask = Ask { method: http::method(call.method), is_idempotent, ..Ask::get(call.target.clone()) }
+        let is_idempotent = call.method == Method::GET || call.headers.iter().any(|(name, _)| *name == IDEMPOTENCY_KEY);
+        let mut ask = Ask { method: call.method.clone(), is_idempotent, ..Ask::get(call.target.clone()) }
             .with_body(call.body.clone());
         for (name, value) in &call.headers {
             ask = ask.with(HeaderName::from_static(name), value).map_err(unsendable)?;

@@ -14,7 +14,6 @@ use std::{
 use axum::{
     Router,
     body::{Body, to_bytes},
-    extract::State,
     http::{HeaderMap, HeaderValue, StatusCode, header},
     response::Response as HttpResponse,
 };
@@ -28,15 +27,17 @@ use tokio::sync::{Semaphore, mpsc, oneshot};
 
 use super::{
     refusal::Obstacle,
-    routing::{Refused, list, other_methods, resolve},
+    routing::{Unrouted, find, list},
 };
-use crate::service::{Method, Request, Response, Route};
+use crate::service::{Caller, Request, Response, Route};
 
 /// HTTP requests in hand at once; beyond it they are answered with 503. The machine has its own, usually lower limit.
 pub const HTTP_REQUESTS_MAX: usize = 4_096;
 
 /// Carries a position: in an answer where the request's events end, in a request what a view must have seen.
 pub const POSITION_HEADER: &str = "Dacapo-Position";
+
+const CALLER_HEADER: &str = "Caller";
 
 /// Longer idempotency keys and callers are mistakes.
 const HEADER_BYTES_MAX: usize = limits::NAME_BYTES_MAX;
@@ -53,10 +54,25 @@ pub(super) enum FromHttp {
     Gone { id: u64 },
 }
 
+/// The way from axum's tasks to the loop. It is made before the loop, so that routes can be mounted.
+#[derive(Debug)]
+pub(crate) struct Requests {
+    pub(crate) state: Arc<HttpState>,
+    pub(super) inbox: mpsc::UnboundedReceiver<FromHttp>,
+}
+
+impl Default for Requests {
+    fn default() -> Self {
+        let (sender, inbox) = mpsc::unbounded_channel();
+        let permits = Semaphore::new(HTTP_REQUESTS_MAX);
+        let state = HttpState { inbox: sender, permits, last_id: AtomicU64::new(0), health: Mutex::default() };
+        Self { state: Arc::new(state), inbox }
+    }
+}
+
 /// What axum's tasks share.
 #[derive(Debug)]
-pub(super) struct HttpState {
-    routes: Vec<Route>,
+pub(crate) struct HttpState {
     inbox: mpsc::UnboundedSender<FromHttp>,
     /// Bounds the inbox, too: a request and its going away are all that one can put there.
     permits: Semaphore,
@@ -71,8 +87,8 @@ pub(super) struct Health {
     pub(super) welcomed: bool,
     /// Why not, if that is known.
     pub(super) obstacle: Option<Obstacle>,
-    /// Whoever waits for the instance must not publish yet: personal values would stay in the log for ever.
-    pub(super) undeclared: Option<String>,
+    /// Why it is not ready even so: personal fields are not declared yet, or a read model is not current.
+    pub(super) unready: Option<String>,
     /// They change no status, since a restart would not mend them.
     pub(super) failing_timers: Vec<(&'static str, String)>,
 }
@@ -80,7 +96,7 @@ pub(super) struct Health {
 impl Health {
     fn answer(&self) -> Response {
         let away = "the instance has no connection to the bus; it goes on trying";
-        let sentence = match (&self.obstacle, &self.undeclared) {
+        let sentence = match (&self.obstacle, &self.unready) {
             (_, None) if self.welcomed && self.failing_timers.is_empty() => return Response::json(200, "connected"),
             (_, None) if self.welcomed => return self.with_timers(200, json!({ "status": "connected" })),
             (Some(Obstacle::Away(why)), _) => format!("{away}: {why}"),
@@ -100,19 +116,29 @@ impl Health {
 }
 
 impl HttpState {
-    pub(super) fn new(routes: Vec<Route>, inbox: mpsc::UnboundedSender<FromHttp>) -> Arc<Self> {
-        Arc::new(Self {
-            routes,
-            inbox,
-            permits: Semaphore::new(HTTP_REQUESTS_MAX),
-            last_id: AtomicU64::new(0),
-            health: Mutex::default(),
+    /// The router of the instance's own port. One fallback takes everything: the machine's routes are data.
+    pub(super) fn router(self: &Arc<Self>, routes: Vec<Route>) -> Router {
+        let (state, routes) = (Arc::clone(self), Arc::new(routes));
+        Router::new().fallback(move |http: axum::http::Request<Body>| async move {
+            if matches!(http.uri().path(), "/healthz" | "/health_check") {
+                return state.respond_to_health_check();
+            }
+            respond(&state, &routes, http, pending()).await
         })
     }
 
-    /// One fallback takes everything: the machine's routes are data.
-    pub(super) fn router(self: &Arc<Self>) -> Router {
-        Router::new().fallback(handle).with_state(self.clone())
+    /// Responds on a route in the program's own router, which may outlive the instance.
+    pub(crate) async fn respond_mounted(&self, route: Route, mut http: axum::http::Request<Body>) -> HttpResponse {
+        http.headers_mut().remove(CALLER_HEADER);
+        // axum drops the body.
+        if http.method() == axum::http::Method::HEAD {
+            *http.method_mut() = axum::http::Method::GET;
+        }
+        respond(self, &[route], http, async { ended() }).await
+    }
+
+    pub(crate) fn respond_to_health_check(&self) -> HttpResponse {
+        if self.inbox.is_closed() { ended() } else { to_http(self.health().answer()) }
     }
 
     pub(super) fn health(&self) -> MutexGuard<'_, Health> {
@@ -136,46 +162,40 @@ impl Drop for Waiting<'_> {
     }
 }
 
-async fn handle(State(http_state): State<Arc<HttpState>>, http: axum::http::Request<Body>) -> HttpResponse {
-    if matches!(http.uri().path(), "/healthz" | "/health_check") {
-        return to_http(http_state.health().answer());
-    }
+fn ended() -> HttpResponse {
+    to_http(Response::error(503, "the instance has ended; repeat the request"))
+}
+
+async fn respond(
+    http_state: &HttpState,
+    routes: &[Route],
+    http: axum::http::Request<Body>,
+    if_lost: impl Future<Output = HttpResponse>,
+) -> HttpResponse {
     let Ok(_permit) = http_state.permits.try_acquire() else {
         return to_http(Response::error(503, "too many requests are in hand; repeat the request later"));
     };
     let trace = trace_of(http.headers());
-    let request = match translate(&http_state.routes, http).await {
+    let request = match translate(routes, http).await {
         Ok(request) => request,
         Err(response) => return *response,
     };
     let id = http_state.last_id.fetch_add(1, Ordering::Relaxed) + 1;
-    let mut waiting = Waiting { http_state: &http_state, id, answered: false };
+    let mut waiting = Waiting { http_state, id, answered: false };
     let (answer, answered) = oneshot::channel();
-    let told = http_state.inbox.send(FromHttp::Request { id, request, trace, answer });
-    if let (Ok(()), Ok(response)) = (told, answered.await) {
+    let is_told = http_state.inbox.send(FromHttp::Request { id, request, trace, answer }).is_ok();
+    if is_told && let Ok(response) = answered.await {
         waiting.answered = true;
-        to_http(response)
-    } else {
-        pending().await
+        return to_http(response);
     }
+    if_lost.await
 }
 
 async fn translate(routes: &[Route], http: axum::http::Request<Body>) -> Result<Request, Box<HttpResponse>> {
     let refuse = |status: u16, sentence: &str| Box::new(to_http(Response::error(status, sentence)));
     let (parts, body) = http.into_parts();
-    let method = match parts.method.as_str() {
-        "GET" => Some(Method::Get),
-        "POST" => Some(Method::Post),
-        "PUT" => Some(Method::Put),
-        "DELETE" => Some(Method::Delete),
-        _ => None,
-    };
     let query = parts.uri.query().unwrap_or_default();
-    let (route, parameters) = match resolve(routes, method, parts.uri.path(), query) {
-        Ok(found) => found,
-        Err(Refused::OtherMethods(methods)) => return Err(Box::new(method_not_allowed(&methods))),
-        Err(Refused::Answer(response)) => return Err(Box::new(to_http(response))),
-    };
+    let (route, parameters) = find(routes, parts.method.as_str(), parts.uri.path(), query).map_err(unrouted)?;
     let header = |name: &str| header_of(&parts.headers, name).map_err(|sentence| refuse(400, &sentence));
     let at_least = match header(POSITION_HEADER)?.map(|text| text.parse()) {
         None => None,
@@ -183,7 +203,11 @@ async fn translate(routes: &[Route], http: axum::http::Request<Body>) -> Result<
         Some(Err(_)) => return Err(refuse(400, "the Dacapo-Position header is not a position; send a whole number")),
     };
     let idempotency_key = header("Idempotency-Key")?;
-    let caller = header("Caller")?;
+    let caller = match parts.extensions.get() {
+        Some(Caller(name)) if (1..=HEADER_BYTES_MAX).contains(&name.len()) => Some(name.clone()),
+        Some(_) => return Err(refuse(400, &format!("the name of the caller must have 1 to {HEADER_BYTES_MAX} bytes"))),
+        None => header(CALLER_HEADER)?,
+    };
     let Ok(bytes) = to_bytes(body, limits::DATA_BYTES_MAX).await else {
         let sentence = format!("the body has more than {} bytes; send less", limits::DATA_BYTES_MAX);
         return Err(refuse(413, &sentence));
@@ -221,9 +245,11 @@ fn header_of(headers: &HeaderMap, name: &str) -> Result<Option<String>, String> 
     }
 }
 
-fn method_not_allowed(methods: &[Method]) -> HttpResponse {
-    let mut response = to_http(other_methods(methods));
-    if let Ok(value) = HeaderValue::from_str(&list(methods)) {
+fn unrouted(Unrouted { response, allowed }: Unrouted) -> HttpResponse {
+    let mut response = to_http(response);
+    if !allowed.is_empty()
+        && let Ok(value) = HeaderValue::from_str(&list(&allowed))
+    {
         response.headers_mut().insert(header::ALLOW, value);
     }
     response
@@ -245,7 +271,7 @@ mod tests {
 
     #[test]
     fn a_body_is_read_behind_its_byte_order_mark_and_refused_in_other_encodings() {
-        let routes = [Route { method: Method::Post, path: "/orders" }];
+        let routes = [Route { method: crate::Method::Post, path: "/orders" }];
         let runtime = tokio::runtime::Builder::new_current_thread().build().expect("a runtime");
         let read = |body: &'static [u8]| {
             let http = axum::http::Request::post("/orders").body(Body::from(body)).expect("a request");

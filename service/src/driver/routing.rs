@@ -11,8 +11,8 @@ use crate::service::{Method, Response, Route};
 enum Routed {
     /// This route, with what stood in its `{…}`.
     To(Route, BTreeMap<String, String>),
-    /// The path exists, with these methods.
-    OtherMethods(Vec<Method>),
+    /// The path exists, in these routes.
+    OtherMethods(Vec<Route>),
     /// There is no such path.
     Nowhere,
     /// The path is no text.
@@ -35,14 +35,41 @@ pub fn resolve(
     path: &str,
     query: &str,
 ) -> Result<(Route, BTreeMap<String, String>), Refused> {
-    let refuse = |status: u16, sentence: &str| Err(Refused::Answer(Response::error(status, sentence)));
+    find(routes, method.map_or("", method_name), path, query).map_err(|Unrouted { response, allowed }| {
+        if allowed.is_empty() {
+            return Refused::Answer(response);
+        }
+        Refused::OtherMethods(allowed.iter().map(|route| route.method).collect())
+    })
+}
+
+/// Why [`find`] has found no route.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct Unrouted {
+    pub response: Response,
+    /// The routes of the path that have other methods.
+    pub(super) allowed: Vec<Route>,
+}
+
+/// Does what [`resolve`] does, for a method of any name.
+#[doc(hidden)]
+pub fn find(
+    routes: &[Route],
+    method: &str,
+    path: &str,
+    query: &str,
+) -> Result<(Route, BTreeMap<String, String>), Unrouted> {
+    let refuse = |status: u16, sentence: &str| {
+        Err(Unrouted { response: Response::error(status, sentence), allowed: Vec::new() })
+    };
     let (route, mut parameters) = match route(routes, method, path) {
         Routed::To(route, parameters) => (route, parameters),
-        Routed::OtherMethods(methods) => return Err(Refused::OtherMethods(methods)),
+        Routed::OtherMethods(allowed) => return Err(Unrouted { response: not_allowed(&allowed), allowed }),
         Routed::Malformed => return refuse(400, "the path is not UTF-8 with valid percent-escapes; encode it"),
         Routed::Nowhere => {
             let known: Vec<String> =
-                routes.iter().map(|route| format!("{} {}", method_name(route.method), route.path)).collect();
+                routes.iter().map(|route| format!("{} {}", route.method_name(), route.template())).collect();
             return refuse(404, &format!("there is no such route; there are: {}", known.join(", ")));
         }
     };
@@ -78,24 +105,42 @@ pub fn nearest_method(name: &str) -> Method {
 
 /// The answer to a request with another method than these.
 pub fn other_methods(methods: &[Method]) -> Response {
-    Response::error(405, &format!("this path takes: {}", list(methods)))
+    not_allowed(&Vec::from_iter(methods.iter().map(|&method| Route { method, path: "/" })))
 }
 
-/// The methods as one text.
-pub(super) fn list(methods: &[Method]) -> String {
-    methods.iter().map(|method| method_name(*method)).collect::<Vec<_>>().join(", ")
+fn not_allowed(allowed: &[Route]) -> Response {
+    Response::error(405, &format!("this path takes: {}", list(allowed)))
+}
+
+/// The methods of these routes as one text.
+pub(super) fn list(routes: &[Route]) -> String {
+    routes.iter().map(Route::method_name).collect::<Vec<_>>().join(", ")
+}
+
+/// The names in the `{…}` of a route's path.
+pub(crate) fn placeholders(template: &str) -> impl Iterator<Item = &str> {
+    parts_of(template).filter_map(placeholder)
+}
+
+/// The segments of a route's path, with none for each `{…}`.
+pub(crate) fn shape(template: &str) -> Vec<Option<&str>> {
+    parts_of(template).map(|part| placeholder(part).is_none().then_some(part)).collect()
+}
+
+fn placeholder(part: &str) -> Option<&str> {
+    part.strip_prefix('{')?.strip_suffix('}')
 }
 
 /// Finds the route; of two that match, the first wins.
-fn route(routes: &[Route], method: Option<Method>, path: &str) -> Routed {
+fn route(routes: &[Route], method: &str, path: &str) -> Routed {
     let Some(segments) = segments_of(path) else { return Routed::Malformed };
     let mut methods = Vec::new();
     for route in routes {
-        let Some(parameters) = matched(route.path, &segments) else { continue };
-        if Some(route.method) == method {
+        let Some(parameters) = matched(route.template(), &segments) else { continue };
+        if route.method_name() == method {
             return Routed::To(route.clone(), parameters);
         }
-        methods.push(route.method);
+        methods.push(route.clone());
     }
     if methods.is_empty() { Routed::Nowhere } else { Routed::OtherMethods(methods) }
 }
@@ -114,7 +159,7 @@ fn matched(template: &str, segments: &[Cow<'_, str>]) -> Option<BTreeMap<String,
     let (mut parts, mut parameters) = (parts_of(template), BTreeMap::new());
     for segment in segments {
         let part = parts.next()?;
-        match part.strip_prefix('{').and_then(|part| part.strip_suffix('}')) {
+        match placeholder(part) {
             Some(name) if !segment.is_empty() => {
                 parameters.insert(name.to_owned(), segment.to_string());
             }
@@ -149,18 +194,15 @@ mod tests {
 
     #[test]
     fn paths_lead_to_routes_with_decoded_parameters() {
-        let to = route(&routes(), Some(Method::Get), "/accounts/acc%2F3%20%C3%A9/statement");
+        let to = route(&routes(), "GET", "/accounts/acc%2F3%20%C3%A9/statement");
         let parameters = BTreeMap::from([("id".to_owned(), "acc/3 é".to_owned())]);
         assert_eq!(to, Routed::To(routes()[2].clone(), parameters));
-        assert_eq!(route(&routes(), Some(Method::Get), "/accounts//statement"), Routed::Nowhere);
-        assert_eq!(route(&routes(), Some(Method::Get), "/nothing"), Routed::Nowhere);
-        assert_eq!(route(&routes(), Some(Method::Get), "/accounts/%zz"), Routed::Malformed);
-        assert_eq!(route(&routes(), Some(Method::Get), "/accounts/%ff"), Routed::Malformed);
-        assert_eq!(
-            route(&routes(), Some(Method::Delete), "/accounts"),
-            Routed::OtherMethods(vec![Method::Get, Method::Post])
-        );
-        assert_eq!(route(&routes(), None, "/accounts/x/statement"), Routed::OtherMethods(vec![Method::Get]));
+        assert_eq!(route(&routes(), "GET", "/accounts//statement"), Routed::Nowhere);
+        assert_eq!(route(&routes(), "GET", "/nothing"), Routed::Nowhere);
+        assert_eq!(route(&routes(), "GET", "/accounts/%zz"), Routed::Malformed);
+        assert_eq!(route(&routes(), "GET", "/accounts/%ff"), Routed::Malformed);
+        assert_eq!(route(&routes(), "DELETE", "/accounts"), Routed::OtherMethods(routes()[..2].to_vec()));
+        assert_eq!(route(&routes(), "HEAD", "/accounts/x/statement"), Routed::OtherMethods(routes()[2..].to_vec()));
     }
 
     #[test]

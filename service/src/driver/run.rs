@@ -27,7 +27,7 @@ use tokio_tungstenite::tungstenite::Utf8Bytes;
 use super::{
     buses::{Buses, Choice, pause_after},
     connect::{Connect, Opened, open},
-    http::{FromHttp, HttpState},
+    http::{FromHttp, HttpState, Requests},
     points::{identity_of_request, point_of},
     refusal::{Obstacle, Obstacles, Refusal},
     socket::{Heard, Socket},
@@ -99,7 +99,9 @@ where
     L: Listener,
     L::Addr: Debug,
 {
-    run_woken(machine, &Buses::new(buses), http, world, shutdown, &Notify::new(), false).await.map(drop)
+    run_woken(machine, &Buses::new(buses), (http, Requests::default()), world, shutdown, &Notify::new(), false)
+        .await
+        .map(drop)
 }
 
 /// The same for a machine that waits for other tasks, too. It gets [`Input::Timeout`] when one of them wakes it.
@@ -107,7 +109,7 @@ where
 pub(crate) async fn run_woken<C, L>(
     machine: Box<dyn Machine>,
     buses: &Buses<C>,
-    http: Option<L>,
+    (http, requests): (Option<L>, Requests),
     world: World,
     mut shutdown: watch::Receiver<bool>,
     wake: &Notify,
@@ -118,9 +120,9 @@ where
     L: Listener,
     L::Addr: Debug,
 {
-    let (inbox_in, inbox) = mpsc::unbounded_channel();
-    let http_state = HttpState::new(machine.routes(), inbox_in);
-    let served = http.map(|listener| Served::start(listener, &http_state, !world.hooks.recording()));
+    let Requests { state: http_state, inbox } = requests;
+    let served =
+        http.map(|listener| Served::start(listener, http_state.router(machine.routes()), !world.hooks.recording()));
     let mut driver = Driver {
         machine,
         buses,
@@ -165,13 +167,13 @@ struct Served {
 }
 
 impl Served {
-    fn start<L>(listener: L, http_state: &Arc<HttpState>, dated: bool) -> Self
+    fn start<L>(listener: L, router: Router, dated: bool) -> Self
     where
         L: Listener,
         L::Addr: Debug,
     {
         let stop = Arc::new(FairWatch::new(false));
-        let task = tokio::spawn(serve(listener, http_state.router(), Arc::clone(&stop), dated));
+        let task = tokio::spawn(serve(listener, router, Arc::clone(&stop), dated));
         Self { task, stop }
     }
 
@@ -418,7 +420,8 @@ impl<C: Connect> Driver<'_, C> {
         let mut health = self.http_state.health();
         health.welcomed = self.welcomed;
         health.failing_timers = self.machine.failing_timers();
-        health.undeclared = self.machine.undeclared().map(str::to_owned);
+        let stale = self.machine.stale_read_model().filter(|_| self.welcomed);
+        health.unready = self.machine.undeclared().map(str::to_owned).or(stale);
     }
 
     async fn meet(&mut self, obstacle: Obstacle) -> Result<(), DriverError> {

@@ -15,7 +15,10 @@ use dacapo_core::{
 };
 use serde::Serialize;
 
-use super::{Instance, forms::Forms, invocations, narrowing::Narrowing, queries::Queries, states::States, views::View};
+use super::{
+    Instance, forms::Forms, invocations, narrowing::Narrowing, queries::Queries, read_models::ReadModels,
+    states::States, views::View,
+};
 use crate::{
     form::Unreadable,
     outside::Call,
@@ -53,6 +56,10 @@ pub(super) struct HandlerRun {
     pub(super) emitted: Vec<Emitted>,
     /// A state that was asked for and not at hand. The run is void, even if the handler went on.
     pub(super) missing: Option<Key>,
+    /// The states that [`Context::states`] has lacked.
+    pub(super) all_missing: BTreeSet<Key>,
+    /// The place of a read model that was not current. The run is void, even if the handler went on.
+    pub(super) stale_read_model: Option<usize>,
     /// An event that something lacks which was read. The run fails, even if the handler went on.
     pub(super) stopped: Option<Unreadable>,
     /// Whether the view was read.
@@ -92,6 +99,7 @@ pub struct Context<'a, State> {
     pub(super) view: &'a View,
     pub(super) forms: &'a Forms,
     queries: &'a Queries,
+    pub(super) read_models: &'a ReadModels,
     planted: Planted,
     now: Now,
     pub(super) ran: HandlerRun,
@@ -108,6 +116,7 @@ impl<'a, State: Default> Context<'a, State> {
             view,
             forms,
             queries,
+            read_models: &instance.read_models,
             planted: config.planted,
             now: *now,
             ran: HandlerRun::default(),
@@ -122,6 +131,10 @@ impl<'a, State: Default> Context<'a, State> {
     /// The handler has nothing to decide yet. Its delivery is kept until [`Instance::go_on`].
     pub(crate) fn defer(&mut self) {
         self.ran.deferred = true;
+    }
+
+    pub(crate) fn drop_emitted(&mut self) {
+        self.ran.emitted.clear();
     }
 
     pub(super) fn finish(self) -> HandlerRun {
@@ -144,6 +157,21 @@ impl<'a, State: Default> Context<'a, State> {
             self.ran.missing.get_or_insert_with(|| key.clone());
             Err(Interrupt::Missing(key.clone()))
         }
+    }
+
+    /// The [states](Self::state) of many keys, in their order. Those that are not in memory are fetched together. A loop over
+    /// `state` would fetch them one by one, and run again for each.
+    #[track_caller]
+    pub fn states<'k>(&mut self, keys: impl IntoIterator<Item = &'k Key>) -> Result<Vec<&'a State>, Interrupt> {
+        let mut states = Vec::new();
+        for key in keys {
+            let state = self.state(key);
+            if matches!(state, Err(Interrupt::Missing(_))) {
+                self.ran.all_missing.insert(key.clone());
+            }
+            states.push(state);
+        }
+        states.into_iter().collect()
     }
 
     /// All events of a key, of any type, in order. It fails if the key has more than 100,000.

@@ -18,6 +18,10 @@ use crate::service::Service;
 /// bus, little enough that an instance which comes back cold does not crowd out the others.
 pub(super) const READS_OPEN_MAX: usize = 64;
 
+/// Whoever waits for more states than these is woken by the last of them, so that N states do not cost N runs. With fewer,
+/// each wakes its waiter, since that run may show at once which other states are needed.
+const WAKING_EACH_MAX: usize = 4;
+
 /// Who waits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) enum Waiter {
@@ -39,6 +43,8 @@ pub(super) struct Fetches {
     by_key: BTreeMap<Key, Fetch>,
     /// Those that are not asked yet, in the order in which they were wanted.
     queue: VecDeque<Key>,
+    /// What is still to come for those who wait for many states.
+    awaited: BTreeMap<Waiter, BTreeSet<Key>>,
 }
 
 impl Fetches {
@@ -51,7 +57,31 @@ impl Fetches {
         fetch.waiters.extend(waiter);
     }
 
+    pub(super) fn want_all(&mut self, keys: &BTreeSet<Key>, waiter: Waiter) {
+        for key in keys {
+            self.want(key, Some(waiter));
+        }
+        if keys.len() > WAKING_EACH_MAX {
+            self.awaited.insert(waiter, keys.clone());
+        }
+    }
+
+    /// Ends the fetch of a key, and returns who is to be woken.
+    fn end(&mut self, key: &Key) -> BTreeSet<Waiter> {
+        let mut waiters = self.by_key.remove(key).unwrap_or_default().waiters;
+        waiters.retain(|waiter| {
+            let Some(awaited) = self.awaited.get_mut(waiter) else { return true };
+            awaited.remove(key);
+            awaited.is_empty()
+        });
+        for waiter in &waiters {
+            self.awaited.remove(waiter);
+        }
+        waiters
+    }
+
     pub(super) fn lose_session(&mut self) {
+        self.awaited.retain(|waiter, _| matches!(waiter, Waiter::Request(_)));
         // Asked ones first: they were wanted before the queued ones.
         let queued: BTreeSet<Key> = self.queue.iter().cloned().collect();
         for (key, fetch) in &mut self.by_key {
@@ -140,8 +170,6 @@ impl<S: Service> Instance<S> {
             self.states.compared(key, head, page.position, moment);
         }
         self.states.touch(key);
-        if let Some(fetch) = self.fetches.by_key.remove(key) {
-            self.runnable.extend(fetch.waiters);
-        }
+        self.runnable.extend(self.fetches.end(key));
     }
 }

@@ -53,6 +53,10 @@ impl Forms {
         self.remembered.clear();
     }
 
+    pub(super) fn is_skipped(&self, position: Position) -> bool {
+        self.skipped.contains(&position)
+    }
+
     pub(super) fn note_skips(&mut self, events: &[Arc<Event>]) {
         #[derive(Deserialize)]
         struct Skip {
@@ -137,12 +141,16 @@ impl<S: Service> Instance<S> {
         }
         self.forms.waiters.retain(|other| came(*other).is_some());
         self.forms.waiters.insert(waiter);
+        self.ask_for_skips();
+        true
+    }
+
+    pub(super) fn ask_for_skips(&mut self) {
         if self.connection.is_up() && !self.questions.purposes().any(|purpose| matches!(purpose, Purpose::Skips(_))) {
             let request = self.questions.ask(Purpose::Skips(self.input), self.now.monotonic);
             let (key, types) = (service_key(&self.name), SKIPS.map(EventType::of).to_vec());
             self.send(Read { request, what: ReadWhat::Key { key, after: self.forms.read, types } });
         }
-        true
     }
 
     /// A page of skips. If there are more, those who still fail ask again.

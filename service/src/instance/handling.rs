@@ -1,6 +1,6 @@
 //! Handling deliveries: bring the event into its key's state, run the handler, complete, and take the bus's answer.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use dacapo_core::{
     Event, Guard, Key, NewEvent, Position, Timestamp, Version,
@@ -75,6 +75,7 @@ impl<S: Service> Instance<S> {
         }
         let (event, previous, token) = (open.event.clone(), open.previous, open.token);
         let heads = open.heads.clone();
+        self.read_models.step_came = open.came.input;
         let waiter = Waiter::Delivery(position);
         if !self.bring_in(&event, previous, waiter) {
             return;
@@ -128,8 +129,9 @@ impl<S: Service> Instance<S> {
         ran.reads.keys().for_each(|key| self.states.touch(key));
         let waiter = Waiter::Delivery(position);
         if let Some(open) = self.deliveries.get_mut(position) {
-            open.needs.extend(ran.reads.keys().cloned());
+            open.needs.extend(ran.reads.keys().chain(&ran.all_missing).cloned());
         }
+        self.fetches.want_all(&ran.all_missing, waiter);
         self.end_turn(waiter, result.as_ref().err());
         let is_to_be_sent = result.is_ok() && !ran.deferred;
         let doubts_states = ran.unguarded || token.attempt > 1;
@@ -141,6 +143,7 @@ impl<S: Service> Instance<S> {
                 self.fetches.want(&key, Some(waiter));
                 "waits".to_owned()
             }
+            _ if self.waits_for_read_model(waiter, &ran) => "waits".to_owned(),
             _ if self.waits_for_skips(waiter, &ran) => "waits".to_owned(),
             _ if ran.viewed && !self.view_suffices(waiter, ran.at_least) => "waits".to_owned(),
             _ if self.waits_its_turn(waiter, &ran, is_to_be_sent) => "waits".to_owned(),
@@ -193,10 +196,8 @@ impl<S: Service> Instance<S> {
     fn wants_fresher(&mut self, event: &Event, ran: &HandlerRun, waiter: Waiter) -> bool {
         let Some(came) = self.deliveries.get(event.position).map(|open| open.came) else { return false };
         let others = ran.reads.keys().filter(|key| **key != event.key);
-        let stale: Vec<Key> = others.filter(|key| !self.is_fresh(key, came)).cloned().collect();
-        for key in &stale {
-            self.fetches.want(key, Some(waiter));
-        }
+        let stale: BTreeSet<Key> = others.filter(|key| !self.is_fresh(key, came)).cloned().collect();
+        self.fetches.want_all(&stale, waiter);
         !stale.is_empty()
     }
 

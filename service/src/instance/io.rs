@@ -99,6 +99,19 @@ pub trait Machine: Send {
     fn failing_timers(&self) -> Vec<(&'static str, String)> {
         Vec::new()
     }
+    /// Whether it runs [read models](crate::read_model).
+    #[doc(hidden)]
+    fn has_read_models(&self) -> bool {
+        false
+    }
+    /// Why the rows of one of its read models are not current.
+    #[doc(hidden)]
+    fn stale_read_model(&self) -> Option<String> {
+        None
+    }
+    /// Says where its read models keep their files. Drivers call this before [`Input::Started`].
+    #[doc(hidden)]
+    fn keep_data_in(&mut self, _directory: &crate::read_model::DataDirectory) {}
     /// Lets it ask the bus for [early deliveries](dacapo_core::wire::Hello::with_early_deliveries), if it can take them.
     /// Drivers call this before [`Input::Started`].
     fn allow_early_deliveries(&mut self) {}

@@ -26,8 +26,9 @@
 //! | `timers`, `tick_health` | requests that the instance sends to itself; which of them fail |
 //! | `deferred` | deliveries that wait for something outside of the instance |
 //! | `views`, `rebuild`, `reconcile` | following the log, playing the past, comparing all heads |
+//! | `read_models` | feeding the service's own tables |
 //!
-//! Deliberately absent: IO, clocks, chance; and any memory of what was answered, since the log has it.
+//! Deliberately absent: IO, but for the storage of read models; clocks, chance; and any memory of what was answered, since the log has it.
 
 mod config;
 mod context;
@@ -51,6 +52,7 @@ pub mod past;
 mod queries;
 mod questions;
 mod queues;
+mod read_models;
 mod rebuild;
 mod reconcile;
 mod record;
@@ -77,6 +79,7 @@ use dacapo_core::{
     wire::{Events, FromBus, PAUSES_GRANTED, ToBus},
 };
 
+pub(crate) use self::requests::NEEDS_IDEMPOTENCY_KEY;
 #[cfg(feature = "net")]
 pub(crate) use self::session::is_lasting;
 pub use self::{
@@ -95,6 +98,7 @@ use self::{
     queries::Queries,
     questions::{Purpose, Questions},
     queues::Queues,
+    read_models::ReadModels,
     rebuild::Rebuild,
     reconcile::Reconcile,
     requests::Requests,
@@ -143,6 +147,7 @@ pub struct Instance<S: Service> {
     /// What the service may call.
     outsides: Vec<ServiceName>,
     view: View,
+    read_models: ReadModels,
     queues: Queues,
     rebuild: Rebuild,
     reconcile: Reconcile,
@@ -167,6 +172,7 @@ impl<S: Service> Instance<S> {
             view_types: sorted(service.view_types()),
             timers: Timers::of(service.timers()),
             outsides: service.outsides(),
+            read_models: ReadModels::of(service.read_models()),
             service,
             config,
             narrows_guards: false,
@@ -191,6 +197,13 @@ impl<S: Service> Instance<S> {
             reconcile: Reconcile::default(),
             sizes_told: SizesTold::default(),
         }
+    }
+
+    /// The instance without its timers, but for this one.
+    pub(crate) fn with_only_timer(mut self, name: Option<&str>) -> Self {
+        self.timers =
+            Timers::of(self.service.timers().into_iter().filter(|timer| Some(timer.name()) == name).collect());
+        self
     }
 
     fn send(&mut self, frame: impl Into<ToBus>) {
@@ -312,7 +325,12 @@ impl<S: Service> Instance<S> {
     fn events(&mut self, page: Events) {
         let Some(purpose) = self.questions.purpose(page.request).cloned() else { return };
         match purpose {
-            Purpose::Proof | Purpose::View | Purpose::Probe | Purpose::Rebuild | Purpose::Publish(_) => {}
+            Purpose::Proof
+            | Purpose::View
+            | Purpose::Probe
+            | Purpose::Rebuild
+            | Purpose::ReadModel(_)
+            | Purpose::Publish(_) => {}
             _ => self.questions.end(page.request),
         }
         if purpose == Purpose::Identity {
@@ -329,6 +347,9 @@ impl<S: Service> Instance<S> {
             Purpose::Query(key) => self.queried(&key, &page),
             Purpose::Answer(id) => self.looked_up(id, &page),
             Purpose::Skips(asked_at) => self.skips_read(asked_at, &page),
+            Purpose::ReadModel(place) => self.read_model_page(place, &page),
+            Purpose::Checkpoint(place) => self.checkpoint_read(place, &page),
+            Purpose::EndOfLog(asked_at) => self.end_of_log_read(asked_at, page.position),
             Purpose::Heads => self.heads_page(page),
             Purpose::Proof => self.proved(&page),
             Purpose::Identity | Purpose::Publish(_) | Purpose::Declaration(_) | Purpose::TickReport(_) => {}
@@ -377,6 +398,7 @@ impl<S: Service> Instance<S> {
         self.tick_deliveries();
         self.tick_requests();
         self.tick_view();
+        self.retry_read_models();
         self.tick_reconcile();
     }
 
@@ -431,6 +453,7 @@ impl<S: Service> Machine for Instance<S> {
         }
         self.work();
         self.run_timers();
+        self.report_read_models();
         self.forget_surplus_states();
         if cfg!(debug_assertions) {
             self.check_work();
@@ -457,6 +480,7 @@ impl<S: Service> Machine for Instance<S> {
             self.requests.due(),
             self.timers.due(self.now),
             self.view.due(),
+            self.read_models.due(),
             self.queues.due(),
             self.reconcile.due().filter(|_| up),
         ]
@@ -499,6 +523,18 @@ impl<S: Service> Machine for Instance<S> {
 
     fn catch_panics(&mut self) {
         self.panics = Panics::Caught;
+    }
+
+    fn has_read_models(&self) -> bool {
+        !self.read_models.is_empty()
+    }
+
+    fn stale_read_model(&self) -> Option<String> {
+        self.read_models.trouble()
+    }
+
+    fn keep_data_in(&mut self, directory: &crate::read_model::DataDirectory) {
+        self.read_models.directory = directory.clone();
     }
 
     fn undeclared(&self) -> Option<&str> {

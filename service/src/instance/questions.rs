@@ -36,12 +36,18 @@ pub(super) enum Purpose {
     Probe,
     /// The stream that plays the past at the start.
     Rebuild,
+    /// The stream that feeds the read model at this place.
+    ReadModel(usize),
+    /// The event at the checkpoint of the read model at this place.
+    Checkpoint(usize),
+    /// Where the log ends, asked at this input.
+    EndOfLog(u64),
 }
 
 impl Purpose {
     /// A stream has no single answer that could be overdue.
     fn is_stream(&self) -> bool {
-        matches!(self, Self::Proof | Self::View | Self::Probe | Self::Rebuild)
+        matches!(self, Self::Proof | Self::View | Self::Probe | Self::Rebuild | Self::ReadModel(_))
     }
 }
 
@@ -55,6 +61,12 @@ impl Questions {
     pub(super) fn ask(&mut self, purpose: Purpose, now: Timestamp) -> u64 {
         self.last += 1;
         self.open.insert(self.last, (purpose, now));
+        self.last
+    }
+
+    /// A number for a frame whose answer is of no interest.
+    pub(super) fn unawaited(&mut self) -> u64 {
+        self.last += 1;
         self.last
     }
 

@@ -8,10 +8,7 @@ use dacapo_core::{
 use serde_json::Value;
 
 use super::{Instance, context::HandlerRun, ids};
-use crate::{
-    driver::routing::method_name,
-    service::{Request, Response, Service},
-};
+use crate::service::{Request, Response, Service};
 
 /// A larger body is left out: the log keeps it for ever, also of a request that was refused.
 const BODY_BYTES_MAX: usize = 16 << 10;
@@ -77,8 +74,8 @@ impl<S: Service> Instance<S> {
     ) -> Option<Recorded> {
         let mut secrets = Secrets { declared: self.service.secrets(), found: Vec::new() };
         let mut record = Recorded::default();
-        record.method = method_name(request.method).into();
-        record.route = request.route.into();
+        record.method = request.routed().method_name().into();
+        record.route = request.routed().template().into();
         record.parameters.clone_from(&request.parameters);
         secrets.remove_from_parameters(&mut record.parameters);
         match body_of(&request.body) {

@@ -47,6 +47,9 @@ use crate::{
 /// a bus lets one connection ask by default.
 const LOOK_UPS_OPEN_MAX: usize = 64;
 
+pub(crate) const NEEDS_IDEMPOTENCY_KEY: &str = "this request changes something, so it needs an Idempotency-Key header: any \
+    text that you do not use for another request; repeat the request with the same one if its outcome is unknown";
+
 /// What a `RequestAnswered` event says.
 #[derive(Debug, Serialize, Deserialize)]
 struct RequestAnswered {
@@ -348,6 +351,7 @@ impl<S: Service> Instance<S> {
         }
         let refused = self.requests.open.get(&id).and_then(|open| open.refused.clone());
         let hears = refused.is_some();
+        self.read_models.step_came = came.input;
         let about = About::Route(request.route);
         let doing = || Doing { host: self.config.name.clone(), verb: "answers", about };
         self.begin_invocation(dacapo_core::invocation::Kind::Decision, None);
@@ -364,11 +368,13 @@ impl<S: Service> Instance<S> {
         self.end_invocation(&ran, None);
         ran.reads.keys().for_each(|key| self.states.touch(key));
         if let Some(open) = self.requests.open.get_mut(&id) {
-            open.needs = ran.reads.keys().cloned().collect();
+            open.needs = ran.reads.keys().chain(&ran.all_missing).cloned().collect();
         }
+        self.fetches.want_all(&ran.all_missing, Waiter::Request(id));
         self.end_turn(Waiter::Request(id), result.as_ref().err());
         let response = match (ran.missing.clone(), result) {
             (Some(key), _) | (None, Err(Interrupt::Missing(key))) => return self.want(&key, id),
+            _ if self.waits_for_read_model(Waiter::Request(id), &ran) => return,
             _ if self.waits_for_skips(Waiter::Request(id), &ran) => return,
             _ if self.waits_its_turn(Waiter::Request(id), &ran, false) => return,
             (None, Err(Interrupt::Unread(key))) => return self.query(&key, Waiter::Request(id)),
@@ -396,14 +402,12 @@ impl<S: Service> Instance<S> {
             open.waited = Waited::AndLookedUpAgain;
             return self.set_phase(id, Phase::LookUp { asked: false });
         }
-        let stale: Vec<Key> = ran.reads.into_keys().filter(|key| !self.is_fresh(key, came)).collect();
+        let stale: BTreeSet<Key> = ran.reads.into_keys().filter(|key| !self.is_fresh(key, came)).collect();
         if stale.is_empty() {
             self.record_all(ran.records);
             self.respond(id, Response { position: None, ..response });
         }
-        for key in stale {
-            self.want(&key, id);
-        }
+        self.fetches.want_all(&stale, Waiter::Request(id));
     }
 
     fn may_have_an_effect(&self, id: u64) -> bool {
@@ -433,9 +437,7 @@ impl<S: Service> Instance<S> {
         let Some(open) = self.requests.open.get_mut(&id) else { return };
         open.identity = open.identity.take().or_else(|| RequestIdentity::of(&self.name, &open.request));
         let Some(identity) = open.identity.clone() else {
-            let sentence = "this request changes something, so it needs an Idempotency-Key header: any text that you do \
-                            not use for another request; repeat the request with the same one if its outcome is unknown";
-            return self.respond(id, Response::error(400, sentence));
+            return self.respond(id, Response::error(400, NEEDS_IDEMPOTENCY_KEY));
         };
         let open = &self.requests.open[&id];
         let request = self.on_record(&open.request, &ran, &response, open.refused.is_some());

@@ -190,6 +190,7 @@ impl<S: Service> Instance<S> {
         self.queries.lose_session();
         self.lose_requests_session();
         self.view.lose_session();
+        self.read_models.lose_session();
         self.rebuild.lose_session();
         self.reconcile.lose_session();
     }
@@ -233,6 +234,7 @@ impl<S: Service> Instance<S> {
             session.resumed = true;
         }
         self.follow_view();
+        self.start_read_models();
         self.ask_completions_again();
         self.resume_requests();
         self.reconcile_later();

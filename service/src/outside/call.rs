@@ -41,9 +41,30 @@ pub struct Call {
 
 /// The data of the event that asks for a call.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(super) struct Requested {
+pub(crate) struct Requested {
     pub(super) call: Call,
     pub(super) answer: EventType,
+}
+
+impl Requested {
+    /// The name of the outside, and what is sent to it.
+    pub(crate) fn into_request(self) -> (String, CallRequest) {
+        (self.call.to, self.call.request)
+    }
+
+    /// The event that a courier would write after this status and body, or after no response.
+    pub(crate) fn answered(self, response: Option<(u16, Data)>) -> Result<(EventType, Outcome), String> {
+        let Self { call, answer } = self;
+        let Some((status, body)) = response else { return Ok((answer, Outcome::unanswered(call.about))) };
+        if !call.is_final(status) {
+            return Err(format!("a call is repeated after {status}, so no handler sees that; use `when_unanswered`"));
+        }
+        let in_doubt = status >= 300 && call.may_have_acted(status);
+        Ok((
+            answer,
+            Outcome { in_doubt, ..Outcome::of(Some(status), Body::Text(body.as_str().to_owned()), call.about) },
+        ))
+    }
 }
 
 impl Call {
@@ -68,6 +89,21 @@ impl Call {
     /// A POST.
     pub fn post(outside: &str, path: impl Into<String>) -> Self {
         Self::new(outside, "POST", path)
+    }
+
+    /// A PUT.
+    pub fn put(outside: &str, path: impl Into<String>) -> Self {
+        Self::new(outside, "PUT", path)
+    }
+
+    /// A PATCH.
+    pub fn patch(outside: &str, path: impl Into<String>) -> Self {
+        Self::new(outside, "PATCH", path)
+    }
+
+    /// A DELETE.
+    pub fn delete(outside: &str, path: impl Into<String>) -> Self {
+        Self::new(outside, "DELETE", path)
     }
 
     /// Adds any text to the path, as one segment.
@@ -277,6 +313,10 @@ impl Outcome {
             Body::Missing(why) => (String::new(), false, Some(why)),
         };
         Self { status, body, base64, error, about, in_doubt: false }
+    }
+
+    pub(crate) fn unanswered(about: Data) -> Self {
+        Self::of(None, Body::Missing("no final answer before the deadline".to_owned()), about)
     }
 
     /// Whether the call is done or refused, or whether that is unknown.

@@ -45,6 +45,7 @@ mod transport;
 
 pub use dacapo_core::call::CallRequest;
 
+pub(crate) use self::call::Requested;
 #[cfg(feature = "net")]
 pub use self::http::Address;
 #[cfg(feature = "net")]

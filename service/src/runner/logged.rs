@@ -187,6 +187,10 @@ impl Machine for Logged {
         self.machine.failing_timers()
     }
 
+    fn stale_read_model(&self) -> Option<String> {
+        self.machine.stale_read_model()
+    }
+
     fn undeclared(&self) -> Option<&str> {
         self.machine.undeclared()
     }

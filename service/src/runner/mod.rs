@@ -18,6 +18,7 @@
 
 mod couriers;
 mod logged;
+mod mount;
 #[doc(hidden)]
 pub mod names;
 mod notices;
@@ -36,7 +37,8 @@ use crate::{
     instance::{Instance, InstanceConfig, Machine},
     outside::{Address, OutsideError},
     reach::{Reach, ReachError},
-    service::Service,
+    read_model::DataDirectory,
+    service::{Route, Service},
 };
 
 /// Why a service did not start, or stopped. An unreachable bus is not an error: the service reconnects.
@@ -110,7 +112,8 @@ pub async fn serve<S: Service>(service: S, url: &str) -> Result<(), RunError> {
 ///
 /// | setting | default |
 /// |---|---|
-/// | [`listen`](Self::listen) | no HTTP |
+/// | [`listen`](Self::listen), or [`router`](Self::router) for your own server | no HTTP |
+/// | [`data_directory`](Self::data_directory) | `read-models` in the working directory |
 /// | [`instance`](Self::instance) | the host name and the lowest number that is free on this host, such as `alpha-1` |
 /// | [`token`](Self::token) | the environment variable `DACAPO_TOKEN`, if it is set |
 /// | `tls_ca` (feature `tls`) | the certificates that the system trusts |
@@ -126,6 +129,10 @@ pub struct ServiceRunner {
     configure: Vec<Box<dyn FnOnce(InstanceConfig) -> InstanceConfig + Send>>,
     shutdown: Option<Asked>,
     gives_up: bool,
+    /// None if only the machine knows them.
+    routes: Option<Vec<Route>>,
+    requests: driver::Requests,
+    data_directory: std::path::PathBuf,
 }
 
 /// Completes when the service is to be shut down.
@@ -140,7 +147,8 @@ impl ServiceRunner {
     /// For the bus at this address: `ws://host:port`, or `wss://host:port` for TLS. `http://` and `https://` mean the
     /// same. Several buses of one log are given with commas between them; the instance finds the one that leads.
     pub fn new<S: Service>(service: S, url: &str) -> Self {
-        Self::of(service.name(), move |config| Box::new(Instance::new(service, config)), url)
+        let routes = Some(service.routes());
+        Self { routes, ..Self::of(service.name(), move |config| Box::new(Instance::new(service, config)), url) }
     }
 
     /// For a [`Machine`] that is not a plain [`Instance`], such as that of a Lua script.
@@ -159,6 +167,9 @@ impl ServiceRunner {
             configure: Vec::new(),
             shutdown: None,
             gives_up: true,
+            routes: None,
+            requests: driver::Requests::default(),
+            data_directory: "read-models".into(),
         }
     }
 
@@ -190,6 +201,14 @@ impl ServiceRunner {
     #[must_use]
     pub fn outside(mut self, name: &str, address: Address) -> Self {
         self.outsides.insert(name.to_owned(), address);
+        self
+    }
+
+    /// Where [read models](crate::read_model) keep their files. Each gets `SERVICE/INSTANCE/NAME` below it, so an instance
+    /// with a new [name](Self::instance) fills them anew.
+    #[must_use]
+    pub fn data_directory(mut self, path: impl Into<std::path::PathBuf>) -> Self {
+        self.data_directory = path.into();
         self
     }
 
@@ -257,17 +276,19 @@ impl ServiceRunner {
         let world = system::world(NodeName::of(name.as_str()));
         let config = InstanceConfig { bearer, ..InstanceConfig::new(name, world.entropy.next_u64()) };
         let config = self.configure.into_iter().fold(config, |config, change| change(config));
-        let machine = (self.make)(config.clone());
+        let mut machine = (self.make)(config.clone());
+        machine.keep_data_in(&DataDirectory::at(self.data_directory));
         let couriers = couriers::of(&self.service, &*machine, self.outsides, &config)?;
         // Answers are small, so they are sent without delay. If a socket refuses that, it is only slower.
-        let mut listener = listener.map(|listener| listener.tap_io(|stream| drop(stream.set_nodelay(true))));
+        let listener = listener.map(|listener| listener.tap_io(|stream| drop(stream.set_nodelay(true))));
         let (shutdown, told) = watch::channel(false);
         // The first one serves HTTP.
+        let mut http = (listener, self.requests);
         let drivers = [(machine, Arc::default())].into_iter().chain(couriers).map(|(machine, wake)| {
-            let (machine, listener, gives_up) = (Box::new(Logged::new(machine)), listener.take(), self.gives_up);
+            let (machine, http, gives_up) = (Box::new(Logged::new(machine)), std::mem::take(&mut http), self.gives_up);
             let (world, told) = (world.clone(), told.clone());
             async move {
-                let refused = driver::run_woken(machine, buses, listener, world, told, &wake, gives_up).await?;
+                let refused = driver::run_woken(machine, buses, http, world, told, &wake, gives_up).await?;
                 refused.map_or(Ok(()), |refusal| Err(RunError::Refused(refusal)))
             }
         });

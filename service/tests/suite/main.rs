@@ -6,3 +6,4 @@ mod one_shelf;
 mod replaced_log;
 mod runner;
 mod state_stores;
+mod typed;

@@ -30,10 +30,7 @@ use dacapo_core::{
     wire::{FromBus, ToBus},
 };
 use dacapo_properties::{Judged, Scenario, ServiceSpec, one_key_per_intent::OneKeyPerIntent};
-use dacapo_service::{
-    Method, Route,
-    driver::routing::{method_name, resolve},
-};
+use dacapo_service::{Method, Route, driver::routing::find};
 use serde::{Deserialize, Serialize};
 
 use self::{
@@ -459,10 +456,12 @@ impl Tester {
                 .extend(types.map(|(taken, called)| (format!("the handler of {service} for {taken}"), called)));
         }
         for (service, routes) in &routes {
-            for route in routes.iter().filter(|route| route.method != Method::Get && !is_exempt(&exempt, route.path)) {
-                let method = method_name(route.method);
+            for route in
+                routes.iter().filter(|route| route.method != Method::Get && !is_exempt(&exempt, route.template()))
+            {
+                let method = route.method_name();
                 let called = asked.contains(&(service.clone(), method, route.path));
-                tested.called.insert(format!("the route {method} {} of {service}", route.path), called);
+                tested.called.insert(format!("the route {method} {} of {service}", route.template()), called);
             }
         }
         *watched = Watched { routes, exempt, programs, clients, judges, parked, keys, ..Watched::default() };
@@ -603,10 +602,9 @@ impl Watched {
     /// Notes that the route of a request was called, and returns it; none if it is not known.
     fn route(&mut self, service: &ServiceName, method: &str, path: &str) -> Option<&'static str> {
         let routes = self.routes.get(service)?;
-        let known = routes.iter().map(|route| route.method).find(|known| method_name(*known) == method);
-        if let Ok((route, _)) = resolve(routes, known, path, "") {
-            self.asked.insert((service.clone(), method_name(route.method), route.path));
-            return Some(route.path);
+        if let Ok((route, _)) = find(routes, method, path, "") {
+            self.asked.insert((service.clone(), route.method_name(), route.path));
+            return Some(route.template());
         }
         if !is_exempt(&self.exempt, path) {
             self.tested.nowhere.get_or_insert_with(|| format!("{service} has no route for {method} {path}"));

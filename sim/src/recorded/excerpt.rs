@@ -12,7 +12,7 @@ use dacapo_core::{
 };
 use dacapo_harness::simulation::INSPECTIONS_FROM;
 use dacapo_properties::{Operation, Scenario};
-use dacapo_service::{Route, driver::routing::resolve, past::PastError};
+use dacapo_service::{Route, driver::routing::find, past::PastError};
 use serde::{Deserialize, Serialize};
 
 use super::beginning;
@@ -105,9 +105,8 @@ fn operation(answer: &Event, asked: &Recorded, routes: &Routes) -> Option<Operat
         return None;
     }
     let (service, path) = (answer.source.as_str(), asked.path());
-    let method = serde_json::from_value(asked.method.as_str().into()).ok()?;
-    resolve(routes.get(service).filter(|_| path.starts_with('/'))?, Some(method), path.split('?').next()?, "").ok()?;
-    Some(Operation { method, body: asked.body_text(), ..Operation::post(service, path) })
+    find(routes.get(service).filter(|_| path.starts_with('/'))?, &asked.method, path.split('?').next()?, "").ok()?;
+    Some(Operation { body: asked.body_text(), ..Operation::request(&asked.method, service, path) })
 }
 
 fn before_the_last(log: &mut dyn Reader, routes: &Routes, requests: usize) -> Result<Position, StoreError> {

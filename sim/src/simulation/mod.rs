@@ -330,6 +330,7 @@ impl Simulation {
             calls: crate::outside::calls(&[&self.services[..], &self.former].concat()),
             stand_ins: self.stand_ins.clone(),
             has_timers: self.services.iter().any(|spec| !spec.sample().timers().is_empty()),
+            has_read_models: self.services.iter().any(|spec| spec.sample().has_read_models()),
         })
     }
 

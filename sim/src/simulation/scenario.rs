@@ -36,6 +36,7 @@ pub(super) struct Composed {
     pub(super) calls: Vec<(ServiceName, ServiceName)>,
     pub(super) stand_ins: StandIns,
     pub(super) has_timers: bool,
+    pub(super) has_read_models: bool,
 }
 
 impl Scenario for Composed {
@@ -98,6 +99,7 @@ impl Scenario for Composed {
             .demands
             .properties()
             .into_iter()
+            .chain(self.has_read_models.then(handlers::of_read_models))
             .chain(of_timers)
             .chain(outside::properties(&self.calls))
             .collect()

@@ -22,5 +22,6 @@ mod stories;
 mod support;
 mod surgery;
 mod timers;
+mod typed;
 mod verdicts;
 mod workflows;

@@ -22,7 +22,7 @@ use super::{
     replay::{Replay, is_forgotten},
 };
 use crate::{
-    driver::routing::resolve,
+    driver::routing::{find, nearest_method},
     instance::{Instance, context::HandlerRun, queries::Queries, states::States},
     intern::intern,
     outside::keys,
@@ -269,11 +269,11 @@ impl<S: Service> Replay<'_, S> {
 
     /// The request as today's routes take it.
     fn routed(&self, asked: &Recorded) -> Option<Request> {
-        let method = serde_json::from_value(asked.method.as_str().into()).ok()?;
+        let method = nearest_method(&asked.method);
         let (route, parameters) = if asked.route.starts_with('/') {
             let target = asked.path();
             let (path, query) = target.split_once('?').unwrap_or((&target, ""));
-            let (route, parameters) = resolve(&self.instance.service.routes(), Some(method), path, query).ok()?;
+            let (route, parameters) = find(&self.instance.service.routes(), &asked.method, path, query).ok()?;
             (route.path, parameters)
         } else {
             (intern(&asked.route), asked.parameters.clone())

@@ -89,7 +89,7 @@ fn table() -> Vec<Row> {
         ("Lua, Rust", Needs::NOTHING, of_stores),
         ("Lua, Rust", Needs::STRICT, vec![UPDATE_PARKS_NO_KEY]),
         ("Lua", Needs::NOTHING, words(&handlers::properties())),
-        ("Rust", Needs::NOTHING, words(&[handlers::of_timers()])),
+        ("Rust", Needs::NOTHING, words(&[handlers::of_timers(), handlers::of_read_models()])),
         ("--with-bus", Needs::NOTHING, promises(only_of_programs)),
         ("--with-bus", Needs::NOTHING, vec![READ_MODELS_KEEP_UP, UPDATE_PARKS_NO_KEY, FORMER_ROUTES_WORK]),
         ("--with-bus", Needs::STRICT, words(&of_programs::ticks::added_to(Vec::new(), true))),

@@ -149,6 +149,11 @@ impl PendingOperations {
         self.answers.fill_details(&self.entries[&operation].operation)
     }
 
+    /// The method that an operation is sent with.
+    pub fn method(&self, operation: u64) -> String {
+        self.entries[&operation].operation.method_name()
+    }
+
     /// The operation is passed over.
     pub fn skip(&mut self, operation: u64) {
         self.entry(operation).status = Status::Skipped;

@@ -4,7 +4,7 @@
 
 use dacapo_core::{EventType, NodeName, Now, ServiceName, Timestamp, WallTime, streams::Instead, wire::ToBus};
 use dacapo_properties::{Scenario, ServiceSpec, releases::of_former_release};
-use dacapo_service::{Input, InstanceConfig, Machine, Output};
+use dacapo_service::{Input, InstanceConfig, Machine, Output, read_model::DataDirectory};
 
 use crate::{
     cast::Cast,
@@ -18,6 +18,8 @@ pub struct Releases {
     former: Vec<ServiceSpec>,
     /// Each host that begins with one, and when its turn begins.
     until_us: Vec<(NodeName, u64)>,
+    /// The files of read models outlast crashes and updates, and end with the run.
+    data: DataDirectory,
 }
 
 impl Releases {
@@ -28,19 +30,25 @@ impl Releases {
             let Trigger::At { us } = fault.trigger else { continue };
             until_us.extend(turns(hosts, us, fault.duration_us).map(|(host, down)| (host.clone(), down.start)));
         }
-        Self { former: if until_us.is_empty() { Vec::new() } else { scenario.former_releases() }, until_us }
+        Self {
+            former: if until_us.is_empty() { Vec::new() } else { scenario.former_releases() },
+            until_us,
+            ..Self::default()
+        }
     }
 
     /// An instance of the release that its host has now.
     pub fn make(&self, present: &ServiceSpec, config: InstanceConfig, now_us: u64) -> Box<dyn Machine> {
         let waits =
             self.until_us.iter().any(|(host, until_us)| host.as_str() == config.name.as_str() && now_us < *until_us);
-        match self.former.iter().find(|former| waits && former.name == present.name) {
+        let mut machine = match self.former.iter().find(|former| waits && former.name == present.name) {
             Some(former) => {
                 (former.make)(InstanceConfig { incarnation: of_former_release(config.incarnation), ..config })
             }
             None => (present.make)(config),
-        }
+        };
+        machine.keep_data_in(&self.data);
+        machine
     }
 
     /// The types that only a former release takes. One that the service moves away from needs no administrator.

@@ -37,8 +37,8 @@ fn check_request(operation: &Operation, is_on_bus: bool, is_at_the_end: bool) ->
     let details = RequestDetails::try_read(&operation.path).map_err(|why| {
         format!("the details behind its path are damaged ({why}); make a path of `other.target()`, not of `other.path`")
     })?;
-    if let Some(method) = details.method.as_ref().filter(|_| is_on_bus) {
-        return Err(format!("a service on the bus has no routes for {method}; use GET, POST, PUT or DELETE"));
+    if let Some(method) = details.method.as_ref().filter(|method| is_on_bus && *method != "PATCH") {
+        return Err(format!("a service on the bus has no routes for {method}; use GET, POST, PUT, PATCH or DELETE"));
     }
     // Requests at the end may have them, and the service ignores them.
     if is_on_bus && !is_at_the_end && (!details.headers.is_empty() || details.encoding == Encoding::Form) {

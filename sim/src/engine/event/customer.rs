@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 
 use dacapo_core::trace::What;
 use dacapo_properties::Operation;
-use dacapo_service::{Response, driver::routing::method_name};
+use dacapo_service::Response;
 
 use super::{
     hosts::Returned,
@@ -107,18 +107,19 @@ impl CustomerProcess {
         let to = asking::instance(&run_state.chance, &operation, number, among);
         let to = run_state.id(&to).unwrap_or(self.host);
         let at_least = run_state.inspecting.then(|| run_state.progress.position());
+        let method = run_state.pending.method(operation.id);
         let sent = What::OperationSent {
             operation: operation.id,
             attempt: number,
             service: operation.service.clone(),
-            method: method_name(operation.method).to_owned(),
+            method: method.clone(),
             path: operation.path.clone(),
             body: operation.body.clone(),
         };
         run_state.faults.observe_request(&run_state.names[self.host], &sent);
         run_state.record(self.host, sent);
         let asked = Asked::Service {
-            method: operation.method,
+            method,
             path: std::mem::take(&mut operation.path),
             body: std::mem::take(&mut operation.body),
             idempotency_key: asking::idempotency_key(operation.id),

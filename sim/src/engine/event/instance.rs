@@ -12,10 +12,7 @@ use dacapo_core::{
 use dacapo_properties::ServiceSpec;
 use dacapo_service::{
     Input, Machine, Output, Request, Response, Route,
-    driver::{
-        CONNECT_DEADLINE, identity_of_request, point_of,
-        routing::{Refused, other_methods, resolve},
-    },
+    driver::{CONNECT_DEADLINE, identity_of_request, point_of, routing::find},
 };
 
 use super::{
@@ -145,7 +142,7 @@ impl InstanceProcess {
     fn called(&mut self, run_state: &mut RunState, connection: ConnectionId, asked: Asked) {
         let Asked::Service { method, path, body, idempotency_key, caller, at_least } = asked else { return };
         let (path, query) = path.split_once('?').unwrap_or((&path, ""));
-        match resolve(&self.routes, Some(method), path, query) {
+        match find(&self.routes, &method, path, query) {
             Ok((route, parameters)) => {
                 self.requests += 1;
                 let (idempotency_key, caller) = (Some(idempotency_key), Some(caller));
@@ -153,8 +150,7 @@ impl InstanceProcess {
                 let request = Request { method, route, parameters, idempotency_key, caller, at_least, body };
                 self.called.push_back(Called::Request { id: self.requests, connection, request });
             }
-            Err(Refused::Answer(response)) => run_state.respond(connection, response),
-            Err(Refused::OtherMethods(methods)) => run_state.respond(connection, other_methods(&methods)),
+            Err(unrouted) => run_state.respond(connection, unrouted.response),
         }
     }
 

@@ -15,7 +15,7 @@ use dacapo_core::{
     hashed::Hashed,
     wire::{FromBus, ToBus},
 };
-use dacapo_service::{Method, Response};
+use dacapo_service::Response;
 
 use super::{
     queue::{ConnectionId, Event, HostId},
@@ -49,7 +49,7 @@ pub(super) enum Speech {
 pub(super) enum Asked {
     /// Of a customer to a service.
     Service {
-        method: Method,
+        method: String,
         path: String,
         body: String,
         idempotency_key: String,

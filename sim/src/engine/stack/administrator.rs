@@ -4,7 +4,6 @@
 use std::{sync::Arc, time::Duration};
 
 use dacapo_core::{bus::Admin, uri::encoded};
-use dacapo_service::Method;
 use tokio::time::{sleep, timeout};
 
 use super::{
@@ -38,7 +37,7 @@ pub(crate) async fn run(run_state: Arc<RunState>, life: Arc<Incarnation>) {
             let asking = Asking {
                 to: &cast::bus(),
                 port: BUS_PORT,
-                method: Method::Post,
+                method: "POST",
                 path: &path,
                 body: &body,
                 idempotency_key: None,

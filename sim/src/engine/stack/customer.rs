@@ -10,7 +10,6 @@ use std::{
 
 use dacapo_core::{NodeName, Position, trace::What};
 use dacapo_properties::Operation;
-use dacapo_service::driver::routing::method_name;
 use tokio::{
     task::JoinSet,
     time::{sleep, sleep_until, timeout},
@@ -93,11 +92,12 @@ fn ask_twice(
     let to =
         asking::second_instance(&run_state.chance, &operation, attempt, run_state.instances_of(&operation.service));
     run_state.mark(&life.host, marks::ATTEMPT_TWICE);
+    let method = run_state.pending().method(operation.id);
     seconds.spawn(async move {
         let asking = Asking {
             to: &to,
             port: SERVICE_PORT,
-            method: operation.method,
+            method: &method,
             path: &operation.path,
             body: &operation.body,
             idempotency_key: Some(asking::idempotency_key(operation.id)),
@@ -115,11 +115,12 @@ async fn attempt(run_state: &Arc<RunState>, life: &Arc<Incarnation>, operation: 
     let to = asking::instance(&run_state.chance, operation, attempt, run_state.instances_of(&operation.service));
     let inspecting = run_state.inspecting.load(Ordering::Relaxed);
     let at_least: Option<Position> = inspecting.then(|| run_state.progress().position());
+    let method = run_state.pending().method(operation.id);
     let sent = What::OperationSent {
         operation: operation.id,
         attempt,
         service: operation.service.clone(),
-        method: method_name(operation.method).to_owned(),
+        method: method.clone(),
         path: operation.path.clone(),
         body: operation.body.clone(),
     };
@@ -129,7 +130,7 @@ async fn attempt(run_state: &Arc<RunState>, life: &Arc<Incarnation>, operation: 
     let asking = Asking {
         to: &to,
         port: SERVICE_PORT,
-        method: operation.method,
+        method: &method,
         path: &operation.path,
         body: &operation.body,
         idempotency_key: Some(asking::idempotency_key(operation.id)),

@@ -4,7 +4,6 @@ use std::{fmt, sync::Arc};
 
 use bytes::Bytes;
 use dacapo_core::{NodeName, Position, access::Secret};
-use dacapo_service::{Method, driver::routing::method_name};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::{Request, client::conn::http1};
 use hyper_util::rt::TokioIo;
@@ -32,7 +31,7 @@ impl NoAnswer {
 pub(crate) struct Asking<'a> {
     pub(crate) to: &'a NodeName,
     pub(crate) port: u16,
-    pub(crate) method: Method,
+    pub(crate) method: &'a str,
     pub(crate) path: &'a str,
     pub(crate) body: &'a str,
     pub(crate) idempotency_key: Option<String>,
@@ -89,7 +88,7 @@ impl Drop for Ends {
 
 fn request(life: &Incarnation, asking: &Asking<'_>) -> Result<Request<Full<Bytes>>, hyper::http::Error> {
     let mut request = Request::builder()
-        .method(method_name(asking.method))
+        .method(asking.method)
         .uri(asking.path)
         .header("host", asking.to.as_str())
         .header("caller", life.host.as_str());

@@ -4,7 +4,6 @@
 use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use dacapo_service::Method;
 use tokio::time::{sleep, timeout};
 
 use super::{
@@ -44,7 +43,7 @@ struct Operator {
 }
 
 impl Operator {
-    async fn ask(&self, method: Method, path: &str, body: &str) -> Option<(u16, Bytes)> {
+    async fn ask(&self, method: &str, path: &str, body: &str) -> Option<(u16, Bytes)> {
         let asking = Asking {
             to: &cast::bus(),
             port: BUS_PORT,
@@ -61,7 +60,7 @@ impl Operator {
 
     /// Whether there is one now. What was cut off on its way has another length than was told, which is no answer.
     async fn back_up(&self) -> bool {
-        let Some((200, copy)) = self.ask(Method::Get, "/v1/backup", "").await else { return false };
+        let Some((200, copy)) = self.ask("GET", "/v1/backup", "").await else { return false };
         match restored::restore(&copy) {
             Ok(restored) => self.run_state.record(&self.life.host, restored.into_record()),
             Err(error) => self.run_state.accuse(no_backup(format!("a backup that was sent: {error}"))),
@@ -70,14 +69,14 @@ impl Operator {
     }
 
     async fn look_at_full_disk(&self, number: u64) {
-        let Some((503, why)) = self.ask(Method::Get, "/readyz", "").await else { return };
+        let Some((503, why)) = self.ask("GET", "/readyz", "").await else { return };
         let is_full = String::from_utf8_lossy(&why).contains("disk is full");
-        if let (true, Some((200, _))) = (is_full, self.ask(Method::Get, "/v1/events?limit=10", "").await) {
+        if let (true, Some((200, _))) = (is_full, self.ask("GET", "/v1/events?limit=10", "").await) {
             self.run_state.mark(&self.life.host, marks::READ_WHILE_FULL);
         }
         let id = format!("note-{}-{number}", self.life.number);
         let note = format!("[{{\"id\":\"{id}\",\"type\":\"Noted\",\"key\":\"note-1\",\"source\":\"operator\"}}]");
         // The answer is a receipt, which the promise judges.
-        let _ = self.ask(Method::Post, "/v1/events", &note).await;
+        let _ = self.ask("POST", "/v1/events", &note).await;
     }
 }

@@ -1,0 +1,126 @@
+//! How a read model fares. Health check and bus are told positions, and no error's text, which may hold personal values.
+
+use std::time::Duration;
+
+use dacapo_core::{
+    EventType, Key, NewEvent, Position, Timestamp,
+    read_model::{Condition, REPORTED},
+    wire::{Events, Publish},
+};
+use serde_json::json;
+
+use super::{Follower, ReadModels};
+use crate::{
+    instance::{Instance, ids},
+    service::Service,
+};
+
+/// A read model is behind if it has not met the end of the log for so long.
+const BEHIND_MAX: Duration = Duration::from_secs(10);
+
+/// Each report stays in the log. So a change is reported after the first time at the soonest, and trouble is repeated after the second.
+const REPORTS_APART: Duration = Duration::from_secs(5);
+const REPORT_EVERY: Duration = Duration::from_secs(60);
+
+#[derive(Debug, Clone, Default)]
+pub(super) struct Health {
+    pub(super) fails_at: Option<Position>,
+    pub(super) has_caught_up: bool,
+    /// Since then, each page has said that more follow.
+    lags_since: Option<Timestamp>,
+    is_behind: bool,
+    reported: Option<(Condition, Timestamp)>,
+}
+
+impl Health {
+    /// Notes that a page is committed, and returns whether that has ended a failure.
+    pub(super) fn has_recovered_by(&mut self, page: &Events, now: Timestamp) -> bool {
+        self.has_caught_up |= !page.more;
+        self.lags_since = page.more.then(|| self.lags_since.unwrap_or(now));
+        self.is_behind = self.lags_since.is_some_and(|since| now.since(since) > BEHIND_MAX);
+        self.fails_at.take_if(|position| !page.more || *position <= page.position).is_some()
+    }
+
+    fn take_report(&mut self, now: Timestamp) -> Option<Condition> {
+        let condition = match self.fails_at {
+            Some(_) => Condition::Failing,
+            None if self.is_behind => Condition::Behind,
+            None => Condition::Current,
+        };
+        let is_due = match self.reported {
+            Some((reported, at)) if reported != condition => now.since(at) >= REPORTS_APART,
+            _ if condition == Condition::Current => false,
+            Some((_, at)) => now.since(at) >= REPORT_EVERY,
+            None => true,
+        };
+        is_due.then(|| self.reported.insert((condition, now)).0)
+    }
+}
+
+impl Follower {
+    /// Why it is no use to wait for this read model.
+    pub(super) fn lasting_trouble(&self) -> Option<String> {
+        let (name, position) = (&self.model.name, self.attempt.position);
+        match self.health.fails_at {
+            Some(position) => Some(format!("the read model {name} fails at position {position}")),
+            None if self.health.is_behind => {
+                Some(format!("the read model {name} is more than {BEHIND_MAX:?} behind, at position {position}"))
+            }
+            None => None,
+        }
+    }
+}
+
+impl ReadModels {
+    /// Why the rows of a read model are not current.
+    pub(in crate::instance) fn trouble(&self) -> Option<String> {
+        self.all.iter().find_map(Follower::lasting_trouble).or_else(|| {
+            let Follower { model, attempt, .. } = self.all.iter().find(|follower| !follower.health.has_caught_up)?;
+            Some(format!("the read model {} is catching up, at position {}", model.name, attempt.position))
+        })
+    }
+}
+
+impl<S: Service> Instance<S> {
+    /// Tells `dacapo why` of trouble, and of its end. Nobody waits for the receipt, since trouble is reported again.
+    pub(in crate::instance) fn report_read_models(&mut self) {
+        if !self.connection.is_up() {
+            return;
+        }
+        for place in 0..self.read_models.all.len() {
+            let Follower { model, attempt, health, .. } = &mut self.read_models.all[place];
+            let Some(condition) = health.take_report(self.now.monotonic) else { continue };
+            let (instance, incarnation) = (&self.config.name, self.config.incarnation);
+            let report = json!({
+                "name": model.name,
+                "instance": instance,
+                "incarnation": incarnation,
+                "condition": condition,
+                "position": health.fails_at.unwrap_or(attempt.position),
+            });
+            let request = self.questions.unawaited();
+            let id = ids::reported(&self.name, &(instance, incarnation, self.now.wall, request));
+            let key = Key::of(format!("$read-models/{}", self.name));
+            let events = vec![NewEvent::new(id, EventType::of(REPORTED), key, &report)];
+            self.send(Publish { request, events, guards: Vec::new() });
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lag_is_reported_after_ten_seconds_and_then_each_minute_and_at_its_end() {
+        let (mut health, mut reports) = (Health::default(), Vec::new());
+        for second in 0..200 {
+            let now = Timestamp::ZERO + Duration::from_secs(second);
+            let page =
+                Events { request: 1, events: vec![], heads: vec![], position: Position(second), more: second < 73 };
+            health.has_recovered_by(&page, now);
+            reports.extend(health.take_report(now).map(|condition| (second, condition)));
+        }
+        assert_eq!(reports, [(11, Condition::Behind), (71, Condition::Behind), (76, Condition::Current)]);
+    }
+}

@@ -1,0 +1,343 @@
+//! Feeding [read models](crate::read_model). Each has a stream of its own, so one that fails holds nothing else up.
+//!
+//! * Each session, and each attempt after a failure, begins at the stored checkpoint. The log must still have its event.
+//! * No event is passed over, but for an unreadable one that an administrator has skipped.
+//! * A simulated fault of a handler ends a transaction before its commit, as a crash there would.
+//!
+//! `queries` lets steps wait for a read model, and `health` tells how it fares.
+
+mod health;
+mod queries;
+
+use std::{
+    collections::BTreeSet,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use dacapo_core::{
+    Data, Event, EventId, EventType, Key, Position, Timestamp, Version, WallTime,
+    personal::Change,
+    trace::{Check, What},
+    wire::{Credit, Events, Read, ReadWhat, Rebuild},
+};
+use serde::{Deserialize, Serialize};
+
+use self::health::Health;
+use super::{Instance, Purpose, Waiter, ids, views::PAGES_AHEAD};
+use crate::{
+    read_model::{AnyReadModel, DataDirectory, Storage},
+    service::Service,
+    typed::Stop,
+};
+
+/// A bus allows a connection 16 streams by default, and an instance needs four for itself.
+const READ_MODELS_MAX: usize = 12;
+
+/// The pause after a failure doubles from the first to the second.
+const PAUSE_MIN: Duration = Duration::from_millis(100);
+const PAUSE_MAX: Duration = Duration::from_secs(5);
+
+const FORGOTTEN: &str = "$Forgotten";
+
+/// What a restore without personal values forgets.
+const ALL_VALUES: &str = "$copy/all";
+
+#[derive(Clone, Default)]
+pub(super) struct ReadModels {
+    all: Vec<Follower>,
+    pub(super) directory: DataDirectory,
+    /// The input at which the running request or delivery came.
+    pub(super) step_came: u64,
+    waiters: BTreeSet<Waiter>,
+}
+
+/// Runs one read model.
+#[derive(Clone)]
+struct Follower {
+    model: Arc<AnyReadModel>,
+    storage: Arc<Mutex<Option<Box<dyn Storage>>>>,
+    attempt: Attempt,
+    retry_at: Option<Timestamp>,
+    pause: Duration,
+    /// The last restore without personal values for which the storage was cleared.
+    cleared_for: Position,
+    /// The last event at which a simulated fault has struck.
+    struck_at: Position,
+    health: Health,
+}
+
+/// What holds only until the session ends or the read model fails.
+#[derive(Clone, Default)]
+struct Attempt {
+    /// Where it has begun.
+    checkpoint: Option<Checkpoint>,
+    /// The storage has everything up to here.
+    position: Position,
+    /// An end of the log that it has yet to reach, and the input at which that was asked for.
+    goal: Option<(Position, u64)>,
+    /// The storage has all that the log had at this input.
+    current_at: Option<u64>,
+}
+
+/// Names the last event in a storage by what a forgetting does not change.
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
+struct Checkpoint {
+    position: Position,
+    key: Key,
+    version: Version,
+    time: WallTime,
+    id: EventId,
+    /// A digest of the read model's types.
+    types: String,
+}
+
+/// Why an attempt ends.
+enum Ended {
+    Failed(Position, String),
+    ValuesAreGone,
+    Struck,
+}
+
+impl ReadModels {
+    pub(super) fn of(models: Vec<AnyReadModel>) -> Self {
+        assert!(models.len() <= READ_MODELS_MAX, "a service has at most {READ_MODELS_MAX} read models; join some");
+        let mut all: Vec<Follower> = Vec::new();
+        for model in models {
+            let is_new = all.iter().all(|other| other.model.name != model.name && other.model.storage != model.storage);
+            assert!(
+                is_new,
+                "the read model {} has the name or the storage type of another; give it its own",
+                model.name
+            );
+            all.push(Follower {
+                model: Arc::new(model),
+                storage: Arc::default(),
+                attempt: Attempt::default(),
+                retry_at: None,
+                pause: PAUSE_MIN,
+                cleared_for: Position::ZERO,
+                struck_at: Position::ZERO,
+                health: Health::default(),
+            });
+        }
+        Self { all, ..Self::default() }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.all.is_empty()
+    }
+
+    pub(super) fn due(&self) -> Option<Timestamp> {
+        self.all.iter().filter_map(|follower| follower.retry_at).min()
+    }
+
+    /// The next session runs all requests again.
+    pub(super) fn lose_session(&mut self) {
+        self.waiters.clear();
+        for follower in &mut self.all {
+            (follower.attempt, follower.retry_at) = (Attempt::default(), None);
+        }
+    }
+}
+
+impl std::fmt::Debug for ReadModels {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_list().entries(self.all.iter().map(|follower| &follower.model)).finish()
+    }
+}
+
+impl Follower {
+    fn storage(&self) -> MutexGuard<'_, Option<Box<dyn Storage>>> {
+        self.storage.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn checkpoint_of(&self, event: &Event) -> Checkpoint {
+        let Event { position, version, time, .. } = *event;
+        let types = ids::hex(ids::wide(&self.model.taken.types()));
+        Checkpoint { position, key: event.key.clone(), version, time, id: event.id.clone(), types }
+    }
+}
+
+impl<S: Service> Instance<S> {
+    pub(super) fn start_read_models(&mut self) {
+        for place in 0..self.read_models.all.len() {
+            self.attempt(place, Self::begin_at_checkpoint);
+        }
+    }
+
+    pub(super) fn retry_read_models(&mut self) {
+        for place in 0..self.read_models.all.len() {
+            if self.read_models.all[place].retry_at.take_if(|at| *at <= self.now.monotonic).is_some() {
+                self.attempt(place, Self::begin_at_checkpoint);
+            }
+        }
+    }
+
+    /// The bus has told which event stands at a checkpoint.
+    pub(super) fn checkpoint_read(&mut self, place: usize, page: &Events) {
+        let follower = &mut self.read_models.all[place];
+        if page.events.first().map(|event| follower.checkpoint_of(event)) == follower.attempt.checkpoint {
+            return self.open_stream(place);
+        }
+        follower.cleared_for = Position::ZERO;
+        self.attempt(place, Self::begin_empty);
+    }
+
+    pub(super) fn read_model_page(&mut self, place: usize, page: &Events) {
+        self.attempt(place, |instance, place| {
+            instance.take_events(place, &page.events)?;
+            instance.send(Credit { request: Some(page.request), credit: 1 });
+            let follower = &mut instance.read_models.all[place];
+            follower.attempt.position = page.position;
+            if follower.health.has_recovered_by(page, instance.now.monotonic) {
+                tracing::warn!("the read model {} has recovered", follower.model.name);
+                follower.pause = PAUSE_MIN;
+            }
+            instance.wake_queries();
+            Ok(())
+        });
+    }
+
+    /// Does a piece of a read model's work, and sees to the next attempt if that ends this one.
+    fn attempt(&mut self, place: usize, work: impl FnOnce(&mut Self, usize) -> Result<(), Ended>) {
+        if let Err(ended) = work(self, place) {
+            self.end_attempt(place, ended);
+        }
+    }
+
+    fn end_attempt(&mut self, place: usize, ended: Ended) {
+        for request in self.questions.numbers_of(&[Purpose::ReadModel(place)]) {
+            self.questions.end(request);
+            self.send(Credit { request: Some(request), credit: 0 });
+        }
+        self.runnable.extend(std::mem::take(&mut self.read_models.waiters));
+        let follower = &mut self.read_models.all[place];
+        *follower.storage() = None;
+        follower.attempt = Attempt::default();
+        match ended {
+            Ended::Struck => self.attempt(place, Self::begin_at_checkpoint),
+            Ended::ValuesAreGone => self.attempt(place, Self::begin_empty),
+            Ended::Failed(position, why) => {
+                let flaw = format!("the read model {} fails at position {position}: {why}", follower.model.name);
+                if follower.health.fails_at.replace(position) != Some(position) {
+                    tracing::error!("{flaw}; it is tried again from its checkpoint");
+                }
+                // The failure may be that of the clearing.
+                follower.cleared_for = Position::ZERO;
+                follower.retry_at = Some(self.now.monotonic + follower.pause);
+                follower.pause = PAUSE_MAX.min(2 * follower.pause);
+                self.record(What::HandlerChecked { position, check: Check::Errors, flaw: Some(flaw) });
+            }
+        }
+    }
+
+    fn begin_at_checkpoint(&mut self, place: usize) -> Result<(), Ended> {
+        let checkpoint: Option<Checkpoint> =
+            self.in_storage(place, None, |storage| match &*storage.checkpoint()? {
+                "" => Ok(None),
+                text => Ok(serde_json::from_str(text).map_err(|_| "its checkpoint is damaged; store that text whole")?),
+            })?;
+        let Some(checkpoint) = checkpoint else { return self.begin_empty(place) };
+        let (key, after) = (checkpoint.key.clone(), Version(checkpoint.version.0.saturating_sub(1)));
+        self.read_models.all[place].attempt.checkpoint = Some(checkpoint);
+        let request = self.questions.ask(Purpose::Checkpoint(place), self.now.monotonic);
+        self.send(Read { request, what: ReadWhat::Key { key, after, types: Vec::new() } });
+        Ok(())
+    }
+
+    fn begin_empty(&mut self, place: usize) -> Result<(), Ended> {
+        self.in_storage(place, None, |storage| {
+            storage.begin()?;
+            storage.clear()?;
+            storage.commit("")
+        })?;
+        let follower = &mut self.read_models.all[place];
+        (follower.attempt.checkpoint, follower.health.has_caught_up) = (None, false);
+        self.open_stream(place);
+        Ok(())
+    }
+
+    fn open_stream(&mut self, place: usize) {
+        let Follower { model, attempt, .. } = &mut self.read_models.all[place];
+        let after = attempt.checkpoint.as_ref().map_or(Position::ZERO, |checkpoint| checkpoint.position);
+        attempt.position = after;
+        let types = [model.taken.types(), vec![EventType::of(FORGOTTEN)]].concat();
+        let request = self.questions.ask(Purpose::ReadModel(place), self.now.monotonic);
+        self.send(Rebuild { request, after, types, follow: true, credit: PAGES_AHEAD });
+    }
+
+    fn take_events(&mut self, place: usize, events: &[Arc<Event>]) -> Result<(), Ended> {
+        let Some(last) = events.last() else { return Ok(()) };
+        self.in_storage(place, None, Storage::begin)?;
+        for event in events {
+            match Change::of(event) {
+                Some(Change::Forgotten(persons)) => self.take_forgetting(place, event, &persons)?,
+                _ => self.take_event(place, event)?,
+            }
+        }
+        let checkpoint = Data::of(&self.read_models.all[place].checkpoint_of(last));
+        self.in_storage(place, None, |storage| storage.commit(checkpoint.as_str()))?;
+        self.record(What::HandlerChecked { position: last.position, check: Check::Errors, flaw: None });
+        Ok(())
+    }
+
+    fn take_event(&mut self, place: usize, stored: &Event) -> Result<(), Ended> {
+        let event = match self.formed(stored) {
+            Ok(event) => event,
+            Err(_) if self.forms.is_skipped(stored.position) => return Ok(()),
+            Err(unreadable) => {
+                self.ask_for_skips();
+                return Err(Ended::Failed(stored.position, unreadable.to_string()));
+            }
+        };
+        for handler in &self.read_models.all[place].model.handlers {
+            self.in_storage(place, Some(stored), |storage| handler(storage, &event))?;
+        }
+        let struck_at = &mut self.read_models.all[place].struck_at;
+        let fault = self.config.handler_faults.as_ref().and_then(|faults| faults(stored, 1));
+        if fault.is_some() && *struck_at < stored.position {
+            *struck_at = stored.position;
+            return Err(Ended::Struck);
+        }
+        Ok(())
+    }
+
+    fn take_forgetting(&mut self, place: usize, event: &Event, persons: &[Key]) -> Result<(), Ended> {
+        let follower = &mut self.read_models.all[place];
+        // No restore happens within a session. So an attempt that began empty has no rows from before one.
+        let may_be_older = follower.attempt.checkpoint.is_some() && follower.cleared_for != event.position;
+        if may_be_older && persons.iter().any(|person| person.as_str() == ALL_VALUES) {
+            follower.cleared_for = event.position;
+            return Err(Ended::ValuesAreGone);
+        }
+        // Reserved names are those of the bus's own copies.
+        for person in persons.iter().filter(|person| !person.is_reserved()) {
+            self.in_storage(place, Some(event), |storage| storage.forget(person))?;
+        }
+        Ok(())
+    }
+
+    /// Calls the service's own code with the storage, which is opened if need be.
+    fn in_storage<T>(
+        &self,
+        place: usize,
+        event: Option<&Event>,
+        work: impl FnOnce(&mut dyn Storage) -> Result<T, Stop>,
+    ) -> Result<T, Ended> {
+        let follower = &self.read_models.all[place];
+        let result = self.panics.around(|| {
+            let mut slot = follower.storage();
+            if let Some(storage) = &mut *slot {
+                return work(&mut **storage);
+            }
+            let names = [self.name.as_str(), self.config.name.as_str(), follower.model.name.as_str()];
+            let opened = (follower.model.open)(&self.read_models.directory.make(names)?)?;
+            work(&mut **slot.insert(opened))
+        });
+        result.unwrap_or_else(|panic| Err(panic.into())).map_err(|why| match event {
+            Some(event) => Ended::Failed(event.position, format!("{} of {}: {why}", event.event_type, event.key)),
+            None => Ended::Failed(follower.attempt.position.next(), why.to_string()),
+        })
+    }
+}

@@ -1,0 +1,84 @@
+//! A step sees a read model only when that has all that the log had when the step's request or event came.
+//!
+//! So a caller reads their own write at any instance, and needs no position. One question for the end of the log serves all
+//! who wait.
+
+use std::any::{Any, TypeId, type_name};
+
+use dacapo_core::{
+    Position, Version,
+    store::service_key,
+    wire::{Read, ReadWhat},
+};
+
+use crate::{
+    instance::{Context, Instance, Purpose, Waiter, context::HandlerRun},
+    read_model::Storage,
+    service::{Interrupt, Service},
+};
+
+/// A read after this version has no events, and tells only where the log ends.
+const BEYOND_THE_HEAD: Version = Version(1 << 52);
+
+impl<State: Default> Context<'_, State> {
+    /// Queries the [read model](crate::read_model) in the storage `T`, once that has all that the log had when the request or
+    /// event came. While the read model fails, a request gets 503, and a handler waits. It is not guarded.
+    pub fn read_model<T: Storage, R>(&mut self, query: impl FnOnce(&T) -> R) -> Result<R, Interrupt> {
+        let all = &self.read_models.all;
+        let Some(place) = all.iter().position(|follower| follower.model.storage == TypeId::of::<T>()) else {
+            return Err(Interrupt::Failed(format!("the service has no read model in {}; add one", type_name::<T>())));
+        };
+        if all[place].attempt.current_at >= Some(self.read_models.step_came)
+            && let Some(storage) = all[place].storage().as_deref()
+        {
+            return Ok(query((storage as &dyn Any).downcast_ref().expect("it was found by its type")));
+        }
+        self.ran.stale_read_model = Some(place);
+        Err(Interrupt::Behind)
+    }
+}
+
+impl<S: Service> Instance<S> {
+    /// Whether a run is void, since a read model was not current. Its waiter is then woken later, or refused.
+    pub(in crate::instance) fn waits_for_read_model(&mut self, waiter: Waiter, ran: &HandlerRun) -> bool {
+        let Some(place) = ran.stale_read_model else { return false };
+        let follower = &self.read_models.all[place];
+        if let Waiter::Request(id) = waiter
+            && let Some(trouble) = follower.lasting_trouble()
+        {
+            self.answer_error(id, 503, &format!("{trouble}; repeat the request later"));
+        } else if self.connection.is_up() {
+            let is_asked = self.questions.purposes().any(|purpose| matches!(purpose, Purpose::EndOfLog(_)));
+            if follower.attempt.goal.is_none() && !is_asked {
+                let request = self.questions.ask(Purpose::EndOfLog(self.input), self.now.monotonic);
+                let what = ReadWhat::Key { key: service_key(&self.name), after: BEYOND_THE_HEAD, types: Vec::new() };
+                self.send(Read { request, what });
+            }
+            self.read_models.waiters.insert(waiter);
+        }
+        true
+    }
+
+    pub(in crate::instance) fn end_of_log_read(&mut self, asked_at: u64, end: Position) {
+        for follower in &mut self.read_models.all {
+            follower.attempt.goal.get_or_insert((end, asked_at));
+        }
+        for waiter in self.read_models.waiters.clone() {
+            if let Waiter::Request(id) = waiter {
+                self.refuse_position(id, end, asked_at + 1);
+            }
+        }
+        self.wake_queries();
+    }
+
+    /// Wakes all who wait, if a read model has reached its goal. Those who came later ask for the next one.
+    pub(super) fn wake_queries(&mut self) {
+        for follower in &mut self.read_models.all {
+            let attempt = &mut follower.attempt;
+            if let Some((_, asked_at)) = attempt.goal.take_if(|(end, _)| *end <= attempt.position) {
+                attempt.current_at = Some(asked_at);
+                self.runnable.extend(std::mem::take(&mut self.read_models.waiters));
+            }
+        }
+    }
+}

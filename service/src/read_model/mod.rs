@@ -1,0 +1,123 @@
+//! Tables of a service's own, such as in SQLite, which follow the log.
+//!
+//! Implement [`Storage`], add handlers by [`ReadModel::on`], and give the read model to
+//! [`Typed::read_model`](crate::typed::Typed::read_model). A route queries it by
+//! [`Step::read_model`](crate::typed::Step::read_model), and then sees every write that came before the request.
+//!
+//! * Each instance has its own storage, in its own directory. A simulation keeps that directory over the crashes of one run.
+//! * Events come in the order of the log, and in today's form. Up to a page of them is one transaction, with its checkpoint.
+//! * After an error or a panic, the storage is dropped, opened again, and continued from its checkpoint. A simulation fails.
+//! * After a restore, and when the read model's types change, the storage is cleared and filled again.
+//! * The health check fails until the read model has caught up, while it fails, and while it is more than 10 seconds behind.
+//! * The instance waits for each call. So the storage should be local, and it cannot be async.
+
+mod directory;
+
+use std::{
+    any::{Any, TypeId},
+    fmt,
+    marker::PhantomData,
+    path::Path,
+    sync::Arc,
+};
+
+use dacapo_core::{Event, EventType, Key, ServiceName};
+
+pub use self::directory::DataDirectory;
+use crate::typed::{Events, Id, Stop, Subscriptions};
+
+/// The database of a read model. All changes come between [`begin`](Self::begin) and [`commit`](Self::commit).
+/// If it is dropped between them, none of those changes may last.
+pub trait Storage: Any + Send {
+    /// The checkpoint of the last commit. It is empty if there was none.
+    fn checkpoint(&mut self) -> Result<String, Stop>;
+
+    /// Begins a transaction.
+    fn begin(&mut self) -> Result<(), Stop>;
+
+    /// Stores this checkpoint in the transaction, and commits it.
+    fn commit(&mut self, checkpoint: &str) -> Result<(), Stop>;
+
+    /// Deletes all rows. The log follows from its beginning.
+    fn clear(&mut self) -> Result<(), Stop>;
+
+    /// Deletes the personal values of a person, who is named as they were to `dacapo forget`: as `7` or as `customer-7`.
+    fn forget(&mut self, person: &Key) -> Result<(), Stop>;
+}
+
+/// A read model in the storage `T`.
+#[derive(Debug)]
+#[must_use = "a read model does nothing until a service has it"]
+pub struct ReadModel<T> {
+    any: AnyReadModel,
+    storage: PhantomData<fn(T)>,
+}
+
+type Open = Arc<dyn Fn(&Path) -> Result<Box<dyn Storage>, Stop> + Send + Sync>;
+type Handler = Arc<dyn Fn(&mut dyn Any, &Event) -> Result<(), Stop> + Send + Sync>;
+
+/// A [`ReadModel`] in any storage, for [`Service::read_models`](crate::Service::read_models). `into` makes it.
+#[derive(Clone)]
+pub struct AnyReadModel {
+    pub(crate) name: ServiceName,
+    pub(crate) storage: TypeId,
+    pub(crate) taken: Subscriptions,
+    pub(crate) open: Open,
+    pub(crate) handlers: Vec<Handler>,
+}
+
+impl<T: Storage> ReadModel<T> {
+    /// A read model that takes no events yet. `open` gets a directory that exists, and that only this read model of this
+    /// instance uses.
+    #[track_caller]
+    pub fn new(name: &str, open: impl Fn(&Path) -> Result<T, Stop> + Send + Sync + 'static) -> Self {
+        let any = AnyReadModel {
+            name: ServiceName::of(name),
+            storage: TypeId::of::<T>(),
+            taken: Subscriptions::default(),
+            open: Arc::new(move |directory| Ok(Box::new(open(directory)?))),
+            handlers: Vec::new(),
+        };
+        Self { any, storage: PhantomData }
+    }
+
+    /// Takes the events `V`. The handler's last argument has the event's time and position.
+    pub fn on<V: Events>(
+        mut self,
+        handler: impl Fn(&mut T, Id<V>, V, &Event) -> Result<(), Stop> + Send + Sync + 'static,
+    ) -> Self {
+        self.any.taken.add::<V>();
+        self.on_types(V::types(), move |storage, stored| match V::read(stored)? {
+            Some((id, event)) => handler(storage, id, event, stored),
+            None => Ok(()),
+        })
+    }
+
+    /// Takes events of these types, for a service without enums.
+    pub fn on_types(
+        mut self,
+        types: Vec<EventType>,
+        handler: impl Fn(&mut T, &Event) -> Result<(), Stop> + Send + Sync + 'static,
+    ) -> Self {
+        for event_type in &types {
+            self.any.taken.add_type(event_type.clone());
+        }
+        self.any.handlers.push(Arc::new(move |storage, event| {
+            let storage = storage.downcast_mut().expect("`open` has made it");
+            if types.contains(&event.event_type) { handler(storage, event) } else { Ok(()) }
+        }));
+        self
+    }
+}
+
+impl<T> From<ReadModel<T>> for AnyReadModel {
+    fn from(read_model: ReadModel<T>) -> Self {
+        read_model.any
+    }
+}
+
+impl fmt::Debug for AnyReadModel {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ReadModel").field("name", &self.name).finish_non_exhaustive()
+    }
+}

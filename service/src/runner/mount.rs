@@ -1,0 +1,68 @@
+//! A service's routes within a router of the program's own.
+//!
+//! Each is a route of axum, and runs only when axum has matched it. So middleware that looks at the matched path is not misled.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use axum::{
+    Router,
+    extract::Request,
+    routing::{MethodFilter, MethodRouter, get, on},
+};
+
+use super::ServiceRunner;
+use crate::driver::routing::shape;
+
+impl ServiceRunner {
+    /// The service's routes, to be merged or nested into your own router of axum 0.8. They respond while [`run`](Self::run)
+    /// runs, and with 503 after it.
+    ///
+    /// Your middleware names the caller by putting a [`Caller`](crate::Caller) into the request's extensions. The header
+    /// `Caller` is ignored here, since any client could send it.
+    ///
+    /// ```no_run
+    /// use axum::{Router, extract::Request, http::StatusCode, middleware::map_request};
+    /// use dacapo_service::{Caller, ServiceRunner};
+    ///
+    /// # fn user_of(_: &Request) -> Option<String> { None }
+    /// async fn authenticate(mut request: Request) -> Result<Request, StatusCode> {
+    ///     let user = user_of(&request).ok_or(StatusCode::UNAUTHORIZED)?;
+    ///     request.extensions_mut().insert(Caller(user));
+    ///     Ok(request)
+    /// }
+    ///
+    /// async fn run(orders: ServiceRunner) -> Result<(), Box<dyn std::error::Error>> {
+    ///     let app = Router::new()
+    ///         .nest("/api", orders.router().route_layer(map_request(authenticate)))
+    ///         .route("/healthz", orders.health_route());
+    ///     let listener = tokio::net::TcpListener::bind("127.0.0.1:8080").await?;
+    ///     tokio::spawn(axum::serve(listener, app).into_future());
+    ///     Ok(orders.run().await?)
+    /// }
+    /// ```
+    ///
+    /// # Panics
+    /// For a runner that [`of`](Self::of) has made, whose routes are not known before it runs.
+    pub fn router<S: Clone + Send + Sync + 'static>(&self) -> Router<S> {
+        let routes = self.routes.as_ref().expect("only the routes of `ServiceRunner::new` can be mounted");
+        let mut router = Router::new().without_v07_checks();
+        // To axum, paths that differ only in the names of their `{…}` are in conflict.
+        let mut paths = BTreeMap::new();
+        for route in routes.iter().cloned() {
+            let path = *paths.entry(shape(route.template())).or_insert(route.template());
+            let method: http::Method = route.method_name().parse().expect("a route has a method of HTTP");
+            let method = MethodFilter::try_from(method).expect("axum knows all methods of routes");
+            let state = Arc::clone(&self.requests.state);
+            let handler = move |request: Request| async move { state.respond_mounted(route, request).await };
+            router = router.route(&format!("/{}", path.trim_matches('/')), on(method, handler));
+        }
+        router
+    }
+
+    /// The health check, for your own router. It returns 200 while the instance is connected and its read models are current,
+    /// and otherwise 503 with the reason.
+    pub fn health_route<S: Clone + Send + Sync + 'static>(&self) -> MethodRouter<S> {
+        let state = Arc::clone(&self.requests.state);
+        get(move || async move { state.respond_to_health_check() })
+    }
+}

@@ -1,0 +1,166 @@
+//! Entities, and the state of a key in a service that has several.
+
+use std::{collections::BTreeMap, fmt::Debug, hash::Hash};
+
+use dacapo_core::{Data, Event};
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de, de::DeserializeOwned};
+
+use super::{Events, Subscriptions};
+
+/// What a service makes of the events of one key. A key without events has the default value.
+///
+/// Derive `Debug`, `Clone`, `Default`, `Hash`, `Serialize` and `Deserialize`. The simulator compares the hashes of instances,
+/// so use `BTreeMap` and whole numbers.
+pub trait Entity: Clone + Default + Debug + Hash + Serialize + DeserializeOwned + Send + Sync + 'static {
+    /// The events that it folds. Its service takes all of them.
+    type Event: Events;
+
+    /// Folds one event. An entity changes nowhere else.
+    fn apply(&mut self, event: Self::Event);
+}
+
+/// The entities of a service: one [`Entity`], a tuple of up to eight, or `()`.
+pub trait Entities: Clone + Default + Debug + Hash + Send + Sync + 'static {
+    #[doc(hidden)]
+    fn each(&mut self, visit: &mut dyn FnMut(usize, &mut dyn AnyEntity));
+}
+
+/// Says that one of these [`Entities`] folds the events `V`. The compiler finds its place `AT`.
+#[diagnostic::on_unimplemented(message = "none of the entities `{Self}` folds `{V}`; add one that does")]
+pub trait Folds<V, const AT: usize> {
+    /// That entity.
+    type Entity: Entity;
+
+    #[doc(hidden)]
+    fn entity(&self) -> &Self::Entity;
+}
+
+/// An entity of any type.
+#[doc(hidden)]
+pub trait AnyEntity {
+    fn name(&self) -> &'static str;
+    fn subscribe(&self, subscriptions: &mut Subscriptions);
+    /// Returns whether the event was one of its own.
+    fn fold(&mut self, stored: &Event) -> bool;
+    fn save(&self) -> serde_json::Result<Data>;
+    fn load(&mut self, saved: &Data) -> serde_json::Result<()>;
+}
+
+impl<E: Entity> AnyEntity for E {
+    fn name(&self) -> &'static str {
+        let path = std::any::type_name::<E>();
+        if path.contains('<') { path } else { path.rsplit(':').next().unwrap_or(path) }
+    }
+
+    fn subscribe(&self, subscriptions: &mut Subscriptions) {
+        subscriptions.add::<E::Event>();
+    }
+
+    fn fold(&mut self, stored: &Event) -> bool {
+        let Some((_, event)) = E::Event::read(stored).expect("`form` has read the event") else { return false };
+        self.apply(event);
+        true
+    }
+
+    fn save(&self) -> serde_json::Result<Data> {
+        Data::from_text(serde_json::to_string(self)?)
+    }
+
+    fn load(&mut self, saved: &Data) -> serde_json::Result<()> {
+        *self = serde_json::from_str(saved.as_str())?;
+        Ok(())
+    }
+}
+
+impl Entities for () {
+    fn each(&mut self, _: &mut dyn FnMut(usize, &mut dyn AnyEntity)) {}
+}
+
+impl<E: Entity> Entities for E {
+    fn each(&mut self, visit: &mut dyn FnMut(usize, &mut dyn AnyEntity)) {
+        visit(0, self);
+    }
+}
+
+impl<V, E: Entity<Event = V>> Folds<V, 0> for E {
+    type Entity = E;
+
+    fn entity(&self) -> &E {
+        self
+    }
+}
+
+macro_rules! tuple {
+    (@folds [$($all:ident)+] $one:ident $at:tt) => {
+        #[doc(hidden)]
+        impl<V, $($all),+> Folds<V, $at> for ($($all,)+) where $one: Entity<Event = V> {
+            type Entity = $one;
+
+            fn entity(&self) -> &$one {
+                &self.$at
+            }
+        }
+    };
+    ($all:tt $($one:ident $at:tt)+) => {
+        impl<$($one: Entity),+> Entities for ($($one,)+) {
+            fn each(&mut self, visit: &mut dyn FnMut(usize, &mut dyn AnyEntity)) {
+                $(visit($at, &mut self.$at);)+
+            }
+        }
+        $(tuple!(@folds $all $one $at);)+
+    };
+}
+
+tuple!([A B] A 0 B 1);
+tuple!([A B C] A 0 B 1 C 2);
+tuple!([A B C D] A 0 B 1 C 2 D 3);
+tuple!([A B C D E] A 0 B 1 C 2 D 3 E 4);
+tuple!([A B C D E F] A 0 B 1 C 2 D 3 E 4 F 5);
+tuple!([A B C D E F G] A 0 B 1 C 2 D 3 E 4 F 5 G 6);
+tuple!([A B C D E F G H] A 0 B 1 C 2 D 3 E 4 F 5 G 6 H 7);
+
+/// The state of one key in a [`Typed`](super::Typed) service. As JSON it has the entities that have events, by their names.
+#[derive(Debug, Clone, Default, Hash)]
+pub struct Folded<E> {
+    entities: E,
+    /// Has a bit for each entity that has folded an event.
+    used: u8,
+}
+
+impl<E: Entities> Folded<E> {
+    /// All entities. Those of other kinds of keys have their default values.
+    pub fn entities(&self) -> &E {
+        &self.entities
+    }
+
+    pub(super) fn fold(&mut self, stored: &Event) {
+        self.entities.each(&mut |place, entity| self.used |= u8::from(entity.fold(stored)) << place);
+    }
+}
+
+impl<E: Entities> Serialize for Folded<E> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let mut saved = Vec::new();
+        self.entities.clone().each(&mut |place, entity| {
+            if self.used & (1 << place) != 0 {
+                saved.push(entity.save().map(|data| (entity.name(), data)));
+            }
+        });
+        let saved: serde_json::Result<Vec<_>> = saved.into_iter().collect();
+        serializer.collect_map(saved.map_err(serde::ser::Error::custom)?)
+    }
+}
+
+impl<'de, E: Entities> Deserialize<'de> for Folded<E> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let saved = BTreeMap::<String, Data>::deserialize(deserializer)?;
+        let (mut folded, mut errors) = (Self::default(), Vec::new());
+        folded.entities.each(&mut |place, entity| {
+            if let Some(data) = saved.get(entity.name()) {
+                folded.used |= 1 << place;
+                errors.extend(entity.load(data).err());
+            }
+        });
+        errors.pop().map_or(Ok(folded), |error| Err(de::Error::custom(error)))
+    }
+}

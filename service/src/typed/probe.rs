@@ -1,0 +1,151 @@
+//! Asks a derived `Deserialize` what it knows: the names of variants and fields, and a sample of a variant.
+//!
+//! This takes the place of a derive macro. A sample cannot be made of a type that checks its content, such as a UUID.
+
+use std::{cell::Cell, iter};
+
+use serde::de::{
+    self, DeserializeOwned, DeserializeSeed, Deserializer, EnumAccess, IntoDeserializer, VariantAccess, Visitor,
+    value::{Error, MapDeserializer, SeqDeserializer},
+};
+
+type Names = &'static [&'static str];
+
+/// Ends the sample of a recursive type.
+const DEPTH_MAX: usize = 16;
+
+/// The types that an enum reads.
+pub(super) fn names<V: DeserializeOwned>() -> Names {
+    let told = Told::default();
+    let _ = V::deserialize(Probe { told: &told, variant: None, depth: 0 });
+    let Some(names) = told.variants.get() else {
+        panic!("{} cannot be events; make it an enum without `tag` or `untagged`", std::any::type_name::<V>())
+    };
+    names
+}
+
+/// Any value of this variant.
+pub(super) fn sample<V: DeserializeOwned>(variant: &'static str) -> Option<V> {
+    V::deserialize(Probe { told: &Told::default(), variant: Some(variant), depth: 0 }).ok()
+}
+
+/// The fields of a variant's data, if that is a struct.
+pub(super) fn fields<V: DeserializeOwned>(variant: &'static str) -> Option<Names> {
+    let told = Told::default();
+    let _ = V::deserialize(Probe { told: &told, variant: Some(variant), depth: 0 });
+    told.fields.get()
+}
+
+#[derive(Default)]
+struct Told {
+    variants: Cell<Option<Names>>,
+    fields: Cell<Option<Names>>,
+}
+
+#[derive(Clone, Copy)]
+struct Probe<'a> {
+    told: &'a Told,
+    variant: Option<&'static str>,
+    /// The enum of events is at 0, and its data at 1.
+    depth: usize,
+}
+
+impl Probe<'_> {
+    fn deeper(self) -> Result<Self, Error> {
+        if self.depth < DEPTH_MAX { Ok(Self { depth: self.depth + 1, ..self }) } else { Err(no_sample()) }
+    }
+}
+
+fn no_sample() -> Error {
+    de::Error::custom("")
+}
+
+macro_rules! samples {
+    ($($($method:ident)+ => $visit:ident($($value:expr)?);)+) => {$(
+        samples!(@each $visit ($($value)?) $($method)+);
+    )+};
+    (@each $visit:ident $arguments:tt $($method:ident)+) => {$(
+        fn $method<T: Visitor<'de>>(self, visitor: T) -> Result<T::Value, Error> {
+            visitor.$visit $arguments
+        }
+    )+};
+}
+
+impl<'de> Deserializer<'de> for Probe<'_> {
+    type Error = Error;
+
+    samples! {
+        deserialize_any => visit_u64(1);
+        deserialize_bool => visit_bool(true);
+        deserialize_char deserialize_str deserialize_string => visit_str("1");
+        deserialize_option => visit_none();
+        deserialize_unit => visit_unit();
+        deserialize_seq => visit_seq(SeqDeserializer::new(iter::empty::<()>()));
+        deserialize_map => visit_map(MapDeserializer::new(iter::empty::<((), ())>()));
+    }
+
+    serde::forward_to_deserialize_any! {
+        i8 i16 i32 i64 i128 u8 u16 u32 u64 u128 f32 f64 bytes byte_buf unit_struct tuple_struct identifier ignored_any
+    }
+
+    fn deserialize_newtype_struct<T: Visitor<'de>>(self, _: &str, visitor: T) -> Result<T::Value, Error> {
+        visitor.visit_newtype_struct(self.deeper()?)
+    }
+
+    fn deserialize_tuple<T: Visitor<'de>>(self, length: usize, visitor: T) -> Result<T::Value, Error> {
+        visitor.visit_seq(SeqDeserializer::new(iter::repeat_n(self.deeper()?, length)))
+    }
+
+    fn deserialize_struct<T: Visitor<'de>>(self, _: &str, fields: Names, visitor: T) -> Result<T::Value, Error> {
+        if self.depth == 1 {
+            self.told.fields.set(Some(fields));
+        }
+        self.deserialize_tuple(fields.len(), visitor)
+    }
+
+    fn deserialize_enum<T: Visitor<'de>>(self, _: &str, variants: Names, visitor: T) -> Result<T::Value, Error> {
+        if self.depth > 0 {
+            return visitor.visit_enum(Self { variant: variants.first().copied(), ..self });
+        }
+        self.told.variants.set(Some(variants));
+        visitor.visit_enum(self)
+    }
+}
+
+impl IntoDeserializer<'_> for Probe<'_> {
+    type Deserializer = Self;
+
+    fn into_deserializer(self) -> Self {
+        self
+    }
+}
+
+impl<'de> EnumAccess<'de> for Probe<'_> {
+    type Error = Error;
+    type Variant = Self;
+
+    fn variant_seed<T: DeserializeSeed<'de>>(self, seed: T) -> Result<(T::Value, Self), Error> {
+        let name = self.variant.ok_or_else(no_sample)?;
+        Ok((seed.deserialize(de::value::StrDeserializer::new(name))?, self.deeper()?))
+    }
+}
+
+impl<'de> VariantAccess<'de> for Probe<'_> {
+    type Error = Error;
+
+    fn unit_variant(self) -> Result<(), Error> {
+        Ok(())
+    }
+
+    fn newtype_variant_seed<T: DeserializeSeed<'de>>(self, seed: T) -> Result<T::Value, Error> {
+        seed.deserialize(self)
+    }
+
+    fn tuple_variant<T: Visitor<'de>>(self, length: usize, visitor: T) -> Result<T::Value, Error> {
+        self.deserialize_tuple(length, visitor)
+    }
+
+    fn struct_variant<T: Visitor<'de>>(self, fields: Names, visitor: T) -> Result<T::Value, Error> {
+        self.deserialize_struct("", fields, visitor)
+    }
+}

@@ -1,0 +1,122 @@
+//! Naming a type of events without a text, and without a value.
+
+use std::{fmt, marker::PhantomData, sync::OnceLock};
+
+use dacapo_core::{EventType, personal::Rule};
+
+use super::{Events, events::encode, probe};
+
+/// Names a [`Variant`](crate::typed::Variant), whatever its content: `variant!(OrderEvent::Placed)`.
+#[macro_export]
+macro_rules! variant {
+    ($variant:path) => {{
+        static NAME: ::std::sync::OnceLock<&str> = ::std::sync::OnceLock::new();
+        $crate::typed::Variant::find(&NAME, ::std::stringify!($variant), |event| {
+            ::std::matches!(event, $variant { .. })
+        })
+    }};
+}
+
+/// The types of variants, of one enum or several, as an array of texts: `types![OrderEvent::Paid, TicketEvent::Expired]`.
+#[macro_export]
+macro_rules! types {
+    ($($variant:path),+ $(,)?) => {
+        [$($crate::variant!($variant).name()),+]
+    };
+}
+
+/// One type of the events `V`. [`variant!`](crate::variant) makes it, and so does `into` from an event.
+pub struct Variant<V> {
+    name: &'static str,
+    events: PhantomData<fn(V)>,
+}
+
+impl<V: Events> Variant<V> {
+    /// The type, as the log has it.
+    pub fn name(self) -> &'static str {
+        self.name
+    }
+
+    /// Declares fields as personal, for [`Typed::personal`](super::Typed::personal). A dot leads into an object.
+    ///
+    /// # Panics
+    /// If the variant has no such field. For a field that only an old form has, use [`Rule::new`].
+    #[track_caller]
+    pub fn personal<'a>(self, fields: impl IntoIterator<Item = &'a str>) -> Rule {
+        let rule = Rule::new(self.into(), fields);
+        for field in &rule.fields {
+            self.demand_field(field);
+        }
+        rule
+    }
+
+    /// Declares fields as personal values of the person whom the field `about` names. Otherwise the person is the key.
+    #[track_caller]
+    pub fn personal_about<'a>(self, about: &str, fields: impl IntoIterator<Item = &'a str>) -> Rule {
+        self.demand_field(about);
+        self.personal(fields).about(about)
+    }
+
+    #[track_caller]
+    fn demand_field(self, path: &str) {
+        let Some(known) = probe::fields::<V>(self.name) else { return };
+        let field = path.split_once('.').map_or(path, |(outer, _)| outer);
+        assert!(known.contains(&field), "{} has no field `{field}`; name one of {known:?}", self.name);
+    }
+
+    /// The work of `variant!`.
+    #[doc(hidden)]
+    #[track_caller]
+    pub fn find(found: &OnceLock<&'static str>, path: &str, matches: fn(V) -> bool) -> Self {
+        let Some(name) = found.get().copied().or_else(|| Self::search(path, matches)) else {
+            panic!("the type of {path} is not known, since serde renames it; use `Variant::from` with a value of it")
+        };
+        Self { name: found.get_or_init(|| name), events: PhantomData }
+    }
+
+    /// Serde may have renamed the variant, so a sample decides. Only variants without samples go by their names.
+    fn search(path: &str, matches: fn(V) -> bool) -> Option<&'static str> {
+        let mut without_sample = Vec::new();
+        for name in probe::names::<V>() {
+            match probe::sample(name).map(matches) {
+                // The name may be an alias.
+                Some(true) => return probe::sample::<V>(name).map(|sample| Self::from(sample).name),
+                Some(false) => {}
+                None => without_sample.push(*name),
+            }
+        }
+        let identifier = path.rsplit(':').next()?.trim();
+        match without_sample[..] {
+            [only] => Some(only),
+            _ => without_sample.into_iter().find(|name| *name == identifier),
+        }
+    }
+}
+
+impl<V: Events> From<V> for Variant<V> {
+    fn from(event: V) -> Self {
+        let (event_type, _) = encode(&event);
+        let name = probe::names::<V>().iter().find(|name| **name == event_type.as_str());
+        Self { name: name.expect("`encode` has checked it"), events: PhantomData }
+    }
+}
+
+impl<V> From<Variant<V>> for EventType {
+    fn from(variant: Variant<V>) -> Self {
+        Self::of(variant.name)
+    }
+}
+
+impl<V> Clone for Variant<V> {
+    fn clone(&self) -> Self {
+        *self
+    }
+}
+
+impl<V> Copy for Variant<V> {}
+
+impl<V> fmt::Debug for Variant<V> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name)
+    }
+}

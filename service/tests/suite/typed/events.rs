@@ -1,0 +1,79 @@
+//! Enums and the log.
+
+use std::net::Ipv4Addr;
+
+use dacapo_core::{EventId, NewEvent};
+use dacapo_service::{fixture::Fact, prelude::*, typed::prelude::*};
+
+use super::library::*;
+
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+enum HostEvent {
+    #[serde(rename = "hosts.v1.Started", alias = "Booted")]
+    Started {
+        cores: u8,
+        tags: Vec<String>,
+    },
+    #[serde(rename = "Started")]
+    Resumed(u8, bool),
+    Moved(Ipv4Addr),
+    Routed {
+        via: Ipv4Addr,
+    },
+    Stopped,
+}
+
+impl Events for HostEvent {
+    const PREFIX: &str = "hosts/";
+}
+
+fn read(event_type: &str, key: &str, data: &str) -> Result<Option<HostEvent>, String> {
+    let data = Data::from_text(data).expect("is JSON");
+    let event = NewEvent::new(EventId::of("e"), EventType::of(event_type), Key::of(key), data);
+    Ok(HostEvent::read(&event.accepted(Position(1), Version(1), WallTime(1)))?.map(|(_, event)| event))
+}
+
+#[test]
+fn the_log_has_the_name_as_the_type_and_the_content_as_the_data() {
+    assert_eq!(fact(7, HostEvent::Stopped), Fact::new("Stopped", "hosts/7", &()));
+    assert_eq!(fact(7, HostEvent::Resumed(2, true)), Fact::new("Started", "hosts/7", &(2, true)));
+    assert_eq!(fact(7, named("ann")), Fact::new("Named", "member-7", &serde_json::json!({"name": "ann"})));
+}
+
+#[test]
+fn what_other_languages_and_former_names_wrote_is_read() {
+    assert_eq!(read("Stopped", "hosts/7", r#"{"why":"late"}"#), Ok(Some(HostEvent::Stopped)));
+    let started = HostEvent::Started { cores: 2, tags: vec![] };
+    assert_eq!(read("Booted", "hosts/7", r#"{"cores":2.0,"tags":[]}"#), Ok(Some(started)));
+    assert_eq!(read("Booted", "hosts/7", "{}"), Err("`cores` is missing".to_owned()));
+    assert_eq!(read("Stopped", "trains/7", "null"), Ok(None));
+}
+
+#[test]
+fn variants_are_named_as_serde_names_them() {
+    use HostEvent::*;
+    let expected = ["hosts.v1.Started", "Started", "Moved", "Routed", "Stopped", "MailAnswered"];
+    assert_eq!(types![Started, Resumed, Moved, HostEvent::Routed, Stopped, MailAnswered], expected);
+}
+
+#[test]
+fn a_state_shows_only_the_entity_of_its_key() {
+    let state = Fixture::of(library()).given([fact(1, named("ann"))]).state(&Key::of("member-1"));
+    assert_eq!(Data::of(&state).as_str(), r#"{"Member":"ann"}"#);
+    let back: <Typed<Library> as Service>::State = Data::of(&state).to().unwrap();
+    assert_eq!(Data::of(&back), Data::of(&state));
+}
+
+#[test]
+#[should_panic(expected = "Named has no field `nmae`")]
+fn a_misspelt_personal_field_is_refused() {
+    variant!(Named).personal(["nmae"]);
+}
+
+#[test]
+#[should_panic(expected = "has 2 `{…}`, and its function takes 1")]
+fn a_route_that_would_take_the_wrong_id_is_refused() {
+    drop(
+        library().get("/members/{m}/loans/{l}", |_: &mut Step<_>, loan: Id<LoanEvent>| Ok(Response::json(200, &loan))),
+    );
+}

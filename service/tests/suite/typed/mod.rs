@@ -1,0 +1,13 @@
+//! The typed layer, on a library whose members borrow books.
+
+#![allow(
+    clippy::needless_pass_by_value,
+    clippy::unnecessary_wraps,
+    reason = "handlers and routes have given signatures"
+)]
+
+mod events;
+mod fixture;
+mod library;
+mod on_a_bus;
+mod slips;
