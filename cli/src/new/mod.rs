@@ -46,6 +46,16 @@ const TYPESCRIPT_SERVICE: &[(&str, &str)] = &[
     ("README.md", concat!(include_str!("typescript/README.md"), include_str!("on_bus/README.md"))),
 ];
 
+const RUST_SERVICE: &[(&str, &str)] = &[
+    ("Cargo.toml", include_str!("rust/manifest.toml")),
+    ("src/events.rs", include_str!("rust/events.rs")),
+    ("src/shop.rs", include_str!("rust/shop.rs")),
+    ("src/main.rs", include_str!("rust/main.rs")),
+    ("src/tests.rs", include_str!("rust/tests.rs")),
+    (".gitignore", "/target\n"),
+    ("README.md", include_str!("rust/README.md")),
+];
+
 /// Where a service in Python or TypeScript has its copy of the client, which is in no registry.
 const CLIENT: &str = "dacapo-client";
 
@@ -61,6 +71,7 @@ pub(crate) enum Language {
     Lua,
     Python,
     Typescript,
+    Rust,
 }
 
 /// The files of a program; `PYTHON` in them is its interpreter.
@@ -92,11 +103,17 @@ pub(crate) fn run(terminal: &Terminal, arguments: &NewArguments) -> anyhow::Resu
     let (simulate, read) = ("dacapo sim", "and follow README.md, which begins with installing the client");
     let (files, next) = match (arguments.what, arguments.language) {
         (NewWhat::Service, None | Some(Language::Lua)) => (SERVICE, simulate),
-        (NewWhat::Service, Some(Language::Python | Language::Typescript)) if name == "bus" => {
+        (NewWhat::Service, Some(Language::Python | Language::Typescript | Language::Rust)) if name == "bus" => {
             return Err(Usage::error("`bus` is the name of the simulated bus; choose another name"));
         }
         (NewWhat::Service, Some(Language::Python)) => (PYTHON_SERVICE, read),
         (NewWhat::Service, Some(Language::Typescript)) => (TYPESCRIPT_SERVICE, read),
+        (NewWhat::Service, Some(Language::Rust)) if name.starts_with(|first: char| first.is_ascii_digit()) => {
+            return Err(Usage::error(format!("{name:?} cannot be the name of a crate; begin it with a letter")));
+        }
+        (NewWhat::Service, Some(Language::Rust)) => {
+            (RUST_SERVICE, "cargo test    # Cargo.toml expects Dacapo's source in ../dacapo")
+        }
         (NewWhat::Program, None | Some(Language::Python)) => (PROGRAM, simulate),
         (NewWhat::Program, Some(_)) => {
             return Err(Usage::error("the template of a program is in Python; leave out --language"));

@@ -7,15 +7,22 @@ mod client;
 mod commands;
 #[cfg(target_os = "linux")]
 mod compose;
+#[expect(clippy::needless_pass_by_value, clippy::unnecessary_wraps, reason = "routes have given signatures")]
 mod greeter;
 mod greeting;
 pub(crate) mod pages;
 mod picture;
 #[expect(dead_code, reason = "that it compiles is what is tested")]
+mod plain_greeter;
+#[expect(dead_code, reason = "that it compiles is what is tested")]
 mod program;
 #[cfg(target_os = "linux")]
 mod properties;
 mod reader;
+#[expect(dead_code, reason = "that it compiles is what is tested")]
+mod router;
+#[cfg(target_os = "linux")]
+mod saga;
 #[cfg(target_os = "linux")]
 mod stock;
 #[cfg(target_os = "linux")]
@@ -26,7 +33,7 @@ use std::{collections::BTreeSet, fs, path::Path, process::Output};
 
 use dacapo_core::{Limits, planted::Bug};
 use dacapo_properties::{Judge, Scenario as _};
-use greeter::Greeter;
+use greeter::{GuestEvent, greeter};
 use pages::{Page, root};
 
 use crate::support::{self, Scratch, code, run, stderr, stdout};
@@ -126,6 +133,12 @@ fn the_failure_that_is_shown_names_the_promise_in_its_words() {
 fn the_sources_that_are_shown_are_those_that_are_tested() {
     for (page, name, file) in [
         ("docs/guides/rust.md", "service", "cli/tests/suite/readme/greeter.rs"),
+        ("docs/guides/rust.md", "unit test", "cli/tests/suite/readme/greeter.rs"),
+        ("docs/guides/rust.md", "router", "cli/tests/suite/readme/router.rs"),
+        ("docs/guides/rust-read-models.md", "view", "examples/seats/src/seats.rs"),
+        ("docs/guides/rust-read-models.md", "table", "examples/orders/src/table.rs"),
+        ("docs/guides/rust-read-models.md", "route", "examples/orders/src/lib.rs"),
+        ("docs/reference/rust.md", "service", "cli/tests/suite/readme/plain_greeter.rs"),
         ("docs/guides/rust.md", "program", "cli/tests/suite/readme/program.rs"),
         ("docs/guides/rust.md", "client", "cli/tests/suite/readme/client.rs"),
         ("docs/guides/test-services.md", "test", "cli/tests/suite/readme/greeting.rs"),

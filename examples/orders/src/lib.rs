@@ -2,20 +2,60 @@
 //!
 //! `PUT /orders/{id}` with an amount in pence places an order. `POST /orders/{id}/pay` has it charged by a payment
 //! provider. Each order has a timer that cancels it if nobody pays. `docs/guides/calls.md` walks through it.
+//! `PATCH /orders/{id}` sets an address, and `GET /orders?status=paid` lists orders from a read model.
+
+#![expect(clippy::needless_pass_by_value, reason = "handlers and routes get their ids by value")]
+
+mod table;
 
 use std::time::Duration;
 
-use dacapo_service::{
-    Due,
-    outside::{Call, Effect, Outcome},
-    prelude::*,
-};
-use serde::{Deserialize, Serialize};
+use dacapo_service::typed::prelude::*;
 use serde_json::json;
 
+#[expect(clippy::enum_glob_use, reason = "the events are the words of this file")]
+use self::OrderEvent::*;
+use self::table::{OrderTable, order_table};
+
 /// The service.
+pub fn orders(settings: Settings) -> Typed<Order, Settings> {
+    Typed::with_settings("orders", settings)
+        .on(on_order)
+        .put("/orders/{id}", place)
+        .patch("/orders/{id}", set_address)
+        .post("/orders/{id}/pay", pay)
+        .get("/orders/{id}", show)
+        .get("/orders", list)
+        .outside("payments", Some(Duration::from_secs(24 * 3_600)))
+        .personal(variant!(AddressGiven).personal(["address"]))
+        .read_model(order_table())
+}
+
+/// What can happen to an order. Amounts are in pence.
+#[derive(Debug, Serialize, Deserialize)]
+#[expect(missing_docs, reason = "the names say it")]
+pub enum OrderEvent {
+    OrderPlaced(u64),
+    AddressGiven {
+        address: String,
+    },
+    PaymentOverdue,
+    PaymentBegun(u64),
+    ChargeAnswered(Outcome),
+    VoidAnswered(Outcome),
+    OrderPaid(u64),
+    OrderCancelled(String),
+    /// The provider has refused the void with this status.
+    PaymentNeedsReview(Option<u16>),
+}
+
+impl Events for OrderEvent {
+    const PREFIX: &str = "order-";
+}
+
+/// The settings of the service.
 #[derive(Debug, Clone)]
-pub struct Orders {
+pub struct Settings {
     /// How long an order waits for its customer to pay.
     pub pay_within: Duration,
     /// How long one call to the provider is repeated.
@@ -24,7 +64,7 @@ pub struct Orders {
     pub with_the_mistake: bool,
 }
 
-impl Default for Orders {
+impl Default for Settings {
     fn default() -> Self {
         Self { pay_within: Duration::from_secs(30), charge_within: Duration::from_secs(60), with_the_mistake: false }
     }
@@ -50,132 +90,126 @@ pub enum Order {
 /// After so many calls of unknown effect, a charge is made void.
 const ROUNDS_MAX: u32 = 2;
 
-impl Orders {
-    fn charge(&self, order: Key, pence: u64, round: u32, context: &mut Context<'_, Order>) -> Result<(), Interrupt> {
-        let call = Call::post("payments", "/charges").json(&json!({ "order": order, "amount": pence })).about(&round);
-        let call = call.deadline(self.charge_within).timeout(self.charge_within / 4);
-        // Every charge of one order is the same charge.
-        let call = if self.with_the_mistake { call } else { call.idempotency_key(order.as_str()) };
-        context.call(order, call, EventType::of("ChargeAnswered"))
-    }
+impl Entity for Order {
+    type Event = OrderEvent;
 
-    fn charged(&self, answer: &Event, context: &mut Context<'_, Order>) -> Result<(), Interrupt> {
-        let (order, outcome) = (answer.key.clone(), answer.data.to::<Outcome>()?);
-        let Order::Charging(pence) = *context.state(&order)? else { return Ok(()) };
-        let round: u32 = outcome.about.to().unwrap_or(1);
-        match outcome.effect() {
-            Effect::Done => context.emit(EventType::of("OrderPaid"), order, &pence),
-            Effect::Refused => context.emit(EventType::of("OrderCancelled"), order, "declined"),
-            // It may be charged or not.
-            _ if round < ROUNDS_MAX => self.charge(order, pence, round + 1, context)?,
-            _ => self.void(order, context)?,
+    fn apply(&mut self, event: OrderEvent) {
+        match event {
+            OrderPlaced(pence) => *self = Self::Placed(pence),
+            PaymentBegun(pence) => *self = Self::Charging(pence),
+            OrderPaid(_) => *self = Self::Paid,
+            OrderCancelled(_) => *self = Self::Cancelled,
+            AddressGiven { .. } | PaymentOverdue | ChargeAnswered(_) | VoidAnswered(_) | PaymentNeedsReview(_) => {}
         }
-        Ok(())
-    }
-
-    /// Has the provider pay back what it has charged for the order, and decline it from then on.
-    fn void(&self, order: Key, context: &mut Context<'_, Order>) -> Result<(), Interrupt> {
-        let call = Call::new("payments", "DELETE", "/charges").segment(order.as_str());
-        // A provider that is busy, or whose bank has failed, has not refused the void.
-        let call = call.retry_on(409).retry_on(422).retry_on(424);
-        context.call(order, call.deadline(self.charge_within), EventType::of("VoidAnswered"))
-    }
-
-    fn voided(&self, answer: &Event, context: &mut Context<'_, Order>) -> Result<(), Interrupt> {
-        let (order, outcome) = (answer.key.clone(), answer.data.to::<Outcome>()?);
-        match outcome.effect() {
-            Effect::Done if *context.state(&order)? == Order::Cancelled => {}
-            Effect::Done => context.emit(EventType::of("OrderCancelled"), order, "the payment failed"),
-            // Twice does no harm, and the new call's new idempotency key gets past a stored error.
-            _ if outcome.status.is_none() => self.void(order, context)?,
-            _ => context.emit(EventType::of("PaymentNeedsReview"), order, &outcome.status),
-        }
-        Ok(())
     }
 }
 
-impl Service for Orders {
-    type State = Order;
-
-    fn name(&self) -> ServiceName {
-        ServiceName::of("orders")
-    }
-
-    fn types(&self) -> Vec<EventType> {
-        [
-            "OrderPlaced",
-            "PaymentOverdue",
-            "PaymentBegun",
-            "ChargeAnswered",
-            "VoidAnswered",
-            "OrderPaid",
-            "OrderCancelled",
-        ]
-        .map(EventType::of)
-        .into()
-    }
-
-    fn outsides(&self) -> Vec<ServiceName> {
-        vec![ServiceName::of("payments")]
-    }
-
-    fn key_lifetime(&self, _: &ServiceName) -> Option<Duration> {
-        Some(Duration::from_secs(24 * 3_600))
-    }
-
-    fn apply(&self, _: &Key, order: &mut Order, event: &Event) {
-        *order = match (event.event_type.as_str(), event.data.to()) {
-            ("OrderPlaced", Ok(pence)) => Order::Placed(pence),
-            ("PaymentBegun", Ok(pence)) => Order::Charging(pence),
-            ("OrderPaid", _) => Order::Paid,
-            ("OrderCancelled", _) => Order::Cancelled,
-            _ => *order,
-        };
-    }
-
-    fn handle(&self, event: &Event, context: &mut Context<'_, Order>) -> Result<(), Interrupt> {
-        let (order, overdue) = (event.key.clone(), EventType::of("PaymentOverdue"));
-        match event.event_type.as_str() {
-            "OrderPlaced" => context.schedule(overdue, order, &(), Due::after(self.pay_within))?,
-            "PaymentBegun" => context.cancel(order, overdue.as_str())?,
-            // The timer may have fired before it was cancelled, so the state decides.
-            "PaymentOverdue" if matches!(context.state(&order)?, Order::Placed(_)) => {
-                context.emit(EventType::of("OrderCancelled"), order.clone(), "not paid in time");
-                // A restored log may have lost the payment of an order that the provider has charged.
-                self.void(order, context)?;
-            }
-            "ChargeAnswered" => self.charged(event, context)?,
-            "VoidAnswered" => self.voided(event, context)?,
-            _ => {}
+fn on_order(step: &mut Step<Order, Settings>, order: Id<OrderEvent>, event: OrderEvent) -> Result<(), Stop> {
+    match event {
+        OrderPlaced(_) => step.schedule(&order, PaymentOverdue, Due::after(step.settings().pay_within)),
+        PaymentBegun(_) => step.cancel(&order, PaymentOverdue),
+        // The timer may have fired before it was cancelled, so the state decides.
+        PaymentOverdue if matches!(step.state(&order)?, Order::Placed(_)) => {
+            step.emit(&order, OrderCancelled("not paid in time".into()));
+            // A restored log may have lost the payment of an order that the provider has charged.
+            void(step, &order)
         }
-        Ok(())
+        ChargeAnswered(outcome) => charged(step, &order, &outcome),
+        VoidAnswered(outcome) => voided(step, &order, &outcome),
+        _ => Ok(()),
     }
+}
 
-    fn routes(&self) -> Vec<Route> {
-        let routes = [(Method::Put, "/orders/{id}"), (Method::Post, "/orders/{id}/pay"), (Method::Get, "/orders/{id}")];
-        routes.map(|(method, path)| Route { method, path }).into()
-    }
+fn charge(step: &mut Step<Order, Settings>, order: &Id<OrderEvent>, pence: u64, round: u32) -> Result<(), Stop> {
+    let Settings { charge_within, with_the_mistake, .. } = *step.settings();
+    let call = Call::post("payments", "/charges").json(&json!({ "order": order.key(), "amount": pence }));
+    let call = call.about(&round).deadline(charge_within).timeout(charge_within / 4);
+    // Every charge of one order is the same charge.
+    let call = if with_the_mistake { call } else { call.idempotency_key(order.key().as_str()) };
+    step.call(order, call, ChargeAnswered)
+}
 
-    fn request(&self, request: &Request, context: &mut Context<'_, Order>) -> Result<Response, Interrupt> {
-        let Ok(order) = Key::new(format!("order-{}", request.parameter("id"))) else {
-            return Ok(Response::error(400, "this is no id of an order"));
-        };
-        Ok(match (request.method, *context.state(&order)?) {
-            (Method::Put, Order::Unknown) => match serde_json::from_str(&request.body) {
-                Ok(pence) => {
-                    context.emit(EventType::of("OrderPlaced"), order, &pence);
-                    Response::json(201, &Order::Placed(pence))
-                }
-                Err(_) => Response::error(400, "send the amount as a number of pence"),
-            },
-            (Method::Post, Order::Placed(pence)) => {
-                context.emit(EventType::of("PaymentBegun"), order.clone(), &pence);
-                self.charge(order, pence, 1, context)?;
-                Response::json(202, &Order::Charging(pence))
-            }
-            (_, Order::Unknown) => Response::error(404, "there is no such order"),
-            (Method::Get, state) => Response::json(200, &state),
-            (_, state) => Response::json(409, &state),
-        })
+fn charged(step: &mut Step<Order, Settings>, order: &Id<OrderEvent>, outcome: &Outcome) -> Result<(), Stop> {
+    let Order::Charging(pence) = *step.state(order)? else { return Ok(()) };
+    let round: u32 = outcome.about.to().unwrap_or(1);
+    match outcome.effect() {
+        Effect::Done => step.emit(order, OrderPaid(pence)),
+        Effect::Refused => step.emit(order, OrderCancelled("declined".into())),
+        // It may be charged or not.
+        _ if round < ROUNDS_MAX => charge(step, order, pence, round + 1)?,
+        _ => void(step, order)?,
     }
+    Ok(())
+}
+
+/// Has the provider pay back what it has charged for the order, and decline it from then on.
+fn void(step: &mut Step<Order, Settings>, order: &Id<OrderEvent>) -> Result<(), Stop> {
+    let call = Call::delete("payments", "/charges").segment(order.key().as_str());
+    // A provider that is busy, or whose bank has failed, has not refused the void.
+    let call = call.retry_on(409).retry_on(422).retry_on(424);
+    step.call(order, call.deadline(step.settings().charge_within), VoidAnswered)
+}
+
+fn voided(step: &mut Step<Order, Settings>, order: &Id<OrderEvent>, outcome: &Outcome) -> Result<(), Stop> {
+    match outcome.effect() {
+        Effect::Done if *step.state(order)? == Order::Cancelled => {}
+        Effect::Done => step.emit(order, OrderCancelled("the payment failed".into())),
+        // Twice does no harm, and the new call's new idempotency key gets past a stored error.
+        _ if outcome.status.is_none() => void(step, order)?,
+        _ => step.emit(order, PaymentNeedsReview(outcome.status)),
+    }
+    Ok(())
+}
+
+fn known(step: &mut Step<Order, Settings>, order: &Id<OrderEvent>) -> Result<Order, Stop> {
+    match *step.state(order)? {
+        Order::Unknown => Err(refuse(404, "there is no such order")),
+        state => Ok(state),
+    }
+}
+
+fn place(step: &mut Step<Order, Settings>, order: Id<OrderEvent>, Json(pence): Json<u64>) -> Result<Response, Stop> {
+    let state = step.state(&order)?;
+    if *state != Order::Unknown {
+        return Ok(Response::json(409, state));
+    }
+    step.emit(&order, OrderPlaced(pence));
+    Ok(Response::json(201, &Order::Placed(pence)))
+}
+
+#[derive(Deserialize)]
+struct Delivery {
+    address: String,
+}
+
+fn set_address(
+    step: &mut Step<Order, Settings>,
+    order: Id<OrderEvent>,
+    Json(Delivery { address }): Json<Delivery>,
+) -> Result<Response, Stop> {
+    let state = known(step, &order)?;
+    step.emit(&order, AddressGiven { address });
+    Ok(Response::json(200, &state))
+}
+
+fn pay(step: &mut Step<Order, Settings>, order: Id<OrderEvent>) -> Result<Response, Stop> {
+    let state = known(step, &order)?;
+    let Order::Placed(pence) = state else { return Ok(Response::json(409, &state)) };
+    step.emit(&order, PaymentBegun(pence));
+    charge(step, &order, pence, 1)?;
+    Ok(Response::json(202, &Order::Charging(pence)))
+}
+
+fn show(step: &mut Step<Order, Settings>, order: Id<OrderEvent>) -> Result<Response, Stop> {
+    Ok(Response::json(200, &known(step, &order)?))
+}
+
+#[derive(Deserialize)]
+struct Filter {
+    status: String,
+}
+
+fn list(step: &mut Step<Order, Settings>, Query(filter): Query<Filter>) -> Result<Response, Stop> {
+    let orders = step.read_model(|table: &OrderTable| table.with_status(&filter.status))?;
+    Ok(Response::json(200, &orders))
 }

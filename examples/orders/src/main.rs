@@ -1,12 +1,13 @@
 //! The order service on a bus, with the address of its payment provider. It answers HTTP at 127.0.0.1:8080, or at
 //! `PORT`. `PAYMENTS_HEADERS` may name a file with a line such as `Authorization: Bearer …`, which may change at any time.
+//! Its table is below `read-models` in the working directory.
 //!
 //! ```console
 //! $ cargo run -p dacapo-example-orders -- ws://127.0.0.1:7171 http://127.0.0.1:8081
 //! ```
 
 use anyhow::Context as _;
-use dacapo_example_orders::Orders;
+use dacapo_example_orders::{Settings, orders};
 use dacapo_service::{ServiceRunner, outside::Address};
 
 #[tokio::main(flavor = "current_thread")]
@@ -20,6 +21,6 @@ async fn main() -> anyhow::Result<()> {
         payments = payments.headers_file(&file).with_context(|| format!("cannot read the headers in {file}"))?;
     }
     let port = std::env::var("PORT").unwrap_or_else(|_| "8080".to_owned());
-    let runner = ServiceRunner::new(Orders::default(), &bus).listen(format!("127.0.0.1:{port}"));
+    let runner = ServiceRunner::new(orders(Settings::default()), &bus).listen(format!("127.0.0.1:{port}"));
     Ok(runner.outside("payments", payments.hold_unauthorized()).run().await?)
 }

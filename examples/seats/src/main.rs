@@ -6,7 +6,7 @@
 //!
 //! The seats service answers HTTP at 127.0.0.1:8080, or at the address that is given behind that of the bus.
 
-use dacapo_example_seats::{Payments, Seats};
+use dacapo_example_seats::{payments, seats};
 use dacapo_service::ServiceRunner;
 
 #[tokio::main(flavor = "current_thread")]
@@ -16,8 +16,8 @@ async fn main() -> anyhow::Result<()> {
     let bus = arguments.next().or_else(|| std::env::var("DACAPO_BUS").ok());
     let bus = bus.unwrap_or_else(|| "ws://127.0.0.1:7171".to_owned());
     let http = arguments.next().unwrap_or_else(|| "127.0.0.1:8080".to_owned());
-    let seats = ServiceRunner::new(Seats::default(), &bus).listen(http).run();
-    let payments = dacapo_service::serve(Payments, &bus);
+    let seats = ServiceRunner::new(seats(), &bus).listen(http).run();
+    let payments = dacapo_service::serve(payments(), &bus);
     tokio::try_join!(seats, payments)?;
     Ok(())
 }

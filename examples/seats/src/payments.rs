@@ -3,78 +3,62 @@
 //! It decides on a key of its own (`payment-…`) and on the seat's. It only reads the seat, and what it read is guarded:
 //! should the booking be cancelled in the moment in which its money is taken, then that is decided again.
 
-use dacapo_service::prelude::*;
-use serde::{Deserialize, Serialize};
-use serde_json::json;
+use dacapo_service::typed::prelude::*;
 
-use crate::seat::{self, Seat};
-
-/// Money came.
-pub const TAKEN: &str = "PaymentTaken";
-/// The seat was lost before anybody paid.
-pub const WAIVED: &str = "PaymentWaived";
-/// Money went back.
-pub const RETURNED: &str = "PaymentReturned";
+use crate::seat::{Sale, Seat, SeatEvent};
 
 /// The payments service.
-#[derive(Debug, Clone, Copy, Default)]
-pub struct Payments;
-
-/// What it knows of one key.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum State {
-    /// Nothing.
-    #[default]
-    Nothing,
-    /// Of a seat's key.
-    Seat(Seat),
-    /// Of a payment's key: the type of what happened last.
-    Payment(String),
+pub fn payments() -> Typed<(Seat, Payment)> {
+    Typed::new("payments").on(on_seat)
 }
 
-impl Service for Payments {
-    type State = State;
+/// What can happen to the payment of a booking.
+#[derive(Debug, Serialize, Deserialize)]
+pub enum PaymentEvent {
+    /// Money came.
+    PaymentTaken(Sale),
+    /// The seat was lost before anybody paid.
+    PaymentWaived(Sale),
+    /// Money went back.
+    PaymentReturned(Sale),
+}
 
-    fn name(&self) -> ServiceName {
-        ServiceName::of("payments")
-    }
+impl Events for PaymentEvent {
+    const PREFIX: &str = "payment-";
+}
 
-    fn types(&self) -> Vec<EventType> {
-        let mut types = seat::types();
-        types.extend([TAKEN, WAIVED, RETURNED].map(EventType::of));
-        types
-    }
+/// The payment of a booking.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub enum Payment {
+    /// Nothing has happened.
+    #[default]
+    Open,
+    /// The hall has the money.
+    Taken,
+    /// It was waived or returned.
+    Closed,
+}
 
-    fn form(&self, event: &Event) -> Result<Data, String> {
-        seat::form(event)
-    }
+impl Entity for Payment {
+    type Event = PaymentEvent;
 
-    fn apply(&self, _: &Key, state: &mut State, event: &Event) {
-        *state = match Seat::after(event) {
-            Some(seat) => State::Seat(seat),
-            None => State::Payment(event.event_type.to_string()),
+    fn apply(&mut self, event: PaymentEvent) {
+        *self = match event {
+            PaymentEvent::PaymentTaken(_) => Self::Taken,
+            PaymentEvent::PaymentWaived(_) | PaymentEvent::PaymentReturned(_) => Self::Closed,
         };
     }
+}
 
-    fn handle(&self, event: &Event, context: &mut Context<'_, State>) -> Result<(), Interrupt> {
-        let (seat::SOLD | seat::CANCELLED) = event.event_type.as_str() else { return Ok(()) };
-        let Ok(sold @ Seat::Sold { .. }) = event.data.to::<Seat>() else {
-            return Err(Interrupt::Failed(format!("{} does not say what was sold", event.id)));
-        };
-        let Seat::Sold { by, booking } = &sold else { return Ok(()) };
-        let payment = crate::seats::payment_key(booking)?;
-        let settled = context.state(&payment)?.clone();
-        let still_theirs = *context.state(&event.key)? == State::Seat(sold.clone());
-        let paid = State::Payment(TAKEN.to_owned());
-        let what = match event.event_type.as_str() {
-            seat::SOLD if settled == State::Nothing && still_theirs => TAKEN,
-            seat::SOLD if settled == State::Nothing => WAIVED,
-            seat::CANCELLED if settled == paid => RETURNED,
-            _ => return Ok(()),
-        };
-        let data = json!({"seat": event.key.as_str(), "by": by, "booking": booking});
-        context.emit(EventType::of(what), payment, &data);
-        Ok(())
-    }
+fn on_seat(step: &mut Step<(Seat, Payment)>, seat: Id<SeatEvent>, event: SeatEvent) -> Result<(), Stop> {
+    let (SeatEvent::SeatSold(sale) | SeatEvent::BookingCancelled(sale)) = &event else { return Ok(()) };
+    let still_theirs = *step.state(&seat)? == Seat::Sold(sale.clone());
+    let settled = match (&event, step.state(&sale.booking)?) {
+        (SeatEvent::SeatSold(_), Payment::Open) if still_theirs => PaymentEvent::PaymentTaken,
+        (SeatEvent::SeatSold(_), Payment::Open) => PaymentEvent::PaymentWaived,
+        (SeatEvent::BookingCancelled(_), Payment::Taken) => PaymentEvent::PaymentReturned,
+        _ => return Ok(()),
+    };
+    step.emit(&sale.booking, settled(sale.clone()));
+    Ok(())
 }

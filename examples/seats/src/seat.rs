@@ -1,16 +1,39 @@
 //! What can happen to a seat, and what it is afterwards.
 
-use dacapo_service::{form::strictly, prelude::*};
-use serde::{Deserialize, Serialize};
+use dacapo_service::typed::prelude::*;
 
-/// Somebody thinks about it.
-pub const HELD: &str = "SeatHeld";
-/// They gave it back, or thought too long.
-pub const HOLD_ENDED: &str = "HoldEnded";
-/// It is theirs.
-pub const SOLD: &str = "SeatSold";
-/// It is not theirs any more.
-pub const CANCELLED: &str = "BookingCancelled";
+/// What can happen to a seat.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub enum SeatEvent {
+    /// Somebody thinks about it.
+    SeatHeld(Customer),
+    /// They gave it back, or thought too long.
+    HoldEnded,
+    /// It is theirs.
+    SeatSold(Sale),
+    /// It is not theirs any more.
+    BookingCancelled(Sale),
+}
+
+impl Events for SeatEvent {
+    const PREFIX: &str = "seat-";
+}
+
+/// Who wants a seat.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Customer {
+    /// Their name.
+    pub by: String,
+}
+
+/// Who has bought a seat.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct Sale {
+    /// Their name.
+    pub by: String,
+    /// The booking that it was sold in.
+    pub booking: Id<crate::PaymentEvent>,
+}
 
 /// A seat. What happened to it last says all.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -20,48 +43,35 @@ pub enum Seat {
     #[default]
     Free,
     /// Kept for somebody who has not paid.
-    Held {
-        /// For whom.
-        by: String,
-    },
+    Held(Customer),
     /// Gone.
-    Sold {
-        /// To whom.
-        by: String,
-        /// The booking that it was sold in.
-        booking: String,
-    },
+    Sold(Sale),
 }
 
 impl Seat {
-    /// What the seat is after this event, which [`form`] has read; none if the event is not about a seat.
-    pub fn after(event: &Event) -> Option<Self> {
-        match event.event_type.as_str() {
-            HELD | SOLD => event.data.to().ok(),
-            HOLD_ENDED | CANCELLED => Some(Self::Free),
-            _ => None,
+    /// What a seat is after this event.
+    pub fn after(event: SeatEvent) -> Self {
+        match event {
+            SeatEvent::SeatHeld(customer) => Self::Held(customer),
+            SeatEvent::SeatSold(sale) => Self::Sold(sale),
+            SeatEvent::HoldEnded | SeatEvent::BookingCancelled(_) => Self::Free,
         }
     }
 
     /// Whether this customer may buy it.
-    pub fn is_open_to(&self, customer: &str) -> bool {
+    pub fn is_open_to(&self, customer: &Customer) -> bool {
         match self {
             Self::Free => true,
-            Self::Held { by } => by == customer,
-            Self::Sold { .. } => false,
+            Self::Held(holder) => holder == customer,
+            Self::Sold(_) => false,
         }
     }
 }
 
-/// An event that does not say who has the seat stops that seat. Dropped in silence, it would let the seat be sold twice.
-pub fn form(event: &Event) -> Result<Data, String> {
-    match event.event_type.as_str() {
-        HELD | SOLD | CANCELLED => strictly::<Seat>(event),
-        _ => Ok(event.data.clone()),
-    }
-}
+impl Entity for Seat {
+    type Event = SeatEvent;
 
-/// The types that are about seats.
-pub fn types() -> Vec<EventType> {
-    [HELD, HOLD_ENDED, SOLD, CANCELLED].map(EventType::of).to_vec()
+    fn apply(&mut self, event: SeatEvent) {
+        *self = Self::after(event);
+    }
 }

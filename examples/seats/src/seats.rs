@@ -3,139 +3,119 @@
 //! What happens to a seat is on the key `seat-…` and written here alone. There is no clock: that a hold has run out is
 //! something that the box office says, with `expire`.
 
-use dacapo_service::prelude::*;
-use serde::Deserialize;
-use serde_json::{Value, json};
+use std::collections::BTreeMap;
 
-use crate::seat::{self, Seat};
+use dacapo_service::typed::prelude::*;
+use serde_json::json;
 
-const SEAT: &str = "/seats/{id}";
-const HOLD: &str = "/seats/{id}/hold";
-const RELEASE: &str = "/seats/{id}/release";
-const EXPIRE: &str = "/seats/{id}/expire";
-const BOOK: &str = "/seats/{id}/book";
-const CANCEL: &str = "/seats/{id}/cancel";
-const PLAN: &str = "/plan";
+use crate::seat::{Customer, Sale, Seat, SeatEvent};
 
 /// The seats service.
-#[derive(Debug, Clone, Copy, Default)]
-pub struct Seats {
-    decides_on_the_plan: bool,
+pub fn seats() -> Typed<Seat> {
+    without_booking().post("/seats/{id}/book", book)
 }
 
-impl Seats {
-    /// The service with the mistake that the README tells of.
-    pub fn with_the_mistake() -> Self {
-        Self { decides_on_the_plan: true }
-    }
+/// The service with the mistake that the README tells of.
+pub fn seats_with_the_mistake() -> Typed<Seat> {
+    without_booking().post("/seats/{id}/book", book_on_the_plan)
+}
 
-    /// The seat, to decide about. What is read from `state` must still hold when the decision enters the log, or the
-    /// route runs again. Of what is read from a view nobody makes sure.
-    fn seat(self, route: &str, key: &Key, context: &mut Context<'_, Seat>) -> Result<Seat, Interrupt> {
-        if self.decides_on_the_plan && route == BOOK {
-            // "The plan of the hall knows every seat already, so why ask for this one?"
-            let plan = context.view(&hall());
-            let drawn = plan.iter().find(|(seat, _)| seat == key);
-            return Ok(drawn.map(|(_, seat)| serde_json::from_str(seat).unwrap_or_default()).unwrap_or_default());
-        }
-        context.state(key).cloned()
-    }
+fn without_booking() -> Typed<Seat> {
+    Typed::new("seats")
+        .view::<Seat>()
+        .get("/plan", show_plan)
+        .get("/seats/{id}", show)
+        .post("/seats/{id}/hold", hold)
+        .post("/seats/{id}/release", release)
+        .post("/seats/{id}/expire", expire)
+        .post("/seats/{id}/cancel", cancel)
+}
 
-    fn change(self, request: &Request, context: &mut Context<'_, Seat>) -> Result<Response, Interrupt> {
-        let Ok(Customer { by }) = serde_json::from_str(&request.body) else {
-            return Ok(Response::error(422, "say who you are: {\"by\": \"ann\"}"));
-        };
-        let Some(booking) = request.idempotency_key.clone().filter(|booking| payment_key(booking).is_ok()) else {
-            return Ok(Response::error(400, "send a short Idempotency-Key; a booking is named after it"));
-        };
-        let Some(key) = seat_key(request) else { return Ok(Response::error(400, "this is no id of a seat")) };
-        let seat = self.seat(request.route, &key, context)?;
-        let change = match (request.route, &seat) {
-            (HOLD, Seat::Free) => Some((seat::HELD, Seat::Held { by })),
-            (RELEASE, Seat::Held { by: holder }) if *holder == by => Some((seat::HOLD_ENDED, Seat::Free)),
-            (EXPIRE, Seat::Held { .. }) => Some((seat::HOLD_ENDED, Seat::Free)),
-            (BOOK, seat) if seat.is_open_to(&by) => Some((seat::SOLD, Seat::Sold { by, booking })),
-            (CANCEL, Seat::Sold { by: buyer, booking }) if *buyer == by => {
-                Some((seat::CANCELLED, Seat::Sold { by, booking: booking.clone() }))
-            }
-            _ => None,
-        };
-        let Some((event_type, data)) = change else {
-            return Ok(Response::json(409, &json!({"error": "not as things stand", "now": seat})));
-        };
-        context.emit(EventType::of(event_type), key, &data);
-        Ok(Response::json(200, &data))
+/// The plan has all seats in this one group.
+const HALL: &str = "hall";
+
+impl View for Seat {
+    type Event = SeatEvent;
+
+    fn row(event: SeatEvent) -> Option<(String, Self)> {
+        Some((HALL.to_owned(), Self::after(event)))
     }
 }
 
-#[derive(Deserialize)]
-struct Customer {
-    by: String,
+fn show_plan(step: &mut Step<Seat>) -> Result<Response, Stop> {
+    let plan = step.view::<Seat>(HALL)?;
+    Ok(Response::json(200, &plan.iter().map(|(id, seat)| (id.key(), seat)).collect::<BTreeMap<_, _>>()))
 }
 
-fn seat_key(request: &Request) -> Option<Key> {
-    Key::new(format!("seat-{}", request.parameter("id"))).ok()
+fn show(step: &mut Step<Seat>, id: Id<SeatEvent>) -> Result<Response, Stop> {
+    Ok(Response::json(200, step.state(&id)?))
 }
 
-/// The key of a booking's payment.
-pub(crate) fn payment_key(booking: &str) -> Result<Key, Interrupt> {
-    Ok(Key::new(format!("payment-{booking}"))?)
+fn hold(step: &mut Step<Seat>, id: Id<SeatEvent>, Json(customer): Json<Customer>) -> Result<Response, Stop> {
+    match step.state(&id)? {
+        Seat::Free => Ok(change(step, &id, SeatEvent::SeatHeld(customer))),
+        seat => Err(conflict(seat)),
+    }
 }
 
-/// The key under which the plan is gathered.
-fn hall() -> Key {
-    Key::of("hall")
+fn release(step: &mut Step<Seat>, id: Id<SeatEvent>, Json(customer): Json<Customer>) -> Result<Response, Stop> {
+    match step.state(&id)? {
+        Seat::Held(holder) if *holder == customer => Ok(change(step, &id, SeatEvent::HoldEnded)),
+        seat => Err(conflict(seat)),
+    }
 }
 
-impl Service for Seats {
-    type State = Seat;
-
-    fn name(&self) -> ServiceName {
-        ServiceName::of("seats")
+fn expire(step: &mut Step<Seat>, id: Id<SeatEvent>) -> Result<Response, Stop> {
+    match step.state(&id)? {
+        Seat::Held(_) => Ok(change(step, &id, SeatEvent::HoldEnded)),
+        seat => Err(conflict(seat)),
     }
+}
 
-    fn types(&self) -> Vec<EventType> {
-        seat::types()
+fn cancel(step: &mut Step<Seat>, id: Id<SeatEvent>, Json(customer): Json<Customer>) -> Result<Response, Stop> {
+    match step.state(&id)? {
+        Seat::Sold(sale) if sale.by == customer.by => Ok(change(step, &id, SeatEvent::BookingCancelled(sale.clone()))),
+        seat => Err(conflict(seat)),
     }
+}
 
-    fn form(&self, event: &Event) -> Result<Data, String> {
-        seat::form(event)
-    }
+/// What is read by `state` must still hold when the decision enters the log, or the route runs again.
+fn book(
+    step: &mut Step<Seat>,
+    id: Id<SeatEvent>,
+    request: Request,
+    customer: Json<Customer>,
+) -> Result<Response, Stop> {
+    let seat = step.state(&id)?;
+    Ok(change(step, &id, sell(seat, customer.0, request)?))
+}
 
-    fn apply(&self, _: &Key, seat: &mut Seat, event: &Event) {
-        if let Some(after) = Seat::after(event) {
-            *seat = after;
-        }
-    }
+/// "The plan of the hall knows every seat already, so why ask for this one?"
+fn book_on_the_plan(
+    step: &mut Step<Seat>,
+    id: Id<SeatEvent>,
+    request: Request,
+    customer: Json<Customer>,
+) -> Result<Response, Stop> {
+    let seat = step.view::<Seat>(HALL)?.remove(&id).unwrap_or_default();
+    Ok(change(step, &id, sell(&seat, customer.0, request)?))
+}
 
-    fn view_types(&self) -> Vec<EventType> {
-        seat::types()
+fn sell(seat: &Seat, customer: Customer, request: Request) -> Result<SeatEvent, Stop> {
+    if !seat.is_open_to(&customer) {
+        return Err(conflict(seat));
     }
+    let booking = request.idempotency_key.ok_or(refuse(400, "send an Idempotency-Key; a booking is named after it"))?;
+    Ok(SeatEvent::SeatSold(Sale { by: customer.by, booking: Id::new(booking)? }))
+}
 
-    fn contribute(&self, event: &Event) -> Option<Contribution> {
-        let seat = Seat::after(event)?;
-        Some(Contribution { gather: hall(), value: json!(seat).to_string() })
-    }
+/// Emits an event, and responds with the seat after it. Reports name the line of its caller.
+#[track_caller]
+fn change(step: &mut Step<Seat>, id: &Id<SeatEvent>, event: SeatEvent) -> Response {
+    step.emit(id, event.clone());
+    Response::json(200, &Seat::after(event))
+}
 
-    fn routes(&self) -> Vec<Route> {
-        let post = |path| Route { method: Method::Post, path };
-        let get = |path| Route { method: Method::Get, path };
-        vec![get(SEAT), get(PLAN), post(HOLD), post(RELEASE), post(EXPIRE), post(BOOK), post(CANCEL)]
-    }
-
-    fn request(&self, request: &Request, context: &mut Context<'_, Seat>) -> Result<Response, Interrupt> {
-        match request.route {
-            PLAN => {
-                let seats = context.view(&hall()).into_iter();
-                let drawn =
-                    seats.map(|(seat, drawn)| (seat.to_string(), serde_json::from_str(&drawn).unwrap_or_default()));
-                Ok(Response::json(200, &Value::Object(drawn.collect())))
-            }
-            SEAT => {
-                let Some(key) = seat_key(request) else { return Ok(Response::error(400, "this is no id of a seat")) };
-                Ok(Response::json(200, context.state(&key)?))
-            }
-            _ => self.change(request, context),
-        }
-    }
+fn conflict(seat: &Seat) -> Stop {
+    Response::json(409, &json!({"error": "not as things stand", "now": seat})).into()
 }

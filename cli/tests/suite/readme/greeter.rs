@@ -1,52 +1,62 @@
 //! The service that docs/guides/rust.md shows, word for word.
 
-use dacapo_service::prelude::*;
+use dacapo_service::typed::prelude::*;
 
-/// Greets everyone who arrives, and numbers the greetings of each guest.
-#[derive(Clone)]
-pub(crate) struct Greeter;
+/// What can happen on a key `guest-…`. A variant's name is the type in the log, and its content is the data.
+#[derive(Serialize, Deserialize)]
+pub(crate) enum GuestEvent {
+    GuestArrived,
+    GuestGreeted { number: u64 },
+}
 
-impl Service for Greeter {
-    /// What is known of one key, here of one guest: how often it was greeted.
-    type State = u64;
+impl Events for GuestEvent {
+    const PREFIX: &str = "guest-";
+}
 
-    fn name(&self) -> ServiceName {
-        ServiceName::of("greeter")
-    }
+/// What the service knows of one guest.
+#[derive(Debug, Clone, Default, Hash, Serialize, Deserialize)]
+pub(crate) struct Guest {
+    greetings: u64,
+}
 
-    fn types(&self) -> Vec<EventType> {
-        vec![EventType::of("GuestArrived"), EventType::of("GuestGreeted")]
-    }
+impl Entity for Guest {
+    type Event = GuestEvent;
 
-    fn apply(&self, _guest: &Key, greetings: &mut u64, event: &Event) {
-        if event.event_type.as_str() == "GuestGreeted" {
-            *greetings += 1;
+    fn apply(&mut self, event: GuestEvent) {
+        match event {
+            GuestEvent::GuestArrived => {}
+            GuestEvent::GuestGreeted { .. } => self.greetings += 1,
         }
     }
+}
 
-    fn handle(&self, event: &Event, context: &mut Context<'_, u64>) -> Result<(), Interrupt> {
-        if event.event_type.as_str() == "GuestArrived" {
-            let greetings = *context.state(&event.key)?;
-            context.emit(EventType::of("GuestGreeted"), event.key.clone(), &(greetings + 1));
-        }
-        Ok(())
+fn greet(step: &mut Step<Guest>, guest: Id<GuestEvent>, event: GuestEvent) -> Result<(), Stop> {
+    if let GuestEvent::GuestArrived = event {
+        let number = step.state(&guest)?.greetings + 1;
+        step.emit(&guest, GuestEvent::GuestGreeted { number });
     }
+    Ok(())
+}
 
-    fn routes(&self) -> Vec<Route> {
-        vec![
-            Route { method: Method::Post, path: "/guests/{name}" },
-            Route { method: Method::Get, path: "/guests/{name}" },
-        ]
-    }
+fn arrive(step: &mut Step<Guest>, guest: Id<GuestEvent>) -> Result<Response, Stop> {
+    step.emit(&guest, GuestEvent::GuestArrived);
+    Ok(Response::json(202, "welcome"))
+}
 
-    fn request(&self, request: &Request, context: &mut Context<'_, u64>) -> Result<Response, Interrupt> {
-        let Ok(guest) = Key::new(format!("guest-{}", request.parameter("name"))) else {
-            return Ok(Response::error(400, "the name is too long, or has a control character"));
-        };
-        if request.method == Method::Post {
-            context.emit(EventType::of("GuestArrived"), guest, "at the door");
-            return Ok(Response::json(202, "welcome"));
-        }
-        Ok(Response::json(200, context.state(&guest)?))
-    }
+fn count(step: &mut Step<Guest>, guest: Id<GuestEvent>) -> Result<Response, Stop> {
+    Ok(Response::json(200, &step.state(&guest)?.greetings))
+}
+
+pub(crate) fn greeter() -> Typed<Guest> {
+    Typed::new("greeter").on(greet).post("/guests/{name}", arrive).get("/guests/{name}", count)
+}
+
+#[test]
+fn the_second_greeting_has_the_number_two() {
+    Fixture::of(greeter())
+        .given([fact("ada", GuestEvent::GuestGreeted { number: 1 })])
+        .when(fact("ada", GuestEvent::GuestArrived))
+        .then([fact("ada", GuestEvent::GuestGreeted { number: 2 })])
+        .when_request("GET", "/guests/ada", &())
+        .then_body(&2);
 }

@@ -1,8 +1,8 @@
 //! What runs the service in docs/guides/rust.md, word for word.
 
-use super::Greeter;
+use super::greeter;
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), dacapo_service::RunError> {
-    dacapo_service::ServiceRunner::new(Greeter, "ws://127.0.0.1:7171").listen("127.0.0.1:8080").run().await
+    dacapo_service::ServiceRunner::new(greeter(), "ws://127.0.0.1:7171").listen("127.0.0.1:8080").run().await
 }

@@ -1,3 +1,4 @@
-//! The order service in a simulation.
+//! The order service in a simulation, and step by step.
 
 mod provider;
+mod steps;

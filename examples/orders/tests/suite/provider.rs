@@ -5,9 +5,13 @@ use std::{
     time::Duration,
 };
 
-use dacapo_example_orders::Orders;
+use dacapo_example_orders::{
+    OrderEvent::{self, *},
+    Settings, orders,
+};
+use dacapo_service::{invariants::Workflow, typed::prelude::*};
 use dacapo_sim::{fault::Harm, prelude::*};
-use serde::Deserialize;
+use serde_json::{Value, json};
 
 #[derive(Deserialize)]
 struct Charge {
@@ -51,11 +55,11 @@ fn paid_is_charged() -> Eventually {
     promise("paid_is_charged", sentence).outside_at_the_end(provider(), |Ledger { charges, .. }, log| {
         let has = |order: &Key, what: &str| log.iter().any(|it| it.key == *order && it.event_type.as_str() == what);
         for order in log.iter().map(|event| &event.key) {
-            if has(order, "PaymentNeedsReview") {
+            if has(order, variant!(PaymentNeedsReview).name()) {
                 return Err(format!("{order} is left to a person, although the provider takes every void"));
             }
             let charged = charges.values().any(|other| other == order);
-            let (paid, cancelled) = (has(order, "OrderPaid"), has(order, "OrderCancelled"));
+            let [paid, cancelled] = types![OrderPaid, OrderCancelled].map(|ending| has(order, ending));
             if charged != paid || (charged && cancelled) {
                 return Err(format!("{order} is charged: {charged}, paid: {paid}, cancelled: {cancelled}"));
             }
@@ -64,21 +68,40 @@ fn paid_is_charged() -> Eventually {
     })
 }
 
+fn the_table_agrees() -> Eventually {
+    promise("the_table_agrees", "the table lists the paid orders as paid, and no others").at_the_end(
+        (BTreeSet::new(), None),
+        |(paid, listed), seen| match seen {
+            Seen::Event(event) if matches!(OrderEvent::read(event), Ok(Some((_, OrderPaid(_))))) => {
+                paid.insert(event.key.clone());
+            }
+            Seen::Answer(answer) if answer.at_the_end => *listed = answer.json::<BTreeMap<Key, Value>>().ok(),
+            _ => {}
+        },
+        |(paid, listed)| match listed {
+            Some(listed) if listed.keys().eq(paid) => Ok(()),
+            _ => Err(format!("the table has {listed:?}, and the log {paid:?}")),
+        },
+    )
+}
+
 fn simulation(with_the_mistake: bool) -> Simulation {
     // Short enough for a run of a few seconds to outlast them.
     let (pay_within, charge_within) = (Duration::from_millis(300), Duration::from_millis(800));
-    Simulation::of([service(Orders { pay_within, charge_within, with_the_mistake }, 2)])
+    Simulation::of([service(orders(Settings { pay_within, charge_within, with_the_mistake }), 2)])
         .named("orders")
         .outside(provider())
         .workload(|draw, shape| {
             shape.stories(draw, |draw, _| {
                 let order = format!("/orders/{}", draw.below(100));
                 let place = Operation::put("orders", &order).body(&(1 + draw.below(6_000)));
-                if draw.chance(70) { vec![place, Operation::post("orders", order + "/pay")] } else { vec![place] }
+                let address = Operation::patch("orders", &order).body(&json!({"address": "Mill Lane"}));
+                vec![place, if draw.chance(70) { Operation::post("orders", order + "/pay") } else { address }]
             })
         })
         .operations(30)
         .always(charged_once())
+        .untested(types![PaymentNeedsReview])
         .strict()
 }
 
@@ -89,6 +112,9 @@ fn orders_are_paid_once_or_cancelled() {
         // A backup forgets payments that the provider remembers.
         .faults(Faults::swarm().without([Family::Restore]))
         .eventually(paid_is_charged())
+        .declare(Workflow::new("order", types![OrderPlaced], types![OrderPaid, OrderCancelled]))
+        .inspect(|_| vec![Operation::get("orders", "/orders?status=paid")])
+        .eventually(the_table_agrees())
         .sometimes(situation("cancelled_by_the_timer").events((), is_late))
         .check(seeds(30));
     println!("{checked}");

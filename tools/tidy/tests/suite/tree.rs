@@ -318,7 +318,7 @@ fn every_file_is_reached_from_its_crate() {
             || directory.ends_with("examples");
         let below = if is_root { directory.to_owned() } else { directory.join(&stem) };
         let text = read(&path);
-        open.extend(paths(&text).into_iter().map(|path| directory.join(path)).filter(|path| all.contains(path)));
+        open.extend(paths(&text).into_iter().map(|path| joined(directory, path)).filter(|path| all.contains(path)));
         for name in modules(&text) {
             for candidate in [below.join(format!("{name}.rs")), below.join(&name).join("mod.rs")] {
                 if all.contains(&candidate) {
@@ -329,6 +329,14 @@ fn every_file_is_reached_from_its_crate() {
     }
     let dead: Vec<_> = all.difference(&reached).collect();
     assert!(dead.is_empty(), "nobody has these as a module: {dead:?}");
+}
+
+/// Resolves each leading `..` of the path.
+fn joined(directory: &Path, path: &str) -> PathBuf {
+    match (path.strip_prefix("../"), directory.parent()) {
+        (Some(rest), Some(parent)) => joined(parent, rest),
+        _ => directory.join(path),
+    }
 }
 
 /// The files that `#[path = "…"]` names.

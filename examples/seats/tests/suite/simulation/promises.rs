@@ -1,72 +1,73 @@
-//! What must hold, judged from the log alone: nothing here uses the services' own code.
+//! What must hold, judged from the log alone. It shares only the events with the services.
 
 use std::collections::BTreeMap;
 
+use dacapo_example_seats::{
+    PaymentEvent::{self, *},
+    SeatEvent::{self, *},
+};
+use dacapo_service::{
+    invariants::{Invariant, Workflow, ensure},
+    typed::prelude::*,
+};
 use dacapo_sim::prelude::*;
 use serde_json::Value;
+
+pub(crate) fn a_seat_is_sold_once() -> Invariant<u32> {
+    Invariant::new("a_seat_is_sold_once", 0).on_events(|buyers, event| {
+        match event {
+            SeatSold(_) => *buyers += 1,
+            BookingCancelled(_) => *buyers -= 1,
+            SeatHeld(_) | HoldEnded => {}
+        }
+        ensure(*buyers <= 1, "the seat is sold twice")
+    })
+}
+
+fn booking(event: SeatEvent) -> Option<Id<PaymentEvent>> {
+    if let SeatSold(sale) | BookingCancelled(sale) = event { Some(sale.booking) } else { None }
+}
+
+pub(crate) fn sale() -> Workflow {
+    Workflow::new("sale", types![SeatSold], types![PaymentTaken, PaymentWaived])
+        .by_event(booking)
+        .by_id::<PaymentEvent>()
+}
+
+#[derive(Default, Serialize, Deserialize)]
+pub(crate) struct Booking {
+    has_seat: bool,
+    has_paid: bool,
+}
+
+pub(crate) fn who_has_a_seat_pays() -> Invariant<Booking> {
+    Invariant::new("who_has_a_seat_pays", Booking::default())
+        .by_event(booking)
+        .by_id::<PaymentEvent>()
+        .on_events(|booking, event| {
+            booking.has_seat = matches!(event, SeatSold(_));
+            Ok(())
+        })
+        .on_events(|booking, event| {
+            booking.has_paid = matches!(event, PaymentTaken(_));
+            ensure(booking.has_seat || !booking.has_paid, "money is taken for a lost seat")
+        })
+        .at_rest(|booking, _| ensure(booking.has_seat == booking.has_paid, "seat and money disagree"))
+}
 
 /// By seat: the booking that it is sold in.
 type Sold = BTreeMap<Key, String>;
 
-fn booking(event: &Event) -> String {
-    let data: Value = event.data.to().unwrap_or_default();
-    data["booking"].as_str().unwrap_or_default().to_owned()
+fn seat_event(stored: &Event) -> Option<SeatEvent> {
+    SeatEvent::read(stored).expect("can be read").map(|(_, event)| event)
 }
 
-/// Takes a sale or a cancellation in; what the seat was sold in before.
-fn follow(sold: &mut Sold, event: &Event) -> Option<String> {
-    match event.event_type.as_str() {
-        "SeatSold" => sold.insert(event.key.clone(), booking(event)),
-        "BookingCancelled" => sold.remove(&event.key),
-        _ => None,
+fn follow(sold: &mut Sold, event: &Event) {
+    match seat_event(event) {
+        Some(SeatSold(sale)) => drop(sold.insert(event.key.clone(), sale.booking.to_string())),
+        Some(BookingCancelled(_)) => drop(sold.remove(&event.key)),
+        _ => {}
     }
-}
-
-pub(crate) fn a_seat_is_sold_once() -> Always {
-    promise("a_seat_is_sold_once", "a seat that is sold is not sold again, unless it was given back").events(
-        Sold::new(),
-        |sold, event| match (event.event_type.as_str(), follow(sold, event)) {
-            ("SeatSold", Some(first)) => {
-                Err(format!("{} was sold in {} although {first} has it", event.key, booking(event)))
-            }
-            _ => Ok(()),
-        },
-    )
-}
-
-pub(crate) fn nobody_pays_for_a_lost_seat() -> Always {
-    promise("nobody_pays_for_a_lost_seat", "money is taken only for a booking that has its seat at that moment").events(
-        Sold::new(),
-        |sold, event| {
-            follow(sold, event);
-            if event.event_type.as_str() != "PaymentTaken" || sold.values().any(|has| *has == booking(event)) {
-                return Ok(());
-            }
-            Err(format!("{} was paid, and has no seat", booking(event)))
-        },
-    )
-}
-
-pub(crate) fn who_has_a_seat_has_paid() -> Eventually {
-    promise("who_has_a_seat_has_paid", "in the end those who have a seat have paid, and nobody else has").at_the_end(
-        (Sold::new(), BTreeMap::<String, bool>::new()),
-        |(sold, paid), seen| {
-            let Seen::Event(event) = seen else { return };
-            follow(sold, event);
-            match event.event_type.as_str() {
-                "PaymentTaken" => drop(paid.insert(booking(event), true)),
-                "PaymentReturned" => drop(paid.insert(booking(event), false)),
-                _ => {}
-            }
-        },
-        |(sold, paid)| {
-            let mut have: Vec<&String> = sold.values().collect();
-            let mut pay: Vec<&String> = paid.iter().filter(|(_, paid)| **paid).map(|(booking, _)| booking).collect();
-            have.sort();
-            pay.sort();
-            if have == pay { Ok(()) } else { Err(format!("seats are with {have:?}, money came from {pay:?}")) }
-        },
-    )
 }
 
 pub(crate) fn the_plan_agrees_with_the_log() -> Eventually {
@@ -74,7 +75,7 @@ pub(crate) fn the_plan_agrees_with_the_log() -> Eventually {
         .at_the_end(
             (Sold::new(), None),
             |(sold, plan), seen| match seen {
-                Seen::Event(event) => drop(follow(sold, event)),
+                Seen::Event(event) => follow(sold, event),
                 Seen::Answer(answer) if answer.at_the_end => *plan = Some(answer.json::<BTreeMap<Key, Value>>()),
                 Seen::Answer(_) => {}
             },
@@ -90,12 +91,13 @@ pub(crate) fn the_plan_agrees_with_the_log() -> Eventually {
 
 pub(crate) fn a_cancelled_seat_was_sold_again() -> Sometimes {
     situation("a cancelled seat was sold again").events(BTreeMap::<Key, bool>::new(), |cancelled, event| {
-        let was = match event.event_type.as_str() {
-            "BookingCancelled" => cancelled.insert(event.key.clone(), true),
-            "SeatSold" => cancelled.insert(event.key.clone(), false),
-            _ => return false,
-        };
-        event.event_type.as_str() == "SeatSold" && was == Some(true)
+        let is_cancelled = cancelled.entry(event.key.clone()).or_default();
+        match seat_event(event) {
+            Some(SeatSold(_)) => return *is_cancelled,
+            Some(BookingCancelled(_)) => *is_cancelled = true,
+            _ => {}
+        }
+        false
     })
 }
 

@@ -1,0 +1,90 @@
+//! A unit test of one order, and a simulation of many.
+
+use dacapo_service::{
+    invariants::{Invariant, Workflow, ensure},
+    typed::prelude::*,
+};
+use dacapo_sim::{
+    actions::{Action, Actions},
+    prelude::*,
+};
+
+use super::{
+    events::{Items, OrderEvent, OrderEvent::*, ShelfEvent::*},
+    shop::{COLLECT_WITHIN, shop},
+};
+
+#[test]
+fn an_order_that_nobody_collects_releases_its_items() {
+    Fixture::of(shop())
+        .given([fact("tea", Added(3))])
+        .when_request("POST", "/orders/1", &Items { shelf: Id::of("tea"), count: 2 })
+        .then_status(202)
+        .when_settled()
+        .then([fact("tea", Reserved { order: Id::of("1"), count: 2 }), fact("1", Accepted)])
+        .when_time_passes(COLLECT_WITHIN)
+        .then([fact("1", Expired), fact("tea", Released { order: Id::of("1"), count: 2 })]);
+}
+
+#[test]
+fn the_invariants_hold_under_faults() {
+    Simulation::of([service(shop(), 2)])
+        .actions(what_customers_do())
+        .operations(30)
+        .declare(Workflow::new("order", types![Placed], types![Rejected, Collected, Expired]))
+        .declare(no_shelf_is_below_zero())
+        .declare(only_collected_orders_keep_items())
+        .strict()
+        .check(seeds(25));
+}
+
+fn what_customers_do() -> Actions {
+    let items = |draw: &mut dyn Draw| Items { shelf: Id::of("{shelf}"), count: *draw.pick(&[1, 2, 3]) };
+    let actions = [
+        Action::post("/shelves/{shelf}/add").body(&3).makes("shelf"),
+        Action::post("/orders/{order}").body_with(items).makes("order"),
+        Action::post("/orders/{order}/collect").after_event(variant!(Accepted).of("{order}")),
+        Action::get("/orders/{order}"),
+    ];
+    Actions::of("NAME", actions).ids("shelf", 2)
+}
+
+/// It counts by itself, so that it shares no mistake with the service.
+fn no_shelf_is_below_zero() -> Invariant<i64> {
+    Invariant::new("no_shelf_is_below_zero", 0).on_events(|free, event| {
+        match event {
+            Added(count) | Released { count, .. } => *free += i64::from(count),
+            Reserved { count, .. } => *free -= i64::from(count),
+        }
+        ensure(*free >= 0, format!("it holds {free}"))
+    })
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct Kept {
+    items: i64,
+    is_collected: bool,
+}
+
+/// It has a state for each order, which the events of shelves reach too.
+fn only_collected_orders_keep_items() -> Invariant<Kept> {
+    Invariant::new("only_collected_orders_keep_items", Kept::default())
+        .by_id::<OrderEvent>()
+        .by_event(|event| match event {
+            Reserved { order, .. } | Released { order, .. } => Some(order),
+            Added(_) => None,
+        })
+        .on_events(|kept, event| {
+            kept.is_collected |= matches!(event, Collected);
+            Ok(())
+        })
+        .on_events(|kept, event| {
+            match event {
+                Reserved { count, .. } => kept.items += i64::from(count),
+                Released { count, .. } => kept.items -= i64::from(count),
+                Added(_) => {}
+            }
+            Ok(())
+        })
+        .at_rest(|kept, _| ensure(kept.is_collected || kept.items == 0, format!("it keeps {} items", kept.items)))
+}
