@@ -113,7 +113,7 @@ pub(super) struct Heading {
     pub(super) name: String,
     line: String,
     pub(super) within: Option<Duration>,
-    by: Option<By>,
+    pub(super) by: Option<By>,
 }
 
 impl Heading {

@@ -21,9 +21,9 @@ type AtRest<S> = Arc<dyn Fn(&S, &str) -> Result<(), Objection> + Send + Sync>;
 #[derive(Clone)]
 #[must_use = "nothing is judged before it is declared"]
 pub struct Invariant<S> {
-    heading: Heading,
+    pub(super) heading: Heading,
     start: Value,
-    on: BTreeMap<EventType, Step<S>>,
+    pub(super) on: BTreeMap<EventType, Step<S>>,
     at_rest: Option<AtRest<S>>,
 }
 

@@ -16,6 +16,8 @@
 //! let all = Declarations::from(orders).and(refunds);
 //! ```
 //!
+//! With [enums](crate::typed), write [`types!`](crate::types) for the lists, and [`Invariant::on_events`].
+//!
 //! `dacapo_sim::Simulation::declare` takes them. Lua has the same as `bus:workflow` and `bus:invariant`.
 
 mod calls;
@@ -26,6 +28,7 @@ mod observed;
 mod reading;
 #[cfg(test)]
 pub(crate) mod tests;
+mod typed;
 mod workflow;
 
 #[cfg(feature = "lua")]

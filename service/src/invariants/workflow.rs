@@ -31,7 +31,7 @@ use super::{
 #[derive(Clone)]
 #[must_use = "nothing is judged before it is declared"]
 pub struct Workflow {
-    heading: Heading,
+    pub(super) heading: Heading,
     steps: Steps,
 }
 

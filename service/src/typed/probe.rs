@@ -2,8 +2,9 @@
 //!
 //! This takes the place of a derive macro. A sample cannot be made of a type that checks its content, such as a UUID.
 
-use std::{cell::Cell, iter};
+use std::{cell::Cell, iter, mem};
 
+use dacapo_core::digest::digest_of;
 use serde::de::{
     self, DeserializeOwned, DeserializeSeed, Deserializer, EnumAccess, IntoDeserializer, VariantAccess, Visitor,
     value::{Error, MapDeserializer, SeqDeserializer},
@@ -36,8 +37,20 @@ pub(super) fn fields<V: DeserializeOwned>(variant: &'static str) -> Option<Names
     told.fields.get()
 }
 
+/// Whether serde reads two names as one variant.
+pub(super) fn is_same_variant<V: DeserializeOwned>(one: &'static str, other: &'static str) -> bool {
+    let identity = |variant| {
+        let told = Told::default();
+        let _ = V::deserialize(Probe { told: &told, variant: Some(variant), depth: 0 });
+        told.identity.get()
+    };
+    identity(one) == identity(other)
+}
+
 #[derive(Default)]
 struct Told {
+    /// Tells the chosen variant from the others. Serde reads its name into an enum of its own.
+    identity: Cell<u64>,
     variants: Cell<Option<Names>>,
     fields: Cell<Option<Names>>,
 }
@@ -126,7 +139,11 @@ impl<'de> EnumAccess<'de> for Probe<'_> {
 
     fn variant_seed<T: DeserializeSeed<'de>>(self, seed: T) -> Result<(T::Value, Self), Error> {
         let name = self.variant.ok_or_else(no_sample)?;
-        Ok((seed.deserialize(de::value::StrDeserializer::new(name))?, self.deeper()?))
+        let chosen = seed.deserialize(de::value::StrDeserializer::new(name))?;
+        if self.depth == 0 {
+            self.told.identity.set(digest_of(0, &mem::discriminant(&chosen)));
+        }
+        Ok((chosen, self.deeper()?))
     }
 }
 

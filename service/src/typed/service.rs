@@ -6,7 +6,7 @@ use dacapo_core::{
     Data, Event, EventType, Key, ServiceName, WallTime, finding::Source, invocation, personal::Rule, wire::Start,
 };
 
-use super::{Entities, Events, Folded, Id, RouteFn, Step, Stop, Subscriptions, View, step::Cause, view};
+use super::{Entities, Events, Folded, Id, RouteFn, Step, Stop, Subscriptions, Variant, View, step::Cause, view};
 use crate::{
     Context, Contribution, Instead, Interrupt, Method, Request, Response, Route, Service, Tick, Timer,
     driver::routing::{placeholders, shape},
@@ -82,17 +82,20 @@ impl<E: Entities, C: Clone + Send + Sync + 'static> Typed<E, C> {
     /// Handles the events `V`, whichever service has emitted them. Several handlers of one event run in turn, in one step.
     #[track_caller]
     pub fn on<V: Events>(
-        mut self,
+        self,
         handler: impl Fn(&mut Step<'_, '_, E, C>, Id<V>, V) -> Result<(), Stop> + Send + Sync + 'static,
     ) -> Self {
-        let added_at = Location::caller();
-        self.taken.add::<V>();
-        self.handlers.push(Arc::new(move |step, stored| {
-            let Some((id, event)) = V::read(stored)? else { return Ok(()) };
-            invocation::note(|open| open.stack = vec![Source::new(added_at.file(), added_at.line(), "", "")]);
-            handler(step, id, event)
-        }));
-        self
+        self.handler(V::types(), handler)
+    }
+
+    /// Handles one [`variant!`](crate::variant). The others are not delivered for it, which saves work with a large enum.
+    #[track_caller]
+    pub fn on_variant<V: Events>(
+        self,
+        variant: Variant<V>,
+        handler: impl Fn(&mut Step<'_, '_, E, C>, Id<V>, V) -> Result<(), Stop> + Send + Sync + 'static,
+    ) -> Self {
+        self.handler(variant.types(), handler)
     }
 
     /// Adds a `GET` route, such as `/orders/{id}`. [`FromRequest`](super::FromRequest) lists the function's arguments.
@@ -196,6 +199,25 @@ impl<E: Entities, C: Clone + Send + Sync + 'static> Typed<E, C> {
     /// Sets the [number](Service::code) to raise when an entity folds differently.
     pub fn with_code(self, code: u32) -> Self {
         Self { code, ..self }
+    }
+
+    #[track_caller]
+    fn handler<V: Events>(
+        mut self,
+        types: Vec<EventType>,
+        handler: impl Fn(&mut Step<'_, '_, E, C>, Id<V>, V) -> Result<(), Stop> + Send + Sync + 'static,
+    ) -> Self {
+        let added_at = Location::caller();
+        self.taken.add_some::<V>(types.clone());
+        self.handlers.push(Arc::new(move |step, stored| {
+            if !types.contains(&stored.event_type) {
+                return Ok(());
+            }
+            let Some((id, event)) = V::read(stored)? else { return Ok(()) };
+            invocation::note(|open| open.stack = vec![Source::new(added_at.file(), added_at.line(), "", "")]);
+            handler(step, id, event)
+        }));
+        self
     }
 
     #[track_caller]

@@ -16,7 +16,11 @@ pub struct Subscriptions(BTreeMap<EventType, Vec<(TypeId, FormCheck)>>);
 
 impl Subscriptions {
     pub(crate) fn add<V: Events>(&mut self) {
-        for event_type in V::types() {
+        self.add_some::<V>(V::types());
+    }
+
+    pub(super) fn add_some<V: Events>(&mut self, types: Vec<EventType>) {
+        for event_type in types {
             let enums = self.0.entry(event_type).or_default();
             if enums.iter().all(|(known, _)| *known != TypeId::of::<V>()) {
                 enums.push((TypeId::of::<V>(), check_form::<V>));

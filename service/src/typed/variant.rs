@@ -57,6 +57,12 @@ impl<V: Events> Variant<V> {
         self.personal(fields).about(about)
     }
 
+    /// Its type and its aliases.
+    pub(super) fn types(self) -> Vec<EventType> {
+        let is_its = |name: &&&'static str| probe::is_same_variant::<V>(self.name, name);
+        probe::names::<V>().iter().filter(is_its).map(|name| EventType::of(*name)).collect()
+    }
+
     #[track_caller]
     fn demand_field(self, path: &str) {
         let Some(known) = probe::fields::<V>(self.name) else { return };

@@ -16,6 +16,7 @@ enum HostEvent {
     },
     #[serde(rename = "Started")]
     Resumed(u8, bool),
+    #[serde(alias = "Migrated")]
     Moved(Ipv4Addr),
     Routed {
         via: Ipv4Addr,
@@ -54,6 +55,20 @@ fn variants_are_named_as_serde_names_them() {
     use HostEvent::*;
     let expected = ["hosts.v1.Started", "Started", "Moved", "Routed", "Stopped", "MailAnswered"];
     assert_eq!(types![Started, Resumed, Moved, HostEvent::Routed, Stopped, MailAnswered], expected);
+}
+
+#[test]
+fn a_handler_of_one_variant_takes_its_type_and_its_aliases() {
+    let service = Typed::<()>::new("hosts").on_variant(variant!(HostEvent::Moved), |step, host, _| {
+        step.emit(&host, HostEvent::Stopped);
+        Ok(())
+    });
+    assert_eq!(service.types(), ["Migrated", "Moved"].map(EventType::of));
+    Fixture::of(service.on(|_, _, _: HostEvent| Ok(())))
+        .when(Fact::new("Migrated", "hosts/7", &Ipv4Addr::LOCALHOST))
+        .then([fact(7, HostEvent::Stopped)])
+        .when_settled()
+        .then([]);
 }
 
 #[test]

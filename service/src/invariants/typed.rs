@@ -1,0 +1,100 @@
+//! Invariants and workflows over the enums of [typed services](crate::typed). [`types!`](crate::types) names their steps.
+
+use std::sync::Arc;
+
+use serde::{Serialize, de::DeserializeOwned};
+
+use super::{Invariant, Objection, Observed, Workflow, declaration::Heading};
+use crate::typed::{Events, Id};
+
+impl Observed<'_> {
+    /// The event in today's form, if it is one of the events `V`.
+    pub fn read<V: Events>(&self) -> Result<Option<(Id<V>, V)>, Objection> {
+        V::read(self).map_err(|why| Objection::mistake(format!("{} cannot be read: {why}", self.event_type)))
+    }
+}
+
+impl<S: Serialize + DeserializeOwned + 'static> Invariant<S> {
+    /// Folds all events of an enum, in today's form. Call it once for each enum.
+    ///
+    /// ```
+    /// # use dacapo_service::{invariants::{Invariant, ensure}, typed::prelude::*};
+    /// # #[derive(Serialize, Deserialize)]
+    /// # enum ShelfEvent { Added(i64), Taken(i64) }
+    /// # impl Events for ShelfEvent { const PREFIX: &str = "shelf-"; }
+    /// let covered = Invariant::new("no_shelf_is_below_zero", 0).on_events(|left, event| {
+    ///     match event {
+    ///         ShelfEvent::Added(count) => *left += count,
+    ///         ShelfEvent::Taken(count) => *left -= count,
+    ///     }
+    ///     ensure(*left >= 0, format!("it holds {left}"))
+    /// });
+    /// ```
+    pub fn on_events<V: Events>(
+        mut self,
+        step: impl Fn(&mut S, V) -> Result<(), Objection> + Send + Sync + 'static,
+    ) -> Self {
+        let step = Arc::new(step);
+        for event_type in V::types() {
+            // Another enum may have a variant of the same name.
+            let (step, former) = (Arc::clone(&step), self.on.remove(&event_type));
+            self = self.on_with_id(event_type.as_str(), move |state, observed, id| {
+                if let Some(former) = &former {
+                    former(state, observed, id)?;
+                }
+                observed.read()?.map_or(Ok(()), |(_, event)| step(state, event))
+            });
+        }
+        self
+    }
+
+    /// Takes events on the keys of `V` by their [`Id`]. Call it for each enum, and `order-7` and `payment-7` share a state.
+    /// Events on other keys are passed over.
+    pub fn by_id<V: Events>(mut self) -> Self {
+        self.heading.add_by_id::<V>();
+        self
+    }
+
+    /// Says which ids the events `V` belong to: none, one or several. It adds to [`by_id`](Self::by_id) of other enums.
+    pub fn by_event<V: Events, I: IntoIterator<Item: ToString> + 'static>(mut self, by: fn(V) -> I) -> Self {
+        self.heading.add_by_event(by);
+        self
+    }
+}
+
+impl Workflow {
+    /// Takes steps on the keys of `V` by their [`Id`]. Call it for each enum, and `order-7` and `payment-7` are one case.
+    /// Events on other keys are passed over.
+    pub fn by_id<V: Events>(mut self) -> Self {
+        self.heading.add_by_id::<V>();
+        self
+    }
+
+    /// Says which ids the steps among the events `V` belong to. It adds to [`by_id`](Self::by_id) of other enums.
+    pub fn by_event<V: Events, I: IntoIterator<Item: ToString> + 'static>(mut self, by: fn(V) -> I) -> Self {
+        self.heading.add_by_event(by);
+        self
+    }
+}
+
+impl Heading {
+    fn add_by_id<V: Events>(&mut self) {
+        self.add_by(|observed| Ok(Id::<V>::from_key(&observed.key).map(|id| vec![id.to_string()])));
+    }
+
+    fn add_by_event<V: Events, I: IntoIterator<Item: ToString> + 'static>(&mut self, by: fn(V) -> I) {
+        self.add_by(move |observed| {
+            let Some((_, event)) = observed.read()? else { return Ok(None) };
+            Ok(Some(by(event).into_iter().map(|id| id.to_string()).collect()))
+        });
+    }
+
+    /// Where `by` returns none, the former function decides.
+    fn add_by(&mut self, by: impl Fn(&Observed<'_>) -> Result<Option<Vec<String>>, Objection> + Send + Sync + 'static) {
+        let former = self.by.take();
+        self.set_by(move |observed| match (by(observed)?, &former) {
+            (None, Some(former)) => former(observed),
+            (ids, _) => Ok(ids.unwrap_or_default()),
+        });
+    }
+}
