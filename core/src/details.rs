@@ -5,9 +5,13 @@
 //! more than its text only if somebody has set details, as drawing a plan for programs does. In files, details are
 //! ordinary members.
 
+mod awaited;
+
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
+
+pub use self::awaited::{AwaitedEvent, AwaitedTimers};
 
 /// Stands between the text of a field and the details. No path and no name can contain it.
 const SEPARATOR: char = '\u{1e}';
@@ -65,6 +69,13 @@ pub struct RequestDetails {
     /// Its method, if that is none of `GET`, `POST`, `PUT` and `DELETE`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub method: Option<String>,
+    /// The event that must be in the log before it is sent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub after_event: Option<AwaitedEvent>,
+    /// The timers that may fire before it is sent.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub after_timers: Option<AwaitedTimers>,
 }
 
 impl Details for RequestDetails {}

@@ -100,6 +100,9 @@ fn words(what: &What) -> String {
         What::OperationUnknown { operation, error, .. } => {
             format!("does not learn the outcome of operation {operation}: {error}")
         }
+        What::OperationSkipped { operation, because } if operation == because => {
+            format!("skips operation {operation}, since the event that it waits for has not come")
+        }
         What::OperationSkipped { operation, because } => {
             format!("skips operation {operation}, since {because} is gone")
         }

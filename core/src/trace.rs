@@ -153,7 +153,7 @@ pub enum What {
     OperationSkipped {
         /// The operation's id.
         operation: u64,
-        /// The one that it depends on.
+        /// The one that it depends on. It is the operation itself if that has waited for an event in vain.
         because: u64,
     },
     /// A frame was handed to the network.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use dacapo_core::{
     Data, ServiceName,
-    details::{self, Details as _, Encoding, RequestDetails},
+    details::{self, AwaitedEvent, AwaitedTimers, Details as _, Encoding, RequestDetails},
 };
 use dacapo_service::{
     Method,
@@ -134,6 +134,34 @@ impl Operation {
     pub fn after(mut self, operation: u64) -> Self {
         self.after.push(operation);
         self
+    }
+
+    /// Only after this event is in the log; its customer does other things meanwhile. If the event never comes, the
+    /// operation is not sent, and the report counts it. Read its path by [`target`](Self::target).
+    #[must_use]
+    pub fn after_event(self, event: AwaitedEvent) -> Self {
+        self.change_details(|details| details.after_event = Some(event))
+    }
+
+    /// Only after these timers have fired, if they are set.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn after_timers(self, timers: Option<AwaitedTimers>) -> Self {
+        self.change_details(|details| details.after_timers = timers)
+    }
+
+    /// Whether it waits for an event or for timers.
+    #[doc(hidden)]
+    pub fn waits_for_log(&self) -> bool {
+        let details = self.details();
+        details.after_event.is_some() || details.after_timers.is_some()
+    }
+
+    /// Without waiting for an event or for timers.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn without_waits(self) -> Self {
+        self.change_details(|details| (details.after_event, details.after_timers) = (None, None))
     }
 
     /// With this id, which is not 0.

@@ -66,6 +66,7 @@
 //! | module | content |
 //! |---|---|
 //! | [`simulation`], [`prelude`] | simulation tests of your own services |
+//! | [`actions`] | workloads as lists of actions |
 //! | [`cast`] | the names of hosts |
 //! | [`draw`] | random numbers |
 //! | [`fault`] | the faults |
@@ -92,7 +93,9 @@
 //! What judges runs and needs no engine is in the crate `dacapo-harness`, and exported here.
 //!
 //! The feature `testing`, on by default, brings all of [`dacapo_properties`], its reference model of the bus included.
+//! With the feature `proptest`, its strategies can draw the bodies of [`actions`].
 
+pub mod actions;
 pub mod database;
 pub mod disk;
 pub mod engine;

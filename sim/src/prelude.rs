@@ -3,6 +3,7 @@
 //! With `dacapo-service`, this is all that a crate with its own services needs. To implement a [`Property`] of your
 //! own, see [`dacapo_core`] and [`dacapo_properties`].
 
+pub use dacapo_core::details::AwaitedEvent;
 pub use dacapo_properties::{Operation, Property, Scenario, ServiceSpec, Verdict, Violation, scenario::Draw};
 pub use dacapo_service::prelude::*;
 

@@ -47,10 +47,12 @@ fn trial_lines(trial: &Trial) -> Vec<String> {
 /// `operation 7    1.204s  customer 2 asks accounts: POST /accounts/a-1/deposit {"pence":5}`
 pub(crate) fn operation_line(operation: &Operation) -> String {
     let (Operation { id, customer, at_us, after, service, method, body, .. }, path) = (operation, operation.target());
-    let after = match &after[..] {
-        [] => String::new(),
-        ids => format!(", after {}", ids.iter().map(ToString::to_string).collect::<Vec<_>>().join(" and ")),
-    };
+    let details = operation.details();
+    let mut awaited: Vec<String> = after.iter().map(ToString::to_string).collect();
+    awaited.extend(details.after_event.map(|event| event.to_string()));
+    awaited
+        .extend(details.after_timers.map(|timers| format!("up to {}", count(timers.count as u64, "timer", "timers"))));
+    let after = if awaited.is_empty() { String::new() } else { format!(", after {}", awaited.join(" and ")) };
     let space = if body.is_empty() { "" } else { " " };
     let (at, method) = (Timestamp(*at_us).to_string(), format!("{method:?}").to_uppercase());
     format!("operation {id:<4} {at:>9}  customer {customer} asks {service}: {method} {path}{space}{body}{after}")

@@ -108,6 +108,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ReplayArguments) -> anyhow::R
         }
     };
     let (watch, tester) = (Stopwatch::start(), Tester::of(runner.scenario()));
+    tester.prepare_for(&plan);
     let options = tester.watching(options(arguments, &subject, engine));
     let attributes = arguments.until.is_none() && !subject.is_programs() && !is_attribution_off();
     let telling = if attributes { Telling::Attributed } else { Telling::Story };

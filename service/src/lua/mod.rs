@@ -10,6 +10,7 @@
 //! | `state`, `gathered`, `store` | the state of a key; state over several keys; saving state |
 //! | `calls`, `visible_state` | the arguments of calls; the state that a call sees |
 //! | `service`, `machine` | the script as a [`Service`](crate::Service); timers |
+//! | `awaited` | the event that a request of a workload waits for |
 //! | `forms` | old forms of events |
 //! | `numbers` | counting, so that each number is given once |
 //! | `old` | scripts of the old platform, whose listeners and routes write the state |
@@ -29,6 +30,7 @@
 //! Deliberately absent: IO inside a call, a clock, random numbers without a seed, bytecode, C modules.
 
 mod api;
+mod awaited;
 mod calls;
 mod checks;
 mod date;
@@ -68,7 +70,7 @@ pub use limits::{INSTRUCTIONS_STEP, LuaLimits};
 pub use machine::LuaMachine;
 pub use old::Meaning;
 #[doc(hidden)]
-pub use registered::TypeRule;
+pub use registered::{DeclaredActions, TypeRule};
 pub use script::{Script, ScriptError};
 pub use sent_from::SentFrom;
 pub use service::{LuaService, LuaSettings};

@@ -28,6 +28,25 @@ pub enum TypeRule {
     AtMostOne(Vec<EventType>),
 }
 
+/// The table of `bus:actions`, as plain data.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct DeclaredActions {
+    pub service: Option<String>,
+    pub ids: BTreeMap<String, serde_json::Value>,
+    /// The options of each action, with its `method` and `path`.
+    pub list: Vec<serde_json::Value>,
+    /// Draws the body of the action at a place, from 1.
+    pub(super) bodies: Handler,
+}
+
+impl DeclaredActions {
+    /// `workload.lua:12`
+    pub fn line(&self) -> &str {
+        &self.bodies.line
+    }
+}
+
 /// What a script registered.
 #[derive(Debug, Default)]
 pub(super) struct Registered {
@@ -72,6 +91,8 @@ pub(super) struct Registered {
     pub(super) baseline_endings: bool,
     /// Of a workload: what customers do.
     pub(super) workload: Option<Handler>,
+    /// Of a workload: what customers can do.
+    pub(super) actions: Option<DeclaredActions>,
     /// Of a workload for programs: what customers look at in the end.
     pub(super) inspect: Option<Handler>,
 }

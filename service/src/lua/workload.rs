@@ -24,10 +24,10 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::{
-    LuaSettings, Script, ScriptError,
+    LuaSettings, Script, ScriptError, awaited,
     calls::told,
     judging::{Objection, ask, call, fields_read},
-    registered::{Handler, TypeRule},
+    registered::{DeclaredActions, Handler, TypeRule},
     run::{Doing, Run},
     value,
     vm::{CallError, Vm, sentence},
@@ -173,10 +173,10 @@ impl LuaWorkload {
 
     fn with_requests(self) -> Result<Self, ScriptError> {
         let Self { script, vm, .. } = &self;
-        if vm.registered.workload.is_none() {
+        if vm.registered.workload.is_none() && vm.registered.actions.is_none() {
             return Err(ScriptError::Broken(format!(
                 "{} never calls bus:workload(function), so there are no requests to send; return a list of \
-                 requests from it",
+                 requests from it, or call bus:actions(list)",
                 script.file()
             )));
         }
@@ -206,7 +206,11 @@ impl LuaWorkload {
 
     /// What goes wrong at which time (`bus:faults`).
     pub fn faults(&self) -> Vec<Value> {
-        self.vm.registered.faults.clone()
+        let mut faults = self.vm.registered.faults.clone();
+        for harm in faults.iter_mut().filter_map(|fault| fault.get_mut("harm")?.as_object_mut()) {
+            harm.values_mut().for_each(empty_table_as_list);
+        }
+        faults
     }
 
     /// A service for each name under which it publishes events (`bus:publisher`).
@@ -338,6 +342,26 @@ impl LuaWorkload {
         requests.ok_or_else(nothing)?.into_iter().map(read).collect()
     }
 
+    /// What it has passed to `bus:actions`.
+    #[doc(hidden)]
+    pub fn actions(&self) -> Option<&DeclaredActions> {
+        self.vm.registered.actions.as_ref()
+    }
+
+    /// The call that gives its requests, for errors.
+    #[doc(hidden)]
+    pub fn source_of_requests(&self) -> &'static str {
+        if self.vm.registered.workload.is_some() { "bus:workload" } else { "bus:actions" }
+    }
+
+    /// Draws a body for the action at this place, from 0; null if it has none.
+    #[doc(hidden)]
+    pub fn body_of_action(&self, place: usize, seed: u64) -> Result<Value, String> {
+        let Some(actions) = self.actions() else { return Ok(Value::Null) };
+        let body = self.call_seeded(&actions.bodies, seed, |lua| (place + 1).into_lua_multi(lua))?;
+        value::of_lua(self.vm.lua(), &body).map_err(|error| sentence(&error))
+    }
+
     /// What customers ask in the end, after they have asked this list of requests. These are read with GET, unless they
     /// name a method.
     pub fn inspect(&self, asked: &Value) -> Result<Vec<Asked>, String> {
@@ -365,6 +389,22 @@ impl LuaWorkload {
         requests.unwrap_or_default().into_iter().map(read).collect()
     }
 
+    /// Calls a function with this seed for `math.random`, and returns its first result.
+    fn call_seeded(
+        &self,
+        handler: &Handler,
+        seed: u64,
+        arguments: impl FnOnce(&Lua) -> mlua::Result<MultiValue>,
+    ) -> Result<LuaValue, String> {
+        let run = Run::new(Doing::Judging, seed, WallTime(0));
+        let called = self.vm.invoke(run, &mut |_| Ok(None), &handler.function, arguments);
+        let mut returned = called.result.map_err(|error| match error {
+            CallError::Failed(sentence) => sentence,
+            CallError::Interrupt(interrupt) => format!("{}: it was stopped: {interrupt:?}", handler.line),
+        })?;
+        Ok(returned.pop_front().unwrap_or(LuaValue::Nil))
+    }
+
     /// The requests that a function returns, each with its name for people; none if it returns no list, or an empty one.
     fn requests(
         &self,
@@ -372,13 +412,7 @@ impl LuaWorkload {
         seed: u64,
         arguments: impl FnOnce(&Lua) -> mlua::Result<MultiValue>,
     ) -> Result<Option<Vec<(String, Value)>>, String> {
-        let run = Run::new(Doing::Judging, seed, WallTime(0));
-        let called = self.vm.invoke(run, &mut |_| Ok(None), &handler.function, arguments);
-        let mut returned = called.result.map_err(|error| match error {
-            CallError::Failed(sentence) => sentence,
-            CallError::Interrupt(interrupt) => format!("{}: it was stopped: {interrupt:?}", handler.line),
-        })?;
-        let list = returned.pop_front().unwrap_or(LuaValue::Nil);
+        let list = self.call_seeded(handler, seed, arguments)?;
         let list = value::of_lua(self.vm.lua(), &list)
             .map_err(|error| format!("{}: the workload does not return a list: {}", handler.line, sentence(&error)))?;
         let Value::Array(items) = list else { return Ok(None) };
@@ -439,15 +473,20 @@ impl LuaWorkload {
 fn read(handler: &Handler, shown: &str, mut request: Value) -> Result<Asked, String> {
     let wrong = |why: String| format!("{}: {shown}: {why}", handler.line);
     let details = take_details(&mut request).map_err(wrong)?;
+    request.get_mut("after").into_iter().for_each(empty_table_as_list);
     let mut asked: Asked = serde_json::from_value(request).map_err(|error| {
-        let more = if error.to_string().starts_with("unknown field") { ", `headers`, `text`, `form`" } else { "" };
+        let more = if error.to_string().starts_with("unknown field") {
+            ", `headers`, `text`, `form`, `after_event`"
+        } else {
+            ""
+        };
         wrong(format!("{error}{more}"))
     })?;
     details.write(&mut asked.path);
     Ok(asked)
 }
 
-/// Takes `headers` and a method that the bus lacks out of a request, and makes its `text` or `form` the body.
+/// Takes `headers`, `after_event` and a method that the bus lacks out of a request, and makes its `text` or `form` the body.
 fn take_details(request: &mut Value) -> Result<RequestDetails, String> {
     let mut details = RequestDetails::default();
     let Value::Object(fields) = request else { return Ok(details) };
@@ -455,6 +494,7 @@ fn take_details(request: &mut Value) -> Result<RequestDetails, String> {
         let nearest = method_name(nearest_method(method));
         details.method = Some(std::mem::replace(method, nearest.to_owned())).filter(|name| name != nearest);
     }
+    details.after_event = fields.remove("after_event").as_ref().map(awaited::read).transpose()?;
     // An empty table may be taken for a list.
     let table = |name: &str, value: Value| match value {
         Value::Object(table) => Ok(table),
@@ -475,7 +515,11 @@ fn take_details(request: &mut Value) -> Result<RequestDetails, String> {
     let body = match (fields.remove("text"), fields.remove("form"), fields.contains_key("body")) {
         (None, None, _) => None,
         (Some(body), None, false) => Some((Encoding::Text, text("text", body)?.into())),
-        (None, Some(form), false) => Some((Encoding::Form, table("form", form)?.into())),
+        (None, Some(form), false) => {
+            let mut form = table("form", form)?;
+            form.values_mut().for_each(empty_table_as_list);
+            Some((Encoding::Form, form.into()))
+        }
         _ => return Err("a request has one body; use one of body, text and form".to_owned()),
     };
     if let Some((encoding, body)) = body {
@@ -483,6 +527,13 @@ fn take_details(request: &mut Value) -> Result<RequestDetails, String> {
         fields.insert("body".to_owned(), body);
     }
     details.check().map(|()| details)
+}
+
+/// Lua does not tell an empty list from an empty object.
+fn empty_table_as_list(value: &mut Value) {
+    if value.as_object().is_some_and(serde_json::Map::is_empty) {
+        *value = Value::Array(Vec::new());
+    }
 }
 
 impl Clone for LuaWorkload {

@@ -14,6 +14,7 @@
 //! | [`engines`] | which engine a campaign uses for a seed |
 //! | [`cast`] | the names of hosts |
 //! | [`draw`] | random numbers |
+//! | [`actions`] | workloads as lists of actions |
 //! | [`fault`] | the faults |
 //! | [`plan`] | a plan and its settings, as data |
 //! | [`neighbours`](mod@neighbours) | the same plan with other timings |
@@ -43,6 +44,7 @@
 //! With the feature `lua`, the module `lua` makes operations of what workloads in Lua ask for.
 
 mod acceptance;
+pub mod actions;
 pub mod blame;
 pub mod bugbase;
 pub mod campaign;

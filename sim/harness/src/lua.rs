@@ -1,5 +1,6 @@
 //! Workloads in Lua: their requests as operations of a plan, and the answers as they see them.
 
+mod actions;
 mod invariant;
 mod mocks;
 
@@ -13,6 +14,8 @@ use dacapo_properties::Operation;
 use dacapo_service::lua::Asked;
 use serde_json::{Value, json};
 
+#[doc(hidden)]
+pub use self::actions::draw;
 #[doc(hidden)]
 pub use self::invariant::Invariant;
 pub use crate::intern;

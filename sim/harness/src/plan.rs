@@ -18,6 +18,7 @@ mod requests;
 pub(crate) mod rest;
 pub(crate) mod time_jump;
 mod trial;
+mod waits;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -404,7 +405,7 @@ impl Plan {
     #[doc(hidden)]
     pub fn draw_workload(scenario: &dyn Scenario, seed: u64, profile: &Profile) -> Result<Self, String> {
         let (mut stream, begun_within_us) = (Stream::new(seed, "workload"), profile.duration_us / 4 * 3);
-        Ok(Self {
+        let plan = Self {
             version: VERSION,
             seed,
             scenario: scenario.name().to_owned(),
@@ -414,7 +415,8 @@ impl Plan {
             operations: scenario.try_workload(&mut stream, profile.customers, profile.operations, begun_within_us)?,
             faults: Vec::new(),
             bug: None,
-        })
+        };
+        Ok(plan.fitted_to_waits(scenario))
     }
 
     /// Adds the faults that a scenario plans for every seed.

@@ -11,6 +11,7 @@ mod races;
 mod routes;
 mod seen_in_log;
 mod traffic;
+mod waits;
 mod warned;
 mod warning;
 
@@ -353,7 +354,8 @@ impl Tested {
     /// What was never called, in sentences.
     pub fn never_called(&self) -> Vec<String> {
         let never = self.called.iter().filter(|(_, called)| !**called);
-        never.map(|(name, _)| format!("{name} was never called")).chain(self.routes.gaps()).collect()
+        let never = never.map(|(name, _)| format!("{name} was never called"));
+        never.chain(self.traffic.waits.always_in_vain()).chain(self.routes.gaps()).collect()
     }
 }
 
@@ -411,6 +413,12 @@ impl Tester {
             ..Watched::default()
         };
         Self(Arc::new(Mutex::new(watched)))
+    }
+
+    /// Says which plan runs next. Records do not tell what its requests wait for.
+    #[doc(hidden)]
+    pub fn prepare_for(&self, plan: &crate::Plan) {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).counter.awaited = waits::awaited_types(plan);
     }
 
     /// The options of a run that it looks at.

@@ -101,7 +101,7 @@ mod elsewhere;
 use elsewhere::{engine, entry, file, hold, prepared, refusals};
 
 pub use dacapo_harness::{
-    self,
+    self, actions,
     fault::Family,
     simulation::{
         Acceptance, Always, Answer, Attempt, CheckError, Checked, Eventually, Exchange, Failure, Faults, Planned,

@@ -142,6 +142,11 @@ impl Simulation {
         self
     }
 
+    /// A workload that is drawn from a list of [actions](crate::actions), in the place of [`workload`](Self::workload).
+    pub fn actions(self, actions: crate::actions::Actions) -> Self {
+        self.workload(move |draw, shape| actions.draw(draw, shape))
+    }
+
     /// A passing test in the place of a workload and of clients: `"pytest e2e"`, or a [`Test`]. It needs no property, since each
     /// race and each crash of its requests must end as some calm run does. Seeds are the numbers of these trials, the likeliest
     /// first; `seeds(1_000)` runs all, if there are fewer.

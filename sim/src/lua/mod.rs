@@ -17,7 +17,7 @@ use std::{
 use dacapo_core::{Event, Key, ServiceName};
 use dacapo_harness::{
     lua::{self, Invariant, fails, intern},
-    simulation::planned,
+    simulation::{Shape, planned},
 };
 use dacapo_properties::{
     Operation, Property, Scenario, ServiceSpec, handlers,
@@ -245,8 +245,7 @@ impl LuaScenario {
         operations: usize,
         lasting: Duration,
     ) -> Result<Vec<Operation>, String> {
-        let asked = self.workload.draw(seed, customers, operations, lasting.as_secs_f64())?;
-        lua::operations(asked, 1, &self.names(), customers)
+        lua::draw(&self.workload, seed, Shape { customers, operations, lasting }, &self.names())
     }
 
     fn names(&self) -> Vec<&ServiceName> {
@@ -321,7 +320,7 @@ impl Scenario for LuaScenario {
         duration_us: u64,
     ) -> Result<Vec<Operation>, String> {
         let drawn = self.operations(draw.below(1 << 53), customers, operations, Duration::from_micros(duration_us));
-        drawn.map_err(|why| fails("bus:workload", &why))
+        drawn.map_err(|why| fails(self.workload.source_of_requests(), &why))
     }
 
     fn inspections(&self, operations: &[Operation], first_id: u64) -> Vec<Operation> {

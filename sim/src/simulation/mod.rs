@@ -92,6 +92,11 @@ impl Simulation {
         self
     }
 
+    /// A workload that is drawn from a list of [actions](crate::actions), in the place of [`workload`](Self::workload).
+    pub fn actions(self, actions: crate::actions::Actions) -> Self {
+        self.workload(move |draw, shape| actions.draw(draw, shape))
+    }
+
     /// Requests that are sent when the faults are over and everything is completed, to instances that have seen the
     /// whole log. [`Promise::at_the_end`] sees the answers, with `at_the_end` set. The closure gets the operations of
     /// the plan.

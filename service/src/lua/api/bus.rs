@@ -249,6 +249,8 @@ pub(super) fn bus(lua: &Lua, host: &Host) -> mlua::Result<Table> {
         shared.lock().stop.get_or_insert(Stop::Later(format!("{LATER}{reason} ({})", line(lua))));
         fail(lua, reason)
     })?;
+    method(lua, &bus, "bus:actions(list)", registering(super::actions::actions))?;
+    super::actions::install_choices(lua, &bus, host)?;
     super::outside::install(lua, &bus, host)?;
     super::schedule::install(lua, &bus, host)?;
     super::personal::install(lua, &bus, host)?;

@@ -3,6 +3,7 @@
 //!
 //! The error for a wrong call contains the file and line, the name of the function, and its arguments.
 
+mod actions;
 mod bus;
 mod declare;
 mod order;

@@ -115,6 +115,7 @@ impl SeedRuns<'_> {
         plan: &Plan,
         options: &RunOptions,
     ) -> Result<(FinishedRun, Option<PassedRun>), PlanError> {
+        self.tester.prepare_for(plan);
         let options = self.tester.watching(options.clone());
         let run = |options: &RunOptions| examination.run_drawn(self.runner, plan, options, self.explains);
         if !plan.has_workflows(self.runner.scenario()) {

@@ -90,7 +90,7 @@ impl Answers {
         details
     }
 
-    fn fill_text(&self, text: &str, after: &[u64]) -> String {
+    pub(super) fn fill_text(&self, text: &str, after: &[u64]) -> String {
         replaced(text, false, |name, _| self.named(name, after).map(plain))
     }
 
@@ -116,7 +116,7 @@ impl Answers {
 }
 
 /// A text without its quotation marks; any other value as JSON.
-fn plain(value: &Value) -> String {
+pub(crate) fn plain(value: &Value) -> String {
     value.as_str().map_or_else(|| value.to_string(), str::to_owned)
 }
 

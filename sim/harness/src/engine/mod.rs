@@ -26,7 +26,7 @@ pub mod clock;
 pub mod deadlines;
 pub mod disk_faults;
 pub mod faults;
-mod fill;
+pub(crate) mod fill;
 pub mod identity;
 pub mod panics;
 pub mod pending_operations;
@@ -36,6 +36,8 @@ pub mod times;
 pub mod trouble;
 pub(crate) mod update_parks_no_key;
 pub mod waiting_timers;
+#[doc(hidden)]
+pub mod waits;
 mod wall_clocks;
 pub mod wanted_state;
 

@@ -1,12 +1,18 @@
 //! The operations that customers still have to do. They are stored outside the hosts, as on a customer's disk, so that
 //! a customer continues after a crash.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::{
+    collections::{BTreeMap, BTreeSet, VecDeque},
+    sync::Arc,
+};
 
-use dacapo_core::details::RequestDetails;
+use dacapo_core::{details::RequestDetails, store::Commit};
 use dacapo_properties::Operation;
 
-use super::fill::Answers;
+use super::{
+    fill::Answers,
+    waits::{News, Release, Waits},
+};
 
 /// What a customer learns who was told something that the log does not hold any more.
 #[doc(hidden)]
@@ -30,6 +36,17 @@ struct Entry {
     in_flight: bool,
 }
 
+/// What keeps an operation from beginning, apart from its own time.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Readiness {
+    FromUs(u64),
+    /// It waits for another operation, or for the log.
+    Blocked,
+    Hopeless {
+        because: u64,
+    },
+}
+
 /// What a customer does next.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Next {
@@ -41,7 +58,7 @@ pub enum Next {
     Skip {
         /// The one that is passed over.
         operation: u64,
-        /// The one that did not succeed.
+        /// The one that did not succeed; the operation itself if it has waited for an event in vain.
         because: u64,
     },
     /// Try this.
@@ -55,6 +72,7 @@ pub struct PendingOperations {
     /// What has not ended, by customer, in the order in which it is done: time and id.
     queues: BTreeMap<u32, VecDeque<(u64, u64)>>,
     answers: Answers,
+    waits: Waits,
 }
 
 impl PendingOperations {
@@ -70,6 +88,7 @@ impl PendingOperations {
     /// One more.
     pub fn add(&mut self, operation: Operation) {
         self.answers.look_at(&operation);
+        self.waits.add(&operation);
         enqueue(self.queues.entry(operation.customer).or_default(), &operation);
         let id = operation.id;
         let entry = Entry { operation, status: Status::Waiting, attempts: 0, in_flight: false };
@@ -87,22 +106,98 @@ impl PendingOperations {
             if entry.operation.at_us > now_us {
                 return Next::Wait;
             }
-            let fate = |id: &u64| self.entries.get(id).map_or(Status::Skipped, |entry| entry.status);
-            let after = &entry.operation.after;
-            let hopeless = after.iter().find(|id| matches!(fate(id), Status::Skipped | Status::Refused));
-            if let Some(because) = hopeless {
-                return Next::Skip { operation: entry.operation.id, because: *because };
-            }
-            if after.iter().all(|id| fate(id) == Status::Succeeded) {
-                return Next::Do(self.answers.fill(&entry.operation));
+            match self.readiness(&entry.operation) {
+                Readiness::Hopeless { because } => return Next::Skip { operation: entry.operation.id, because },
+                Readiness::FromUs(from_us) if from_us <= now_us => {
+                    return Next::Do(self.answers.fill(&entry.operation));
+                }
+                Readiness::FromUs(_) | Readiness::Blocked => {}
             }
         }
         Next::Wait
     }
 
+    fn readiness(&self, operation: &Operation) -> Readiness {
+        let fate = |id: &u64| self.entries.get(id).map_or(Status::Skipped, |entry| entry.status);
+        if let Some(id) = operation.after.iter().find(|id| matches!(fate(id), Status::Skipped | Status::Refused)) {
+            return Readiness::Hopeless { because: *id };
+        }
+        if operation.after.iter().any(|id| fate(id) != Status::Succeeded) {
+            return Readiness::Blocked;
+        }
+        match self.waits.release(operation, &self.answers) {
+            Release::AtUs(from_us) => Readiness::FromUs(from_us),
+            Release::NotYet => Readiness::Blocked,
+            Release::Never => Readiness::Hopeless { because: operation.id },
+        }
+    }
+
     /// When the next operation of this customer may begin that is too early now.
     pub fn next_due_us(&self, customer: u32, now_us: u64) -> Option<u64> {
-        self.queues.get(&customer)?.iter().map(|(at_us, _)| *at_us).find(|at_us| *at_us > now_us)
+        let mut due_us = Vec::new();
+        for (at_us, id) in self.queues.get(&customer)? {
+            if *at_us > now_us {
+                due_us.push(*at_us);
+                break;
+            }
+            if self.waits.delay_us(*id) > 0
+                && let Readiness::FromUs(from_us) = self.readiness(&self.entries[id].operation)
+                && from_us > now_us
+            {
+                due_us.push(from_us);
+            }
+        }
+        due_us.into_iter().min()
+    }
+
+    /// Whether any operation, ended or not, is one that waits for the log.
+    #[doc(hidden)]
+    pub fn has_waits(&self) -> bool {
+        !self.waits.is_empty()
+    }
+
+    /// Takes a durable commit, and returns what was news in it. Customers must then look again.
+    #[doc(hidden)]
+    pub fn observe(&mut self, commit: &Commit, now_us: u64) -> Vec<News> {
+        let mut all = Vec::new();
+        for event in &commit.events {
+            if self.waits.is_news(event) {
+                let news = News::Event(Arc::clone(event), now_us);
+                self.waits.take(news.clone());
+                all.push(news);
+            }
+        }
+        all
+    }
+
+    /// Takes news of the log.
+    #[doc(hidden)]
+    pub fn learn(&mut self, news: News) {
+        self.waits.take(news);
+    }
+
+    /// Whether customers have nothing to do, unless the log changes.
+    #[doc(hidden)]
+    pub fn is_at_rest(&self) -> bool {
+        if self.waits.is_empty() {
+            return self.open() == 0;
+        }
+        let mut open = self.queues.values().flatten().map(|(_, id)| &self.entries[id]);
+        open.all(|entry| entry.status == Status::Waiting && self.readiness(&entry.operation) == Readiness::Blocked)
+    }
+
+    /// The run could end. If customers only wait, they give up, and this returns what they were told.
+    #[doc(hidden)]
+    pub fn give_up_waiting(&mut self) -> Option<News> {
+        let news = self.is_at_rest().then(|| self.waits.giving_up())?;
+        self.waits.take(news.clone());
+        Some(news)
+    }
+
+    /// The delays of all operations that have not ended.
+    #[doc(hidden)]
+    pub fn delays_us(&self) -> u64 {
+        self.queues.values().flatten().map(|(_, id)| self.waits.delay_us(*id)).sum()
     }
 
     fn entry(&mut self, operation: u64) -> &mut Entry {
@@ -205,7 +300,10 @@ impl PendingOperations {
     /// The first few that have not ended.
     pub fn describe_open(&self, count: usize) -> String {
         let open = self.entries.values().filter(|entry| !is_ended(entry.status));
+        // An operation that waits for the log is not what keeps a run from ending.
+        let only_waits = |entry: &Entry| self.has_waits() && entry.status == Status::Waiting;
         let sentences: Vec<String> = open
+            .filter(|entry| !only_waits(entry))
             .take(count)
             .map(|entry| format!("operation {} has no answer after {} attempts", entry.operation.id, entry.attempts))
             .collect();

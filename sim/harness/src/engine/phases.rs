@@ -126,15 +126,30 @@ pub fn after_work(
     (Phase::Healed { until_us }, until_us, records)
 }
 
+/// The run has settled. If requests still wait for the log, they give up, and this returns when the rest must be done.
+#[doc(hidden)]
+pub fn end_waits(
+    settings: &Settings,
+    progress: &LogProgress,
+    pending: &mut PendingOperations,
+    now_us: u64,
+) -> Option<u64> {
+    if !pending.has_waits() || pending.open() == 0 {
+        return None;
+    }
+    pending.give_up_waiting();
+    Some(now_us + bound_us(settings, progress, pending))
+}
+
 fn bound_us(settings: &Settings, progress: &LogProgress, pending: &PendingOperations) -> u64 {
     // An open operation or a due timer may cause a few events, each handled by a few services.
     let causes = pending.open() + progress.timers.owed().count() as u64;
-    liveness::bound_us(settings, progress.backlog() + causes * 8)
+    liveness::bound_us(settings, progress.backlog() + causes * 8) + pending.delays_us()
 }
 
-/// Whether every operation and every event has ended.
+/// Whether every operation and every event has ended, but for operations that wait for the log.
 pub fn is_done(pending: &PendingOperations, progress: &LogProgress, services: &[ServiceName]) -> bool {
-    pending.open() == 0 && progress.is_done(services)
+    pending.is_at_rest() && progress.is_done(services)
 }
 
 /// What customers ask when all is done.
@@ -142,7 +157,7 @@ pub fn inspections(scenario: &dyn Scenario, plan: &Plan) -> Vec<Operation> {
     let mut inspections = scenario.inspections(&plan.operations, first_inspection(plan));
     if inspections.is_empty() {
         let reads = plan.details().final_reads.into_iter().zip(first_inspection(plan)..u64::MAX);
-        inspections.extend(reads.map(|(read, id)| Operation { id, after: Vec::new(), ..read }));
+        inspections.extend(reads.map(|(read, id)| Operation { id, after: Vec::new(), ..read.without_waits() }));
     }
     for inspection in &mut inspections {
         inspection.customer %= plan.settings.customers;

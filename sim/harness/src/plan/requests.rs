@@ -5,7 +5,7 @@ use std::cell::LazyCell;
 use dacapo_core::details::{Details as _, Encoding, RequestDetails};
 use dacapo_properties::{Operation, Scenario};
 
-use super::{Plan, PlanDetails, PlanError};
+use super::{Plan, PlanDetails, PlanError, rest::has_bus, waits};
 use crate::engine::phases::first_inspection;
 
 impl Plan {
@@ -18,10 +18,12 @@ impl Plan {
             ))
         })?;
         let services = LazyCell::new(|| scenario.services());
+        let has_bus = LazyCell::new(|| has_bus(scenario));
         let check = |operations: &[Operation], is_at_the_end: bool| {
             operations.iter().filter(|it| it.target().len() < it.path.len()).try_for_each(|it| {
                 let is_on_bus = services.iter().any(|service| service.name == it.service);
-                check_request(it, is_on_bus, is_at_the_end).map_err(|why| {
+                let checked = check_request(it, is_on_bus, is_at_the_end);
+                checked.and_then(|()| waits::check(it, *has_bus, is_at_the_end)).map_err(|why| {
                     let name =
                         if is_at_the_end { "a request at the end".to_owned() } else { format!("operation {}", it.id) };
                     PlanError::Malformed(format!("{name} ({}): {why}", it.target()))

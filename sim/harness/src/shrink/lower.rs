@@ -224,7 +224,7 @@ pub(super) fn with_operation_lowered(plan: &Plan, which: usize) -> impl Iterator
         plan.operations[which].at_us = at_us;
         plan
     });
-    less.chain(earlier)
+    plan.with_less_waiting(which).into_iter().chain(less).chain(earlier)
 }
 
 /// Plans in which everything happens sooner: nothing before the first operation, then a half and nine tenths of all

@@ -493,6 +493,7 @@ impl Runs<'_> {
         };
         let run = |runner: &dyn Runner| {
             if !matches!(origin, Origin::Seed) {
+                self.tester.prepare_for(plan);
                 let run = examination.run(runner, plan, &self.tester.watching(options))?;
                 return Ok(FinishedRun { result: run.result.watched_by(&self.tester), ..run });
             }

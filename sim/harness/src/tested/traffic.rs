@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use dacapo_core::{
-    NodeName, ServiceName, Timestamp,
+    EventType, NodeName, ServiceName, Timestamp,
     readable::readable,
     trace::{
         Evaluation, InProgram, Record, What,
@@ -13,6 +13,7 @@ use dacapo_core::{
 use dacapo_picture::words::{clipped, count, grouped};
 use serde::{Deserialize, Serialize};
 
+use super::waits::Waits;
 use crate::{
     engine::asking,
     report::{Layout, Printer, within},
@@ -62,6 +63,8 @@ pub(super) struct Traffic {
     /// The assertions of programs that some run must meet, by name: whether one has.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     assertions: BTreeMap<String, bool>,
+    #[serde(skip_serializing_if = "Waits::is_empty")]
+    pub(super) waits: Waits,
 }
 
 impl Traffic {
@@ -79,6 +82,7 @@ impl Traffic {
         add(&mut self.exits, &other.exits);
         self.not_ready.extend(other.not_ready.clone());
         other.appeared.iter().for_each(|(folder, host)| self.has_appeared(folder, host));
+        self.waits.add(&other.waits);
         self.has_clients |= other.has_clients;
         for (name, is_met) in &other.assertions {
             *self.assertions.entry(name.clone()).or_default() |= is_met;
@@ -168,6 +172,7 @@ impl Traffic {
             format!("{route:<width$}  {}", statuses.join(" · "))
         };
         print(out, "responses", rows.iter().map(row));
+        self.waits.print(out);
         if self.requests > 0 {
             let requests = count(self.requests, "request", "requests");
             out.print(Layout::Status("overlap"), &format!("{} of {requests} met another", grouped(self.overlapped)));
@@ -238,6 +243,8 @@ pub(super) struct Counter {
     routes: BTreeMap<u64, String>,
     /// The operations of clients that are under way, by client and process. They are numbered from the top down.
     of_clients: BTreeMap<(NodeName, String), u64>,
+    /// The type of the event that each operation waits for.
+    pub(super) awaited: BTreeMap<u64, EventType>,
     under_way: BTreeSet<u64>,
     overlapped: BTreeSet<u64>,
     traffic: Traffic,
@@ -263,6 +270,7 @@ impl Counter {
     }
 
     pub(super) fn observe(&mut self, record: &Record) {
+        self.traffic.waits.observe(&self.awaited, &record.what);
         let once =
             |counts: &mut Counts, what: &str| *counts.entry(format!("{}: {what}", record.node)).or_default() += 1;
         match &record.what {

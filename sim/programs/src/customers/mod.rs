@@ -22,6 +22,7 @@ mod spelling;
 use std::{
     cell::RefCell,
     collections::{BTreeMap, BTreeSet},
+    path::PathBuf,
     rc::Rc,
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
@@ -36,6 +37,7 @@ use dacapo_harness::{
         asking,
         chance::Chance,
         pending_operations::{Next, PendingOperations},
+        waits::News,
     },
 };
 use dacapo_properties::Operation;
@@ -60,6 +62,9 @@ use crate::{
 /// The time between two probes of a program that is not ready, and how long one may take.
 const PROBE_EVERY: Duration = Duration::from_millis(100);
 const PROBE_WITHIN: Duration = Duration::from_secs(5);
+
+/// So often customers look for news of the log, if any request waits for it.
+const NEWS_EVERY: Duration = Duration::from_millis(20);
 
 /// After so many attempts, a customer's pauses grow to about ten seconds. A long outage would cost thousands of requests.
 const QUICK_ATTEMPTS: u32 = 10;
@@ -112,12 +117,23 @@ impl Work {
     pub(crate) fn run(self) -> i32 {
         let pending = RefCell::new(PendingOperations::new(&self.operations));
         for (operation, response) in &self.earlier {
-            pending.borrow_mut().add(operation.clone());
+            pending.borrow_mut().add(operation.clone().without_waits());
             settle(&mut pending.borrow_mut(), operation.id, response);
         }
         let all = Rc::new(Customers { pending, changed: Notify::new(), speak_http: RefCell::default(), work: self });
-        run_all(|| (0..all.work.settings.customers).map(|n| spawn_local(Rc::clone(&all).run(n))).collect())
+        run_all(|| {
+            if all.pending.borrow().has_waits() {
+                // It ends with the last customer.
+                spawn_local(Rc::clone(&all).read_news());
+            }
+            (0..all.work.settings.customers).map(|n| spawn_local(Rc::clone(&all).run(n))).collect()
+        })
     }
+}
+
+/// Where the supervisor puts news for the requests that wait for the log.
+pub(crate) fn news_file(number: usize) -> PathBuf {
+    format!("/dacapo-news-{number}.json").into()
 }
 
 fn updated_hosts(plan: &Plan) -> BTreeSet<NodeName> {
@@ -201,7 +217,7 @@ struct Setbacks {
 struct Customers {
     work: Work,
     pending: RefCell<PendingOperations>,
-    /// An operation has ended.
+    /// An operation has ended, or there is news of the log.
     changed: Notify,
     /// The hosts that are known to speak HTTP, by their places.
     speak_http: RefCell<BTreeSet<usize>>,
@@ -211,6 +227,20 @@ impl Customers {
     /// The time of the plan.
     fn now_us(&self) -> u64 {
         now().duration_since(self.work.origin).unwrap_or_default().as_micros() as u64
+    }
+
+    async fn read_news(self: Rc<Self>) {
+        let mut number = 0;
+        loop {
+            while let Ok(file) = std::fs::read(news_file(number)) {
+                for news in serde_json::from_slice::<Vec<News>>(&file).expect("both are of one build") {
+                    self.pending.borrow_mut().learn(news);
+                }
+                number += 1;
+                self.changed.notify_waiters();
+            }
+            sleep(NEWS_EVERY).await;
+        }
     }
 
     async fn run(self: Rc<Self>, customer: u32) {

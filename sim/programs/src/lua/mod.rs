@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use dacapo_core::ServiceName;
 use dacapo_harness::{
-    lua::{Invariant, fails, inspections, intern, operations},
-    simulation::planned,
+    lua::{Invariant, draw, fails, inspections, intern},
+    simulation::{Shape, planned},
 };
 use dacapo_properties::{Operation, Property, Scenario, ServiceSpec, scenario::Draw};
 use dacapo_service::invariants::Declarations;
@@ -69,8 +69,8 @@ impl LuaScenario {
     }
 
     fn operations(&self, seed: u64, customers: u32, count: usize, lasting: Duration) -> Result<Vec<Operation>, String> {
-        let asked = self.workload.draw(seed, customers, count, lasting.as_secs_f64())?;
-        Ok(self.renamed.for_plan(operations(asked, 1, &self.names(), customers)?))
+        let shape = Shape { customers, operations: count, lasting };
+        Ok(self.renamed.for_plan(draw(&self.workload, seed, shape, &self.names())?))
     }
 
     fn asked_at_the_end(&self, operations: &[Operation]) -> Result<Vec<Operation>, String> {
@@ -107,7 +107,7 @@ impl Scenario for LuaScenario {
         duration_us: u64,
     ) -> Result<Vec<Operation>, String> {
         let drawn = self.operations(draw.below(1 << 53), customers, operations, Duration::from_micros(duration_us));
-        drawn.map_err(|why| fails("bus:workload", &why))
+        drawn.map_err(|why| fails(self.workload.source_of_requests(), &why))
     }
 
     fn inspections(&self, operations: &[Operation], first_id: u64) -> Vec<Operation> {

@@ -184,6 +184,7 @@ impl Run<'_> {
                 bus.known.observe(&Record { step: self.step + 1, at, node: node.clone(), what: what.clone() });
                 commit.events.iter().try_for_each(|event| self.note_call(event))?;
                 self.judge_update(commit);
+                self.tell_waiting_customers(commit)?;
             }
             What::FrameSent { connection, frame } => {
                 self.mocks.note_frame(frame);

@@ -149,6 +149,7 @@ impl Run<'_> {
 
     fn take_record(&mut self, Record { node, what, .. }: Record) -> io::Result<()> {
         self.follow(&what);
+        self.follow_waits(&what);
         self.updates.routes.observe(&what);
         self.faults.observe_request(&node, &what);
         self.memory.observe(&what, self.now_ns);

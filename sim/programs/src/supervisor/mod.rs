@@ -18,6 +18,7 @@
 //! | `mocks`, `http_end` | the faults of calls to external services; the supervisor's own HTTP |
 //! | `updates`, `former_routes`, `restores` | a new release replaces a former one; a backup replaces the bus's store |
 //! | `phases` | from the start of the programs to the last look of the customers |
+//! | `waits` | requests that wait for the log |
 //! | `trial`, `builds` | the runs of a recorded test; whether its services have today's code |
 //! | `deployment` | those with a restart, an outage or a second replica |
 //! | `tables` | the rows of their databases |
@@ -88,6 +89,7 @@ mod suspects;
 mod tables;
 mod trial;
 mod updates;
+mod waits;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -219,6 +221,7 @@ struct Run<'a> {
     restores: restores::Restores,
     attempts: Attempts,
     memory: Memory,
+    waiting: Option<waits::Waiting>,
     has_had_fault: bool,
     suspects: Suspects,
     tables: tables::TableReader,
@@ -285,6 +288,7 @@ impl<'a> Run<'a> {
             bus: Bus::of(request),
             attempts: Attempts::default(),
             memory: Memory::of(request),
+            waiting: waits::Waiting::of(request),
             has_had_fault: false,
             suspects: Suspects::default(),
             tables: tables::TableReader::default(),

@@ -92,6 +92,15 @@ impl Run<'_> {
         let bound_ns =
             liveness::bound_us(&self.request.plan.settings, self.request.plan.operations.len() as u64) * US_NS;
         self.allowed_ns(bound_ns).max(if self.clients.is_empty() { 0 } else { self.recovery_ns() })
+            + self.delays_us() * US_NS
+    }
+
+    /// Customers have requests to send after the faults.
+    pub(super) fn resume_requests(&mut self) {
+        // A request may be planned for a time after the faults.
+        let last_us = self.request.plan.operations.iter().map(|operation| operation.at_us).max();
+        let rest_us = last_us.unwrap_or_default().saturating_sub(self.plan_us());
+        self.enter(Phase::Healed, self.bound_ns() + rest_us * US_NS);
     }
 
     /// Takes a record of a customer.
@@ -131,7 +140,8 @@ impl Run<'_> {
 
     /// Goes on in another way, or ends the run, if the time for that has come.
     pub(super) fn change_phase(&mut self) -> io::Result<()> {
-        let are_done = self.hosts[self.customers()].process.is_none();
+        let are_done = self.hosts[self.customers()].process.is_none()
+            || (self.phase != Phase::Faults && self.customers_only_wait());
         let is_late = self.now_ns >= self.until_ns;
         // Whether such a program can start is decided first.
         let is_failing = self.starts.iter().any(Start::is_failing);
@@ -178,10 +188,7 @@ impl Run<'_> {
                     self.record(&simulator(), What::FaultNeverFired { fault })?;
                 }
                 self.record(&simulator(), What::Healed { bound_us: self.bound_ns() / US_NS })?;
-                // A request may be planned for a time after the faults.
-                let last_us = self.request.plan.operations.iter().map(|operation| operation.at_us).max();
-                let rest_us = last_us.unwrap_or_default().saturating_sub(self.plan_us());
-                self.enter(Phase::Healed, self.bound_ns() + rest_us * US_NS);
+                self.resume_requests();
             }
             Phase::Settling if awaits_services => self.until_ns = self.now_ns + LOOK_AT_BUS_NS,
             _ if awaits_services => self.until_ns = self.until_ns.max(self.now_ns + SECOND_NS),
@@ -199,6 +206,7 @@ impl Run<'_> {
             Phase::Healed if are_done && self.stuck_client().is_none() && self.never_started().is_none() => {
                 self.until_ns = self.now_ns + SECOND_NS;
             }
+            Phase::Settling if self.has_requests_left() => self.end_waits()?,
             Phase::Settling if self.request.inspections.is_empty() => self.end(Ending::Done),
             Phase::Settling => {
                 self.start_customers(&self.request.inspections)?;

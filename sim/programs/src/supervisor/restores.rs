@@ -148,6 +148,7 @@ impl Run<'_> {
             self.follow(&unknown);
             self.record(&cast::customer(customer), unknown)?;
         }
+        self.restore_waits(position)?;
         let mut operations = self.request.plan.operations.clone();
         operations.retain(|operation| self.memory.is_open(operation.id));
         self.start_customers(&operations)

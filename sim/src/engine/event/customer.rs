@@ -93,7 +93,7 @@ impl CustomerProcess {
                 }
                 Next::Skip { operation, because } => {
                     run_state.pending.skip(operation);
-                    (run_state.progressed, run_state.operation_ended) = (true, true);
+                    (run_state.progressed, run_state.customers_have_news) = (true, true);
                     run_state.record(self.host, What::OperationSkipped { operation, because });
                 }
                 Next::Do(operation) => self.begin(run_state, operation),
@@ -182,7 +182,7 @@ impl CustomerProcess {
         let Response { status, body, .. } = response;
         run_state.pending.heard(operation, &body);
         run_state.pending.answered(operation, status);
-        (run_state.progressed, run_state.operation_ended) = (true, true);
+        (run_state.progressed, run_state.customers_have_news) = (true, true);
         run_state.record(self.host, What::OperationAnswered { operation, attempt: number, status, body });
     }
 

@@ -147,7 +147,7 @@ impl Hosts {
         }
     }
 
-    /// Lets customers look again: an operation has ended that they may have waited for.
+    /// Lets customers look again: what they have waited for may have come.
     pub(super) fn tell_customers(&mut self, run_state: &mut RunState) {
         for id in 0..self.hosts.len() {
             if matches!(self.hosts[id].role, Role::Customer { .. }) {

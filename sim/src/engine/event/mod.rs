@@ -168,7 +168,7 @@ impl RunLoop {
                 self.change_faults();
             }
             while std::mem::take(&mut self.run_state.progressed) {
-                if std::mem::take(&mut self.run_state.operation_ended) {
+                if std::mem::take(&mut self.run_state.customers_have_news) {
                     self.hosts.tell_customers(&mut self.run_state);
                 }
                 self.look_whether_done();
@@ -288,7 +288,7 @@ impl RunLoop {
                 self.hosts.tend_all(&mut self.run_state);
                 self.look_whether_done();
             }
-            Phase::Settling { until_us } if until_us <= now_us => self.inspect(scenario),
+            Phase::Settling { until_us } if until_us <= now_us => self.end_settling(scenario),
             Phase::Healed { until_us } | Phase::Inspecting { until_us } if until_us <= now_us => self.end_bound(),
             // The end of an earlier phase that was over before.
             Phase::Healed { .. } | Phase::Settling { .. } | Phase::Inspecting { .. } => {}
@@ -305,6 +305,16 @@ impl RunLoop {
             self.run_state.record_own(what);
         }
         bound_us
+    }
+
+    fn end_settling(&mut self, scenario: &dyn Scenario) {
+        let RunState { plan, now_us, progress, pending, queue, .. } = &mut self.run_state;
+        let Some(until_us) = phases::end_waits(&plan.settings, progress, pending, *now_us) else {
+            return self.inspect(scenario);
+        };
+        queue.put(until_us, Event::Phase);
+        self.phase = Phase::Healed { until_us };
+        (self.run_state.progressed, self.run_state.customers_have_news) = (true, true);
     }
 
     fn inspect(&mut self, scenario: &dyn Scenario) {

@@ -12,6 +12,7 @@ use dacapo_core::{
     store::{Commit, LookUp, Query, Read, Reader, Recovered, StoreError},
     trace::What,
 };
+use dacapo_harness::engine::waits::News;
 
 use super::{
     hosts::BUS,
@@ -101,10 +102,16 @@ impl RunState {
         }
     }
 
+    /// A commit is durable.
+    fn observe(&mut self, commit: &Commit) {
+        self.progress.observe(commit);
+        self.faults.observe(commit);
+        self.customers_have_news |= !self.pending.observe(commit, self.now_us).is_empty();
+    }
+
     /// The next bus begins with this in its store.
     pub(super) fn found(&mut self, commit: Arc<Commit>) {
-        self.progress.observe(&commit);
-        self.faults.observe(&commit);
+        self.observe(&commit);
         self.record(BUS, What::Found { commit });
     }
 
@@ -152,6 +159,8 @@ impl RunState {
         let record = kept.record();
         let Kept { store, progress, ended, .. } = kept;
         let brought_back = self.store.put_in_place(store);
+        self.pending.learn(News::LogEnds(progress.position()));
+        self.customers_have_news |= self.pending.has_waits();
         self.progress = progress;
         self.progressed = true;
         self.record_own(record);
@@ -172,8 +181,7 @@ impl RunState {
             self.mark(host, mark);
         }
         for commit in passed.proved {
-            self.progress.observe(&commit);
-            self.faults.observe(&commit);
+            self.observe(&commit);
             self.progressed = true;
             self.record(host, What::CommitDurable { commit });
         }
@@ -213,8 +221,7 @@ impl RunState {
         let fails = self.faults.fails_commit(&commit);
         let (committed, passed) = self.call_store(|store| store.commit(&commit, fails));
         if committed.durable {
-            self.progress.observe(&commit);
-            self.faults.observe(&commit);
+            self.observe(&commit);
             self.progressed = true;
             self.record(bus.host, What::CommitDurable { commit });
         } else if let Err(error) = &committed.told {

@@ -125,8 +125,8 @@ pub(super) struct RunState {
     pub(super) faults_stirred: bool,
     /// A commit or an answer came: the run may be done.
     pub(super) progressed: bool,
-    /// An operation has ended: others may begin.
-    pub(super) operation_ended: bool,
+    /// An operation has ended, or an event has come that one may wait for.
+    pub(super) customers_have_news: bool,
     /// Every frame goes through its encoding.
     pub(super) encodes: bool,
     pub(super) inspecting: bool,
@@ -180,7 +180,7 @@ impl RunState {
             names,
             faults_stirred: false,
             progressed: false,
-            operation_ended: false,
+            customers_have_news: false,
             encodes: super::wire::encodes(&plan),
             inspecting: false,
             healed: Arc::new(AtomicBool::new(false)),

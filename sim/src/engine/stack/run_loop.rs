@@ -190,12 +190,7 @@ impl<'a, M: Machines> RunLoop<'a, M> {
         let (next, until_us) = match self.phase {
             Phase::Faults => (self.phase, run_state.plan.settings.duration_us),
             Phase::Healed { .. } if run_state.take_work_changed() && self.is_done() => self.after_work(),
-            Phase::Settling { until_us } if now_us >= until_us => {
-                let until_us = self.inspect();
-                self.hosts.wake_customers();
-                self.due_us = now_us;
-                (Phase::Inspecting { until_us }, now_us)
-            }
+            Phase::Settling { until_us } if now_us >= until_us => (self.end_settling(), now_us),
             // A service with timers sends by itself: a run ends between two of its events, and not in the midst of one.
             Phase::Inspecting { .. } if run_state.take_work_changed() && self.is_done() => {
                 run_state.with_recorder(Recorder::finish);
@@ -215,6 +210,22 @@ impl<'a, M: Machines> RunLoop<'a, M> {
         };
         self.phase = next;
         Some(until_us.min(self.due_us).min(database_us))
+    }
+
+    /// Returns the next phase.
+    fn end_settling(&mut self) -> Phase {
+        let (run_state, now_us) = (&self.ended.run_state, self.ended.now_us);
+        let until_us =
+            phases::end_waits(&run_state.plan.settings, &run_state.progress(), &mut run_state.pending(), now_us);
+        if let Some(until_us) = until_us {
+            run_state.wake_customers();
+            run_state.note_work();
+            return Phase::Healed { until_us };
+        }
+        let until_us = self.inspect();
+        self.hosts.wake_customers();
+        self.due_us = now_us;
+        Phase::Inspecting { until_us }
     }
 
     /// The customers look at everything. When they must be done.

@@ -16,7 +16,7 @@ use dacapo_core::{
     store::Commit,
     trace::What,
 };
-use dacapo_harness::engine::releases::Releases;
+use dacapo_harness::engine::{releases::Releases, waits::News};
 use dacapo_properties::Violation;
 use futures_util::FutureExt as _;
 use tokio::{sync::Notify, time::Instant};
@@ -255,11 +255,24 @@ impl RunState {
     /// Changes the pending operations. Whoever waits for an operation looks again.
     pub(crate) fn write<R>(&self, change: impl FnOnce(&mut PendingOperations) -> R) -> R {
         let written = change(&mut lock(&self.pending));
+        self.wake_customers();
+        self.note_work();
+        written
+    }
+
+    pub(super) fn wake_customers(&self) {
         for customer in &self.customers {
             customer.notify_one();
         }
-        self.note_work();
-        written
+    }
+
+    /// The log was replaced by one that has come so far.
+    pub(crate) fn go_back_to(&self, progress: LogProgress) {
+        self.pending().learn(News::LogEnds(progress.position()));
+        *self.progress() = progress;
+        if self.pending().has_waits() {
+            self.wake_customers();
+        }
     }
 
     /// Returns when the pending operations have changed since the customer last waited.
@@ -271,6 +284,10 @@ impl RunState {
     pub(crate) fn observe(&self, commit: &Commit) {
         self.progress().observe(commit);
         self.faults().observe(commit);
+        let news = self.pending().observe(commit, self.now().0);
+        if !news.is_empty() {
+            self.wake_customers();
+        }
         self.attend_to_deadlines();
         self.note_work();
     }
@@ -412,7 +429,7 @@ impl RunState {
         let record = kept.record();
         let Kept { store, progress, ended, .. } = kept;
         let brought_back = self.store().put_in_place(store);
-        *self.progress() = progress;
+        self.go_back_to(progress);
         self.record(&simulator(), record);
         for commit in brought_back.map_err(|accusation| self.accuse(accusation)).unwrap_or_default() {
             self.observe(&commit);

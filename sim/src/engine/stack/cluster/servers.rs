@@ -227,7 +227,7 @@ impl Cluster {
             for commit in servers.primary.server.visible().iter().filter_map(|entry| entry.commit.as_ref()) {
                 progress.observe(commit);
             }
-            *run_state.progress() = progress;
+            run_state.go_back_to(progress);
             run_state.record(&database(), What::LogReplaced { as_of, position });
         }
         self.drain(run_state);

@@ -1,0 +1,82 @@
+//! `bus:actions`, and `bus:any` and `bus:int` for their bodies. The simulator draws the requests.
+
+use std::collections::BTreeMap;
+
+use mlua::{Function, Lua, Table, Value as LuaValue};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::{Arguments, Host, fail, line, method};
+use crate::lua::{
+    awaited,
+    registered::{DeclaredActions, Handler, Registered},
+    value,
+    vm::sentence,
+};
+
+const READER: &str = include_str!("actions.lua");
+
+/// What the reader returns.
+#[derive(Deserialize)]
+struct Read {
+    service: Option<String>,
+    #[serde(default)]
+    ids: BTreeMap<String, Value>,
+    list: Vec<Value>,
+}
+
+pub(super) fn actions(lua: &Lua, arguments: &mut Arguments<'_>, registered: &mut Registered) -> mlua::Result<()> {
+    if let Some(former) = &registered.actions {
+        return fail(lua, format!("the actions are set at {} already; put all into one list", former.line()));
+    }
+    let list = match arguments.value() {
+        LuaValue::Table(list) => list,
+        other => return arguments.wrong("a table", &other),
+    };
+    registered.actions = Some(read(lua, list).or_else(|why| fail(lua, why))?);
+    Ok(())
+}
+
+fn read(lua: &Lua, list: Table) -> Result<DeclaredActions, String> {
+    let reader = lua.load(READER).set_name("=prelude");
+    let (plain, function): (LuaValue, Function) =
+        reader.call((list, value::DEPTH_MAX)).map_err(|error| sentence(&error))?;
+    let plain = value::of_lua(lua, &plain).map_err(|error| format!("bus:actions: {}", sentence(&error)))?;
+    let Read { service, ids, mut list } =
+        serde_json::from_value(plain).map_err(|_| "`ids` needs names; write ids = { user = 2 }")?;
+    for (place, action) in (1..).zip(&mut list) {
+        if let Some(event) = action.get_mut("after_event") {
+            *event = json!(awaited::read(event).map_err(|why| format!("action {place}: {why}"))?);
+        }
+    }
+    Ok(DeclaredActions { service, ids, list, bodies: Handler { function, line: line(lua) } })
+}
+
+/// Each choice is a function, which draws anew whenever it is called.
+pub(super) fn install_choices(lua: &Lua, bus: &Table, host: &Host) -> mlua::Result<()> {
+    let shared = host.shared.clone();
+    method(lua, bus, "bus:any(value, ...)", move |lua, arguments| {
+        let (values, shared) = (std::mem::take(&mut arguments.values), shared.clone());
+        if values.is_empty() {
+            return fail(lua, "bus:any has nothing to choose from; give it at least one value");
+        }
+        lua.create_function(move |_, ()| Ok(values[(shared.lock().draw() % values.len() as u64) as usize].clone()))
+    })?;
+    let shared = host.shared.clone();
+    method(lua, bus, "bus:int(low, high)", move |lua, arguments| {
+        let (low, high) = match (arguments.value(), arguments.value()) {
+            (LuaValue::Integer(low), LuaValue::Integer(high)) if low <= high => (low, high),
+            _ => return fail(lua, "bus:int(low, high) needs two integers, the lower one first"),
+        };
+        let shared = shared.clone();
+        lua.create_function(move |_, ()| {
+            let mut run = shared.lock();
+            // Bugs are often at the bounds.
+            Ok(match run.draw() % 10 {
+                0 => low,
+                1 => high,
+                _ => low.wrapping_add_unsigned(run.draw() % high.abs_diff(low).saturating_add(1)),
+            })
+        })
+    })
+}

@@ -1,0 +1,209 @@
+//! A list of actions that was checked, and what each of them needs.
+
+use std::{cmp::Reverse, collections::BTreeSet, ops::RangeInclusive};
+
+use dacapo_core::ServiceName;
+use dacapo_properties::scenario::Draw;
+use serde_json::Value;
+
+use super::{
+    Action, Actions, Bodies, Body, Pool,
+    placeholders::{self, NUMBER, is_name},
+};
+
+/// Among more ids, no two requests would meet.
+const POOL_SIZES: RangeInclusive<usize> = 1..=1_000;
+
+/// Weights are drawn in hundredths.
+const WEIGHTS: RangeInclusive<f64> = 0.01..=1_000.0;
+
+pub(super) struct Catalogue<'a> {
+    pub(super) actions: &'a Actions,
+    bodies: Bodies<'a>,
+    /// The names of ids in a sample of each action.
+    samples: Vec<Vec<String>>,
+}
+
+/// The body of a request before it has ids, and the names of all ids that the request needs.
+pub(super) struct Draft {
+    pub(super) body: Value,
+    pub(super) names: Vec<String>,
+}
+
+impl<'a> Catalogue<'a> {
+    pub(super) fn checked(actions: &'a Actions, bodies: Bodies<'a>, draw: &mut dyn Draw) -> Result<Self, String> {
+        if actions.list.is_empty() {
+            return Err("the list has no action; add one, such as \"POST /orders\"".to_owned());
+        }
+        for (name, pool) in &actions.pools {
+            check_pool(name, pool)?;
+        }
+        let mut catalogue = Self { actions, bodies, samples: Vec::new() };
+        for (place, action) in actions.list.iter().enumerate() {
+            let names = catalogue.draft(place, draw)?.names;
+            catalogue.check_action(place, &names).map_err(|why| format!("{action}: {why}"))?;
+            catalogue.samples.push(names);
+        }
+        catalogue.check_circles()?;
+        Ok(catalogue)
+    }
+
+    pub(super) fn draft(&self, place: usize, draw: &mut dyn Draw) -> Result<Draft, String> {
+        let action = &self.actions.list[place];
+        let body = (self.bodies)(place, draw).map_err(|why| format!("the body of {action}: {why}"))?;
+        let mut names = placeholders::in_body(&body);
+        // A strategy may draw any text.
+        if matches!(action.body, Body::Drawn(_)) {
+            names.retain(|name| self.is_pool(self.pool_of(name)));
+        }
+        names.extend(placeholders::in_text(&action.path));
+        if let Some(event) = &action.after_event {
+            names.extend(event.key.iter().chain(event.data.values()).flat_map(|text| placeholders::in_text(text)));
+        }
+        names.retain(|name| name != NUMBER);
+        if let Some(name) = names.iter().find(|name| !self.is_pool(self.pool_of(name))) {
+            return Err(format!(
+                "{action}: {{{name}}} is not in `ids`, and no action makes it; add it there, or write {{{{{name}}}}} for \
+                 the text itself"
+            ));
+        }
+        // What is made last comes first, since it brings the ids that it was made with. {order} precedes {order2}.
+        names.sort_by_cached_key(|name| (Reverse(self.makers(self.pool_of(name)).first().copied()), name.clone()));
+        names.dedup();
+        Ok(Draft { body, names })
+    }
+
+    /// `order` for `order` and for `order2`.
+    pub(super) fn pool_of<'n>(&self, name: &'n str) -> &'n str {
+        if self.is_pool(name) {
+            return name;
+        }
+        name.strip_suffix(|letter: char| letter.is_ascii_digit()).unwrap_or(name)
+    }
+
+    /// The places of the actions that make ids of a pool.
+    pub(super) fn makers(&self, pool: &str) -> Vec<usize> {
+        let list = &self.actions.list;
+        (0..list.len()).filter(|place| list[*place].makes.as_deref() == Some(pool)).collect()
+    }
+
+    /// The place of the action that one comes after.
+    pub(super) fn predecessor(&self, action: &Action) -> Option<usize> {
+        let name = action.after.as_ref()?;
+        self.actions.list.iter().position(|other| other.name.as_ref() == Some(name))
+    }
+
+    /// How many different ids of a pool one request may need.
+    pub(super) fn ids_needed(&self, pool: &str) -> usize {
+        self.samples.iter().map(|names| self.count_of(pool, names)).fold(1, usize::max)
+    }
+
+    fn count_of(&self, pool: &str, names: &[String]) -> usize {
+        names.iter().filter(|name| self.pool_of(name) == pool).count()
+    }
+
+    fn is_pool(&self, name: &str) -> bool {
+        self.actions.pools.contains_key(name) || !self.makers(name).is_empty()
+    }
+
+    fn check_action(&self, place: usize, names: &[String]) -> Result<(), String> {
+        let action = &self.actions.list[place];
+        let service =
+            self.actions.service_of(action).ok_or("it has no service; add `service` to it, or to the list")?;
+        ServiceName::new(service).map_err(|error| error.to_string())?;
+        if !action.path.starts_with('/') {
+            return Err("its path does not begin with a slash".to_owned());
+        }
+        if action.weight.is_some_and(|weight| !WEIGHTS.contains(&weight)) {
+            return Err(format!("its weight must be from {} to {}", WEIGHTS.start(), WEIGHTS.end()));
+        }
+        if let (Some(name), None) = (&action.after, self.predecessor(action)) {
+            return Err(format!(
+                "it comes after {name:?}, but no action has that `name`; to wait for an event, use `after_event`"
+            ));
+        }
+        if action.name.is_some() && self.actions.list[..place].iter().any(|other| other.name == action.name) {
+            return Err("an earlier action has the same name; choose another".to_owned());
+        }
+        for (name, pool) in &self.actions.pools {
+            let needed = self.count_of(name, names);
+            if needed > pool.size() {
+                return Err(format!("it needs {needed} different ids of {name}; give it so many in `ids`"));
+            }
+        }
+        check_making(action, names)
+    }
+
+    fn check_circles(&self) -> Result<(), String> {
+        let list = &self.actions.list;
+        let mut blocked: BTreeSet<usize> = (0..list.len()).collect();
+        while let Some(free) = blocked.iter().copied().find(|place| self.can_precede(*place, &blocked)) {
+            blocked.remove(&free);
+        }
+        let Some(place) = blocked.first() else { return Ok(()) };
+        Err(format!(
+            "{} can never be sent, since actions need each other in a circle; check `makes` and `after`",
+            list[*place]
+        ))
+    }
+
+    /// Whether an action can be sent without any of these.
+    fn can_precede(&self, place: usize, blocked: &BTreeSet<usize>) -> bool {
+        let action = &self.actions.list[place];
+        if self.predecessor(action).is_some_and(|earlier| blocked.contains(&earlier)) {
+            return false;
+        }
+        self.samples[place].iter().filter(|name| action.makes.as_ref() != Some(name)).all(|name| {
+            let makers = self.makers(self.pool_of(name));
+            makers.is_empty() || makers.iter().any(|maker| !blocked.contains(maker))
+        })
+    }
+}
+
+impl Pool {
+    pub(super) fn size(&self) -> usize {
+        match self {
+            Self::Own(size) => *size,
+            Self::Shared(ids) => ids.len(),
+        }
+    }
+}
+
+fn check_making(action: &Action, names: &[String]) -> Result<(), String> {
+    let Some(made) = &action.makes else {
+        return match action.id_field {
+            Some(_) => {
+                Err("`id` says where the response has a new id; add `makes` with the name of that id".to_owned())
+            }
+            None => Ok(()),
+        };
+    };
+    check_name(made)?;
+    match (names.contains(made), action.id_field.is_some()) {
+        (true, true) => Err(format!("it sends {{{made}}}, so the service does not choose it; take `id` out")),
+        (false, false) => Err(format!(
+            "it makes {{{made}}}, but does not send it; if the service chooses it, name the field of the response with `id`"
+        )),
+        _ => Ok(()),
+    }
+}
+
+fn check_pool(name: &str, pool: &Pool) -> Result<(), String> {
+    check_name(name)?;
+    if !POOL_SIZES.contains(&pool.size()) {
+        return Err(format!("{name} has {} ids; give it from 1 to {}, and mostly 2", pool.size(), POOL_SIZES.end()));
+    }
+    match pool {
+        Pool::Shared(ids) if !ids.iter().all(|id| id.is_string() || id.is_number()) => {
+            Err(format!("an id of {name} is neither a text nor a number; put other choices into the body"))
+        }
+        _ => Ok(()),
+    }
+}
+
+fn check_name(name: &str) -> Result<(), String> {
+    if is_name(name) && name != NUMBER {
+        return Ok(());
+    }
+    Err(format!("{name:?} cannot be the name of an id; use letters, digits and _, but not {NUMBER:?} alone"))
+}

@@ -1,0 +1,221 @@
+//! Workloads as lists of actions over small pools of ids. Each seed draws sequences, races and repeats from them.
+//!
+//! `{order}` in a path, a body or an awaited event stands for an id. `{order2}` is another id of the same pool, and `{n}`
+//! a number that no other request has. The manual's page "Write a workload as actions" has all rules.
+
+mod catalogue;
+mod placeholders;
+mod sequence;
+#[cfg(test)]
+mod tests;
+
+use std::{collections::BTreeMap, fmt, sync::Arc};
+
+pub use dacapo_core::details::AwaitedEvent;
+use dacapo_properties::{Operation, scenario::Draw};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use self::catalogue::Catalogue;
+use crate::simulation::Shape;
+
+/// Draws the body of the action at a place of the list; null for none.
+type Bodies<'a> = &'a dyn Fn(usize, &mut dyn Draw) -> Result<Value, String>;
+
+type DrawnBody = Arc<dyn Fn(&mut dyn Draw) -> Value + Send + Sync>;
+
+/// All that customers can do, in the order of a normal visit.
+#[derive(Debug, Clone)]
+#[must_use]
+pub struct Actions {
+    pub(crate) service: Option<String>,
+    pub(crate) pools: BTreeMap<String, Pool>,
+    pub(crate) list: Vec<Action>,
+}
+
+/// The ids of one name.
+#[derive(Debug, Clone, Deserialize)]
+#[serde(untagged)]
+pub(crate) enum Pool {
+    /// Each sequence has up to so many of its own.
+    Own(usize),
+    /// All sequences share these.
+    Shared(Vec<Value>),
+}
+
+/// One kind of request.
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default)]
+#[must_use]
+pub struct Action {
+    method: String,
+    path: String,
+    service: Option<String>,
+    #[serde(skip)]
+    body: Body,
+    makes: Option<String>,
+    #[serde(rename = "id")]
+    id_field: Option<String>,
+    name: Option<String>,
+    after: Option<String>,
+    after_event: Option<AwaitedEvent>,
+    same_customer: bool,
+    weight: Option<f64>,
+}
+
+#[derive(Clone, Default)]
+enum Body {
+    #[default]
+    None,
+    Fixed(Value),
+    Drawn(DrawnBody),
+}
+
+impl Actions {
+    /// These actions. They ask this service, unless they name another.
+    pub fn of(service: &str, actions: impl IntoIterator<Item = Action>) -> Self {
+        Self { service: Some(service.to_owned()), pools: BTreeMap::new(), list: actions.into_iter().collect() }
+    }
+
+    /// Each sequence has up to so many ids of this name, such as `user1` and `user2`. With 1 to 3, requests often meet.
+    pub fn ids(mut self, name: &str, count: usize) -> Self {
+        self.pools.insert(name.to_owned(), Pool::Own(count));
+        self
+    }
+
+    /// The ids of this name are these texts or numbers. All sequences share them.
+    pub fn ids_among(mut self, name: &str, ids: impl IntoIterator<Item = impl Into<Value>>) -> Self {
+        self.pools.insert(name.to_owned(), Pool::Shared(ids.into_iter().map(Into::into).collect()));
+        self
+    }
+
+    /// Draws the requests of one run, numbered from 1.
+    ///
+    /// # Panics
+    /// If the list has a mistake, such as an id that nothing defines.
+    pub fn draw(&self, draw: &mut dyn Draw, shape: Shape) -> Vec<Operation> {
+        let bodies = |place: usize, draw: &mut dyn Draw| match &self.list[place].body {
+            Body::None => Ok(Value::Null),
+            Body::Fixed(body) => Ok(body.clone()),
+            Body::Drawn(body) => Ok(body(draw)),
+        };
+        self.draw_with(draw, shape, 1, &bodies).unwrap_or_else(|mistake| panic!("{mistake}"))
+    }
+
+    /// Draws requests whose bodies come from elsewhere. The error names the wrong action.
+    pub(crate) fn draw_with(
+        &self,
+        draw: &mut dyn Draw,
+        shape: Shape,
+        first_id: u64,
+        bodies: Bodies<'_>,
+    ) -> Result<Vec<Operation>, String> {
+        let catalogue = Catalogue::checked(self, bodies, draw)?;
+        sequence::draw_all(&catalogue, draw, shape, first_id)
+    }
+
+    pub(crate) fn service_of<'a>(&'a self, action: &'a Action) -> Option<&'a str> {
+        action.service.as_deref().or(self.service.as_deref())
+    }
+}
+
+impl Action {
+    /// A GET of this path. It is drawn a tenth as often as other actions.
+    pub fn get(path: &str) -> Self {
+        Self::request("GET", path)
+    }
+
+    /// A POST to this path, such as `/orders/{order}/pay`.
+    pub fn post(path: &str) -> Self {
+        Self::request("POST", path)
+    }
+
+    /// A PUT to this path.
+    pub fn put(path: &str) -> Self {
+        Self::request("PUT", path)
+    }
+
+    /// A DELETE of this path.
+    pub fn delete(path: &str) -> Self {
+        Self::request("DELETE", path)
+    }
+
+    /// A request with any method, as [`Operation::request`].
+    pub fn request(method: &str, path: &str) -> Self {
+        Self { method: method.to_owned(), path: path.to_owned(), ..Self::default() }
+    }
+
+    /// It asks this service.
+    pub fn service(self, service: &str) -> Self {
+        Self { service: Some(service.to_owned()), ..self }
+    }
+
+    /// It has this body, as JSON. Texts in it may name ids.
+    ///
+    /// # Panics
+    /// If the body cannot be written as JSON.
+    pub fn body<T: Serialize + ?Sized>(self, body: &T) -> Self {
+        Self { body: Body::Fixed(json(body)), ..self }
+    }
+
+    /// Each request draws its body with this closure. Texts in it may name ids; other braces stay as they are.
+    pub fn body_with<T: Serialize>(self, body: impl Fn(&mut dyn Draw) -> T + Send + Sync + 'static) -> Self {
+        Self { body: Body::Drawn(Arc::new(move |draw| json(&body(draw)))), ..self }
+    }
+
+    /// It makes a new id of this name, or now and then tries an old one. Actions that use the id are sent only after it has
+    /// succeeded, and get its other ids too.
+    pub fn makes(self, name: &str) -> Self {
+        Self { makes: Some(name.to_owned()), ..self }
+    }
+
+    /// The service chooses the id that it [makes](Self::makes), and has it in this field of its response.
+    pub fn id(self, field: &str) -> Self {
+        Self { id_field: Some(field.to_owned()), ..self }
+    }
+
+    /// Other actions can come [after](Self::after) it by this name.
+    pub fn name(self, name: &str) -> Self {
+        Self { name: Some(name.to_owned()), ..self }
+    }
+
+    /// It is sent only after the action of this name has succeeded, and gets its ids.
+    pub fn after(self, name: &str) -> Self {
+        Self { after: Some(name.to_owned()), ..self }
+    }
+
+    /// It is sent only after this event, whose key and fields may name ids. See [`Operation::after_event`].
+    pub fn after_event(self, event: AwaitedEvent) -> Self {
+        Self { after_event: Some(event), ..self }
+    }
+
+    /// It is sent by the customer of the latest request that it comes after, as for an order that only its owner may cancel.
+    pub fn same_customer(self) -> Self {
+        Self { same_customer: true, ..self }
+    }
+
+    /// It is drawn so many times as often as other actions.
+    pub fn weight(self, weight: f64) -> Self {
+        Self { weight: Some(weight), ..self }
+    }
+}
+
+fn json<T: Serialize + ?Sized>(body: &T) -> Value {
+    serde_json::to_value(body).expect("the body of an action can be written as JSON")
+}
+
+impl fmt::Display for Action {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "the action \"{} {}\"", self.method, self.path)
+    }
+}
+
+impl fmt::Debug for Body {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::None => f.write_str("none"),
+            Self::Fixed(body) => write!(f, "{body}"),
+            Self::Drawn(_) => f.write_str("drawn"),
+        }
+    }
+}

@@ -1,0 +1,422 @@
+//! Draws requests from a list of actions.
+//!
+//! * A run has several sequences side by side. Each has ids of its own, but for those that the list spells out.
+//! * Each sequence has a temper. It leaves some actions out and favours others, and is more or less orderly and hurried.
+//! * Its next request is an exact repeat, the same action again, the next one of the list, or any.
+//! * What a request needs is added before it. It is sent only if that has succeeded.
+//! * A race is a request of another customer at about the same time.
+//! * Some sequences let timers of their ids fire before they go on.
+//! * Requests that wait for the log keep their distances, so that an outage does not turn them all into one race.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+use dacapo_core::details::{AwaitedEvent, AwaitedTimers, is_safe};
+use dacapo_properties::{Operation, scenario::Draw};
+use serde_json::Value;
+
+use super::{
+    Action, Pool,
+    catalogue::{Catalogue, Draft},
+    placeholders::{NUMBER, Values},
+};
+use crate::{engine::fill::plain, simulation::Shape};
+
+const LENGTHS: [usize; 7] = [3, 6, 6, 12, 12, 20, 40];
+
+/// The longest pause before a request, and the longest gap in a race, is one of these.
+const PAUSES_US: [u64; 5] = [100_000, 400_000, 1_500_000, 1_500_000, 4_000_000];
+const RACE_GAPS_US: [u64; 4] = [0, 0, 5_000, 30_000];
+
+/// Chances, in percent.
+const EXACT_REPEAT: u64 = 7;
+const SAME_ACTION: u64 = 15;
+const RACE_IF_HURRIED: u64 = 60;
+const WHOLE_POOL: u64 = 60;
+const NEW_ID: u64 = 85;
+
+/// An action may find no ids, so a sequence has so many tries for each request.
+const TRIES: usize = 6;
+
+/// A sequence lets at most so many timers fire.
+const TIMERS_MAX: usize = 3;
+
+/// Pauses after a timer are so many times shorter, since a run has limited time to go from timer to timer.
+const HASTE_AFTER_TIMERS: u64 = 4;
+
+/// The ids of a request by their names, as places in [`Sequence::ids`].
+type Bindings = BTreeMap<String, usize>;
+
+pub(super) fn draw_all(
+    catalogue: &Catalogue<'_>,
+    draw: &mut dyn Draw,
+    shape: Shape,
+    first_id: u64,
+) -> Result<Vec<Operation>, String> {
+    let (mut operations, mut counters) = (Vec::new(), BTreeMap::new());
+    for _ in 0..shape.operations * TRIES {
+        if operations.len() >= shape.operations {
+            break;
+        }
+        let length = (*draw.pick(&LENGTHS)).min(shape.operations - operations.len());
+        let mut sequence = Sequence {
+            catalogue,
+            shape,
+            first_id: first_id + operations.len() as u64,
+            temper: Temper::draw(&catalogue.actions.list, draw),
+            moment: Moment { customer: shape.customer(draw), ..Moment::default() },
+            draw,
+            counters: &mut counters,
+            limits: BTreeMap::new(),
+            ids: Vec::new(),
+            focus: Bindings::new(),
+            preparing: BTreeSet::new(),
+            steps: Vec::new(),
+        };
+        sequence.fill_pools();
+        sequence.grow_to(length)?;
+        operations.extend(sequence.into_operations());
+    }
+    Ok(operations)
+}
+
+/// How one sequence draws. All figures are in percent.
+struct Temper {
+    weights: Vec<u64>,
+    /// It takes the next action of the list.
+    orderly: u64,
+    /// It keeps the ids of its last requests.
+    sticky: u64,
+    /// It makes no pause.
+    hurried: u64,
+    /// It lets a timer fire first.
+    patient: u64,
+}
+
+impl Temper {
+    fn draw(list: &[Action], draw: &mut dyn Draw) -> Self {
+        let mut weights = Vec::new();
+        for (place, action) in list.iter().enumerate() {
+            let usual = action.weight.unwrap_or(if is_safe(&action.method) { 0.1 } else { 1.0 });
+            let least = u64::from(place == 0 || action.makes.is_some());
+            weights.push((usual * 100.0).round() as u64 * draw.pick(&[least, 1, 1, 1, 3]));
+        }
+        Self {
+            weights,
+            orderly: *draw.pick(&[0, 50, 90]),
+            sticky: *draw.pick(&[30, 70, 90]),
+            hurried: *draw.pick(&[10, 40, 80]),
+            patient: *draw.pick(&[0, 0, 0, 20]),
+        }
+    }
+
+    fn any_action(&self, draw: &mut dyn Draw) -> usize {
+        let mut left = draw.below(self.weights.iter().sum());
+        let mut place = 0;
+        while left >= self.weights[place] {
+            left -= self.weights[place];
+            place += 1;
+        }
+        place
+    }
+}
+
+struct Id {
+    pool: String,
+    value: Value,
+    /// The step that must succeed before it is used.
+    made_by: Option<usize>,
+    /// The other ids of the request that has made it.
+    made_with: Bindings,
+}
+
+/// Who sends a request, and when within its sequence.
+#[derive(Clone, Copy, Default)]
+struct Moment {
+    customer: u32,
+    at_us: u64,
+    /// How many timers may fire before it, and the time at which the sequence has paused for the last one.
+    timers: usize,
+    last_timer_us: u64,
+}
+
+/// A request of a sequence.
+#[derive(Clone)]
+struct Step {
+    action: usize,
+    operation: Operation,
+    event: Option<AwaitedEvent>,
+    bindings: Bindings,
+    /// The steps that must succeed first.
+    after: BTreeSet<usize>,
+    moment: Moment,
+}
+
+struct Sequence<'a> {
+    catalogue: &'a Catalogue<'a>,
+    draw: &'a mut dyn Draw,
+    shape: Shape,
+    first_id: u64,
+    /// How many ids of each pool the whole run has.
+    counters: &'a mut BTreeMap<String, u64>,
+    temper: Temper,
+    /// How many ids of a pool this sequence may have.
+    limits: BTreeMap<&'a str, usize>,
+    ids: Vec<Id>,
+    /// The ids that were used last.
+    focus: Bindings,
+    /// The actions whose needs are being added. None of them can be among those needs.
+    preparing: BTreeSet<usize>,
+    moment: Moment,
+    steps: Vec<Step>,
+}
+
+impl Sequence<'_> {
+    fn fill_pools(&mut self) {
+        for (name, pool) in &self.catalogue.actions.pools {
+            let spare = pool.size() - self.catalogue.ids_needed(name);
+            let unused = if self.draw.chance(WHOLE_POOL) { 0 } else { self.draw.below(spare as u64 + 1) as usize };
+            self.limits.insert(name, pool.size() - unused);
+            if self.catalogue.makers(name).is_empty() {
+                for _ in unused..pool.size() {
+                    let value = self.new_value(name);
+                    self.ids.push(Id { pool: name.clone(), value, made_by: None, made_with: Bindings::new() });
+                }
+            }
+        }
+    }
+
+    fn new_value(&mut self, pool: &str) -> Value {
+        if let Some(Pool::Shared(values)) = self.catalogue.actions.pools.get(pool) {
+            let mut unused = values.clone();
+            unused.retain(|value| !self.ids.iter().any(|id| id.pool == pool && id.value == *value));
+            return self.draw.pick(if unused.is_empty() { values } else { &unused }).clone();
+        }
+        let counter = self.counters.entry(pool.to_owned()).or_default();
+        *counter += 1;
+        format!("{pool}{counter}").into()
+    }
+
+    fn grow_to(&mut self, length: usize) -> Result<(), String> {
+        let mut last = None;
+        for _ in 0..length * TRIES {
+            if self.steps.len() >= length {
+                break;
+            }
+            if !self.steps.is_empty() && self.draw.chance(EXACT_REPEAT) {
+                self.repeat();
+                continue;
+            }
+            let in_turn = match last {
+                Some(place) if self.draw.chance(SAME_ACTION) => Some(place),
+                _ if !self.draw.chance(self.temper.orderly) => None,
+                Some(place) => Some((place + 1) % self.temper.weights.len()),
+                None => Some(0),
+            };
+            let place = in_turn.unwrap_or_else(|| self.temper.any_action(self.draw));
+            last = Some(place);
+            if in_turn.is_none() || self.draw.chance(self.temper.weights[place]) {
+                self.perform(place, false)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn repeat(&mut self) {
+        let earlier =
+            if self.draw.chance(50) { &self.steps[self.steps.len() - 1] } else { self.draw.pick(&self.steps) };
+        let mut step = earlier.clone();
+        if !is_safe(&self.catalogue.actions.list[step.action].method) {
+            step.moment = self.next_moment(step.action, &step.after);
+            self.steps.push(step);
+        }
+    }
+
+    /// Adds a request of an action, if it finds its ids. `is_needed` says that another request waits for it.
+    fn perform(&mut self, place: usize, is_needed: bool) -> Result<(), String> {
+        if self.preparing.insert(place) {
+            self.add_with_needs(place, is_needed)?;
+            self.preparing.remove(&place);
+        }
+        Ok(())
+    }
+
+    fn add_with_needs(&mut self, place: usize, is_needed: bool) -> Result<(), String> {
+        let action = &self.catalogue.actions.list[place];
+        let (mut bindings, mut after) = (Bindings::new(), BTreeSet::new());
+        if let Some(predecessor) = self.catalogue.predecessor(action) {
+            let Some(earlier) = self.step_of(predecessor)? else { return Ok(()) };
+            bindings.clone_from(&self.steps[earlier].bindings);
+            after.insert(earlier);
+        }
+        let mut new = None;
+        if let Some(pool) = &action.makes {
+            bindings.remove(pool);
+            let has_old = action.id_field.is_none() && !self.candidates(pool, &bindings).is_empty();
+            if !self.is_full(pool) && (is_needed || !has_old || self.draw.chance(NEW_ID)) {
+                new = Some(pool);
+            } else if !has_old || self.draw.chance(50) {
+                return Ok(());
+            }
+        }
+        let Draft { body, names } = self.catalogue.draft(place, self.draw)?;
+        for name in &names {
+            if new != Some(name) && !self.bind(name, &mut bindings)? {
+                return Ok(());
+            }
+        }
+        after.extend(bindings.values().filter_map(|id| self.ids[*id].made_by));
+        if let Some(pool) = new {
+            let id = self.make(pool, action, &bindings);
+            bindings.insert(pool.clone(), id);
+        }
+        self.add(place, &body, bindings, after);
+        Ok(())
+    }
+
+    fn is_full(&self, pool: &str) -> bool {
+        self.limits.get(pool).is_some_and(|limit| self.ids.iter().filter(|id| id.pool == pool).count() >= *limit)
+    }
+
+    /// Chooses an earlier request of an action. It adds one if there is none.
+    fn step_of(&mut self, action: usize) -> Result<Option<usize>, String> {
+        if self.steps.iter().all(|step| step.action != action) {
+            self.perform(action, true)?;
+        }
+        let mut earlier: Vec<usize> = (0..self.steps.len()).filter(|it| self.steps[*it].action == action).collect();
+        // A repeat is often refused, and nothing after it would be sent.
+        let mut seen = BTreeSet::new();
+        earlier.retain(|step| seen.insert(&self.steps[*step].bindings));
+        Ok(self.choose(&earlier, earlier.last().copied()))
+    }
+
+    /// Gives a name an id, and adds the ids that it was made with. Returns whether there is one.
+    fn bind(&mut self, name: &str, bindings: &mut Bindings) -> Result<bool, String> {
+        if bindings.contains_key(name) {
+            return Ok(true);
+        }
+        let pool = self.catalogue.pool_of(name);
+        let mut makers = self.catalogue.makers(pool);
+        makers.retain(|maker| !self.preparing.contains(maker));
+        if self.candidates(name, bindings).is_empty() && !makers.is_empty() && !self.is_full(pool) {
+            let maker = *self.draw.pick(&makers);
+            self.perform(maker, true)?;
+        }
+        let candidates = self.candidates(name, bindings);
+        let Some(id) = self.choose(&candidates, self.focus.get(name).copied()) else { return Ok(false) };
+        if name == pool {
+            bindings.extend(self.ids[id].made_with.clone());
+        }
+        bindings.insert(name.to_owned(), id);
+        Ok(true)
+    }
+
+    /// The ids that a name can have beside these: those that the request lacks, and that were not made with others.
+    fn candidates(&self, name: &str, bindings: &Bindings) -> Vec<usize> {
+        let pool = self.catalogue.pool_of(name);
+        let mut candidates = Vec::new();
+        for (place, id) in self.ids.iter().enumerate().filter(|(_, id)| id.pool == pool) {
+            let is_taken = bindings.values().any(|bound| *bound == place);
+            let agrees = id.made_with.iter().all(|(other, its)| bindings.get(other).is_none_or(|bound| bound == its));
+            if !is_taken && (agrees || name != pool) {
+                candidates.push(place);
+            }
+        }
+        candidates
+    }
+
+    fn choose(&mut self, among: &[usize], recent: Option<usize>) -> Option<usize> {
+        match recent {
+            _ if among.is_empty() => None,
+            Some(recent) if among.contains(&recent) && self.draw.chance(self.temper.sticky) => Some(recent),
+            _ => Some(*self.draw.pick(among)),
+        }
+    }
+
+    /// Adds the id that the next step makes.
+    fn make(&mut self, pool: &str, action: &Action, bindings: &Bindings) -> usize {
+        let step = self.steps.len();
+        let (value, made_by) = match (&action.id_field, self.catalogue.actions.pools.get(pool)) {
+            (Some(field), _) => (format!("${{{}.{field}}}", self.operation_id(step)).into(), Some(step)),
+            // Another sequence may have made it, so a refusal stops nothing.
+            (None, Some(Pool::Shared(_))) => (self.new_value(pool), None),
+            (None, _) => (self.new_value(pool), Some(step)),
+        };
+        self.ids.push(Id { pool: pool.to_owned(), value, made_by, made_with: bindings.clone() });
+        self.ids.len() - 1
+    }
+
+    fn operation_id(&self, step: usize) -> u64 {
+        self.first_id + step as u64
+    }
+
+    fn add(&mut self, place: usize, body: &Value, bindings: Bindings, after: BTreeSet<usize>) {
+        let action = &self.catalogue.actions.list[place];
+        let mut values =
+            Values(bindings.iter().map(|(name, id)| (name.clone(), self.ids[*id].value.clone())).collect());
+        values.0.insert(NUMBER.to_owned(), self.operation_id(self.steps.len()).into());
+        let service = self.catalogue.actions.service_of(action).expect("the catalogue has checked it");
+        let mut operation = Operation::request(&action.method, service, values.in_path(&action.path));
+        if !body.is_null() {
+            operation = operation.body(&values.in_body(body));
+        }
+        let event = action.after_event.as_ref().map(|event| event.filled(|text| values.in_text(text)));
+        self.focus.extend(bindings.clone());
+        let moment = self.next_moment(place, &after);
+        self.steps.push(Step { action: place, operation, event, bindings, after, moment });
+    }
+
+    fn next_moment(&mut self, action: usize, after: &BTreeSet<usize>) -> Moment {
+        let Self { draw, moment, temper, steps, .. } = self;
+        if !draw.chance(temper.hurried) {
+            let longest_us = *draw.pick(&PAUSES_US);
+            moment.at_us += draw.below(longest_us);
+        } else if draw.chance(RACE_IF_HURRIED) {
+            let longest_us = *draw.pick(&RACE_GAPS_US);
+            moment.at_us += draw.below(longest_us + 1);
+            moment.customer = (moment.customer + 1) % self.shape.customers;
+        }
+        if !steps.is_empty() && moment.timers < TIMERS_MAX && draw.chance(temper.patient) {
+            moment.timers += 1;
+            // The request races with the timer's handler, or comes after it.
+            moment.last_timer_us = moment.at_us;
+            moment.at_us += draw.pick(&[0, 1_000_000]);
+        }
+        match after.last() {
+            Some(latest) if self.catalogue.actions.list[action].same_customer => {
+                Moment { customer: steps[*latest].moment.customer, ..*moment }
+            }
+            _ => *moment,
+        }
+    }
+
+    /// Places the sequence in the run. One that is too long is sped up.
+    fn into_operations(self) -> Vec<Operation> {
+        let (lasting_us, length_us) = (self.shape.lasting.as_micros() as u64, self.moment.at_us);
+        let start_us = self.draw.below(lasting_us.saturating_sub(length_us) + 1);
+        let scaled = |us: u64| if length_us > lasting_us { us * lasting_us / length_us } else { us };
+        let mut operations = Vec::new();
+        for (place, step) in self.steps.iter().enumerate() {
+            let Moment { customer, at_us, timers, last_timer_us } = step.moment;
+            let at = Duration::from_micros(start_us + scaled(at_us));
+            let mut operation = step.operation.clone().numbered(self.operation_id(place)).by(customer).at(at);
+            operation.after = step.after.iter().map(|earlier| self.operation_id(*earlier)).collect();
+            if let Some(mut event) = step.event.clone() {
+                let since_us = step.after.last().map_or(at_us, |latest| self.steps[*latest].moment.at_us);
+                event.delay_us = event.delay_us.max(scaled(at_us - since_us));
+                operation = operation.after_event(event);
+            }
+            if timers > 0 && !step.bindings.is_empty() {
+                let mut awaited = AwaitedTimers::default();
+                awaited.ids = step.bindings.values().map(|id| plain(&self.ids[*id].value)).collect();
+                awaited.count = timers;
+                awaited.delay_us = scaled(at_us - last_timer_us) / HASTE_AFTER_TIMERS;
+                operation = operation.after_timers(Some(awaited));
+            }
+            operations.push(operation);
+        }
+        operations
+    }
+}

@@ -1,0 +1,119 @@
+use std::{collections::BTreeSet, time::Duration};
+
+use serde_json::json;
+
+use super::*;
+use crate::draw::Stream;
+
+const SHAPE: Shape = Shape { customers: 3, operations: 60, lasting: Duration::from_secs(9) };
+
+fn runs(actions: &Actions) -> Vec<Vec<Operation>> {
+    (1..=20).map(|seed| actions.draw(&mut Stream::new(seed, "test"), SHAPE)).collect()
+}
+
+fn shop() -> Actions {
+    let approved = AwaitedEvent::of("Approved").key("order-{order}");
+    let list = [
+        Action::post("/{user}/{order}").makes("order"),
+        Action::post("/{user}/{order}/pay").name("pay").after_event(approved),
+        Action::post("/{user}/{order}/refund").after("pay").same_customer(),
+    ];
+    Actions::of("shop", list).ids("user", 2)
+}
+
+fn latest_before<'a>(run: &'a [Operation], operation: &Operation) -> &'a Operation {
+    &run[*operation.after.last().expect("it needs another") as usize - 1]
+}
+
+#[test]
+fn a_request_comes_after_what_it_needs_and_has_its_ids() {
+    let mut refunds = 0;
+    for run in runs(&shop()) {
+        assert!((60..=62).contains(&run.len()), "{}", run.len());
+        for operation in &run {
+            assert!(operation.at_us <= 9_000_000 && operation.customer < 3);
+            if let Some(order) = operation.target().strip_suffix("/pay") {
+                assert_eq!(latest_before(&run, operation).target(), order);
+                let key = format!("order-{}", order.rsplit('/').next().unwrap());
+                assert_eq!(operation.details().after_event.unwrap().key, Some(key));
+            }
+            if let Some(order) = operation.target().strip_suffix("/refund") {
+                let payment = latest_before(&run, operation);
+                assert_eq!((payment.target(), payment.customer), (&*format!("{order}/pay"), operation.customer));
+                refunds += 1;
+            }
+        }
+    }
+    assert!(refunds > 100, "{refunds}");
+}
+
+#[test]
+fn seeds_draw_races_repeats_and_requests_after_timers() {
+    let all = runs(&shop()).concat();
+    assert_eq!(all, runs(&shop()).concat());
+    let repeats: Vec<_> = all.windows(2).filter(|pair| pair[0].target() == pair[1].target()).collect();
+    let races = repeats.iter().filter(|pair| pair[0].at_us == pair[1].at_us && pair[0].customer != pair[1].customer);
+    let late = all.iter().filter(|operation| operation.details().after_timers.is_some()).count();
+    assert!(races.count() >= 10);
+    assert!((all.len() / 20..all.len() / 3).contains(&late), "{late} of {}", all.len());
+}
+
+#[test]
+fn a_second_id_of_a_pool_is_another_one() {
+    let moves = Action::post("/{wallet}").body("{wallet2}");
+    for list in [vec![moves.clone()], vec![Action::put("/{wallet}").makes("wallet"), moves]] {
+        let mut all = runs(&Actions::of("bank", list).ids("wallet", 2)).concat();
+        all.retain(|operation| !operation.body.is_empty());
+        assert!(all.len() > 100);
+        assert!(all.iter().all(|operation| operation.target()[1..] != *operation.body.trim_matches('"')));
+    }
+}
+
+#[test]
+fn an_id_that_the_service_chooses_is_taken_from_its_response() {
+    let list = [Action::post("/orders").makes("order").id("order.id"), Action::delete("/orders/{order}")];
+    let mut all = runs(&Actions::of("shop", list)).concat();
+    all.retain(|operation| operation.target() != "/orders");
+    assert!(all.len() > 100);
+    for operation in all {
+        assert_eq!(operation.target(), format!("/orders/${{{}.order.id}}", operation.after[0]));
+    }
+}
+
+#[test]
+fn ids_keep_their_kind_and_other_braces_stay() {
+    let body = json!({ "seat": "{seat}", "{row}": "{{seat}} ${seat} { {seat}}", "n": "{n}" });
+    let actions = Actions::of("hall", [Action::post("/{row}").body(&body)]);
+    let first = &runs(&actions.ids_among("seat", [7]).ids_among("row", ["a b"]))[0][0];
+    assert_eq!(first.target(), "/a%20b");
+    assert_eq!(first.body, json!({ "seat": 7, "a b": "{seat} ${seat} { 7}", "n": 1 }).to_string());
+
+    let drawn = runs(&Actions::of("hall", [Action::post("/").body_with(|_| "{any}")])).concat();
+    assert_eq!(drawn.iter().map(|it| it.body.as_str()).collect::<BTreeSet<_>>(), ["\"{any}\""].into());
+}
+
+#[test]
+fn a_mistake_in_the_list_is_named() {
+    let of = |action: Action| Actions::of("shop", [action]);
+    let plain = || Action::post("/");
+    for (actions, words) in [
+        (Actions::of("shop", []), "has no action"),
+        (of(Action::post("/{oder}")), "{oder} is not in `ids`"),
+        (of(Action::post("orders")), "slash"),
+        (of(plain().after("Paid")), "no action has that `name`"),
+        (of(plain().name("a").after("a")), "in a circle"),
+        (of(Action::post("/{a}/{a2}").makes("a")), "in a circle"),
+        (of(plain().makes("order")), "does not send it"),
+        (of(Action::post("/{order}").makes("order").id("id")), "take `id` out"),
+        (of(plain().id("id")), "add `makes`"),
+        (of(plain().weight(0.0)), "weight"),
+        (of(plain()).ids("user", 0), "from 1 to 1000"),
+        (of(plain()).ids("user", 1_001), "from 1 to 1000"),
+        (of(plain()).ids("n", 2), "cannot be the name"),
+        (of(Action::post("/{a}/{a2}")).ids("a", 1), "2 different ids of a"),
+        (Actions::of("shop", [plain().name("a"), plain().name("a")]), "same name"),
+    ] {
+        let mistake = actions.draw_with(&mut Stream::new(1, "test"), SHAPE, 1, &|_, _| Ok(Value::Null)).unwrap_err();
+        assert!(mistake.contains(words), "{mistake}");
+    }
+}

@@ -1,0 +1,52 @@
+//! The requests of a workload in Lua: those of `bus:workload`, and then those of `bus:actions`.
+
+use std::collections::BTreeSet;
+
+use dacapo_core::ServiceName;
+use dacapo_properties::{Operation, scenario::Draw};
+use dacapo_service::lua::{DeclaredActions, LuaWorkload};
+use serde::Deserialize as _;
+
+use super::operations;
+use crate::{
+    actions::{Action, Actions, Pool},
+    draw::Stream,
+    simulation::Shape,
+};
+
+/// Draws the operations of one run from a number. The error says which request or action is wrong, and why.
+pub fn draw(
+    workload: &LuaWorkload,
+    seed: u64,
+    shape: Shape,
+    services: &[&ServiceName],
+) -> Result<Vec<Operation>, String> {
+    let asked = workload.draw(seed, shape.customers, shape.operations, shape.lasting.as_secs_f64())?;
+    let mut all = operations(asked, 1, services, shape.customers)?;
+    if let Some(declared) = workload.actions() {
+        let with_line = |why: String| format!("{}: {why}", declared.line());
+        let actions = read(declared, services).map_err(with_line)?;
+        let bodies = |place, draw: &mut dyn Draw| workload.body_of_action(place, draw.below(u64::MAX));
+        let drawn = actions.draw_with(&mut Stream::new(seed, "actions"), shape, all.len() as u64 + 1, &bodies);
+        all.extend(drawn.map_err(with_line)?);
+    }
+    Ok(all)
+}
+
+fn read(declared: &DeclaredActions, services: &[&ServiceName]) -> Result<Actions, String> {
+    let mut actions = Actions { service: declared.service.clone(), pools: [].into(), list: Vec::new() };
+    for (name, pool) in &declared.ids {
+        let wrong = |_| format!("the ids of {name} are {pool}; give their number, or list at least one");
+        actions.pools.insert(name.clone(), Pool::deserialize(pool).map_err(wrong)?);
+    }
+    let known: BTreeSet<&str> = services.iter().map(|service| service.as_str()).collect();
+    for action in &declared.list {
+        let action = Action::deserialize(action).map_err(|error| error.to_string())?;
+        if let Some(service) = actions.service_of(&action).filter(|service| !known.contains(service)) {
+            let known = Vec::from_iter(known).join(", ");
+            return Err(format!("{action} asks {service:?}, which does not exist; the services are: {known}"));
+        }
+        actions.list.push(action);
+    }
+    Ok(actions)
+}

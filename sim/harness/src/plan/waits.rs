@@ -1,0 +1,51 @@
+//! Plans whose requests [wait for the log](crate::engine::waits).
+
+use dacapo_properties::{Operation, Scenario};
+
+use super::{Plan, rest::has_bus};
+
+/// A delay is simulated second by second, with all heartbeats.
+const DELAY_MAX_US: u64 = 600_000_000;
+
+impl Plan {
+    /// A run with waits goes on from timer to timer, since one of them may bring the event. Without a bus there is no timer.
+    pub(super) fn fitted_to_waits(mut self, scenario: &dyn Scenario) -> Self {
+        if !self.operations.iter().any(Operation::waits_for_log) {
+            return self;
+        }
+        if has_bus(scenario) {
+            return self.until_rest();
+        }
+        self.operations = self.operations.into_iter().map(|operation| operation.after_timers(None)).collect();
+        self
+    }
+
+    /// For shrinking, the plan in which one operation does not wait for timers. It keeps its event, which the workload has demanded.
+    pub(crate) fn with_less_waiting(&self, which: usize) -> Option<Self> {
+        let operation = &self.operations[which];
+        operation.details().after_timers?;
+        let mut plan = self.clone();
+        plan.operations[which] = operation.clone().after_timers(None);
+        Some(plan)
+    }
+}
+
+/// Says why an operation cannot wait as it is written.
+pub(super) fn check(operation: &Operation, has_bus: bool, is_at_the_end: bool) -> Result<(), String> {
+    let details = operation.details();
+    let delays_us = [details.after_event.map(|it| it.delay_us), details.after_timers.map(|it| it.delay_us)];
+    let Some(delay_us) = delays_us.into_iter().flatten().max() else { return Ok(()) };
+    if !has_bus {
+        return Err("it waits for an event, but there is no bus; add --with-bus, or take `after_event` out".to_owned());
+    }
+    if is_at_the_end {
+        return Err("it is sent after all events, and cannot wait for one; take `after_event` out".to_owned());
+    }
+    if delay_us > DELAY_MAX_US {
+        return Err(format!(
+            "its delay is above {} s; wait for the event of a timer instead",
+            DELAY_MAX_US / 1_000_000
+        ));
+    }
+    Ok(())
+}

@@ -1,0 +1,72 @@
+//! How many requests have waited for an event, and how many of them in vain.
+
+use std::collections::BTreeMap;
+
+use dacapo_core::{EventType, readable::readable, trace::What};
+use dacapo_picture::words::{count, grouped};
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    plan::Plan,
+    report::{Layout, Printer},
+};
+
+/// The sums over one run or many, by the awaited type.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Waits(BTreeMap<EventType, Outcomes>);
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+struct Outcomes {
+    sent: u64,
+    not_sent: u64,
+}
+
+impl Waits {
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(super) fn add(&mut self, other: &Self) {
+        for (event_type, more) in &other.0 {
+            let sum = self.0.entry(event_type.clone()).or_default();
+            sum.sent += more.sent;
+            sum.not_sent += more.not_sent;
+        }
+    }
+
+    /// Takes a record of a run whose operations await these types.
+    pub(super) fn observe(&mut self, awaited: &BTreeMap<u64, EventType>, what: &What) {
+        let (operation, is_sent) = match what {
+            What::OperationSent { operation, attempt: 1, .. } => (operation, true),
+            What::OperationSkipped { operation, because } if operation == because => (operation, false),
+            _ => return,
+        };
+        if let Some(event_type) = awaited.get(operation) {
+            let sum = self.0.entry(event_type.clone()).or_default();
+            sum.sent += u64::from(is_sent);
+            sum.not_sent += u64::from(!is_sent);
+        }
+    }
+
+    pub(super) fn print(&self, out: &dyn Printer) {
+        for (index, (event_type, Outcomes { sent, not_sent })) in self.0.iter().enumerate() {
+            let (sent, not_sent) = (count(*sent, "request", "requests"), grouped(*not_sent));
+            let line = format!("{event_type}: {sent} sent after it, {not_sent} not sent since it never came");
+            out.print(Layout::Status(if index == 0 { "waits" } else { "" }), &readable(&line));
+        }
+    }
+
+    /// The types for which every request has waited in vain, in sentences.
+    pub(super) fn always_in_vain(&self) -> impl Iterator<Item = String> {
+        self.0.iter().filter(|(_, outcomes)| outcomes.sent == 0).map(|(event_type, _)| {
+            format!(
+                "no request that waits for {event_type} was ever sent; check type, key and data of its `after_event`"
+            )
+        })
+    }
+}
+
+/// The type that each operation of a plan awaits.
+pub(super) fn awaited_types(plan: &Plan) -> BTreeMap<u64, EventType> {
+    plan.operations.iter().filter_map(|it| Some((it.id, it.details().after_event?.event_type))).collect()
+}
