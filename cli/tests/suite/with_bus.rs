@@ -119,3 +119,17 @@ bus:faults({ { at = 0, lasting = 6,
     let Some(found) = simulated_with(&trial, &[WORKLOAD, FAULT].concat(), &flags) else { return };
     assert_prints(&found, 1, &["VIOLATED nothing_is_echoed", "moves all clocks ahead by 14 min"]);
 }
+
+#[test]
+fn requests_wait_for_events_among_programs_also_across_a_restore() {
+    const RESTORE: &str = r#"
+bus:faults({ { at = 1, lasting = 2, harm = { kind = "restore", asked_us = 0 } } })
+bus:followed_by("approved_orders_are_paid", "Approved", "Paid")"#;
+    let trial = Trial::of("bus-waits");
+    std::fs::create_dir(trial.scratch.join("services")).expect("can be made");
+    trial.write("services/orders.lua", include_str!("../../../sim/tests/suite/lua/approvals.lua"));
+    let workload = [include_str!("../../../sim/tests/suite/lua/waiting.lua"), RESTORE].concat();
+    let flags = ["--services", "services", "--profile", "calm", "--seeds", "1", "--verify"];
+    let Some(passed) = simulated_with(&trial, &workload, &flags) else { return };
+    assert_prints(&passed, 0, &["Approved: 1 request sent after it, 2 not sent"]);
+}

@@ -33,7 +33,9 @@ pub(super) fn read(written: &Value) -> Result<AwaitedEvent, String> {
             Value::String(text) => event.field(&name, text),
             Value::Number(_) | Value::Bool(_) => event.field(&name, value),
             _ => {
-                return Err(format!("data.{name} of after_event cannot be compared; use a text, a number or a boolean"));
+                return Err(format!(
+                    "data.{name} of after_event cannot be compared; use a text, a number or a boolean"
+                ));
             }
         };
     }

@@ -322,6 +322,12 @@ impl Tested {
         }
     }
 
+    /// Prints only how many requests have waited for events.
+    #[doc(hidden)]
+    pub fn print_waits(&self, out: &dyn Printer) {
+        self.traffic.waits.print(out);
+    }
+
     /// Prints the calls that the simulator refused, and how programs ended by themselves.
     #[doc(hidden)]
     pub fn print_incidents(&self, out: &dyn Printer) {

@@ -23,4 +23,5 @@ mod support;
 mod surgery;
 mod timers;
 mod verdicts;
+mod waits;
 mod workflows;

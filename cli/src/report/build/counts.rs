@@ -91,7 +91,9 @@ fn tested(out: &Passage, sources: &Sources<'_>, detail: Detail) {
     if is_unoptimised() {
         out.status("build", "unoptimised, and slow; the fast one is `cargo run --release -- sim`");
     }
-    if detail != Detail::Brief {
+    if detail == Detail::Brief {
+        tally.tested.print_waits(out);
+    } else {
         tally.tested.print_answers(out);
         let profile = if info.subject.has_test() { String::new() } else { format!(", profile {}", info.profile) };
         out.status("code", format_args!("{}{profile}", info.provenance.short()));

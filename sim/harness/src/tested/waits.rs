@@ -70,3 +70,20 @@ impl Waits {
 pub(super) fn awaited_types(plan: &Plan) -> BTreeMap<u64, EventType> {
     plan.operations.iter().filter_map(|it| Some((it.id, it.details().after_event?.event_type))).collect()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_type_is_named_until_some_run_sends_a_request_after_it() {
+        let (mut waits, paid) = (Waits::default(), EventType::of("Paid"));
+        let awaited = [(2, paid.clone())].into();
+        waits.observe(&awaited, &What::OperationSkipped { operation: 2, because: 1 });
+        assert!(waits.is_empty(), "it has never waited");
+        waits.observe(&awaited, &What::OperationSkipped { operation: 2, because: 2 });
+        assert!(waits.always_in_vain().any(|sentence| sentence.contains("waits for Paid")));
+        waits.add(&Waits([(paid, Outcomes { sent: 1, not_sent: 0 })].into()));
+        assert_eq!(waits.always_in_vain().count(), 0);
+    }
+}
