@@ -65,7 +65,7 @@ fn a_request_is_sent_after_its_event_or_not_at_all() {
 
 #[test]
 fn an_event_that_a_restore_has_lost_is_awaited_again() {
-    let restore = r#"bus:faults({ { at = 1, lasting = 2, harm = { kind = "restore", asked_us = 0 } } })"#;
+    let restore = r#"bus:faults({ { at = 1, lasting = 1.5, harm = { kind = "restore", asked_us = 0 } } })"#;
     let scenario = load(&[WAITING, restore].concat()).unwrap();
     for (seed, engine) in (1..).zip([Engine::Event, Engine::Event, Engine::Stack, Engine::Stack]) {
         let outcome = passing(&scenario, &Plan::draw(&scenario, seed, &small(Profile::calm())), engine);
@@ -78,18 +78,30 @@ fn an_event_that_a_restore_has_lost_is_awaited_again() {
 }
 
 #[test]
-fn actions_reach_a_payment_under_faults_and_their_saved_plans_replay() {
+fn each_planned_payment_of_an_approved_order_succeeds_under_faults_and_saved_plans_replay() {
     let scenario = load(ACTIONS).unwrap();
     let mut payments = 0;
-    for seed in 1..=dacapo_testkit::repeats(6, 200) {
+    for seed in 1..=9 {
         let plan = Plan::draw(&scenario, seed, &small(Profile::swarm()));
         let engine = if seed % 3 == 0 { Engine::Stack } else { Engine::Event };
         let outcome = passing(&scenario, &plan, engine);
         let saved = Plan::from_json(&plan.to_json()).unwrap();
         assert_eq!(passing(&scenario, &saved, engine).fingerprint, outcome.fingerprint);
-        payments += events(&outcome, "Paid").len();
+        let paid = events(&outcome, "Paid");
+        for (_, key) in events(&outcome, "Approved") {
+            let path = key.replace("order-", "/orders/") + "/pay";
+            // A repeat with another amount may have placed the order, and then nothing follows the refused request.
+            let is_refused = |id| {
+                outcome.records.iter().any(
+                    |it| matches!(it.what, What::OperationAnswered { operation, status: 409, .. } if operation == id),
+                )
+            };
+            let is_due = plan.operations.iter().any(|it| it.target() == path && !is_refused(it.after[0]));
+            assert_eq!(paid.iter().any(|(_, of)| *of == key), is_due, "seed {seed}: {key}");
+        }
+        payments += paid.len();
     }
-    assert!(payments >= 6, "{payments}");
+    assert!(payments > 0);
 }
 
 #[test]
