@@ -24,4 +24,5 @@ mod surgery;
 mod timers;
 mod typed;
 mod verdicts;
+mod waits;
 mod workflows;
