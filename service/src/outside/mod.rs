@@ -46,6 +46,7 @@ mod used_keys;
 
 pub use dacapo_core::call::CallRequest;
 
+pub(crate) use self::call::Requested;
 #[cfg(feature = "net")]
 pub use self::http::Address;
 #[cfg(feature = "net")]

@@ -22,6 +22,7 @@ mod stories;
 mod support;
 mod surgery;
 mod timers;
+mod typed;
 mod verdicts;
 mod waits;
 mod workflows;
