@@ -59,7 +59,7 @@ impl ServiceRunner {
         router
     }
 
-    /// The health check, for your own router. It returns 200 while the instance is connected and its read models are current,
+    /// The health check, for your own router. It returns 200 while the instance is connected and its view and read models are current,
     /// and otherwise 503 with the reason.
     pub fn health_route<S: Clone + Send + Sync + 'static>(&self) -> MethodRouter<S> {
         let state = Arc::clone(&self.requests.state);
