@@ -49,7 +49,12 @@ fn read(lua: &Lua, list: Table) -> Result<DeclaredActions, String> {
             *event = json!(awaited::read(event).map_err(|why| format!("action {place}: {why}"))?);
         }
     }
-    Ok(DeclaredActions { service, ids, list, bodies: Handler { function, line: line(lua) } })
+    Ok(DeclaredActions {
+        service,
+        ids,
+        list,
+        bodies: Handler { function, line: line(lua), caller: crate::lua::caller::Caller::of(lua) },
+    })
 }
 
 /// Each choice is a function, which draws anew whenever it is called.
