@@ -86,7 +86,7 @@ impl<'a> Batch<'a> {
             let request = request.as_str();
             match call {
                 Some(call) => {
-                    execute(self.cache, "REPLACE INTO calls VALUES (?, ?)", (request, serde_json::to_string(call)?))?
+                    execute(self.cache, "REPLACE INTO calls VALUES (?, ?)", (request, serde_json::to_string(call)?))?;
                 }
                 None => execute(self.cache, "DELETE FROM calls WHERE request = ?", [request])?,
             }

@@ -105,7 +105,7 @@ pub fn nearest_method(name: &str) -> Method {
 
 /// The answer to a request with another method than these.
 pub fn other_methods(methods: &[Method]) -> Response {
-    not_allowed(&Vec::from_iter(methods.iter().map(|&method| Route { method, path: "/" })))
+    not_allowed(&methods.iter().map(|&method| Route { method, path: "/" }).collect::<Vec<_>>())
 }
 
 fn not_allowed(allowed: &[Route]) -> Response {

@@ -42,7 +42,7 @@ impl Words {
                 *words.counts.entry(word.clone()).or_default() += 1;
                 match (&tokens[..place], &tokens[place + 1..]) {
                     ([.., (_, Token::Sign("."))], [(_, Token::Sign("=")), ..]) => {
-                        _ = words.assigned.insert(word.clone())
+                        _ = words.assigned.insert(word.clone());
                     }
                     (_, [(_, Token::Text(name)), ..] | [_, (_, Token::Text(name)), ..]) if word == "require" => {
                         unread

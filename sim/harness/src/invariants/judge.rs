@@ -284,7 +284,7 @@ impl RunJudge {
         reading.add(&declarations.reading(&self.calls));
         let variants = self.paths.count(declarations.list(), violation.as_deref());
 
-        let is_stuck = |it: &&Breach| it.violation.step == 0 && self.declaration(it.declaration).steps().is_some();
+        let is_stuck = |it: &&Breach| it.violation.step == 0 && declarations.list()[it.declaration].steps().is_some();
         let stuck = self.breaches.iter().filter(is_stuck).map(|it| (it.declaration, it.id.clone())).collect();
         let mut kinds = BTreeSet::new();
         self.breaches
