@@ -28,7 +28,7 @@
 //! }
 //!
 //! fn take(step: &mut Step<Shelf>, shelf: Id<ShelfEvent>, Json(count): Json<u32>) -> Result<Response, Stop> {
-//!     if step.state(&shelf)?.0 < count.into() {
+//!     if step.state(&shelf)?.0 < u64::from(count) {
 //!         return Err(refuse(409, "there is not enough"));
 //!     }
 //!     step.emit(&shelf, ShelfEvent::Taken(count));

@@ -2,7 +2,7 @@
 
 use std::{fmt, marker::PhantomData, sync::OnceLock};
 
-use dacapo_core::{EventType, personal::Rule};
+use dacapo_core::{EventType, details::AwaitedEvent, personal::Rule};
 
 use super::{Events, events::encode, probe};
 
@@ -35,6 +35,11 @@ impl<V: Events> Variant<V> {
     /// The type, as the log has it.
     pub fn name(self) -> &'static str {
         self.name
+    }
+
+    /// This event on the key of an id, for a simulated request that waits for it: `variant!(Accepted).of("{order}")`.
+    pub fn of(self, id: &str) -> AwaitedEvent {
+        AwaitedEvent::of(self.name).key(format!("{}{id}", V::PREFIX))
     }
 
     /// Declares fields as personal, for [`Typed::personal`](super::Typed::personal). A dot leads into an object.

@@ -60,7 +60,7 @@ fn on_order(step: &mut Step<Shop>, id: Id<OrderEvent>, event: OrderEvent) -> Res
     let order = step.state(&id)?;
     let Items { shelf, count } = order.items.clone().ok_or("the order was never placed")?;
     match event {
-        Placed(_) if step.state(&shelf)?.free < count.into() => step.emit(&id, Rejected),
+        Placed(_) if step.state(&shelf)?.free < i64::from(count) => step.emit(&id, Rejected),
         Placed(_) => {
             step.emit(&shelf, Reserved { order: id.clone(), count });
             step.emit(&id, Accepted);
