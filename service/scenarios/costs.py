@@ -86,6 +86,19 @@ def a_new_decision_is_not_looked_up(world):
     same((service.request("r", 0, pause=0.01), len(service.all("pauses"))), (first, 1))
 
 
+@rule("decide")
+def a_repeat_that_runs_gets_the_first_outcome(world):
+    """A repeat at another instance gets the first outcome and writes nothing, also if it would now fail, refuse or succeed."""
+    world.serve()
+    one, two = world.service(), world.service("two")
+    world.publish(deposit(9))
+    repeats = [{}, {"amount": 2}, {"needs": "nobody"}, {"amount": 99}, {"amount": 99, "otherwise": "nothing"}]
+    for n, repeat in enumerate(repeats):
+        same(one.request(f"done-{n}"), two.request(f"done-{n}", **repeat))
+        same(one.request(f"refused-{n}", 99), two.request(f"refused-{n}", **repeat))
+    same(world.decided(), [("Withdrawn", 1)] * len(repeats))
+
+
 @rule()
 def connections_to_an_outside_are_kept(world):
     """Send calls that follow each other closely over one connection. If that is closed without a response, the call is in doubt."""

@@ -111,7 +111,8 @@ impl Health {
 
     fn readiness(&self) -> Response {
         match (self.answer(), self.catching_up) {
-            (Response { status: 200, .. }, Some(progress)) => {
+            // A forgetting reaches all instances at once. If they failed for it, none would be left to take requests.
+            (Response { status: 200, .. }, Some(progress)) if !progress.is_repeat => {
                 let body = json!({ "error": progress.to_string(), "position": progress.position, "end": progress.end });
                 self.with_timers(503, body)
             }
@@ -281,6 +282,16 @@ fn to_http(response: Response) -> HttpResponse {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_the_first_reading_of_the_log_fails_readiness() {
+        let statuses = |is_repeat| {
+            let catching_up = Some(crate::CatchingUp { position: Position(1), end: Position(9), is_repeat });
+            let health = Health { welcomed: true, catching_up, ..Health::default() };
+            (health.answer().status, health.readiness().status)
+        };
+        assert_eq!([statuses(false), statuses(true)], [(200, 503), (200, 200)]);
+    }
 
     #[test]
     fn a_body_is_read_behind_its_byte_order_mark_and_refused_in_other_encodings() {

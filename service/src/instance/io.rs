@@ -72,6 +72,8 @@ pub struct CatchingUp {
     pub position: Position,
     /// The log goes at least so far.
     pub end: Position,
+    /// It had reached the end before, and reads the log again because a person was forgotten.
+    pub(crate) is_repeat: bool,
 }
 
 impl fmt::Display for CatchingUp {

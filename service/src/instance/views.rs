@@ -39,6 +39,8 @@ pub(super) struct View {
     pub(super) position: Position,
     /// The view has met the present at least once in this life.
     pub(super) met_present: bool,
+    /// It replaces a view of the same log that had met the present.
+    is_repeat: bool,
     /// The probe that is under way, and the input at which it was asked.
     probe: Option<(u64, u64)>,
     /// When the next probe is due, while somebody waits.
@@ -103,7 +105,8 @@ impl<S: Service> Instance<S> {
             return None;
         }
         let position = self.view.position;
-        Some(CatchingUp { position, end: self.connection.session()?.welcome.position.max(position) })
+        let end = self.connection.session()?.welcome.position.max(position);
+        Some(CatchingUp { position, end, is_repeat: self.view.is_repeat })
     }
 
     /// Opens the stream, after what was seen last.
@@ -115,8 +118,9 @@ impl<S: Service> Instance<S> {
 
     /// Empties the view and follows the log again. Whoever waits goes on waiting.
     pub(super) fn follow_view_anew(&mut self) {
+        let is_repeat = self.view.is_repeat || self.view.met_present;
         let View { waiters, probe_at, .. } = std::mem::take(&mut self.view);
-        self.view = View { position: self.service.followed(), waiters, probe_at, ..View::default() };
+        self.view = View { position: self.service.followed(), is_repeat, waiters, probe_at, ..View::default() };
         for request in self.questions.numbers_of(&[Purpose::View, Purpose::Probe]) {
             self.questions.end(request);
             self.send(Credit { request: Some(request), credit: 0 });

@@ -8,6 +8,7 @@ use std::{
 use dacapo_core::{
     CorrelationId, Event, EventId, EventType, InstanceName, Key, NewEvent, Now, Position, Source, Term, Version,
     WallTime,
+    personal::{Change, NOTICE, Rule},
     trace::What,
     wire::{Completed, Deliver, Events, FromBus, Head, Read, ReadWhat, Rebuild, Rebuilt, ToBus, Token, Welcome},
 };
@@ -191,6 +192,23 @@ fn a_rebuild_handler_is_blamed_only_if_it_fails_in_the_order_of_the_log() {
 fn an_instance_tells_its_progress_until_it_has_read_the_log() {
     let rig = Rig::new(script("", "1", false), "Noted", 120);
     assert_eq!((rig.progress, rig.instance.catching_up()), (vec![0, 50, 100, 120], None));
+}
+
+#[test]
+fn reading_the_log_after_a_forgetting_is_a_repeat() {
+    let mut rig = Rig::new(script("", "1", false), "Noted", 3);
+    let declared = Change::Declared(Rule::new(EventType::of("Noted"), ["name"]));
+    let changes = [(4, declared), (5, Change::Forgotten(vec![Key::of("k")]))];
+    let events = changes.map(|(position, change)| {
+        let said = change.event(None);
+        let mut told = event(said.event_type.as_str(), said.key.as_str(), position, position - 3);
+        told.data = said.data;
+        Arc::new(told)
+    });
+    let notice =
+        Events { request: NOTICE, events: events.to_vec(), heads: Vec::new(), position: Position(5), more: false };
+    rig.instance.handle_input(Now::default(), Input::Frame(notice.into()));
+    assert!(rig.instance.catching_up().is_some_and(|progress| progress.is_repeat));
 }
 
 #[test]
