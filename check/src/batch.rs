@@ -66,6 +66,7 @@ impl<'a> Batch<'a> {
                 self.settle(evaluator);
             }
             (self.head.position, (self.head.happened, self.head.accepted_at)) = (event.position, times);
+            self.head.latest = self.head.latest.max(self.head.happened);
             self.observe(evaluator, event)?;
         }
         if let Some(last) = events.last() {

@@ -49,6 +49,8 @@ pub(crate) struct Head {
     /// When that event happened, and when the bus accepted it.
     pub(crate) happened: WallTime,
     pub(crate) accepted_at: WallTime,
+    /// The latest time of any event. An import may have put older ones after it.
+    pub(crate) latest: WallTime,
     /// Where the log ended when the fold began. What was forgotten up to there has never been read.
     pub(crate) first_end: Position,
     pub(crate) types: BTreeSet<EventType>,

@@ -103,15 +103,12 @@ impl Checker {
     }
 
     pub fn snapshot(&self) -> Result<Snapshot<'_>, Error> {
-        Snapshot::of(&self.cache, Arc::clone(&self.rules), &self.last)
+        unless_emptied(Snapshot::of(&self.cache, Arc::clone(&self.rules), &self.last)?, &self.last)
     }
 
     /// `now` replaces the time of the last read.
     pub fn report(&mut self, now: Option<WallTime>) -> Result<Report, Error> {
-        let mut snapshot = Snapshot::of(&self.cache, Arc::clone(&self.rules), &self.last)?;
-        if snapshot.position() < self.last.position {
-            return Err(Error::Cache("another process has emptied it meanwhile".to_owned()));
-        }
+        let mut snapshot = unless_emptied(Snapshot::of(&self.cache, Arc::clone(&self.rules), &self.last)?, &self.last)?;
         snapshot.now = now.unwrap_or(snapshot.now);
         Report::of(&snapshot, &mut self.source)
     }
@@ -142,14 +139,22 @@ impl Checker {
             }
             Read::Until(end) => {
                 let folded = batch.head.position.0 - from.0;
-                let Head { position, happened, .. } = if folded > 0 { batch.save(&mut evaluator)? } else { batch.head };
-                let as_of = if position >= end { asked } else { happened };
+                let Head { position, accepted_at, .. } =
+                    if folded > 0 { batch.save(&mut evaluator)? } else { batch.head };
+                let as_of = if position >= end { asked } else { accepted_at };
                 Step { position, end, is_current: position >= end, as_of, restart: None, folded }
             }
         };
         transaction.commit()?;
         Ok(step)
     }
+}
+
+fn unless_emptied<'a>(snapshot: Snapshot<'a>, last: &Step) -> Result<Snapshot<'a>, Error> {
+    if snapshot.position() < last.position {
+        return Err(Error::Cache("another process has emptied it meanwhile".to_owned()));
+    }
+    Ok(snapshot)
 }
 
 /// Folds pages while another thread reads the next ones.

@@ -1,12 +1,14 @@
 //! The metrics of a monitor, in the text format of Prometheus. The only label is the name of a declaration.
+//!
+//! Ids are counted only over the whole log. A part would end true alerts, and raise others for ids that have long recovered.
 
-use std::fmt::Write as _;
+use std::{fmt::Write as _, sync::PoisonError};
 
 use crate::{Error, Monitor, Row};
 
 type Gauge = (&'static str, &'static str, fn(&Row) -> u64);
 
-const OF_EACH: [Gauge; 8] = [
+const OF_EACH: [Gauge; 7] = [
     ("ids", "Ids that were judged.", |row| row.ids),
     ("open", "Ids that are unsatisfied, and still in time.", |row| row.open),
     ("stuck", "Ids that have been unsatisfied for too long.", |row| row.stuck),
@@ -14,7 +16,6 @@ const OF_EACH: [Gauge; 8] = [
     ("late", "Ids that were stuck, and have recovered.", |row| row.late),
     ("accepted", "Violated or stuck ids that are accepted.", |row| row.accepted),
     ("forgotten", "Ids that are not judged, since a value is forgotten.", |row| row.forgotten),
-    ("stopped", "1 if a mistake has stopped the invariant.", |row| row.mistake.is_some().into()),
 ];
 
 impl Monitor {
@@ -22,9 +23,15 @@ impl Monitor {
     pub fn metrics(&self) -> Result<String, Error> {
         self.look(|snapshot, status| {
             let (rows, mut page) = (snapshot.rows()?, String::new());
-            for (name, help, value) in OF_EACH {
-                family(&mut page, name, help, rows.iter().map(|row| (label(row), value(row) as f64)));
+            let mut whole_rows = self.whole_rows.lock().unwrap_or_else(PoisonError::into_inner);
+            if status.has_caught_up {
+                whole_rows.clone_from(&rows);
             }
+            for (name, help, value) in OF_EACH {
+                family(&mut page, name, help, whole_rows.iter().map(|row| (label(row), value(row) as f64)));
+            }
+            let stopped = rows.iter().map(|row| (label(row), f64::from(row.mistake.is_some())));
+            family(&mut page, "stopped", "1 if a mistake has stopped the invariant.", stopped);
             let spent = rows.iter().zip(&snapshot.head.tallies).map(|(row, it)| (label(row), it.spent_us as f64 / 1e6));
             family(&mut page, "spent_seconds_total", "Time that the invariant has taken.", spent);
             let position = snapshot.position().0;

@@ -17,7 +17,7 @@ use dacapo_backends::clock::SystemClock;
 use dacapo_core::{Timestamp, hooks::Clock as _};
 use rusqlite::Connection;
 
-use crate::{Checker, Error, Rules, Snapshot, Step, cache};
+use crate::{Checker, Error, Row, Rules, Snapshot, Step, cache};
 
 const POLL_EVERY: Duration = Duration::from_millis(500);
 
@@ -26,6 +26,8 @@ const POLL_EVERY: Duration = Duration::from_millis(500);
 pub struct Monitor {
     shared: Arc<Shared>,
     cache: Mutex<Connection>,
+    /// What the metrics last said of the whole log.
+    pub(crate) whole_rows: Mutex<Vec<Row>>,
     wake: SyncSender<()>,
     thread: JoinHandle<()>,
 }
@@ -75,7 +77,7 @@ impl Monitor {
         let shared = Arc::new(Shared { status, changed: Condvar::new(), clock });
         let ((wake, woken), of_thread) = (mpsc::sync_channel(1), Arc::clone(&shared));
         let thread = thread::spawn(move || of_thread.follow(checker, edited, &woken));
-        Ok(Self { shared, cache, wake, thread })
+        Ok(Self { shared, cache, whole_rows: Mutex::default(), wake, thread })
     }
 
     pub fn status(&self) -> Status {
@@ -151,7 +153,7 @@ impl Status {
         } else if step.position < self.step.position {
             self.has_caught_up = false;
         } else if self.has_caught_up {
-            // An import of old events must not free the ids that are stuck.
+            // A step that lags must not free the ids that are stuck.
             step.as_of = step.as_of.max(self.step.as_of);
         }
         self.folded += step.folded;

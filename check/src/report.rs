@@ -48,7 +48,7 @@ pub enum Verdict {
     Violated,
     /// A function of an invariant has failed.
     Mistake,
-    /// A workflow or an invariant has judged no id.
+    /// A workflow or an invariant has judged no id, or keeps a value outside its state.
     Inconclusive,
     /// All hold.
     Passed,
@@ -127,11 +127,13 @@ impl Report {
                 events.extend(source.at(*position)?);
             }
         }
+        // The cache has no variables of the script, so what they held is lost between two checks.
+        let keeps_variable = !snapshot.head.reading.copies().is_empty();
         let verdict = if !problems.is_empty() {
             Verdict::Violated
         } else if !mistakes.is_empty() {
             Verdict::Mistake
-        } else if rows.is_empty() || rows.iter().any(|row| row.ids == 0) {
+        } else if keeps_variable || rows.is_empty() || rows.iter().any(|row| row.ids == 0) {
             Verdict::Inconclusive
         } else {
             Verdict::Passed
@@ -172,6 +174,9 @@ impl fmt::Display for Report {
         match self.verdict {
             Verdict::Violated => write!(f, "FAILED: {} violated and {} stuck", grouped(violated), grouped(stuck))?,
             Verdict::Mistake => f.write_str("NOT JUDGED: an invariant has a mistake")?,
+            Verdict::Inconclusive if self.rows.iter().map(|row| row.ids).min() > Some(0) => {
+                f.write_str("INCONCLUSIVE: an invariant keeps a value outside its state")?;
+            }
             Verdict::Inconclusive => f.write_str("INCONCLUSIVE: an invariant has judged no id")?,
             Verdict::Passed => f.write_str("passed: no id is violated or stuck")?,
         }

@@ -40,9 +40,9 @@ impl<'a> Snapshot<'a> {
         self.head.position
     }
 
-    /// When the last event happened.
+    /// When the latest event happened.
     pub fn last_time(&self) -> WallTime {
-        self.head.happened
+        self.head.latest
     }
 
     pub fn rows(&self) -> Result<Vec<Row>, Error> {

@@ -7,7 +7,7 @@ use std::{
 
 use dacapo_backends::location;
 use dacapo_check::{Checker, Monitor, Rules, Source};
-use dacapo_core::digest::digest_of;
+use dacapo_core::{digest::digest_of, text_file};
 use dacapo_service::lua::{LuaSettings, LuaWorkload, Script};
 
 use super::told;
@@ -23,8 +23,8 @@ pub(crate) struct Check {
 
 pub(super) struct RulesFile {
     path: PathBuf,
-    /// The script and its modules, as they were last read.
-    contents: Vec<(PathBuf, Option<Vec<u8>>)>,
+    /// The script and its modules, as they were loaded.
+    contents: Vec<(PathBuf, String)>,
 }
 
 impl Check {
@@ -53,13 +53,11 @@ impl Check {
 impl RulesFile {
     /// Returns new rules if the file differs from the last one that could be used.
     pub(super) fn edited(&mut self) -> Result<Option<Rules>, String> {
-        let is_same = self.contents.iter().all(|(path, bytes)| fs::read(path).ok() == *bytes);
+        let is_same = self.contents.iter().all(|(path, text)| text_of(path).as_ref() == Some(text));
         if is_same { Ok(None) } else { self.read().map(Some) }
     }
 
     fn read(&mut self) -> Result<Rules, String> {
-        // This comes first, so that an edit during the loading is noticed.
-        let mut contents = vec![(self.path.clone(), fs::read(&self.path).ok())];
         let script = Script::read(&self.path).map_err(|error| error.to_string())?;
         let workload =
             LuaWorkload::for_real_log(&script, &LuaSettings::default()).map_err(|error| error.to_string())?;
@@ -72,14 +70,16 @@ impl RulesFile {
         }
         let mut rules = Rules::new(&name, declarations);
         (rules.not_run, rules.digest) = (not_run, digest_of(0, env!("CARGO_PKG_VERSION")));
+        let mut contents = Vec::new();
         for (file, text) in workload.sources() {
             rules.add_source(&file, text)?;
-            if file != script.file() {
-                let path = self.path.with_file_name(file);
-                contents.push((path.clone(), fs::read(path).ok()));
-            }
+            contents.push((self.path.with_file_name(file), text.to_owned()));
         }
         self.contents = contents;
         Ok(rules)
     }
+}
+
+fn text_of(path: &Path) -> Option<String> {
+    text_file::decode(&fs::read(path).ok()?).ok()
 }

@@ -149,6 +149,11 @@ fn of_workflows(
     }
     let snapshot = check.as_ref().map(|check| check.checker.snapshot()).transpose()?;
     let snapshot = snapshot.filter(|snapshot| snapshot.rules.has_workflows());
+    if let Some(snapshot) = &snapshot {
+        for doubt in snapshot.mistakes().into_iter().chain(snapshot.warnings()) {
+            terminal.note(doubt);
+        }
+    }
     if let (Some(snapshot), None) = (&snapshot, format) {
         return Ok(declared_json(&mut log, &filter, snapshot, &campaigns(terminal, &arguments.variants)?)?);
     }

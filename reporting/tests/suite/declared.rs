@@ -112,7 +112,32 @@ fn a_cold_cache_shows_its_progress_and_no_count() {
     let (mut site, monitor) = start(&scratch, Declarations::from(order()).and(slow), &[("a", "Placed")]);
     assert!(page(&mut site, "/").contains("0 of 1 events"));
     assert_eq!(get(&mut site, "/workflows?as=json").status, 503);
+    assert!(!monitor.metrics().unwrap().contains("dacapo_check_stuck{"));
     drop(hold);
     monitor.refresh(Duration::from_secs(99));
     assert!(page(&mut site, "/").contains("order: 1 stuck"));
+}
+
+#[test]
+fn the_metrics_keep_their_counts_while_the_log_is_read_again() {
+    const STUCK: &str = "dacapo_check_stuck{invariant=\"order\"} 1";
+    let scratch = Scratch::new("declared-again");
+    drop(judged(&scratch, order(), &[("a", "Placed")]));
+    let source = Source::store(scratch.path("shop.db"));
+    let checker = Checker::open(Rules::new("rules", order().into()), source, Some(&scratch.path("own.db"))).unwrap();
+    let (edit, edits) = mpsc::channel::<Rules>();
+    let monitor = Monitor::start(checker, move || Ok(edits.try_recv().ok())).unwrap();
+    monitor.refresh(Duration::from_secs(99));
+    assert!(monitor.metrics().unwrap().contains(STUCK));
+
+    // The test takes only the first of these messages, so the new fold begins and cannot end.
+    let (tell, told) = mpsc::sync_channel::<()>(0);
+    let slow =
+        Invariant::new("slow", ()).on("Placed", move |(), _| tell.send(()).and_then(|()| tell.send(())).or(Ok(())));
+    let mut edited = Rules::new("rules", Declarations::from(order()).and(slow));
+    edited.digest = 1;
+    assert!(edit.send(edited).is_ok());
+    told.recv().unwrap();
+    let metrics = monitor.metrics().unwrap();
+    assert!(metrics.contains(STUCK) && metrics.contains("dacapo_check_position 0"), "{metrics}");
 }

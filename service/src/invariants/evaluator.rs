@@ -13,8 +13,8 @@ use std::{
 };
 
 use dacapo_core::{Event, EventId, EventType, Position, WallTime, calendar, personal::FORGOTTEN};
-use serde::{Deserialize, Serialize};
-use serde_json::Value;
+use serde::{Deserialize, Deserializer, Serialize, de::Error as _};
+use serde_json::{Value, value::RawValue};
 
 use super::{Declaration, Declarations, Objection, Observed, OpenCall, declaration::Rule};
 
@@ -38,7 +38,7 @@ pub fn happened(event: &Event) -> WallTime {
 #[non_exhaustive]
 pub struct Entry {
     /// The state of an invariant. It is null for a workflow.
-    #[serde(skip_serializing_if = "Value::is_null")]
+    #[serde(skip_serializing_if = "Value::is_null", deserialize_with = "stored_state")]
     pub state: Value,
     /// The last step of a workflow.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -275,6 +275,26 @@ fn fold(declaration: &Declaration, entry: &mut Entry, event: &Observed<'_>, id: 
         )));
     }
     verdict
+}
+
+fn stored_state<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Value, D::Error> {
+    let json = Box::<RawValue>::deserialize(deserializer)?;
+    with_exact_floats(&json).map_err(D::Error::custom)
+}
+
+/// The parser of JSON may miss the last bit of a float. A verdict must not depend on whether its state was stored.
+fn with_exact_floats(json: &RawValue) -> serde_json::Result<Value> {
+    let text = json.get();
+    if text.starts_with('{') {
+        let fields: BTreeMap<String, &RawValue> = serde_json::from_str(text)?;
+        fields.into_iter().map(|(name, field)| with_exact_floats(field).map(|field| (name, field))).collect()
+    } else if text.starts_with('[') {
+        let items: Vec<&RawValue> = serde_json::from_str(text)?;
+        items.into_iter().map(with_exact_floats).collect()
+    } else {
+        let value: Value = serde_json::from_str(text)?;
+        Ok(if value.is_f64() { text.parse::<f64>().map_or(value, Value::from) } else { value })
+    }
 }
 
 fn values_in(state: &Value) -> usize {

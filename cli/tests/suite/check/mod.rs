@@ -88,6 +88,43 @@ fn what_judges_nothing_or_fails_gets_no_pass_and_stops_no_other() {
 }
 
 #[test]
+fn a_variable_that_the_cache_cannot_keep_gets_no_pass() {
+    let scratch = Scratch::new("check-variable");
+    let (here, _bus) = (scratch.path(), shop(scratch.path()));
+    let on = "Placed = function() placed = placed + 1 assert(placed <= 4) end";
+    write(here, "invariants.lua", &format!("local placed = 0\nbus:invariant('few', {{ on = {{ {on} }} }})"));
+    says(here, OF_STORE, 3, &["changes the variable `placed`", "outside its state"]);
+}
+
+#[test]
+fn floats_come_back_from_the_cache_as_they_were() {
+    let scratch = Scratch::new("check-floats");
+    let (here, bus) = (scratch.path(), shop(scratch.path()));
+    let on = "Placed = function(state) state.due = {} for n = 1, 200 do state.due[n] = n * 1.19 end end,
+        Shipped = function(state) for n = 1, 200 do assert(state.due[n] == n * 1.19) end end";
+    write(here, "invariants.lua", &format!("bus:invariant('taxed', {{ on = {{ {on} }} }})"));
+    says(here, OF_STORE, 0, &[]);
+    bus.publish("Shipped", &["young"], &json!({}));
+    says(here, OF_STORE, 0, &[]);
+}
+
+#[test]
+fn an_old_event_at_the_end_does_not_turn_the_time_back() {
+    let scratch = Scratch::new("check-last");
+    let (here, bus) = (scratch.path(), shop(scratch.path()));
+    place_old(&bus, "imported-last");
+    says(here, &format!("{OF_STORE} --now last"), 1, &["1 violated and 2 stuck"]);
+}
+
+#[test]
+fn an_export_says_that_its_workflow_has_stopped() {
+    let scratch = Scratch::new("check-export");
+    let (here, _bus) = (scratch.path(), shop(scratch.path()));
+    write(here, "invariants.lua", &ORDER.replace("3600", "3600, by = function(event) return event.data.order.id end"));
+    says(here, "export bus.db -o variants.json", 0, &["`order` has a mistake"]);
+}
+
+#[test]
 fn a_token_that_sees_a_part_gets_no_pass() {
     let scratch = Scratch::new("check-token");
     let here = scratch.path();
