@@ -48,6 +48,14 @@ impl<S: Serialize + DeserializeOwned + 'static> Invariant<S> {
         self
     }
 
+    /// Leaves out types that [`on_events`](Self::on_events) has added. Otherwise a campaign warns of those that get no id.
+    pub fn except<'a>(mut self, types: impl IntoIterator<Item = &'a str>) -> Self {
+        for event_type in types {
+            self.on.remove(event_type);
+        }
+        self
+    }
+
     /// Takes events on the keys of `V` by their [`Id`]. Call it for each enum, and `order-7` and `payment-7` share a state.
     /// Events on other keys are passed over.
     pub fn by_id<V: Events>(mut self) -> Self {

@@ -86,5 +86,6 @@ fn only_collected_orders_keep_items() -> Invariant<Kept> {
             }
             Ok(())
         })
+        .except(types![Added])
         .at_rest(|kept, _| ensure(kept.is_collected || kept.items == 0, format!("it keeps {} items", kept.items)))
 }

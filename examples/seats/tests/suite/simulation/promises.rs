@@ -52,6 +52,7 @@ pub(crate) fn who_has_a_seat_pays() -> Invariant<Booking> {
             booking.has_paid = matches!(event, PaymentTaken(_));
             ensure(booking.has_seat || !booking.has_paid, "money is taken for a lost seat")
         })
+        .except(types![SeatHeld, HoldEnded])
         .at_rest(|booking, _| ensure(booking.has_seat == booking.has_paid, "seat and money disagree"))
 }
 

@@ -10,7 +10,9 @@ const END: &str = "\n```\n<!-- end of the mistake -->";
 /// What does not change with every change of an engine: steps, times and the size of the plan that was drawn do.
 fn lasting(told: &str) -> Vec<String> {
     let of_the_plan = |line: &&str| ["VIOLATED ", "plan ", "keep "].iter().any(|head| line.starts_with(head));
-    told.lines().filter(of_the_plan).map(|line| line.split(", shrunk from").next().unwrap_or(line).to_owned()).collect()
+    let lines = told.lines().filter(of_the_plan).map(|line| line.split(", shrunk from").next().unwrap_or(line));
+    // Which seat it is depends on the seed.
+    lines.map(|line| line.split(": seat-").next().unwrap_or(line).to_owned()).collect()
 }
 
 /// The README shows this failure.
