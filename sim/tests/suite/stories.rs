@@ -47,10 +47,13 @@ fn load(post: &str, rules: &str) -> Result<LuaScenario, String> {
 
 /// The title, the first line to look at, and the story. It is empty if the run passes.
 fn told(post: &str, rules: &str) -> String {
-    let scenario = load(post, rules).expect("the scripts load");
-    let plan = Plan::draw(&scenario, 1, &Profile::calm());
-    let (outcome, detail) = run_in_detail(&Simulator(&scenario), &plan, Engine::Event).expect("runs");
-    let plain = run(&scenario, &plan, &RunOptions { engine: Engine::Event, ..RunOptions::default() }).expect("runs");
+    told_of(&load(post, rules).expect("the scripts load"))
+}
+
+fn told_of(scenario: &LuaScenario) -> String {
+    let plan = Plan::draw(scenario, 1, &Profile::calm());
+    let (outcome, detail) = run_in_detail(&Simulator(scenario), &plan, Engine::Event).expect("runs");
+    let plain = run(scenario, &plan, &RunOptions { engine: Engine::Event, ..RunOptions::default() }).expect("runs");
     assert_eq!(outcome.fingerprint, plain.fingerprint, "noting lines changes no run");
     let Some(violation) = outcome.violation else { return String::new() };
     let diagnosis = Diagnosis::of_story(&detail.story, None);
@@ -104,6 +107,33 @@ fn a_fault_that_is_not_needed_gives_no_title() {
     let story = told(LATE, rules);
     assert!(story.starts_with("Cancelled on parcel-1@4 follows Weighed at post.lua:3"), "{story}");
     assert_has(&story, &["follows Weighed\nNo fault is needed", "The requests, in order:"]);
+}
+
+#[test]
+fn a_title_blames_the_form_of_another_release_only_if_it_differs() {
+    const NEW: &str = r#"bus:register("depot")
+        bus:add_rebuild_handler("Booked", function(_, key, _, data) redis:set(key, data) end)
+        bus:add_route("/parcels", POST, function()
+          bus:send("Booked", "parcel-1", false, nil, { grams = 1000 })
+          bus:schedule("Due", "parcel-1", {}, { after = 5 })
+          return HTTP_OK
+        end)
+        bus:add_event_listener("Due", function(_, key)
+          if redis:get(key).grams ~= 1000 then bus:send("Refused", key, false, nil, {}) end
+        end)"#;
+    const UPDATE: &str = r#"
+        bus:at_most_one("accepted", "Booked", "Refused")
+        bus:faults({ { at = 3, lasting = 2,
+          harm = { kind = "rolling_update", hosts = { "depot-0", "depot-1" }, killed = false } } })"#;
+    let workload = Script::of("workload.lua", &[REQUEST, UPDATE].concat());
+    for (former, title) in [
+        (NEW.replace("grams", "weight"), "Booked of another release is read"),
+        (NEW.replace("1000", "1"), "Refused on parcel-1@4 follows Booked"),
+    ] {
+        let scenario = LuaScenario::of("lua:test", vec![Script::of("depot.lua", NEW)], &workload).unwrap();
+        let story = told_of(&scenario.updated_from(Script::of("former/depot.lua", &former)).unwrap());
+        assert!(story.starts_with(title) && story.contains("Another release has written Booked"), "{story}");
+    }
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Requests that wait for the log, and actions in Lua, on all engines.
 #![cfg(feature = "lua")]
 
-use dacapo_core::trace::What;
+use dacapo_core::{details::AwaitedTimers, trace::What};
 use dacapo_service::lua::Script;
 use dacapo_sim::{
     Engine, Outcome, Plan, Profile, RunOptions, ShrinkOptions,
@@ -118,6 +118,37 @@ fn a_plan_shrinks_to_the_request_that_waits_for_an_event_or_a_timer() {
         let details = left[1].details();
         assert_eq!((details.after_event.is_some(), details.after_timers.is_some()), (awaits_event, !awaits_event));
     }
+}
+
+#[test]
+fn a_shrunk_plan_keeps_the_request_whose_event_comes_with_the_fix() {
+    const WORKLOAD: &str = r#"
+        bus:workload(function() return {
+          { service = "orders", path = "/orders/1", body = { amount = 5 } },
+          { service = "orders", path = "/orders/1/pay", after_event = { type = "Approved", key = "order-1" } },
+          { service = "orders", path = "/orders/2", body = { amount = 500 } },
+          { service = "orders", path = "/orders/2/pay", after_event = { type = "Approved", key = "order-2" } },
+        } end)
+        bus:workflow("order", { begins = "Placed", ends = "Paid" })"#;
+    let wrong = load(WORKLOAD).unwrap();
+    let options = ShrinkOptions { run: on(Engine::Event), ..ShrinkOptions::default() };
+    let plan = shrink(&wrong, &Plan::draw(&wrong, 1, &small(Profile::calm())), &options).unwrap().plan;
+    assert_eq!(plan.operations.len(), 2, "{:?}", plan.operations);
+
+    let approves_all = Script::of("orders.lua", &include_str!("lua/approvals.lua").replace("< 100", "< 1000"));
+    let fixed = LuaScenario::of("lua:test", vec![approves_all], &Script::of("workload.lua", WORKLOAD)).unwrap();
+    passing(&fixed, &plan, Engine::Event);
+}
+
+#[test]
+fn a_shrunk_plan_waits_for_no_timer_that_it_does_not_need() {
+    let rule = r#"bus:invariant("none", { on = { Placed = function() return false, "is placed" end } })"#;
+    let scenario = load(&[WAITING, rule].concat()).unwrap();
+    let mut plan = Plan::draw(&scenario, 1, &small(Profile::calm()));
+    plan.operations = plan.operations.into_iter().map(|it| it.after_timers(Some(AwaitedTimers::default()))).collect();
+    let options = ShrinkOptions { run: on(Engine::Event), ..ShrinkOptions::default() };
+    let left = shrink(&scenario, &plan, &options).unwrap().plan.operations;
+    assert!(left.len() == 1 && !left[0].waits_for_log(), "{left:?}");
 }
 
 #[test]

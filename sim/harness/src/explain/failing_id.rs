@@ -5,6 +5,8 @@
 //! * none, if most ids of the run have left that step without a further request;
 //! * or else those of the routes by which ids have left it;
 //! * or all, if that is not known.
+//!
+//! It also awaits those that have waited for an event in vain, since a fix may bring that event.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,13 +24,16 @@ use super::{
 };
 use crate::plan::Plan;
 
+/// Stands for the status of a request whose event never came.
+const NOT_SENT: u16 = u16::MAX;
+
 pub(crate) struct FailingId {
     id: String,
     /// Its requests, in circles that widen: those behind its events, those of its keys, and those of the keys around.
     pub(crate) circles: [Vec<u64>; 3],
     /// The type of its last event.
     step: EventType,
-    /// The status of each request that was answered after that event.
+    /// The status of each request that was answered after that event, or [`NOT_SENT`].
     later: BTreeMap<u64, u16>,
     awaited: Vec<u64>,
 }
@@ -45,7 +50,8 @@ impl FailingId {
         if subject.line.is_none() && may_be_race {
             return None;
         }
-        let (of_keys, later) = (origins.of_keys(&subject.keys()), answered_after(&past, subject.last));
+        let (of_keys, mut later) = (origins.of_keys(&subject.keys()), answered_after(&past, subject.last));
+        later.extend(waiting_in_vain(records).into_iter().map(|operation| (operation, NOT_SENT)));
         let mut awaited = Vec::new();
         if let Ending::Stuck(steps) = &subject.ending {
             let (leading_on, mut met) = (routes_leading_on(&past, &origins, subject.last, steps), BTreeSet::new());
@@ -55,7 +61,8 @@ impl FailingId {
             // A request that was granted stands for its route before one that was refused.
             candidates.sort_by_key(|it| (later[&it.operation.id], it.operation.at_us));
             for Origin { operation, route, .. } in candidates {
-                let may_lead_on = leading_on.as_ref().is_none_or(|routes| routes.contains(route));
+                let may_lead_on =
+                    later[&operation.id] == NOT_SENT || leading_on.as_ref().is_none_or(|routes| routes.contains(route));
                 if may_lead_on && operation.method_name() != "GET" && met.insert(route) {
                     awaited.push(operation.id);
                 }
@@ -84,6 +91,19 @@ fn answered_after(past: &Past<'_>, event: &Event) -> BTreeMap<u64, u16> {
         }
     }
     statuses
+}
+
+/// The requests whose event never came, and those that come after them.
+fn waiting_in_vain(records: &[Record]) -> BTreeSet<u64> {
+    let mut skipped = BTreeSet::new();
+    for record in records {
+        if let What::OperationSkipped { operation, because } = record.what
+            && (operation == because || skipped.contains(&because))
+        {
+            skipped.insert(operation);
+        }
+    }
+    skipped
 }
 
 /// The routes that other ids have needed to leave the step of this event; none if the run does not show that.

@@ -46,6 +46,7 @@ impl Shrinking<'_> {
             self.take_items_out()?;
             while self.try_these(clients::smaller(&self.plan))? {}
             self.take_variations_out()?;
+            self.take_waits_for_timers_out()?;
             while self.try_these(settings::with_fewer_customers(&self.plan))? {}
             if self.plan == before
                 && self.is_minimal()?
@@ -55,6 +56,13 @@ impl Shrinking<'_> {
                 return Ok(());
             }
         }
+    }
+
+    /// Otherwise a story would tell of timers that have no part in it.
+    fn take_waits_for_timers_out(&mut self) -> Result<(), OutOfTime> {
+        let mut without = self.plan.clone();
+        without.operations = without.operations.into_iter().map(|operation| operation.after_timers(None)).collect();
+        self.try_these([without]).map(drop)
     }
 
     /// A fault often does no more than bring two requests together.

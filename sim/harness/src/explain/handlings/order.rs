@@ -72,6 +72,11 @@ impl<'a> Handlings<'a> {
         given.into_iter().find(|(event, _)| self.has_other_form(event, run))
     }
 
+    /// Whether the log has an event with the type and the fields of this one.
+    pub(super) fn has_form_of(&self, event: &Event) -> bool {
+        self.events().any(|it| it.event_type == event.event_type && fields(it) == fields(event))
+    }
+
     fn has_other_form(&self, event: &Event, reader: &Invocation) -> bool {
         let Some(writer) = self.emitter_of(event) else { return false };
         if writer.service != reader.service || writer.release == reader.release || fields(event).is_empty() {

@@ -140,6 +140,10 @@ impl<'a> Handlings<'a> {
         let at_the_end = Violation { step: 0, ..self.past.violation.clone() };
         let past = Past { detail, ..Past::of(self.past.scenario, records, &at_the_end) };
         let baseline = Handlings::of(&past);
+        // No baseline has two releases. But it shows whether today's release writes that form too.
+        if sign == Sign::OtherRelease && baseline.has_form_of(self.of_other_release(handling)?.0) {
+            return None;
+        }
         let mut alike = baseline.all.iter().filter(|other| {
             other.event.event_type == handling.event.event_type && other.service() == handling.service()
         });
