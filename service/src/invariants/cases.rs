@@ -88,6 +88,10 @@ impl Cases {
 
     /// Takes an event that `entry` has just taken. Returns the cases that can change no more, and drops them.
     pub fn take(&mut self, steps: &Steps, entry: &Entry, event: &Event) -> Vec<Case> {
+        // If `by` has objected, the entry has not taken it.
+        if entry.position != event.position {
+            return Vec::new();
+        }
         let begins_again = steps.repeats && steps.begins.contains(&event.event_type) && !entry.is_forgotten;
         let is_new = begins_again || self.list.is_empty();
         let kept = if is_new { self.open } else { self.open.max(1) };

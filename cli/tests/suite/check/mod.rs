@@ -122,6 +122,7 @@ fn an_export_says_that_its_workflow_has_stopped() {
     let (here, _bus) = (scratch.path(), shop(scratch.path()));
     write(here, "invariants.lua", &ORDER.replace("3600", "3600, by = function(event) return event.data.order.id end"));
     says(here, "export bus.db -o variants.json", 0, &["`order` has a mistake"]);
+    assert!(fs::read_to_string(here.join("variants.json")).unwrap().contains(r#""variants": []"#));
 }
 
 #[test]
@@ -129,7 +130,8 @@ fn a_token_that_sees_a_part_gets_no_pass() {
     let scratch = Scratch::new("check-token");
     let here = scratch.path();
     drop(shop(here));
-    says(here, "token new part --read --read-types Placed --db bus.db -o token", 0, &[]);
+    says(here, "token new ops --administer --db bus.db -o ops", 0, &[]);
+    says(here, "token new part --read-types Placed --db bus.db -o token", 0, &[]);
     let bus = bus_at(here, "127.0.0.1:0", &["--auth"]);
     let command = format!("check invariants.lua --bus {} --token-file token", bus.url);
     says(here, &command, 2, &["only a part of the log"]);
