@@ -13,5 +13,4 @@ bus:workload(function(customers, operations, seconds)
   return requests
 end)
 
--- An order is paid or expires, and never both.
-bus:at_most_one("paid_or_expired", "Paid", "Expired")
+require("invariants")

@@ -86,7 +86,7 @@ fn the_planted_overdraft_is_told_as_it_is_shown() {
 fn example(name: &str) -> Scratch {
     let scratch = Scratch::new(name);
     fs::create_dir(scratch.join("services")).expect("is made");
-    for file in ["services/orders.lua", "workload.lua"] {
+    for file in ["services/orders.lua", "workload.lua", "invariants.lua"] {
         fs::copy(root().join("examples/expiry").join(file), scratch.join(file)).expect("is copied");
     }
     scratch

@@ -25,8 +25,8 @@ use crate::{
     workflows::declared::{DeclaredVariant, RunPaths},
 };
 
-/// The types and sources of the events that an older store and a hostile client bring.
-const OF_SIMULATOR: [(&str, &str); 2] = [("Inherited", "attic"), ("Rumour", "stranger")];
+/// The types and sources of the events that an older store, the operator and a hostile client bring.
+const OF_SIMULATOR: [(&str, &str); 3] = [("Inherited", "attic"), ("Noted", "operator"), ("Rumour", "stranger")];
 
 const MESSAGE_CHARS_MAX: usize = 400;
 
