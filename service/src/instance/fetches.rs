@@ -45,6 +45,8 @@ pub(super) struct Fetches {
     queue: VecDeque<Key>,
     /// What is still to come for those who wait for many states.
     awaited: BTreeMap<Waiter, BTreeSet<Key>>,
+    /// Each state wakes its waiters, however many they wait for. Older plans run so.
+    pub(super) wakes_for_each: bool,
 }
 
 impl Fetches {
@@ -61,7 +63,7 @@ impl Fetches {
         for key in keys {
             self.want(key, Some(waiter));
         }
-        if keys.len() > WAKING_EACH_MAX {
+        if keys.len() > WAKING_EACH_MAX && !self.wakes_for_each {
             self.awaited.insert(waiter, keys.clone());
         }
     }
@@ -171,5 +173,21 @@ impl<S: Service> Instance<S> {
         }
         self.states.touch(key);
         self.runnable.extend(self.fetches.end(key));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_last_of_many_states_wakes_a_waiter_and_in_older_plans_each_does() {
+        let keys = BTreeSet::from(["a", "b", "c", "d", "e"].map(Key::of));
+        for (wakes_for_each, expected) in [(false, [0, 0, 0, 0, 1]), (true, [1; 5])] {
+            let mut fetches = Fetches { wakes_for_each, ..Fetches::default() };
+            fetches.want_all(&keys, Waiter::Request(1));
+            let woken: Vec<usize> = keys.iter().map(|key| fetches.end(key).len()).collect();
+            assert_eq!(woken, expected);
+        }
     }
 }

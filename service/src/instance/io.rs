@@ -142,6 +142,9 @@ pub trait Machine: Send {
     /// Lets it limit what reading a state demands to the types that it folds, by [`Only`](dacapo_core::wire::Only).
     /// Drivers call this before [`Input::Started`].
     fn allow_narrow_guards(&mut self) {}
+    /// Lets a step run again for each state that arrives, as in 0.5.0. The simulator calls this for older plans.
+    #[doc(hidden)]
+    fn wake_for_each_state(&mut self) {}
     /// Lets a panic in the service's code fail only its request or its key. Drivers call this before [`Input::Started`],
     /// except in simulations.
     fn catch_panics(&mut self) {}

@@ -519,6 +519,10 @@ impl<S: Service> Machine for Instance<S> {
         self.requests.next_trace = Some((id, trace));
     }
 
+    fn wake_for_each_state(&mut self) {
+        self.fetches.wakes_for_each = true;
+    }
+
     fn allow_narrow_guards(&mut self) {
         self.narrows_guards = true;
     }

@@ -86,6 +86,10 @@ impl Machine for LuaMachine {
         self.instance.trace_request(id, trace);
     }
 
+    fn wake_for_each_state(&mut self) {
+        self.instance.wake_for_each_state();
+    }
+
     fn allow_narrow_guards(&mut self) {
         self.instance.allow_narrow_guards();
     }

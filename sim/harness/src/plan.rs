@@ -394,7 +394,12 @@ impl Plan {
         plan.faults = swarm::faults(seed, &mask, &Cast::of(scenario, profile.customers), settings);
         plan.mask = mask;
         let has_calls = !scenario.calls().is_empty();
-        plan.set_details(&PlanDetails { couriers_doubt: has_calls, one_clock: has_calls, ..plan.details() });
+        plan.set_details(&PlanDetails {
+            couriers_doubt: has_calls,
+            one_clock: has_calls,
+            states_together: !scenario.services().is_empty(),
+            ..plan.details()
+        });
         crate::engine::releases::fit(&mut plan, scenario);
         plan.name_waiting_outsides(scenario);
         plan.add_planned(scenario);

@@ -20,6 +20,8 @@ pub struct Releases {
     until_us: Vec<(NodeName, u64)>,
     /// The files of read models outlast crashes and updates, and end with the run.
     data: DataDirectory,
+    /// The plan is from before steps waited for many states at once.
+    wakes_for_each_state: bool,
 }
 
 impl Releases {
@@ -33,6 +35,7 @@ impl Releases {
         Self {
             former: if until_us.is_empty() { Vec::new() } else { scenario.former_releases() },
             until_us,
+            wakes_for_each_state: !plan.behaviour().states_together,
             ..Self::default()
         }
     }
@@ -48,6 +51,9 @@ impl Releases {
             None => (present.make)(config),
         };
         machine.keep_data_in(&self.data);
+        if self.wakes_for_each_state {
+            machine.wake_for_each_state();
+        }
         machine
     }
 

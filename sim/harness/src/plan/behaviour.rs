@@ -81,6 +81,8 @@ pub struct Behaviour {
 
     /// Services in Rust and Lua limit what reading a state demands to the types that they fold.
     pub narrow_guards: bool,
+    /// A step in Rust or Lua that waits for many states runs again only when the last has come.
+    pub states_together: bool,
     /// Commits of the bus wait for publishers from syncs of 1 ms on.
     pub least_commit_wait: bool,
 
@@ -161,6 +163,7 @@ impl Plan {
             couriers_doubt: details.couriers_doubt,
             one_clock: details.one_clock,
             narrow_guards: self.version >= 6,
+            states_together: details.states_together,
             least_commit_wait: self.version >= 6,
             health_times: revision_2,
             single_start: revision_2,

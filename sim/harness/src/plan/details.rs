@@ -100,6 +100,10 @@ pub struct PlanDetails {
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub one_clock: bool,
+    /// A step in Rust or Lua that waits for many states runs again only when the last has come.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub states_together: bool,
     /// The run violates `ends_as_in_baseline` if a workflow deviates in this way.
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
