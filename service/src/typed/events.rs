@@ -74,9 +74,9 @@ pub struct OldForm<'a, V> {
 }
 
 impl<V: Events> OldForm<'_, V> {
-    /// The data as a `T`, if the event has this variant's type and its data fits.
+    /// The data as a `T`, if the event has this variant's type or an alias of it, and its data fits.
     pub fn data<T: DeserializeOwned>(&self, variant: Variant<V>) -> Option<T> {
-        if self.stored.event_type.as_str() == variant.name() { self.stored.data.to().ok() } else { None }
+        if variant.types().contains(&self.stored.event_type) { self.stored.data.to().ok() } else { None }
     }
 
     /// The event as the log has it.

@@ -44,6 +44,9 @@ impl<V: Events> Variant<V> {
 
     /// Declares fields as personal, for [`Typed::personal`](super::Typed::personal). A dot leads into an object.
     ///
+    /// The rule covers no `alias` of the variant or of a field. Each field's type must read its placeholder, such as
+    /// `"(forgotten)"`: otherwise a forgetting makes the event unreadable.
+    ///
     /// # Panics
     /// If the variant has no such field. For a field that only an old form has, use [`Rule::new`].
     #[track_caller]

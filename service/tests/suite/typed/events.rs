@@ -26,6 +26,10 @@ enum HostEvent {
 
 impl Events for HostEvent {
     const PREFIX: &str = "hosts/";
+
+    fn upgrade(old: &OldForm<'_, Self>) -> Option<Self> {
+        Some(Self::Started { cores: old.data(variant!(Self::Started))?, tags: vec![] })
+    }
 }
 
 fn read(event_type: &str, key: &str, data: &str) -> Result<Option<HostEvent>, String> {
@@ -47,6 +51,7 @@ fn what_other_languages_and_former_names_wrote_is_read() {
     let started = HostEvent::Started { cores: 2, tags: vec![] };
     assert_eq!(read("Booted", "hosts/7", r#"{"cores":2.0,"tags":[]}"#), Ok(Some(started)));
     assert_eq!(read("Booted", "hosts/7", "{}"), Err("`cores` is missing".to_owned()));
+    assert_eq!(read("Booted", "hosts/7", "4"), Ok(Some(HostEvent::Started { cores: 4, tags: vec![] })));
     assert_eq!(read("Stopped", "trains/7", "null"), Ok(None));
 }
 

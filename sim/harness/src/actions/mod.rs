@@ -135,6 +135,11 @@ impl Action {
         Self::request("PUT", path)
     }
 
+    /// A PATCH of this path.
+    pub fn patch(path: &str) -> Self {
+        Self::request("PATCH", path)
+    }
+
     /// A DELETE of this path.
     pub fn delete(path: &str) -> Self {
         Self::request("DELETE", path)
