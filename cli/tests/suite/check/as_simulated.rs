@@ -72,3 +72,22 @@ fn a_check_finds_the_violations_of_the_simulator_however_often_it_is_interrupted
         }
     }
 }
+
+#[test]
+fn a_case_that_is_still_on_its_way_is_no_simulated_variant() {
+    let scratch = Scratch::new("check-unfinished");
+    let here = scratch.path();
+    fs::create_dir(here.join("services")).unwrap();
+    write(here, "services/shop.lua", include_str!("shop.lua"));
+    // This ends the run while some orders are open.
+    write(
+        here,
+        "workload.lua",
+        &format!("{WORKLOAD} bus:invariant('early', function(it) return it.type ~= 'Charged' end)"),
+    );
+    says(here, "sim --seed 1 --seeds 1 --jobs 1 --no-shrink --lasting 2s", 1, &["early"]);
+    let file: Value = serde_json::from_slice(&fs::read(here.join(".dacapo/variants.json")).unwrap()).unwrap();
+    for variant in file["declared"].as_array().unwrap() {
+        assert!(variant["path"]["steps"][1].is_string() || variant["broken"].is_string(), "{variant}");
+    }
+}

@@ -167,7 +167,7 @@ pub(super) fn handlings(all: &[Handling]) -> Markup {
     } } }
 }
 
-fn data(context: &PageContext<'_>, event: &Event) -> Markup {
+pub(super) fn data(context: &PageContext<'_>, event: &Event) -> Markup {
     html! { @if event.data.as_str() != "null" { bdi.data { (summary(context.declared, event)) } } }
 }
 

@@ -140,6 +140,11 @@ impl Interpreter {
         let mut table = LuaValue::Nil;
         let returned = call(vm, handler, event.happened, |lua| {
             table = fields.of(&declared.name, STATE).state(lua, state)?;
+            // The table of the event costs most of a short call.
+            let signature = handler.function.info();
+            if signature.num_params < 2 && !signature.is_vararg {
+                return (&table).into_lua_multi(lua);
+            }
             let event = fields.of(&declared.name, &handler.line).event(lua, event.in_script(shown))?;
             (&table, event, id).into_lua_multi(lua)
         });

@@ -1,6 +1,7 @@
 //! The paths of the declared workflows in one run, and which of them have broken an invariant.
 //!
 //! * A violation belongs to the cases that have its id, whichever declaration has objected.
+//! * A case that is still on its way when the run ends is left out. It would make a stuck one look simulated.
 //! * A user's invariant without ids is given those that its message names, among the ids with a step in the commits that it names.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -68,7 +69,12 @@ impl RunPaths {
                 of_id.accuse(violation.property);
             }
             for (workflow, cases) in of_id.cases {
-                of_id.ended.extend(cases.list().iter().map(|case| (workflow, case.clone())));
+                for (index, case) in cases.list().iter().enumerate() {
+                    let may_wait = all[workflow].steps().is_some_and(|it| it.waits_after.contains(case.path.last()));
+                    if case.is_violated || may_wait || !cases.is_open(index) {
+                        of_id.ended.push((workflow, case.clone()));
+                    }
+                }
             }
             for (workflow, Case { path, is_violated, .. }) in of_id.ended {
                 let broken = of_id.broken.clone().filter(|_| is_violated);

@@ -11,8 +11,11 @@ use super::elements::{self, Judged, chip, id_link, steps, title};
 use crate::{
     outcomes::Outcomes,
     page::{
-        PageContext, PageError, event, frame, parts, state,
-        workflows::{elements::lasting, one::handlings},
+        PageContext, PageError, event, frame, parts, personal, state,
+        workflows::{
+            elements::lasting,
+            one::{data, handlings},
+        },
     },
     progress::{Obstacle, Obstacles},
 };
@@ -158,7 +161,7 @@ fn table(context: &PageContext<'_>, events: &[Arc<Event>], outcomes: &Outcomes, 
         } }
         tbody { @for event in events { tr data-p=(event.position) {
             td.what {
-                (parts::happened(context, event))
+                a.event href=(context.event(event)) { (event.event_type) } (personal::chip(event)) " " (data(context, event))
                 @for problem in problems.iter().filter(|it| !it.is_stuck && it.positions.last() == Some(&event.position)) {
                     " " span.chip.bad { "breaks " (problem.invariant) }
                 }
