@@ -70,7 +70,7 @@ fn an_event_that_a_restore_has_lost_is_awaited_again() {
     for (seed, engine) in (1..).zip([Engine::Event, Engine::Event, Engine::Stack, Engine::Stack]) {
         let outcome = passing(&scenario, &Plan::draw(&scenario, seed, &small(Profile::calm())), engine);
         let placed = events(&outcome, "Placed");
-        assert_eq!(Vec::from_iter(placed.iter().map(|(_, key)| key)), ["order-1", "order-2", "order-1", "order-2"]);
+        assert_eq!(placed.iter().map(|(_, key)| key).collect::<Vec<_>>(), ["order-1", "order-2", "order-1", "order-2"]);
         let again =
             outcome.records.iter().find(|it| matches!(it.what, What::OperationSent { operation: 3, attempt: 2, .. }));
         assert!(again.unwrap().at.0 >= placed[2].0, "{engine}");

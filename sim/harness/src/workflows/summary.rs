@@ -173,7 +173,7 @@ impl WorkflowSummary {
         match self.declared.binary_search_by(|(known, ..)| known.cmp(variant)) {
             Ok(index) => self.declared[index].1 += count,
             Err(index) if self.declared.len() < room => {
-                self.declared.insert(index, (variant.clone(), count, origin.clone()))
+                self.declared.insert(index, (variant.clone(), count, origin.clone()));
             }
             Err(_) => {}
         }
