@@ -170,7 +170,8 @@ fn fold(
         let (sender, pages) = mpsc::sync_channel(1);
         let reader = scope.spawn(move || read(source, from, events_max, &sender));
         'pages: for page in pages {
-            if batch.head.position == Position::ZERO {
+            // A restore may shorten the log ahead of the fold.
+            if batch.head.position == Position::ZERO || page.read_at < batch.head.first_end {
                 batch.head.first_end = page.read_at;
             }
             let forgets =

@@ -80,6 +80,18 @@ impl Reporting {
 
 #[warn(clippy::missing_trait_methods, reason = "a default would hide what the machine says")]
 impl Machine for Reporting {
+    fn has_read_models(&self) -> bool {
+        self.machine.has_read_models()
+    }
+
+    fn stale_read_model(&self) -> Option<String> {
+        self.machine.stale_read_model()
+    }
+
+    fn keep_data_in(&mut self, directory: &dacapo_service::read_model::DataDirectory) {
+        self.machine.keep_data_in(directory);
+    }
+
     fn handle_input(&mut self, now: Now, input: Input) {
         if let Input::Frame(FromBus::Events(notice)) = &input
             && notice.request == NOTICE

@@ -12,7 +12,6 @@ mod greeter;
 mod greeting;
 pub(crate) mod pages;
 mod picture;
-#[expect(dead_code, reason = "that it compiles is what is tested")]
 mod plain_greeter;
 #[expect(dead_code, reason = "that it compiles is what is tested")]
 mod program;

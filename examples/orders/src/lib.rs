@@ -13,7 +13,7 @@ use std::time::Duration;
 use dacapo_service::typed::prelude::*;
 use serde_json::json;
 
-#[expect(clippy::enum_glob_use, reason = "the events are the words of this file")]
+#[allow(clippy::enum_glob_use, reason = "the events are the words of this file")]
 use self::OrderEvent::*;
 use self::table::{OrderTable, order_table};
 

@@ -23,7 +23,7 @@ pub(crate) struct Needs {
     fails_without_faults: bool,
     /// The faults that move clocks, if the plan passes without them.
     clock_faults: Vec<String>,
-    needs_jumps_of_workload: bool,
+    has_needed_jumps: bool,
     is_ended_by_bound: bool,
 }
 
@@ -65,7 +65,7 @@ impl Needs {
         if plan.tell_time_jumps(past.records.last().map_or(0, |record| record.at.0)).is_some() {
             let mut steady = plan.clone();
             steady.set_details(&PlanDetails { time_jumps: Vec::new(), ..plan.details() });
-            needs.needs_jumps_of_workload = passes(&steady);
+            needs.has_needed_jumps = passes(&steady);
         }
         needs
     }
@@ -86,7 +86,7 @@ impl Needs {
         } else if plan.faults.is_empty() {
             sentences.push("No fault is needed.".to_owned());
         }
-        if self.needs_jumps_of_workload {
+        if self.has_needed_jumps {
             sentences
                 .push("This run needs a jump of the clocks: it passes if the workload lets no time pass.".to_owned());
         }
