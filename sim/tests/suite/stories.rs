@@ -193,6 +193,22 @@ fn a_timer_that_still_waits_or_a_needed_jump_is_told_first() {
 }
 
 #[test]
+fn the_timer_of_another_id_does_not_excuse_a_stuck_workflow() {
+    let depot = r#"bus:register("depot")
+        local function tick() bus:schedule("Tick", "clock", {}, { after = 30 * 86400 }) end
+        bus:add_event_listener("Tick", tick)
+        bus:add_route("/clock", POST, function() tick() return HTTP_OK end)
+        bus:add_route("/parcels", POST, function() bus:send("Booked", "parcel-1", false, nil, {}) return HTTP_OK end)"#;
+    let workload = r#"bus:workflow("parcel", { begins = "Booked", ends = "Weighed" })
+        bus:workload(function()
+          return { { service = "depot", path = "/clock" }, { service = "depot", path = "/parcels" } }
+        end)"#;
+    let scripts = vec![Script::of("depot.lua", depot)];
+    let story = told_of(&LuaScenario::of("lua:test", scripts, &Script::of("workload.lua", workload)).unwrap());
+    assert!(story.contains("1 timer still waits") && !story.contains("cut short"), "{story}");
+}
+
+#[test]
 fn a_shrunk_plan_keeps_the_requests_that_end_its_workflows() {
     const ORDERS: &str = r#"bus:register("orders")
         bus:add_rebuild_handler("Revised", function(_, key) redis:set(key, true) end)

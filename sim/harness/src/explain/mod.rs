@@ -114,6 +114,12 @@ impl<'a> Past<'a> {
         self.is_about_events() && self.is_of_service() && properties::named(self.violation.property).is_none()
     }
 
+    /// Whether any waiting timer may be why an invariant fails. A workflow or a fold leaves the ids of such timers undecided.
+    fn may_lack_timer(&self) -> bool {
+        let is_declared = self.scenario.declarations().list().iter().any(|it| it.name == self.violation.property);
+        self.is_of_invariant() && !is_declared
+    }
+
     fn is_stall(&self) -> bool {
         self.violation.property == "everything_ends"
     }

@@ -76,7 +76,9 @@ impl Needs {
         if self.is_ended_by_bound {
             sentences.push("The run was cut short: work was left when its time for recovery ended.".to_owned());
         }
-        sentences.extend(time::waiting_timers(past).map(|timers| format!("The run was cut short. {timers}")));
+        if past.may_lack_timer() {
+            sentences.extend(time::waiting_timers(past).map(|timers| format!("The run was cut short. {timers}")));
+        }
         if !self.clock_faults.is_empty() {
             let faults = self.clock_faults.join(" and ");
             sentences.push(format!("This run needs a jump of a clock: it passes without fault {faults}."));

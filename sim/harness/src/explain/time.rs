@@ -22,8 +22,8 @@ pub(super) fn sentences(past: &Past<'_>, plan: &Plan) -> Vec<String> {
     let end_us = past.records.last().map_or(0, |record| record.at.0);
     let mut sentences = jumps(past, plan);
     sentences.extend(plan.tell_time_jumps(end_us));
-    // The story of an invariant begins with them.
-    if !past.is_of_invariant() {
+    // Otherwise the story begins with them.
+    if !past.may_lack_timer() {
         sentences.extend(waiting_timers(past));
     }
     sentences
