@@ -22,7 +22,11 @@ fn save(project: &Path, file: &str, text: &str) {
 fn expiry(name: &str, rule: &str) -> Scratch {
     let scratch = Scratch::new(name);
     save(&scratch, "services/orders.lua", include_str!("../../../examples/expiry/services/orders.lua"));
-    save(&scratch, "workload.lua", &include_str!("../../../examples/expiry/workload.lua").replace("require(\"invariants\")\n", rule));
+    save(
+        &scratch,
+        "workload.lua",
+        &include_str!("../../../examples/expiry/workload.lua").replace("require(\"invariants\")\n", rule),
+    );
     scratch
 }
 

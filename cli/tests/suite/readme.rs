@@ -12,6 +12,7 @@ mod greeter;
 mod greeting;
 pub(crate) mod pages;
 mod picture;
+#[allow(dead_code, reason = "that it compiles is what is tested")]
 mod plain_greeter;
 #[expect(dead_code, reason = "that it compiles is what is tested")]
 mod program;

@@ -37,7 +37,8 @@ fn says(here: &Path, command: &str, exit: i32, parts: &[&str]) -> String {
 /// Imports an order that was placed years ago.
 fn place_old(bus: &Bus, key: &str) {
     let attributes = json!({ "time": "2021-03-01T12:00:00Z" });
-    let event = json!({ "id": key, "type": "Placed", "key": key, "source": "old", "attributes": attributes });
+    let event =
+        json!({ "id": key, "type": "Placed", "key": key, "source": "old", "data": {}, "attributes": attributes });
     assert_eq!(bus.ask("POST", "/v1/events", &event.to_string()).0, 200);
 }
 

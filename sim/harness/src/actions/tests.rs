@@ -1,3 +1,5 @@
+//! The requests that seeds draw from actions.
+
 use std::{collections::BTreeSet, time::Duration};
 
 use serde_json::json;

@@ -298,14 +298,16 @@ fn every_file_is_reached_from_its_crate() {
             return false;
         };
         let within = path.strip_prefix(package).expect("is below").to_string_lossy().into_owned();
-        matches!(
-            within.split('/').collect::<Vec<_>>()[..],
-            ["build.rs" | "nothing.rs"]
-                | ["src", "lib.rs" | "main.rs"]
-                | ["src", "bin", _]
-                | ["tests" | "benches" | "fuzz_targets", _]
-                | ["tests", _, "main.rs"]
-        )
+        let is_named = read(&package.join("Cargo.toml")).contains(&format!("\npath = \"{within}\""));
+        is_named
+            || matches!(
+                within.split('/').collect::<Vec<_>>()[..],
+                ["build.rs" | "nothing.rs"]
+                    | ["src", "lib.rs" | "main.rs"]
+                    | ["src", "bin", _]
+                    | ["tests" | "benches" | "fuzz_targets", _]
+                    | ["tests", _, "main.rs"]
+            )
     });
     let mut open: Vec<PathBuf> = roots.cloned().collect();
     while let Some(path) = open.pop() {
