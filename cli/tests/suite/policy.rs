@@ -105,12 +105,16 @@ fn an_update_that_the_former_release_cannot_read_warns_and_fails_if_strict() {
     let project = scratch.join("shop");
     let read = |file| fs::read_to_string(project.join(file)).expect("is there");
     // Taking reads a shelf, and such a route fails any campaign.
-    let only_adding = read("workload.lua").replace("math.random(3) == 1", "true");
-    save(
-        &project,
-        "workload.lua",
-        &only_adding.replace("-- sim: --strict", "bus:untested('Taken') bus:untested('/shelves/*')"),
-    );
+    let only_adding = "bus:untested('Taken', '/shelves/*') require('invariants')
+        bus:workload(function(customers, operations, seconds)
+          local list = {}
+          for place = 1, operations do
+            list[place] = { customer = math.random(0, customers - 1), at = math.random() * seconds, service = 'shop',
+              path = '/shelves/' .. math.random(3) .. '/add', body = { count = math.random(10) } }
+          end
+          return list
+        end)";
+    save(&project, "workload.lua", only_adding);
     let former = read("services/shop.lua");
     save(&project, "services/shop.lua", &former.replace("{ count = count }", "{ count = count, unit = 'kg' }"));
     let sim = "sim --seeds 4 --faults rolling-update --no-shrink -j1";
