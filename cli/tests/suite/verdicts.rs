@@ -328,7 +328,10 @@ fn replay_takes_the_flags_of_the_campaign_and_both_list_the_requests() {
     let replay = SIM.replacen("sim", &format!("replay {}", found["seed"]), 1);
     assert_eq!(project.objects(&replay, "summary")[0]["fingerprint"], found["fingerprint"]);
     for report in [project.says(&replay, 1), project.says(&shrinking(), 1)] {
-        assert!(report.lines().any(|line| line.starts_with("  At ") && line.contains("POST /purses/")), "{report}");
+        assert!(
+            report.lines().any(|line| line.trim_start().starts_with("At ") && line.contains("POST /purses/")),
+            "{report}"
+        );
         assert!(!report.contains("told above") && !report.contains("holds for"), "{report}");
     }
 }

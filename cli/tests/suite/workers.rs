@@ -160,14 +160,14 @@ fn a_worker_is_a_session_of_its_own() {
     assert_eq!(campaign.wait().expect("ends").code(), Some(130));
 }
 
+const NEVER_HOLDS: &str = "bus:invariant('no_shelf_is_below_zero', { on = { Added = function() return false end } })";
+
 #[test]
 fn an_interrupted_campaign_tells_its_failures_without_shrinking_them_first() {
     let scratch = Scratch::new("interrupted-failures");
     assert_eq!(code(&run(scratch.path(), &["new", "service", "shop"])), 0);
     let shop = scratch.path().join("shop");
-    let workload = shop.join("workload.lua");
-    let text = fs::read_to_string(&workload).expect("is there");
-    fs::write(&workload, text.replace("< 0 then", "< 1000 then")).expect("can be written");
+    fs::write(shop.join("invariants.lua"), NEVER_HOLDS).expect("can be written");
     let campaign = support::dacapo(&shop)
         .args(["sim", "--services", "services", "--workload", "workload.lua", "--keep-going", "--time", "600s"])
         .args(["--jobs", "1"])
@@ -207,9 +207,7 @@ fn an_interrupted_search_for_the_smallest_plan_keeps_what_it_has() {
     let scratch = Scratch::new("interrupted-shrink");
     assert_eq!(code(&run(scratch.path(), &["new", "service", "shop"])), 0);
     let shop = scratch.path().join("shop");
-    let workload = shop.join("workload.lua");
-    let text = fs::read_to_string(&workload).expect("is there");
-    fs::write(&workload, text.replace("< 0 then", "< 1000 then")).expect("can be written");
+    fs::write(shop.join("invariants.lua"), NEVER_HOLDS).expect("can be written");
     let mut shrink = support::dacapo(&shop)
         .args(["shrink", "1", "--scenario", "lua:services:workload.lua", "--time", "600s", "--out", "small.json"])
         .stdout(Stdio::piped())

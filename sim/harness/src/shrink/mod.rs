@@ -239,7 +239,11 @@ impl Shrinking<'_> {
         self.try_these(guesses)?;
         self.cut_what_came_too_late(first)?;
         if has_id {
-            return self.go_for_one_id();
+            self.go_for_one_id()?;
+            // Of several faults, one often only delays a request. The long way can move the request instead.
+            if self.plan.faults.len() <= 1 {
+                return Ok(());
+            }
         }
         self.cut_groups()?;
         self.take_kinds_of_variations_out()?;
