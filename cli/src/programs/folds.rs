@@ -80,6 +80,10 @@ impl Reporting {
 
 #[warn(clippy::missing_trait_methods, reason = "a default would hide what the machine says")]
 impl Machine for Reporting {
+    fn wake_for_each_state(&mut self) {
+        self.machine.wake_for_each_state();
+    }
+
     fn has_read_models(&self) -> bool {
         self.machine.has_read_models()
     }

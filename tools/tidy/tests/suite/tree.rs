@@ -298,7 +298,7 @@ fn every_file_is_reached_from_its_crate() {
             return false;
         };
         let within = path.strip_prefix(package).expect("is below").to_string_lossy().into_owned();
-        let is_named = read(&package.join("Cargo.toml")).contains(&format!("\npath = \"{within}\""));
+        let is_named = read(package.join("Cargo.toml")).contains(&format!("\npath = \"{within}\""));
         is_named
             || matches!(
                 within.split('/').collect::<Vec<_>>()[..],
