@@ -23,20 +23,11 @@ pub struct Observed<'a> {
     event: &'a Event,
     /// All invariants share one parse.
     data: OnceLock<Value>,
-    #[cfg(feature = "lua")]
-    in_script: OnceLock<Value>,
 }
 
 impl<'a> Observed<'a> {
     pub(super) fn new(event: &'a Event) -> Self {
-        Self {
-            call: None,
-            happened: super::happened(event),
-            event,
-            data: OnceLock::new(),
-            #[cfg(feature = "lua")]
-            in_script: OnceLock::new(),
-        }
+        Self { call: None, happened: super::happened(event), event, data: OnceLock::new() }
     }
 
     /// Reads a field of the data. If it is missing or no `T`, the invariant has a mistake; read an `Option` where it may be missing.
@@ -48,12 +39,6 @@ impl<'a> Observed<'a> {
                 Some(_) => format!("the field `{name}` of {event_type} cannot be read: {error}"),
             })
         })
-    }
-
-    /// The event as scripts get it. It is made once for all of them.
-    #[cfg(feature = "lua")]
-    pub(crate) fn in_script(&self, make: fn(&Observed<'_>) -> Value) -> &Value {
-        self.in_script.get_or_init(|| make(self))
     }
 
     pub(crate) fn parsed(&self) -> &Value {

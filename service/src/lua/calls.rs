@@ -10,7 +10,7 @@ use dacapo_core::{
     timer,
 };
 use mlua::{IntoLuaMulti as _, Lua, MultiValue, Value as LuaValue};
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::{
     LuaService, LuaState,
@@ -18,6 +18,7 @@ use super::{
     old::HINT,
     registered::Handler,
     run::{Demand, Doing, Run, Sent},
+    stack::Borrowed,
     value,
     visible_state::VisibleState,
     vm::{CallError, Called, Look, is_old},
@@ -270,11 +271,25 @@ impl LuaService {
 
 /// An event as scripts see one that they have asked for.
 pub(super) fn told(event: &Event) -> Value {
-    json!({
-        "id": event.id, "type": event.event_type, "key": event.key, "version": event.version.0,
-        "position": event.position.0, "correlation": event.correlation, "causation": event.causation,
-        "source": event.source, "data": event.data.to().unwrap_or(Value::Null), "timestamp": event.time.0 / 1_000,
-    })
+    let data = event.data.to().unwrap_or(Value::Null);
+    Borrowed::Object(&fields_of(event, &data, event.time)).into()
+}
+
+/// The fields of an event's table, with its data parsed.
+pub(super) fn fields_of<'a>(event: &'a Event, data: &'a Value, time: WallTime) -> [(&'static str, Borrowed<'a>); 10] {
+    let causation = event.causation.as_ref();
+    [
+        ("causation", causation.map_or(Borrowed::Json(&Value::Null), |id| Borrowed::Text(id.as_str()))),
+        ("correlation", Borrowed::Text(event.correlation.as_str())),
+        ("data", Borrowed::Json(data)),
+        ("id", Borrowed::Text(event.id.as_str())),
+        ("key", Borrowed::Text(event.key.as_str())),
+        ("position", Borrowed::Integer(event.position.0 as i64)),
+        ("source", Borrowed::Text(event.source.as_str())),
+        ("timestamp", Borrowed::Integer((time.0 / 1_000) as i64)),
+        ("type", Borrowed::Text(event.event_type.as_str())),
+        ("version", Borrowed::Integer(event.version.0 as i64)),
+    ]
 }
 
 fn arguments_of(lua: &Lua, event: &Event, status: Option<&'static str>) -> mlua::Result<MultiValue> {

@@ -125,21 +125,52 @@ impl Table<'_> {
     }
 }
 
+/// What [`make`] takes. It borrows, so that a table needs no JSON of its own.
+#[derive(Clone, Copy)]
+pub(super) enum Borrowed<'a> {
+    Json(&'a serde_json::Value),
+    Integer(i64),
+    Text(&'a str),
+    Object(&'a [(&'a str, Borrowed<'a>)]),
+}
+
 /// Makes a value of Lua. A list gets `mark` as its metatable; one with nulls gets what `beside` returns for its length and
 /// the number of its other items.
 pub(super) fn make(
     lua: &Lua,
-    value: &serde_json::Value,
+    value: Borrowed<'_>,
     mark: &mlua::Table,
     beside: &mlua::Function,
 ) -> mlua::Result<mlua::Value> {
     // SAFETY: the two arguments are at the places 1 and 2; the value takes their place.
     unsafe {
         lua.exec_raw((mark, beside), |state| {
-            push(state, value);
+            push_borrowed(state, value);
             ffi::lua_replace(state, 1);
             ffi::lua_settop(state, 1);
         })
+    }
+}
+
+/// # Safety
+/// As for [`push`].
+unsafe fn push_borrowed(state: *mut ffi::lua_State, value: Borrowed<'_>) {
+    // SAFETY: a table makes room for what is put above it. An error of Lua jumps over these frames, which own nothing.
+    unsafe {
+        match value {
+            Borrowed::Json(json) => push(state, json),
+            Borrowed::Integer(integer) => ffi::lua_pushinteger(state, integer),
+            Borrowed::Text(text) => _ = ffi::lua_pushlstring(state, text.as_ptr().cast(), text.len()),
+            Borrowed::Object(fields) => {
+                ffi::luaL_checkstack(state, 3, std::ptr::null());
+                ffi::lua_createtable(state, 0, fields.len() as c_int);
+                for (name, field) in fields {
+                    ffi::lua_pushlstring(state, name.as_ptr().cast(), name.len());
+                    push_borrowed(state, *field);
+                    ffi::lua_rawset(state, -3);
+                }
+            }
+        }
     }
 }
 

@@ -11,7 +11,7 @@ use mlua::{AppDataRef, Error, Function, Lua, Table, Value as LuaValue};
 use serde_json::{Map, Number, Value};
 
 use super::{
-    stack::{self, Item, NoRoom},
+    stack::{self, Borrowed, Item, NoRoom},
     vm::is_old,
 };
 
@@ -65,8 +65,23 @@ fn with_14_digits(float: f64) -> Value {
 
 /// As Lua sees it; JSON's null is nil.
 pub(super) fn to_lua(lua: &Lua, value: &Value) -> mlua::Result<LuaValue> {
+    borrowed_to_lua(lua, Borrowed::Json(value))
+}
+
+pub(super) fn borrowed_to_lua(lua: &Lua, value: Borrowed<'_>) -> mlua::Result<LuaValue> {
     let lists = lists(lua);
     stack::make(lua, value, &lists.mark, &lists.beside)
+}
+
+impl From<Borrowed<'_>> for Value {
+    fn from(value: Borrowed<'_>) -> Self {
+        match value {
+            Borrowed::Json(json) => json.clone(),
+            Borrowed::Integer(integer) => integer.into(),
+            Borrowed::Text(text) => text.into(),
+            Borrowed::Object(fields) => fields.iter().copied().collect(),
+        }
+    }
 }
 
 /// As JSON has it; why not, in a sentence that names the place.

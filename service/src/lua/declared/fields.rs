@@ -15,7 +15,7 @@ use serde_json::Value;
 use super::audit::Survey;
 use crate::{
     invariants::{Fields, Reading},
-    lua::value,
+    lua::{stack::Borrowed, value},
 };
 
 /// A table may have ids as its keys. Beyond so many, only names of the script are kept.
@@ -81,6 +81,22 @@ impl Root {
         Ok(table)
     }
 
+    /// Makes the watched table of an event whose fields are the same at each call, but for those that hold JSON.
+    pub(super) fn fixed_fields(&mut self, lua: &Lua, fields: &[(&str, Borrowed<'_>)]) -> mlua::Result<LuaValue> {
+        let made = value::borrowed_to_lua(lua, Borrowed::Object(fields))?;
+        let table = made.as_table().expect("an object makes a table");
+        let is_first = self.place.present.is_empty();
+        for (name, field) in fields {
+            match field {
+                Borrowed::Json(json) => self.place.watch_field(lua, &self.survey, table, name, json)?,
+                _ if is_first => self.place.note(&self.survey, name),
+                _ => {}
+            }
+        }
+        self.place.watch_absent(lua, &self.survey, table)?;
+        Ok(made)
+    }
+
     pub(super) fn mocks(&mut self, lua: &Lua, mocks: &Value) -> mlua::Result<LuaValue> {
         self.name = "mocks";
         self.event(lua, mocks)
@@ -123,7 +139,6 @@ impl Place {
     /// `made` is the same value in Lua.
     fn watch(&mut self, lua: &Lua, survey: &Arc<Survey>, value: &Value, made: &LuaValue) -> mlua::Result<()> {
         let LuaValue::Table(table) = made else { return Ok(()) };
-        let is_table = |value: &Value| value.is_object() || value.is_array();
         if let Value::Array(items) = value {
             for (index, item) in (1_i64..).zip(items).filter(|(_, item)| is_table(item)) {
                 entry(&mut self.present, ITEM, Self::default).watch(lua, survey, item, &table.raw_get(index)?)?;
@@ -131,13 +146,24 @@ impl Place {
             return Ok(());
         }
         for (name, field) in value.as_object().into_iter().flatten() {
-            self.note(survey, name);
-            if is_table(field) && survey.words.has(name) {
-                let below = entry(&mut self.present, name, Self::default);
-                below.watch(lua, survey, field, &table.raw_get(name.as_str())?)?;
-            }
+            self.watch_field(lua, survey, table, name, field)?;
         }
         self.watch_absent(lua, survey, table)
+    }
+
+    fn watch_field(
+        &mut self,
+        lua: &Lua,
+        survey: &Arc<Survey>,
+        table: &Table,
+        name: &str,
+        field: &Value,
+    ) -> mlua::Result<()> {
+        if is_table(field) && survey.words.has(name) {
+            return entry(&mut self.present, name, Self::default).watch(lua, survey, field, &table.raw_get(name)?);
+        }
+        self.note(survey, name);
+        Ok(())
     }
 
     fn watch_absent(&mut self, lua: &Lua, survey: &Arc<Survey>, table: &Table) -> mlua::Result<()> {
@@ -162,6 +188,10 @@ impl Place {
             fields.present.insert(below);
         }
     }
+}
+
+fn is_table(value: &Value) -> bool {
+    value.is_object() || value.is_array()
 }
 
 /// Copies the name only if it is new.

@@ -9,14 +9,17 @@ use serde_json::{Value, json};
 use super::{
     Body, Declared,
     audit::{DECLARED, Survey},
-    fields::FieldWatch,
+    fields::{FieldWatch, Root},
     variables::Variables,
 };
 use crate::{
     invariants::{Declaration, Declarations, Fold, Objection, Observed, Reading, Rule},
     lua::{
-        LuaLimits, LuaWorkload, Script, judging,
+        LuaLimits, LuaWorkload, Script,
+        calls::fields_of,
+        judging,
         registered::Handler,
+        stack::Borrowed,
         value,
         vm::{Vm, sentence, split_place},
     },
@@ -122,9 +125,8 @@ impl Interpreter {
         let Self { vm, fields, .. } = self;
         let Declared { name, by, .. } = &vm.registered.declared[place];
         let by = by.as_ref().expect("it is asked only if it has `by`");
-        let returned = call(vm, by, event.happened, |lua| {
-            fields.of(name, &by.line).event(lua, event.in_script(shown))?.into_lua_multi(lua)
-        })?;
+        let returned =
+            call(vm, by, event.happened, |lua| table_of(lua, fields.of(name, &by.line), event)?.into_lua_multi(lua))?;
         let ids = match returned.into_iter().next() {
             None | Some(LuaValue::Nil | LuaValue::Boolean(false)) => Some(Vec::new()),
             Some(LuaValue::Table(list)) => ids_in(&list),
@@ -145,7 +147,7 @@ impl Interpreter {
             if signature.num_params < 2 && !signature.is_vararg {
                 return (&table).into_lua_multi(lua);
             }
-            let event = fields.of(&declared.name, &handler.line).event(lua, event.in_script(shown))?;
+            let event = table_of(lua, fields.of(&declared.name, &handler.line), event)?;
             (&table, event, id).into_lua_multi(lua)
         });
         let verdict = returned.and_then(|returned| verdict_of(handler, returned, Some(&table)));
@@ -166,16 +168,15 @@ impl Interpreter {
     }
 }
 
-fn shown(event: &Observed<'_>) -> Value {
-    let mut shown = crate::lua::calls::told(event);
-    shown["timestamp"] = (event.happened.0 / 1_000).into();
-    if let Some(call) = &event.call {
-        shown["call"] = json!({
-            "to": call.to, "method": call.method, "path": call.path, "idempotency_key": call.idempotency_key,
-            "sent": call.sent, "status": call.status, "body": call.body, "effect": call.effect.as_str(),
-        });
-    }
-    shown
+/// Makes the watched table of an event.
+fn table_of(lua: &Lua, root: &mut Root, event: &Observed<'_>) -> mlua::Result<LuaValue> {
+    let fields = fields_of(event, event.parsed(), event.happened);
+    let Some(call) = &event.call else { return root.fixed_fields(lua, &fields) };
+    let call = json!({
+        "to": call.to, "method": call.method, "path": call.path, "idempotency_key": call.idempotency_key,
+        "sent": call.sent, "status": call.status, "body": call.body, "effect": call.effect.as_str(),
+    });
+    root.fixed_fields(lua, &[&[("call", Borrowed::Json(&call))], &fields[..]].concat())
 }
 
 fn call(
