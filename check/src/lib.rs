@@ -83,6 +83,9 @@ pub enum Error {
         "only a part of the log can be seen, since the event at position {0} is hidden; use a token that may read all types"
     )]
     Partial(Position),
+    /// The token may read only some types.
+    #[error("only a part of the log can be seen, since the token is limited to types; use one that may read all")]
+    LimitedToken,
     /// The file that holds the states cannot be used.
     #[error(
         "the cache of the check cannot be used: {0}; make room on its disk, or delete .dacapo/check and start again"

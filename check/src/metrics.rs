@@ -45,6 +45,7 @@ impl Monitor {
                 ("lag_seconds", "Time since the whole log was judged.", self.lag().as_secs_f64()),
                 ("events_total", "Events that this process has judged.", status.folded as f64),
                 ("file_broken", "1 if the edited file cannot be used.", status.bad_edit.is_some().into()),
+                ("lost_variables", "Variables that invariants change.", snapshot.lost_variables().len() as f64),
             ] {
                 family(&mut page, name, help, [(String::new(), value)]);
             }

@@ -127,8 +127,7 @@ impl Report {
                 events.extend(source.at(*position)?);
             }
         }
-        // The cache has no variables of the script, so what they held is lost between two checks.
-        let keeps_variable = !snapshot.head.reading.copies().is_empty();
+        let keeps_variable = !snapshot.lost_variables().is_empty();
         let verdict = if !problems.is_empty() {
             Verdict::Violated
         } else if !mistakes.is_empty() {

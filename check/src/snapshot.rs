@@ -162,11 +162,16 @@ impl<'a> Snapshot<'a> {
         }
         sentences.extend(self.slow());
         sentences.extend(self.head.reading.slips());
-        sentences.extend(self.head.reading.copies());
+        sentences.extend(self.lost_variables());
         for name in &self.rules.not_run {
             sentences.push(format!("`{name}` is judged only in simulations; write it as a workflow, or with a table"));
         }
         sentences
+    }
+
+    /// Names the variables that declarations change. The cache does not have them, so no verdict can be trusted.
+    pub fn lost_variables(&self) -> Vec<String> {
+        self.head.reading.copies()
     }
 
     /// Names the slow declarations.

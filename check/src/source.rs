@@ -1,4 +1,7 @@
-//! Reads a log in pages. Positions have no gaps, so a gap means that events are hidden.
+//! Reads a log in pages, and only a whole one.
+//!
+//! * Positions have no gaps, so a gap means that events are hidden.
+//! * A token that is limited to types is refused before any gap shows. A cache may hold what another token has read.
 
 use std::{path::PathBuf, sync::Arc};
 
@@ -7,7 +10,7 @@ use dacapo_core::{
     Event, Position,
     store::{Query, QueryPage, Reader as _, StoreError},
 };
-use dacapo_service::Client;
+use dacapo_service::{Client, ClientError};
 use tokio::runtime::{Builder, Runtime};
 use tracing::subscriber::{NoSubscriber, with_default};
 
@@ -18,7 +21,7 @@ pub struct Source(Kind);
 
 enum Kind {
     Store { location: PathBuf, reader: Option<Box<StoreReader>>, was_opened: bool },
-    Bus { client: Client, runtime: Option<Runtime> },
+    Bus { client: Client, runtime: Option<Runtime>, reads_all_types: bool },
 }
 
 impl Source {
@@ -29,7 +32,7 @@ impl Source {
 
     /// A running bus. Use a new client, from `Client::builder(url).build()`. Its token must read all types.
     pub fn bus(client: Client) -> Self {
-        Self(Kind::Bus { client, runtime: None })
+        Self(Kind::Bus { client, runtime: None, reads_all_types: false })
     }
 
     pub(crate) fn after(&mut self, cursor: Position, limit: usize) -> Result<QueryPage, Error> {
@@ -75,13 +78,26 @@ impl Source {
                 *reader = Some(open);
                 Ok(page)
             }
-            Kind::Bus { client, runtime } => {
+            Kind::Bus { client, runtime, reads_all_types } => {
                 let own = runtime.take().map_or_else(|| Builder::new_current_thread().enable_all().build(), Ok);
                 let own = runtime.insert(own.map_err(|error| StoreError::Io(error.to_string()))?);
                 let page = own.block_on(client.query(query)).map_err(|error| Error::Bus(Box::new(error)))?;
+                if !*reads_all_types {
+                    own.block_on(demand_all_types(client))?;
+                    *reads_all_types = true;
+                }
                 let events = page.events.into_iter().map(Arc::new).collect();
                 Ok(QueryPage { events, next: page.next, read_at: page.position })
             }
         }
+    }
+}
+
+/// Of the tokens that may read, only those that are limited to types are refused the list of keys.
+async fn demand_all_types(client: &Client) -> Result<(), Error> {
+    match client.keys(None).await {
+        Ok(_) => Ok(()),
+        Err(ClientError::Answered { status: 403, .. }) => Err(Error::LimitedToken),
+        Err(error) => Err(Error::Bus(Box::new(error))),
     }
 }

@@ -17,6 +17,11 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.job }}: {{ $labels.invariant }} has a mistake, and judges nothing. The monitor's log has the line."
+      - alert: DacapoInvariantLosesValues
+        expr: dacapo_check_lost_variables > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }}: An invariant keeps a value outside its state, and may miss violations. The monitor's log names it."
       - alert: DacapoInvariantIdle
         expr: dacapo_check_ids == 0
         for: 15m

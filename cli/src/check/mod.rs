@@ -117,7 +117,7 @@ pub(crate) fn told(error: Error) -> anyhow::Error {
 fn is_of_token(error: &Error) -> bool {
     match error {
         Error::Bus(error) => matches!(**error, ClientError::Answered { status: 401 | 403, .. }),
-        error => matches!(error, Error::Partial(_)),
+        error => matches!(error, Error::Partial(_) | Error::LimitedToken),
     }
 }
 

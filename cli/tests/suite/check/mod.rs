@@ -132,11 +132,18 @@ fn a_token_that_sees_a_part_gets_no_pass() {
     let here = scratch.path();
     drop(shop(here));
     says(here, "token new ops --administer --db bus.db -o ops", 0, &[]);
+    says(here, "token new all --publish *@* --db bus.db -o all", 0, &[]);
+    write(here, "placed.json", r#"{"type": "Placed", "key": "newest", "data": {}}"#);
     says(here, "token new part --read-types Placed --db bus.db -o token", 0, &[]);
     let bus = bus_at(here, "127.0.0.1:0", &["--auth"]);
     let command = format!("check invariants.lua --bus {} --token-file token", bus.url);
     says(here, &command, 2, &["only a part of the log"]);
     says(here, &format!("{command} --follow"), 77, &["only a part of the log"]);
+
+    // Another token fills the cache, and the newest event is one that both see.
+    says(here, &format!("publish --bus {} --token-file all placed.json", bus.url), 0, &[]);
+    says(here, &command.replace("-file token", "-file ops"), 1, &["1 violated"]);
+    says(here, &command, 2, &["limited to types"]);
 }
 
 #[test]

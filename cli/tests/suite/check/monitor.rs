@@ -47,7 +47,10 @@ fn it_goes_on_after_a_kill_and_follows_edits() {
     write(here, "invariants.lua", "bus:workflow(");
     monitor.shows(&["file_broken 1", "violated 1"]);
     write(here, "invariants.lua", &ORDER.replace("3600", "1, next = { Shipped = 'Shipped' }"));
-    monitor.shows(&["file_broken 0", "violated 0", "stuck 1"]);
+    monitor.shows(&["file_broken 0", "violated 0", "stuck 1", "lost_variables 0"]);
+    let counting = "local placed = 0 bus:invariant('order', { on = { Placed = function() placed = placed + 1 end } })";
+    write(here, "invariants.lua", counting);
+    monitor.shows(&["lost_variables 1"]);
 
     let names = |text: &str| -> std::collections::BTreeSet<String> {
         let words = text.split(|letter: char| !letter.is_alphanumeric() && letter != '_');

@@ -45,6 +45,7 @@ const TROUBLES: &[(&str, &str, &str, &str)] = &[
     ("DacapoInvariantStopped", "dacapo_check_stopped", ZERO, ONE),
     ("DacapoInvariantIdle", "dacapo_check_ids", ONE, ZERO),
     ("DacapoInvariantSlow", "dacapo_check_spent_seconds_total", ZERO, GROWS),
+    ("DacapoInvariantLosesValues", "dacapo_check_lost_variables", ZERO, ONE),
     ("DacapoCheckFileBroken", "dacapo_check_file_broken", ZERO, ONE),
     ("DacapoCheckLags", "dacapo_check_lag_seconds", ZERO, GROWS),
     ("DacapoCheckDown", "dacapo_check_position", ONE, ENDS),

@@ -56,6 +56,7 @@ impl Judged<'_> {
             @if let Some(error) = &status.error { p.alert { "New events are not judged: " (error) } }
             @else if behind > 0 { p.alert { "The newest " (grouped(behind)) " events are not judged yet." } }
             @for mistake in self.snapshot.mistakes() { p.alert { bdi { (mistake) } } }
+            @for lost in self.snapshot.lost_variables() { p.alert { "Violations may be missed: " bdi { (lost) } } }
         }
     }
 

@@ -21,7 +21,8 @@ impl Judged<'_> {
     pub(super) fn attention(&self, context: &PageContext<'_>) -> Result<Markup, PageError> {
         let rows = self.snapshot.rows()?;
         let idle: Vec<&str> = rows.iter().filter(|row| row.ids == 0).map(|row| row.name.as_str()).collect();
-        let is_well = idle.is_empty() && rows.iter().all(|row| row.violated + row.stuck == 0 && row.mistake.is_none());
+        let all_hold = rows.iter().all(|row| row.violated + row.stuck == 0 && row.mistake.is_none());
+        let is_well = all_hold && idle.is_empty() && self.snapshot.lost_variables().is_empty();
         Ok(html! {
             (self.alerts())
             div.cards #problems {
