@@ -87,7 +87,10 @@ fn run_script(
     loop {
         let instance = ScriptInstance::of(arguments, &script, &bus)?;
         let name = instance.service.name();
-        tracing::info!("{}: {}", script.file(), instance.service.meaning());
+        match instance.service.meaning() {
+            old if old.is_old() => tracing::info!("{}: {old}", script.file()),
+            of_today => tracing::debug!("{}: {of_today}", script.file()),
+        }
         match former.replace(name.clone()) {
             None => instance.announce(terminal, listener)?,
             Some(former) if former != name => tracing::warn!(

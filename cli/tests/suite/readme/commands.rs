@@ -18,12 +18,13 @@ use crate::support::{Running, Scratch, code, dacapo, http, postgres::until, run,
 const ANY: &str = "127.0.0.1:0";
 
 const CAMPAIGN: &str = "cargo run --features as-tested -- sim --seeds 10";
-const FAILURE: &str = "dacapo sim --strict --lasting 4s";
-const REPLAY: &str = "dacapo replay 10 --strict --lasting 4s";
+const FAILURE: &str = "dacapo sim";
+const REPLAY: &str = "dacapo replay bug-155f29d2";
 const SERVE: &str = "dacapo serve --db bus.db";
 const SERVICE: &str = "dacapo service services/orders.lua --listen 127.0.0.1:8080";
 const BACKUP: &str = "dacapo backup --follow --bus http://127.0.0.1:7171 -o backup.db";
-const ORDER: &str = r#"{"pay_within":1}"#;
+const CUSTOMERS: &str = "./pay-late";
+const CHECK: &str = "dacapo check invariants.lua --db bus.db";
 const VIEW: &str = "dacapo view bus.db";
 const OVERDRAFT: &str = "dacapo sim bank --bug overdraft-unguarded --no-shrink";
 const DEMO: &str = "dacapo demo --fraud";
@@ -52,7 +53,8 @@ fn the_readme_has_no_command_without_a_test() {
         SERVE,
         SERVICE,
         BACKUP,
-        &format!("curl http://127.0.0.1:8080/orders/1 -d {ORDER}"),
+        CUSTOMERS,
+        CHECK,
         VIEW,
         OVERDRAFT,
         DEMO,
@@ -93,7 +95,7 @@ fn example(name: &str) -> Scratch {
 }
 
 #[test]
-fn the_service_fails_is_replayed_runs_with_its_backup_and_shows_its_workflows() {
+fn the_service_fails_is_replayed_and_fails_the_same_invariant_for_real() {
     let scratch = example("readme-story");
     for (block, line) in [("failure", FAILURE), ("replay", REPLAY)] {
         let failed = run(&scratch, &arguments(line));
@@ -111,12 +113,25 @@ fn the_service_fails_is_replayed_runs_with_its_backup_and_shows_its_workflows() 
     let mut service = start(&format!("{} --bus http://{of_bus}", SERVICE.replace("127.0.0.1:8080", ANY)));
     let of_service = address(&mut service, "http");
     let _backup = start(&BACKUP.replace("127.0.0.1:7171", &of_bus));
-    until("the order is taken", || http::request(&of_service, "POST /orders/1", &[], ORDER).status == 201);
-    until("the backup has it", || stdout(&run(&scratch, &["events", "--db", "backup.db"])).contains("Expired"));
+    until("the service is ready", || http::request(&of_service, "GET /health_check", &[], "").status == 200);
+    let mut customers = Command::new(root().join("examples/expiry").join(CUSTOMERS));
+    customers.arg(format!("http://{of_service}"));
+    let check = || run(&scratch, &arguments(CHECK));
+    until("a payment has overtaken its timer", || {
+        assert!(customers.output().expect("starts").status.success());
+        code(&check()) == 1
+    });
+    assert_shows(&shown("check"), &stdout(&check()));
+    until("the backup has it", || code(&run(&scratch, &arguments(&CHECK.replace("bus.db", "backup.db")))) == 1);
 
     let mut viewer = start(&format!("{VIEW} --listen {ANY}"));
-    let page = http::request(&address(&mut viewer, "viewer"), "GET /workflows", &[], "").body;
-    assert!(page.contains("Expired") && page.contains(" replay "), "{page}");
+    let of_viewer = address(&mut viewer, "viewer");
+    let page = |path: &str| http::request(&of_viewer, &format!("GET {path}"), &[], "").body;
+    until("a variant is red", || page("/workflows").contains("failed: seed"));
+    let list = page("/workflows");
+    let (before, _) = list.split_once("failed: seed").expect("is there");
+    let link = before.rsplit("href=\"").next().and_then(|rest| rest.split('"').next()).expect("is a link");
+    assert!(page(link).contains(REPLAY.trim_start_matches("dacapo")), "{}", page(link));
 }
 
 #[test]
