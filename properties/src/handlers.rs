@@ -30,6 +30,7 @@ const READ_MODELS: Promise = Promise {
 };
 
 /// The promise of read models in Rust. It must stand before that of timers, which takes every error for a timer's.
+#[doc(hidden)]
 pub fn of_read_models() -> Box<dyn Property> {
     Box::new(Checked { promise: &READ_MODELS, check: Check::Errors, checks: 0 })
 }

@@ -52,7 +52,9 @@ pub use dacapo_core::{
     Data, Event, EventType, Key, Position, ServiceName, Version, WallTime, bookkeeping, personal, system,
 };
 pub use dacapo_core::{streams::Instead, wire::Start};
-pub use instance::{CatchingUp, Context, Input, Instance, InstanceConfig, Machine, Output, past};
+#[doc(hidden)]
+pub use instance::CatchingUp;
+pub use instance::{Context, Input, Instance, InstanceConfig, Machine, Output, past};
 #[cfg(feature = "net")]
 pub use reach::{ReachError, TOKEN_VARIABLE};
 #[cfg(feature = "net")]

@@ -65,6 +65,7 @@ pub enum Output {
 }
 
 /// How far an instance has read the log that its requests wait for.
+#[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct CatchingUp {
@@ -108,6 +109,7 @@ pub trait Machine: Send {
     /// Which life of the instance this is.
     fn incarnation(&self) -> u64;
     /// Its progress, while its view has not reached the end of the log.
+    #[doc(hidden)]
     fn catching_up(&self) -> Option<CatchingUp> {
         None
     }
@@ -147,6 +149,7 @@ pub trait Machine: Send {
     fn wake_for_each_state(&mut self) {}
     /// Lets a panic in the service's code fail only its request or its key. Drivers call this before [`Input::Started`],
     /// except in simulations.
+    #[doc(hidden)]
     fn catch_panics(&mut self) {}
     /// Names the trace that the events of a request belong to. Drivers call this just before its [`Input::Request`].
     fn trace_request(&mut self, _id: u64, _trace: Attributes) {}

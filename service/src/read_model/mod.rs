@@ -21,7 +21,7 @@ use std::{
     sync::Arc,
 };
 
-use dacapo_core::{Event, EventType, Key, ServiceName};
+use dacapo_core::{Event, Key, ServiceName};
 
 pub use self::directory::DataDirectory;
 use crate::typed::{Events, Id, Stop, Subscriptions};
@@ -87,24 +87,9 @@ impl<T: Storage> ReadModel<T> {
         handler: impl Fn(&mut T, Id<V>, V, &Event) -> Result<(), Stop> + Send + Sync + 'static,
     ) -> Self {
         self.any.taken.add::<V>();
-        self.on_types(V::types(), move |storage, stored| match V::read(stored)? {
-            Some((id, event)) => handler(storage, id, event, stored),
-            None => Ok(()),
-        })
-    }
-
-    /// Takes events of these types, for a service without enums.
-    pub fn on_types(
-        mut self,
-        types: Vec<EventType>,
-        handler: impl Fn(&mut T, &Event) -> Result<(), Stop> + Send + Sync + 'static,
-    ) -> Self {
-        for event_type in &types {
-            self.any.taken.add_type(event_type.clone());
-        }
-        self.any.handlers.push(Arc::new(move |storage, event| {
-            let storage = storage.downcast_mut().expect("`open` has made it");
-            if types.contains(&event.event_type) { handler(storage, event) } else { Ok(()) }
+        self.any.handlers.push(Arc::new(move |storage, stored| {
+            let Some((id, event)) = V::read(stored)? else { return Ok(()) };
+            handler(storage.downcast_mut().expect("`open` has made it"), id, event, stored)
         }));
         self
     }

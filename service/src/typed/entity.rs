@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, fmt::Debug, hash::Hash};
 use dacapo_core::{Data, Event};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de, de::DeserializeOwned};
 
-use super::{Events, Subscriptions};
+use super::{Events, Seal, Subscriptions};
 
 /// What a service makes of the events of one key. A key without events has the default value.
 ///
@@ -19,23 +19,23 @@ pub trait Entity: Clone + Default + Debug + Hash + Serialize + DeserializeOwned 
     fn apply(&mut self, event: Self::Event);
 }
 
-/// The entities of a service: one [`Entity`], a tuple of up to eight, or `()`.
+/// The entities of a service: one [`Entity`], a tuple of up to eight, or `()`. It is sealed.
 pub trait Entities: Clone + Default + Debug + Hash + Send + Sync + 'static {
     #[doc(hidden)]
     fn each(&mut self, visit: &mut dyn FnMut(usize, &mut dyn AnyEntity));
 }
 
-/// Says that one of these [`Entities`] folds the events `V`. The compiler finds its place `AT`.
+/// Says that one of these [`Entities`] folds the events `V`. The compiler finds its place `AT`. It is sealed.
 #[diagnostic::on_unimplemented(message = "none of the entities `{Self}` folds `{V}`; add one that does")]
 pub trait Folds<V, const AT: usize> {
     /// That entity.
     type Entity: Entity;
 
     #[doc(hidden)]
-    fn entity(&self) -> &Self::Entity;
+    fn entity(&self, _: Seal) -> &Self::Entity;
 }
 
-/// An entity of any type.
+/// An entity of any type. Other crates cannot name it, which seals [`Entities`].
 #[doc(hidden)]
 pub trait AnyEntity {
     fn name(&self) -> &'static str;
@@ -85,7 +85,7 @@ impl<E: Entity> Entities for E {
 impl<V, E: Entity<Event = V>> Folds<V, 0> for E {
     type Entity = E;
 
-    fn entity(&self) -> &E {
+    fn entity(&self, _: Seal) -> &E {
         self
     }
 }
@@ -96,7 +96,7 @@ macro_rules! tuple {
         impl<V, $($all),+> Folds<V, $at> for ($($all,)+) where $one: Entity<Event = V> {
             type Entity = $one;
 
-            fn entity(&self) -> &$one {
+            fn entity(&self, _: Seal) -> &$one {
                 &self.$at
             }
         }

@@ -18,6 +18,8 @@ use crate::form::in_words;
 ///
 /// `#[serde(rename)]` gives a variant another type, and `#[serde(alias)]` reads a former one too. The enum must have no
 /// `#[serde(tag)]` and no `untagged`. Several enums may share a prefix, such as one for public events and one for private ones.
+///
+/// Give it [`PREFIX`](Self::PREFIX), and perhaps [`upgrade`](Self::upgrade). The other methods are there to be called.
 pub trait Events: Serialize + DeserializeOwned + 'static {
     /// How the keys begin, such as `order-`. The rest of a key is its [`Id`]. Events on other keys are passed over.
     const PREFIX: &'static str;
@@ -77,11 +79,6 @@ impl<V: Events> OldForm<'_, V> {
     /// The data as a `T`, if the event has this variant's type or an alias of it, and its data fits.
     pub fn data<T: DeserializeOwned>(&self, variant: Variant<V>) -> Option<T> {
         if variant.types().contains(&self.stored.event_type) { self.stored.data.to().ok() } else { None }
-    }
-
-    /// The event as the log has it.
-    pub fn stored(&self) -> &Event {
-        self.stored
     }
 }
 

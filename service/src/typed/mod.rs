@@ -61,6 +61,7 @@ pub(crate) mod events;
 mod id;
 mod probe;
 mod route;
+mod seal;
 mod service;
 mod step;
 mod stop;
@@ -69,17 +70,17 @@ mod variant;
 mod view;
 
 pub use self::{
-    entity::{AnyEntity, Entities, Entity, Folded, Folds},
+    entity::{Entities, Entity, Folded, Folds},
     events::{Events, OldForm},
     id::{Id, InvalidId},
     route::{FromRequest, Json, Path, Query, RouteFn},
     service::Typed,
     step::Step,
     stop::{Stop, refuse},
-    subscriptions::Subscriptions,
     variant::Variant,
     view::View,
 };
+pub(crate) use self::{seal::Seal, subscriptions::Subscriptions};
 
 /// What a file with a typed service or its tests begins with: `use dacapo_service::typed::prelude::*`.
 pub mod prelude {

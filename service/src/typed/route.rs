@@ -5,10 +5,10 @@ use std::{any::type_name, fmt::Display, str::FromStr};
 use dacapo_core::Data;
 use serde::de::DeserializeOwned;
 
-use super::{Events, Id, Step, Stop, refuse};
+use super::{Events, Id, Seal, Step, Stop, refuse};
 use crate::{Caller, Request, Response, driver::routing::placeholders, form::in_words};
 
-/// An argument of a route.
+/// An argument of a route. It is sealed: for anything else, take the [`Request`].
 ///
 /// | argument | is | if it does not fit |
 /// |---|---|---|
@@ -19,10 +19,12 @@ use crate::{Caller, Request, Response, driver::routing::placeholders, form::in_w
 /// | [`Request`] | all of the request | |
 pub trait FromRequest: Sized {
     /// How many `{…}` of the path it takes.
+    #[doc(hidden)]
     const PLACEHOLDERS: usize = 0;
 
     /// Reads the argument. `path` has the names of the `{…}` that no earlier argument has taken.
-    fn from_request(request: &Request, path: &mut dyn Iterator<Item = &str>) -> Result<Self, Stop>;
+    #[doc(hidden)]
+    fn from_request(request: &Request, path: &mut dyn Iterator<Item = &str>, _: Seal) -> Result<Self, Stop>;
 }
 
 /// The next `{…}` of the path, parsed by [`FromStr`].
@@ -40,7 +42,7 @@ pub struct Json<T>(pub T);
 impl<T: FromStr<Err: Display>> FromRequest for Path<T> {
     const PLACEHOLDERS: usize = 1;
 
-    fn from_request(request: &Request, path: &mut dyn Iterator<Item = &str>) -> Result<Self, Stop> {
+    fn from_request(request: &Request, path: &mut dyn Iterator<Item = &str>, _: Seal) -> Result<Self, Stop> {
         let name = path.next().ok_or_else(|| format!("the path has no {{…}} left for {}", type_name::<T>()))?;
         let parsed = request.parameter(name).parse();
         parsed.map(Self).map_err(|error| refuse(400, format!("`{name}` in the path cannot be read: {error}")))
@@ -50,13 +52,13 @@ impl<T: FromStr<Err: Display>> FromRequest for Path<T> {
 impl<V: Events> FromRequest for Id<V> {
     const PLACEHOLDERS: usize = 1;
 
-    fn from_request(request: &Request, path: &mut dyn Iterator<Item = &str>) -> Result<Self, Stop> {
-        Ok(Path::from_request(request, path)?.0)
+    fn from_request(request: &Request, path: &mut dyn Iterator<Item = &str>, _: Seal) -> Result<Self, Stop> {
+        Ok(Path::from_request(request, path, Seal)?.0)
     }
 }
 
 impl<T: DeserializeOwned> FromRequest for Query<T> {
-    fn from_request(request: &Request, _: &mut dyn Iterator<Item = &str>) -> Result<Self, Stop> {
+    fn from_request(request: &Request, _: &mut dyn Iterator<Item = &str>, _: Seal) -> Result<Self, Stop> {
         let mut fields = request.parameters.clone();
         for name in placeholders(request.route) {
             fields.remove(name);
@@ -67,7 +69,7 @@ impl<T: DeserializeOwned> FromRequest for Query<T> {
 }
 
 impl<T: DeserializeOwned> FromRequest for Json<T> {
-    fn from_request(request: &Request, _: &mut dyn Iterator<Item = &str>) -> Result<Self, Stop> {
+    fn from_request(request: &Request, _: &mut dyn Iterator<Item = &str>, _: Seal) -> Result<Self, Stop> {
         if request.body.trim().is_empty() {
             return Data::null().to().map(Self).map_err(|_| refuse(400, "the body is empty; send JSON"));
         }
@@ -79,24 +81,24 @@ impl<T: DeserializeOwned> FromRequest for Json<T> {
 }
 
 impl FromRequest for Option<Caller> {
-    fn from_request(request: &Request, _: &mut dyn Iterator<Item = &str>) -> Result<Self, Stop> {
+    fn from_request(request: &Request, _: &mut dyn Iterator<Item = &str>, _: Seal) -> Result<Self, Stop> {
         Ok(request.caller.clone().map(Caller))
     }
 }
 
 impl FromRequest for Caller {
-    fn from_request(request: &Request, _: &mut dyn Iterator<Item = &str>) -> Result<Self, Stop> {
+    fn from_request(request: &Request, _: &mut dyn Iterator<Item = &str>, _: Seal) -> Result<Self, Stop> {
         request.caller.clone().map(Self).ok_or_else(|| refuse(401, "the request names no caller; authenticate it"))
     }
 }
 
 impl FromRequest for Request {
-    fn from_request(request: &Request, _: &mut dyn Iterator<Item = &str>) -> Result<Self, Stop> {
+    fn from_request(request: &Request, _: &mut dyn Iterator<Item = &str>, _: Seal) -> Result<Self, Stop> {
         Ok(request.clone())
     }
 }
 
-/// A function that takes `&mut Step` and up to six [arguments](FromRequest), and returns `Result<Response, Stop>`.
+/// A function that takes `&mut Step` and up to six [arguments](FromRequest), and returns `Result<Response, Stop>`. It is sealed.
 #[diagnostic::on_unimplemented(
     message = "this function is no route of a service with the entities `{E}` and the settings `{C}`",
     note = "a route takes `&mut Step<{E}, {C}>`, and then `Id`, `Path`, `Query`, `Json`, `Caller` or `Request` of \
@@ -113,6 +115,7 @@ pub trait RouteFn<E, C, Arguments>: Send + Sync + 'static {
         step: &mut Step<'_, '_, E, C>,
         request: &Request,
         path: &mut dyn Iterator<Item = &str>,
+        _: Seal,
     ) -> Result<Response, Stop>;
 }
 
@@ -130,8 +133,9 @@ macro_rules! route_fn {
                 step: &mut Step<'_, '_, E, C>,
                 request: &Request,
                 path: &mut dyn Iterator<Item = &str>,
+                _: Seal,
             ) -> Result<Response, Stop> {
-                self(step, $($argument::from_request(request, path)?),*)
+                self(step, $($argument::from_request(request, path, Seal)?),*)
             }
         }
     };

@@ -6,7 +6,7 @@ use dacapo_core::{
     Data, Event, EventType, Key, ServiceName, WallTime, finding::Source, invocation, personal::Rule, wire::Start,
 };
 
-use super::{Entities, Events, Folded, Id, RouteFn, Step, Stop, Subscriptions, Variant, View, step::Cause, view};
+use super::{Entities, Events, Folded, Id, RouteFn, Seal, Step, Stop, Subscriptions, Variant, View, step::Cause, view};
 use crate::{
     Context, Contribution, Instead, Interrupt, Method, Request, Response, Route, Service, Tick, Timer,
     driver::routing::{placeholders, shape},
@@ -232,8 +232,10 @@ impl<E: Entities, C: Clone + Send + Sync + 'static> Typed<E, C> {
             let is_same = other.method_name() == method && shape(other.template()) == shape(path);
             assert!(!is_same, "{} has the route {method} {path} twice; remove one", self.name);
         }
-        self.routes
-            .push((route, Arc::new(move |step, request| function.respond(step, request, &mut placeholders(path)))));
+        self.routes.push((
+            route,
+            Arc::new(move |step, request| function.respond(step, request, &mut placeholders(path), Seal)),
+        ));
         // The first route that matches is taken. In this order, that is the one which axum takes.
         self.routes.sort_by_key(|(route, _)| shape(route.template()).iter().map(Option::is_none).collect::<Vec<_>>());
         self

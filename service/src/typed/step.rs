@@ -7,7 +7,7 @@ use std::{
 
 use dacapo_core::{Event, lineage};
 
-use super::{Entities, Events, Folded, Folds, Id, Stop, Typed, Variant, View, events::encode, refuse, view};
+use super::{Entities, Events, Folded, Folds, Id, Seal, Stop, Typed, Variant, View, events::encode, refuse, view};
 use crate::{
     Context, Due, Request,
     instance::ids::{RequestIdentity, hex, wide},
@@ -46,7 +46,7 @@ impl<'s, 'a, E: Entities, C> Step<'s, 'a, E, C> {
     where
         E: Folds<V, AT>,
     {
-        Ok(self.context.state(id.key())?.entities().entity())
+        Ok(self.context.state(id.key())?.entities().entity(Seal))
     }
 
     /// The entities of many ids, in their order. Those that are not in memory are fetched together.
@@ -59,7 +59,7 @@ impl<'s, 'a, E: Entities, C> Step<'s, 'a, E, C> {
         E: Folds<V, AT>,
     {
         let states = self.context.states(ids.into_iter().map(Id::key))?;
-        Ok(states.into_iter().map(|state| state.entities().entity()).collect())
+        Ok(states.into_iter().map(|state| state.entities().entity(Seal)).collect())
     }
 
     /// Emits an event.

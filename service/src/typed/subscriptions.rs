@@ -28,10 +28,6 @@ impl Subscriptions {
         }
     }
 
-    pub(crate) fn add_type(&mut self, event_type: EventType) {
-        self.0.entry(event_type).or_default();
-    }
-
     pub(crate) fn types(&self) -> Vec<EventType> {
         self.0.keys().cloned().collect()
     }

@@ -7,3 +7,4 @@ mod replaced_log;
 mod runner;
 mod state_stores;
 mod typed;
+mod unwinding;

@@ -100,6 +100,7 @@ impl Recorder {
     }
 
     /// Also judges the workflows and invariants that a scenario declares.
+    #[doc(hidden)]
     #[must_use]
     pub fn judging_declarations(self, scenario: &dyn Scenario, plan: &Plan) -> Self {
         let declared = Some(RunJudge::new(scenario.declarations(), plan.details().passed_over));

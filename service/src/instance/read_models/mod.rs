@@ -52,6 +52,9 @@ pub(super) struct ReadModels {
     waiters: BTreeSet<Waiter>,
 }
 
+// A `Context` refers to them, and is promised to be unwind safe. It reaches a storage only through its mutex.
+impl std::panic::RefUnwindSafe for ReadModels {}
+
 /// Runs one read model.
 #[derive(Clone)]
 struct Follower {

@@ -145,8 +145,7 @@ impl Action {
         Self::request("DELETE", path)
     }
 
-    /// A request with any method, as [`Operation::request`].
-    pub fn request(method: &str, path: &str) -> Self {
+    fn request(method: &str, path: &str) -> Self {
         Self { method: method.to_owned(), path: path.to_owned(), ..Self::default() }
     }
 

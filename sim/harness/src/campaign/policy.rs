@@ -105,12 +105,12 @@ impl Policy {
 }
 
 impl Needs {
-    pub const NOTHING: Self = Self { strict: false, demand: None, fault: None };
+    pub(crate) const NOTHING: Self = Self { strict: false, demand: None, fault: None };
     pub const STRICT: Self = Self { strict: true, ..Self::NOTHING };
     /// Something was not tested, such as a handler. Partial coverage is no wrong result.
     pub const GAP: Self = Self::STRICT;
-    pub const BASELINES: Self = Self::demand(Demand::Baselines);
-    pub const NEVER: Self = Self::demand(Demand::Impossible);
+    pub(crate) const BASELINES: Self = Self::demand(Demand::Baselines);
+    pub(crate) const NEVER: Self = Self::demand(Demand::Impossible);
 
     pub(super) const fn demand(demand: Demand) -> Self {
         Self { demand: Some(demand), ..Self::NOTHING }

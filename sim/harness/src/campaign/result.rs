@@ -217,6 +217,7 @@ impl SeedResult {
     }
 
     /// The plan by which its seed was judged. Mostly that is the drawn one.
+    #[doc(hidden)]
     pub fn judged_plan<'a>(&'a self, drawn: &'a Plan) -> &'a Plan {
         self.local.other_plan.as_deref().unwrap_or(drawn)
     }
