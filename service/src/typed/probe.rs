@@ -6,7 +6,8 @@ use std::{cell::Cell, iter, mem};
 
 use dacapo_core::digest::digest_of;
 use serde::de::{
-    self, DeserializeOwned, DeserializeSeed, Deserializer, EnumAccess, IntoDeserializer, VariantAccess, Visitor,
+    self, DeserializeOwned, DeserializeSeed, Deserializer, EnumAccess, IntoDeserializer, MapAccess, VariantAccess,
+    Visitor,
     value::{Error, MapDeserializer, SeqDeserializer},
 };
 
@@ -18,7 +19,7 @@ const DEPTH_MAX: usize = 16;
 /// The types that an enum reads.
 pub(super) fn names<V: DeserializeOwned>() -> Names {
     let told = Told::default();
-    let _ = V::deserialize(Probe { told: &told, variant: None, depth: 0 });
+    let _ = V::deserialize(Probe { told: &told, variant: None, path: &[], depth: 0 });
     let Some(names) = told.variants.get() else {
         panic!("{} cannot be events; make it an enum without `tag` or `untagged`", std::any::type_name::<V>())
     };
@@ -27,13 +28,13 @@ pub(super) fn names<V: DeserializeOwned>() -> Names {
 
 /// Any value of this variant.
 pub(super) fn sample<V: DeserializeOwned>(variant: &'static str) -> Option<V> {
-    V::deserialize(Probe { told: &Told::default(), variant: Some(variant), depth: 0 }).ok()
+    V::deserialize(Probe { told: &Told::default(), variant: Some(variant), path: &[], depth: 0 }).ok()
 }
 
 /// The fields of a variant's data, if that is a struct.
 pub(super) fn fields<V: DeserializeOwned>(variant: &'static str) -> Option<Names> {
     let told = Told::default();
-    let _ = V::deserialize(Probe { told: &told, variant: Some(variant), depth: 0 });
+    let _ = V::deserialize(Probe { told: &told, variant: Some(variant), path: &[], depth: 0 });
     told.fields.get()
 }
 
@@ -41,10 +42,21 @@ pub(super) fn fields<V: DeserializeOwned>(variant: &'static str) -> Option<Names
 pub(super) fn is_same_variant<V: DeserializeOwned>(one: &'static str, other: &'static str) -> bool {
     let identity = |variant| {
         let told = Told::default();
-        let _ = V::deserialize(Probe { told: &told, variant: Some(variant), depth: 0 });
+        let _ = V::deserialize(Probe { told: &told, variant: Some(variant), path: &[], depth: 0 });
         told.identity.get()
     };
     identity(one) == identity(other)
+}
+
+/// The other names under which serde reads the last field of a path into a variant's data.
+pub(super) fn aliases<V: DeserializeOwned>(variant: &'static str, outer: &[&str], field: &str) -> Vec<&'static str> {
+    let reach = |field: &str| {
+        let (told, path) = (Told::default(), [outer, &[field]].concat());
+        let _ = V::deserialize(Probe { told: &told, variant: Some(variant), path: &path, depth: 0 });
+        told.reached.get()
+    };
+    let Some(reached @ (siblings, _)) = reach(field) else { return Vec::new() };
+    siblings.iter().copied().filter(|other| *other != field && reach(other) == Some(reached)).collect()
 }
 
 #[derive(Default)]
@@ -53,12 +65,16 @@ struct Told {
     identity: Cell<u64>,
     variants: Cell<Option<Names>>,
     fields: Cell<Option<Names>>,
+    /// The fields of the struct in which the path ends, and what tells the path's last field from the others.
+    reached: Cell<Option<(Names, u64)>>,
 }
 
 #[derive(Clone, Copy)]
 struct Probe<'a> {
     told: &'a Told,
     variant: Option<&'static str>,
+    /// The fields to go into, instead of making a sample.
+    path: &'a [&'a str],
     /// The enum of events is at 0, and its data at 1.
     depth: usize,
 }
@@ -91,7 +107,6 @@ impl<'de> Deserializer<'de> for Probe<'_> {
         deserialize_any => visit_u64(1);
         deserialize_bool => visit_bool(true);
         deserialize_char deserialize_str deserialize_string => visit_str("1");
-        deserialize_option => visit_none();
         deserialize_unit => visit_unit();
         deserialize_seq => visit_seq(SeqDeserializer::new(iter::empty::<()>()));
         deserialize_map => visit_map(MapDeserializer::new(iter::empty::<((), ())>()));
@@ -99,6 +114,10 @@ impl<'de> Deserializer<'de> for Probe<'_> {
 
     serde::forward_to_deserialize_any! {
         i8 i16 i32 i64 i128 u8 u16 u32 u64 u128 f32 f64 bytes byte_buf unit_struct tuple_struct identifier ignored_any
+    }
+
+    fn deserialize_option<T: Visitor<'de>>(self, visitor: T) -> Result<T::Value, Error> {
+        if self.path.is_empty() { visitor.visit_none() } else { visitor.visit_some(self.deeper()?) }
     }
 
     fn deserialize_newtype_struct<T: Visitor<'de>>(self, _: &str, visitor: T) -> Result<T::Value, Error> {
@@ -110,6 +129,9 @@ impl<'de> Deserializer<'de> for Probe<'_> {
     }
 
     fn deserialize_struct<T: Visitor<'de>>(self, _: &str, fields: Names, visitor: T) -> Result<T::Value, Error> {
+        if let [name, path @ ..] = self.path {
+            return visitor.visit_map(OneField { siblings: fields, name, within: Self { path, ..self.deeper()? } });
+        }
         if self.depth == 1 {
             self.told.fields.set(Some(fields));
         }
@@ -122,6 +144,30 @@ impl<'de> Deserializer<'de> for Probe<'_> {
         }
         self.told.variants.set(Some(variants));
         visitor.visit_enum(self)
+    }
+}
+
+/// Offers a struct the next field of a path. That always ends with an error, since no sample is wanted.
+struct OneField<'a> {
+    siblings: Names,
+    name: &'a str,
+    within: Probe<'a>,
+}
+
+impl<'de> MapAccess<'de> for OneField<'_> {
+    type Error = Error;
+
+    fn next_key_seed<T: DeserializeSeed<'de>>(&mut self, seed: T) -> Result<Option<T::Value>, Error> {
+        let chosen = seed.deserialize(de::value::StrDeserializer::new(self.name))?;
+        if self.within.path.is_empty() {
+            self.within.told.reached.set(Some((self.siblings, digest_of(0, &mem::discriminant(&chosen)))));
+            return Err(no_sample());
+        }
+        Ok(Some(chosen))
+    }
+
+    fn next_value_seed<T: DeserializeSeed<'de>>(&mut self, seed: T) -> Result<T::Value, Error> {
+        seed.deserialize(self.within).and(Err(no_sample()))
     }
 }
 

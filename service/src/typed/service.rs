@@ -174,8 +174,8 @@ impl<E: Entities, C: Clone + Send + Sync + 'static> Typed<E, C> {
     }
 
     /// Declares personal fields, so that `dacapo forget` can delete them: `variant!(Registered).personal(["email"])`.
-    pub fn personal(mut self, rule: Rule) -> Self {
-        self.personal.push(rule);
+    pub fn personal(mut self, rules: impl IntoIterator<Item = Rule>) -> Self {
+        self.personal.extend(rules);
         self
     }
 

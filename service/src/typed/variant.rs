@@ -44,25 +44,46 @@ impl<V: Events> Variant<V> {
 
     /// Declares fields as personal, for [`Typed::personal`](super::Typed::personal). A dot leads into an object.
     ///
-    /// The rule covers no `alias` of the variant or of a field. Each field's type must read its placeholder, such as
-    /// `"(forgotten)"`: otherwise a forgetting makes the event unreadable.
+    /// There is a rule for its type, and one for each `alias` of that. So the service needs the right to publish them all.
+    /// They cover the aliases of the fields too, except in a struct with `flatten`, and below a map or an inner enum.
+    ///
+    /// Each field's type must read its placeholder, such as `"(forgotten)"`. Otherwise a forgetting makes the event
+    /// unreadable, unless [`Events::upgrade`] reads it.
     ///
     /// # Panics
     /// If the variant has no such field. For a field that only an old form has, use [`Rule::new`].
     #[track_caller]
-    pub fn personal<'a>(self, fields: impl IntoIterator<Item = &'a str>) -> Rule {
-        let rule = Rule::new(self.into(), fields);
-        for field in &rule.fields {
+    pub fn personal<'a>(self, fields: impl IntoIterator<Item = &'a str>) -> Vec<Rule> {
+        let mut paths = Vec::new();
+        for field in fields {
             self.demand_field(field);
+            for path in self.spellings(field) {
+                if !paths.contains(&path) {
+                    paths.push(path);
+                }
+            }
         }
-        rule
+        self.types().into_iter().map(|event_type| Rule::new(event_type, &paths)).collect()
     }
 
     /// Declares fields as personal values of the person whom the field `about` names. Otherwise the person is the key.
+    /// That also holds for an event that has only an `alias` of `about`.
     #[track_caller]
-    pub fn personal_about<'a>(self, about: &str, fields: impl IntoIterator<Item = &'a str>) -> Rule {
+    pub fn personal_about<'a>(self, about: &str, fields: impl IntoIterator<Item = &'a str>) -> Vec<Rule> {
         self.demand_field(about);
-        self.personal(fields).about(about)
+        self.personal(fields).into_iter().map(|rule| rule.about(about)).collect()
+    }
+
+    /// A path, and all others that serde reads into the same field.
+    fn spellings(self, path: &str) -> Vec<String> {
+        let fields: Vec<&str> = path.split('.').collect();
+        let mut paths = vec![Vec::new()];
+        for (depth, field) in fields.iter().copied().enumerate() {
+            let mut names = vec![field];
+            names.extend(probe::aliases::<V>(self.name, &fields[..depth], field));
+            paths = paths.iter().flat_map(|outer| names.iter().map(|name| [&outer[..], &[*name]].concat())).collect();
+        }
+        paths.iter().map(|path| path.join(".")).collect()
     }
 
     /// Its type and its aliases.

@@ -2,7 +2,7 @@
 
 use std::net::Ipv4Addr;
 
-use dacapo_core::{EventId, NewEvent};
+use dacapo_core::{EventId, NewEvent, personal::Rule};
 use dacapo_service::{fixture::Fact, prelude::*, typed::prelude::*};
 
 use super::library::*;
@@ -88,6 +88,56 @@ fn a_state_shows_only_the_entity_of_its_key() {
 #[should_panic(expected = "Named has no field `nmae`")]
 fn a_misspelt_personal_field_is_refused() {
     variant!(Named).personal(["nmae"]);
+}
+
+#[derive(Serialize, Deserialize)]
+enum GuestEvent {
+    #[serde(alias = "Came")]
+    Arrived {
+        room: u8,
+        #[serde(alias = "mail")]
+        email: String,
+        #[serde(alias = "home")]
+        address: Option<Address>,
+    },
+}
+
+#[derive(Serialize, Deserialize)]
+struct Address {
+    town: String,
+    #[serde(alias = "road")]
+    street: String,
+}
+
+impl Events for GuestEvent {
+    const PREFIX: &str = "guest-";
+}
+
+#[test]
+fn a_personal_field_is_declared_under_all_names_that_serde_reads() {
+    let fields = ["email", "mail", "address.street", "address.road", "home.street", "home.road"];
+    let expected = ["Arrived", "Came"].map(|name| Rule::new(EventType::of(name), fields));
+    assert_eq!(variant!(GuestEvent::Arrived).personal(["email", "address.street"]), expected);
+    assert_eq!(variant!(GuestEvent::Arrived).personal(["mail"])[0].fields, ["mail", "email"]);
+}
+
+#[test]
+fn a_value_that_came_under_former_names_is_forgotten() {
+    #[derive(Debug, Clone, Default, Hash, Serialize, Deserialize)]
+    struct Guest(String);
+
+    impl Entity for Guest {
+        type Event = GuestEvent;
+
+        fn apply(&mut self, GuestEvent::Arrived { email, .. }: GuestEvent) {
+            self.0 = email;
+        }
+    }
+
+    let mut hotel =
+        Fixture::of(Typed::<Guest>::new("hotel").personal(variant!(GuestEvent::Arrived).personal(["email"])));
+    hotel.given([Fact::new("Came", "guest-7", &serde_json::json!({"room": 1, "mail": "ann@example.com"}))]);
+    assert_eq!(hotel.given_forgotten("guest-7").entity(&Id::<GuestEvent>::of("7")).0, "(forgotten)");
 }
 
 #[test]
