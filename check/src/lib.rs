@@ -93,12 +93,14 @@ pub enum Error {
     Cache(String),
 }
 
+#[doc(hidden)]
 impl From<rusqlite::Error> for Error {
     fn from(error: rusqlite::Error) -> Self {
         Self::Cache(error.to_string())
     }
 }
 
+#[doc(hidden)]
 impl From<serde_json::Error> for Error {
     fn from(error: serde_json::Error) -> Self {
         Self::Cache(error.to_string())

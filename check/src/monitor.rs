@@ -94,7 +94,7 @@ impl Monitor {
     }
 
     /// For how long it has not been current.
-    pub fn lag(&self) -> Duration {
+    pub(crate) fn lag(&self) -> Duration {
         self.shared.clock.now().monotonic.since(self.status().current_at)
     }
 

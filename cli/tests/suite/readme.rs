@@ -147,6 +147,8 @@ fn the_sources_that_are_shown_are_those_that_are_tested() {
         ("README.md", "typed test", "cli/src/new/rust/tests.rs"),
         ("README.md", "service", "examples/expiry/services/orders.lua"),
         ("docs/tutorials/bus-service.md", "file services/orders.lua", "examples/expiry/services/orders.lua"),
+        ("docs/tutorials/bus-service.md", "file invariants.lua", "examples/expiry/invariants.lua"),
+        ("docs/tutorials/bus-service.md", "file workload.lua", "examples/expiry/workload.lua"),
         ("docs/tutorials/first-bug.md", "file bank_app.py", "examples/known/web/bank_app.py"),
         ("docs/tutorials/first-bug.md", "file schema.sql", "examples/known/web/schema.sql"),
         ("docs/tutorials/first-bug.md", "file Dockerfile", "examples/known/web/Dockerfile"),

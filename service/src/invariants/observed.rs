@@ -62,8 +62,10 @@ pub struct Objection {
     /// What is wrong.
     pub message: String,
     /// The function itself has failed, and so says nothing about the log.
+    #[doc(hidden)]
     pub is_mistake: bool,
     /// Where it has objected, as in `invariants.lua:12`.
+    #[doc(hidden)]
     pub line: Option<String>,
 }
 

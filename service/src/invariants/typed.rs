@@ -9,7 +9,7 @@ use crate::typed::{Events, Id};
 
 impl Observed<'_> {
     /// The event in today's form, if it is one of the events `V`.
-    pub fn read<V: Events>(&self) -> Result<Option<(Id<V>, V)>, Objection> {
+    fn read<V: Events>(&self) -> Result<Option<(Id<V>, V)>, Objection> {
         V::read(self).map_err(|why| Objection::mistake(format!("{} cannot be read: {why}", self.event_type)))
     }
 }
