@@ -73,8 +73,8 @@ pub fn check(declarations: impl Into<Declarations>, source: Source) -> Result<Re
 #[non_exhaustive]
 pub enum Error {
     /// The store cannot be read.
-    #[error(transparent)]
-    Store(#[from] StoreError),
+    #[error("{}", of_reading(.0))]
+    Store(StoreError),
     /// The bus cannot be read.
     #[error(transparent)]
     Bus(Box<ClientError>),
@@ -84,13 +84,24 @@ pub enum Error {
     )]
     Partial(Position),
     /// The token may read only some types.
-    #[error("only a part of the log can be seen, since the token is limited to types; use one that may read all")]
+    #[error("only a part of the log can be seen, since the token is limited to types; use one made with --read")]
     LimitedToken,
     /// The file that holds the states cannot be used.
     #[error(
         "the cache of the check cannot be used: {0}; make room on its disk, or delete .dacapo/check and start again"
     )]
     Cache(String),
+}
+
+/// The sentence of a failed medium goes on to say what a bus does then.
+fn of_reading(error: &StoreError) -> String {
+    if let StoreError::Io(why) = error { format!("the store cannot be read: {why}") } else { error.to_string() }
+}
+
+impl From<StoreError> for Error {
+    fn from(error: StoreError) -> Self {
+        Self::Store(error)
+    }
 }
 
 #[doc(hidden)]

@@ -96,6 +96,9 @@ fn example(name: &str) -> Scratch {
 
 #[test]
 fn the_service_fails_is_replayed_and_fails_the_same_invariant_for_real() {
+    if Command::new("curl").arg("--version").output().is_err() {
+        return crate::support::skip("curl is not installed");
+    }
     let scratch = example("readme-story");
     for (block, line) in [("failure", FAILURE), ("replay", REPLAY)] {
         let failed = run(&scratch, &arguments(line));
@@ -117,10 +120,12 @@ fn the_service_fails_is_replayed_and_fails_the_same_invariant_for_real() {
     let mut customers = Command::new(root().join("examples/expiry").join(CUSTOMERS));
     customers.arg(format!("http://{of_service}"));
     let check = || run(&scratch, &arguments(CHECK));
-    until("a payment has overtaken its timer", || {
+    // The race is real, and the README says to try again.
+    let has_met_its_timer = (0..10).any(|_| {
         assert!(customers.output().expect("starts").status.success());
         code(&check()) == 1
     });
+    assert!(has_met_its_timer, "{:?}", check());
     assert_shows(&shown("check"), &stdout(&check()));
     until("the backup has it", || code(&run(&scratch, &arguments(&CHECK.replace("bus.db", "backup.db")))) == 1);
 
@@ -131,7 +136,7 @@ fn the_service_fails_is_replayed_and_fails_the_same_invariant_for_real() {
     let list = page("/workflows");
     let (before, _) = list.split_once("failed: seed").expect("is there");
     let link = before.rsplit("href=\"").next().and_then(|rest| rest.split('"').next()).expect("is a link");
-    assert!(page(link).contains(REPLAY.trim_start_matches("dacapo")), "{}", page(link));
+    assert!(page(link).contains("dacapo replay 3 "), "{}", page(link));
 }
 
 #[test]
