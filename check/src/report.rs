@@ -2,7 +2,13 @@
 
 use std::{fmt, sync::Arc};
 
-use dacapo_core::{Event, Position, WallTime, calendar::rfc3339_millis, readable::readable};
+use dacapo_core::{
+    Event, Key, Position, WallTime,
+    bookkeeping::is_bookkeeping,
+    calendar::rfc3339_millis,
+    readable::readable,
+    store::{Query, QueryPage},
+};
 use dacapo_picture::words::{clipped, count, grouped};
 use dacapo_service::invariants::happened;
 use serde::Serialize;
@@ -12,6 +18,8 @@ use crate::{Error, Snapshot, Source, State, rules::accepting};
 /// So many violated ids of each declaration are told, and as many stuck ones.
 const IDS_MAX: usize = 10;
 const EVENTS_MAX: usize = 12;
+/// So many of a key's newest events are searched for those that came after a stuck id's last one.
+const LATER_EVENTS_MAX: usize = 6;
 const DATA_CHARS_MAX: usize = 100;
 const UNWATCHED_CHARS_MAX: usize = 400;
 
@@ -100,6 +108,23 @@ pub struct Problem {
     pub positions: Vec<Position>,
     /// The last twelve of those events.
     pub events: Vec<Arc<Event>>,
+    /// If it is stuck and a key: the newest events of that key which came after those. They often show why it is stuck.
+    pub later_events: Vec<Arc<Event>>,
+}
+
+impl Problem {
+    /// Reads what belongs in `later_events`.
+    #[doc(hidden)]
+    pub fn read_later_events<E>(&self, ask: impl FnOnce(&Query) -> Result<QueryPage, E>) -> Result<Vec<Arc<Event>>, E> {
+        let (true, Ok(key), Some(last)) = (self.is_stuck, Key::new(self.id.as_str()), self.positions.last()) else {
+            return Ok(Vec::new());
+        };
+        let newest = Query { key: Some(key), newest_first: true, limit: LATER_EVENTS_MAX, ..Query::default() };
+        let mut events = ask(&newest)?.events;
+        events.retain(|event| event.position > *last && !is_bookkeeping(&event.event_type));
+        events.sort_by_key(|event| event.position);
+        Ok(events)
+    }
 }
 
 impl Report {
@@ -122,7 +147,9 @@ impl Report {
                 problems.extend(snapshot.problems(declaration, state, 0, IDS_MAX)?);
             }
         }
-        for Problem { positions, events, .. } in &mut problems {
+        for problem in &mut problems {
+            problem.later_events = problem.read_later_events(|query| source.query(query))?;
+            let Problem { positions, events, .. } = problem;
             for position in &positions[positions.len().saturating_sub(EVENTS_MAX)..] {
                 events.extend(source.at(*position)?);
             }
@@ -171,7 +198,12 @@ impl fmt::Display for Report {
             )?;
         }
         match self.verdict {
-            Verdict::Violated => write!(f, "FAILED: {} violated and {} stuck", grouped(violated), grouped(stuck))?,
+            Verdict::Violated => {
+                write!(f, "FAILED: {} violated and {} stuck", grouped(violated), grouped(stuck))?;
+                if let broken @ 2.. = self.rows.iter().filter(|row| row.violated + row.stuck > 0).count() {
+                    write!(f, ", summed over {broken} invariants")?;
+                }
+            }
             Verdict::Mistake => f.write_str("NOT JUDGED: an invariant has a mistake")?,
             Verdict::Inconclusive if self.rows.iter().map(|row| row.ids).min() > Some(0) => {
                 f.write_str("INCONCLUSIVE: an invariant keeps a value outside its state")?;
@@ -213,14 +245,22 @@ impl fmt::Display for Problem {
         if (1..self.positions.len()).contains(&self.events.len()) {
             writeln!(f, "  … earlier events")?;
         }
-        for event in &self.events {
-            let Event { position, event_type, key, version, data, .. } = &**event;
-            let data = if data.as_str() == "null" { String::new() } else { clipped(data.as_str(), DATA_CHARS_MAX) };
-            let what = one_line(format!("{event_type} on {key}@{version} {data}").trim_end());
-            writeln!(f, "  {:>8}  {}  {what}", position.0, rfc3339_millis(happened(event)))?;
+        write_events(f, &self.events)?;
+        if !self.later_events.is_empty() {
+            writeln!(f, "  later on its key:")?;
         }
-        Ok(())
+        write_events(f, &self.later_events)
     }
+}
+
+fn write_events(f: &mut fmt::Formatter<'_>, events: &[Arc<Event>]) -> fmt::Result {
+    for event in events {
+        let Event { position, event_type, key, version, data, .. } = &**event;
+        let data = if data.as_str() == "null" { String::new() } else { clipped(data.as_str(), DATA_CHARS_MAX) };
+        let what = one_line(format!("{event_type} on {key}@{version} {data}").trim_end());
+        writeln!(f, "  {:>8}  {}  {what}", position.0, rfc3339_millis(happened(event)))?;
+    }
+    Ok(())
 }
 
 /// A user's text must neither steer the terminal nor look like a line of the report.

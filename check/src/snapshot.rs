@@ -104,7 +104,8 @@ impl<'a> Snapshot<'a> {
         let declared = &self.rules.list()[declaration];
         let (invariant, line) = (declared.name.clone(), line.unwrap_or_else(|| declared.line.clone()));
         let (id, is_stuck) = (id.to_owned(), state == State::Stuck);
-        Ok(Some(Problem { invariant, id, is_stuck, since, message, line, positions, events: Vec::new() }))
+        let (events, later_events) = (Vec::new(), Vec::new());
+        Ok(Some(Problem { invariant, id, is_stuck, since, message, line, positions, events, later_events }))
     }
 
     pub fn dossier(&self, id: &str) -> Result<Option<Dossier>, Error> {
@@ -138,9 +139,12 @@ impl<'a> Snapshot<'a> {
     pub fn warnings(&self) -> Vec<String> {
         let real: BTreeSet<String> = self.types_of_services().map(EventType::to_string).collect();
         let mut sentences = Vec::new();
+        if real.is_empty() {
+            sentences.push("the log has no event of a service or a publisher yet".to_owned());
+        }
         for (declaration, tally) in self.rules.list().iter().zip(&self.head.tallies) {
             let name = &declaration.name;
-            if tally.mistake.is_some() {
+            if tally.mistake.is_some() || real.is_empty() {
                 continue;
             }
             if tally.ids == 0 {

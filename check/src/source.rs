@@ -64,7 +64,7 @@ impl Source {
         }
     }
 
-    fn query(&mut self, query: &Query) -> Result<QueryPage, Error> {
+    pub(crate) fn query(&mut self, query: &Query) -> Result<QueryPage, Error> {
         match &mut self.0 {
             Kind::Store { location, reader, was_opened } => {
                 let mut open = match reader.take() {

@@ -281,7 +281,16 @@ impl<'a> Target<'a> {
 
     fn unpark(&self, terminal: &Terminal, keys: &[Key], verb: &str, outcome: &str) -> anyhow::Result<Exit> {
         for key in keys {
-            let Done { position } = self.call(Method::Post, &["lanes", key.as_str(), verb], &Value::Null)?;
+            let path = ["v1", "services", self.service.as_str(), "lanes", key.as_str(), verb];
+            let Done { position } = match self.runtime.block_on(self.client.call(Method::Post, &path, &Value::Null)) {
+                // The bus's own advice names a route.
+                Err(ClientError::Answered { status: 404, detail, .. }) => {
+                    return Err(Usage::error(format!(
+                        "{detail}; `dacapo why` lists the services and their parked keys"
+                    )));
+                }
+                answer => answer.map_err(told)?,
+            };
             terminal.object(verb, &json!({ "service": self.service, "key": key, "position": position }));
             terminal.line(format_args!("the key {key} of {} {outcome}", self.service));
         }

@@ -73,7 +73,9 @@ pub(crate) fn run(terminal: &Terminal, arguments: &CheckArguments) -> anyhow::Re
     terminal.object("checked", &report);
     terminal.line(&report);
     if report.verdict == Verdict::Violated {
-        terminal.line(format_args!("\nTo accept all of these, add to {} with a reason:", arguments.file.display()));
+        terminal.line("\nA corrected release does not repair these ids; see docs/guides/check.md.");
+        terminal
+            .line(format_args!("Once they are settled, accept them in {} with a reason:", arguments.file.display()));
         terminal.line(report.acceptances().join("\n"));
     }
     Ok(match report.verdict {

@@ -69,6 +69,25 @@ fn violated_and_stuck_ids_fail_until_they_are_accepted_and_new_ones_fail_again()
 }
 
 #[test]
+fn a_stuck_id_is_told_with_what_came_later_on_its_key() {
+    let scratch = Scratch::new("check-later");
+    let (here, bus) = (scratch.path(), shop(scratch.path()));
+    bus.publish("LockerJammed", &["old", "twice"], &json!({}));
+    for command in [OF_STORE, &format!("check invariants.lua --bus {}", bus.url)] {
+        let told = says(here, command, 1, &["later on its key:", "LockerJammed on old@2"]);
+        assert!(!told.contains("LockerJammed on twice"), "{told}");
+    }
+}
+
+#[test]
+fn an_empty_log_gets_one_warning_and_no_pass() {
+    let scratch = Scratch::new("check-empty");
+    let (here, _bus) = (scratch.path(), bus(scratch.path()));
+    write(here, "invariants.lua", ORDER);
+    assert_eq!(says(here, OF_STORE, 3, &["the log has no event"]).matches("warning").count(), 1);
+}
+
+#[test]
 fn what_judges_nothing_or_fails_gets_no_pass_and_stops_no_other() {
     let scratch = Scratch::new("check-mistakes");
     let (here, _bus) = (scratch.path(), shop(scratch.path()));

@@ -76,7 +76,7 @@ impl Judged<'_> {
             },
             InCampaign::Never => div.card.warn.simulation {
                 h3 { "Never simulated" }
-                p { "No " (workflow) " went this way in " (count(self.campaigns.seeds, "seed", "seeds")) ". Add requests like these to the workload, or run more seeds." }
+                p { "No " (workflow) " went this way in " (count(self.campaigns.seeds, "seed", "seeds")) ". Add requests like these to the workload, or run more seeds. Or production runs other code than was simulated." }
             },
         } }
     }

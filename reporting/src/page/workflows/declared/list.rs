@@ -47,13 +47,13 @@ const TABS: [Tab; 6] = [
     Tab {
         parameter: "violated",
         name: "Violated",
-        explanation: "These ids of the whole log have broken an invariant. The oldest come first.",
+        explanation: "These ids of the whole log have broken an invariant. The oldest come first. An id counts once for each invariant.",
         lists: Lists::Ids(State::Violated),
     },
     Tab {
         parameter: "stuck",
         name: "Stuck",
-        explanation: "These ids of the whole log have been open for longer than their declaration allows. The oldest come first.",
+        explanation: "These ids of the whole log have been open for longer than their declaration allows. The oldest come first. An id counts once for each declaration.",
         lists: Lists::Ids(State::Stuck),
     },
     Tab {

@@ -59,7 +59,11 @@ pub(super) fn show(context: &mut PageContext<'_>, judged: &Judged<'_>) -> Result
     for declaration in dossier.records.keys() {
         problems.extend(judged.snapshot.problem(*declaration, id)?);
     }
-    let (positions, is_whole) = positions(&dossier, &problems);
+    let (mut positions, is_whole) = positions(&dossier, &problems);
+    for problem in &problems {
+        let later = problem.read_later_events(|query| context.log.ask(query))?;
+        positions.extend(later.iter().map(|event| event.position));
+    }
     let mut events = Vec::new();
     for position in positions {
         events.extend(context.log.at(position)?);
@@ -83,7 +87,7 @@ pub(super) fn show(context: &mut PageContext<'_>, judged: &Judged<'_>) -> Result
         h2 { "What happened" }
         @if !is_whole { p.alert { "This id has more events than are shown. The pages of its keys have all." } }
         (table(context, &events, &outcomes, &problems))
-        p.faint { "These are the events that the declarations name. Each correlation has all that its request caused." }
+        p.faint { "These are the events that the declarations name, and for a stuck id the newest of its key. Each correlation has all that its request caused." }
         h2 { "Judged by" }
         ul { @for (declaration, record) in &dossier.records { li {
             @let (state, _) = judged.snapshot.standing(*declaration, record);
