@@ -27,8 +27,8 @@ use crate::{
     cache::{self, Head},
 };
 
-/// These bound the memory of a batch, and what a kill loses.
-const BATCH_EVENTS_MAX: usize = 10_000;
+/// These bound the memory of a batch, and what a kill loses. A busy id is read and written once in each, so short ones are slow.
+const BATCH_EVENTS_MAX: usize = 50_000;
 const BATCH_TIME_MAX: Duration = Duration::from_secs(1);
 
 const FORGOTTEN: &str = "$Forgotten";

@@ -161,7 +161,7 @@ fn payload(body: &[Letter]) -> Result<Option<What>, NoFilter> {
 
 /// Digits with commas or apostrophes between them: a number as people write it, which the language does not read. In
 /// quotation marks it is a text.
-fn is_grouped(text: &str) -> bool {
+pub(super) fn is_grouped(text: &str) -> bool {
     let is_mark = |letter| matches!(letter, ',' | '\'' | '’');
     text.starts_with(|letter: char| letter.is_ascii_digit())
         && text.contains(is_mark)

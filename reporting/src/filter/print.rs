@@ -4,7 +4,7 @@ use std::fmt;
 
 use super::{
     Bound, Filter, Status, Term, Value, What,
-    parse::{CURLY, short, written},
+    parse::{CURLY, is_grouped, short, written},
 };
 
 impl fmt::Display for Filter {
@@ -56,8 +56,8 @@ impl fmt::Display for Value {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Number(number) => number.fmt(f),
-            // `=12` would be read as a number.
-            Self::Text(text) if short(text).is_some() => quoted(text).fmt(f),
+            // `=12` would be read as a number, and `=1'000` refused as one.
+            Self::Text(text) if short(text).is_some() || is_grouped(text) => quoted(text).fmt(f),
             Self::Text(text) => value(text).fmt(f),
         }
     }

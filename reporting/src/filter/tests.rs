@@ -222,6 +222,12 @@ fn terms() -> impl Strategy<Value = Term> {
     (any::<bool>(), what).prop_map(|(negated, what)| Term { negated, what })
 }
 
+#[test]
+fn a_text_that_looks_like_a_grouped_number_is_written_in_quotation_marks() {
+    let written = r#"a="1'000""#;
+    assert_eq!(Filter::parse(&[written.to_owned()]).map(|filter| filter.to_string()).as_deref(), Ok(written));
+}
+
 proptest! {
     #[test]
     fn what_is_written_is_read_back(terms in vec(terms(), 0..5)) {
