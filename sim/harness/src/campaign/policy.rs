@@ -20,7 +20,7 @@ pub struct Policy {
     strict: bool,
     named_faults: Vec<Family>,
     demanded: Option<Demand>,
-    /// Whether the first plan of a seed has the [new kinds of faults](super::new_faults), and the longer run.
+    /// Whether the first plan of a seed has the new kinds of faults, and the longer run.
     pub draws_new_faults: bool,
 }
 

@@ -4,7 +4,7 @@
 //! 2. It may run again as in a strict campaign. What fails there is a warning.
 //! 3. Both runs may be compared with baselines. A deviation of the first gets a plan, whose run fails the seed.
 //!
-//! [`sampling`] says which of these a seed gets, and an [`Examination`] verifies and explains each.
+//! `sampling` says which of these a seed gets, and an [`Examination`] verifies and explains each.
 
 use serde::{Deserialize, Serialize};
 
