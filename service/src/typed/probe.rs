@@ -31,49 +31,47 @@ pub(super) fn sample<V: DeserializeOwned>(variant: &'static str) -> Option<V> {
     V::deserialize(Probe { told: &Told::default(), variant: Some(variant), path: &[], depth: 0 }).ok()
 }
 
-/// The fields of a variant's data, if that is a struct.
-pub(super) fn fields<V: DeserializeOwned>(variant: &'static str) -> Option<Names> {
-    let told = Told::default();
-    let _ = V::deserialize(Probe { told: &told, variant: Some(variant), path: &[], depth: 0 });
-    told.fields.get()
+/// The fields of the value at a path into a variant's data, if only structs lead there and it is one too.
+pub(super) fn fields<V: DeserializeOwned>(variant: &'static str, outer: &[&str]) -> Option<Names> {
+    offer::<V>(variant, outer, "").fields.get()
 }
 
 /// Whether serde reads two names as one variant.
 pub(super) fn is_same_variant<V: DeserializeOwned>(one: &'static str, other: &'static str) -> bool {
-    let identity = |variant| {
-        let told = Told::default();
-        let _ = V::deserialize(Probe { told: &told, variant: Some(variant), path: &[], depth: 0 });
-        told.identity.get()
-    };
+    let identity = |variant| offer::<V>(variant, &[], "").variant_identity.get();
     identity(one) == identity(other)
 }
 
 /// The other names under which serde reads the last field of a path into a variant's data.
 pub(super) fn aliases<V: DeserializeOwned>(variant: &'static str, outer: &[&str], field: &str) -> Vec<&'static str> {
-    let reach = |field: &str| {
-        let (told, path) = (Told::default(), [outer, &[field]].concat());
-        let _ = V::deserialize(Probe { told: &told, variant: Some(variant), path: &path, depth: 0 });
-        told.reached.get()
-    };
-    let Some(reached @ (siblings, _)) = reach(field) else { return Vec::new() };
-    siblings.iter().copied().filter(|other| *other != field && reach(other) == Some(reached)).collect()
+    let identity = |field: &str| offer::<V>(variant, outer, field).field_identity.get();
+    let Some((siblings, own)) = fields::<V>(variant, outer).zip(identity(field)) else { return Vec::new() };
+    siblings.iter().copied().filter(|other| *other != field && identity(other) == Some(own)).collect()
+}
+
+/// Goes along a path into a variant's data, and offers a field to the struct that is there.
+fn offer<V: DeserializeOwned>(variant: &'static str, outer: &[&str], field: &str) -> Told {
+    let (told, path) = (Told::default(), [outer, &[field]].concat());
+    let _ = V::deserialize(Probe { told: &told, variant: Some(variant), path: &path, depth: 0 });
+    told
 }
 
 #[derive(Default)]
 struct Told {
     /// Tells the chosen variant from the others. Serde reads its name into an enum of its own.
-    identity: Cell<u64>,
+    variant_identity: Cell<u64>,
     variants: Cell<Option<Names>>,
+    /// The fields of the struct in which the path ends.
     fields: Cell<Option<Names>>,
-    /// The fields of the struct in which the path ends, and what tells the path's last field from the others.
-    reached: Cell<Option<(Names, u64)>>,
+    /// Tells the path's last field from the others.
+    field_identity: Cell<Option<u64>>,
 }
 
 #[derive(Clone, Copy)]
 struct Probe<'a> {
     told: &'a Told,
     variant: Option<&'static str>,
-    /// The fields to go into, instead of making a sample.
+    /// The fields to go into, instead of making a sample. It leads only through structs.
     path: &'a [&'a str],
     /// The enum of events is at 0, and its data at 1.
     depth: usize,
@@ -125,31 +123,34 @@ impl<'de> Deserializer<'de> for Probe<'_> {
     }
 
     fn deserialize_tuple<T: Visitor<'de>>(self, length: usize, visitor: T) -> Result<T::Value, Error> {
+        if !self.path.is_empty() {
+            return Err(no_sample());
+        }
         visitor.visit_seq(SeqDeserializer::new(iter::repeat_n(self.deeper()?, length)))
     }
 
     fn deserialize_struct<T: Visitor<'de>>(self, _: &str, fields: Names, visitor: T) -> Result<T::Value, Error> {
-        if let [name, path @ ..] = self.path {
-            return visitor.visit_map(OneField { siblings: fields, name, within: Self { path, ..self.deeper()? } });
-        }
-        if self.depth == 1 {
+        let [name, path @ ..] = self.path else { return self.deserialize_tuple(fields.len(), visitor) };
+        if path.is_empty() {
             self.told.fields.set(Some(fields));
         }
-        self.deserialize_tuple(fields.len(), visitor)
+        visitor.visit_map(OneField { name, within: Self { path, ..self.deeper()? } })
     }
 
     fn deserialize_enum<T: Visitor<'de>>(self, _: &str, variants: Names, visitor: T) -> Result<T::Value, Error> {
-        if self.depth > 0 {
-            return visitor.visit_enum(Self { variant: variants.first().copied(), ..self });
+        if self.depth == 0 {
+            self.told.variants.set(Some(variants));
+            visitor.visit_enum(self)
+        } else if self.path.is_empty() {
+            visitor.visit_enum(Self { variant: variants.first().copied(), ..self })
+        } else {
+            Err(no_sample())
         }
-        self.told.variants.set(Some(variants));
-        visitor.visit_enum(self)
     }
 }
 
 /// Offers a struct the next field of a path. That always ends with an error, since no sample is wanted.
 struct OneField<'a> {
-    siblings: Names,
     name: &'a str,
     within: Probe<'a>,
 }
@@ -160,7 +161,7 @@ impl<'de> MapAccess<'de> for OneField<'_> {
     fn next_key_seed<T: DeserializeSeed<'de>>(&mut self, seed: T) -> Result<Option<T::Value>, Error> {
         let chosen = seed.deserialize(de::value::StrDeserializer::new(self.name))?;
         if self.within.path.is_empty() {
-            self.within.told.reached.set(Some((self.siblings, digest_of(0, &mem::discriminant(&chosen)))));
+            self.within.told.field_identity.set(Some(digest_of(0, &mem::discriminant(&chosen))));
             return Err(no_sample());
         }
         Ok(Some(chosen))
@@ -187,7 +188,7 @@ impl<'de> EnumAccess<'de> for Probe<'_> {
         let name = self.variant.ok_or_else(no_sample)?;
         let chosen = seed.deserialize(de::value::StrDeserializer::new(name))?;
         if self.depth == 0 {
-            self.told.identity.set(digest_of(0, &mem::discriminant(&chosen)));
+            self.told.variant_identity.set(digest_of(0, &mem::discriminant(&chosen)));
         }
         Ok((chosen, self.deeper()?))
     }

@@ -122,6 +122,33 @@ fn a_personal_field_is_declared_under_all_names_that_serde_reads() {
 }
 
 #[test]
+#[should_panic(expected = "Arrived.address has no field `stret`")]
+fn a_misspelt_personal_field_of_an_inner_struct_is_refused() {
+    variant!(GuestEvent::Arrived).personal(["address.stret"]);
+}
+
+#[test]
+fn a_personal_path_that_leaves_the_structs_is_taken_as_it_is() {
+    #[derive(Serialize, Deserialize)]
+    enum Payment {
+        Card { number: String },
+        Bank { iban: String },
+    }
+
+    #[derive(Serialize, Deserialize)]
+    enum BillEvent {
+        Settled { payment: Payment, stay: (Address, u8), notes: serde_json::Value },
+    }
+
+    impl Events for BillEvent {
+        const PREFIX: &str = "bill-";
+    }
+
+    let paths = ["payment.Bank.iban", "stay.0", "notes.phone"];
+    assert_eq!(variant!(BillEvent::Settled).personal(paths)[0].fields, paths);
+}
+
+#[test]
 fn a_value_that_came_under_former_names_is_forgotten() {
     #[derive(Debug, Clone, Default, Hash, Serialize, Deserialize)]
     struct Guest(String);
