@@ -7,7 +7,7 @@ use dacapo_properties::scenario::Draw;
 use serde_json::Value;
 
 use super::{
-    Action, Actions, Bodies, Body, Pool,
+    Actions, Bodies, Body, Definition, Pool,
     placeholders::{self, NUMBER, is_name},
 };
 
@@ -88,7 +88,7 @@ impl<'a> Catalogue<'a> {
     }
 
     /// The place of the action that one comes after.
-    pub(super) fn predecessor(&self, action: &Action) -> Option<usize> {
+    pub(super) fn predecessor(&self, action: &Definition) -> Option<usize> {
         let name = action.after.as_ref()?;
         self.actions.list.iter().position(|other| other.name.as_ref() == Some(name))
     }
@@ -169,7 +169,7 @@ impl Pool {
     }
 }
 
-fn check_making(action: &Action, names: &[String]) -> Result<(), String> {
+fn check_making(action: &Definition, names: &[String]) -> Result<(), String> {
     let Some(made) = &action.makes else {
         return match action.id_field {
             Some(_) => {

@@ -30,7 +30,7 @@ type DrawnBody = Arc<dyn Fn(&mut dyn Draw) -> Value + Send + Sync>;
 pub struct Actions {
     pub(crate) service: Option<String>,
     pub(crate) pools: BTreeMap<String, Pool>,
-    pub(crate) list: Vec<Action>,
+    pub(crate) list: Vec<Definition>,
 }
 
 /// The ids of one name.
@@ -44,10 +44,14 @@ pub(crate) enum Pool {
 }
 
 /// One kind of request.
+#[derive(Debug, Clone)]
+#[must_use]
+pub struct Action(pub(crate) Definition);
+
+/// All about an action. A table in Lua is read into it.
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default)]
-#[must_use]
-pub struct Action {
+pub(crate) struct Definition {
     method: String,
     path: String,
     service: Option<String>,
@@ -74,7 +78,8 @@ enum Body {
 impl Actions {
     /// These actions. They ask this service, unless they name another.
     pub fn of(service: &str, actions: impl IntoIterator<Item = Action>) -> Self {
-        Self { service: Some(service.to_owned()), pools: BTreeMap::new(), list: actions.into_iter().collect() }
+        let list = actions.into_iter().map(|action| action.0).collect();
+        Self { service: Some(service.to_owned()), pools: BTreeMap::new(), list }
     }
 
     /// Each sequence has up to so many ids of this name, such as `user1` and `user2`. With 1 to 3, requests often meet.
@@ -114,7 +119,7 @@ impl Actions {
         sequence::draw_all(&catalogue, draw, shape, first_id)
     }
 
-    pub(crate) fn service_of<'a>(&'a self, action: &'a Action) -> Option<&'a str> {
+    pub(crate) fn service_of<'a>(&'a self, action: &'a Definition) -> Option<&'a str> {
         action.service.as_deref().or(self.service.as_deref())
     }
 }
@@ -146,12 +151,12 @@ impl Action {
     }
 
     fn request(method: &str, path: &str) -> Self {
-        Self { method: method.to_owned(), path: path.to_owned(), ..Self::default() }
+        Self(Definition { method: method.to_owned(), path: path.to_owned(), ..Definition::default() })
     }
 
     /// It asks this service.
     pub fn service(self, service: &str) -> Self {
-        Self { service: Some(service.to_owned()), ..self }
+        Self(Definition { service: Some(service.to_owned()), ..self.0 })
     }
 
     /// It has this body, as JSON. Texts in it may name ids.
@@ -159,48 +164,48 @@ impl Action {
     /// # Panics
     /// If the body cannot be written as JSON.
     pub fn body<T: Serialize + ?Sized>(self, body: &T) -> Self {
-        Self { body: Body::Fixed(json(body)), ..self }
+        Self(Definition { body: Body::Fixed(json(body)), ..self.0 })
     }
 
     /// Each request draws its body with this closure. Texts in it may name ids; other braces stay as they are.
     pub fn body_with<T: Serialize>(self, body: impl Fn(&mut dyn Draw) -> T + Send + Sync + 'static) -> Self {
-        Self { body: Body::Drawn(Arc::new(move |draw| json(&body(draw)))), ..self }
+        Self(Definition { body: Body::Drawn(Arc::new(move |draw| json(&body(draw)))), ..self.0 })
     }
 
     /// It makes a new id of this name, or now and then tries an old one. Actions that use the id are sent only after it has
     /// succeeded, and get its other ids too.
     pub fn makes(self, name: &str) -> Self {
-        Self { makes: Some(name.to_owned()), ..self }
+        Self(Definition { makes: Some(name.to_owned()), ..self.0 })
     }
 
     /// The service chooses the id that it [makes](Self::makes), and has it in this field of its response.
     pub fn id(self, field: &str) -> Self {
-        Self { id_field: Some(field.to_owned()), ..self }
+        Self(Definition { id_field: Some(field.to_owned()), ..self.0 })
     }
 
     /// Other actions can come [after](Self::after) it by this name.
     pub fn name(self, name: &str) -> Self {
-        Self { name: Some(name.to_owned()), ..self }
+        Self(Definition { name: Some(name.to_owned()), ..self.0 })
     }
 
     /// It is sent only after the action of this name has succeeded, and gets its ids.
     pub fn after(self, name: &str) -> Self {
-        Self { after: Some(name.to_owned()), ..self }
+        Self(Definition { after: Some(name.to_owned()), ..self.0 })
     }
 
     /// It is sent only after this event, whose key and fields may name ids. See [`Operation::after_event`].
     pub fn after_event(self, event: AwaitedEvent) -> Self {
-        Self { after_event: Some(event), ..self }
+        Self(Definition { after_event: Some(event), ..self.0 })
     }
 
     /// It is sent by the customer of the latest request that it comes after, as for an order that only its owner may cancel.
     pub fn same_customer(self) -> Self {
-        Self { same_customer: true, ..self }
+        Self(Definition { same_customer: true, ..self.0 })
     }
 
     /// It is drawn so many times as often as other actions.
     pub fn weight(self, weight: f64) -> Self {
-        Self { weight: Some(weight), ..self }
+        Self(Definition { weight: Some(weight), ..self.0 })
     }
 }
 
@@ -208,7 +213,7 @@ fn json<T: Serialize + ?Sized>(body: &T) -> Value {
     serde_json::to_value(body).expect("the body of an action can be written as JSON")
 }
 
-impl fmt::Display for Action {
+impl fmt::Display for Definition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "the action \"{} {}\"", self.method, self.path)
     }

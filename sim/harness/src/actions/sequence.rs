@@ -18,7 +18,7 @@ use dacapo_properties::{Operation, scenario::Draw};
 use serde_json::Value;
 
 use super::{
-    Action, Pool,
+    Definition, Pool,
     catalogue::{Catalogue, Draft},
     placeholders::{NUMBER, Values},
 };
@@ -96,7 +96,7 @@ struct Temper {
 }
 
 impl Temper {
-    fn draw(list: &[Action], draw: &mut dyn Draw) -> Self {
+    fn draw(list: &[Definition], draw: &mut dyn Draw) -> Self {
         let mut weights = Vec::new();
         for (place, action) in list.iter().enumerate() {
             let usual = action.weight.unwrap_or(if is_safe(&action.method) { 0.1 } else { 1.0 });
@@ -336,7 +336,7 @@ impl Sequence<'_> {
     }
 
     /// Adds the id that the next step makes.
-    fn make(&mut self, pool: &str, action: &Action, bindings: &Bindings) -> usize {
+    fn make(&mut self, pool: &str, action: &Definition, bindings: &Bindings) -> usize {
         let step = self.steps.len();
         let (value, made_by) = match (&action.id_field, self.catalogue.actions.pools.get(pool)) {
             (Some(field), _) => (format!("${{{}.{field}}}", self.operation_id(step)).into(), Some(step)),

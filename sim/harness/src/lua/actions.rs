@@ -9,7 +9,7 @@ use serde::Deserialize as _;
 
 use super::operations;
 use crate::{
-    actions::{Action, Actions, Pool},
+    actions::{Actions, Definition, Pool},
     draw::Stream,
     simulation::Shape,
 };
@@ -41,7 +41,7 @@ fn read(declared: &DeclaredActions, services: &[&ServiceName]) -> Result<Actions
     }
     let known: BTreeSet<&str> = services.iter().map(|service| service.as_str()).collect();
     for action in &declared.list {
-        let action = Action::deserialize(action).map_err(|error| error.to_string())?;
+        let action = Definition::deserialize(action).map_err(|error| error.to_string())?;
         if let Some(service) = actions.service_of(&action).filter(|service| !known.contains(service)) {
             let known = Vec::from_iter(known).join(", ");
             return Err(format!("{action} asks {service:?}, which does not exist; the services are: {known}"));
