@@ -81,6 +81,7 @@ pub enum Role {
     Emit,
     DecidingRead,
     Handler,
+    StepBefore,
 }
 
 impl Diagnosis {
@@ -185,6 +186,7 @@ impl Role {
             Self::Emit => "emits the event",
             Self::DecidingRead => "reads the state that decides",
             Self::Handler => "begins the handler",
+            Self::StepBefore => "emits the step before",
         }
     }
 }

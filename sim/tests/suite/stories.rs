@@ -172,6 +172,16 @@ fn wrappers_are_told_with_their_callers() {
 }
 
 #[test]
+fn both_steps_that_are_out_of_order_are_lines_to_look_at() {
+    let rule = r#"bus:workflow("parcel", { begins = "Booked", ends = { "Weighed", "Cancelled" } })"#;
+    let scenario = load(LATE, rule).expect("the scripts load");
+    let plan = Plan::draw(&scenario, 1, &Profile::calm());
+    let (_, detail) = run_in_detail(&Simulator(&scenario), &plan, Engine::Event).expect("runs");
+    let suspects: Vec<_> = Diagnosis::of_story(&detail.story, None).suspects.iter().map(ToString::to_string).collect();
+    assert_eq!(suspects, ["depot.lua:8, which emits the event", "post.lua:3, which emits the step before"]);
+}
+
+#[test]
 fn a_violation_at_a_response_is_told_with_the_line_of_its_call() {
     let post = r#"bus:register("post") bus:outside("bank")
         bus:add_event_listener("Weighed", function(_, key)

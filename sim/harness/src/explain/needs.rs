@@ -22,7 +22,7 @@ pub(crate) struct Needs {
     pub(super) baseline: Option<(Vec<Record>, Detail)>,
     fails_without_faults: bool,
     /// The faults that move clocks, if the plan passes without them.
-    clock_faults: Vec<String>,
+    clock_faults: Vec<Fault>,
     has_needed_jumps: bool,
     is_ended_by_bound: bool,
 }
@@ -57,8 +57,7 @@ impl Needs {
             let mut steady = plan.clone();
             steady.faults.retain(|fault| !moves_clock(fault));
             if (steady.faults.is_empty() && needs.baseline.is_some()) || passes(&steady) {
-                needs.clock_faults =
-                    of_clocks.iter().map(|it| format!("#{} ({})", it.id, it.what.describe())).collect();
+                needs.clock_faults = of_clocks.into_iter().cloned().collect();
             }
         }
 
@@ -80,8 +79,7 @@ impl Needs {
             sentences.extend(time::waiting_timers(past).map(|timers| format!("The run was cut short. {timers}")));
         }
         if !self.clock_faults.is_empty() {
-            let faults = self.clock_faults.join(" and ");
-            sentences.push(format!("This run needs a jump of a clock: it passes without fault {faults}."));
+            sentences.push(needing(&self.clock_faults));
         }
         if self.fails_without_faults {
             sentences.push("No fault is needed: the plan violates this without its faults too.".to_owned());
@@ -94,6 +92,14 @@ impl Needs {
         }
         sentences.into_iter().map(|text| LineKind::Sentence.line(text)).collect()
     }
+}
+
+/// A fault that only makes a timer due moves the clocks too. But that happens in production with good clocks.
+fn needing(clock_faults: &[Fault]) -> String {
+    let are_of_timers = clock_faults.iter().all(Fault::awaits_workflow);
+    let needed = if are_of_timers { "a timer that fires at a bad moment" } else { "a jump of a clock" };
+    let faults: Vec<String> = clock_faults.iter().map(|it| format!("#{} ({})", it.id, it.what.describe())).collect();
+    format!("This run needs {needed}: it passes without fault {}.", faults.join(" and "))
 }
 
 fn begun_faults<'p>(past: &Past<'_>, plan: &'p Plan) -> Vec<&'p Fault> {

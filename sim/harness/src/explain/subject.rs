@@ -16,6 +16,8 @@ pub(super) struct Subject<'a> {
     /// The last event that counts for the violation.
     pub(super) last: &'a Event,
     pub(super) ending: Ending,
+    /// If a step of a workflow violates: the step before it. Either may be the wrong one.
+    pub(super) step_before: Option<&'a Event>,
     /// Only a declaration has states, and a line.
     pub(super) states: BTreeMap<Position, String>,
     pub(super) line: Option<String>,
@@ -42,7 +44,8 @@ impl<'a> Subject<'a> {
         let mut events: Vec<&Event> = past.writes.log.values().copied().filter(|event| event.key == *key).collect();
         let last = *events.iter().rfind(|event| is_fact(event)).or(events.last())?;
         events.retain(|event| is_fact(event));
-        Some(Self { id: key.to_string(), events, last, ending: Ending::Precedes, states: BTreeMap::new(), line: None })
+        let (id, ending) = (key.to_string(), Ending::Precedes);
+        Some(Self { id, events, last, ending, step_before: None, states: BTreeMap::new(), line: None })
     }
 
     pub(super) fn keys(&self) -> BTreeSet<&'a str> {
@@ -64,7 +67,10 @@ impl<'a> Subject<'a> {
         } else {
             Ending::Precedes
         };
-        Some(Self { id: breach.id, last: events.last().copied()?, events, ending, states, line: Some(breach.line) })
+        let (&last, earlier) = events.split_last()?;
+        let is_out_of_order = ending == Ending::Violates && declaration.steps().is_some();
+        let step_before = earlier.last().copied().filter(|_| is_out_of_order);
+        Some(Self { id: breach.id, events, last, ending, step_before, states, line: Some(breach.line) })
     }
 
     fn of_message(past: &'a Past<'a>) -> Option<Self> {

@@ -183,7 +183,7 @@ impl<'h, 'a> Scenes<'h, 'a> {
             let role = match suspect {
                 Some(Suspect { sign: Sign::CallRepeated, .. }) if calls::is_call(event) => Some(Role::RepeatedCall),
                 Some(Suspect { wrong: Some(wrong), .. }) if wrong.id == event.id => Some(Role::Emit),
-                _ => None,
+                _ => self.role_as_step_before(event),
             };
             let room = if self.subject.has(event) { OWN_MAX.1 } else { DEEDS_MAX };
             if role.is_some() || place < room {
@@ -203,6 +203,13 @@ impl<'h, 'a> Scenes<'h, 'a> {
             lines.push(LineKind::Detail.line("It has not completed."));
         }
         lines
+    }
+
+    /// A named mistake tells which of two steps is wrong. Without one, the reader has to look at both.
+    fn role_as_step_before(&self, event: &Event) -> Option<Role> {
+        let is_before = self.subject.step_before.is_some_and(|step| step.id == event.id);
+        let is_open = self.suspects.iter().all(|suspect| suspect.sign == Sign::None);
+        (is_before && is_open && self.handlings.line_of(event).is_some()).then_some(Role::StepBefore)
     }
 
     fn with_source(&self, line: Line, event: &Event, role: Option<Role>) -> Line {
@@ -235,7 +242,8 @@ impl<'h, 'a> Scenes<'h, 'a> {
         let origin = self.origins.of_event(event).filter(|_| asked.id == event.id && !is_of_timer(event));
         let request = origin.map(|it| format!(", for {} {}", it.operation.method_name(), it.operation.target()));
         let text = format!("At {} {}{}.", commit.at, handlings.written(event), request.unwrap_or_default());
-        let mut lines = vec![self.with_source(LineKind::Sentence.line(text), asked, is_wrong.then_some(Role::Emit))];
+        let role = if is_wrong { Some(Role::Emit) } else { self.role_as_step_before(event) };
+        let mut lines = vec![self.with_source(LineKind::Sentence.line(text), asked, role)];
         if is_wrong && let Some(run) = handlings.emitter_of(event) {
             for read in run.reads.iter().take(DEEDS_MAX) {
                 lines.push(handlings.read_line(
