@@ -21,7 +21,7 @@
 //! | `checker`, `batch` | bring the cache up to date, a batch of events at a time |
 //! | `cache`, `dossier` | the file; what it keeps of one id |
 //! | `snapshot`, `variants` | questions to the cache |
-//! | `report` | the verdict, in words |
+//! | `report`, `parkings` | the verdict, in words; the parked keys near a stuck id |
 //! | `monitor`, `metrics` | follow a log in a thread; tell Prometheus |
 
 mod batch;
@@ -30,6 +30,7 @@ mod checker;
 mod dossier;
 mod metrics;
 mod monitor;
+mod parkings;
 mod report;
 mod rules;
 mod snapshot;

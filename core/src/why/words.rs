@@ -155,7 +155,9 @@ fn nothing_waits(facts: &LaneFacts, ground: &Ground) -> (Cause, String, String) 
          key's head, version {}.{since}",
         ground.head.version
     );
-    (Cause::Idle, why, "There is nothing to do.".to_owned())
+    let help = "There is nothing to do. If a workflow is stuck on this key, a handler has ended without its next step; \
+                see docs/guides/check.md.";
+    (Cause::Idle, why, help.to_owned())
 }
 
 fn of_live(facts: &LaneFacts, live: &Live, ground: &Ground) -> (Cause, String, String) {

@@ -10,8 +10,10 @@ use dacapo_service::{Client, invariants::Workflow};
 use serde_json::json;
 
 use crate::support::{
-    Scratch, code,
-    process::{Bus, bus, bus_at},
+    Running, Scratch, code,
+    http::request,
+    postgres::until,
+    process::{Bus, bus, bus_at, impatient_bus, service},
     run, stderr, stdout,
 };
 
@@ -32,6 +34,15 @@ fn says(here: &Path, command: &str, exit: i32, parts: &[&str]) -> String {
         assert!(text.contains(part), "{part} is not in {text}");
     }
     text
+}
+
+/// A page of the viewer, once it has this text.
+fn viewed(here: &Path, path: &str, text: &str) -> String {
+    let mut viewer = Running::start(here, &["view", "bus.db", "--listen", "127.0.0.1:0"]);
+    let host = viewer.line()["viewer"].as_str().and_then(|url| url.split('/').nth(2)).expect("says where").to_owned();
+    let page = || request(&host, &format!("GET {path}"), &[], "").body;
+    until(text, || page().contains(text));
+    page()
 }
 
 /// Imports an order that was placed years ago.
@@ -77,6 +88,30 @@ fn a_stuck_id_is_told_with_what_came_later_on_its_key() {
         let told = says(here, command, 1, &["later on its key:", "LockerJammed on old@2"]);
         assert!(!told.contains("LockerJammed on twice"), "{told}");
     }
+    for (id, problem, is_shown) in [("old", "stuck after Placed", true), ("twice", "follows the ending", false)] {
+        let page = viewed(here, &format!("/workflow?key={id}"), problem);
+        let (_, events) = page.split_once("What happened").expect("has a table");
+        assert_eq!(events.contains("LockerJammed"), is_shown, "{page}");
+    }
+}
+
+#[test]
+fn a_stuck_id_is_told_with_its_parked_key_until_that_is_released() {
+    let scratch = Scratch::new("check-parked");
+    let (here, bus) = (scratch.path(), impatient_bus(scratch.path()));
+    write(here, "invariants.lua", ORDER);
+    write(here, "post.lua", "bus:register('post') bus:add_event_listener('Placed', function() error('no van') end)");
+    let _post = service(here, &bus, "post.lua", &[]);
+    place_old(&bus, "old");
+    bus.parked("post");
+    for command in [OF_STORE, &format!("check invariants.lua --bus {}", bus.url)] {
+        says(here, command, 1, &["the key old of post is parked", "no van", "`dacapo retry post old`"]);
+    }
+    says(here, &format!("retry post other --bus {}", bus.url), 2, &["`dacapo why` lists"]);
+    says(here, &format!("skip post old --bus {}", bus.url), 0, &[]);
+    assert!(!says(here, OF_STORE, 1, &["STUCK order: old"]).contains("parked"));
+    let why = format!("why --service post --key old --bus {}", bus.url);
+    says(here, &why, 0, &["a handler has ended without its next step"]);
 }
 
 #[test]
@@ -114,6 +149,7 @@ fn a_variable_that_the_cache_cannot_keep_gets_no_pass() {
     let on = "Placed = function() placed = placed + 1 assert(placed <= 4) end";
     write(here, "invariants.lua", &format!("local placed = 0\nbus:invariant('few', {{ on = {{ {on} }} }})"));
     says(here, OF_STORE, 3, &["changes the variable `placed`", "outside its state"]);
+    assert!(!viewed(here, "/", "Violations may be missed").contains("No id is violated"));
 }
 
 #[test]
