@@ -18,6 +18,8 @@ mod plain_greeter;
 mod program;
 #[cfg(target_os = "linux")]
 mod properties;
+#[cfg(target_os = "linux")]
+mod python;
 mod reader;
 #[expect(dead_code, reason = "that it compiles is what is tested")]
 mod router;
