@@ -21,7 +21,7 @@
 //! | `checker`, `batch` | bring the cache up to date, a batch of events at a time |
 //! | `cache`, `dossier` | the file; what it keeps of one id |
 //! | `snapshot`, `variants` | questions to the cache |
-//! | `report`, `parkings` | the verdict, in words; the parked keys near a stuck id |
+//! | `report` | the verdict, in words |
 //! | `monitor`, `metrics` | follow a log in a thread; tell Prometheus |
 
 mod batch;
@@ -30,7 +30,6 @@ mod checker;
 mod dossier;
 mod metrics;
 mod monitor;
-mod parkings;
 mod report;
 mod rules;
 mod snapshot;

@@ -6,7 +6,6 @@ use dacapo_core::{
     Event, Key, Position, WallTime,
     bookkeeping::is_bookkeeping,
     calendar::rfc3339_millis,
-    notice::Notice,
     readable::readable,
     store::{Query, QueryPage},
 };
@@ -14,7 +13,7 @@ use dacapo_picture::words::{clipped, count, grouped};
 use dacapo_service::invariants::happened;
 use serde::Serialize;
 
-use crate::{Error, Snapshot, Source, State, parkings, rules::accepting};
+use crate::{Error, Snapshot, Source, State, rules::accepting};
 
 /// So many violated ids of each declaration are told, and as many stuck ones.
 const IDS_MAX: usize = 10;
@@ -111,8 +110,6 @@ pub struct Problem {
     pub events: Vec<Arc<Event>>,
     /// If it is stuck and a key: the newest events of that key which came after those. They often show why it is stuck.
     pub later_events: Vec<Arc<Event>>,
-    /// If it is stuck: up to three events `$Parked` in the correlations of all these, which no retry or skip has followed.
-    pub parkings: Vec<Arc<Event>>,
 }
 
 impl Problem {
@@ -155,9 +152,6 @@ impl Report {
             let Problem { positions, events, .. } = problem;
             for position in &positions[positions.len().saturating_sub(EVENTS_MAX)..] {
                 events.extend(source.at(*position)?);
-            }
-            if problem.is_stuck {
-                problem.parkings = parkings::near(problem.events.iter().chain(&problem.later_events), source)?;
             }
         }
         let keeps_variable = !snapshot.lost_variables().is_empty();
@@ -255,11 +249,7 @@ impl fmt::Display for Problem {
         if !self.later_events.is_empty() {
             writeln!(f, "  later on its key:")?;
         }
-        write_events(f, &self.later_events)?;
-        if !self.parkings.is_empty() {
-            writeln!(f, "  parked in its correlations:")?;
-        }
-        write_events(f, &self.parkings)
+        write_events(f, &self.later_events)
     }
 }
 
@@ -267,10 +257,7 @@ fn write_events(f: &mut fmt::Formatter<'_>, events: &[Arc<Event>]) -> fmt::Resul
     for event in events {
         let Event { position, event_type, key, version, data, .. } = &**event;
         let data = if data.as_str() == "null" { String::new() } else { clipped(data.as_str(), DATA_CHARS_MAX) };
-        let what = match Notice::of(event) {
-            Some(notice) => one_line(&notice.sentence),
-            None => one_line(format!("{event_type} on {key}@{version} {data}").trim_end()),
-        };
+        let what = one_line(format!("{event_type} on {key}@{version} {data}").trim_end());
         writeln!(f, "  {:>8}  {}  {what}", position.0, rfc3339_millis(happened(event)))?;
     }
     Ok(())

@@ -7,10 +7,12 @@ use std::{net::SocketAddr, path::PathBuf, time::Duration};
 
 use anyhow::Context as _;
 use clap::Args;
+use dacapo_backends::overview::Overview;
 use dacapo_check::{Error, Source, Verdict};
 use dacapo_core::WallTime;
 use dacapo_reporting::{calendar, words::grouped};
 use dacapo_service::ClientError;
+use tracing::subscriber::{NoSubscriber, with_default};
 
 pub(crate) use self::file::Check;
 use crate::{
@@ -20,6 +22,7 @@ use crate::{
     stopwatch::Stopwatch,
     store,
     terminal::Terminal,
+    why,
 };
 
 const PROGRESS_EVERY: Duration = Duration::from_secs(5);
@@ -72,8 +75,11 @@ pub(crate) fn run(terminal: &Terminal, arguments: &CheckArguments) -> anyhow::Re
     let report = check.checker.report(now).map_err(told)?;
     terminal.object("checked", &report);
     terminal.line(&report);
+    if report.rows.iter().any(|row| row.stuck > 0) && !terminal.is_json() {
+        print_waiting(terminal, arguments);
+    }
     if report.verdict == Verdict::Violated {
-        terminal.line("\nA corrected release does not repair these ids; see docs/guides/check.md.");
+        terminal.line("\nA corrected release does not handle old events again; see docs/guides/check.md.");
         terminal
             .line(format_args!("Once they are settled, accept them in {} with a reason:", arguments.file.display()));
         terminal.line(report.acceptances().join("\n"));
@@ -84,6 +90,30 @@ pub(crate) fn run(terminal: &Terminal, arguments: &CheckArguments) -> anyhow::Re
         Verdict::Mistake => Exit::Usage,
         _ => Exit::Inconclusive,
     })
+}
+
+/// Names all parked keys, since any of them may hold up a stuck id. That changes no verdict, even if it fails.
+fn print_waiting(terminal: &Terminal, arguments: &CheckArguments) {
+    match overview(arguments) {
+        Ok(overview) => {
+            for service in overview.services.iter().filter(|service| service.keys_parked > 0) {
+                let name = &service.name;
+                terminal.line(format_args!("\nStuck ids may wait for these keys, until `dacapo retry {name} KEY`:"));
+                why::print_parked(terminal, &overview, service);
+            }
+        }
+        Err(error) => terminal.note(format_args!("cannot tell whether keys are parked: {error}")),
+    }
+    terminal.line("\nBefore you repair a stuck id, ask `dacapo why` what still waits. That may take the same step.");
+}
+
+fn overview(arguments: &CheckArguments) -> anyhow::Result<Overview> {
+    match (&arguments.bus, &arguments.db) {
+        (Some(url), _) => why::block_on(why::overview_of_bus(&arguments.client.bus(url)?)),
+        // The check has warned of missing personal values already.
+        (None, Some(store)) => with_default(NoSubscriber::new(), || why::overview_of_store(store)),
+        (None, None) => unreachable!("clap demands --db or --bus"),
+    }
 }
 
 impl Check {

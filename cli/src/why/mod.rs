@@ -16,6 +16,7 @@ use dacapo_reporting::calendar;
 use dacapo_service::{Client, ClientError, Method};
 use serde_json::Value;
 
+pub(crate) use self::overview::print_parked;
 use crate::{
     arguments::WhyArguments,
     exit::{Exit, Usage},
@@ -45,13 +46,17 @@ pub(crate) async fn overview_of_bus(bus: &Client) -> anyhow::Result<Overview> {
     })
 }
 
+/// Reads the overview from a store.
+pub(crate) fn overview_of_store(path: &Path) -> anyhow::Result<Overview> {
+    let mut reader = StoreReader::open(path).map_err(store::told)?;
+    let standing = reader.standing()?;
+    Ok(Overview::of_store(&mut reader, &standing, SystemClock::new().now().wall)?)
+}
+
 fn show_overview(terminal: &Terminal, arguments: &WhyArguments, service: Option<&ServiceName>) -> anyhow::Result<()> {
-    let mut overview = if let Some(path) = &arguments.db {
-        let mut reader = StoreReader::open(path).map_err(store::told)?;
-        let standing = reader.standing()?;
-        Overview::of_store(&mut reader, &standing, SystemClock::new().now().wall)?
-    } else {
-        block_on(overview_of_bus(&arguments.client.bus(&arguments.bus)?))?
+    let mut overview = match &arguments.db {
+        Some(path) => overview_of_store(path)?,
+        None => block_on(overview_of_bus(&arguments.client.bus(&arguments.bus)?))?,
     };
     if let Some(service) = service {
         overview.keep_only(service);
@@ -113,6 +118,6 @@ fn key_of_store(path: &Path, name: &ServiceName, key: Key) -> anyhow::Result<Key
     Ok(KeyOverview::of_store(&mut reader, &LaneFacts::of_records(record, key, lane))?)
 }
 
-fn block_on<T>(work: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
+pub(crate) fn block_on<T>(work: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
     tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(work)
 }

@@ -59,7 +59,7 @@ fn print_service(terminal: &Terminal, overview: &Overview, service: &ServiceOver
     }
 }
 
-fn print_keys(terminal: &Terminal, overview: &Overview, service: &ServiceOverview) {
+pub(crate) fn print_parked(terminal: &Terminal, overview: &Overview, service: &ServiceOverview) {
     let mut parked = Groups::default();
     for key in &service.parked {
         parked.add(key.reason.clone(), &key.key, key.since);
@@ -68,6 +68,10 @@ fn print_keys(terminal: &Terminal, overview: &Overview, service: &ServiceOvervie
     if service.keys_parked > service.parked.len() {
         terminal.status("", format_args!("{} keys are parked in all", grouped(service.keys_parked as u64)));
     }
+}
+
+fn print_keys(terminal: &Terminal, overview: &Overview, service: &ServiceOverview) {
+    print_parked(terminal, overview, service);
     let mut calls = Groups::default();
     for call in &service.calls {
         calls.add(call.last_status.as_deref().unwrap_or("no response yet").to_owned(), &call.key, call.since);

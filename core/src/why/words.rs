@@ -155,8 +155,8 @@ fn nothing_waits(facts: &LaneFacts, ground: &Ground) -> (Cause, String, String) 
          key's head, version {}.{since}",
         ground.head.version
     );
-    let help = "There is nothing to do. If a workflow is stuck on this key, a handler has ended without its next step; \
-                see docs/guides/check.md.";
+    let help = "There is nothing to do. Its workflow may still wait for another key, a call or a timer; `dacapo why` \
+                lists those.";
     (Cause::Idle, why, help.to_owned())
 }
 

@@ -96,22 +96,29 @@ fn a_stuck_id_is_told_with_what_came_later_on_its_key() {
 }
 
 #[test]
-fn a_stuck_id_is_told_with_its_parked_key_until_that_is_released() {
+fn a_stuck_id_is_told_with_a_key_that_another_id_has_parked() {
+    const POST: &str = "bus:register('post')
+        bus:add_event_listener('Placed', function() bus:send('Loaded', 'van-1', false, nil, {}) end)
+        bus:add_event_listener('Loaded', function() error('no fuel') end)";
     let scratch = Scratch::new("check-parked");
     let (here, bus) = (scratch.path(), impatient_bus(scratch.path()));
     write(here, "invariants.lua", ORDER);
-    write(here, "post.lua", "bus:register('post') bus:add_event_listener('Placed', function() error('no van') end)");
+    write(here, "post.lua", POST);
     let _post = service(here, &bus, "post.lua", &[]);
-    place_old(&bus, "old");
+    bus.publish("Placed", &["young"], &json!({}));
     bus.parked("post");
+    place_old(&bus, "old");
+    bus.until("van-1", |events| events.len() == 2);
     for command in [OF_STORE, &format!("check invariants.lua --bus {}", bus.url)] {
-        says(here, command, 1, &["the key old of post is parked", "no van", "`dacapo retry post old`"]);
+        says(here, command, 1, &["STUCK order: old", "`dacapo retry post KEY`", "fuel", "van-1"]);
     }
-    says(here, &format!("retry post other --bus {}", bus.url), 2, &["`dacapo why` lists"]);
-    says(here, &format!("skip post old --bus {}", bus.url), 0, &[]);
-    assert!(!says(here, OF_STORE, 1, &["STUCK order: old"]).contains("parked"));
-    let why = format!("why --service post --key old --bus {}", bus.url);
-    says(here, &why, 0, &["a handler has ended without its next step"]);
+    says(here, &format!("why --service post --key old --bus {}", bus.url), 0, &["may still wait for another key"]);
+    says(here, &format!("retry post old --bus {}", bus.url), 2, &["`dacapo why` lists"]);
+
+    says(here, &format!("skip post van-1 --bus {}", bus.url), 0, &[]);
+    bus.until("$service/post", |events| events.iter().filter(|event| event["type"] == "$Parked").count() == 2);
+    says(here, &format!("skip post van-1 --bus {}", bus.url), 0, &[]);
+    assert!(!says(here, OF_STORE, 1, &["STUCK order: old", "Before you repair"]).contains("van-1"));
 }
 
 #[test]
