@@ -104,6 +104,16 @@ fn a_path_that_has_both_failed_and_passed_is_red_only_where_it_is_violated() {
 }
 
 #[test]
+fn an_id_that_two_declarations_find_stuck_does_not_look_like_two() {
+    let scratch = Scratch::new("declared-addends");
+    let payment = Workflow::new("payment", ["Placed"], ["Paid"]).by(|event| event.field::<Option<String>>("order"));
+    let both = Declarations::from(order()).and(payment.within(Duration::from_secs(9)));
+    let list = page(&mut judged(&scratch, both, &[("a", "Placed")]), "/workflows");
+    assert!(list.contains(r#"Stuck <span class="chip">1 + 1<"#), "{list}");
+    assert!(list.contains(r#"Violated <span class="chip">0<"#), "{list}");
+}
+
+#[test]
 fn a_cold_cache_shows_its_progress_and_no_count() {
     let scratch = Scratch::new("declared-cold");
     let (hold, held) = mpsc::channel::<()>();

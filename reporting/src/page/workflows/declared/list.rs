@@ -76,6 +76,9 @@ const TABS: [Tab; 6] = [
     },
 ];
 
+/// A tab has the numbers of so many declarations.
+const ADDENDS_MAX: usize = 3;
+
 struct Line<'a> {
     variant: Variant,
     /// The cases of its workflow.
@@ -138,19 +141,30 @@ fn lines<'a>(judged: &Judged<'a>) -> Result<Vec<Line<'a>>, PageError> {
 
 fn tabs(pages: &Pages<'_>, rows: &[Row], lines: &[Line<'_>], asked: &str) -> Markup {
     let size = |tab: &Tab| match tab.lists {
-        Lists::Ids(state) => rows.iter().map(|row| number(row, state)).sum(),
-        Lists::Variants(has) => lines.iter().filter(|line| has(line)).map(|line| line.variant.count).sum(),
+        Lists::Ids(state) => addends(rows, state),
+        Lists::Variants(has) => grouped(lines.iter().filter(|line| has(line)).map(|line| line.variant.count).sum()),
     };
     html! { nav.tabs aria-label="Lists" {
         @for (key, tab) in (1..).zip(&TABS) {
             a href=(pages.link(&["workflows"], &[("show", tab.parameter)])) aria-current=[(tab.parameter == asked).then_some("page")] data-key=(key) {
                 (tab.name)
-                @if tab.parameter != NEVER_SIMULATED || pages.campaigns.has_paths() { " " span.chip { (grouped(size(tab))) } }
+                @if tab.parameter != NEVER_SIMULATED || pages.campaigns.has_paths() { " " span.chip { (size(tab)) } }
             }
         }
         span.grow {}
         a.small href=(pages.link(&["workflows"], &[("as", "json")])) download="workflows.json" { "JSON" }
     } }
+}
+
+/// Writes `6 + 5` for two declarations. A sum would look like a number of ids, although both may mean the same ones.
+fn addends(rows: &[Row], state: State) -> String {
+    let mut numbers: Vec<String> =
+        rows.iter().map(|row| number(row, state)).filter(|it| *it > 0).map(grouped).collect();
+    if numbers.len() > ADDENDS_MAX {
+        numbers.truncate(ADDENDS_MAX);
+        numbers.push("…".to_owned());
+    }
+    if numbers.is_empty() { "0".to_owned() } else { numbers.join(" + ") }
 }
 
 fn tables(
