@@ -58,6 +58,12 @@ fn a_warning_fails_once_its_advice_is_followed_and_no_rule_changes_the_run() {
 }
 
 #[test]
+fn a_timer_that_comes_first_is_not_told_as_a_broken_clock() {
+    let told = says(&expiry("policy-timer", INVARIANT), &format!("{SIM} --faults timer-first --seeds 10"), 1);
+    assert!(told.contains("needs time to pass") && !told.contains("jump of a clock"), "{told}");
+}
+
+#[test]
 fn a_strict_merge_does_not_pass_what_a_strict_campaign_fails_for() {
     for rule in [CALL, INVARIANT] {
         let project = expiry("policy-merge", rule);

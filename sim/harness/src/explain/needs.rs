@@ -94,10 +94,10 @@ impl Needs {
     }
 }
 
-/// A fault that only makes a timer due moves the clocks too. But that happens in production with good clocks.
+/// A fault that only lets a deadline pass moves the clocks too. But that happens in production with good clocks.
 fn needing(clock_faults: &[Fault]) -> String {
-    let are_of_timers = clock_faults.iter().all(Fault::awaits_workflow);
-    let needed = if are_of_timers { "a timer that fires at a bad moment" } else { "a jump of a clock" };
+    let are_of_deadlines = clock_faults.iter().all(Fault::awaits_workflow);
+    let needed = if are_of_deadlines { "time to pass at a bad moment" } else { "a jump of a clock" };
     let faults: Vec<String> = clock_faults.iter().map(|it| format!("#{} ({})", it.id, it.what.describe())).collect();
     format!("This run needs {needed}: it passes without fault {}.", faults.join(" and "))
 }
