@@ -1,17 +1,19 @@
-"""Starting a build of Dacapo, asking it, and timing it: what `turns` and `growth` share."""
+"""Starting a build of Dacapo, asking it, and timing it: what the scripts beside this file share."""
 
 import contextlib
 import json
 import subprocess
 import time
 import urllib.request
+from collections.abc import Callable, Iterator
 from pathlib import Path
+from typing import Any
 
 PATIENCE_S = 120
 DIRECT = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 
-def run(dacapo, *arguments, cwd=None):
+def run(dacapo: Path, *arguments: object, cwd: Path | None = None) -> Any:
     """Runs a verb to its end, and returns the last object that it printed."""
     done = subprocess.run([dacapo, "--json", *map(str, arguments)], capture_output=True, text=True, cwd=cwd)
     if done.returncode:
@@ -20,9 +22,9 @@ def run(dacapo, *arguments, cwd=None):
 
 
 @contextlib.contextmanager
-def running(dacapo, *arguments):
+def running(dacapo: Path, *arguments: object) -> Iterator[subprocess.Popen[str]]:
     """A verb that runs until the block ends."""
-    command = [dacapo, "--json", *map(str, arguments)]
+    command = [str(dacapo), "--json", *map(str, arguments)]
     with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True) as process:
         try:
             yield process
@@ -33,33 +35,38 @@ def running(dacapo, *arguments):
 class Server:
     """A process whose first line names its address in this field."""
 
-    def __init__(self, process, field):
+    def __init__(self, process: subprocess.Popen[str], field: str) -> None:
+        assert process.stdout
         self.process = process
         self.url = json.loads(process.stdout.readline())[field].rstrip("/")
         self.address = self.url.removeprefix("http://")
 
-    def ask(self, path, body=None):
+    def ask(self, path: str, body: Any = None) -> bytes:
         with DIRECT.open(self.url + path, body and json.dumps(body).encode(), PATIENCE_S) as answer:
-            return answer.read()
+            return bytes(answer.read())
 
-    def wait_until_idle(self):
-        def ticks():
+    def wait_until_idle(self) -> None:
+        def ticks() -> int:
             return sum(map(int, Path(f"/proc/{self.process.pid}/stat").read_text().rsplit(")")[-1].split()[11:13]))
 
-        def is_idle():
+        def is_idle() -> bool:
             before = ticks()
             time.sleep(0.25)
             return ticks() == before
 
         wait_until("it is idle", is_idle)
 
-    def peak_mb(self):
-        status = Path(f"/proc/{self.process.pid}/status").read_text()
-        return int(status.split("VmHWM:")[1].split()[0]) / 1024
+    def peak_mb(self) -> float:
+        return peak_mb(self.process)
+
+
+def peak_mb(process: subprocess.Popen[str]) -> float:
+    status = Path(f"/proc/{process.pid}/status").read_text()
+    return int(status.split("VmHWM:")[1].split()[0]) / 1024
 
 
 @contextlib.contextmanager
-def serving(dacapo, store):
+def serving(dacapo: Path, store: Path) -> Iterator[Server]:
     """A bus that is ready."""
     with running(dacapo, "serve", "--listen", "127.0.0.1:0", "--db", store) as process:
         bus = Server(process, "bus")
@@ -67,7 +74,7 @@ def serving(dacapo, store):
         yield bus
 
 
-def wait_until(what, holds):
+def wait_until(what: str, holds: Callable[[], object]) -> None:
     deadline = time.monotonic() + PATIENCE_S
     while time.monotonic() < deadline:
         with contextlib.suppress(OSError):
@@ -77,19 +84,19 @@ def wait_until(what, holds):
     raise SystemExit(f"waited {PATIENCE_S} s in vain until {what}")
 
 
-def seconds(work):
+def seconds(work: Callable[[], object]) -> float:
     begun = time.perf_counter()
     work()
     return time.perf_counter() - begun
 
 
-def print_row(*cells):
-    def shown(cell):
+def print_row(*cells: str | float) -> None:
+    def shown(cell: str | float) -> str:
         return cell if isinstance(cell, str) else f"{cell:,.0f}" if cell >= 100 else f"{cell:.3g}"
 
     print("|", " | ".join(map(shown, cells)), "|", flush=True)
 
 
-def print_head(*cells):
+def print_head(*cells: str) -> None:
     print_row(*cells)
     print("|---|" + "---:|" * (len(cells) - 1))
