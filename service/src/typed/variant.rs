@@ -45,14 +45,14 @@ impl<V: Events> Variant<V> {
     /// Declares fields as personal, for [`Typed::personal`](super::Typed::personal). A dot leads into an object.
     ///
     /// There is a rule for its type, and one for each `alias` of that. So the service needs the right to publish them all.
-    /// They cover the aliases of the fields too. In a struct with `flatten`, and below a map or an inner enum, neither aliases
-    /// nor misspelt names are noticed.
+    /// They cover the aliases of the fields too. Aliases and misspelt names are noticed only as far as plain structs lead:
+    /// not in a struct with `flatten`, nor below a map or an inner enum.
     ///
     /// Each field's type must read its placeholder, such as `"(forgotten)"`. Otherwise a forgetting makes the event
     /// unreadable, unless [`Events::upgrade`] reads it.
     ///
     /// # Panics
-    /// If the variant, or a struct in it, has no such field. For a field that only an old form has, use [`Rule::new`].
+    /// If the variant, or a struct in it, has no such field. For one that serde does not read, as in an old form, use [`Rule::new`].
     #[track_caller]
     pub fn personal<'a>(self, fields: impl IntoIterator<Item = &'a str>) -> Vec<Rule> {
         let mut paths = Vec::new();
@@ -99,7 +99,7 @@ impl<V: Events> Variant<V> {
         for (depth, field) in fields.iter().enumerate() {
             let Some(known) = probe::fields::<V>(self.name, &fields[..depth]) else { return };
             let owner = [&[self.name], &fields[..depth]].concat().join(".");
-            assert!(known.contains(field), "{owner} has no field `{field}`; name one of {known:?}");
+            assert!(known.contains(field), "{owner} has no field `{field}`; name one of {known:?}, or use `Rule::new`");
         }
     }
 
