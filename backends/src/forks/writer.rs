@@ -5,6 +5,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use dacapo_core::{
     Event, EventId, InstanceName, Key, NewEvent, Position, ServiceName, Source, Term, TokenName, Version,
     access::{self, TokenBook},
+    bus::hide_reason,
     limits::{BATCH_EVENTS_MAX, PAGE_BYTES_MAX, PAGE_EVENTS_MAX},
     origin::Origin,
     personal::{Book, Salts},
@@ -157,8 +158,11 @@ impl<'a> Writer<'a> {
             let frontier = open.map(|(first, _)| Position(first.0 - 1)).min().unwrap_or(end);
             self.commit.services.push(ServiceRecord { frontier, ..service });
         }
-        for lane in lanes {
+        for mut lane in lanes {
             if lane.parked.is_some() && self.first_open(&lane.service, &lane.key) == Some(lane.next_version) {
+                if self.separates.is_some() {
+                    lane.parked.iter_mut().for_each(hide_reason);
+                }
                 self.commit.lanes.push(LaneChange::Put(lane));
             }
         }

@@ -174,8 +174,9 @@ impl Bus {
     }
 }
 
-/// A move knows the lanes that it has parked by how their reasons begin.
-fn hide_reason(reason: &mut String) {
+/// Replaces the reason of a parked lane, which may quote a personal value. A move knows its own lanes by how their reasons begin.
+#[doc(hidden)]
+pub fn hide_reason(reason: &mut String) {
     *reason = [if reason.starts_with(UNMATCHED) { UNMATCHED } else { "" }, REASON_ELSEWHERE].concat();
 }
 

@@ -57,6 +57,8 @@ use std::{
     sync::Arc,
 };
 
+#[doc(hidden)]
+pub use forgetting::hide_reason;
 pub use io::{
     Admin, AdminAnswer, ConnId, Input, InstanceStatus, LaneStatus, Output, ServiceStatus, TypeStatus, TypesEdit,
     TypesStatus,

@@ -44,6 +44,27 @@ fn calls_errors_and_refused_requests_are_forgotten_with_their_person() {
 }
 
 #[test]
+fn an_error_from_before_the_declaration_is_forgotten_in_a_fork() {
+    let (scratch, script) = (
+        Scratch::new("forget-fork"),
+        "bus:register('post') bus:add_event_listener('Placed', function(_, _, _, data) error(data.name) end)",
+    );
+    let here = scratch.path();
+    fs::write(here.join("post.lua"), script).expect("can be written");
+    let bus = process::impatient_bus(here);
+    let service = process::service(here, &bus, "post.lua", &["--state", "memory"]);
+    publish(&bus, ["a", "Placed", "user-1"], r#"{"name":"Lovelace"}"#);
+    assert!(bus.parked("post").contains("Lovelace"));
+    ends(0, here, &format!("personal Placed name --bus {}", bus.url));
+    drop((service, bus));
+
+    ends(0, here, "fork bus.db new.db --personal --redeliver");
+    ends(0, here, "forget user-1 --db new.db");
+    assert!(ends(0, here, "why --db new.db").contains("user-1"), "its key stays parked");
+    assert!(!holders(here, "Lovelace").iter().any(|file| file.starts_with("new.db")));
+}
+
+#[test]
 fn a_person_in_a_list_or_an_object_is_reached_or_the_event_is_refused() {
     let scratch = Scratch::new("forget-lists");
     let here = scratch.path();
