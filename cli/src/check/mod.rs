@@ -26,6 +26,8 @@ use crate::{
 };
 
 const PROGRESS_EVERY: Duration = Duration::from_secs(5);
+/// So many parked keys of a service are named, so that the verdict stays on the screen.
+const PARKED_KEYS_MAX: usize = 10;
 
 /// `check`
 #[derive(Debug, Args)]
@@ -92,19 +94,24 @@ pub(crate) fn run(terminal: &Terminal, arguments: &CheckArguments) -> anyhow::Re
     })
 }
 
-/// Names all parked keys, since any of them may hold up a stuck id. That changes no verdict, even if it fails.
+/// Names the parked keys of all services, since any of them may hold up a stuck id. That changes no verdict, even if it fails.
 fn print_waiting(terminal: &Terminal, arguments: &CheckArguments) {
     match overview(arguments) {
-        Ok(overview) => {
+        Ok(mut overview) => {
+            overview.services.iter_mut().for_each(|service| service.parked.truncate(PARKED_KEYS_MAX));
             for service in overview.services.iter().filter(|service| service.keys_parked > 0) {
                 let name = &service.name;
-                terminal.line(format_args!("\nStuck ids may wait for these keys, until `dacapo retry {name} KEY`:"));
+                terminal.line(format_args!(
+                    "\nStuck ids may wait for these keys, until their bus gets `dacapo retry {name} KEY` or `--all`:"
+                ));
                 why::print_parked(terminal, &overview, service);
             }
         }
         Err(error) => terminal.note(format_args!("cannot tell whether keys are parked: {error}")),
     }
-    terminal.line("\nBefore you repair a stuck id, ask `dacapo why` what still waits. That may take the same step.");
+    let flag = if arguments.bus.is_some() { "--bus" } else { "--db" };
+    terminal.line(format_args!("\nBefore you repair a stuck id, run `dacapo why` with the same {flag}."));
+    terminal.line("What still waits there may take the same step as your repair.");
 }
 
 fn overview(arguments: &CheckArguments) -> anyhow::Result<Overview> {

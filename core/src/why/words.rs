@@ -155,8 +155,8 @@ fn nothing_waits(facts: &LaneFacts, ground: &Ground) -> (Cause, String, String) 
          key's head, version {}.{since}",
         ground.head.version
     );
-    let help = "There is nothing to do. Its workflow may still wait for another key, a call or a timer; `dacapo why` \
-                lists those.";
+    let help = "There is nothing to do on this lane. Its workflow may still wait for another key, a call or a timer; \
+                `dacapo why` lists those.";
     (Cause::Idle, why, help.to_owned())
 }
 
