@@ -1,0 +1,80 @@
+//! What came with 0.6.0: plans from actions, declared workflows, and unknown calls. Also the workloads of its examples.
+//!
+//! `released/make-declared` has made the files.
+
+use std::{fs, process::Command};
+
+use serde_json::Value;
+
+use super::{ends, folder, put, text};
+use crate::support::{Scratch, code, run, stdout};
+
+const RELEASE: &str = "b4385723";
+const LOANS: &str = "b4385723/loans";
+
+fn copy_of(project: &str) -> Scratch {
+    let scratch = Scratch::new("released-declared");
+    let copied = Command::new("cp").arg("-r").arg(folder(project).join(".")).arg(scratch.path()).status();
+    assert!(copied.expect("starts").success());
+    scratch
+}
+
+/// They have actions, `after_event`, faults of providers and deadlines. Service and mock call `math.random`.
+#[test]
+fn plans_and_bugs_from_actions_run_exactly_as_in_their_release() {
+    let scratch = copy_of("loans");
+    for line in text(LOANS, "replays.txt").lines() {
+        let [file, property, fingerprint] = line.split(' ').collect::<Vec<_>>()[..] else { panic!("{line}") };
+        put(LOANS, file, &scratch.join(file));
+        let replayed = run(&scratch, &["replay", file, "--json"]);
+        assert_eq!(code(&replayed), 1, "{file}: {replayed:?}");
+        let summary: Value =
+            serde_json::from_str(stdout(&replayed).lines().last().expect("is there")).expect("is JSON");
+        assert_eq!(summary["failed"][0]["property"], property, "{file}");
+        assert_eq!(summary["fingerprint"], fingerprint, "{file}");
+    }
+}
+
+#[test]
+fn a_log_with_an_unknown_call_is_judged_with_the_cache_and_the_variants_of_its_release() {
+    const CHECK: &str = "check invariants.lua --db bus.db";
+    let scratch = copy_of("loans");
+    put(LOANS, "log.store", &scratch.join("bus.db"));
+    assert!(ends(0, &scratch, "events --db bus.db").contains("$CallUnknown"));
+
+    // The name of a cache follows from paths, so a first check has to tell it.
+    ends(1, &scratch, CHECK);
+    let cache = fs::read_dir(scratch.join(".dacapo/check")).expect("is made").flatten().next().expect("has a file");
+    put(LOANS, "cache.store", &cache.path().with_extension("db"));
+    assert!(ends(1, &scratch, CHECK).contains("VIOLATED failure_is_certain: loan5"));
+
+    put(LOANS, "variants.json", &scratch.join("variants.json"));
+    assert!(!ends(0, &scratch, "export bus.db --variants variants.json -o endings.json").contains("stranded"));
+    let endings = fs::read_to_string(scratch.join("endings.json")).expect("is written");
+    assert!(endings.contains(r#""simulated": "failed""#), "{endings}");
+}
+
+#[test]
+fn the_examples_in_lua_keep_their_verdicts() {
+    const CAMPAIGN: &str = "sim -j1 --seed 1 --operations 20 --no-shrink";
+    for example in ["template", "renewals"] {
+        ends(0, &copy_of(&format!("{RELEASE}/{example}")), &format!("{CAMPAIGN} --seeds 5"));
+    }
+    let said = ends(1, &copy_of(&format!("{RELEASE}/expiry")), &format!("{CAMPAIGN} --seeds 50"));
+    assert!(said.contains("VIOLATED paid_or_expired"), "{said}");
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn the_workload_of_the_tickets_finds_one_that_is_sold_twice() {
+    if !std::path::Path::new("/usr/bin/python3").exists() {
+        return dacapo_testkit::skip("there is no /usr/bin/python3");
+    }
+    let scratch = crate::support::scratch_for_programs("released-tickets");
+    put(RELEASE, "tickets/workload.lua", &scratch.join("workload.lua"));
+    fs::write(scratch.join("tickets.py"), include_str!("../../../../examples/tickets/tickets.py")).expect("is written");
+    let mut arguments = vec!["sim", "--program", "tickets=/usr/bin/python3 tickets.py"];
+    arguments.extend("--workload workload.lua --operations 20 --faults power-cut --seeds 10 --no-shrink".split(' '));
+    let found = run(&scratch, &arguments);
+    assert!(stdout(&found).contains("VIOLATED sold_once"), "{found:?}");
+}
