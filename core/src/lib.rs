@@ -95,6 +95,8 @@ pub mod sizes;
 pub mod store;
 pub mod streams;
 pub mod system;
+#[doc(hidden)]
+pub mod system_types;
 mod text;
 pub mod text_file;
 pub mod tick;

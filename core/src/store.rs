@@ -19,6 +19,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     event::{Data, Event, Expectation},
     names::{CorrelationId, EventId, EventType, InstanceName, Key, Position, ServiceName, Source, Term, Version},
+    system_types::wildcard_for,
     time::WallTime,
     wire::Produced,
 };
@@ -101,13 +102,10 @@ pub struct Taken {
 pub const EVERY_TYPE: &str = "$*";
 
 impl Taken {
-    /// The entry that counts for a type: its own, or that of [`EVERY_TYPE`]. The entries are sorted.
+    /// The entry that counts for a type: its own, or that of a wildcard such as [`EVERY_TYPE`]. The entries are sorted.
     pub fn find<'a>(types: &'a [Self], event_type: &EventType) -> Option<&'a Self> {
-        let index = match types.binary_search_by(|taken| taken.event_type.cmp(event_type)) {
-            Ok(index) => index,
-            Err(_) if event_type.is_reserved() => return None,
-            Err(_) => types.binary_search_by(|taken| taken.event_type.as_str().cmp(EVERY_TYPE)).ok()?,
-        };
+        let index_of = |name: &str| types.binary_search_by(|taken| taken.event_type.as_str().cmp(name)).ok();
+        let index = index_of(event_type.as_str()).or_else(|| index_of(wildcard_for(event_type)?))?;
         Some(&types[index])
     }
 }

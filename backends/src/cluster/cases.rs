@@ -8,6 +8,7 @@ use std::{
 use dacapo_core::{
     Event, EventId, EventType, Key, NewEvent, Position, ServiceName, Term, Version, WallTime,
     store::{Commit, Completion, EVERY_TYPE, Ended, LookUp, Query, Read, Reader, Store as _, StoreError, Taken},
+    system_types,
 };
 use futures_util::future::try_join_all;
 
@@ -181,7 +182,7 @@ fn event(position: u64, key: &str, version: u64, event_type: &str) -> Arc<Event>
 
 /// The second commit brings a new key, a known type and a new type on a known key; the third only a completion.
 fn history() -> [Commit; 3] {
-    let first = vec![event(1, "b", 1, "Opened"), event(2, "b", 2, "Moved"), event(3, "c", 1, "$Noted")];
+    let first = vec![event(1, "b", 1, "Opened"), event(2, "b", 2, "Moved"), event(3, "c", 1, "$Parked")];
     let second = vec![event(4, "a", 1, "Opened"), event(5, "b", 3, "Moved"), event(6, "b", 4, "Closed")];
     let ended = |event: &Event, produced| Completion {
         service: ServiceName::of("service"),
@@ -218,7 +219,9 @@ fn everything(reader: &mut dyn Reader) -> Vec<String> {
         reads.push(Read::Key { key: key.clone(), after: Version::ZERO, types: types.clone(), limit: 0 });
         reads.push(Read::Log { after: Position::ZERO, types, limit: 0 });
     }
-    for taken in [[("Moved", 0), ("Opened", 0)], [(EVERY_TYPE, 1), ("Closed", 6)]] {
+    for taken in
+        [[("Moved", 0), ("Opened", 0)], [(EVERY_TYPE, 1), ("Closed", 6)], [(system_types::EVERY, 0), ("Closed", 0)]]
+    {
         let types =
             taken.map(|(name, since)| Taken { event_type: EventType::of(name), since: Position(since) }).to_vec();
         let (service, key) = (service.clone(), key.clone());

@@ -8,6 +8,7 @@ use dacapo_core::{
         Completion, EVERY_TYPE, Found, KeyHead, LookUp, Page, Query, QueryPage, Read, Recovered, StoreError, Taken,
         UnhandledEvent,
     },
+    system_types,
     timer::{self, NextTimers},
 };
 
@@ -171,6 +172,7 @@ impl Log {
         limit: usize,
     ) -> Result<Snapshot<Page>, StoreError> {
         let (key, through) = lane.map_or((None, Position(u64::MAX)), |(key, through)| (Some(key.as_str()), through));
+        let taken = system_types::spelt_out(taken);
         let (types, since): (Vec<_>, Vec<_>) =
             taken.iter().map(|taken| (taken.event_type.as_str(), bound(taken.since.0))).unzip();
         let every = types.iter().position(|name| *name == EVERY_TYPE).map(|index| since[index]);

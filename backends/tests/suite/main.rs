@@ -17,5 +17,6 @@ mod slow;
 mod sqlite;
 mod sqlite_files;
 mod streams;
+mod system_types;
 mod tracing;
 mod waiting;

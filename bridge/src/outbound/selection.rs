@@ -6,42 +6,13 @@ use dacapo_core::{
     Attributes, Data, Event, EventType, WallTime,
     personal::{self, Book, Salts},
     store::EVERY_TYPE,
+    system_types,
 };
 
 use crate::{
     kafka::Record,
     mapping::{is_internal, original, outgoing},
 };
-
-/// All types that a bus writes for itself. A permanent copy takes them, so that a missing position shows a missing event.
-const TYPES_OF_THE_BUS: &[&str] = &[
-    "$CallUnknown",
-    "$Fenced",
-    "$ForgettingLifted",
-    "$Forgotten",
-    "$Forked",
-    "$Joined",
-    "$Moved",
-    "$OwnerLeft",
-    "$Parked",
-    "$PersonalDeclared",
-    "$ReadModelReported",
-    "$ReadingsNoted",
-    "$Retired",
-    "$RetirementCancelled",
-    "$Retried",
-    "$ServiceRegistered",
-    "$Skipped",
-    "$TickFailed",
-    "$TimerCancelled",
-    "$TimerFailed",
-    "$TimerSet",
-    "$TokenMade",
-    "$TokenRevoked",
-    "$TypeNotTaken",
-    "$TypesChanged",
-    "$UnreadableSkipped",
-];
 
 /// Which types and values leave the bus. All types with their personal values are a permanent copy.
 #[derive(Debug)]
@@ -61,8 +32,17 @@ impl Selection {
     }
 
     pub(super) fn types(&self) -> Vec<EventType> {
-        let own = if self.is_copy() { TYPES_OF_THE_BUS } else { &[] };
-        self.types.clone().unwrap_or_else(|| own.iter().copied().chain([EVERY_TYPE]).map(EventType::of).collect())
+        if let Some(types) = &self.types {
+            return types.clone();
+        }
+        let mut names = vec![EVERY_TYPE];
+        if self.is_copy() {
+            // A copy takes these too, so that a missing position shows a missing event.
+            names.push(system_types::EVERY);
+            // Buses up to 0.6.0 do not know that wildcard.
+            names.extend(system_types::ALL);
+        }
+        names.into_iter().map(EventType::of).collect()
     }
 
     /// Whether a delivered event stays out of the topic at this address.
@@ -100,36 +80,4 @@ fn without_personal_values(event: &Arc<Event>, book: &Book) -> Option<Event> {
     book.separate_all(&mut separated, &mut Salts::default());
     let [separated] = separated;
     Some(personal::without(&separated, |_| true).unwrap_or_else(|| Arc::unwrap_or_clone(separated)))
-}
-
-#[cfg(test)]
-mod tests {
-    use std::{collections::BTreeSet, fs, path::Path};
-
-    use super::*;
-
-    /// The texts below a folder that look like a reserved type, apart from those of tests.
-    fn reserved_names(path: &Path) -> BTreeSet<String> {
-        if let Ok(entries) = fs::read_dir(path) {
-            let paths = entries.map(|entry| entry.unwrap().path());
-            return paths
-                .filter(|it| !it.ends_with("tests.rs") && !it.ends_with("cases.rs"))
-                .flat_map(|it| reserved_names(&it))
-                .collect();
-        }
-        let is_type = |name: &str| {
-            name.starts_with(char::is_uppercase)
-                && name.ends_with(char::is_lowercase)
-                && name.chars().all(char::is_alphabetic)
-        };
-        let source = fs::read_to_string(path).unwrap();
-        let texts = source.split("mod tests {").next().unwrap().split('"');
-        texts.filter(|text| text.strip_prefix('$').is_some_and(is_type)).map(str::to_owned).collect()
-    }
-
-    #[test]
-    fn a_copy_takes_every_type_that_the_bus_writes() {
-        let written = &reserved_names(Path::new("../core/src")) | &reserved_names(Path::new("../backends/src"));
-        assert_eq!(Vec::from_iter(written), TYPES_OF_THE_BUS);
-    }
 }

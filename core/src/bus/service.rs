@@ -26,7 +26,8 @@ use crate::{
     limits::{Limits, UNATTENDED_PENDING_MAX},
     names::{EventType, InstanceName, Key, Position, ServiceName, Version},
     sizes::SizesTold,
-    store::{EVERY_TYPE, KeyHead, LaneRecord, ServiceRecord, Taken},
+    store::{KeyHead, LaneRecord, ServiceRecord, Taken},
+    system_types::wildcard_for,
     time::Timestamp,
     unordered::Unordered,
     wire::{Head, Token},
@@ -237,7 +238,7 @@ pub(super) struct Instance {
 impl Instance {
     pub(super) fn takes(&self, event_type: &EventType) -> bool {
         self.types.binary_search(event_type).is_ok()
-            || (!event_type.is_reserved() && self.types.iter().any(|it| it.as_str() == EVERY_TYPE))
+            || wildcard_for(event_type).is_some_and(|wildcard| self.types.iter().any(|it| it.as_str() == wildcard))
     }
 
     /// Whether it has as much of this lane open as it wants.

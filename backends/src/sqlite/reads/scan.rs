@@ -3,6 +3,7 @@
 use dacapo_core::{
     EventType, Position,
     store::{EVERY_TYPE, StoreError, Taken},
+    system_types,
 };
 use rusqlite::{params_from_iter, types::Value};
 
@@ -106,6 +107,7 @@ impl Snapshot<'_> {
 
     /// The numbers of types that a service takes.
     pub(in crate::sqlite) fn taken(&mut self, types: &[Taken]) -> Result<Types, StoreError> {
+        let types = system_types::spelt_out(types);
         let Types(mut numbers) = self.numbers(types.iter().map(|taken| (&taken.event_type, taken.since)))?;
         if let Some(every) = types.iter().find(|taken| taken.event_type.as_str() == EVERY_TYPE) {
             let mut others = self.types_in_log()?;
