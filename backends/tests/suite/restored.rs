@@ -1,11 +1,13 @@
-//! A completion from before a restore does not complete the event that has its position afterwards.
+//! Completions on a restored store: older ones are fenced, and their events need room for a mark.
 
 use std::{path::Path, sync::Arc};
 
 use dacapo_backends::{SqliteStore, server::ServerConfig, sqlite};
 use dacapo_core::{
+    EventId, EventType, Key, NewEvent, Position, Version, WallTime,
     hooks::NoHooks,
-    store::{Reader as _, Store as _},
+    limits::ATTRIBUTE_BYTES_MAX,
+    store::{Commit, Reader as _, Store as _},
 };
 use dacapo_testkit::Scratch;
 use serde_json::{Value, json};
@@ -57,4 +59,24 @@ async fn a_completion_for_a_lost_store_is_fenced_by_the_restored_one() {
         server.shut_down().await;
     }
     assert_eq!(answers, ["fenced"; 2]);
+}
+
+#[tokio::test]
+async fn an_event_without_room_for_the_mark_of_a_restore_is_refused() {
+    let folder = Scratch::new("full-attributes");
+    let mut store = SqliteStore::open(folder.join("lost.db")).expect("is made");
+    let term = store.recover().expect("recovers").term;
+    let old = NewEvent::new(EventId::of("old"), EventType::of("Ordered"), Key::of("old"), &1);
+    let events = vec![Arc::new(old.accepted(Position(1), Version(1), WallTime(1)))];
+    store.commit(&Commit { term, events, ..Commit::default() }).expect("commits");
+    drop(store);
+    sqlite::restore(folder.join("lost.db"), folder.join("bus.db"), false).expect("is restored");
+
+    let (_server, mut socket, mut complete) = delivering(&folder.join("bus.db"), "new").await;
+    assert_eq!(complete["position"], 1);
+    let attributes = json!({"a": "x".repeat(ATTRIBUTE_BYTES_MAX - 1)});
+    complete["events"] = json!([{"id": "billed", "type": "Billed", "key": "old", "attributes": attributes}]);
+    socket.text(complete.to_string()).await;
+    let answer = socket.json().await.to_string();
+    assert!(answer.contains("no room for the mark"), "{answer}");
 }

@@ -156,6 +156,10 @@ impl Bus {
                 );
                 return Outcome::Refused(Refusal::TooManyTypes, message);
             }
+            let attributes = match self.with_rerun_mark(event, origin) {
+                Ok(attributes) => attributes,
+                Err(message) => return Outcome::Refused(Refusal::DataTooLarge, message),
+            };
             position = position.next();
             let event = Arc::new(Event {
                 position,
@@ -168,9 +172,7 @@ impl Bus {
                 time: self.now.wall,
                 source,
                 data: event.data.plain(),
-                attributes: self
-                    .with_rerun_mark(event, origin)
-                    .caused_by(origin.handled.as_ref().map_or(&none, |it| &it.attributes)),
+                attributes: attributes.caused_by(origin.handled.as_ref().map_or(&none, |it| &it.attributes)),
             });
             let before = Arc::clone(&head.by_type);
             let head = head.advanced(&event);

@@ -164,7 +164,9 @@ fn take_key(call: &mut NewEvent, earlier: &Event) {
     {
         call.data = data;
     }
-    call.attributes = with_time(&call.attributes, REPEATS, repeats_since(earlier).unwrap_or(earlier.time));
+    if let Some(marked) = with_time(&call.attributes, REPEATS, repeats_since(earlier).unwrap_or(earlier.time)) {
+        call.attributes = marked;
+    }
 }
 
 fn request_of(data: &Data) -> CallRequest {

@@ -7,6 +7,7 @@
 //! * A timer's event is marked if the lost log could have fired it, with the earliest time for that.
 //! * Behind a response without a status, only calls with their own idempotency keys are marked. A handler that asks again under
 //!   a default key has chosen a second effect, as for a void, and would otherwise ask for ever.
+//! * An event that has no room for its mark is refused, since the calls behind it would look new.
 
 use super::{
     Bus,
@@ -14,7 +15,7 @@ use super::{
     calls::{Responded, is_call_of},
 };
 use crate::{
-    attributes::Attributes,
+    attributes::{Attributes, BAGGAGE},
     bookkeeping::CALL_REQUESTED,
     call::{PLACE, REPEATS, repeats_since},
     event::NewEvent,
@@ -30,19 +31,26 @@ const TERMS_OF_RESTORES_FROM: Term = Term(1_000_000_000_000);
 const OWN_KEYS_REPEAT: &str = "dacapoownkeysrepeat";
 
 impl Bus {
-    /// The attributes of a new event, with the mark if it needs one.
-    pub(super) fn with_rerun_mark(&self, event: &NewEvent, origin: &Origin<'_>) -> Attributes {
+    /// The attributes of a new event, with the mark if it needs one; or why it cannot be stored.
+    pub(super) fn with_rerun_mark(&self, event: &NewEvent, origin: &Origin<'_>) -> Result<Attributes, String> {
         let own = &event.attributes;
-        match earliest_time_in_lost_log(self.term, origin) {
-            Some(time) if own.get(REPEATS).is_none() => with_time(own, mark_of(event, origin), time),
-            _ => own.clone(),
-        }
+        let Some(time) = earliest_time_in_lost_log(self.term, origin).filter(|_| own.get(REPEATS).is_none()) else {
+            return Ok(own.clone());
+        };
+        with_time(own, mark_of(event, origin), time).ok_or_else(|| {
+            format!(
+                "{} may repeat an event that a restore has lost, and its attributes have no room for the mark that \
+                 keeps calls from taking effect twice; put some of them into the data",
+                event.id
+            )
+        })
     }
 }
 
-/// Attributes that are full stay as they are.
-pub(super) fn with_time(attributes: &Attributes, name: &str, time: WallTime) -> Attributes {
-    attributes.clone().with(name, &time.0.to_string()).unwrap_or_else(|_| attributes.clone())
+/// Baggage gives way to the time, as it does to an event's own attributes. None if that is not enough.
+pub(super) fn with_time(attributes: &Attributes, name: &str, time: WallTime) -> Option<Attributes> {
+    let add_to = |attributes: Attributes| attributes.with(name, &time.0.to_string()).ok();
+    add_to(attributes.clone()).or_else(|| add_to(attributes.set(BAGGAGE, None)))
 }
 
 fn earliest_time_in_lost_log(term: Term, origin: &Origin<'_>) -> Option<WallTime> {
@@ -92,9 +100,19 @@ mod tests {
 
     fn logged(mut event: NewEvent, time: i64, mark: Option<i64>) -> Arc<Event> {
         if let Some(mark) = mark {
-            event.attributes = with_time(&event.attributes, REPEATS, at(mark));
+            event.attributes = with_time(&event.attributes, REPEATS, at(mark)).unwrap();
         }
         Arc::new(event.accepted(Position(1), Version(1), at(time)))
+    }
+
+    #[test]
+    fn full_attributes_never_go_without_their_mark() {
+        let full_of = |name: &str| {
+            let value = "x".repeat(crate::limits::ATTRIBUTE_BYTES_MAX - name.len());
+            Attributes::default().with(name, &value).unwrap()
+        };
+        assert!(with_time(&full_of(BAGGAGE), REPEATS, at(-9)).unwrap().get(REPEATS).is_some());
+        assert_eq!(with_time(&full_of("note"), REPEATS, at(-9)), None);
     }
 
     #[test]
@@ -128,7 +146,7 @@ mod tests {
         let origin = Origin { service: Some(&courier), ..Origin::following(&logged(call.clone(), -9, None)) };
         for (data, expected) in [(json!({ "status": 201 }), REPEATS), (json!({ "error": "late" }), OWN_KEYS_REPEAT)] {
             let mut response = new("Answered", Data::of(&data));
-            response.attributes = with_time(&response.attributes, mark_of(&response, &origin), at(-9));
+            response.attributes = with_time(&response.attributes, mark_of(&response, &origin), at(-9)).unwrap();
             let behind = Origin::following(&logged(response, 1, None));
             let with_default_key = call.clone().with_attributes(Attributes::default().with(PLACE, "0").unwrap());
             assert_eq!(earliest_time_in_lost_log(RESTORED, &behind), Some(at(-9)));
