@@ -157,6 +157,12 @@ fn of_workflows(
     if let (Some(snapshot), None) = (&snapshot, format) {
         return Ok(declared_json(&mut log, &filter, snapshot, &campaigns(terminal, &arguments.variants)?)?);
     }
+    if format.is_none() {
+        terminal.aside(
+            "warning: no workflow is declared, so one that is stranded counts as `completed`, and none as `stopped`; \
+             declare them in invariants.lua, as docs/guides/invariants.md shows",
+        );
+    }
     let workflows = Workflows::read_with(&mut log, &filter, snapshot.as_ref())?;
     if let Some(rest) = workflows.rest() {
         terminal.note(rest);

@@ -39,7 +39,8 @@ fn the_variants_of_a_release_mark_the_workflows_of_a_store() {
         let scratch = Scratch::new("released-variants");
         put(release, "workflows/variants.json", &scratch.join("variants.json"));
         put(release, "workflows/log.store", &scratch.join("bus.db"));
-        ends(0, &scratch, "export bus.db --variants variants.json -o endings.json");
+        let said = ends(0, &scratch, "export bus.db --variants variants.json -o endings.json");
+        assert!(said.contains("stranded counts as `completed`"), "{said}");
         let endings = fs::read_to_string(scratch.join("endings.json")).expect("is written");
         assert!(endings.contains("\"reached\""), "{release}: {endings}");
     }
