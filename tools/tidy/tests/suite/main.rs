@@ -5,3 +5,4 @@ mod layers;
 mod manifests;
 mod safety;
 mod tree;
+mod upgrades;
