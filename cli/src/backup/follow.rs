@@ -136,6 +136,7 @@ impl Driver<'_> {
                     due = due.max(paced);
                 }
                 Ok(Step::Behind { position, end }) => {
+                    self.tell_of_kept_file();
                     self.progress(&format!("catching up, at position {position} of {end}"));
                     due = paced;
                 }
@@ -178,6 +179,16 @@ impl Driver<'_> {
             self.print(State::Damaged, &format!("{}; check this disk", found.join("; ")));
         }
         Ok(!found.is_empty())
+    }
+
+    fn tell_of_kept_file(&mut self) {
+        let Some(aside) = self.follower.take_kept_aside() else { return };
+        let message = format!(
+            "goes on from its twin; the former file may have commits that the bus lacks, and is kept as {}, without \
+             personal values",
+            aside.display()
+        );
+        self.print(State::Damaged, &message);
     }
 
     /// Fails if waiting cannot help.

@@ -30,6 +30,11 @@ pub(super) fn told(path: &Path, checked: Result<(), StoreError>) -> Result<Optio
     }
 }
 
+/// Returns what is wrong with a file of which only the twin is left.
+pub(super) fn missing(path: &Path) -> String {
+    format!("{} is missing", path.display())
+}
+
 /// Whether a copy is the store as of one commit. A twin that catches up is not.
 pub(in crate::sqlite) fn is_whole(copy: &Connection) -> Result<bool, StoreError> {
     Ok(apply::read_at(copy)? == Cursor::default())

@@ -15,7 +15,7 @@ pub(in crate::sqlite) struct Fallback {
 }
 
 impl Fallback {
-    /// Returns what to try, the most current first; nothing unless a file is damaged.
+    /// Returns what to try, the most current first; nothing unless a file is damaged or missing.
     pub(in crate::sqlite) fn all(backup: &Path, how: &RestoreOptions) -> Vec<Self> {
         let (twin, values) = (beside(backup, NEXT), values_beside(backup));
         let values_twin = beside(&values, NEXT);
@@ -38,6 +38,9 @@ impl Fallback {
 }
 
 fn damage_of(backup: &Path, values: Option<&Path>) -> Option<String> {
+    if let Some(path) = [backup].into_iter().chain(values).find(|path| !path.exists()) {
+        return Some(damage::missing(path));
+    }
     let read = |path: &Path| open::reader(path, &Options::default());
     if let Some(damage) = damage::told(backup, read(backup).and_then(damage::check_backup)).ok()? {
         return Some(damage);

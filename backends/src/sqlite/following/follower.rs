@@ -4,13 +4,18 @@
 //! The list of the forgotten gets its name first, then the personal values, then the backup. A restore takes later
 //! values and a later list, so the three fit together after a crash at any point.
 
-use std::{collections::BTreeSet, path::Path, time::Duration};
+use std::{
+    collections::BTreeSet,
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
 use dacapo_core::{Position, Version, planted::Planted, store::StoreError};
 use rusqlite::Connection;
 
 use super::{
     apply, notes,
+    retreat::Retreat,
     scrub::Scrub,
     twins::{Twins, create_private},
     values,
@@ -65,6 +70,9 @@ pub struct Follower {
     pub(super) scrub: Scrub,
     /// What a damaged backup holds, while it is copied from the bus again.
     pub(super) replaces: Option<Cursor>,
+    /// Set during that copy, if the backup has a sound twin.
+    pub(super) retreat: Option<Retreat>,
+    pub(super) kept_aside: Option<PathBuf>,
     /// The last reply, and where it began. After a swap, it is what the twin lacks.
     last: Option<(Cursor, Vec<u8>)>,
     /// The size of the next reply, and the limit of that.
@@ -98,6 +106,8 @@ impl Follower {
             options,
             scrub: Scrub::default(),
             replaces: None,
+            retreat: None,
+            kept_aside: None,
             last: None,
             bytes: REPLY_BYTES_MAX,
             bytes_max: REPLY_BYTES_MAX,
@@ -138,7 +148,12 @@ impl Follower {
         (self.awaits_reply, self.bytes) = (false, self.bytes_max.min(self.bytes * 2));
         let has_rows = !RowReader::of(&reply)?.is_empty();
         let kept = request.position();
-        let summary = match Outcome::of(&reply)? {
+        let outcome = Outcome::of(&reply)?;
+        if self.retreats_at(&outcome)? {
+            self.last = None;
+            return Ok(Step::Behind { position: kept, end: kept });
+        }
+        let summary = match outcome {
             Outcome::Rows(summary) => summary,
             Outcome::OtherLog => return Ok(self.stopped(kept, "the bus has another log than the backup")),
             Outcome::SetBack => {
@@ -325,6 +340,7 @@ impl Follower {
             verified?;
         }
         self.refuse_store()?;
+        self.retreat = None;
         if summary.has_personal {
             self.write_list()?;
             self.values.swap()?;

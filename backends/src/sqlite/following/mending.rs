@@ -6,6 +6,7 @@
 //! * A damaged named file is replaced by its twin, if that is sound and lacks nothing.
 //! * Otherwise a third copy is made: from the sound files, as far as they go, and then from the bus. The bus must still hold all
 //!   that the damaged backup holds. If no file tells what that is, the follower stops.
+//! * A bus that holds only what the twin does leads to a [retreat](super::retreat).
 
 use std::{collections::BTreeSet, path::Path};
 
@@ -60,6 +61,7 @@ impl Follower {
             let from_values =
                 if values.named { Some(self.values.path.clone()) } else { values.twin.then(|| self.values.twin()) };
             let from_backup = if backup.twin { self.backup.twin() } else { self.backup.path.clone() };
+            self.retreat = if backup.twin { self.plan_retreat()? } else { None };
             self.copy_again(found)?;
             return self.begin_copy_with(&from_backup, from_values.as_deref());
         }
@@ -82,6 +84,14 @@ impl Follower {
             Ok(damage::is_whole(&twin)? && Cursor::of(&self.backup.open_named()?)? == Cursor::of(&twin)?)
         };
         let can_replace = sound.twin && matches!(is_level(), Ok::<_, StoreError>(true));
+        // It holds no more than its twin, so one is enough: a failing disk must not fill up with them.
+        let is_first_damage = !sound.named && !self.backup.has_one_aside();
+        if can_replace
+            && is_first_damage
+            && let Some(aside) = self.backup.keep_aside()?
+        {
+            found.push(format!("it is kept as {}", aside.display()));
+        }
         replace_if(can_replace, &mut self.backup, sound, found)
     }
 
@@ -155,7 +165,11 @@ fn examine(
     check: impl Fn(Connection) -> Result<(), StoreError>,
     found: &mut Vec<String>,
 ) -> Result<Sound, StoreError> {
-    let of_named = damage::told(&twins.path, twins.open_named().and_then(&check))?;
+    let of_named = if twins.is_missing() {
+        Some(damage::missing(&twins.path))
+    } else {
+        damage::told(&twins.path, twins.open_named().and_then(&check))?
+    };
     let of_twin =
         if twins.has_twin() { damage::told(&twins.twin(), twins.open_twin().and_then(&check))? } else { None };
     let sound = Sound { named: of_named.is_none(), twin: twins.has_twin() && of_twin.is_none() };

@@ -21,7 +21,7 @@
 //! | `readers` | whether another process still reads a copy |
 //! | `damage`, `mending` | whether a file is sound; checking and mending all files |
 //! | `scrub`, `walk` | comparing the copies in the background; reading a table in slices |
-//! | `fallback` | restoring from a twin |
+//! | `fallback`, `retreat` | restoring from a twin; following the bus that was restored from it |
 
 mod apply;
 pub(super) mod damage;
@@ -30,6 +30,7 @@ mod follower;
 mod mending;
 pub(super) mod notes;
 pub(super) mod readers;
+mod retreat;
 mod scrub;
 pub(super) mod source;
 #[cfg(test)]

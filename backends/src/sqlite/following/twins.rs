@@ -28,6 +28,8 @@ const FIRST: &str = ".partial";
 const COPYING: &str = ".copying";
 /// The named copy, on its way to become the twin.
 const FORMER: &str = ".former";
+/// A damaged copy that is kept aside. Further ones get a number.
+const DAMAGED: &str = ".damaged";
 
 /// A reader is waited for during so many steps, and one more for each [`BYTES_PER_WAIT`] of the file.
 const WAITS_MIN: u64 = 3;
@@ -36,7 +38,7 @@ const BYTES_PER_WAIT: u64 = 32 << 20;
 #[derive(Debug)]
 pub(super) struct Twins {
     pub(super) path: PathBuf,
-    /// Whether a copy has the name yet. A damaged one does not count while it is copied from the bus again.
+    /// Whether a copy has got the name. A damaged or missing one does not count while it is copied from the bus again.
     pub(super) is_named: bool,
     /// For how many steps the twin has had a reader.
     waits: u64,
@@ -48,7 +50,7 @@ impl Twins {
     /// Finishes what a crash has interrupted. All names are durable afterwards.
     pub(super) fn recover(path: PathBuf, options: &Options) -> Result<Self, StoreError> {
         let files = options.files();
-        let twins = Self { is_named: files.exists(&path), path, waits: 0, options: options.clone(), files };
+        let mut twins = Self { is_named: false, path, waits: 0, options: options.clone(), files };
         twins.remove(&beside(&twins.path, COPYING))?;
         let (former, next) = (beside(&twins.path, FORMER), beside(&twins.path, NEXT));
         if twins.files.exists(&former) {
@@ -58,7 +60,32 @@ impl Twins {
                 twins.told(twins.files.rename(&former, &next))?;
             }
         }
+        twins.is_named = twins.was_named();
         Ok(twins)
+    }
+
+    /// Whether the copy that should have the name is gone.
+    pub(super) fn is_missing(&self) -> bool {
+        !self.files.exists(&self.path)
+    }
+
+    /// Whether a damaged copy lies aside.
+    pub(super) fn has_one_aside(&self) -> bool {
+        self.files.exists(&beside(&self.path, DAMAGED))
+    }
+
+    /// Gives the named copy a further name, under which it outlasts its replacement. None if it is missing.
+    pub(super) fn keep_aside(&self) -> Result<Option<PathBuf>, StoreError> {
+        if self.is_missing() {
+            return Ok(None);
+        }
+        let (mut aside, mut number) = (beside(&self.path, DAMAGED), 1);
+        while self.files.exists(&aside) {
+            number += 1;
+            aside = beside(&self.path, &format!("{DAMAGED}-{number}"));
+        }
+        self.told(self.files.link(&self.path, &aside))?;
+        Ok(Some(aside))
     }
 
     /// Returns the names that exist only once a copy was named.
@@ -141,6 +168,12 @@ impl Twins {
         self.discard_if_there(FIRST)
     }
 
+    /// Goes back to the copies that a copy from the bus was to replace.
+    pub(super) fn give_up_first_copy(&mut self) -> Result<(), StoreError> {
+        self.is_named = self.was_named();
+        self.discard_first_copy()
+    }
+
     /// Replaces the twin by a copy of a file that nobody writes.
     pub(super) fn make_twin_from(&self, file: &Path) -> Result<(), StoreError> {
         self.discard_twin()?;
@@ -168,6 +201,10 @@ impl Twins {
 
     pub(super) fn twin(&self) -> PathBuf {
         beside(&self.path, if self.is_named { NEXT } else { FIRST })
+    }
+
+    fn was_named(&self) -> bool {
+        self.lasting_names().iter().any(|name| self.files.exists(name))
     }
 
     fn copy_to_twin(&self, file: &Path) -> Result<(), StoreError> {

@@ -176,3 +176,77 @@ fn a_restore_takes_a_sound_twin_but_no_unfinished_one() {
         assert!(restore().is_err());
     }
 }
+
+/// Ways to lose a file: it still tells what it holds, it does not, or it is gone.
+const LOSSES: [fn(&Site, &str); 3] = [
+    Site::alter,
+    |site, file| site.overwrite(file, 0, &[0; BLOCK]),
+    |site, file| fs::remove_file(site.scratch.join(file)).unwrap(),
+];
+
+#[test]
+fn a_bus_that_was_restored_from_the_twin_is_followed_and_the_former_file_is_kept_aside() {
+    for file in ["copy.db", "copy.db.personal"] {
+        for (lose, keeps_running) in LOSSES.into_iter().flat_map(|lose| [(lose, false), (lose, true)]) {
+            let mut site = followed("damage-retreat");
+            let running = keeps_running.then(|| site.follower());
+            lose(&site, file);
+            let former = fs::read(site.scratch.join("copy.db")).ok();
+            site.restore("copy.db", "second.db", &RestoreOptions::default());
+            site.publish(2, "Noether");
+            site.mends(running.unwrap_or_else(|| site.follower()));
+            assert!(fs::read(site.scratch.join("copy.db.damaged")).ok() == former, "{file}");
+
+            site.restore("copy.db", "third.db", &RestoreOptions::default());
+            assert!(String::from_utf8_lossy(&site.read("third.db")).contains("Noether"), "{file}");
+            personal::write(&mut site.store, [(WallTime(99), Change::Forgotten((2..=41).map(key).collect()))], "test")
+                .unwrap();
+            site.catches_up();
+            site.catches_up();
+            for entry in fs::read_dir(site.scratch.path()).unwrap() {
+                let name = entry.unwrap().file_name().into_string().unwrap();
+                if name.starts_with("copy.db") {
+                    let content = String::from_utf8_lossy(&site.read(&name)).into_owned();
+                    assert!(!content.contains("Hopper") && !content.contains("Lovelace"), "{name}");
+                }
+            }
+        }
+    }
+}
+
+#[test]
+fn no_file_changes_for_a_bus_that_lacks_a_part_of_the_twin() {
+    for lose in LOSSES {
+        let mut site = followed("damage-set-back");
+        site.store.back_up(Some(&site.scratch.join("monday.db")), None).unwrap();
+        for _ in 0..2 {
+            site.publish(1, "Noether");
+            site.catches_up();
+        }
+        lose(&site, "copy.db");
+        site.restore("monday.db", "second.db", &RestoreOptions { without_list: true, ..RestoreOptions::default() });
+        let files = |site: &Site| FILES.map(|file| fs::read(site.scratch.join(file)).ok());
+        let (before, mut follower) = (files(&site), site.follower());
+        follower.check().unwrap();
+        assert!(matches!(site.run(&mut follower), Step::Stopped(_)));
+        assert!(files(&site) == before);
+    }
+}
+
+#[test]
+fn a_further_damaged_file_is_kept_only_if_it_has_more_than_its_twin() {
+    let mut site = followed("damage-again");
+    let aside = |site: &Site| ["copy.db.damaged", "copy.db.damaged-2"].map(|name| site.scratch.join(name).exists());
+    for _ in 0..2 {
+        site.follower().level_twins().unwrap();
+        site.alter("copy.db");
+        site.mends(site.follower());
+        assert_eq!(aside(&site), [true, false]);
+    }
+    site.publish(1, "Noether");
+    site.catches_up();
+    site.alter("copy.db");
+    site.restore("copy.db", "second.db", &RestoreOptions::default());
+    site.mends(site.follower());
+    assert_eq!(aside(&site), [true, true]);
+}

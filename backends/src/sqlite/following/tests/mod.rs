@@ -278,7 +278,10 @@ fn a_follower_overwrites_no_files_of_others() {
     let first = open("copy.db").unwrap();
     assert!(refusal("copy.db").contains("another follower"));
     drop(first);
-    fs::remove_file(site.scratch.join("copy.db")).unwrap();
+    for name in ["copy.db", "copy.db.next"] {
+        fs::remove_file(site.scratch.join(name)).unwrap();
+    }
+    fs::write(site.scratch.join("copy.db.personal"), "").unwrap();
     assert!(refusal("copy.db").contains("left from an earlier backup"));
 }
 
