@@ -6,7 +6,7 @@ use std::{fs, process::Command};
 
 use serde_json::Value;
 
-use super::{ends, folder, put, text};
+use super::{ends, folder, json, put, text};
 use crate::support::{Scratch, code, run, stdout};
 
 const RELEASE: &str = "b4385723";
@@ -23,6 +23,13 @@ fn copy_of(project: &str) -> Scratch {
 #[test]
 fn plans_and_bugs_from_actions_run_exactly_as_in_their_release() {
     let scratch = copy_of("loans");
+    // A failure that is saved already is not shrunk again.
+    fs::create_dir_all(scratch.join(".dacapo/bugs")).expect("can be made");
+    for file in ["deadline-bug.json", "swarm-bug.json", "provider-bug.json"] {
+        let bug = json(LOANS, file);
+        let [property, id] = ["property", "id"].map(|name| bug[name].as_str().expect("is a text"));
+        put(LOANS, file, &scratch.join(format!(".dacapo/bugs/{property}-{id}.json")));
+    }
     for line in text(LOANS, "replays.txt").lines() {
         let [file, property, fingerprint] = line.split(' ').collect::<Vec<_>>()[..] else { panic!("{line}") };
         put(LOANS, file, &scratch.join(file));
