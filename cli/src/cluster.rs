@@ -4,7 +4,7 @@ use std::{net::SocketAddr, sync::Arc, time::Duration};
 
 use clap::Args;
 use dacapo_backends::{
-    cluster::{self, Config, Loss, Member},
+    cluster::{self, Config, Database as _, Loss, Member},
     postgres::{Address, Postgres},
 };
 use dacapo_core::{
@@ -85,7 +85,14 @@ pub(crate) fn accept_loss(terminal: &Terminal, arguments: &AcceptLossArguments) 
     }
     let address = Address::parse(&arguments.store).map_err(store::told)?;
     let holder = production::world("operator").entropy.next_u64();
-    let accepting = in_time(async { cluster::accept_loss(&Postgres::open_existing(&address).await?, holder).await });
+    let accepting = in_time(async {
+        let database = Postgres::open_existing(&address).await?;
+        // Buses that have run through a restore do not open the log again.
+        if database.row().await?.lost.is_some() {
+            database.notice_restore().await?;
+        }
+        cluster::accept_loss(&database, holder).await
+    });
     let loss = production::runtime()?.block_on(accepting).map_err(store::told)?;
     terminal.object("accepted", &Accepted { loss });
     match loss {

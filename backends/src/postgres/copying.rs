@@ -9,7 +9,7 @@ use dacapo_core::{
     system::SystemEntropy,
 };
 
-use super::{Address, Log, Postgres, Purpose, read::Lines, sql::reads};
+use super::{Address, Log, Postgres, Purpose, read::Lines, restored::term_of_restore, sql::reads};
 use crate::{
     cluster::{Blocking, Database as _, Row, Sight, Tenure, Written},
     copy::{Frozen, Source, Unfinished},
@@ -22,7 +22,12 @@ pub(crate) fn source(address: Address) -> Result<Source, StoreError> {
     let lines = store.call(|postgres| {
         postgres.pending(|log| async move { log.ask(Sight::End, Purpose::Query, &reads::STANDING, &[&true]).await })
     })?;
-    Ok(Source::new(AtCommit { store, commits: lines.row.end.commits }, lines.standing()?, lines.hash))
+    let mut standing = lines.standing()?;
+    // Nothing else would tell the buses of the copy.
+    if store.call(|postgres| postgres.pending(|log| async move { log.is_restored().await }))? {
+        standing.term = standing.term.max(term_of_restore());
+    }
+    Ok(Source::new(AtCommit { store, commits: lines.row.end.commits }, standing, lines.hash))
 }
 
 struct AtCommit {

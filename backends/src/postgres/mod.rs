@@ -13,6 +13,7 @@
 //! | `replication` | which replicas a commit waits for |
 //! | `verify`, `verify_timers` | checking a whole log |
 //! | `copying` | a log as the source or the target of a copy |
+//! | `restored` | noticing that a log has come out of a dump |
 //! | `unfinished` | the marks of a restore that was interrupted |
 //! | `inspect` | servers and plans, for operators |
 
@@ -23,6 +24,7 @@ mod inspect;
 mod line;
 mod read;
 mod replication;
+mod restored;
 mod schema;
 mod sql;
 mod timers;
@@ -75,7 +77,8 @@ struct Log {
 }
 
 impl Postgres {
-    /// Opens the log, after making it or bringing it forward if that is needed.
+    /// Opens the log, after making it or bringing it forward if that is needed. One that has come out of a dump gets the
+    /// term of a restore.
     ///
     /// # Errors
     /// [`StoreError::Io`] if it may work later, [`StoreError::NotAStore`] if a person must correct something.
@@ -154,6 +157,9 @@ impl Log {
 
     async fn open(self) -> Result<Postgres, StoreError> {
         self.in_time(self.migrate()).await?;
+        if !self.is_copying {
+            self.in_time(self.notice_restore()).await?;
+        }
         Ok(Postgres(Arc::new(self)))
     }
 

@@ -60,7 +60,7 @@ pub(super) fn run(terminal: &Terminal, arguments: &RestoreArguments, from: &Path
     }
     if let Some(address) = location::address(db).map_err(told)? {
         let mut store = Blocking::open(async move { Postgres::open_existing(&address).await }).map_err(told)?;
-        let recovered = store.recover_alone().map_err(told)?;
+        let recovered = store.recover_as_restored().map_err(told)?;
         let exit = with_mark(terminal, arguments, from, &mut store, &recovered).map_err(told)?;
         store.show().map_err(told)?;
         return Ok(exit);
@@ -136,6 +136,7 @@ fn bring_back(
     terminal.object("brought_back", &BroughtBack { summary: &summary, old_calls });
     print(terminal, &summary, last.as_deref());
     old_calls.warn(terminal);
+    super::warn_of_age(terminal, "restored log", super::last_activity(store)?);
     forget_again(terminal, store, listed)?;
     let mut keys_may_change = summary.keys_by_place > 0 || (summary.causes_by_place > 0 && summary.calls_left_out > 0);
     if source.is_none() {

@@ -4,16 +4,21 @@
 mod give_up;
 mod lost;
 
-use std::path::{Path, PathBuf};
+use std::{
+    path::{Path, PathBuf},
+    time::Duration,
+};
 
 use clap::Args;
 use dacapo_backends::{
     SqliteReader,
+    clock::SystemClock,
     lost::{may_have_causes_by_place, may_have_keys_by_place},
     sqlite::{self, After, Former},
 };
 use dacapo_core::{
-    WallTime,
+    WallTime, duration,
+    hooks::Clock as _,
     store::{Query, Reader, StoreError},
 };
 use dacapo_reporting::calendar;
@@ -86,6 +91,8 @@ struct Restored {
     path: PathBuf,
     position: u64,
     term: u64,
+    /// The time of the backup's last event that is not the bus's own.
+    last_event: Option<String>,
     /// Persons who were forgotten after the backup, and now again.
     forgotten: usize,
     /// Where the replaced store is now.
@@ -133,12 +140,15 @@ fn put_in_place(terminal: &Terminal, arguments: &RestoreArguments, backup: &Path
     let aside = restored.former.as_ref().map(|former| former.path.as_path());
     let bring_back = aside.filter(|_| is_continued).map(|aside| command(aside, &restored.path));
     let old_calls = OldCalls::of_store(&restored.path, aside.zip(after.map(|after| after.common)))?;
+    let mut log = SqliteReader::open_read_only(&restored.path)?;
+    let last_event = last_activity(&mut log)?;
     terminal.object(
         "restored",
         &Restored {
             path: restored.path.clone(),
             position: restored.position.0,
             term: restored.term.0,
+            last_event: last_event.map(calendar::show),
             forgotten: restored.forgotten,
             aside: restored.former.as_ref().map(|former| former.path.clone()),
             common: after.map(|after| after.common.0),
@@ -179,13 +189,13 @@ fn put_in_place(terminal: &Terminal, arguments: &RestoreArguments, backup: &Path
             command(Path::new("FILE"), &restored.path)
         ));
     }
-    let mut log = SqliteReader::open_read_only(&restored.path)?;
     // A replaced store may itself be younger than the loss, so it is no proof that nothing is missing.
-    let since = last_activity(&mut log)?.map(|time| format!(" since {}", calendar::show(time))).unwrap_or_default();
+    let since = last_event.map(|time| format!(" since {}", calendar::show(time))).unwrap_or_default();
     terminal.line(format_args!(
         "Otherwise they are lost, and a charge may lack its order. Compare the log with the records of external services{since}."
     ));
     old_calls.warn(terminal);
+    warn_of_age(terminal, "backup", last_event);
     if restored.has_timers {
         terminal.aside(
             "warning: unless later events are brought back, timers are as in the backup: cancelled ones return, so those that were cancelled or \
@@ -207,6 +217,17 @@ fn print_forgotten(terminal: &Terminal, persons: usize) {
         let persons = count(persons as u64, "person", "persons");
         terminal.line(format_args!("{} {persons} again, as the list says", strong("forgot  ")));
     }
+}
+
+/// Calls that were lost with a disk cannot be counted, so this does not depend on what the log has.
+fn warn_of_age(terminal: &Terminal, what: &str, last_event: Option<WallTime>) {
+    let Some(time) = last_event else { return };
+    let age = duration::show(Duration::from_micros(SystemClock::new().now().wall.0.saturating_sub(time.0)));
+    terminal.aside(format_args!(
+        "warning: the {what} is {age} old, by its last event. Work since then that is sent again may have outlived its \
+         providers' idempotency keys, and take effect twice. A key lifetime does not hold back the calls of requests and \
+         events that are sent again, so check those with the providers first"
+    ));
 }
 
 /// The time of the last event that is not the bus's own. The restore itself may have written such events.

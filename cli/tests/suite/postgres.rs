@@ -5,6 +5,7 @@ mod buses;
 mod clocks;
 mod connecting;
 mod failover;
+mod noticed;
 mod outages;
 mod replicas;
 mod restored;

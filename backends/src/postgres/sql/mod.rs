@@ -49,8 +49,9 @@ pub(super) const VARIABLES: &[(&str, Type)] = &[
 ];
 
 /// The columns of `lead` that are the numbers of a row, and its texts.
-const ROW_NUMBERS: &str = "term, holder, writes, commits, position, shown_commits, shown_position, generation";
-const ROW_TEXTS: &str = "leader, lost";
+pub(super) const ROW_NUMBERS: &str =
+    "term, holder, writes, commits, position, shown_commits, shown_position, generation";
+pub(super) const ROW_TEXTS: &str = "leader, lost";
 
 pub(super) type Argument<'a> = &'a (dyn ToSql + Sync);
 

@@ -36,6 +36,8 @@ fn forks_restores_and_imports_count_the_calls_that_they_may_repeat() {
         let said = ends(0, &scratch, command);
         assert!(said.contains("no response to 1 call (up to") && said.contains("lacks 2 calls (up to"), "{said}");
     }
+    let said = ends(0, &scratch, "restore fork.db --db new.db");
+    assert!(said.contains("old, by its last event") && said.contains("may have outlived"), "{said}");
     let said = ends(0, &scratch, "restore --lost bus.db.before-restore --db bus.db --redeliver");
     assert!(
         said.contains("no response to 3 calls") && said.contains("2 of Billed") && !said.contains("lacks"),

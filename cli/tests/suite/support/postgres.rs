@@ -114,6 +114,15 @@ impl Server {
         hand_over(&path);
     }
 
+    /// Dumps its database, restores that into a new one, and returns the new address.
+    pub(crate) fn restored_dump(&self, database: &str, flag: &str) -> String {
+        let url = format!("{}/{database}", self.url().rsplit_once('/').expect("names a database").0);
+        succeed(self.command("pg_dump").args(["-Fc", "--no-sync", "-f", "dump", "-d", &self.url()]));
+        self.sql(&format!("CREATE DATABASE {database}"));
+        succeed(self.command("pg_restore").args([flag, "-d", &url, "dump"]));
+        url
+    }
+
     /// Makes a replica a primary.
     pub(crate) fn promote(&self) {
         assert_eq!(self.sql("SELECT pg_promote()"), "t");

@@ -1,0 +1,131 @@
+//! Noticing that a log has come out of a dump. It then gets the term of a restore, as a file does: at least the time in
+//! milliseconds, from which buses know what may be handled again.
+//!
+//! * The *witness* is a row that holds the ids of its own transaction and table. Loading a dump gives it other ids.
+//!   Replicas, `VACUUM FULL` and `pg_upgrade` keep both, and so does a physical backup, whose restore is not noticed.
+//! * It stands in `terms`, under a number that no bus asks for. A new table would need new rights for whoever makes the dumps.
+//! * A log of release 0.6.0 or before has no witness. It counts as restored if its tables were made in the order of a dump,
+//!   and nothing was written since the dump added their keys.
+//! * Term and witness change in one transaction. For a bus of any release, that is a takeover.
+
+use std::time::Duration;
+
+use dacapo_core::{
+    Term, duration,
+    hooks::{Clock as _, Entropy as _},
+    store::{Recovered, StoreError},
+    system::SystemEntropy,
+};
+
+use super::{
+    Log, Postgres, Purpose,
+    sql::{ROW_NUMBERS, ROW_TEXTS},
+};
+use crate::{
+    clock::SystemClock,
+    cluster::{Blocking, Sight},
+    unfinished::{RestoreMark as _, UnfinishedRestore},
+};
+
+/// Whether the witness has other ids than it holds; null if there is none.
+const WITNESS_HAS_MOVED: &str =
+    "(SELECT numbers <> ARRAY[xmin::text::bigint, tableoid::bigint] FROM @.terms WHERE term = -1)";
+
+/// A bus makes `versions` before `lead`, and a dump goes by the alphabet.
+const IS_UNTOUCHED_DUMP: &str = "
+    (SELECT '@.versions'::regclass::oid > l.tableoid AND age(l.xmin) >= age(c.xmin)
+     FROM @.lead l JOIN pg_constraint c ON c.conrelid = l.tableoid AND c.contype = 'p')";
+
+const WRITE_WITNESS: &str = "
+    INSERT INTO @.terms VALUES (-1, ARRAY[pg_current_xact_id()::xid::text::bigint, '@.terms'::regclass::oid::bigint], '{}')
+    ON CONFLICT (term) DO UPDATE SET numbers = excluded.numbers";
+
+const SETTINGS: &str = "SET LOCAL lock_timeout = '1s'; SET LOCAL synchronous_commit = on";
+
+impl Postgres {
+    /// Gives the log the term of a restore if it has come out of a dump. [`open`](Self::open) does that too.
+    #[doc(hidden)]
+    pub async fn notice_restore(&self) -> Result<(), StoreError> {
+        self.0.notice_restore().await
+    }
+}
+
+impl Blocking<Postgres> {
+    /// As [`recover_alone`](Self::recover_alone), for a log that its operator has restored, by whatever means.
+    #[doc(hidden)]
+    pub fn recover_as_restored(&mut self) -> Result<Recovered, StoreError> {
+        self.unled_row()?;
+        if self.unfinished_restore()? != Some(UnfinishedRestore::Dump) {
+            self.call(|postgres| postgres.pending(|log| async move { log.raise_term_if("true").await }))?;
+        }
+        self.recover_alone()
+    }
+}
+
+impl Log {
+    /// Only reads if the witness is in its place.
+    pub(super) async fn notice_restore(&self) -> Result<(), StoreError> {
+        if self.is_restored().await? {
+            self.raise_term_if(&restored_condition()).await?;
+            self.warn_of_restore().await?;
+        } else if self.holds(&format!("{WITNESS_HAS_MOVED} IS NULL")).await? {
+            self.script(Sight::End, Purpose::Lead, &format!("{SETTINGS}; {WRITE_WITNESS}")).await?;
+        }
+        Ok(())
+    }
+
+    /// Whether the log has come out of a dump, and lacks the term for that.
+    pub(super) async fn is_restored(&self) -> Result<bool, StoreError> {
+        self.holds(&restored_condition()).await
+    }
+
+    /// The condition is judged under the row's lock, so one of several buses raises the term.
+    async fn raise_term_if(&self, condition: &str) -> Result<(), StoreError> {
+        let (term, holder) = (term_of_restore(), SystemEntropy::new().next_u64().cast_signed());
+        let script = format!(
+            "{SETTINGS};
+             DO $$ BEGIN
+                PERFORM FROM @.lead FOR UPDATE;
+                IF {condition} THEN
+                    INSERT INTO @.terms SELECT term, ARRAY[{ROW_NUMBERS}], ARRAY[{ROW_TEXTS}] FROM @.lead
+                    ON CONFLICT (term) DO UPDATE SET numbers = excluded.numbers, texts = excluded.texts;
+                    UPDATE @.lead SET term = greatest(term + 1, {term}), holder = {holder}, writes = 0, leader = NULL;
+                    {WRITE_WITNESS};
+                END IF;
+             END $$"
+        );
+        self.script(Sight::End, Purpose::Lead, &script).await.map(drop)
+    }
+
+    async fn warn_of_restore(&self) -> Result<(), StoreError> {
+        let sql = "SELECT time FROM @.events ORDER BY position DESC LIMIT 1";
+        if let Ok(last) = self.script(Sight::End, Purpose::Lead, sql).await?.concat().parse::<u64>() {
+            let age = duration::show(Duration::from_micros(SystemClock::new().now().wall.0.saturating_sub(last)));
+            tracing::warn!(
+                "the log was restored from a dump, whose last event is {age} old; work that is sent again may have \
+                 outlived its providers' idempotency keys. See \"After events were lost\" in docs/guides/backups.md"
+            );
+        }
+        Ok(())
+    }
+
+    async fn holds(&self, condition: &str) -> Result<bool, StoreError> {
+        match self.script(Sight::End, Purpose::Lead, &format!("SELECT {condition}")).await {
+            // Another engine may lack these columns, and a reader the right to them.
+            Err(error @ StoreError::NotAStore(_)) => {
+                tracing::warn!(%error, "cannot tell whether the log was restored from a dump");
+                Ok(false)
+            }
+            answer => Ok(answer? == ["t"]),
+        }
+    }
+}
+
+/// By the clock of this process, since events have the times of buses, and not those of the database.
+pub(super) fn term_of_restore() -> Term {
+    Term(SystemClock::new().now().wall.0 / 1_000)
+}
+
+fn restored_condition() -> String {
+    format!("coalesce({WITNESS_HAS_MOVED}, {IS_UNTOUCHED_DUMP})")
+}
