@@ -1,7 +1,7 @@
 //! A file of headers that may change while a service runs.
 //!
 //! While it is missing, empty or invalid, its last headers hold: it may be in the middle of being written. A pipe is read
-//! once. No error shows a line, which may hold a secret.
+//! once. No error or warning shows a line, which may hold a secret.
 
 use std::{fs, io, path::PathBuf};
 
@@ -16,6 +16,13 @@ pub(super) struct HeaderFile {
     is_regular: bool,
     last: Headers,
     has_warned: bool,
+}
+
+#[derive(Default)]
+struct Content {
+    headers: Headers,
+    /// The numbers of the lines whose values seem to end in a comment.
+    doubtful_lines: Vec<usize>,
 }
 
 impl HeaderFile {
@@ -45,16 +52,25 @@ impl HeaderFile {
     fn read(&self) -> io::Result<Headers> {
         let bytes = fs::read(&self.path)?;
         let text = text_file::decode(&bytes).map_err(|error| io::Error::other(error.to_string()))?;
-        let headers = parse(&text)?;
+        let Content { headers, doubtful_lines } = parse(&text)?;
         if headers.is_empty() && !self.last.is_empty() {
             return Err(io::Error::other("it is empty"));
+        }
+        if headers != self.last {
+            for number in doubtful_lines {
+                tracing::warn!(
+                    "line {number} of {} seems to end in a comment, which is sent as a part of the value; if it is \
+                     one, give it a line of its own, behind #",
+                    self.path.display()
+                );
+            }
         }
         Ok(headers)
     }
 }
 
-fn parse(text: &str) -> io::Result<Headers> {
-    let mut headers = Vec::new();
+fn parse(text: &str) -> io::Result<Content> {
+    let mut content = Content::default();
     for (number, line) in (1..).zip(text.split(['\n', '\r']).map(str::trim)) {
         if line.is_empty() || line.starts_with('#') {
             continue;
@@ -63,16 +79,15 @@ fn parse(text: &str) -> io::Result<Headers> {
             return Err(io::Error::other(format!("line {number} is no header; write Name: value")));
         };
         if has_comment(value) {
-            let why = format!("line {number} has a comment behind its value; give that a line of its own, behind #");
-            return Err(io::Error::other(why));
+            content.doubtful_lines.push(number);
         }
         header(name.trim(), value.trim()).map_err(io::Error::other)?;
-        headers.push((name.trim().to_owned(), value.trim().to_owned()));
+        content.headers.push((name.trim().to_owned(), value.trim().to_owned()));
     }
-    Ok(headers)
+    Ok(content)
 }
 
-/// Whether a later word outside of quotes begins like a comment. To send it or to cut it off would both be a guess.
+/// Whether a later word outside of quotes begins like a comment. HTTP allows that in a value, as in `Shop #5`.
 fn has_comment(value: &str) -> bool {
     let unquoted: Vec<&str> = value.split('"').step_by(2).collect();
     unquoted.join("\"").split_whitespace().skip(1).any(|word| word.starts_with('#') || word == "//")
@@ -83,7 +98,7 @@ mod tests {
     use super::*;
 
     fn read(text: &str) -> Result<Vec<String>, String> {
-        let headers = parse(text).map_err(|error| error.to_string())?;
+        let headers = parse(text).map_err(|error| error.to_string())?.headers;
         Ok(headers.into_iter().map(|(_, value)| value).collect())
     }
 
@@ -95,13 +110,15 @@ mod tests {
     }
 
     #[test]
-    fn a_comment_behind_a_value_is_refused_without_showing_the_line() {
-        for value in ["sesame # live", "sesame\t#live", "sesame // live", "\"sesame\" # live"] {
-            let error = read(&format!("A: 1\nB: {value}")).unwrap_err();
-            assert!(error.starts_with("line 2 has a comment") && !error.contains("sesame"), "{error}");
+    fn a_value_that_seems_to_end_in_a_comment_stays_whole_and_is_noted() {
+        for value in ["Shop #5", "sesame # live", "sesame\t#live", "sesame // live", "\"sesame\" # live"] {
+            let text = format!("A: 1\nB: {value}");
+            assert_eq!(read(&text).unwrap(), ["1", value]);
+            assert_eq!(parse(&text).unwrap().doubtful_lines, [2]);
         }
         for value in ["#fff", "a#b", "see https://a/#b", "realm=\"shop #2\"", "Basic //8="] {
             assert_eq!(read(&format!("A: {value}")).unwrap(), [value]);
+            assert!(parse(&format!("A: {value}")).unwrap().doubtful_lines.is_empty());
         }
     }
 }
