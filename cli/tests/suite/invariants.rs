@@ -92,7 +92,14 @@ fn what_judges_nothing_is_named_and_only_some_of_it_keeps_a_campaign_from_passin
     let misspelt = "bus:workflow('order', { begins = 'Placed', ends = { 'Shipped', 'Shiped' } })";
     let closed =
         "bus:inspect(function() local it = { service = 'shop', path = '/closed' } return { it, it, it, it, it } end)";
+    let each_for_itself = "local counts = {}
+        for name, counted in pairs({ placed = 'Placed', lost = 'Lost' }) do
+          bus:invariant(name, function(event)
+            if event.type == counted then counts[counted] = (counts[counted] or 0) + 1 end
+          end)
+        end";
     for (invariants, exits, words) in [
+        (each_for_itself, [0, 0], "`lost` has never changed its own copy of `counts`"),
         (misspelt, [0, 3], "the ending Shiped, which no run had (the nearest is Shipped)"),
         (&format!("{misspelt} bus:untested('Lost', 'Shiped')"), [0, 0], "every property held"),
         ("bus:workflow('order', { begins = 'Placed', ends = 'Shipped', by = function() end })", [3, 3], "judged no id"),

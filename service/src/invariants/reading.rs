@@ -46,6 +46,9 @@ pub struct SharedVariable {
     pub writer: String,
     /// Both are functions that may count in the variable, each for itself.
     pub may_be_own: bool,
+    /// Both are invariants. A reader that has never written may only have lacked the events for it, so that is no gap.
+    #[serde(default)]
+    pub(crate) is_between_invariants: bool,
 }
 
 impl Reading {
@@ -71,7 +74,7 @@ impl Reading {
         }
     }
 
-    /// Names the fields that were read and never there, and those that are never read.
+    /// Names the fields that were read and never there, those that are never read, and variables that only another invariant wrote.
     pub fn slips(&self) -> Vec<String> {
         let mut sentences = BTreeSet::new();
         for (invariant, groups) in &self.fields {
@@ -85,15 +88,23 @@ impl Reading {
         for (invariant, path) in &self.unread {
             sentences.insert(format!("`{invariant}` sets {path}, and never reads it"));
         }
+        let mut named = BTreeSet::new();
+        for SharedVariable { reader, name, writer, is_between_invariants, .. } in self.unseen_writes() {
+            if *is_between_invariants && named.insert((reader, name)) {
+                sentences.insert(format!(
+                    "{reader} has never changed its own copy of `{name}`, and does not see what {writer} writes; if \
+                     it needs that, count from events, and else give it a variable of its own"
+                ));
+            }
+        }
         sentences.into_iter().collect()
     }
 
     /// Names the invariants that have judged by a variable which does not hold what it seems to.
     pub fn copies(&self) -> Vec<String> {
         let mut sentences = BTreeMap::new();
-        for SharedVariable { reader, name, number, writer, may_be_own } in &self.shared {
-            let writes = |function: &String| self.written.contains(&(function.clone(), *number));
-            if !writes(writer) || (*may_be_own && writes(reader)) {
+        for SharedVariable { reader, name, writer, is_between_invariants, .. } in self.unseen_writes() {
+            if *is_between_invariants {
                 continue;
             }
             let sentence = if reader == writer {
@@ -123,5 +134,14 @@ impl Reading {
             }
         }
         near.into_iter().min().map(|(_, name)| format!(" (the nearest is {name})")).unwrap_or_default()
+    }
+
+    /// The variables that their writer has changed, unless their reader has counted in them for itself.
+    fn unseen_writes(&self) -> impl Iterator<Item = &SharedVariable> {
+        self.shared.iter().filter(|variable| {
+            let writes = |function: &String| self.written.contains(&(function.clone(), variable.number));
+            let is_own = variable.may_be_own && writes(&variable.reader);
+            writes(&variable.writer) && !is_own
+        })
     }
 }

@@ -3,6 +3,7 @@
 //! * Each function of a workload runs in its own interpreter, with its own copy of the script's variables.
 //! * An invariant that uses a variable which another function writes sees nothing of that. Only runs show who writes.
 //! * That is harmless if two invariants use it only through the same helpers: each then counts for itself.
+//! * In other cases too, two invariants may each count for themselves. No run can rule that out, so they only get a warning.
 //! * A declared form may keep nothing in variables, since a real log is judged in parts.
 
 use std::sync::Arc;
@@ -126,6 +127,7 @@ impl Party {
                     number: *number,
                     writer: writer.name.clone(),
                     may_be_own,
+                    is_between_invariants: self.invariant.is_some() && writer.invariant.is_some(),
                 });
             }
         }
