@@ -48,15 +48,16 @@ def an_idle_instance_pings_and_leaves_a_silent_bus(world):
 
 @rule()
 def an_instance_waits_for_its_bus_and_is_healthy_only_with_it(world):
-    """Connect without giving up, at the start and later. The health check returns 200 while you are connected, else 503."""
+    """Connect without giving up, at the start and later. The health checks, with `/readyz`, return 200 while you are connected, else 503."""
     service = world.puppet(instance="one")
     for _ in range(2):
         enough = service.relay.turned_away + 3
         until(lambda: service.relay.turned_away >= enough)
-        same(until(service.health), 503)
+        same([until(service.health), service.health("/readyz")], [503, 503])
         world.serve()
         world.round_trip()
         same([service.health(), service.health("/health_check")], [200, 200])
+        until(lambda: service.health("/readyz") == 200)
         world.kill_bus()
 
 

@@ -92,6 +92,10 @@ impl Machine for Reporting {
         self.machine.stale_read_model()
     }
 
+    fn has_failing_read_model(&self) -> bool {
+        self.machine.has_failing_read_model()
+    }
+
     fn keep_data_in(&mut self, directory: &dacapo_service::read_model::DataDirectory) {
         self.machine.keep_data_in(directory);
     }

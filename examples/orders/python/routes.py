@@ -73,7 +73,7 @@ app = Starlette(
         Route("/orders/{id}", put, methods=["PUT"]),
         Route("/orders/{id}/pay", post, methods=["POST"]),
         Route("/orders", rows),
-        Route("/healthz", health),
+        Route("/readyz", health),
     ],
     exception_handlers={Declined: refuse, Unanswered: refuse},
 )

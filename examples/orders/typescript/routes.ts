@@ -50,7 +50,7 @@ app.get("/orders", async (_, response) => {
   response.json(table.rows());
 });
 
-app.get("/healthz", (_, response) => {
+app.get("/readyz", (_, response) => {
   const { isHealthy, reason = "ok" } = service.health();
   response.status(isHealthy ? 200 : 503).json(reason);
 });

@@ -34,8 +34,8 @@ async def serve(address: str, health: Callable[[], Health], *, is_shared: bool) 
             async with asyncio.timeout(REQUEST_WITHIN):
                 method, target, _ = (await reader.readuntil(b"\r\n\r\n")).split(b" ", 2)
             said: dict[str, object]
-            if target.partition(b"?")[0] not in (b"/healthz", b"/health_check"):
-                status, said = 404, {"error": "there is no such route; ask /healthz"}
+            if target.partition(b"?")[0] not in (b"/readyz", b"/healthz", b"/health_check"):
+                status, said = 404, {"error": "there is no such route; ask /readyz"}
             else:
                 now = health()
                 status, said = (503, {"error": now.reason}) if now.reason else (200, {"status": "ok"})

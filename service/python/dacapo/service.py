@@ -41,7 +41,7 @@ class Service(Bus, Generic[S]):
     Call `run`, or use `async with` beside a web framework. `credit` is how many events it handles at once, and a handler that
     takes more than `handling_max` seconds has failed. With `rebuild` it folds the whole log before it takes deliveries;
     otherwise it reads each key when it needs it. `start` says where a service begins that the bus does not know yet. With
-    `health_at="0.0.0.0:8080"` it answers `/healthz` there. `secrets` names further fields to leave out of recorded requests.
+    `health_at="0.0.0.0:8080"` it answers `/readyz` there. `secrets` names further fields to leave out of recorded requests.
     """
 
     _bus_client: Runner[S]

@@ -22,11 +22,10 @@ use dacapo_core::{
     attributes::{TRACEPARENT, TRACESTATE, is_traceparent},
     limits, text_file,
 };
-use serde_json::{Value, json};
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
 use super::{
-    refusal::Obstacle,
+    health::{Health, Probe},
     routing::{Unrouted, find, list},
 };
 use crate::service::{Caller, Request, Response, Route};
@@ -80,63 +79,14 @@ pub(crate) struct HttpState {
     health: Mutex<Health>,
 }
 
-/// What `/health_check` is answered from.
-#[derive(Debug, Default)]
-pub(super) struct Health {
-    /// Whether the bus has welcomed this instance.
-    pub(super) welcomed: bool,
-    /// Why not, if that is known.
-    pub(super) obstacle: Option<Obstacle>,
-    /// Why it is not ready even so: personal fields are not declared yet, or a read model is not current.
-    pub(super) unready: Option<String>,
-    /// They change no status, since a restart would not mend them.
-    pub(super) failing_timers: Vec<(&'static str, String)>,
-    /// Only `/health_check` fails for it, so that a check of `/healthz` restarts no instance that makes progress.
-    pub(super) catching_up: Option<crate::CatchingUp>,
-}
-
-impl Health {
-    fn answer(&self) -> Response {
-        let away = "the instance has no connection to the bus; it goes on trying";
-        let sentence = match (&self.obstacle, &self.unready) {
-            (_, None) if self.welcomed && self.failing_timers.is_empty() => return Response::json(200, "connected"),
-            (_, None) if self.welcomed => return self.with_timers(200, json!({ "status": "connected" })),
-            (Some(Obstacle::Away(why)), _) => format!("{away}: {why}"),
-            (Some(refused), _) => refused.to_string(),
-            (None, Some(why)) => why.clone(),
-            (None, None) => away.to_owned(),
-        };
-        self.with_timers(503, json!({ "error": sentence }))
-    }
-
-    fn readiness(&self) -> Response {
-        match (self.answer(), self.catching_up) {
-            // A forgetting reaches all instances at once. If they failed for it, none would be left to take requests.
-            (Response { status: 200, .. }, Some(progress)) if !progress.is_repeat => {
-                let body = json!({ "error": progress.to_string(), "position": progress.position, "end": progress.end });
-                self.with_timers(503, body)
-            }
-            (response, _) => response,
-        }
-    }
-
-    fn with_timers(&self, status: u16, mut body: Value) -> Response {
-        for (timer, why) in &self.failing_timers {
-            body["failing_timers"][*timer] = why.as_str().into();
-        }
-        Response::json(status, &body)
-    }
-}
-
 impl HttpState {
     /// The router of the instance's own port. One fallback takes everything: the machine's routes are data.
     pub(super) fn router(self: &Arc<Self>, routes: Vec<Route>) -> Router {
         let (state, routes) = (Arc::clone(self), Arc::new(routes));
         Router::new().fallback(move |http: axum::http::Request<Body>| async move {
-            match http.uri().path() {
-                "/healthz" => to_http(state.health().answer()),
-                "/health_check" => state.respond_to_health_check(),
-                _ => respond(&state, &routes, http, pending()).await,
+            match probe_of(&routes, http.method().as_str(), http.uri().path()) {
+                Some(probe) => state.respond_to_probe(probe),
+                None => respond(&state, &routes, http, pending()).await,
             }
         })
     }
@@ -151,8 +101,8 @@ impl HttpState {
         respond(self, &[route], http, async { ended() }).await
     }
 
-    pub(crate) fn respond_to_health_check(&self) -> HttpResponse {
-        if self.inbox.is_closed() { ended() } else { to_http(self.health().readiness()) }
+    pub(crate) fn respond_to_probe(&self, probe: Probe) -> HttpResponse {
+        if self.inbox.is_closed() { ended() } else { to_http(self.health().answer(probe)) }
     }
 
     pub(super) fn health(&self) -> MutexGuard<'_, Health> {
@@ -173,6 +123,14 @@ impl Drop for Waiting<'_> {
             // A loop that has ended needs not be told.
             let _ = self.http_state.inbox.send(FromHttp::Gone { id: self.id });
         }
+    }
+}
+
+/// `/readyz` is no reserved path, so a route of the service comes first there.
+fn probe_of(routes: &[Route], method: &str, path: &str) -> Option<Probe> {
+    match Probe::ALL.into_iter().find(|probe| probe.path() == path)? {
+        Probe::Readyz if find(routes, method, path, "").is_ok() => None,
+        probe => Some(probe),
     }
 }
 
@@ -284,13 +242,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_first_reading_of_the_log_fails_readiness() {
-        let statuses = |is_repeat| {
-            let catching_up = Some(crate::CatchingUp { position: Position(1), end: Position(9), is_repeat });
-            let health = Health { welcomed: true, catching_up, ..Health::default() };
-            (health.answer().status, health.readiness().status)
-        };
-        assert_eq!([statuses(false), statuses(true)], [(200, 503), (200, 200)]);
+    fn a_route_of_the_service_keeps_the_path_of_readiness() {
+        let probe = |path| probe_of(&[Route { method: crate::Method::Get, path }], "GET", "/readyz");
+        assert_eq!(["/orders", "/readyz", "/{id}"].map(probe), [Some(Probe::Readyz), None, None]);
     }
 
     #[test]

@@ -13,6 +13,8 @@ pub(crate) mod buses;
 #[cfg(feature = "net")]
 mod connect;
 #[cfg(feature = "net")]
+pub(crate) mod health;
+#[cfg(feature = "net")]
 mod http;
 #[cfg(feature = "net")]
 #[doc(hidden)]

@@ -427,11 +427,12 @@ impl<C: Connect> Driver<'_, C> {
     /// Both at once, so that nobody sees a `welcome` without the declarations that it begins.
     fn show_health(&self) {
         let mut health = self.http_state.health();
-        health.catching_up = self.machine.catching_up();
         health.welcomed = self.welcomed;
         health.failing_timers = self.machine.failing_timers();
         let stale = self.machine.stale_read_model().filter(|_| self.welcomed);
-        health.unready = self.machine.undeclared().map(str::to_owned).or(stale);
+        let (failing, lagging) = if self.machine.has_failing_read_model() { (stale, None) } else { (None, stale) };
+        health.unready = self.machine.undeclared().map(str::to_owned).or(failing);
+        health.note_lag(self.machine.catching_up(), lagging);
     }
 
     async fn meet(&mut self, obstacle: Obstacle) -> Result<(), DriverError> {

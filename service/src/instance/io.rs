@@ -135,6 +135,12 @@ pub trait Machine: Send {
     fn stale_read_model(&self) -> Option<String> {
         None
     }
+
+    /// Whether a read model fails, and is not merely behind.
+    #[doc(hidden)]
+    fn has_failing_read_model(&self) -> bool {
+        false
+    }
     /// Says where its read models keep their files. Drivers call this before [`Input::Started`].
     #[doc(hidden)]
     fn keep_data_in(&mut self, _directory: &crate::read_model::DataDirectory) {}

@@ -539,6 +539,10 @@ impl<S: Service> Machine for Instance<S> {
         self.read_models.trouble()
     }
 
+    fn has_failing_read_model(&self) -> bool {
+        self.read_models.any_fails()
+    }
+
     fn keep_data_in(&mut self, directory: &crate::read_model::DataDirectory) {
         self.read_models.directory = directory.clone();
     }

@@ -8,7 +8,7 @@
 //! * Events come in the order of the log, and in today's form. Up to a page of them is one transaction, with its checkpoint.
 //! * After an error or a panic, the storage is dropped, opened again, and continued from its checkpoint. A simulation fails.
 //! * After a restore, and when the read model's types change, the storage is cleared and filled again.
-//! * The health check fails until the read model has caught up, while it fails, and while it is more than 10 seconds behind.
+//! * `/readyz` fails until the read model has caught up, while it fails, and while it is more than 10 seconds behind.
 //! * The instance waits for each call. So the storage should be local, and it cannot be async.
 
 mod directory;

@@ -213,6 +213,10 @@ impl Machine for Logged {
         self.machine.stale_read_model()
     }
 
+    fn has_failing_read_model(&self) -> bool {
+        self.machine.has_failing_read_model()
+    }
+
     fn undeclared(&self) -> Option<&str> {
         self.machine.undeclared()
     }

@@ -11,7 +11,7 @@ use axum::{
 };
 
 use super::ServiceRunner;
-use crate::driver::routing::shape;
+use crate::driver::{health::Probe, routing::shape};
 
 impl ServiceRunner {
     /// The service's routes, to be merged or nested into your own router of axum 0.8. They respond while [`run`](Self::run)
@@ -34,7 +34,7 @@ impl ServiceRunner {
     /// async fn run(orders: ServiceRunner) -> Result<(), Box<dyn std::error::Error>> {
     ///     let app = Router::new()
     ///         .nest("/api", orders.router().route_layer(map_request(authenticate)))
-    ///         .route("/healthz", orders.health_route());
+    ///         .merge(orders.health_router());
     ///     let listener = tokio::net::TcpListener::bind("127.0.0.1:8080").await?;
     ///     tokio::spawn(axum::serve(listener, app).into_future());
     ///     Ok(orders.run().await?)
@@ -59,10 +59,24 @@ impl ServiceRunner {
         router
     }
 
-    /// The health check, for your own router. It returns 200 while the instance is connected and its view and read models are current,
-    /// and otherwise 503 with the reason.
+    /// The health checks, to be merged into your own router: `/readyz` to route traffic by, `/health_check` to restart by, and
+    /// `/healthz`. They respond as on the port of [`listen`](Self::listen).
+    pub fn health_router<S: Clone + Send + Sync + 'static>(&self) -> Router<S> {
+        let mut router = Router::new().without_v07_checks();
+        for probe in Probe::ALL {
+            router = router.route(probe.path(), self.probe_route(probe));
+        }
+        router
+    }
+
+    /// The check of `/readyz`, for a path of your choice. It returns 200 while the instance is connected and its view and read models
+    /// are current, and otherwise 503 with the reason. Catching up can take long, so restart nothing by it.
     pub fn health_route<S: Clone + Send + Sync + 'static>(&self) -> MethodRouter<S> {
+        self.probe_route(Probe::Readyz)
+    }
+
+    fn probe_route<S: Clone + Send + Sync + 'static>(&self, probe: Probe) -> MethodRouter<S> {
         let state = Arc::clone(&self.requests.state);
-        get(move || async move { state.respond_to_health_check() })
+        get(move || async move { state.respond_to_probe(probe) })
     }
 }

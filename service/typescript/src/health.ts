@@ -16,8 +16,8 @@ export async function serve(address: string, health: () => Health, signal: Abort
   const [, host, port] = /^\[?(.*?)\]?:(\d+)$/.exec(address) ?? [];
   if (!port || Number(port) > 65535) throw new TypeError(`"${address}" is no address to listen at; write one like 0.0.0.0:8080`);
   const server = createServer(({ url = "" }, response) => {
-    const isAsked = /^\/(healthz|health_check)(\?|$)/.test(url);
-    const [status, body] = isAsked ? responseOf(health()) : [404, { error: "there is no such route; ask /healthz" }];
+    const isAsked = /^\/(readyz|healthz|health_check)(\?|$)/.test(url);
+    const [status, body] = isAsked ? responseOf(health()) : [404, { error: "there is no such route; ask /readyz" }];
     response.writeHead(status, { "content-type": "application/json", connection: "close" });
     response.end(JSON.stringify(body));
   });

@@ -32,7 +32,7 @@ export interface ServiceOptions extends Omit<BusOptions, "source"> {
   credit?: number;
   /** A handler that takes longer has failed. The default is five minutes. */
   handlingMaxMs?: number;
-  /** Where it answers `/healthz`, such as `0.0.0.0:8080`. */
+  /** Where it answers `/readyz`, such as `0.0.0.0:8080`. */
   healthAt?: string;
   /** Further fields to leave out of recorded requests. */
   secrets?: readonly string[];

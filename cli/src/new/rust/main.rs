@@ -15,8 +15,8 @@ use tokio::net::TcpListener;
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
     tracing_subscriber::fmt().with_writer(std::io::stderr).init();
     let runner = ServiceRunner::new(shop::shop(), &env::var("DACAPO_BUS").unwrap_or("ws://127.0.0.1:7171".into()));
-    // Add your own routes and middleware here.
-    let app = Router::new().merge(runner.router()).route("/healthz", runner.health_route());
+    // Add your own routes and middleware here. Route traffic by /readyz, and restart by /health_check.
+    let app = Router::new().merge(runner.router()).merge(runner.health_router());
     let listener = TcpListener::bind(env::var("LISTEN").unwrap_or("127.0.0.1:8080".into())).await?;
     tokio::spawn(axum::serve(listener, app).into_future());
     Ok(runner.run().await.map_err(|error| error.to_string())?)

@@ -20,7 +20,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let runner = ServiceRunner::new(greeter(), "ws://127.0.0.1:7171");
     let app = Router::new()
         .nest("/api", runner.router().route_layer(map_request(authenticate)))
-        .route("/healthz", runner.health_route());
+        .merge(runner.health_router());
     tokio::spawn(axum::serve(tokio::net::TcpListener::bind("127.0.0.1:8080").await?, app).into_future());
     Ok(runner.run().await?)
 }

@@ -72,6 +72,10 @@ impl Follower {
 }
 
 impl ReadModels {
+    pub(in crate::instance) fn any_fails(&self) -> bool {
+        self.all.iter().any(|follower| follower.health.fails_at.is_some())
+    }
+
     /// Why the rows of a read model are not current.
     pub(in crate::instance) fn trouble(&self) -> Option<String> {
         self.all.iter().find_map(Follower::lasting_trouble).or_else(|| {

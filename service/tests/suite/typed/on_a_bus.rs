@@ -42,6 +42,7 @@ impl App {
         let router = Router::new()
             .merge(runner.router())
             .nest("/ann", runner.router().route_layer(Extension(Caller("ann".into()))))
+            .merge(runner.health_router())
             .route("/ready", runner.health_route());
         Self { router, running: tokio::spawn(runner.run()), end: Some(end) }
     }
@@ -82,7 +83,7 @@ async fn only_middleware_names_the_caller_of_a_mounted_route() {
     assert!(app.ask("GET", "/ann/members/%6De", "").await.starts_with("400"), "axum has matched the route with an id");
     assert!(app.ask("DELETE", "/members/1", "").await.starts_with("405"));
     app.stop().await;
-    for path in ["/members/1", "/ready"] {
+    for path in ["/members/1", "/ready", "/readyz", "/health_check", "/healthz"] {
         assert!(app.ask("GET", path, "").await.starts_with("503"));
     }
 }
@@ -118,7 +119,7 @@ async fn a_failing_read_model_is_told_without_its_error_and_then_takes_each_even
     let broken = data.join("library/one/names/broken");
     fs::write(&broken, "").unwrap();
     app.ask("PATCH", "/members/1", "a").await;
-    for path in ["/names", "/ready"] {
+    for path in ["/names", "/ready", "/readyz", "/health_check", "/healthz"] {
         let told = app.ask("GET", path, "").await;
         assert!(
             told.starts_with(r#"503 {"error":"the read model names fails at"#) && !told.contains("secret"),
