@@ -302,8 +302,8 @@ async def credentials() -> dict[str, str]:
 
 if "outside" in SETTINGS:
     headers: Any = credentials if "credentials" in SETTINGS else {"Authorization": "Bearer sesame"}
-    numbers = {name: SETTINGS.get(name) for name in ("rate", "at_once", "key_lifetime")}
-    accounts.outside("mail", SETTINGS["outside"], headers=headers, hold_unauthorized="hold" in SETTINGS, **numbers)
+    options = {name: SETTINGS[name] for name in ("rate", "at_once", "key_lifetime", "keep_connections") if name in SETTINGS}
+    accounts.outside("mail", SETTINGS["outside"], headers=headers, hold_unauthorized="hold" in SETTINGS, **options)
 if "personal" in SETTINGS:
     accounts.personal("Signed", ["name"], about="user")
 if "timer" in SETTINGS:

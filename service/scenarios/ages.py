@@ -161,7 +161,7 @@ def ages_are_by_the_clock_of_the_bus(world):
 def a_connection_that_was_idle_is_not_used_again(world):
     """A gateway may drop a connection without a word. Send no call on one that has been idle for half a second."""
     ended = barrier(world)
-    _, outside = begin(world, lambda _: reply(402, connection="keep-alive"))
+    _, outside = begin(world, lambda _: reply(402, connection="keep-alive"), keep_connections=True)
     outside.shutdown_request = lambda connection: ended.wait() and connection.close()
     outcomes(world, ["/first"])
     ended.wait(0.6)

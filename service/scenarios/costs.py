@@ -1,8 +1,9 @@
 """What a service reads and opens as its past and its backlog grow. These scenarios count, and do not time."""
 
 import json
+import threading
 
-from .calls import begin, outcomes
+from .calls import barrier, begin, outcomes
 from .harness import deposit, order, rule, same, told, until
 from .harness.web import reply
 from .refusals import heard, in_turn, shorten_pauses
@@ -11,6 +12,25 @@ from .refusals import heard, in_turn, shorten_pauses
 def events_read(service):
     """How many events have come as responses to `read`. Only those have heads."""
     return sum(len(page.get("events", ())) for page in service.relay.all("events") if page.get("heads"))
+
+
+def begin_keeping(world, answer):
+    """Starts a service and an outside that both keep connections."""
+    world.serve()
+    outside = world.server(answer)
+    outside.keeps_connections = True
+    return world.service(outside=outside.address, keep_connections=True), outside
+
+
+def serve_one_at_a_time(outside):
+    """The outside reads from the next connection only when the former is closed."""
+    worker, serve = threading.Lock(), outside.finish_request
+
+    def serve_in_turn(connection, address):
+        with worker:
+            serve(connection, address)
+
+    outside.finish_request = serve_in_turn
 
 
 def keeping(request):
@@ -101,9 +121,8 @@ def a_repeat_that_runs_gets_the_first_outcome(world):
 
 @rule()
 def connections_to_an_outside_are_kept(world):
-    """Send calls that follow each other closely over one connection. If that is closed without a response, the call is in doubt."""
-    service, outside = begin(world, keeping)
-    outside.keeps_connections = True
+    """If you keep connections, send calls that follow each other closely over one. If that is closed without a response, the call is in doubt."""
+    service, outside = begin_keeping(world, keeping)
     shorten_pauses(service)
     world.publish(told("k", calls=[{"path": path} for path in ["/201"] * 20 + ["/402", "/closed/402", "/402"]]))
     same(heard(world, "k", 23)[19:], [(201, "done"), (402, "refused"), (402, "unknown"), (402, "refused")])
@@ -111,11 +130,49 @@ def connections_to_an_outside_are_kept(world):
     assert len({it.port for it in outside.requests[:20]}) <= 10, outside.requests
 
 
+@rule("decide")
+def connections_are_kept_only_on_request(world):
+    """By default, give each attempt a new connection."""
+    _, outside = begin(world, keeping)
+    # It closes each connection without saying so, and only when it has got another request there.
+    outside.shutdown_request = lambda connection: (connection.recv(1), connection.close())
+    world.publish(told("k", calls=[{"path": "/402"}] * 5))
+    same(heard(world, "k", 5), [(402, "refused")] * 5)
+
+
+@rule()
+def an_idle_connection_holds_up_no_call(world):
+    """Close a connection for which no call has come in 0.2 s. An outside may serve only one at a time."""
+    _, outside = begin_keeping(world, keeping)
+    serve_one_at_a_time(outside)
+    keys = [f"k-{n}" for n in range(40)]
+    world.publish(*(told(key, calls=[{"path": "/402"}]) for key in keys))
+    same([heard(world, key) for key in keys], [[(402, "refused")]] * len(keys))
+    same(len(outside.requests), len(keys))
+
+
+@rule()
+def a_busy_connection_holds_up_no_call(world):
+    """Keep no connection while a new one has waited half a second for its first response."""
+    ended = barrier(world)
+
+    def answer(request):
+        if request.path == "/waits":
+            ended.wait()
+        return reply(201, connection=None)
+
+    _, outside = begin_keeping(world, answer)
+    world.publish(told("held-up", calls=[{"path": "/waits", "timeout": 600}]))
+    outside.until(1)
+    ended.wait(0.6)
+    world.publish(told("k", calls=[{"path": "/"}] * 3))
+    same(len({it.port for it in outside.until(4)}), 4)
+
+
 @rule()
 def a_connection_with_an_unread_body_is_not_kept(world):
     """Keep no connection whose response you have not read to its end."""
-    _, outside = begin(world, lambda request: reply(402, b"x" * int(request.path[1:]), connection=None))
-    outside.keeps_connections = True
+    begin_keeping(world, lambda request: reply(402, b"x" * int(request.path[1:]), connection=None))
     world.publish(told("k", calls=[{"path": "/200000"}, {"path": "/1"}]))
     same(heard(world, "k", 2), [(402, "refused")] * 2)
     same(outcomes(world, ["/2"])["/2"], {"status": 402, "body": "xx"})

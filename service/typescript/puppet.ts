@@ -22,6 +22,7 @@ interface Settings extends Partial<Record<"describe" | "rebuild" | "numbers" | "
   outside?: string;
   credentials?: string;
   hold?: boolean;
+  keep_connections?: boolean;
   key_lifetime?: number;
   rate?: number;
   at_once?: number;
@@ -186,10 +187,10 @@ accounts
   .on("Answered", ({ key, data }, step) => step.emit("Heard", key, { status: data.status, body: data.body, effect: effectOf(data) }));
 
 if (settings.outside) {
-  const { credentials, hold: holdUnauthorized, rate, at_once: atOnce } = settings;
+  const { credentials, hold: holdUnauthorized, rate, at_once: atOnce, keep_connections: keepConnections } = settings;
   const headersFrom = credentials ? () => ({ Authorization: readFileSync(credentials, "utf8").replace("Authorization: ", "") }) : undefined;
   const keyLifetimeMs = settings.key_lifetime && settings.key_lifetime * 1000;
-  accounts.outside("mail", settings.outside, { headers: { Authorization: "Bearer sesame" }, headersFrom, holdUnauthorized, keyLifetimeMs, rate, atOnce });
+  accounts.outside("mail", settings.outside, { headers: { Authorization: "Bearer sesame" }, headersFrom, holdUnauthorized, keyLifetimeMs, rate, atOnce, keepConnections });
 }
 if (settings.personal) accounts.personal("Signed", ["name"], { about: "user" });
 if (settings.timer) {

@@ -53,6 +53,7 @@ class Outside:
         at_once: int | None = None,
         hold_unauthorized: bool = False,
         key_lifetime: float | None = None,
+        keep_connections: bool = False,
     ) -> None:
         url = urlsplit(address.strip())
         why = flaw_of_headers({} if callable(headers) else headers) or flaw_of_pace(rate, at_once) or flaw_of_lifetime(key_lifetime)
@@ -63,7 +64,7 @@ class Outside:
         self.rate, self.at_once, self.key_lifetime = rate, at_once, key_lifetime
         self._name, self._url, self._tls, self._holds_unauthorized = name, url, tls, hold_unauthorized
         self._headers = headers if callable(headers) else _in_lower_case(headers)
-        self._connections = Connections(self._connection)
+        self._connections = Connections(self._connection, are_kept=keep_connections)
 
     def holds(self, reply: Reply) -> bool:
         """Whether the call waits until the credentials work."""

@@ -113,6 +113,7 @@ class Service(Bus, Generic[S]):
         tls: ssl.SSLContext | None = None,
         rate: float | None = None,
         at_once: int | None = None,
+        keep_connections: bool = False,
     ) -> None:
         """Names another system that steps may `call`. Its address and these headers enter no log.
 
@@ -123,11 +124,14 @@ class Service(Bus, Generic[S]):
         sent again under its key, and ends as unknown. By default it is sent however late.
 
         This instance begins at most `rate` attempts a second, and has at most `at_once` under way; by default as many as its credit.
+
+        With `keep_connections`, calls that follow each other closely share a connection. That is faster, but if the other side closes
+        one without saying so, the call on it is in doubt.
         """
         self.__demand_stopped("an outside")
         if not name or len(f"{self.__definition.name}.{name}".encode()) > NAME_BYTES_MAX:
             raise ValueError(f"{name!r} cannot name an outside; with the service's name and a dot, use up to {NAME_BYTES_MAX} bytes")
-        self.__definition.outsides[name] = Outside(name, address, headers or {}, tls, rate, at_once, hold_unauthorized, key_lifetime)
+        self.__definition.outsides[name] = Outside(name, address, headers or {}, tls, rate, at_once, hold_unauthorized, key_lifetime, keep_connections)
 
     def personal(self, type: str, fields: Iterable[str], *, about: str | None = None) -> None:
         """Declares fields of a type as personal, so that they can be forgotten. The service does no work before the bus knows.

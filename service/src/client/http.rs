@@ -4,7 +4,7 @@ use std::{
     future::Future,
     io,
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc,
         atomic::{AtomicBool, AtomicU64, Ordering},
     },
     time::Duration,
@@ -22,11 +22,12 @@ use hyper::{
 use hyper_util::rt::TokioIo;
 use tokio::{
     task::JoinSet,
-    time::{Instant, sleep, timeout},
+    time::{sleep, timeout},
 };
 
 use super::{
     ClientError,
+    pool::{Pool, Unanswered},
     status_line::{Beginning, Noting},
 };
 use crate::{
@@ -43,13 +44,6 @@ const BODY_BYTES_MAX: usize = 64 << 20;
 
 /// Fields in the head of an answer of another system.
 const HEADERS_MAX: usize = 1_000;
-
-/// Unused connections that are kept open.
-const IDLE_MAX: usize = 8;
-
-/// A gateway may drop an idle connection without a word. A call on it would time out, and be in doubt although it never arrived.
-/// So a connection to another system is used again only within this time.
-const IDLE_TIME_MAX: Duration = Duration::from_millis(500);
 
 /// The first and the longest pause between two attempts.
 const PAUSE_FIRST: Duration = Duration::from_millis(50);
@@ -165,6 +159,7 @@ struct Connection {
     to: Arc<Connector>,
     sender: SendRequest<Full<Bytes>>,
     beginning: Beginning,
+    unanswered: Option<Arc<Unanswered>>,
     _task: JoinSet<()>,
 }
 
@@ -182,13 +177,11 @@ pub(crate) struct Http {
     pub(super) buses: Buses<Connector>,
     /// Only the redirects of buses are followed.
     is_of_buses: bool,
-    is_of_outside: bool,
     /// The highest position that an answer has shown.
     seen: AtomicU64,
     bearer: Option<HeaderValue>,
     pub(crate) deadlines: Deadlines,
-    /// Each with the time since which it is idle.
-    idle: Mutex<Vec<(Instant, Connection)>>,
+    pool: Pool<Connection>,
     /// Whether the server has ever answered. Before that, a failed connection is reported at once, because the address
     /// is probably wrong.
     reached: AtomicBool,
@@ -200,7 +193,7 @@ impl Http {
     }
 
     pub(crate) fn of_outside(connector: Connector, deadlines: Deadlines) -> Self {
-        Self { is_of_outside: true, ..Self::new(connector, deadlines) }
+        Self { pool: Pool::of_outside(), ..Self::new(connector, deadlines) }
     }
 
     pub(super) fn of_buses(buses: Buses<Connector>, secret: Option<&Secret>, deadlines: Deadlines) -> Self {
@@ -212,11 +205,10 @@ impl Http {
         Self {
             buses,
             is_of_buses: true,
-            is_of_outside: false,
             seen: AtomicU64::new(0),
             bearer,
             deadlines,
-            idle: Mutex::default(),
+            pool: Pool::new(),
             reached: AtomicBool::new(false),
         }
     }
@@ -317,7 +309,7 @@ impl Http {
             () = self.buses.replaced(&from) => Err(TAKEN_OVER.to_owned()),
         };
         let body = body.map_err(|why| Failure::new(format!("the response broke off: {why}"), true))?.to_bytes();
-        self.keep(connection);
+        self.pool.offer(connection);
         self.heed(&from, head.status, &body).await;
         Ok(Reply { status: head.status, headers: head.headers, body })
     }
@@ -379,37 +371,21 @@ impl Http {
             Err(_) => Err(Failure::late(within, true)),
         };
         let response = response.map_err(|failure| Failure { status: connection.beginning.status(), ..failure })?;
+        connection.unanswered = None;
         self.reached.store(true, Ordering::Relaxed);
         Ok((response, connection))
     }
 
     /// Keeps the connection of an answer that was read to its end.
     pub(crate) fn finish(&self, answer: Streaming) {
-        self.keep(answer.connection);
-    }
-
-    fn keep(&self, connection: Connection) {
-        let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
-        if idle.len() < IDLE_MAX {
-            idle.push((Instant::now(), connection));
-        }
-    }
-
-    /// An idle connection from the pool. Those to other buses are closed.
-    fn kept(&self, bus: &Connector) -> Option<Connection> {
-        let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
-        idle.retain(|(_, connection)| connection.to.host() == bus.host());
-        if self.is_of_outside {
-            idle.retain(|(since, _)| since.elapsed() < IDLE_TIME_MAX);
-        }
-        idle.pop().map(|(_, connection)| connection)
+        self.pool.offer(answer.connection);
     }
 
     /// A connection from the pool, or a new one. The server may close an idle connection at any moment, so a request
     /// that cannot be retried gets a new one.
     async fn connection(&self, bus: &Arc<Connector>, ask: &Ask) -> Result<Connection, Failure> {
         if ask.is_idempotent {
-            while let Some(mut connection) = self.kept(bus) {
+            while let Some(mut connection) = self.pool.take(|kept| kept.to.host() == bus.host()) {
                 if connection.sender.ready().await.is_ok() {
                     return Ok(connection);
                 }
@@ -430,6 +406,7 @@ impl Http {
                 .await
                 .map_err(|error| Failure::during(&error))
         };
+        let unanswered = Some(self.pool.note_new());
         let opened = timeout(CONNECT_DEADLINE, open).await;
         let (sender, connection) = opened.unwrap_or_else(|_| Err(Failure::late(CONNECT_DEADLINE, false)))?;
         let mut task = JoinSet::new();
@@ -438,7 +415,7 @@ impl Http {
                 tracing::debug!(%error, "a connection ended with an error");
             }
         });
-        Ok(Connection { to: Arc::clone(bus), sender, beginning, _task: task })
+        Ok(Connection { to: Arc::clone(bus), sender, beginning, unanswered, _task: task })
     }
 }
 

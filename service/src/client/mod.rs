@@ -31,6 +31,7 @@ mod error;
 mod event_stream;
 mod follow;
 pub(crate) mod http;
+mod pool;
 mod services;
 mod status_line;
 mod targets;

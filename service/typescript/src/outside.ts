@@ -24,6 +24,11 @@ export interface OutsideOptions extends PaceOptions {
    * ends as unknown. By default it is sent however late.
    */
   keyLifetimeMs?: number;
+  /**
+   * Calls that follow each other closely share a connection. That is faster, but if the other side closes one without saying so,
+   * the call on it is in doubt.
+   */
+  keepConnections?: boolean;
   /** The certificates to trust, in PEM. The default is those that Node trusts. */
   ca?: string | Buffer;
 }
@@ -46,7 +51,7 @@ export class Outside {
   private readonly holdsUnauthorized: boolean;
 
   constructor(name: string, address: string, options: OutsideOptions) {
-    const { headers = {}, headersFrom, holdUnauthorized = false, keyLifetimeMs, ca, rate, atOnce } = options;
+    const { headers = {}, headersFrom, holdUnauthorized = false, keyLifetimeMs, keepConnections = false, ca, rate, atOnce } = options;
     if (typeof headers === "function") throw new TypeError(`the outside ${name}: its headers are a function; give that as \`headersFrom\``);
     [this.headersFrom, this.holdsUnauthorized] = [headersFrom, holdUnauthorized];
     this.pace = { rate, atOnce };
@@ -57,7 +62,7 @@ export class Outside {
       : "its address is not valid; write one like https://pay.example/v1, without a query or a password";
     if (why) throw new TypeError(`the outside ${name}: ${why}`);
     [this.url, this.headers] = [new URL(address), inLowerCase(Object.entries(headers))];
-    this.connections = new Connections(this.url.protocol === "https:", ca);
+    this.connections = new Connections(this.url.protocol === "https:", keepConnections, ca);
   }
 
   /** Whether the call waits until the credentials work. */
@@ -93,6 +98,7 @@ export class Outside {
 
   private exchange(request: Request, timeoutMs: number, endsAt: number): Promise<Reply> {
     const sent = (this.url.protocol === "https:" ? https : http).request(this.url, this.optionsOf(request));
+    this.connections.noteRequest(sent);
     let isConnecting = false;
     sent.on("socket", (socket) => {
       isConnecting = socket.connecting;
