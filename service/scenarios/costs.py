@@ -96,18 +96,30 @@ def own_events_are_folded_as_the_log_has_them(world):
 
 
 @rule("decide")
-def a_new_decision_is_not_looked_up(world):
-    """Ask the log for a decision only if it does not get in, or if you have met its id lately. Do not run it again then."""
+def a_repeated_decision_does_not_run(world):
+    """Look a decision's id up before you run it. A repeat runs nothing, also at another instance."""
     world.serve()
-    service = world.service()
-    sockets = len(service.relay.sockets)
-    first = service.request("r", 0, pause=0.01)
-    same((first[0], len(service.relay.sockets)), ("Done", sockets))
-    same((service.request("r", 0, pause=0.01), len(service.all("pauses"))), (first, 1))
+    one, two = world.service(), world.service("two")
+    for id, amount in ("done", 0), ("refused", 99):
+        first = one.request(id, amount, pause=0.01)
+        same([service.request(id, amount, pause=0.01) for service in (one, two)], [first, first])
+    same([len(service.all("pauses")) for service in (one, two)], [2, 0])
 
 
 @rule("decide")
-def a_repeat_that_runs_gets_the_first_outcome(world):
+def decisions_are_looked_up_over_a_kept_connection(world):
+    """Do not open a connection for each of those look-ups."""
+    world.serve()
+    service = world.service()
+    before = len(service.relay.sockets)
+    for n in range(10):
+        same(service.request(f"r-{n}", 0)[0], "Done")
+    connections = (len(service.relay.sockets) - before) // 2
+    assert connections < 10, connections
+
+
+@rule("decide")
+def a_repeat_gets_the_first_outcome(world):
     """A repeat at another instance gets the first outcome and writes nothing, also if it would now fail, refuse or succeed."""
     world.serve()
     one, two = world.service(), world.service("two")

@@ -16,6 +16,7 @@ from .errors import BusError, Inconsistent, LogReplaced, Lost, Refused, Unanswer
 from .events import Event, Frame, History, Mark, NewEvent, Receipt, is_name
 from .guards import Guards
 from .link import FINAL, Busy, Link, answer, refusal
+from .queries import Queries
 from .wire import SILENCE_MAX, Settings, is_loopback
 
 T = TypeVar("T")
@@ -50,6 +51,7 @@ class Client:
         self._reads = asyncio.Semaphore(READS_OPEN_MAX)
         self._pid, self._is_stopping = 0, False
         self._openers: dict[bool, urllib.request.OpenerDirector] = {}
+        self._queries: Queries | None = None
 
     @property
     def is_inherited(self) -> bool:
@@ -153,8 +155,9 @@ class Client:
         return [self._event(event) for event in page["events"]], page["next_place"]
 
     async def event(self, id: str) -> Event | None:
-        events, _ = await self.query({"id": id})
-        return events[0] if events else None
+        target = f"/v1/events?{urlencode({'id': id})}"
+        page = await self.repeated(lambda: self._get_small(target))
+        return self._event(page["events"][0]) if page["events"] else None
 
     async def follow(self, types: Sequence[str], after: Mark | None, live: bool, progress: Progress | None = None) -> AsyncGenerator[Event, None]:
         has_waited = False
@@ -215,10 +218,21 @@ class Client:
         page = await self.link.ask({"kind": "read", "what": {"key": {"key": mark.key, "after": mark.version - 1}}})
         return [Mark.of(Event.of_frame(event)) for event in page.get("events", ())[:1]] == [mark]
 
-    async def _get(self, target: str) -> Frame:
+    def _query_headers(self) -> dict[str, str]:
         # The link knows which bus leads. If that has just become a standby, it must not answer from behind.
-        headers = self.settings.headers | ({"Dacapo-Min-Position": str(self._latest.position)} if self._latest else {})
-        request, opener = urllib.request.Request(self.link.address + target, headers=headers), self._opener()
+        return self.settings.headers | ({"Dacapo-Min-Position": str(self._latest.position)} if self._latest else {})
+
+    async def _get_small(self, target: str) -> Frame:
+        self._queries = self._queries or Queries(self.link.address, self.settings.tls)
+        body = await self._queries.get(target, self._query_headers())
+        if body is not None:
+            return dict(exact.loads(body, self.settings.numbers))
+        # Another bus may lead by now.
+        await self.link.usable()
+        return await self._get(target)
+
+    async def _get(self, target: str) -> Frame:
+        request, opener = urllib.request.Request(self.link.address + target, headers=self._query_headers()), self._opener()
 
         def get() -> tuple[int, bytes]:
             try:
@@ -270,6 +284,9 @@ class Client:
                 log.warning("the bus has sent a frame of the kind %s, which this client does not expect; upgrade the client", kind)
 
     def _lose(self) -> None:
+        if self._queries:
+            self._queries.close()
+            self._queries = None
         self._resume()
 
     def _resume(self) -> None:

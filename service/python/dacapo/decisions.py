@@ -3,15 +3,13 @@
 The first event of a decision has an id that is made of the decision's. An id enters the log once, so of all copies of a request
 one takes effect, and the others find its events. A refusal writes an answer under that id.
 
-Few requests are repeats. So a decision runs at once, and the log is asked only if it does not get in. An id that this instance
-has met lately is looked up first.
+A repeat must not run the function, and only the bus knows what other instances have decided. So a caller's id is looked up first.
 
 A result is kept in an answer at the end of the batch. The other events are the same with and without it, so releases that keep
 results and releases that do not can serve copies of one request. A decision without events has its answer under the first id.
 """
 
 import asyncio
-from collections import OrderedDict
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any, Generic
@@ -30,8 +28,6 @@ from .turns import Turn
 REQUEST_ANSWERED = "RequestAnswered"
 # The route of a decision whose request is not on record.
 UNRECORDED = "decision"
-# They take about 10 MB.
-IDS_MET_MAX = 65_536
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,6 +53,8 @@ class Terms:
     keeps_result: bool
     record: Record | None
     trace: Mapping[str, str]
+    is_id_drawn: bool
+    """The caller has given no id, so this is no repeat."""
 
 
 class RequestNames:
@@ -81,7 +79,6 @@ class Decisions(Generic[S]):
     def __init__(self, instance: Instance[S]) -> None:
         self.instance = instance
         self.open: list[asyncio.Event] = []
-        self._ids_met: OrderedDict[str, None] = OrderedDict()
 
     async def decide(self, decision: Decision[S], terms: Terms) -> Decided:
         self.open.append(ended := asyncio.Event())
@@ -94,7 +91,7 @@ class Decisions(Generic[S]):
     async def _decide(self, decision: Decision[S], terms: Terms) -> Decided:
         own_id, may_be_made = terms.id or new_id(), bool(terms.id)
         name = ids.step_name(self.instance.source, own_id)
-        looks_first = may_be_made and self._meets_again(name)
+        looks_first = may_be_made and not terms.is_id_drawn
         while True:
             if looks_first:
                 name, first = await self._look_up(own_id)
@@ -114,13 +111,6 @@ class Decisions(Generic[S]):
             if isinstance(made, Declined):
                 raise made
             return made
-
-    def _meets_again(self, name: str) -> bool:
-        was_met = name in self._ids_met
-        self._ids_met[name] = None
-        if len(self._ids_met) > IDS_MET_MAX:
-            self._ids_met.popitem(last=False)
-        return was_met
 
     def turn(self) -> Turn[S]:
         return Turn(self.instance.turns_of_decisions, self.instance.states, self.instance, self.instance.turns)

@@ -232,7 +232,7 @@ class Service(Bus, Generic[S]):
         """Makes a step that no event has caused, such as one for a request. What `decision` raises is passed on.
 
         All calls with the same `id`, such as an idempotency key, have the outcome of the first: its receipts, or its `Declined`.
-        Other exceptions are not remembered. `decision` may run for a repeat too, so give it no side effects.
+        Other exceptions are not remembered. A repeat does not run `decision`; a conflict does, and so may copies that overlap.
 
         With `keep`, the log keeps what `decision` returns, and each call gets it in a `Decided`. A `request` does that too, and is
         recorded; another request under its `id` is declined with 422. The events continue the trace of a valid `traceparent`.
@@ -240,9 +240,10 @@ class Service(Bus, Generic[S]):
         if id == "":
             log.warning("a decision with an empty id takes effect each time; give it an id, or None")
         keep, record = keep or request is not None, record_of(request, self.__secrets) if request else None
-        if keep and not id:
+        is_id_drawn = keep and not id
+        if is_id_drawn:
             id = new_id()
-        terms = Terms(str(id) if id else None, keep, record, trace_of(traceparent, tracestate))
+        terms = Terms(str(id) if id else None, keep, record, trace_of(traceparent, tracestate), is_id_drawn)
         async with self._bus_client.in_time():
             decided = await self._bus_client.decisions.decide(decision, terms)
         return decided if keep else decided.receipts

@@ -4,8 +4,7 @@
  * The first event of a decision has an id that is made of the decision's. An id enters the log once, so of all copies of a request
  * one takes effect, and the others find its events. A refusal writes an answer under that id.
  *
- * Few requests are repeats. So a decision runs at once, and the log is asked only if it does not get in. An id that this instance
- * has met lately is looked up first.
+ * A repeat must not run the function, and only the bus knows what other instances have decided. So a caller's id is looked up first.
  *
  * A result is kept in an answer at the end of the batch. The other events are the same with and without it, so releases that keep
  * results and releases that do not can serve copies of one request. A decision without events has its answer under the first id.
@@ -23,7 +22,6 @@ import type { Guards } from "./guards.js";
 import { digest, spareName, stepName } from "./ids.js";
 import type { Instance } from "./instance.js";
 import { withLineages } from "./lineages.js";
-import { RecentlyUsed } from "./recently-used.js";
 import type { Recorded } from "./recorded.js";
 import { explained } from "./schedule.js";
 import { OpenStep } from "./step.js";
@@ -33,8 +31,6 @@ import { unlessAborted } from "./waiting.js";
 const REQUEST_ANSWERED = "RequestAnswered";
 // The route of a decision whose request is not on record.
 const UNRECORDED = "decision";
-// They take about 10 MB.
-const IDS_MET_MAX = 65_536;
 
 /** The names of a request without a body or a caller, as an instance in Rust derives them. */
 export class RequestNames {
@@ -61,6 +57,8 @@ export class Outdated extends Error {}
 /** What a call of `decide` asks for. One that keeps its result has an id. */
 export interface Terms {
   readonly id?: string;
+  /** The caller has given no id, so this is no repeat. */
+  readonly isIdDrawn: boolean;
   readonly keepsResult: boolean;
   readonly record?: Recorded;
   readonly trace?: Record<string, string>;
@@ -83,7 +81,6 @@ interface Asked extends Terms {
 
 export class Decisions<State> {
   readonly open = new Set<Promise<unknown>>();
-  private readonly idsMet = new RecentlyUsed<true>(IDS_MET_MAX);
 
   constructor(readonly instance: Instance<State>) {}
 
@@ -118,7 +115,7 @@ export class Decisions<State> {
 
   private async once(decision: Decision<State>, terms: Terms, signal: AbortSignal): Promise<Decided> {
     for (const asked = { ...terms, signal, name: stepName(this.instance.source, terms.id ?? newId()), wasSent: false }; ; asked.wasSent = true) {
-      const first = asked.wasSent || this.meetsAgain(asked) ? await this.lookUp(asked) : undefined;
+      const first = asked.wasSent || !asked.isIdDrawn ? await this.lookUp(asked) : undefined;
       const { name } = asked;
       if (first) return this.outcome(asked, first);
       const made = await this.turn().during((turn) => this.make(decision, asked, turn)).catch(async (error: unknown) => {
@@ -128,12 +125,6 @@ export class Decisions<State> {
       if (made instanceof Declined) throw made;
       if (made) return made;
     }
-  }
-
-  private meetsAgain({ id, name }: Asked): boolean {
-    const wasMet = this.idsMet.get(name) ?? false;
-    if (id) this.idsMet.use(name, true);
-    return wasMet;
   }
 
   /** Nothing if the log must be asked again whether the decision was made. */

@@ -167,7 +167,7 @@ export class Service<State, Events = AnyEvents> extends Bus<Events> {
   /**
    * Makes a step that no event has caused, such as one for a request. What `decision` throws is passed on.
    * All calls with the same `id`, such as an idempotency key, have the outcome of the first: its receipts, or its `Declined`.
-   * Other errors are not remembered. `decision` may run for a repeat too, so give it no side effects.
+   * Other errors are not remembered. A repeat does not run `decision`; a conflict does, and so may copies that overlap.
    */
   decide(decision: (step: SchedulingStep<State, Events>) => unknown, options?: DecideOptions): Promise<Receipt[]>;
   async decide(
@@ -177,8 +177,10 @@ export class Service<State, Events = AnyEvents> extends Bus<Events> {
     const runner = this[CLIENT];
     if (id === "") runner.settings.warn("a decision with an empty id takes effect each time; give it an id, or leave it out");
     const [keepsResult, record] = [Boolean(keep || request), request && recordOf(request, runner.definition.secrets)];
-    if (keepsResult) id ||= newId();
-    const decided = await runner.decisions.decide(decision, { id: id ? String(id) : undefined, keepsResult, record, trace: traceOf(traceparent, tracestate) });
+    const isIdDrawn = keepsResult && !id;
+    if (isIdDrawn) id = newId();
+    const terms = { id: id ? String(id) : undefined, isIdDrawn, keepsResult, record, trace: traceOf(traceparent, tracestate) };
+    const decided = await runner.decisions.decide(decision, terms);
     return keepsResult ? decided : decided.receipts;
   }
 
