@@ -106,6 +106,8 @@ class Dacapo(System):
             "typescript": ["node", tools / "clients/typescript/dist/examples/on_dacapo.js"],
             "python": ["env", f"PYTHONPATH={tools}/clients/python", self.python, SAGAS / "on_dacapo.py"],
         }
+        for client in ("typescript", "python"):
+            commands[f"{client}-kept"] = ["env", "KEEP_CONNECTIONS=1", *commands[client]]
         self._command = commands[language]
 
     async def start(self) -> None:

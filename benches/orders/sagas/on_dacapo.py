@@ -14,7 +14,9 @@ from starlette.routing import Route
 State = dict[str, Any]
 
 service: Service[State] = Service("orders", dict)
-service.outside("provider", os.environ["PROVIDER"])
+# Another installation may not know this option.
+options: dict[str, Any] = {"keep_connections": True} if "KEEP_CONNECTIONS" in os.environ else {}
+service.outside("provider", os.environ["PROVIDER"], **options)
 
 
 @service.fold("Stocked", "Reserved")
