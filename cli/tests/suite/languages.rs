@@ -73,6 +73,19 @@ fn the_client_for_typescript_meets_the_scenarios() {
     scenarios(&python, &["node", &format!("{built}/typescript/dist/puppet.js")], "TypeScript", "3/6");
 }
 
+/// Released programs rely on these rules, so they are judged whichever part of the scenarios runs above.
+#[test]
+fn both_clients_run_a_decision_once_and_keep_connections_only_on_request() {
+    let (Some(python), Some(built)) = (python_with(&["websockets"]), built()) else { return };
+    let (in_python, in_node) = (format!("{SOURCE}/python/puppet.py"), format!("{built}/typescript/dist/puppet.js"));
+    for puppet in [vec![python.as_str(), "-B", &in_python], vec!["node", &in_node]] {
+        let mut command = Command::new(&python);
+        command.env("SCENARIOS", "a_repeated_decision_does_not_run connections_are_kept_only_on_request");
+        command.arg(format!("{SOURCE}/scenarios.py")).arg(DACAPO).args(puppet);
+        assert_prints(&printed(&mut command), 0, &["OK: 2 "]);
+    }
+}
+
 #[test]
 fn the_parts_of_both_clients_work_without_a_bus() {
     let (Some(python), Some(built)) = (python_with(&["websockets", "pydantic", "gevent"]), built()) else { return };

@@ -29,6 +29,7 @@ from dacapo.data import plain
 from dacapo.fold_report import canonical
 from dacapo.handlers import SLICE, Handlers
 from dacapo.outside import decoded
+from dacapo.queries import Queries
 from dacapo.turns import READS, WRITES, Turns
 from dacapo.wire import SHARED_BYTES_MAX, Outbox, Settings, Wire
 
@@ -302,3 +303,20 @@ class Timers(unittest.IsolatedAsyncioTestCase):
             self.assertEqual(await fixture.result_of(lambda step: (step.emit(type, "k", 2), date.min)), [None, "0001-01-01"])
             await fixture.feed(table)
         self.assertEqual([(it.event.position, it.event.data) for it in taken], [(1, 200), (3, 200)])
+
+
+class KeptQueries(unittest.IsolatedAsyncioTestCase):
+    async def test_only_a_whole_200_with_its_length_is_taken(self):
+        whole = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}"
+        chunked = b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\n{}\r\n0\r\n\r\n"
+
+        async def respond(response, reader, writer):
+            await reader.readuntil(b"\r\n\r\n")
+            writer.write(response)
+            writer.close()
+
+        for response in (whole, whole[:-1], whole.replace(b"200", b"307"), chunked, b""):
+            async with await asyncio.start_server(functools.partial(respond, response), "127.0.0.1", 0) as server:
+                queries = Queries(f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}", None)
+                self.assertEqual(await queries.get("/", {}), b"{}" if response == whole else None)
+                queries.close()
