@@ -59,6 +59,8 @@ pub(super) fn run(terminal: &Terminal, arguments: &RestoreArguments, from: &Path
         ));
     }
     if let Some(address) = location::address(db).map_err(told)? {
+        // The term of a restore cannot be taken back.
+        check_readable(from).map_err(told)?;
         let mut store = Blocking::open(async move { Postgres::open_existing(&address).await }).map_err(told)?;
         let recovered = store.recover_as_restored().map_err(told)?;
         let exit = with_mark(terminal, arguments, from, &mut store, &recovered).map_err(told)?;
@@ -74,6 +76,18 @@ pub(super) fn run(terminal: &Terminal, arguments: &RestoreArguments, from: &Path
     let mut store = SqliteStore::open_with(db, Options { alone: true, ..Options::default() }).map_err(told)?;
     let recovered = store.recover().map_err(told)?;
     with_mark(terminal, arguments, from, &mut store, &recovered).map_err(told)
+}
+
+/// A pipe is not looked at, since it can be read only once.
+fn check_readable(from: &Path) -> Result<(), StoreError> {
+    let is_pipe = from.exists() && !from.is_file() && !from.is_dir();
+    if is_pipe {
+        Ok(())
+    } else if is_store(from) {
+        open_former(from).map(drop).map_err(|error| unreadable(from, error))
+    } else {
+        exported(from).map(drop)
+    }
 }
 
 /// Brings the events back, and marks the store as unfinished meanwhile.
