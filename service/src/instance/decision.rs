@@ -36,7 +36,10 @@ impl Batch {
         }
         let mut heads: BTreeMap<&Key, Version> = BTreeMap::new();
         let events = ran.emitted.iter().zip(ids).map(|(emitted, id)| {
-            let head = heads.get(&emitted.key).copied().or_else(|| expected(emitted, &reads));
+            let head = heads
+                .get(&emitted.key)
+                .copied()
+                .or_else(|| expected(emitted, &reads, ran.guarded.contains(&emitted.key)));
             // Scripts name their expectations themselves.
             let head = head.filter(|head| {
                 *head == Version::ZERO || emitted.as_said.is_none() || !planted.is(Bug::OverdraftUnguarded)
@@ -112,10 +115,17 @@ pub(super) fn claims(ran: &HandlerRun, planted: Planted) -> Claims {
     written.map(|event| (event.key, Claim::Writes)).chain(guarded).collect()
 }
 
-fn expected(emitted: &Emitted, reads: &BTreeMap<Key, Version>) -> Option<Version> {
+/// The guarded keys on which a run has emitted an event that expects nothing by itself.
+pub(super) fn only_guarded(ran: &HandlerRun) -> Vec<Key> {
+    let implicit = ran.emitted.iter().filter(|emitted| matches!(emitted.as_said, Some((Expectation::Any, _))));
+    implicit.map(|emitted| &emitted.key).filter(|key| ran.guarded.contains(*key)).cloned().collect()
+}
+
+fn expected(emitted: &Emitted, reads: &BTreeMap<Key, Version>, is_guarded: bool) -> Option<Version> {
     match emitted.as_said {
         Some((Expectation::Version(version), _)) => Some(version),
-        Some((Expectation::Any, _)) => None,
+        // A key with an event gets no guard, so that event stands in for it.
+        Some((Expectation::Any, _)) => reads.get(&emitted.key).copied().filter(|_| is_guarded),
         None if emitted.first => Some(Version::ZERO),
         None => reads.get(&emitted.key).copied(),
     }
@@ -153,6 +163,21 @@ mod tests {
         let version = |n| Expectation::Version(Version(n));
         assert_eq!(expectations, [version(4), Expectation::Any, version(5), version(0), version(1)]);
         assert_eq!(batch.guards, [Guard { key: Key::of("only-read"), version: Version(7) }]);
+    }
+
+    #[test]
+    fn a_guard_holds_beside_an_event_that_expects_nothing_of_its_key() {
+        let implicit = |key| Emitted { as_said: Some((Expectation::Any, None)), ..emitted(key, false) };
+        let ran = HandlerRun {
+            reads: [(Key::of("guarded"), Version(4)), (Key::of("read"), Version(7))].into(),
+            emitted: vec![implicit("guarded"), implicit("read")],
+            guarded: [Key::of("guarded")].into(),
+            unguarded: true,
+            ..HandlerRun::default()
+        };
+        let expectations: Vec<_> =
+            Batch::of(&ran, ids(), Planted::NONE).events.iter().map(|it| it.expectation).collect();
+        assert_eq!(expectations, [Expectation::Version(Version(4)), Expectation::Any]);
     }
 
     #[test]

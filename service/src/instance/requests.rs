@@ -100,6 +100,8 @@ struct Open {
     waited: Waited,
     /// The events that were inconsistent, if the service hears of them, and what the route has answered.
     refused: Option<(Vec<NewEvent>, Response)>,
+    /// The keys whose events expect a version only because of a guard. Their service counts on no refusal, so the route runs again.
+    only_guarded: Vec<Key>,
     /// A person was forgotten after it was decided. The batch may hold their values, so it is not sent any more.
     predates_forgetting: bool,
     /// How far the states must be before the route runs again.
@@ -254,6 +256,7 @@ impl<S: Service> Instance<S> {
                 phase,
                 waited: Waited::No,
                 refused: None,
+                only_guarded: Vec::new(),
                 predates_forgetting: false,
                 heads,
                 needs,
@@ -369,6 +372,7 @@ impl<S: Service> Instance<S> {
         ran.reads.keys().for_each(|key| self.states.touch(key));
         if let Some(open) = self.requests.open.get_mut(&id) {
             open.needs = ran.reads.keys().chain(&ran.all_missing).cloned().collect();
+            open.only_guarded = super::decision::only_guarded(&ran);
         }
         self.fetches.want_all(&ran.all_missing, Waiter::Request(id));
         self.end_turn(Waiter::Request(id), result.as_ref().err());
@@ -540,7 +544,8 @@ impl<S: Service> Instance<S> {
                 let hears = |event: &NewEvent| self.service.hears_of(&event.event_type);
                 // An answer cannot stand if its number has gone to another request.
                 let counts = |event: &NewEvent| event.event_type.as_str() == crate::bookkeeping::SCRIPT_COUNTED;
-                if batch.events.iter().any(hears) && !batch.events.iter().any(counts) && !open.predates_forgetting {
+                let must_run_again = batch.events.iter().any(counts) || open.only_guarded.contains(key);
+                if batch.events.iter().any(hears) && !must_run_again && !open.predates_forgetting {
                     // The last one is the answer's.
                     let events = batch.events[..batch.events.len().saturating_sub(1)].to_vec();
                     open.refused = Some((events, response.clone()));
