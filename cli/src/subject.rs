@@ -154,6 +154,11 @@ impl Subject {
         matches!(self, Self::Programs(programs) if programs.arguments.with_bus.is_some())
     }
 
+    /// Whether it is a user's services on a bus, with drawn requests.
+    pub(crate) fn has_own_services(&self) -> bool {
+        matches!(self, Self::Scripts { .. }) || (self.is_programs_on_bus() && !self.has_test())
+    }
+
     /// What is judged once in every run besides the properties of its scenario: names and sentences.
     pub(crate) fn built_in_properties(&self) -> &'static [(&'static str, &'static str)] {
         if self.is_programs() { programs::properties() } else { &[] }
@@ -201,6 +206,11 @@ impl Subject {
             Self::Programs(named) => self.adopt(programs::draw(named, scenario, seed, profile)?),
             Self::BuiltIn(name) if name == renewals::NAME => {
                 renewals::draw(scenario, seed, profile).map_err(Usage::error)
+            }
+            Self::Scripts { .. } => {
+                let mut plan = Plan::try_draw(scenario, seed, profile).map_err(Usage::error)?;
+                plan.draw_salt();
+                Ok(plan)
             }
             _ => Plan::try_draw(scenario, seed, profile).map_err(Usage::error),
         }

@@ -138,6 +138,9 @@ impl Operation {
 
     /// Only after this event is in the log; its customer does other things meanwhile. If the event never comes, the
     /// operation is not sent, and the report counts it. Read its path by [`target`](Self::target).
+    ///
+    /// Its path and body may name the event: `${event.data.amount}`, `${event.key}`, or `${event.key#invoice-}` for the key
+    /// without that prefix.
     #[must_use]
     pub fn after_event(self, event: AwaitedEvent) -> Self {
         self.change_details(|details| details.after_event = Some(event))

@@ -157,6 +157,11 @@ pub trait Scenario: Send + Sync {
     fn demands_baseline_endings(&self) -> bool {
         false
     }
+    /// The path of each action, if its workload is a list of them.
+    #[doc(hidden)]
+    fn action_paths(&self) -> Vec<String> {
+        Vec::new()
+    }
     /// Those of its programs that are clients: they bring the operations, and end when those are done.
     #[doc(hidden)]
     fn clients(&self) -> Vec<ServiceName> {

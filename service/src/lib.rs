@@ -41,6 +41,8 @@ mod reach;
 pub mod read_model;
 #[cfg(feature = "net")]
 pub mod runner;
+#[doc(hidden)]
+pub mod salt;
 mod schedule;
 pub mod service;
 mod timer;

@@ -14,6 +14,7 @@ use dacapo_harness::{
     workflows::run_seeking,
 };
 use dacapo_properties::{Scenario, Violation, always::rebuild_equals_live};
+use dacapo_service::salt::Salted;
 
 use crate::{
     engine::{Engine, event, stack, turmoil},
@@ -58,6 +59,7 @@ fn run_once(scenario: &dyn Scenario, plan: &Plan, options: &RunOptions) -> Resul
     let (scenario, options) = connected.as_ref().map_or((scenario, options), |(scenario, options)| (scenario, options));
     hangs::watch();
     let _noted = logs::begin(plan.seed);
+    let _salted = Salted::with(plan.details().salt.into());
     let began = options.clock.as_ref().map(|clock| clock.now().monotonic);
     let carried = match options.engine.for_plan(plan) {
         Engine::Stack => stack::carry_out(scenario, plan, options),

@@ -65,7 +65,8 @@ impl PlanArguments {
 
     fn drawn(&self, terminal: &Terminal, seed: Seed) -> anyhow::Result<(Subject, NamedPlan)> {
         let subject = self.run.subject(terminal, self.scenario.as_deref())?;
-        let config = CampaignConfig::new(&subject, &self.run.profile_of(&subject), None, false)?.strict_if(self.strict);
+        let config =
+            CampaignConfig::new(&subject, &self.run.profile_of(&subject)?, None, false)?.strict_if(self.strict);
         let scenario = subject.scenario()?;
         let plan = config.plan(&*scenario, seed)?;
         let mut named = NamedPlan { plan, known: None, found_on: None };

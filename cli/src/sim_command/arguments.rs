@@ -8,7 +8,7 @@ use std::{
 
 use clap::{ArgGroup, Args};
 
-use super::{ShapeArguments, partition::PartitionArguments, project};
+use super::{ShapeArguments, partition::PartitionArguments, profile, project};
 use crate::{
     arguments::{EngineName, duration},
     bugs,
@@ -31,9 +31,10 @@ pub(crate) struct RunArguments {
     /// The requests to send to your services or programs and the invariants to check, in Lua
     #[arg(long, value_name = "FILE.lua", requires = "own")]
     workload: Option<PathBuf>,
-    /// Which faults to inject, and how many; see `dacapo list profiles`
-    #[arg(long, default_value = "swarm")]
-    profile: String,
+    /// Which faults to inject, and how many; see `dacapo list profiles` [default: swarm; for your services on a bus, most
+    /// seeds are lighter]
+    #[arg(long)]
+    profile: Option<String>,
     /// What differs from the profile
     #[command(flatten)]
     shape: ShapeArguments,
@@ -47,18 +48,24 @@ pub(crate) struct RunArguments {
 impl RunArguments {
     /// The name of the profile, with all that differs from it.
     pub(crate) fn profile(&self) -> String {
-        self.shape.name(&self.profile)
+        self.shape.name(self.profile.as_deref().unwrap_or(profile::DEFAULT))
     }
 
-    /// The same for a seed of this scenario. Its compose files say what no flag does, unless a profile is named.
-    pub(crate) fn profile_of(&self, subject: &Subject) -> String {
-        if self.profile != "swarm" {
-            return self.profile();
+    /// The same for a seed of this scenario. Its workload says what no flag does. So do its compose files, unless a profile is named.
+    pub(crate) fn profile_of(&self, subject: &Subject) -> anyhow::Result<String> {
+        let (mut shape, named) = (self.shape.clone(), self.profile.as_deref().unwrap_or(profile::DEFAULT));
+        if !named.contains(":operations=") {
+            shape.operations = shape.operations.or(project::operations(subject)?);
         }
-        let (flags, file) = (self.shape.clone(), subject.composed().shape);
-        let faults = if flags.faults.is_empty() { file.faults } else { flags.faults };
-        let (operations, lasting) = (flags.operations.or(file.operations), flags.lasting.or(file.lasting));
-        ShapeArguments { customers: flags.customers, operations, lasting, faults }.name(&self.profile)
+        if named != profile::DEFAULT {
+            return Ok(shape.name(named));
+        }
+        let file = subject.composed().shape;
+        let faults = if shape.faults.is_empty() { file.faults } else { shape.faults };
+        let (operations, lasting) = (shape.operations.or(file.operations), shape.lasting.or(file.lasting));
+        let name = ShapeArguments { customers: shape.customers, operations, lasting, faults }.name(named);
+        let is_unmixed = self.profile.is_some() && subject.has_own_services();
+        Ok(if is_unmixed { format!("{name}:{}", profile::NO_LIGHT_SEEDS) } else { name })
     }
 
     /// The scenario of `--services`, `--program` or `--compose`, if one of them is given.

@@ -5,7 +5,7 @@ use std::time::Duration;
 use dacapo_core::planted::{BUILT_IN, Bug};
 use dacapo_harness::{
     Runner, Tester,
-    campaign::{examination::Examination, policy::Policy, pulse::Pulse, result::SeedResult, seed::SeedRuns},
+    campaign::{examination::Examination, mix::Mix, policy::Policy, pulse::Pulse, result::SeedResult, seed::SeedRuns},
     cluster,
     report::Telling,
     simulation::Acceptance,
@@ -124,7 +124,9 @@ impl CampaignConfig {
     }
 
     fn draw(&self, scenario: &dyn Scenario, seed: u64, profile: &Profile) -> anyhow::Result<Plan> {
-        Ok(Plan { bug: self.bug, ..self.subject.draw(scenario, seed, profile)? })
+        let mix = if self.subject.has_own_services() { profile::mix(&self.profile) } else { Mix::Off };
+        let plan = mix.draw(scenario, seed, profile, |profile| self.subject.draw(scenario, seed, profile))?;
+        Ok(Plan { bug: self.bug, ..plan })
     }
 
     fn run(

@@ -203,7 +203,7 @@ fn config_of(terminal: &Terminal, arguments: &SimArguments) -> anyhow::Result<Ca
         engines: if is_of_programs { Engines::Event } else { arguments.engine.engines() },
         ..CampaignConfig::new(
             &subject,
-            &arguments.run.profile_of(&subject),
+            &arguments.run.profile_of(&subject)?,
             arguments.bug.as_deref(),
             arguments.verify,
         )?

@@ -5,10 +5,16 @@ use std::{ops::RangeInclusive, time::Duration};
 
 use clap::Args;
 use dacapo_core::duration;
-use dacapo_harness::campaign::{tally::Tally, verdict};
+use dacapo_harness::campaign::{mix::Mix, tally::Tally, verdict};
 use dacapo_sim::{Engines, Family, Profile, simulation::Faults};
 
 use crate::exit::Usage;
+
+/// The default profile.
+pub(super) const DEFAULT: &str = "swarm";
+
+/// The part of a name which says that the user has asked for the default profile, and so for all its faults in every seed.
+pub(super) const NO_LIGHT_SEEDS: &str = "light=no";
 
 /// How long a run may last.
 const LASTING_US: RangeInclusive<u64> = 1_000_000..=30 * 86_400_000_000;
@@ -20,7 +26,8 @@ pub(crate) struct ShapeArguments {
     /// How many simulated customers send the workload's requests [default: as the profile says]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=100))]
     pub(crate) customers: Option<u32>,
-    /// About how many operations a run has [default: as the profile says]
+    /// About how many operations a run has [default: as the workload's line `-- sim:` or the profile says; more for a
+    /// long list of actions]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..1_000_000))]
     pub(crate) operations: Option<u64>,
     /// How long faults may last, such as 30s [default: as the profile says]
@@ -55,7 +62,7 @@ pub(crate) fn named(name: &str) -> anyhow::Result<Profile> {
         let known: Vec<String> = Profile::all().into_iter().map(|profile| profile.name).collect();
         Usage::error(format!("there is no profile {built_in:?}; use one of: {}", known.join(", ")))
     })?;
-    for part in parts {
+    for part in parts.filter(|part| *part != NO_LIGHT_SEEDS) {
         let wrong = |why: &str| Usage::error(format!("the profile {name:?} has the part {part:?}: {why}"));
         let (what, value) = part.split_once('=').ok_or_else(|| wrong("use NAME=VALUE"))?;
         let no_number = || wrong("that is not a whole number");
@@ -84,6 +91,18 @@ pub(crate) fn named(name: &str) -> anyhow::Result<Profile> {
     }
     name.clone_into(&mut profile.name);
     Ok(profile)
+}
+
+/// Whether a user's services get light seeds under this name of a profile.
+pub(super) fn mix(name: &str) -> Mix {
+    let has_part = |begin: &str| name.split(':').any(|part| part.starts_with(begin));
+    if !has_part(DEFAULT) || has_part("faults=") || has_part(NO_LIGHT_SEEDS) {
+        Mix::Off
+    } else if has_part("operations=") {
+        Mix::SizedByUser
+    } else {
+        Mix::SizedByActions
+    }
 }
 
 /// The kinds of faults that this name of a profile asks for.

@@ -12,12 +12,14 @@ use crate::{
 const WORKLOAD: &str = "workload.lua";
 const SERVICES: &str = "services";
 
-/// Begins the line of a workload that has flags: those of its programs, and `--strict`.
+/// Begins the line of a workload that has flags: those of its programs, `--strict` and `--operations`.
 const FLAGS: &str = "-- sim:";
 
 /// What those lines say.
+#[derive(Default)]
 struct WorkloadFlags {
     is_strict: bool,
+    operations: Option<String>,
     of_programs: String,
 }
 
@@ -26,9 +28,30 @@ impl WorkloadFlags {
         let lines: Vec<&str> = workload.lines().filter_map(|line| line.trim().strip_prefix(FLAGS)).collect();
         let flags = lines.join(" ");
         // Whoever reads the flags of programs reports an open quotation mark.
-        let Some(words) = shlex::split(&flags) else { return Self { is_strict: false, of_programs: flags } };
-        let (strict, others): (Vec<_>, Vec<_>) = words.iter().map(super::word).partition(|word| word == "--strict");
-        Self { is_strict: !strict.is_empty(), of_programs: others.join(" ") }
+        let Some(words) = shlex::split(&flags) else { return Self { of_programs: flags, ..Self::default() } };
+        let (mut said, mut others, mut words) = (Self::default(), Vec::new(), words.into_iter());
+        while let Some(word) = words.next() {
+            match word.split_once('=') {
+                Some(("--operations", count)) => said.operations = Some(count.to_owned()),
+                None if word == "--operations" => said.operations = Some(words.next().unwrap_or_default()),
+                None if word == "--strict" => said.is_strict = true,
+                _ => others.push(super::word(word)),
+            }
+        }
+        Self { of_programs: others.join(" "), ..said }
+    }
+}
+
+/// The number of operations that its workload asks for.
+pub(super) fn operations(subject: &Subject) -> anyhow::Result<Option<u64>> {
+    // Whoever loads the workload says why it cannot be read.
+    let Some(Ok(text)) = subject.workload().map(|file| files::read(file, "the workload")) else { return Ok(None) };
+    let Some(written) = WorkloadFlags::parse(&text).operations else { return Ok(None) };
+    match written.parse() {
+        Ok(count @ 1..1_000_000) => Ok(Some(count)),
+        _ => Err(Usage::error(format!(
+            "the workload's line `{FLAGS} --operations` has {written:?}; use a whole number from 1 to 999999"
+        ))),
     }
 }
 

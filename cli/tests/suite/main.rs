@@ -58,6 +58,7 @@ mod program_verdicts;
 mod programs;
 mod project;
 mod publish;
+mod reach;
 mod readme;
 mod recorded_builds;
 mod recorded_meetings;

@@ -129,7 +129,7 @@ bus:followed_by("approved_orders_are_paid", "Approved", "Paid")"#;
     std::fs::create_dir(trial.scratch.join("services")).expect("can be made");
     trial.write("services/orders.lua", include_str!("../../../sim/tests/suite/lua/approvals.lua"));
     let workload = [include_str!("../../../sim/tests/suite/lua/waiting.lua"), RESTORE].concat();
-    let flags = ["--services", "services", "--profile", "calm", "--seeds", "1", "--verify"];
+    let flags = ["--services", "services", "--profile", "calm", "--seeds", "1", "--verify", "--stats"];
     let Some(passed) = simulated_with(&trial, &workload, &flags) else { return };
     assert_prints(&passed, 0, &["Approved: 1 request sent after it, 2 not sent"]);
 }

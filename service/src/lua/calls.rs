@@ -23,6 +23,7 @@ use super::{
     visible_state::VisibleState,
     vm::{CallError, Called, Look, is_old},
 };
+use crate::salt;
 use crate::service::{Context, Inconsistent, Interrupt, Method, Request, Response, Route};
 use crate::timer::TIMER;
 
@@ -74,7 +75,7 @@ impl LuaService {
         look: &mut Look<'_>,
         status: Option<&'static str>,
     ) -> Called<MultiValue> {
-        let mut run = Run::new(doing, digest_of(0, event.id.as_str()), event.time);
+        let mut run = Run::new(doing, digest_of(salt::present(), event.id.as_str()), event.time);
         run.correlation = Some(event.correlation.clone());
         invocation::note(|open| match (doing, open.kind) {
             (Doing::Listening, Kind::Delivery) => {
@@ -159,7 +160,7 @@ impl LuaService {
             // The time is that of the span, whenever the call is made.
             let span: u64 = request.idempotency_key.as_deref().and_then(|key| key.parse().ok()).unwrap_or_default();
             let time = WallTime(span.saturating_mul(every.as_micros() as u64));
-            let run = Run::new(Doing::Answering, digest_of(0, &(timer, span)), time);
+            let run = Run::new(Doing::Answering, digest_of(salt::present(), &(timer, span)), time);
             let called = self.vm.invoke(run, look, &handler.function, |lua| timer.into_lua_multi(lua));
             called.result.map_err(|ended| match interrupt_of(ended) {
                 Interrupt::Failed(sentence) => Interrupt::Failed(format!("{sentence} (in the timer {timer})")),
@@ -184,8 +185,8 @@ impl LuaService {
             },
         };
         let seed = match &request.idempotency_key {
-            Some(key) => digest_of(0, key),
-            None => digest_of(0, request),
+            Some(key) => digest_of(salt::present(), key),
+            None => digest_of(salt::present(), request),
         };
         let mut run = Run::new(Doing::Answering, seed, now);
         run.idempotency_key.clone_from(&request.idempotency_key);
@@ -236,7 +237,7 @@ impl LuaService {
         let mut all = Run::idle();
         for event in inconsistent.events {
             let Some(handler) = self.vm.registered.receipts.get(&event.event_type) else { continue };
-            let mut run = Run::new(Doing::Answering, digest_of(0, event.id.as_str()), context.now().wall);
+            let mut run = Run::new(Doing::Answering, digest_of(salt::present(), event.id.as_str()), context.now().wall);
             run.idempotency_key.clone_from(&inconsistent.request.idempotency_key);
             run.writes.clone_from(&all.writes);
             let called =

@@ -28,7 +28,7 @@
 //! then replaced by the result of the rebuild handler; if the two differ, the script has an error, which is reported.
 //! So a crash cannot leave the state ahead of the log or behind it, and a redelivery cannot apply an event twice.
 //!
-//! Deliberately absent: IO inside a call, a clock, random numbers without a seed, bytecode, C modules.
+//! Deliberately absent: IO inside a call, a clock, random numbers without a seed, bytecode from outside, C modules.
 
 #[cfg(test)]
 mod ageing_tests;
@@ -37,6 +37,7 @@ mod awaited;
 mod caller;
 mod calls;
 mod checks;
+mod compiled;
 mod date;
 mod decimal;
 mod declared;

@@ -103,6 +103,8 @@ pub(super) struct Run {
     pub(super) instructions: u64,
     /// Microseconds of the monotonic clock at which the call must have ended.
     pub(super) until_us: Option<u64>,
+    /// While a body is drawn: the integers in the earlier bodies of its sequence.
+    pub(super) earlier_integers: Vec<i64>,
     random: u64,
     time: WallTime,
 }
@@ -128,6 +130,7 @@ impl Run {
             stop: None,
             instructions: 0,
             until_us: None,
+            earlier_integers: Vec::new(),
             random: seed,
             time,
         }

@@ -10,6 +10,7 @@ use serde_json::Value;
 
 use super::{
     api,
+    compiled::Compiled,
     limits::{INSTRUCTIONS_STEP, LuaLimits},
     registered::Registered,
     run::{Doing, Run, Stop},
@@ -51,7 +52,8 @@ pub(super) struct Called<R> {
 pub(super) struct Vm {
     lua: Lua,
     shared: Shared,
-    /// Holds, while a call is made, the function that looks at states.
+    /// Holds, while a call is made, the function that looks at states. It returns whether the state is at hand, since an
+    /// error would cost one more traceback.
     look: Table,
     /// Takes its place in calls without states. Making a function for each call costs as much as a short call.
     finds_nothing: Function,
@@ -85,7 +87,7 @@ impl Vm {
         }
         let shared = Shared(Arc::new(Mutex::new(Run::idle())));
         let look = lua.create_table().map_err(broken)?;
-        let finds_nothing = lua.create_function(|_, ()| Ok(())).map_err(broken)?;
+        let finds_nothing = lua.create_function(|_, ()| Ok(true)).map_err(broken)?;
         let registered = Arc::new(Mutex::new(Registered::default()));
         api::install(
             &lua,
@@ -109,14 +111,7 @@ impl Vm {
             limits: limits.clone(),
             initial: Run::idle(),
         };
-        // As in a file that Lua itself runs, the first line may name the interpreter.
-        let comment = if script.text().starts_with('#') { "--" } else { "" };
-        let chunk = vm
-            .lua
-            .load([comment, script.text()].concat())
-            .set_name(format!("@{}", script.file()))
-            .set_mode(mlua::chunk::ChunkMode::Text);
-        let main = chunk.into_function().map_err(broken)?;
+        let main = script.load_main(&vm.lua).map_err(broken)?;
         let loading = Run::new(Doing::Loading, 0, dacapo_core::WallTime(0));
         let called = vm.call::<()>(loading, &mut |_| Ok(None), |_| main.call(()));
         if let Err(ended) = called.result {
@@ -159,11 +154,11 @@ impl Vm {
             let looking = scope.create_function_mut(move |_, key: mlua::LuaString| match look(&key.to_str()?) {
                 Ok(value) => {
                     shared.lock().looked = value;
-                    Ok(())
+                    Ok(true)
                 }
                 Err(interrupt) => {
                     shared.lock().stop = Some(Stop::Interrupt(interrupt));
-                    Err(Error::RuntimeError("a state must be fetched first".to_owned()))
+                    Ok(false)
                 }
             })?;
             self.look.raw_set(1, looking)?;
@@ -329,6 +324,7 @@ fn is_prelude(place: &str) -> bool {
 
 /// Loads a chunk of the host's own.
 pub(super) fn prelude(lua: &Lua, host: Table) -> mlua::Result<()> {
+    static PRELUDE: Compiled = Compiled::new();
     value::install(lua)?;
-    lua.load(include_str!("prelude.lua")).set_name("=prelude").call::<()>(host)
+    PRELUDE.load(lua, "=prelude", &[include_str!("prelude.lua")])?.call::<()>(host)
 }

@@ -348,17 +348,24 @@ impl LuaWorkload {
         self.vm.registered.actions.as_ref()
     }
 
+    /// The path of each action.
+    #[doc(hidden)]
+    pub fn action_paths(&self) -> Vec<String> {
+        let list = self.actions().into_iter().flat_map(|actions| &actions.list);
+        list.filter_map(|action| action["path"].as_str().map(str::to_owned)).collect()
+    }
+
     /// The call that gives its requests, for errors.
     #[doc(hidden)]
     pub fn source_of_requests(&self) -> &'static str {
         if self.vm.registered.workload.is_some() { "bus:workload" } else { "bus:actions" }
     }
 
-    /// Draws a body for the action at this place, from 0; null if it has none.
+    /// Draws a body for the action at this place, from 0; null if it has none. `bus:int` favours the `earlier` integers.
     #[doc(hidden)]
-    pub fn body_of_action(&self, place: usize, seed: u64) -> Result<Value, String> {
+    pub fn body_of_action(&self, place: usize, seed: u64, earlier: &[i64]) -> Result<Value, String> {
         let Some(actions) = self.actions() else { return Ok(Value::Null) };
-        let body = self.call_seeded(&actions.bodies, seed, |lua| (place + 1).into_lua_multi(lua))?;
+        let body = self.call_seeded(&actions.bodies, seed, earlier, |lua| (place + 1).into_lua_multi(lua))?;
         value::of_lua(self.vm.lua(), &body).map_err(|error| sentence(&error))
     }
 
@@ -394,9 +401,11 @@ impl LuaWorkload {
         &self,
         handler: &Handler,
         seed: u64,
+        earlier: &[i64],
         arguments: impl FnOnce(&Lua) -> mlua::Result<MultiValue>,
     ) -> Result<LuaValue, String> {
-        let run = Run::new(Doing::Judging, seed, WallTime(0));
+        let mut run = Run::new(Doing::Judging, seed, WallTime(0));
+        run.earlier_integers = earlier.to_vec();
         let called = self.vm.invoke(run, &mut |_| Ok(None), &handler.function, arguments);
         let mut returned = called.result.map_err(|error| match error {
             CallError::Failed(sentence) => sentence,
@@ -412,7 +421,7 @@ impl LuaWorkload {
         seed: u64,
         arguments: impl FnOnce(&Lua) -> mlua::Result<MultiValue>,
     ) -> Result<Option<Vec<(String, Value)>>, String> {
-        let list = self.call_seeded(handler, seed, arguments)?;
+        let list = self.call_seeded(handler, seed, &[], arguments)?;
         let list = value::of_lua(self.vm.lua(), &list)
             .map_err(|error| format!("{}: the workload does not return a list: {}", handler.line, sentence(&error)))?;
         let Value::Array(items) = list else { return Ok(None) };

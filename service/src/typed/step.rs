@@ -13,6 +13,7 @@ use crate::{
     instance::ids::{RequestIdentity, hex, wide},
     outside::{Call, Outcome},
     read_model::Storage,
+    salt,
 };
 
 /// What a step runs for. A tick is a request.
@@ -82,7 +83,12 @@ impl<'s, 'a, E: Entities, C> Step<'s, 'a, E, C> {
         };
         let made = self.new_ids.entry(V::PREFIX).or_default();
         *made += 1;
-        Ok(Id::new(hex(wide(&("id", service, cause, V::PREFIX, *made))))?)
+        let derived = wide(&("id", service, cause, V::PREFIX, *made));
+        let salted = match salt::present() {
+            0 => derived,
+            salt => wide(&(derived, salt)),
+        };
+        Ok(Id::new(hex(salted))?)
     }
 
     /// Sets a timer: the event enters the log when it is due. It replaces this service's timer of the same id and type,

@@ -9,6 +9,8 @@
 pub mod end;
 #[doc(hidden)]
 pub mod examination;
+#[doc(hidden)]
+pub mod mix;
 pub(crate) mod new_faults;
 #[doc(hidden)]
 pub mod policy;

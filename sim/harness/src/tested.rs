@@ -8,6 +8,7 @@ mod keys;
 pub mod ledger;
 mod parked;
 mod races;
+mod reach;
 mod routes;
 mod seen_in_log;
 mod traffic;
@@ -211,6 +212,7 @@ impl Tested {
         let named = |name: &'static str| move |text: String| Warning::new(name, Needs::NEVER, text);
         let mut all = self.warned.warnings(noun);
         all.extend(self.clients.doubts().map(named("unjudged_clients")));
+        all.extend(self.traffic.unfilled().map(named("unfilled_request")));
         all.extend(self.losers.sentences(noun).map(named("repeated_conflicts")));
         all.extend(self.seen_in_log.sentences(noun).map(named("ticks_and_calls")));
         all.extend(self.changed_keys.warning(noun));
@@ -316,13 +318,15 @@ impl Tested {
     pub fn print_answers(&self, out: &dyn Printer) {
         if self.routes.is_empty() {
             self.traffic.print_answers(out);
+            self.print_reach(out);
         }
     }
 
-    /// Prints only how many requests have waited for events.
+    /// Prints only how many of the planned requests were sent, and the routes that seldom succeeded.
     #[doc(hidden)]
-    pub fn print_waits(&self, out: &dyn Printer) {
-        self.traffic.waits.print(out);
+    pub fn print_reach(&self, out: &dyn Printer) {
+        let runs = self.runs.get(&Purpose::AsDrawn).copied().unwrap_or(0);
+        self.traffic.print_reach(out, runs, &self.invariants.untested);
     }
 
     /// Prints the calls that the simulator refused, and how programs ended by themselves.
@@ -369,6 +373,8 @@ pub struct Tester(Arc<Mutex<Watched>>);
 #[derive(Debug, Default)]
 struct Watched {
     routes: BTreeMap<ServiceName, Vec<Route>>,
+    /// The segments of those routes, and of the paths of actions.
+    segments: BTreeSet<String>,
     /// See [`Scenario::untested`].
     exempt: Vec<String>,
     /// The hosts that run programs on a bus.
@@ -405,7 +411,10 @@ impl Tester {
         let parked = scenario.has_programs_on_bus().then(Finder::default);
         let mut clients = Cast::of(scenario, 0);
         clients.services.retain(|(name, _)| scenario.clients().contains(name));
+        let mut paths = scenario.action_paths();
+        paths.extend(routes.values().flatten().map(|route| route.template().to_owned()));
         let watched = Watched {
+            segments: paths.iter().flat_map(|path| path.split(['/', '?'])).map(str::to_owned).collect(),
             clients: clients.instances().into_iter().collect(),
             routes,
             exempt: scenario.untested(),
@@ -418,10 +427,18 @@ impl Tester {
         Self(Arc::new(Mutex::new(watched)))
     }
 
-    /// Says which plan runs next. Records do not tell what its requests wait for.
+    /// Says which plan runs next. Records do not tell what its requests wait for, nor the routes of those that are not sent.
     #[doc(hidden)]
     pub fn prepare_for(&self, plan: &crate::Plan) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).counter.awaited = waits::awaited_types(plan);
+        let Watched { routes, counter, .. } = &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        counter.awaited = waits::awaited_types(plan);
+        counter.planned.clear();
+        for operation in &plan.operations {
+            let (method, path) = (operation.method_name(), operation.target().split('?').next().unwrap_or_default());
+            let found = routes.get(&operation.service).and_then(|routes| find(routes, &method, path, "").ok());
+            let route = found.map(|(route, _)| route.template());
+            counter.planned.insert(operation.id, traffic::row_of(&operation.service, &method, route, path));
+        }
     }
 
     /// The options of a run that it looks at.
@@ -445,6 +462,7 @@ impl Tester {
         let keys = watched.keys.is_some().then(OneKeyPerIntent::with_own_keys);
         let Watched {
             routes,
+            segments,
             exempt,
             judges,
             programs,
@@ -462,6 +480,7 @@ impl Tester {
         tested.invariants.untested.clone_from(&exempt);
         tested.exposure = Some(exposure.found);
         tested.traffic = counter.into_traffic();
+        tested.traffic.segments.clone_from(&segments);
         for (service, types) in types {
             let types =
                 types.into_iter().filter(|(taken, _)| !taken.is_reserved() && !is_exempt(&exempt, taken.as_str()));
@@ -478,7 +497,7 @@ impl Tester {
                 tested.called.insert(format!("the route {method} {} of {service}", route.template()), called);
             }
         }
-        *watched = Watched { routes, exempt, programs, clients, judges, parked, keys, ..Watched::default() };
+        *watched = Watched { routes, segments, exempt, programs, clients, judges, parked, keys, ..Watched::default() };
         tested
     }
 }

@@ -141,6 +141,10 @@ impl Scenario for ProgramScenario {
         self.workload.as_deref().is_some_and(Scenario::demands_baseline_endings)
     }
 
+    fn action_paths(&self) -> Vec<String> {
+        self.of_workload(|it| it.action_paths())
+    }
+
     fn untested(&self) -> Vec<String> {
         self.of_workload(|it| it.untested())
     }

@@ -8,6 +8,7 @@ use std::{path::PathBuf, sync::Arc, time::Duration};
 use dacapo_core::ServiceName;
 use dacapo_harness::{
     Plan, Profile,
+    campaign::mix::Mix,
     fault::Family,
     plan::{PlanDetails, parse_date, show_date},
     profile::Strength,
@@ -138,13 +139,14 @@ impl Simulation {
         mut self,
         workload: impl Fn(&mut dyn Draw, Shape) -> Vec<Operation> + Send + Sync + 'static,
     ) -> Self {
-        self.definition.workload = Some(Arc::new(workload));
+        self.definition.set_workload(Arc::new(workload));
         self
     }
 
     /// A workload that is drawn from a list of [actions](crate::actions), in the place of [`workload`](Self::workload).
-    pub fn actions(self, actions: crate::actions::Actions) -> Self {
-        self.workload(move |draw, shape| actions.draw(draw, shape))
+    pub fn actions(mut self, actions: crate::actions::Actions) -> Self {
+        self.definition.set_actions(actions);
+        self
     }
 
     /// A passing test in the place of a workload and of clients: `"pytest e2e"`, or a [`Test`]. It needs no property, since each
@@ -301,7 +303,8 @@ impl Simulation {
 
     /// The approximate number of operations in a run; the default is 40. [Clients](Program::client) share them out.
     pub fn operations(mut self, operations: usize) -> Self {
-        (self.definition.profile.operations, self.may_add_operations) = (operations, false);
+        self.definition.set_operations(operations);
+        self.may_add_operations = false;
         self
     }
 
@@ -381,6 +384,9 @@ impl Simulation {
         }
         if self.test.is_named() || self.programs.iter().any(|program| program.spec.is_client) {
             definition.workload.get_or_insert_with(|| Arc::new(|_, _| Vec::new()));
+        }
+        if self.test.is_named() {
+            definition.demands.mix = Mix::Off;
         }
         let of_bus = of_programs::PROMISES.iter().filter(|_| program::has_bus(&self.programs));
         definition.validate(&cast, of_bus.map(|promise| promise.name).collect())?;
@@ -471,6 +477,10 @@ impl Scenario for Composed {
 
     fn demands_baseline_endings(&self) -> bool {
         self.0.definition.demands.baseline_endings
+    }
+
+    fn action_paths(&self) -> Vec<String> {
+        self.0.definition.action_paths.clone()
     }
 
     fn untested(&self) -> Vec<String> {

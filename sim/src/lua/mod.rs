@@ -366,6 +366,10 @@ impl Scenario for LuaScenario {
         self.workload.demands_baseline_endings()
     }
 
+    fn action_paths(&self) -> Vec<String> {
+        self.workload.action_paths()
+    }
+
     fn untested(&self) -> Vec<String> {
         self.workload.untested()
     }

@@ -133,6 +133,7 @@ impl Scenario for Connected<'_> {
         planned() -> Vec<serde_json::Value>;
         former_releases() -> Vec<ServiceSpec>;
         past() -> Option<Arc<dacapo_core::store::Commit>>;
+        action_paths() -> Vec<String>;
         untested() -> Vec<String>;
         tell(event: &Event, together: &[&Event]) -> Option<String>;
         tell_state(key: &Key, events: &[&Event]) -> Option<String>;

@@ -103,7 +103,7 @@ impl Shared {
 
     fn call_faults(&self) -> CallFaults<'_> {
         let active = self.faults.iter().filter(|fault| self.active.contains(&fault.id)).collect();
-        CallFaults { chance: &self.chance, active }
+        CallFaults { chance: &self.chance, active, are_aimed: self.behaviour.is_some_and(|it| it.aims_at_calls) }
     }
 
     /// How long each way of an attempt takes, and what becomes of it and of its copies.

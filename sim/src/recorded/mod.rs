@@ -110,6 +110,10 @@ impl Scenario for Recorded {
         Vec::new()
     }
 
+    fn action_paths(&self) -> Vec<String> {
+        Vec::new()
+    }
+
     fn untested(&self) -> Vec<String> {
         vec!["*".to_owned()]
     }

@@ -88,13 +88,14 @@ impl Simulation {
         mut self,
         workload: impl Fn(&mut dyn Draw, Shape) -> Vec<Operation> + Send + Sync + 'static,
     ) -> Self {
-        self.definition.workload = Some(Arc::new(workload));
+        self.definition.set_workload(Arc::new(workload));
         self
     }
 
     /// A workload that is drawn from a list of [actions](crate::actions), in the place of [`workload`](Self::workload).
-    pub fn actions(self, actions: crate::actions::Actions) -> Self {
-        self.workload(move |draw, shape| actions.draw(draw, shape))
+    pub fn actions(mut self, actions: crate::actions::Actions) -> Self {
+        self.definition.set_actions(actions);
+        self
     }
 
     /// Requests that are sent when the faults are over and everything is completed, to instances that have seen the
@@ -233,7 +234,7 @@ impl Simulation {
 
     /// The approximate number of operations in a run; the default is 80.
     pub fn operations(mut self, operations: usize) -> Self {
-        self.definition.profile.operations = operations;
+        self.definition.set_operations(operations);
         self
     }
 
@@ -306,6 +307,7 @@ impl Simulation {
         let check = Check {
             change: &|plan: &mut Plan| {
                 self.limits.iter().for_each(|change| change(&mut plan.settings.limits));
+                plan.draw_salt();
                 planned::add(plan, &self.definition.planned);
             },
             engine_of: &|seed| self.engine_of(seed),

@@ -77,6 +77,10 @@ impl Scenario for Composed {
         self.definition.demands.baseline_endings
     }
 
+    fn action_paths(&self) -> Vec<String> {
+        self.definition.action_paths.clone()
+    }
+
     fn untested(&self) -> Vec<String> {
         self.untested.clone()
     }

@@ -92,7 +92,9 @@ fn tested(out: &Passage, sources: &Sources<'_>, detail: Detail) {
         out.status("build", "unoptimised, and slow; the fast one is `cargo run --release -- sim`");
     }
     if detail == Detail::Brief {
-        tally.tested.print_waits(out);
+        if !info.subject.is_example() {
+            tally.tested.print_reach(out);
+        }
     } else {
         tally.tested.print_answers(out);
         let profile = if info.subject.has_test() { String::new() } else { format!(", profile {}", info.profile) };

@@ -76,10 +76,13 @@ pub(super) fn install_choices(lua: &Lua, bus: &Table, host: &Host) -> mlua::Resu
         let shared = shared.clone();
         lua.create_function(move |_, ()| {
             let mut run = shared.lock();
-            // Bugs are often at the bounds.
+            let mut earlier = run.earlier_integers.clone();
+            earlier.retain(|integer| (low..=high).contains(integer));
+            // Bugs are often at the bounds, or where two amounts are equal.
             Ok(match run.draw() % 10 {
                 0 => low,
                 1 => high,
+                2..=4 if !earlier.is_empty() => earlier[(run.draw() % earlier.len() as u64) as usize],
                 _ => low.wrapping_add_unsigned(run.draw() % high.abs_diff(low).saturating_add(1)),
             })
         })

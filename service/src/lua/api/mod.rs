@@ -284,7 +284,7 @@ fn require(lua: &Lua, host: &Host) -> mlua::Result<Function> {
             }
             known => return Ok(known),
         }
-        let Some(text) = script.module(&name) else {
+        let Some(chunk) = script.load_module(lua, &name) else {
             let known: Vec<&str> = script.modules().collect();
             return fail(
                 lua,
@@ -295,9 +295,7 @@ fn require(lua: &Lua, host: &Host) -> mlua::Result<Function> {
             );
         };
         loaded.raw_set(name.as_str(), false)?;
-        let chunk =
-            lua.load(text).set_name(format!("@{}.lua", name.replace('.', "/"))).set_mode(mlua::chunk::ChunkMode::Text);
-        let module = match chunk.eval::<LuaValue>()? {
+        let module = match chunk?.call::<LuaValue>(())? {
             LuaValue::Nil => LuaValue::Boolean(true),
             module => module,
         };

@@ -109,7 +109,9 @@ pub(super) fn look(lua: &Lua, host: &Host, key: &str) -> mlua::Result<Option<Arc
             "state cannot be read before the service runs; read it in a listener, rebuild handler or route",
         );
     }
-    host.look.raw_get::<Function>(1)?.call::<()>(key)?;
+    if !host.look.raw_get::<Function>(1)?.call::<bool>(key)? {
+        return Err(mlua::Error::runtime("a state must be fetched first"));
+    }
     Ok(host.shared.lock().looked.take())
 }
 

@@ -21,10 +21,11 @@ pub(super) struct Catalogue<'a> {
     pub(super) actions: &'a Actions,
     bodies: Bodies<'a>,
     /// The names of ids in a sample of each action.
-    samples: Vec<Vec<String>>,
+    pub(super) samples: Vec<Vec<String>>,
 }
 
 /// The body of a request before it has ids, and the names of all ids that the request needs.
+#[derive(Clone)]
 pub(super) struct Draft {
     pub(super) body: Value,
     pub(super) names: Vec<String>,
@@ -40,7 +41,7 @@ impl<'a> Catalogue<'a> {
         }
         let mut catalogue = Self { actions, bodies, samples: Vec::new() };
         for (place, action) in actions.list.iter().enumerate() {
-            let names = catalogue.draft(place, draw)?.names;
+            let names = catalogue.draft(place, draw, &[])?.names;
             catalogue.check_action(place, &names).map_err(|why| format!("{action}: {why}"))?;
             catalogue.samples.push(names);
         }
@@ -48,18 +49,16 @@ impl<'a> Catalogue<'a> {
         Ok(catalogue)
     }
 
-    pub(super) fn draft(&self, place: usize, draw: &mut dyn Draw) -> Result<Draft, String> {
+    pub(super) fn draft(&self, place: usize, draw: &mut dyn Draw, earlier: &[i64]) -> Result<Draft, String> {
         let action = &self.actions.list[place];
-        let body = (self.bodies)(place, draw).map_err(|why| format!("the body of {action}: {why}"))?;
+        let body = (self.bodies)(place, draw, earlier).map_err(|why| format!("the body of {action}: {why}"))?;
         let mut names = placeholders::in_body(&body);
         // A strategy may draw any text.
         if matches!(action.body, Body::Drawn(_)) {
             names.retain(|name| self.is_pool(self.pool_of(name)));
         }
         names.extend(placeholders::in_text(&action.path));
-        if let Some(event) = &action.after_event {
-            names.extend(event.key.iter().chain(event.data.values()).flat_map(|text| placeholders::in_text(text)));
-        }
+        names.extend(awaited_names(action));
         names.retain(|name| name != NUMBER);
         if let Some(name) = names.iter().find(|name| !self.is_pool(self.pool_of(name))) {
             return Err(format!(
@@ -169,6 +168,11 @@ impl Pool {
     }
 }
 
+fn awaited_names(action: &Definition) -> Vec<String> {
+    let Some(event) = &action.after_event else { return Vec::new() };
+    event.key.iter().chain(event.data.values()).flat_map(|text| placeholders::in_text(text)).collect()
+}
+
 fn check_making(action: &Definition, names: &[String]) -> Result<(), String> {
     let Some(made) = &action.makes else {
         return match action.id_field {
@@ -179,8 +183,19 @@ fn check_making(action: &Definition, names: &[String]) -> Result<(), String> {
         };
     };
     check_name(made)?;
+    if action.id_of_event().is_some() {
+        return match action.after_event {
+            None => Err("its `id` is from an event, but it waits for none; add `after_event`".to_owned()),
+            Some(_) if awaited_names(action).contains(made) => {
+                Err(format!("only its event tells {{{made}}}; let `after_event` name another id, such as in `data`"))
+            }
+            Some(_) => Ok(()),
+        };
+    }
     match (names.contains(made), action.id_field.is_some()) {
-        (true, true) => Err(format!("it sends {{{made}}}, so the service does not choose it; take `id` out")),
+        (true, true) => Err(format!(
+            "it sends {{{made}}}, so its response cannot tell it; take `id` out, or name a field of its event, as in \"${{event.data.{made}}}\""
+        )),
         (false, false) => Err(format!(
             "it makes {{{made}}}, but does not send it; if the service chooses it, name the field of the response with `id`"
         )),

@@ -4,6 +4,7 @@
 //! a number that no other request has. The manual's page "Write a workload as actions" has all rules.
 
 mod catalogue;
+mod echo;
 mod placeholders;
 mod sequence;
 #[cfg(test)]
@@ -12,15 +13,16 @@ mod tests;
 use std::{collections::BTreeMap, fmt, sync::Arc};
 
 pub use dacapo_core::details::AwaitedEvent;
+use dacapo_core::details::is_safe;
 use dacapo_properties::{Operation, scenario::Draw};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use self::catalogue::Catalogue;
-use crate::simulation::Shape;
+use crate::{engine::fill::event_field, simulation::Shape};
 
-/// Draws the body of the action at a place of the list; null for none.
-type Bodies<'a> = &'a dyn Fn(usize, &mut dyn Draw) -> Result<Value, String>;
+/// Draws the body of the action at a place of the list; null for none. It gets the integers of its sequence's earlier bodies.
+type Bodies<'a> = &'a dyn Fn(usize, &mut dyn Draw, &[i64]) -> Result<Value, String>;
 
 type DrawnBody = Arc<dyn Fn(&mut dyn Draw) -> Value + Send + Sync>;
 
@@ -99,7 +101,7 @@ impl Actions {
     /// # Panics
     /// If the list has a mistake, such as an id that nothing defines.
     pub fn draw(&self, draw: &mut dyn Draw, shape: Shape) -> Vec<Operation> {
-        let bodies = |place: usize, draw: &mut dyn Draw| match &self.list[place].body {
+        let bodies = |place: usize, draw: &mut dyn Draw, _: &[i64]| match &self.list[place].body {
             Body::None => Ok(Value::Null),
             Body::Fixed(body) => Ok(body.clone()),
             Body::Drawn(body) => Ok(body(draw)),
@@ -117,6 +119,10 @@ impl Actions {
     ) -> Result<Vec<Operation>, String> {
         let catalogue = Catalogue::checked(self, bodies, draw)?;
         sequence::draw_all(&catalogue, draw, shape, first_id)
+    }
+
+    pub(crate) fn paths(&self) -> Vec<String> {
+        self.list.iter().map(|action| action.path.clone()).collect()
     }
 
     pub(crate) fn service_of<'a>(&'a self, action: &'a Definition) -> Option<&'a str> {
@@ -179,6 +185,8 @@ impl Action {
     }
 
     /// The service chooses the id that it [makes](Self::makes), and has it in this field of its response.
+    ///
+    /// With `${event.data.invoice}`, the id is that field of [the awaited event](Self::after_event). The action may then send it.
     pub fn id(self, field: &str) -> Self {
         Self(Definition { id_field: Some(field.to_owned()), ..self.0 })
     }
@@ -206,6 +214,18 @@ impl Action {
     /// It is drawn so many times as often as other actions.
     pub fn weight(self, weight: f64) -> Self {
         Self(Definition { weight: Some(weight), ..self.0 })
+    }
+}
+
+impl Definition {
+    fn weight_in_percent(&self) -> u64 {
+        let usual = if is_safe(&self.method) { 0.1 } else { 1.0 };
+        (self.weight.unwrap_or(usual) * 100.0).round() as u64
+    }
+
+    /// Its `id`, if that names a field of the awaited event.
+    fn id_of_event(&self) -> Option<&str> {
+        self.id_field.as_deref().filter(|field| event_field(field).is_some())
     }
 }
 

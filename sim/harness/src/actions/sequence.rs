@@ -2,37 +2,40 @@
 //!
 //! * A run has several sequences side by side. Each has ids of its own, but for those that the list spells out.
 //! * Each sequence has a temper. It leaves some actions out and favours others, and is more or less orderly and hurried.
-//! * Its next request is an exact repeat, the same action again, the next one of the list, or any.
+//! * It grows by one of the [`moves`], and may then get [`rivals`].
 //! * What a request needs is added before it. It is sent only if that has succeeded.
 //! * A race is a request of another customer at about the same time.
 //! * Some sequences let timers of their ids fire before they go on.
 //! * Requests that wait for the log keep their distances, so that an outage does not turn them all into one race.
+
+mod moves;
+mod rivals;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
     time::Duration,
 };
 
-use dacapo_core::details::{AwaitedEvent, AwaitedTimers, is_safe};
+use dacapo_core::details::{AwaitedEvent, AwaitedTimers};
 use dacapo_properties::{Operation, scenario::Draw};
 use serde_json::Value;
 
 use super::{
     Definition, Pool,
     catalogue::{Catalogue, Draft},
+    echo::Echoes,
     placeholders::{NUMBER, Values},
 };
-use crate::{engine::fill::plain, simulation::Shape};
-
-const LENGTHS: [usize; 7] = [3, 6, 6, 12, 12, 20, 40];
+use crate::{
+    engine::fill::{event_field, plain},
+    simulation::Shape,
+};
 
 /// The longest pause before a request, and the longest gap in a race, is one of these.
 const PAUSES_US: [u64; 5] = [100_000, 400_000, 1_500_000, 1_500_000, 4_000_000];
 const RACE_GAPS_US: [u64; 4] = [0, 0, 5_000, 30_000];
 
 /// Chances, in percent.
-const EXACT_REPEAT: u64 = 7;
-const SAME_ACTION: u64 = 15;
 const RACE_IF_HURRIED: u64 = 60;
 const WHOLE_POOL: u64 = 60;
 const NEW_ID: u64 = 85;
@@ -60,7 +63,6 @@ pub(super) fn draw_all(
         if operations.len() >= shape.operations {
             break;
         }
-        let length = (*draw.pick(&LENGTHS)).min(shape.operations - operations.len());
         let mut sequence = Sequence {
             catalogue,
             shape,
@@ -73,10 +75,11 @@ pub(super) fn draw_all(
             ids: Vec::new(),
             focus: Bindings::new(),
             preparing: BTreeSet::new(),
+            echoes: Echoes::default(),
             steps: Vec::new(),
         };
         sequence.fill_pools();
-        sequence.grow_to(length)?;
+        sequence.grow(shape.operations - operations.len())?;
         operations.extend(sequence.into_operations());
     }
     Ok(operations)
@@ -99,9 +102,8 @@ impl Temper {
     fn draw(list: &[Definition], draw: &mut dyn Draw) -> Self {
         let mut weights = Vec::new();
         for (place, action) in list.iter().enumerate() {
-            let usual = action.weight.unwrap_or(if is_safe(&action.method) { 0.1 } else { 1.0 });
             let least = u64::from(place == 0 || action.makes.is_some());
-            weights.push((usual * 100.0).round() as u64 * draw.pick(&[least, 1, 1, 1, 3]));
+            weights.push(action.weight_in_percent() * draw.pick(&[least, 1, 1, 1, 3]));
         }
         Self {
             weights,
@@ -146,6 +148,7 @@ struct Moment {
 #[derive(Clone)]
 struct Step {
     action: usize,
+    draft: Draft,
     operation: Operation,
     event: Option<AwaitedEvent>,
     bindings: Bindings,
@@ -169,6 +172,7 @@ struct Sequence<'a> {
     focus: Bindings,
     /// The actions whose needs are being added. None of them can be among those needs.
     preparing: BTreeSet<usize>,
+    echoes: Echoes,
     moment: Moment,
     steps: Vec<Step>,
 }
@@ -199,41 +203,6 @@ impl Sequence<'_> {
         format!("{pool}{counter}").into()
     }
 
-    fn grow_to(&mut self, length: usize) -> Result<(), String> {
-        let mut last = None;
-        for _ in 0..length * TRIES {
-            if self.steps.len() >= length {
-                break;
-            }
-            if !self.steps.is_empty() && self.draw.chance(EXACT_REPEAT) {
-                self.repeat();
-                continue;
-            }
-            let in_turn = match last {
-                Some(place) if self.draw.chance(SAME_ACTION) => Some(place),
-                _ if !self.draw.chance(self.temper.orderly) => None,
-                Some(place) => Some((place + 1) % self.temper.weights.len()),
-                None => Some(0),
-            };
-            let place = in_turn.unwrap_or_else(|| self.temper.any_action(self.draw));
-            last = Some(place);
-            if in_turn.is_none() || self.draw.chance(self.temper.weights[place]) {
-                self.perform(place, false)?;
-            }
-        }
-        Ok(())
-    }
-
-    fn repeat(&mut self) {
-        let earlier =
-            if self.draw.chance(50) { &self.steps[self.steps.len() - 1] } else { self.draw.pick(&self.steps) };
-        let mut step = earlier.clone();
-        if !is_safe(&self.catalogue.actions.list[step.action].method) {
-            step.moment = self.next_moment(step.action, &step.after);
-            self.steps.push(step);
-        }
-    }
-
     /// Adds a request of an action, if it finds its ids. `is_needed` says that another request waits for it.
     fn perform(&mut self, place: usize, is_needed: bool) -> Result<(), String> {
         if self.preparing.insert(place) {
@@ -261,8 +230,8 @@ impl Sequence<'_> {
                 return Ok(());
             }
         }
-        let Draft { body, names } = self.catalogue.draft(place, self.draw)?;
-        for name in &names {
+        let draft = self.draft(place)?;
+        for name in &draft.names {
             if new != Some(name) && !self.bind(name, &mut bindings)? {
                 return Ok(());
             }
@@ -272,12 +241,21 @@ impl Sequence<'_> {
             let id = self.make(pool, action, &bindings);
             bindings.insert(pool.clone(), id);
         }
-        self.add(place, &body, bindings, after);
+        let moment = self.next_moment(place, &after);
+        self.add(place, draft, bindings, after, moment);
         Ok(())
     }
 
+    fn draft(&mut self, place: usize) -> Result<Draft, String> {
+        self.echoes.draft(self.catalogue, place, self.draw)
+    }
+
+    fn count_ids(&self, pool: &str) -> usize {
+        self.ids.iter().filter(|id| id.pool == pool).count()
+    }
+
     fn is_full(&self, pool: &str) -> bool {
-        self.limits.get(pool).is_some_and(|limit| self.ids.iter().filter(|id| id.pool == pool).count() >= *limit)
+        self.limits.get(pool).is_some_and(|limit| self.count_ids(pool) >= *limit)
     }
 
     /// Chooses an earlier request of an action. It adds one if there is none.
@@ -339,7 +317,10 @@ impl Sequence<'_> {
     fn make(&mut self, pool: &str, action: &Definition, bindings: &Bindings) -> usize {
         let step = self.steps.len();
         let (value, made_by) = match (&action.id_field, self.catalogue.actions.pools.get(pool)) {
-            (Some(field), _) => (format!("${{{}.{field}}}", self.operation_id(step)).into(), Some(step)),
+            (Some(field), _) => {
+                let field = event_field(field).unwrap_or(field);
+                (format!("${{{}.{field}}}", self.operation_id(step)).into(), Some(step))
+            }
             // Another sequence may have made it, so a refusal stops nothing.
             (None, Some(Pool::Shared(_))) => (self.new_value(pool), None),
             (None, _) => (self.new_value(pool), Some(step)),
@@ -352,20 +333,22 @@ impl Sequence<'_> {
         self.first_id + step as u64
     }
 
-    fn add(&mut self, place: usize, body: &Value, bindings: Bindings, after: BTreeSet<usize>) {
+    fn add(&mut self, place: usize, draft: Draft, bindings: Bindings, after: BTreeSet<usize>, moment: Moment) {
         let action = &self.catalogue.actions.list[place];
         let mut values =
             Values(bindings.iter().map(|(name, id)| (name.clone(), self.ids[*id].value.clone())).collect());
         values.0.insert(NUMBER.to_owned(), self.operation_id(self.steps.len()).into());
+        if let (Some(made), Some(of_event)) = (&action.makes, action.id_of_event()) {
+            values.0.insert(made.clone(), of_event.into());
+        }
         let service = self.catalogue.actions.service_of(action).expect("the catalogue has checked it");
         let mut operation = Operation::request(&action.method, service, values.in_path(&action.path));
-        if !body.is_null() {
-            operation = operation.body(&values.in_body(body));
+        if !draft.body.is_null() {
+            operation = operation.body(&values.in_body(&draft.body));
         }
         let event = action.after_event.as_ref().map(|event| event.filled(|text| values.in_text(text)));
         self.focus.extend(bindings.clone());
-        let moment = self.next_moment(place, &after);
-        self.steps.push(Step { action: place, operation, event, bindings, after, moment });
+        self.steps.push(Step { action: place, draft, operation, event, bindings, after, moment });
     }
 
     fn next_moment(&mut self, action: usize, after: &BTreeSet<usize>) -> Moment {
@@ -384,17 +367,22 @@ impl Sequence<'_> {
             moment.last_timer_us = moment.at_us;
             moment.at_us += draw.pick(&[0, 1_000_000]);
         }
+        self.with_due_customer(self.moment, action, after)
+    }
+
+    fn with_due_customer(&self, moment: Moment, action: usize, after: &BTreeSet<usize>) -> Moment {
         match after.last() {
             Some(latest) if self.catalogue.actions.list[action].same_customer => {
-                Moment { customer: steps[*latest].moment.customer, ..*moment }
+                Moment { customer: self.steps[*latest].moment.customer, ..moment }
             }
-            _ => *moment,
+            _ => moment,
         }
     }
 
     /// Places the sequence in the run. One that is too long is sped up.
     fn into_operations(self) -> Vec<Operation> {
-        let (lasting_us, length_us) = (self.shape.lasting.as_micros() as u64, self.moment.at_us);
+        let lasting_us = self.shape.lasting.as_micros() as u64;
+        let length_us = self.steps.iter().map(|step| step.moment.at_us).max().unwrap_or(0);
         let start_us = self.draw.below(lasting_us.saturating_sub(length_us) + 1);
         let scaled = |us: u64| if length_us > lasting_us { us * lasting_us / length_us } else { us };
         let mut operations = Vec::new();
@@ -405,7 +393,7 @@ impl Sequence<'_> {
             operation.after = step.after.iter().map(|earlier| self.operation_id(*earlier)).collect();
             if let Some(mut event) = step.event.clone() {
                 let since_us = step.after.last().map_or(at_us, |latest| self.steps[*latest].moment.at_us);
-                event.delay_us = event.delay_us.max(scaled(at_us - since_us));
+                event.delay_us = event.delay_us.max(scaled(at_us.saturating_sub(since_us)));
                 operation = operation.after_event(event);
             }
             if timers > 0 && !step.bindings.is_empty() {

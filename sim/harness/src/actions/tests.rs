@@ -94,6 +94,71 @@ fn ids_keep_their_kind_and_other_braces_stay() {
     assert_eq!(drawn.iter().map(|it| it.body.as_str()).collect::<BTreeSet<_>>(), ["\"{any}\""].into());
 }
 
+/// Orders of one item, in a list with twenty further steps.
+fn long_shop(orders: usize) -> Actions {
+    let mut list = vec![
+        Action::put("/items/{item}").makes("item"),
+        Action::post("/{user}/{order}").makes("order"),
+        Action::post("/{user}/{order}/buy").body("{item}").name("buy").same_customer(),
+    ];
+    list.extend((1..=20).map(|step| Action::post(&format!("/{{user}}/{{order}}/{step}")).after("buy")));
+    Actions::of("shop", list).ids("item", 1).ids("user", 2).ids("order", orders)
+}
+
+fn has_race_for_an_item(run: &[Operation]) -> bool {
+    let buys: Vec<&Operation> = run.iter().filter(|it| it.target().ends_with("/buy")).collect();
+    let are_rivals = |one: &Operation, other: &Operation| one.body == other.body && one.target() != other.target();
+    buys.iter().any(|one| buys.iter().any(|other| are_rivals(one, other) && one.at_us.abs_diff(other.at_us) <= 30_000))
+}
+
+#[test]
+fn two_orders_race_for_one_item_if_their_pool_has_room() {
+    let races = |orders| runs(&long_shop(orders)).iter().filter(|run| has_race_for_an_item(run)).count();
+    assert!(races(3) >= 5, "{}", races(3));
+    assert_eq!(races(1), 0);
+}
+
+#[test]
+fn a_rival_keeps_its_owner_its_customer_and_what_it_comes_after() {
+    let order_of = |it: &Operation| it.target().split('/').take(3).collect::<Vec<_>>().join("/");
+    for run in runs(&long_shop(3)) {
+        for operation in run.iter().filter(|it| it.target().matches('/').count() == 3) {
+            let needed: Vec<&Operation> = operation.after.iter().map(|id| &run[*id as usize - 1]).collect();
+            assert!(needed.iter().any(|it| it.target() == order_of(operation)), "{operation:?}");
+            if operation.target().ends_with("/buy") {
+                assert_eq!(operation.customer, latest_before(&run, operation).customer);
+            } else {
+                assert!(needed.iter().any(|it| it.target() == order_of(operation) + "/buy"), "{operation:?}");
+            }
+        }
+    }
+}
+
+#[test]
+fn most_runs_take_one_id_through_half_of_a_long_list() {
+    let is_deep = |run: &&Vec<Operation>| {
+        let paths: BTreeSet<&str> = run.iter().map(Operation::target).collect();
+        paths.iter().any(|order| paths.iter().filter(|it| it.starts_with(&format!("{order}/"))).count() > 10)
+    };
+    assert!(runs(&long_shop(3)).iter().filter(is_deep).count() > 10);
+}
+
+#[test]
+fn an_amount_often_equals_an_earlier_one_and_stays_in_its_range() {
+    let list = [
+        Action::post("/pay").body_with(|draw| draw.below(2_000_000)).name("pay"),
+        Action::post("/refund").body_with(|draw| draw.below(1_000_000)).after("pay"),
+    ];
+    let mut equal = 0;
+    for run in runs(&Actions::of("shop", list)) {
+        for refund in run.iter().filter(|it| it.target() == "/refund") {
+            assert!(refund.body.parse::<u64>().unwrap() < 1_000_000);
+            equal += usize::from(refund.body == latest_before(&run, refund).body);
+        }
+    }
+    assert!(equal >= 10, "{equal}");
+}
+
 #[test]
 fn a_mistake_in_the_list_is_named() {
     let of = |action: Action| Actions::of("shop", [action]);
@@ -108,6 +173,8 @@ fn a_mistake_in_the_list_is_named() {
         (of(plain().makes("order")), "does not send it"),
         (of(Action::post("/{order}").makes("order").id("id")), "take `id` out"),
         (of(plain().id("id")), "add `makes`"),
+        (of(plain().makes("bill").id("${event.key}")), "waits for none"),
+        (of(plain().makes("bill").id("${event.key}").after_event(AwaitedEvent::of("A").key("{bill}"))), "another id"),
         (of(plain().weight(0.0)), "weight"),
         (of(plain()).ids("user", 0), "from 1 to 1000"),
         (of(plain()).ids("user", 1_001), "from 1 to 1000"),
@@ -115,7 +182,7 @@ fn a_mistake_in_the_list_is_named() {
         (of(Action::post("/{a}/{a2}")).ids("a", 1), "2 different ids of a"),
         (Actions::of("shop", [plain().name("a"), plain().name("a")]), "same name"),
     ] {
-        let mistake = actions.draw_with(&mut Stream::new(1, "test"), SHAPE, 1, &|_, _| Ok(Value::Null)).unwrap_err();
+        let mistake = actions.draw_with(&mut Stream::new(1, "test"), SHAPE, 1, &|_, _, _| Ok(Value::Null)).unwrap_err();
         assert!(mistake.contains(words), "{mistake}");
     }
 }

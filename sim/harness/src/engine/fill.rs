@@ -3,10 +3,14 @@
 //!
 //! An operation can name only those that it comes after; `${before.id}` names the last of them. Anything else is the
 //! user's text, and stays as it is. `${7.headers.location}` is a header of the answer, unless its body has such a field.
+//!
+//! `${event.data.amount}` and `${event.key}` are of the event that the operation has waited for, and `${7.event.key}` of that of
+//! operation 7. `${event.key#invoice-}` is the key without that prefix.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
 use dacapo_core::{
+    Event,
     details::{Encoding, RequestDetails},
     uri::encoded,
 };
@@ -18,9 +22,13 @@ use crate::simulation::INSPECTIONS_FROM;
 /// How such a place begins.
 const OPEN: &str = "${";
 
-/// Answers that other operations may name, by operation.
+/// What operations may name, by operation.
 #[derive(Debug, Default)]
-pub(super) struct Answers(BTreeMap<u64, Kept>);
+pub(super) struct Answers {
+    responses: BTreeMap<u64, Kept>,
+    /// The awaited events of those that have begun.
+    events: BTreeMap<u64, Arc<Event>>,
+}
 
 /// An answer; null until there is one.
 #[derive(Debug, Default)]
@@ -35,44 +43,52 @@ impl Answers {
     pub(super) fn look_at(&mut self, operation: &Operation) {
         if operation.path.contains(OPEN) || operation.body.contains(OPEN) {
             for before in &operation.after {
-                self.0.entry(*before).or_default();
+                self.responses.entry(*before).or_default();
             }
         }
     }
 
     /// Keeps an answer, which is JSON or a text, if it may be named.
     pub(super) fn keep(&mut self, operation: u64, body: &str) {
-        if let Some(answer) = self.0.get_mut(&operation) {
+        if let Some(answer) = self.responses.get_mut(&operation) {
             answer.body = Some(serde_json::from_str(body).unwrap_or_else(|_| body.into()));
         }
     }
 
     /// Keeps the headers of an answer, if it may be named.
     pub(super) fn keep_headers(&mut self, operation: u64, headers: &[(String, String)]) {
-        if let Some(answer) = self.0.get_mut(&operation) {
+        if let Some(answer) = self.responses.get_mut(&operation) {
             let headers: Value = headers.iter().cloned().collect();
             answer.headers = [("headers", headers)].into_iter().collect();
         }
     }
 
-    /// The operation as it is sent: with answers in the places that name them, and without details.
-    pub(super) fn fill(&self, operation: &Operation) -> Operation {
+    pub(super) fn keep_event(&mut self, operation: u64, event: Arc<Event>) {
+        self.events.insert(operation, event);
+    }
+
+    pub(super) fn event(&self, operation: u64) -> Option<&Arc<Event>> {
+        self.events.get(&operation)
+    }
+
+    /// The operation as it is sent: with answers and its event in the places that name them, and without details.
+    pub(super) fn fill(&self, operation: &Operation, event: Option<&Event>) -> Operation {
         let (mut filled, encoding) = (operation.without_details(), operation.details().encoding);
-        if !self.0.is_empty() {
-            let named = |name: &str| self.named(name, &operation.after);
+        if !self.responses.is_empty() || event.is_some() {
+            let named = |name: &str| self.named(name, &operation.after, event);
             let escaped = |value: &Value| {
                 let quoted = Value::from(plain(value)).to_string();
                 quoted[1..quoted.len() - 1].to_owned()
             };
             filled.body = match encoding {
-                Encoding::Text => self.fill_text(&filled.body, &operation.after),
+                Encoding::Text => self.fill_text(&filled.body, &operation.after, event),
                 // A text that is nothing but such a place becomes the value itself, a number for example.
                 _ => replaced(&filled.body, true, |name, is_whole_text| {
-                    named(name).map(|value| if is_whole_text { value.to_string() } else { escaped(value) })
+                    named(name).map(|value| if is_whole_text { value.to_string() } else { escaped(&value) })
                 }),
             };
             filled.path = replaced(&filled.path, false, |name, _| {
-                let value = plain(named(name)?);
+                let value = plain(&named(name)?);
                 Some(if name.ends_with(".headers.location") { below_root(&value).to_owned() } else { encoded(&value) })
             });
         }
@@ -83,21 +99,22 @@ impl Answers {
     }
 
     /// The details of the operation, with answers in the places that name them.
-    pub(super) fn fill_details(&self, operation: &Operation) -> RequestDetails {
+    pub(super) fn fill_details(&self, operation: &Operation, event: Option<&Event>) -> RequestDetails {
         let mut details = operation.details();
         details.method = details.method.filter(|method| *method == operation.method_name());
-        details.headers.values_mut().for_each(|value| *value = self.fill_text(value, &operation.after));
+        details.headers.values_mut().for_each(|value| *value = self.fill_text(value, &operation.after, event));
         details
     }
 
-    pub(super) fn fill_text(&self, text: &str, after: &[u64]) -> String {
-        replaced(text, false, |name, _| self.named(name, after).map(plain))
+    pub(super) fn fill_text(&self, text: &str, after: &[u64], event: Option<&Event>) -> String {
+        replaced(text, false, |name, _| self.named(name, after, event).as_ref().map(plain))
     }
 
     /// What stands in an answer: the operation, then the way to the field. Lists count from 1.
-    fn named(&self, name: &str, after: &[u64]) -> Option<&Value> {
+    fn named(&self, name: &str, after: &[u64], event: Option<&Event>) -> Option<Value> {
         let mut parts = name.split('.');
         let id = match parts.next()? {
+            "event" => return of_event(event?, name),
             "before" => *after.last()?,
             // Requests at the end name each other by their places, too.
             place => {
@@ -105,14 +122,37 @@ impl Answers {
                 [place, place.saturating_add(INSPECTIONS_FROM - 1)].into_iter().find(|id| after.contains(id))?
             }
         };
-        let Kept { body, headers } = self.0.get(&id)?;
-        [body.as_ref()?, headers].into_iter().find_map(|whole| {
-            parts.clone().try_fold(whole, |value, part| match value {
-                Value::Array(items) => items.get(part.parse::<usize>().ok()?.checked_sub(1)?),
-                value => value.get(part),
-            })
-        })
+        let Kept { body, headers } = self.responses.get(&id)?;
+        let of_response = body.iter().flat_map(|body| [body, headers]).find_map(|whole| below(whole, parts.clone()));
+        of_response.cloned().or_else(|| of_event(self.event(id)?, name.split_once('.')?.1))
     }
+}
+
+fn below<'v, 'p>(whole: &'v Value, mut parts: impl Iterator<Item = &'p str>) -> Option<&'v Value> {
+    parts.try_fold(whole, |value, part| match value {
+        Value::Array(items) => items.get(part.parse::<usize>().ok()?.checked_sub(1)?),
+        value => value.get(part),
+    })
+}
+
+fn of_event(event: &Event, name: &str) -> Option<Value> {
+    if let Some(prefix) = name.strip_prefix("event.key#") {
+        return event.key.as_str().strip_prefix(prefix).map(Value::from);
+    }
+    let whole = serde_json::json!({ "key": event.key, "data": event.data.to::<Value>().ok()? });
+    below(&whole, name.strip_prefix("event.")?.split('.')).cloned()
+}
+
+/// `event.key`, if the whole text is `${event.key}`.
+pub(crate) fn event_field(text: &str) -> Option<&str> {
+    text.strip_prefix(OPEN)?.strip_suffix('}').filter(|name| name.starts_with("event."))
+}
+
+/// The first field of an awaited event that a text still names.
+pub(crate) fn unfilled_event_field(text: &str) -> Option<&str> {
+    let names = text.split(OPEN).skip(1).filter_map(|rest| rest.split_once('}'));
+    let mut fields = names.map(|(name, _)| name.trim_start_matches(|it: char| it.is_ascii_digit() || it == '.'));
+    fields.find(|field| field.starts_with("event."))
 }
 
 /// A text without its quotation marks; any other value as JSON.
@@ -169,7 +209,7 @@ mod tests {
         answers.look_at(operation);
         answers.keep(7, r#"{"order":{"id":"a b"},"lines":[{"price":12}]}"#);
         answers.keep(8, "a \"text\"");
-        answers.fill(operation)
+        answers.fill(operation, None)
     }
 
     #[test]
@@ -193,8 +233,8 @@ mod tests {
         answers.look_at(&asking);
         answers.keep(7, r#"{"id":"a\"b"}"#);
         answers.keep_headers(7, &[("etag", "\"1\""), ("location", "/orders/7")].map(|(a, b)| (a.into(), b.into())));
-        assert_eq!(answers.fill_details(&asking).headers["x"], "a\"b \"1\"");
-        assert_eq!(answers.fill(&asking).path, "/orders/7");
+        assert_eq!(answers.fill_details(&asking, None).headers["x"], "a\"b \"1\"");
+        assert_eq!(answers.fill(&asking, None).path, "/orders/7");
     }
 
     #[test]

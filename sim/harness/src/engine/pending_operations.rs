@@ -6,7 +6,7 @@ use std::{
     sync::Arc,
 };
 
-use dacapo_core::{details::RequestDetails, store::Commit};
+use dacapo_core::{Event, details::RequestDetails, store::Commit};
 use dacapo_properties::Operation;
 
 use super::{
@@ -101,7 +101,7 @@ impl PendingOperations {
         let Some(queue) = self.queues.get(&customer).filter(|queue| !queue.is_empty()) else { return Next::Finished };
         for entry in queue.iter().map(|(_, id)| &self.entries[id]) {
             if entry.status == Status::Begun {
-                return Next::Do(self.answers.fill(&entry.operation));
+                return Next::Do(self.filled(entry));
             }
             if entry.operation.at_us > now_us {
                 return Next::Wait;
@@ -109,12 +109,24 @@ impl PendingOperations {
             match self.readiness(&entry.operation) {
                 Readiness::Hopeless { because } => return Next::Skip { operation: entry.operation.id, because },
                 Readiness::FromUs(from_us) if from_us <= now_us => {
-                    return Next::Do(self.answers.fill(&entry.operation));
+                    return Next::Do(self.filled(entry));
                 }
                 Readiness::FromUs(_) | Readiness::Blocked => {}
             }
         }
         Next::Wait
+    }
+
+    fn filled(&self, entry: &Entry) -> Operation {
+        self.answers.fill(&entry.operation, self.event_of(entry).map(Arc::as_ref))
+    }
+
+    /// All attempts use the event of the first, also if a restore has taken it out of the log.
+    fn event_of(&self, Entry { operation, status, .. }: &Entry) -> Option<&Arc<Event>> {
+        match status {
+            Status::Waiting => self.waits.event_of(operation, &self.answers).map(|(event, _)| event),
+            _ => self.answers.event(operation.id),
+        }
     }
 
     fn readiness(&self, operation: &Operation) -> Readiness {
@@ -209,6 +221,9 @@ impl PendingOperations {
 
     /// An attempt begins: its number, from 1.
     pub fn begin(&mut self, operation: u64) -> u32 {
+        if let Some(event) = self.entries.get(&operation).and_then(|entry| self.event_of(entry)).cloned() {
+            self.answers.keep_event(operation, event);
+        }
         let entry = self.entry(operation);
         entry.status = Status::Begun;
         entry.attempts += 1;
@@ -241,7 +256,8 @@ impl PendingOperations {
 
     /// The details of an operation as they are sent; [`Next::Do`] has none.
     pub fn details(&self, operation: u64) -> RequestDetails {
-        self.answers.fill_details(&self.entries[&operation].operation)
+        let entry = &self.entries[&operation];
+        self.answers.fill_details(&entry.operation, self.event_of(entry).map(Arc::as_ref))
     }
 
     /// The method that an operation is sent with.
@@ -273,6 +289,7 @@ impl PendingOperations {
     /// The log is what it was when these had ended: customers do again what has ended since. Tells which attempts had
     /// been answered, with the customer.
     pub fn begin_again_from(&mut self, ended: &BTreeSet<u64>) -> Vec<(u32, u64, u32)> {
+        self.waits.search_anew();
         let mut told = Vec::new();
         for (id, entry) in self.entries.iter_mut().filter(|(id, entry)| is_ended(entry.status) && !ended.contains(id)) {
             let customer = entry.operation.customer;

@@ -7,6 +7,7 @@
 //! * Customers learn of the log from the simulator, so waiting sends no message and meets no fault.
 
 use std::{
+    cell::RefCell,
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
 };
@@ -51,14 +52,25 @@ pub(super) struct Waits {
     timers: BTreeMap<u64, AwaitedTimers>,
     types: BTreeSet<EventType>,
     log: SeenLog,
+    /// By operation. Customers ask after each commit and each response.
+    searches: RefCell<BTreeMap<u64, Search>>,
     timers_are_over: bool,
     events_are_over: bool,
+}
+
+/// How far the log was searched for one operation.
+#[derive(Debug)]
+struct Search {
+    awaited: AwaitedEvent,
+    /// So many events of its type are not the one.
+    passed: usize,
 }
 
 /// The part of the log that requests may wait for, with times of the run.
 #[derive(Debug, Default)]
 struct SeenLog {
     events: Vec<(Arc<Event>, u64)>,
+    by_type: BTreeMap<EventType, Vec<(Arc<Event>, u64)>>,
     set_timers: BTreeSet<TimerId>,
     fired_timers: Vec<(TimerId, u64)>,
 }
@@ -93,6 +105,7 @@ impl Waits {
         match news {
             News::Event(event, at_us) => self.log.add(event, at_us),
             News::LogEnds(end) => {
+                self.search_anew();
                 for (event, at_us) in std::mem::take(&mut self.log).events {
                     if event.position <= end {
                         self.log.add(event, at_us);
@@ -114,13 +127,32 @@ impl Waits {
         after_event_us.max(self.timers.get(&operation).map_or(0, |awaited| awaited.delay_us))
     }
 
+    /// The event that an operation awaits, and when it came.
+    pub(super) fn event_of(&self, operation: &Operation, answers: &Answers) -> Option<&(Arc<Event>, u64)> {
+        let awaited = self.events.get(&operation.id)?;
+        let of_type = self.log.by_type.get(&awaited.event_type)?;
+        let mut searches = self.searches.borrow_mut();
+        let search = searches.entry(operation.id).or_insert_with(|| Search {
+            awaited: awaited.filled(|text| answers.fill_text(text, &operation.after, None)),
+            passed: 0,
+        });
+        search.passed +=
+            of_type[search.passed..].iter().take_while(|(event, _)| !is_awaited(event, &search.awaited)).count();
+        of_type.get(search.passed)
+    }
+
+    /// Responses or the log have changed, so what was passed over may count now.
+    pub(super) fn search_anew(&mut self) {
+        self.searches.get_mut().clear();
+    }
+
     /// The operations in its `after` must have succeeded, since it may name their answers.
     pub(super) fn release(&self, operation: &Operation, answers: &Answers) -> Release {
-        let fill = |text: &str| answers.fill_text(text, &operation.after);
+        let fill = |text: &str| answers.fill_text(text, &operation.after, None);
         let mut release_us = 0;
         if let Some(awaited) = self.events.get(&operation.id) {
-            match self.log.came_us(&awaited.filled(fill)) {
-                Some(came_us) => release_us = came_us + awaited.delay_us,
+            match self.event_of(operation, answers) {
+                Some((_, came_us)) => release_us = came_us + awaited.delay_us,
                 None if self.events_are_over => return Release::Never,
                 None => return Release::NotYet,
             }
@@ -153,11 +185,8 @@ impl SeenLog {
             }
             None => {}
         }
+        self.by_type.entry(event.event_type.clone()).or_default().push((Arc::clone(&event), at_us));
         self.events.push((event, at_us));
-    }
-
-    fn came_us(&self, awaited: &AwaitedEvent) -> Option<u64> {
-        self.events.iter().find(|(event, _)| is_awaited(event, awaited)).map(|(_, at_us)| *at_us)
     }
 }
 

@@ -26,7 +26,8 @@ pub fn draw(
     if let Some(declared) = workload.actions() {
         let with_line = |why: String| format!("{}: {why}", declared.line());
         let actions = read(declared, services).map_err(with_line)?;
-        let bodies = |place, draw: &mut dyn Draw| workload.body_of_action(place, draw.below(u64::MAX));
+        let bodies =
+            |place, draw: &mut dyn Draw, earlier: &[i64]| workload.body_of_action(place, draw.below(u64::MAX), earlier);
         let drawn = actions.draw_with(&mut Stream::new(seed, "actions"), shape, all.len() as u64 + 1, &bodies);
         all.extend(drawn.map_err(with_line)?);
     }

@@ -2,6 +2,7 @@
 //!
 //! An attempt meets its [`Fate`] on the way, then the [`Provider`], and then the mock. Each engine carries it there and back.
 
+pub(crate) mod aim;
 mod key_memory;
 mod provider;
 mod way;

@@ -5,7 +5,10 @@ use std::time::Duration;
 use dacapo_core::{Key, Version, call::Served};
 use dacapo_service::outside::Reply;
 
-use super::provider::{Decision, ProviderFault, reply};
+use super::{
+    aim,
+    provider::{Decision, ProviderFault, reply},
+};
 use crate::{
     engine::chance::Chance,
     fault::{Fault, Harm, Waits},
@@ -44,6 +47,8 @@ pub struct CallFaults<'a> {
     pub chance: &'a Chance,
     /// In the order of the plan.
     pub active: Vec<&'a Fault>,
+    /// Whether those that were drawn spare most calls.
+    pub are_aimed: bool,
 }
 
 impl CallFaults<'_> {
@@ -54,11 +59,22 @@ impl CallFaults<'_> {
         self
     }
 
+    fn meeting(&self, attempt: &AttemptId) -> Vec<&Fault> {
+        let mut faults = self.active.clone();
+        if self.are_aimed {
+            // A fault of deadlines has chosen its call when it began.
+            faults.retain(|fault| {
+                fault.awaits_workflow() || !aim::spares(fault, self.chance, &attempt.key, attempt.version)
+            });
+        }
+        faults
+    }
+
     /// How many microseconds longer each way of an attempt takes, and what becomes of it and of its copies.
     pub fn on_the_way(&self, attempt: &AttemptId) -> (u64, Vec<Fate>) {
         let identity = (&attempt.key, attempt.version, attempt.number);
         let (mut way_us, mut fates) = (0_u64, vec![Fate::Answered]);
-        for Fault { id, what, .. } in &self.active {
+        for Fault { id, what, .. } in self.meeting(attempt) {
             let strikes = |share_permille| self.chance.happens("call fault", &(id, identity), share_permille);
             match *what {
                 Harm::OutsideSlow { extra_us } => way_us = way_us.saturating_add(extra_us / 2),
@@ -79,7 +95,7 @@ impl CallFaults<'_> {
     /// What goes wrong within the provider that an attempt reaches now. Of several faults, the first in the plan counts.
     pub fn in_provider(&self, attempt: &AttemptId, timeout: Duration) -> Option<ProviderFault> {
         let call = (&attempt.key, attempt.version);
-        for Fault { id, what, .. } in &self.active {
+        for Fault { id, what, .. } in self.meeting(attempt) {
             let meets_call = |share| self.chance.happens("provider fault", &(id, call), share);
             let meets_attempt = |share| self.chance.happens("provider fault", &(id, call, attempt.number), share);
             match *what {

@@ -78,6 +78,8 @@ pub struct Behaviour {
     pub couriers_doubt: bool,
     /// Those couriers judge ages by the bus's clock, and the bus notes their calls of unknown effect.
     pub one_clock: bool,
+    /// Drawn faults of external services spare most calls.
+    pub aims_at_calls: bool,
 
     /// Services in Rust and Lua limit what reading a state demands to the types that they fold.
     pub narrow_guards: bool,
@@ -161,6 +163,7 @@ impl Plan {
             kept_listings: version_4,
             calls_pause: self.version >= 5,
             couriers_doubt: details.couriers_doubt,
+            aims_at_calls: details.aims_at_calls,
             one_clock: details.one_clock,
             narrow_guards: self.version >= 6,
             states_together: details.states_together,

@@ -104,6 +104,14 @@ pub struct PlanDetails {
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub states_together: bool,
+    /// Drawn faults of external services spare most calls.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub aims_at_calls: bool,
+    /// Varies `math.random` and the new ids of services.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub salt: u32,
     /// The run violates `ends_as_in_baseline` if a workflow deviates in this way.
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -173,6 +181,13 @@ impl Plan {
             self.set_details(&PlanDetails { strict_keys, strict_own_keys: strict_keys, ..details });
         }
         self
+    }
+
+    /// Gives `math.random` and the new ids of services other values than other seeds have.
+    #[doc(hidden)]
+    pub fn draw_salt(&mut self) {
+        let salt = crate::draw::stateless(self.seed, "salt", &()) as u32;
+        self.set_details(&PlanDetails { salt, ..self.details() });
     }
 
     /// The name of the profile that it was drawn from.

@@ -180,7 +180,8 @@ impl Check<'_> {
     }
 
     fn draw_from(&self, seed: u64, profile: &Profile) -> Result<Plan, SetupError> {
-        let mut plan = self.runner.draw_plan(seed, profile);
+        let draw = |profile: &Profile| Ok::<_, SetupError>(self.runner.draw_plan(seed, profile));
+        let mut plan = self.demands.mix.draw(self.runner.scenario(), seed, profile, draw)?;
         (self.change)(&mut plan);
         if plan.operation_count() == 0 {
             return Err(SetupError::NoOperations(seed));

@@ -9,7 +9,7 @@ use super::{
     check::Check, demands::Demands, error::SetupError, faults::Faults, planned::Planned, seen::INSPECTIONS_FROM,
     shape::Shape,
 };
-use crate::{engine::Engine, profile::Profile, run::Runner};
+use crate::{actions::Actions, campaign::mix::Mix, engine::Engine, profile::Profile, run::Runner};
 
 type Workload = Arc<dyn Fn(&mut dyn Draw, Shape) -> Vec<Operation> + Send + Sync>;
 type Inspections = Arc<dyn Fn(&[Operation]) -> Vec<Operation> + Send + Sync>;
@@ -21,6 +21,7 @@ type Inspections = Arc<dyn Fn(&[Operation]) -> Vec<Operation> + Send + Sync>;
 pub struct Definition {
     pub name: &'static str,
     pub workload: Option<Workload>,
+    pub action_paths: Vec<String>,
     pub inspections: Option<Inspections>,
     pub demands: Demands,
     pub profile: Profile,
@@ -34,11 +35,14 @@ pub struct Definition {
 impl Definition {
     /// The defaults, under this name.
     pub fn named(name: &'static str) -> Self {
+        let mut demands = Demands::default();
+        demands.mix = Mix::SizedByActions;
         Self {
             name,
             workload: None,
+            action_paths: Vec::new(),
             inspections: None,
-            demands: Demands::default(),
+            demands,
             profile: Profile::swarm(),
             planned: Vec::new(),
             shrink_within: Duration::MAX,
@@ -48,10 +52,27 @@ impl Definition {
         }
     }
 
+    pub fn set_workload(&mut self, workload: Workload) {
+        (self.workload, self.action_paths) = (Some(workload), Vec::new());
+    }
+
+    pub fn set_actions(&mut self, actions: Actions) {
+        self.action_paths = actions.paths();
+        self.workload = Some(Arc::new(move |draw, shape| actions.draw(draw, shape)));
+    }
+
+    pub fn set_operations(&mut self, operations: usize) {
+        self.profile.operations = operations;
+        if self.demands.mix == Mix::SizedByActions {
+            self.demands.mix = Mix::SizedByUser;
+        }
+    }
+
     /// Chooses the faults, in the place of those that were chosen before.
     pub fn set_faults(&mut self, faults: Faults) {
         let Profile { family_permille, disk_permille, .. } = Profile::swarm();
         (self.profile.family_permille, self.profile.disk_permille) = (family_permille, disk_permille);
+        self.demands.mix = Mix::Off;
         self.demands.faults = faults.named();
         faults.apply(&mut self.profile);
     }

@@ -25,6 +25,9 @@ pub struct Demands {
     /// The workflows and invariants.
     #[doc(hidden)]
     pub declarations: Declarations,
+    /// Whether most seeds are light.
+    #[doc(hidden)]
+    pub mix: crate::campaign::mix::Mix,
     pub(super) is_strict: bool,
     pub(super) accepted: Vec<Acceptance>,
 }

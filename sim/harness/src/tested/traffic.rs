@@ -13,13 +13,14 @@ use dacapo_core::{
 use dacapo_picture::words::{clipped, count, grouped};
 use serde::{Deserialize, Serialize};
 
-use super::waits::Waits;
+use super::{reach, waits::Waits};
 use crate::{
-    engine::asking,
+    engine::{asking, fill::unfilled_event_field},
     report::{Layout, Printer, within},
+    simulation::INSPECTIONS_FROM,
 };
 
-/// Rows of the table of answers, and kinds of exits, that are printed.
+/// So many kinds of exits, and folders, are printed.
 const ROWS_MAX: usize = 8;
 
 /// Routes that are told apart. Paths with names in them would make a route each.
@@ -34,7 +35,7 @@ const REFUSALS_TO_DOUBT: u64 = 10;
 /// In the place of a status. It is a key in stored JSON, and is printed as "no response".
 const NO_ANSWER: &str = "no answer";
 
-type Counts = BTreeMap<String, u64>;
+pub(super) type Counts = BTreeMap<String, u64>;
 
 /// The sums over one run or many.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -48,6 +49,15 @@ pub(super) struct Traffic {
     had_several: bool,
     /// Attempts, by `SERVICE METHOD ROUTE` and by status.
     answers: BTreeMap<String, Counts>,
+    /// The requests of workloads, by route and by [what has become of them](reach).
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    planned: BTreeMap<String, Counts>,
+    /// The segments of known routes and actions, which are no ids.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub(super) segments: BTreeSet<String>,
+    /// The fields of events that requests have named in vain.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    unfilled: Counts,
     /// Calls that the simulator refused, by `HOST: CALL`.
     refused_calls: Counts,
     /// Exits with an error, by `HOST: HOW`.
@@ -72,12 +82,16 @@ impl Traffic {
         self.requests += other.requests;
         self.overlapped += other.overlapped;
         self.had_several |= other.had_several;
-        for (route, statuses) in &other.answers {
-            add(self.answers.entry(route.clone()).or_default(), statuses);
+        self.segments.extend(other.segments.iter().cloned());
+        for (table, more) in [(&mut self.answers, &other.answers), (&mut self.planned, &other.planned)] {
+            for (route, counts) in more {
+                add(table.entry(route.clone()).or_default(), counts);
+            }
+            if table.len() > ROUTES_MAX {
+                *table = folded(table, &self.segments);
+            }
         }
-        if self.answers.len() > ROUTES_MAX {
-            self.answers = folded(&self.answers);
-        }
+        add(&mut self.unfilled, &other.unfilled);
         add(&mut self.refused_calls, &other.refused_calls);
         add(&mut self.exits, &other.exits);
         self.not_ready.extend(other.not_ready.clone());
@@ -127,7 +141,8 @@ impl Traffic {
     /// Names the routes that have refused every request.
     pub(super) fn never_succeeded(&self, untested: &[String]) -> Vec<String> {
         let mut sentences = Vec::new();
-        for (route, statuses) in folded(&self.answers) {
+        // With more routes told apart, a strict campaign that has passed could become inconclusive.
+        for (route, statuses) in folded(&self.answers, &BTreeSet::new()) {
             let refusals = || statuses.iter().filter(|(status, _)| status.starts_with('4'));
             if let Some((status, _)) = refusals().max_by_key(|(_, times)| **times)
                 && let [service, method, path] = route.splitn(3, ' ').collect::<Vec<_>>()[..]
@@ -153,11 +168,32 @@ impl Traffic {
         })
     }
 
+    pub(super) fn unfilled(&self) -> impl Iterator<Item = String> {
+        self.unfilled.iter().map(|(field, times)| {
+            format!(
+                "`${{{}}}` was sent as it stands in {}, since no awaited event had it; check `after_event`, and write \
+                 `${{event.data.FIELD}}` or `${{event.key}}`",
+                readable(field),
+                count(*times, "request", "requests")
+            )
+        })
+    }
+
+    pub(super) fn print_reach(&self, out: &dyn Printer, runs: u64, untested: &[String]) {
+        reach::print(out, &folded(&self.planned, &self.segments), runs, untested);
+    }
+
     pub(super) fn print_answers(&self, out: &dyn Printer) {
-        let mut rows: Vec<(String, Counts)> = folded(&self.answers).into_iter().collect();
+        let mut table = self.answers.clone();
+        for (route, fates) in &self.planned {
+            if let Some(times) = fates.get(reach::NOT_SENT) {
+                table.entry(route.clone()).or_default().insert(reach::NOT_SENT.to_owned(), *times);
+            }
+        }
+        let mut rows: Vec<(String, Counts)> = folded(&table, &self.segments).into_iter().collect();
         rows.sort_by_key(|(_, statuses)| std::cmp::Reverse(statuses.values().sum::<u64>()));
-        if rows.len() > ROWS_MAX {
-            let (rest, mut sum) = (rows.split_off(ROWS_MAX - 1), Counts::new());
+        if rows.len() > ROUTES_MAX {
+            let (rest, mut sum) = (rows.split_off(ROUTES_MAX - 1), Counts::new());
             for (_, statuses) in &rest {
                 add(&mut sum, statuses);
             }
@@ -213,14 +249,17 @@ fn add(sum: &mut Counts, more: &Counts) {
     }
 }
 
-/// The table with a `*` for each segment in which many routes differ, and nothing else does. The first segment stays.
-fn folded(answers: &BTreeMap<String, Counts>) -> BTreeMap<String, Counts> {
+/// The table with a `*` for each segment in which many routes differ, and nothing else does. The first segment stays, as do
+/// the `known` ones.
+fn folded(answers: &BTreeMap<String, Counts>, known: &BTreeSet<String>) -> BTreeMap<String, Counts> {
     let mut answers = answers.clone();
     let depth = answers.keys().map(|route| route.split('/').count()).max().unwrap_or(0);
     for place in 2..depth {
         let starred = |route: &str| {
-            let segments =
-                route.split('/').enumerate().map(|(index, segment)| if index == place { "*" } else { segment });
+            let segments = route
+                .split('/')
+                .enumerate()
+                .map(|(index, segment)| if index == place && !known.contains(segment) { "*" } else { segment });
             segments.collect::<Vec<_>>().join("/")
         };
         let mut siblings = BTreeMap::new();
@@ -236,22 +275,38 @@ fn folded(answers: &BTreeMap<String, Counts>) -> BTreeMap<String, Counts> {
     answers
 }
 
+/// `SERVICE METHOD ROUTE`. Where routes are not known, a segment with a digit or a placeholder is taken for an id.
+pub(super) fn row_of(service: &ServiceName, method: &str, route: Option<&str>, path: &str) -> String {
+    let guessed = || {
+        let is_version = |segment: &str| segment.len() == 2 && segment.starts_with('v');
+        let is_id = |segment: &str| {
+            segment.contains(|letter: char| letter.is_ascii_digit() || letter == '{') && !is_version(segment)
+        };
+        clipped(&path.split('/').map(|it| if is_id(it) { "*" } else { it }).collect::<Vec<_>>().join("/"), 60)
+    };
+    format!("{service} {method} {}", route.map_or_else(guessed, str::to_owned))
+}
+
 /// Counts one run.
 #[derive(Debug, Default)]
 pub(super) struct Counter {
     /// The row of each operation.
     routes: BTreeMap<u64, String>,
+    /// The same for the plan's operations, by their paths as they are written.
+    pub(super) planned: BTreeMap<u64, String>,
     /// The operations of clients that are under way, by client and process. They are numbered from the top down.
     of_clients: BTreeMap<(NodeName, String), u64>,
     /// The type of the event that each operation waits for.
     pub(super) awaited: BTreeMap<u64, EventType>,
+    /// What has become of each operation. After a restore, the last time counts.
+    fates: BTreeMap<u64, &'static str>,
     under_way: BTreeSet<u64>,
     overlapped: BTreeSet<u64>,
     traffic: Traffic,
 }
 
 impl Counter {
-    /// Says which route an operation has. Where routes are not known, a segment with a digit is taken for an id.
+    /// Says which route an operation has.
     pub(super) fn name(
         &mut self,
         operation: u64,
@@ -260,13 +315,7 @@ impl Counter {
         route: Option<&str>,
         path: &str,
     ) {
-        let guessed = || {
-            let is_version = |segment: &str| segment.len() == 2 && segment.starts_with('v');
-            let is_id =
-                |segment: &str| segment.contains(|letter: char| letter.is_ascii_digit()) && !is_version(segment);
-            clipped(&path.split('/').map(|it| if is_id(it) { "*" } else { it }).collect::<Vec<_>>().join("/"), 60)
-        };
-        self.routes.insert(operation, format!("{service} {method} {}", route.map_or_else(guessed, str::to_owned)));
+        self.routes.insert(operation, row_of(service, method, route, path));
     }
 
     pub(super) fn observe(&mut self, record: &Record) {
@@ -275,11 +324,20 @@ impl Counter {
             |counts: &mut Counts, what: &str| *counts.entry(format!("{}: {what}", record.node)).or_default() += 1;
         match &record.what {
             // What is looked at in the end races with nothing.
-            What::OperationSent { operation, attempt, .. } if *operation < crate::simulation::INSPECTIONS_FROM => {
+            What::OperationSent { operation, attempt, path, body, .. } if *operation < INSPECTIONS_FROM => {
                 self.traffic.requests += u64::from(*attempt == 1);
+                if *attempt == 1
+                    && let Some(field) = unfilled_event_field(path).or(unfilled_event_field(body))
+                {
+                    *self.traffic.unfilled.entry(field.to_owned()).or_default() += 1;
+                }
                 self.begun(*operation);
             }
-            What::OperationAnswered { operation, status, .. } => self.ended(*operation, status.to_string()),
+            What::OperationAnswered { operation, status, .. } => {
+                self.fates.insert(*operation, if *status < 400 { reach::SUCCEEDED } else { reach::REFUSED });
+                self.ended(*operation, status.to_string());
+            }
+            What::OperationSkipped { operation, .. } => _ = self.fates.insert(*operation, reach::NOT_SENT),
             What::OperationUnknown { operation, error, .. } => {
                 let status = asking::unsettled_status(error);
                 self.ended(*operation, status.map_or_else(|| NO_ANSWER.to_owned(), |status| status.to_string()));
@@ -356,7 +414,12 @@ impl Counter {
         }
     }
 
-    pub(super) fn into_traffic(self) -> Traffic {
+    pub(super) fn into_traffic(mut self) -> Traffic {
+        for (operation, route) in self.planned {
+            if let Some(fate) = self.fates.get(&operation) {
+                *self.traffic.planned.entry(route).or_default().entry((*fate).to_owned()).or_default() += 1;
+            }
+        }
         Traffic { overlapped: self.overlapped.len() as u64, had_several: self.traffic.requests > 1, ..self.traffic }
     }
 }

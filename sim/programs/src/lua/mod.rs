@@ -126,6 +126,10 @@ impl Scenario for LuaScenario {
         self.invariants.iter().map(|invariant| self.renamed.around(invariant.property(&self.workload))).collect()
     }
 
+    fn action_paths(&self) -> Vec<String> {
+        self.workload.action_paths()
+    }
+
     fn untested(&self) -> Vec<String> {
         self.workload.untested()
     }

@@ -32,6 +32,7 @@ use self::{hold::Held, workflow::Workflow};
 use super::{chance::Chance, waiting_timers::WaitingTimers};
 use crate::{
     fault::{Fault, Harm, Trigger, Waits},
+    outside::aim,
     plan::Plan,
 };
 
@@ -50,6 +51,7 @@ pub(super) struct Deadlines {
     followers: BTreeSet<u64>,
     /// The keys that have ever had a timer.
     timed_keys: BTreeSet<Key>,
+    aims_at_calls: bool,
 }
 
 /// Where a fault may begin.
@@ -114,7 +116,8 @@ impl Deadlines {
             return Self::default();
         }
         let followers = plan.operations.iter().filter(|it| !it.after.is_empty()).map(|it| it.id).collect();
-        Self { pending, followers, hold: Some(Hold::default()), ..Self::default() }
+        let aims_at_calls = plan.behaviour().aims_at_calls;
+        Self { pending, followers, aims_at_calls, hold: Some(Hold::default()), ..Self::default() }
     }
 
     /// Whether a step may come without any time passing.
@@ -241,6 +244,9 @@ impl Deadlines {
                 };
                 if let Waits::Outside(_) = waits {
                     let (outside, call) = Call::of(event).filter(|(to, _)| waits.is_outside(to) && meets(to))?;
+                    if self.aims_at_calls && aim::spares(fault, chance, &event.key, event.version) {
+                        return None;
+                    }
                     let active = match key_forgotten_at(event) {
                         Some(deadline) if *deadlines > 1 && deadline <= present.limit => Active {
                             call: Some(Call { deadline, outlives_key: true, ..call }),

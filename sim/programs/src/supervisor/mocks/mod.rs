@@ -287,6 +287,7 @@ impl Run<'_> {
         let without = &self.specs[route.mock].without;
         let active = self.faults.active().map(|(fault, _)| fault);
         CallFaults {
+            are_aimed: self.behaviour.aims_at_calls,
             chance: &self.chance,
             active: active.filter(|it| is_planned(it) || !without.contains(&it.family)).collect(),
         }

@@ -1,0 +1,168 @@
+//! What a default campaign of a user's services reaches, and what it says of that.
+
+use std::{collections::BTreeSet, fs};
+
+use dacapo_harness::{Family, Plan, Profile, Trigger, campaign::mix::Mix, plan::StoreKind};
+use dacapo_sim::lua::LuaScenario;
+
+use crate::support::{Scratch, code, run, stderr, stdout};
+
+/// A handler bills each order, with an id and an amount that only its event tells.
+const BILLING: &str = r#"bus:register("shop")
+bus:add_route("/orders/{id}", POST, function(_, _, args)
+  bus:send("Placed", args.id, true, nil, {})
+  return 202
+end)
+bus:add_event_listener("Placed", function(_, key)
+  bus:send("Billed", "bill-" .. math.random(1 << 40), true, nil, { order = key, due = math.random(1 << 20) })
+end)
+bus:add_rebuild_handler("Billed", function(_, key, _, data) redis:set(key, data) end)
+bus:add_rebuild_handler("Paid", function(_, key, _, data) redis:set(key, { due = data.amount, is_paid = true }) end)
+bus:add_route("/bills/{id}/pay", POST, function(_, _, args, data)
+  local key = "bill-" .. args.id
+  bus:guard(key)
+  local bill = redis:get(key)
+  if not bill or bill.due ~= data.amount then return 400 end
+  if bill.is_paid then return 409 end
+  bus:send("Paid", key, true, nil, data)
+  return 200
+end)
+bus:add_route("/bills/{id}/file", POST, function(_, _, args) return redis:get("bill-" .. args.id) and 200 or 400 end)
+"#;
+
+const PAYING: &str = r#"bus:actions({ service = "shop",
+  { "POST /orders/{order}", makes = "order" },
+  { "POST /bills/{bill}/pay", { amount = "${event.data.due}" }, makes = "bill", id = "${event.key#bill-}",
+    after_event = { type = "Billed", data = { order = "{order}" } } },
+  "POST /bills/{bill}/file",
+})
+"#;
+
+fn project(name: &str, service: &str, workload: &str) -> Scratch {
+    let scratch = Scratch::new(name);
+    fs::create_dir(scratch.join("services")).expect("is made");
+    fs::write(scratch.join("services/shop.lua"), service).expect("is written");
+    fs::write(scratch.join("workload.lua"), workload).expect("is written");
+    scratch
+}
+
+/// The output with single spaces.
+#[track_caller]
+fn printed(project: &Scratch, line: &str, exit: i32) -> String {
+    let output = run(project, &line.split(' ').collect::<Vec<_>>());
+    let text = stderr(&output) + &stdout(&output);
+    assert_eq!(code(&output), exit, "{text}");
+    text.split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
+#[test]
+fn a_request_pays_the_bill_of_its_event_and_a_guard_lets_it_do_that_once() {
+    let shop = project("reach-event", BILLING, &format!("{PAYING}bus:at_most_one('paid_once', 'Paid')"));
+    let text = printed(&shop, "sim --seeds 10 --operations 40 --stats --verify", 0);
+    assert!(text.contains("/pay 200:") && text.contains("/file 200:") && !text.contains(" 400:"), "{text}");
+}
+
+#[test]
+fn a_guarded_implicit_send_is_not_left_to_a_receipt_listener() {
+    let service = "bus:register('shop')
+        bus:add_receipt_listener('Paid', function() end)
+        bus:add_route('/pay', POST, function() bus:guard('till') bus:send('Paid', 'till', true, nil, {}) return 200 end)";
+    let workload = "bus:actions({ service = 'shop', 'POST /pay' })
+        bus:at_the_end('none_is_lost', function(events, responses)
+          local paid = 0
+          for _, event in ipairs(events) do if event.type == 'Paid' then paid = paid + 1 end end
+          assert(paid == #responses, paid .. ' of ' .. #responses)
+        end)";
+    printed(&project("reach-receipts", service, workload), "sim --seeds 2 --lasting 2s --profile calm --no-shrink", 0);
+}
+
+#[test]
+fn a_misspelt_field_of_an_event_is_named_and_so_are_the_routes_that_it_starves() {
+    let shop = project("reach-misspelt", BILLING, &PAYING.replace("data.due", "data.dew"));
+    let text = printed(&shop, "sim --seeds 1", 0);
+    for part in ["`${event.data.dew}` was sent as it stands", "% were sent", "seldom ok POST /bills/{id}/file (0 of"] {
+        assert!(text.contains(part), "{part}: {text}");
+    }
+}
+
+#[test]
+fn seeds_differ_in_the_random_numbers_of_a_service_and_each_repeats_its_own() {
+    let workload = "bus:workload(function() return { { service = 'shop', path = '/orders/1' } } end)
+        bus:invariant('tells', function(event) return event.type ~= 'Billed', 'drew ' .. event.key .. ' now' end)";
+    let shop = project("reach-salt", BILLING, workload);
+    let drawn =
+        |line: &str| printed(&shop, line, 1).split("drew ").nth(1).unwrap().split(' ').next().unwrap().to_owned();
+    let first = drawn("sim --profile calm --no-shrink --seed 1");
+    assert_eq!(first, drawn("replay 1 --profile calm"));
+    assert_ne!(first, drawn("replay 2 --profile calm"));
+}
+
+#[test]
+fn a_drawn_integer_in_lua_repeats_one_of_another_field() {
+    let workload = "bus:actions({ service = 'shop', { 'POST /orders/a', { paid = 123456 }, name = 'pay' },
+        { 'POST /orders/b', { back = bus:int(1, 999999), small = bus:int(1, 9) }, after = 'pay' } })";
+    let shop = project("reach-echo", BILLING, workload);
+    let plan = Plan::draw(&scenario(&shop), 1, &Profile::calm());
+    let has = |part: &str| plan.operations.iter().any(|it| it.body.contains(part));
+    assert!(has(r#""back":123456"#) && !has(r#""small":123456"#));
+}
+
+fn scenario(project: &Scratch) -> LuaScenario {
+    LuaScenario::read(&project.join("services"), &project.join("workload.lua")).expect("loads")
+}
+
+const LETTERS: &str = "abcdefghijklmnopqrst";
+
+/// A service with a route for each letter.
+fn long_list(name: &str, flags: &str) -> Scratch {
+    let each = format!("for letter in ('{LETTERS}'):gmatch('.') do");
+    let service = format!(
+        "bus:register('shop') bus:outside('bank') {each} bus:add_route('/do/' .. letter, POST, function() return 200 end) end"
+    );
+    let workload = format!(
+        "-- sim: {flags}\nlocal list = {{ service = 'shop' }} {each} list[#list + 1] = 'POST /do/' .. letter end bus:actions(list)"
+    );
+    project(name, &service, &workload)
+}
+
+#[test]
+fn a_longer_list_gets_more_operations_unless_the_user_says_otherwise_and_stats_have_every_route() {
+    let shop = long_list("reach-sizes", "");
+    let text = printed(&shop, "sim --seeds 1 --stats", 0);
+    assert!(text.contains("tested 200 operations"), "{text}");
+    assert!(LETTERS.chars().all(|letter| text.contains(&format!("POST /do/{letter} "))), "{text}");
+    for flags in ["--operations 80", "--profile swarm", "--faults reset"] {
+        assert!(printed(&shop, &format!("sim --seeds 1 {flags}"), 0).contains("tested 80 operations"), "{flags}");
+    }
+    let shop = long_list("reach-sized", "--operations 30");
+    assert!(printed(&shop, "sim --seeds 1", 0).contains("tested 30 operations"));
+    assert!(printed(&shop, "sim --seeds 1 --operations 20", 0).contains("tested 20 operations"));
+    assert!(printed(&long_list("reach-unsized", "--operations=many"), "sim", 2).contains("has \"many\""));
+}
+
+#[test]
+fn three_seeds_in_four_are_light_and_the_others_are_as_their_profile_says() {
+    let scenario = scenario(&long_list("reach-mix", ""));
+    let strict = Profile::swarm().with_new_faults(&scenario).unwrap();
+    let mut light = Vec::new();
+    for seed in 1..=100 {
+        let draw = |profile: &Profile| Plan::try_draw(&scenario, seed, profile);
+        let plan = Mix::SizedByUser.draw(&scenario, seed, &strict, draw).unwrap();
+        light.extend((plan != draw(&strict).unwrap()).then_some(plan));
+    }
+    assert_eq!((light.len(), light[8].seed), (74, 9));
+    let mut with_early_jumps = BTreeSet::new();
+    for plan in &light {
+        assert_eq!(plan.settings.store, StoreKind::Memory);
+        for fault in &plan.faults {
+            assert_ne!(fault.family, Family::CrashBus);
+            let Trigger::At { us } = fault.trigger else { continue };
+            if fault.family == Family::OutsideErrorStored {
+                assert_eq!((us, fault.duration_us), (0, plan.settings.duration_us));
+            }
+            let later = plan.operations.iter().filter(|it| it.at_us > us).count();
+            with_early_jumps.extend((fault.family.is_of_deadlines() && later > 8).then_some(plan.seed));
+        }
+    }
+    assert!((5..light.len() / 2).contains(&with_early_jumps.len()), "{with_early_jumps:?}");
+}

@@ -1,0 +1,204 @@
+//! The ways in which a sequence chooses its actions. Each finds bugs that the others miss; `benches/sagas` measures that.
+//!
+//! * A **walk** takes an exact repeat, the same action again, the next one of the list, or any.
+//! * A **focus** takes a few actions and what they need, and then those few again and again.
+//! * A **tour** takes most of the list in its order, on the same ids. It postpones a few actions, and goes back for some.
+//! * A walk seldom gets to the end of a long list. So the longer the list, the fewer sequences are walks.
+
+use std::collections::BTreeSet;
+
+use dacapo_core::details::is_safe;
+
+use super::{Sequence, TRIES};
+
+/// With so many actions, half of the sequences are walks.
+const EVEN_AT_ACTIONS: u64 = 6;
+
+const WALK_LENGTHS: [usize; 7] = [3, 6, 6, 12, 12, 20, 40];
+
+/// How many actions a focus is on, and how many requests follow its first pass.
+const TARGETS: [usize; 3] = [2, 3, 4];
+const FURTHER_REQUESTS: [usize; 3] = [3, 6, 12];
+
+/// A tour goes back for up to so many actions in a row.
+const STRETCH_MAX: u64 = 3;
+
+/// Chances, in percent.
+const EXACT_REPEAT: u64 = 7;
+const SAME_ACTION: u64 = 15;
+const TOUR: u64 = 65;
+const TOUR_SHARES: [u64; 2] = [60, 85];
+const GOING_BACK: [u64; 2] = [0, 30];
+const DETOUR: u64 = 30;
+const ON_TARGET: u64 = 70;
+const HURRIED_IF_CALM: u64 = 5;
+
+impl Sequence<'_> {
+    /// Adds all its requests. `room` says about how many more the run takes.
+    pub(super) fn grow(&mut self, room: usize) -> Result<(), String> {
+        // A tour that is always cut short would never reach the last actions.
+        let is_cramped = room < self.action_count();
+        if is_cramped || self.draw.below(EVEN_AT_ACTIONS + self.action_count() as u64) < EVEN_AT_ACTIONS {
+            let length = *self.draw.pick(&WALK_LENGTHS);
+            return self.walk(length.min(room));
+        }
+        if self.draw.chance(TOUR) {
+            self.tour()?;
+        } else {
+            self.focus()?;
+        }
+        self.add_rivals()?;
+        self.steps.truncate(room);
+        Ok(())
+    }
+
+    fn action_count(&self) -> usize {
+        self.catalogue.actions.list.len()
+    }
+
+    fn walk(&mut self, length: usize) -> Result<(), String> {
+        let mut last = None;
+        for _ in 0..length * TRIES {
+            if self.steps.len() >= length {
+                break;
+            }
+            if !self.steps.is_empty() && self.draw.chance(EXACT_REPEAT) {
+                self.repeat();
+                continue;
+            }
+            let in_turn = match last {
+                Some(place) if self.draw.chance(SAME_ACTION) => Some(place),
+                _ if !self.draw.chance(self.temper.orderly) => None,
+                Some(place) => Some((place + 1) % self.temper.weights.len()),
+                None => Some(0),
+            };
+            let place = in_turn.unwrap_or_else(|| self.temper.any_action(self.draw));
+            last = Some(place);
+            if in_turn.is_none() || self.draw.chance(self.temper.weights[place]) {
+                self.perform(place, false)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn repeat(&mut self) {
+        let earlier =
+            if self.draw.chance(50) { &self.steps[self.steps.len() - 1] } else { self.draw.pick(&self.steps) };
+        let mut step = earlier.clone();
+        if !is_safe(&self.catalogue.actions.list[step.action].method) {
+            step.moment = self.next_moment(step.action, &step.after);
+            self.steps.push(step);
+        }
+    }
+
+    fn focus(&mut self) -> Result<(), String> {
+        let count = *self.draw.pick(&TARGETS);
+        let targets: Vec<usize> = (0..count).map(|_| self.temper.any_action(self.draw)).collect();
+        let mut chosen = BTreeSet::new();
+        for target in &targets {
+            self.collect_needs(*target, &mut chosen);
+        }
+        // An action may depend on earlier ones that it does not name.
+        for place in 0..chosen.last().copied().unwrap_or(0) {
+            if self.takes(place, DETOUR) {
+                self.collect_needs(place, &mut chosen);
+            }
+        }
+        for place in &chosen {
+            self.perform_calmly(*place)?;
+        }
+        self.temper.sticky = 90;
+        let chosen = Vec::from_iter(chosen);
+        for _ in 0..*self.draw.pick(&FURTHER_REQUESTS) {
+            let among = if self.draw.chance(ON_TARGET) { &targets } else { &chosen };
+            let place = *self.draw.pick(among);
+            self.perform(place, false)?;
+        }
+        Ok(())
+    }
+
+    fn tour(&mut self) -> Result<(), String> {
+        let share = *self.draw.pick(&TOUR_SHARES);
+        let going_back = *self.draw.pick(&GOING_BACK);
+        let mut chosen = BTreeSet::new();
+        for place in 0..self.action_count() {
+            if self.takes(place, share) {
+                self.collect_needs(place, &mut chosen);
+            }
+        }
+        let mut chosen = Vec::from_iter(chosen);
+        for _ in 0..self.draw.below(chosen.len() as u64 + 1) {
+            self.postpone(&mut chosen);
+        }
+        self.temper.sticky = 100;
+        // All that follows a timer waits for it, and a tour is long.
+        self.temper.patient /= 4;
+        for (done, place) in chosen.iter().enumerate() {
+            self.perform_calmly(*place)?;
+            if self.draw.chance(going_back) {
+                self.go_back(&chosen[..=done])?;
+            }
+        }
+        self.go_back(&chosen)
+    }
+
+    /// Moves an action behind some later ones, together with all that need it.
+    fn postpone(&mut self, order: &mut [usize]) {
+        let from = self.draw.below(order.len() as u64) as usize;
+        let to = from + self.draw.below((order.len() - from) as u64) as usize;
+        let postponed = order[from];
+        order[from..=to].sort_by_cached_key(|place| {
+            let mut needs = BTreeSet::new();
+            self.collect_needs(*place, &mut needs);
+            needs.contains(&postponed)
+        });
+    }
+
+    /// Takes a few of these actions again. It leaves out those that would begin another workflow.
+    fn go_back(&mut self, passed: &[usize]) -> Result<(), String> {
+        let mut places = passed.to_vec();
+        places.retain(|place| self.steps.iter().any(|step| step.action == *place && !self.begins_workflow(step)));
+        if places.is_empty() {
+            return Ok(());
+        }
+        let first = self.draw.below(places.len() as u64) as usize;
+        let length = 1 + self.draw.below(STRETCH_MAX) as usize;
+        places[first..].iter().take(length).try_for_each(|place| self.perform(*place, false))
+    }
+
+    fn begins_workflow(&self, step: &super::Step) -> bool {
+        step.after.is_empty() && self.catalogue.actions.list[step.action].makes.is_some()
+    }
+
+    /// Whether an action is among those of which a pass takes this share, in percent. A low weight makes that rarer.
+    fn takes(&mut self, place: usize, share: u64) -> bool {
+        self.draw.chance(share) && self.draw.chance(self.catalogue.actions.list[place].weight_in_percent())
+    }
+
+    /// Adds a request on the latest ids, seldom in a race, and without a timer that would end its workflow early.
+    fn perform_calmly(&mut self, place: usize) -> Result<(), String> {
+        let usual = (self.temper.sticky, self.temper.hurried, self.temper.patient);
+        (self.temper.sticky, self.temper.hurried, self.temper.patient) = (100, HURRIED_IF_CALM, 0);
+        let performed = self.perform(place, true);
+        (self.temper.sticky, self.temper.hurried, self.temper.patient) = usual;
+        performed
+    }
+
+    /// Adds an action to the chosen ones, with its predecessor and a maker of each of its ids.
+    fn collect_needs(&mut self, place: usize, chosen: &mut BTreeSet<usize>) {
+        if !chosen.insert(place) {
+            return;
+        }
+        let catalogue = self.catalogue;
+        if let Some(earlier) = catalogue.predecessor(&catalogue.actions.list[place]) {
+            self.collect_needs(earlier, chosen);
+        }
+        for name in &catalogue.samples[place] {
+            let makers = catalogue.makers(catalogue.pool_of(name));
+            if !makers.is_empty() && !makers.iter().any(|maker| chosen.contains(maker)) {
+                let maker = *self.draw.pick(&makers);
+                self.collect_needs(maker, chosen);
+            }
+        }
+    }
+}

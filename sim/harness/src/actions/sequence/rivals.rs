@@ -1,0 +1,145 @@
+//! Rivals make two workflows meet, such as two orders of one product.
+//!
+//! * The requests about one id, the *leader*, are sent again about another id of its pool, by other customers.
+//! * What was made for the leader is made anew. Its owner may change. All other ids stay, and are shared.
+//! * A rival races with the leader step by step, or follows it at a distance.
+//! * It keeps all rules of the list. A request that would break one is left out, with those that need it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{Bindings, PAUSES_US, RACE_GAPS_US, Sequence, Step};
+
+const RIVALS: [u32; 4] = [0, 1, 2, 2];
+
+/// Chances, in percent.
+const RACE: u64 = 60;
+const YOUNGEST_LEADS: u64 = 70;
+const OTHER_OWNER: u64 = 60;
+const OTHER_BODY: u64 = 50;
+
+struct Rival {
+    leader: usize,
+    /// Its own ids and steps, by those that they stand in for.
+    ids: BTreeMap<usize, usize>,
+    steps: BTreeMap<usize, usize>,
+    lag_us: u64,
+    /// From 1.
+    number: u32,
+}
+
+impl Sequence<'_> {
+    pub(super) fn add_rivals(&mut self) -> Result<(), String> {
+        let originals = self.steps.len();
+        for number in 1..=*self.draw.pick(&RIVALS) {
+            let Some(leader) = self.draw_leader(originals) else { break };
+            let gaps_us: &[u64] = if self.draw.chance(RACE) { &RACE_GAPS_US } else { &PAUSES_US };
+            let longest_us = *self.draw.pick(gaps_us);
+            let lag_us = self.draw.below(longest_us + 1);
+            let mut rival = Rival { leader, ids: self.stand_ins(leader), steps: BTreeMap::new(), lag_us, number };
+            for place in 0..originals {
+                if self.steps[place].is_about(leader) {
+                    self.copy(place, &mut rival)?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// One of the ids that a request brings together: mostly the youngest, and rather that of an early request.
+    fn draw_leader(&mut self, originals: usize) -> Option<usize> {
+        let mut meetings: Vec<Vec<usize>> = (0..originals).map(|place| self.own_ids(place)).collect();
+        meetings.retain(|ids| ids.len() > 1);
+        if meetings.is_empty() {
+            return None;
+        }
+        let count = meetings.len() as u64;
+        let ids = &meetings[self.draw.below(count).min(self.draw.below(count)) as usize];
+        Some(if self.draw.chance(YOUNGEST_LEADS) { ids[0] } else { *self.draw.pick(ids) })
+    }
+
+    /// The ids that a step makes or sends, the youngest first.
+    fn own_ids(&self, place: usize) -> Vec<usize> {
+        let (step, made) = (&self.steps[place], self.id_made_by(place));
+        let sent = step.draft.names.iter().map(|name| step.bindings[name]);
+        made.into_iter().chain(sent.filter(|id| Some(*id) != made)).collect()
+    }
+
+    fn id_made_by(&self, place: usize) -> Option<usize> {
+        self.ids.iter().position(|id| id.made_by == Some(place))
+    }
+
+    /// Chooses others for the leader and for some of its owners, as far as no request has to make them.
+    fn stand_ins(&mut self, leader: usize) -> BTreeMap<usize, usize> {
+        let mut replaced: Vec<usize> = self.ids[leader].made_with.values().copied().collect();
+        replaced.retain(|_| self.draw.chance(OTHER_OWNER));
+        for needed in self.ids[leader].made_by.iter().flat_map(|maker| &self.steps[*maker].after) {
+            replaced.retain(|owner| !self.steps[*needed].is_about(*owner));
+        }
+        replaced.push(leader);
+        replaced.retain(|id| self.ids[*id].made_by.is_none());
+        let mut stand_ins = BTreeMap::new();
+        for old in replaced {
+            let (pool, value) = (&self.ids[old].pool, &self.ids[old].value);
+            let mut others: Vec<usize> = (0..self.ids.len()).collect();
+            others.retain(|id| self.ids[*id].made_by.is_none());
+            others.retain(|id| self.ids[*id].pool == *pool && self.ids[*id].value != *value);
+            stand_ins.extend(self.choose(&others, None).map(|new| (old, new)));
+        }
+        stand_ins
+    }
+
+    fn copy(&mut self, place: usize, rival: &mut Rival) -> Result<(), String> {
+        let Step { action, mut draft, mut bindings, after, mut moment, .. } = self.steps[place].clone();
+        let made = self.id_made_by(place).map(|old| (old, self.ids[old].pool.clone()));
+        if let Some((_, pool)) = &made {
+            if self.catalogue.actions.pools.get(pool).is_some_and(|it| self.count_ids(pool) >= it.size()) {
+                return Ok(());
+            }
+            bindings.remove(pool);
+        }
+        for id in bindings.values_mut() {
+            *id = *rival.ids.get(id).unwrap_or(id);
+        }
+        let after: BTreeSet<usize> = after.iter().map(|step| *rival.steps.get(step).unwrap_or(step)).collect();
+        if !self.is_sendable(&bindings, &after, rival) {
+            return Ok(());
+        }
+        if let Some((old, pool)) = made {
+            let new = self.make(&pool, &self.catalogue.actions.list[action], &bindings);
+            bindings.insert(pool, new);
+            rival.ids.insert(old, new);
+        }
+        if self.draw.chance(OTHER_BODY) {
+            let other = self.draft(action)?;
+            if other.names.iter().all(|name| bindings.contains_key(name)) {
+                draft = other;
+            }
+        }
+        moment.at_us += rival.lag_us;
+        moment.customer = (moment.customer + rival.number) % self.shape.customers;
+        let moment = self.with_due_customer(moment, action, &after);
+        rival.steps.insert(place, self.steps.len());
+        self.add(action, draft, bindings, after, moment);
+        Ok(())
+    }
+
+    /// Whether its ids differ and fit each other, and it needs nothing that was done for an id which the rival has replaced.
+    fn is_sendable(&self, bindings: &Bindings, after: &BTreeSet<usize>, rival: &Rival) -> bool {
+        let is_replaced = |id: &usize| *id == rival.leader || rival.ids.contains_key(id);
+        let mut needed = after.iter().flat_map(|step| self.steps[*step].bindings.values());
+        if bindings.values().any(is_replaced) || needed.any(is_replaced) {
+            return false;
+        }
+        bindings.iter().all(|(name, id)| {
+            let mut others = bindings.clone();
+            others.remove(name);
+            self.candidates(name, &others).contains(id)
+        })
+    }
+}
+
+impl Step {
+    fn is_about(&self, id: usize) -> bool {
+        self.bindings.values().any(|bound| *bound == id)
+    }
+}

@@ -1,0 +1,127 @@
+//! Most seeds of a user's default campaign on a bus are *light*: they test the user's code, and not the bus.
+//!
+//! * The seed alone says whether it is light. About three in four are, and so are the first nine.
+//! * A light seed has the store in memory, caches with room, and only the faults that services can notice.
+//! * It has more operations for a longer list of actions, unless the user has set their number.
+//! * Most of its faults of calls last for the whole run, and all spare the same calls. An outage would end a workflow at its first call.
+//! * Mostly, time jumps only when few requests are left. A jump fires the timers of all workflows, and so ends them.
+//! * The other seeds have all faults, stores and engines. Planned faults stay as they are in every seed.
+
+use dacapo_properties::Scenario;
+
+use crate::{
+    Engines, Family, Fault, Plan, Profile, Settings, Trigger,
+    draw::Stream,
+    engine::Engine,
+    plan::{PlanDetails, rest::has_bus},
+    simulation::planned::is_planned,
+};
+
+/// Of each 20 seeds, these are not light, besides those of the slower engines. With those, programs keep each style of run.
+const TURNS: u64 = 20;
+const FULL_TURNS: [u64; 3] = [16, 18, 19];
+
+/// That leaves room for about five tours of the list, with their rivals.
+const OPERATIONS_PER_ACTION: usize = 10;
+const OPERATIONS_MAX: usize = 400;
+
+/// So many light seeds disturb no service. Delays pull the requests of a race apart.
+const QUIET_PERMILLE: u32 = 500;
+
+/// Latencies spread so many times less, since a customer that is still busy comes too late for its race.
+const HASTE: u64 = 3;
+
+/// So many light seeds let time jump at any moment. In the others, this share of the requests is due before.
+const EARLY_JUMPS_PERMILLE: u32 = 125;
+const BEFORE_JUMPS_PERCENT: usize = 90;
+
+/// Whether a campaign has light seeds, and what decides their number of operations.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Mix {
+    #[default]
+    Off,
+    SizedByActions,
+    SizedByUser,
+}
+
+impl Mix {
+    /// Draws the plan of a seed, with a function that draws it from any profile.
+    pub fn draw<E>(
+        self,
+        scenario: &dyn Scenario,
+        seed: u64,
+        profile: &Profile,
+        draw: impl FnOnce(&Profile) -> Result<Plan, E>,
+    ) -> Result<Plan, E> {
+        if self == Self::Off || !is_light(seed) || !has_bus(scenario) {
+            return draw(profile);
+        }
+        let mut light = Profile { disk_permille: 0, ..profile.clone() };
+        let is_quiet = Stream::new(seed, "quiet").chance(QUIET_PERMILLE);
+        light.families.retain(|kind, _| changes_outcomes(*kind) || (!is_quiet && disturbs_services(*kind)));
+        if self == Self::SizedByActions {
+            let for_actions = scenario.action_paths().len() * OPERATIONS_PER_ACTION;
+            light.operations = light.operations.max(for_actions.min(OPERATIONS_MAX));
+        }
+        let mut plan = draw(&light)?;
+        make_room(&mut plan.settings);
+        aim_at_calls(&mut plan);
+        if !Stream::new(seed, "early jumps").chance(EARLY_JUMPS_PERMILLE) {
+            put_jumps_last(&mut plan);
+        }
+        Ok(plan)
+    }
+}
+
+fn is_light(seed: u64) -> bool {
+    Engines::Both.of(seed) == Engine::Event && !FULL_TURNS.contains(&(seed % TURNS))
+}
+
+fn changes_outcomes(kind: Family) -> bool {
+    kind.is_of_outsides() || kind.is_of_deadlines() || kind == Family::RollingUpdate
+}
+
+/// To a service, most other kinds are only a longer wait.
+fn disturbs_services(kind: Family) -> bool {
+    use Family as F;
+    let of_handlers = [F::SlowHandler, F::FailingHandler, F::PoisonEvent, F::CompletionLost, F::CompletionLate];
+    let of_instances = [F::CrashInstance, F::StateDestroyed, F::LateService];
+    let of_messages = [F::SlowPair, F::Hold, F::DuplicateAttempt];
+    of_handlers.contains(&kind) || of_instances.contains(&kind) || of_messages.contains(&kind)
+}
+
+fn make_room(settings: &mut Settings) {
+    let (plain, lane_open_max) = (Settings::plain(), settings.limits.lane_open_max);
+    settings.limits = dacapo_core::Limits { lane_open_max, ..plain.limits };
+    (settings.credit, settings.states_max, settings.guarded) = (plain.credit, plain.states_max, plain.guarded);
+    for range in [&mut settings.latency_us, &mut settings.commit_us, &mut settings.read_us] {
+        range.1 = range.0 + (range.1 - range.0) / HASTE;
+    }
+}
+
+fn drawn_faults(faults: &mut [Fault]) -> impl Iterator<Item = &mut Fault> {
+    faults.iter_mut().filter(|fault| !is_planned(fault))
+}
+
+fn aim_at_calls(plan: &mut Plan) {
+    for fault in drawn_faults(&mut plan.faults).filter(|fault| fault.family.is_of_outsides()) {
+        // If those on the way always lasted, few calls would get as far as the provider.
+        let is_in_provider = fault.family.is_of_providers() && fault.family != Family::OutsideThrottles;
+        if is_in_provider || Stream::new(plan.seed, &format!("aim of {}", fault.id)).chance(500) {
+            (fault.trigger, fault.duration_us) = (Trigger::At { us: 0 }, plan.settings.duration_us);
+        }
+    }
+    let aims_at_calls = plan.faults.iter().any(|fault| fault.family.is_of_outsides() || fault.awaits_workflow());
+    plan.set_details(&PlanDetails { aims_at_calls, ..plan.details() });
+}
+
+fn put_jumps_last(plan: &mut Plan) {
+    let mut times_us: Vec<u64> = plan.operations.iter().map(|operation| operation.at_us).collect();
+    times_us.retain(|at_us| *at_us < plan.settings.duration_us);
+    times_us.sort_unstable();
+    let Some(late_us) = times_us.get(times_us.len() * BEFORE_JUMPS_PERCENT / 100) else { return };
+    for fault in drawn_faults(&mut plan.faults).filter(|fault| fault.awaits_workflow()) {
+        fault.trigger = Trigger::At { us: *late_us };
+    }
+}
