@@ -1,6 +1,6 @@
 //! Handling deliveries: bring the event into its key's state, run the handler, complete, and take the bus's answer.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::sync::Arc;
 
 use dacapo_core::{
     Event, Guard, Key, NewEvent, Position, Timestamp, Version,
@@ -57,6 +57,7 @@ impl<S: Service> Instance<S> {
             predates_forgetting: false,
             heads: Vec::new(),
             needs: [key].into(),
+            failed_on: super::torn::FailedOn::default(),
         });
         self.runnable.push_back(Waiter::Delivery(position));
     }
@@ -198,9 +199,11 @@ impl<S: Service> Instance<S> {
     /// Whether a handler may have failed for want of what has happened since: then that is fetched. A `nack` has no
     /// guards, so no conflict would tell of it, and the key would be parked.
     fn wants_fresher(&mut self, event: &Event, ran: &HandlerRun, waiter: Waiter) -> bool {
-        let Some(came) = self.deliveries.get(event.position).map(|open| open.came) else { return false };
-        let others = ran.reads.keys().filter(|key| **key != event.key);
-        let stale: BTreeSet<Key> = others.filter(|key| !self.is_fresh(key, came)).cloned().collect();
+        let Some(open) = self.deliveries.get_mut(event.position) else { return false };
+        let (came, mut others) = (open.came, ran.reads.clone());
+        others.remove(&event.key);
+        let mut stale = open.failed_on.unconfirmed(others.clone(), self.input, &self.states);
+        stale.extend(others.into_keys().filter(|key| !self.is_fresh(key, came)));
         self.fetches.want_all(&stale, waiter);
         !stale.is_empty()
     }

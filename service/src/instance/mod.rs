@@ -22,6 +22,7 @@
 //! | `deliveries`, `handling` | what is open; handling it and taking the bus's answer |
 //! | `requests`, `record` | routes: idempotent publishing, answers; what is kept of a request |
 //! | [`past`] | the same folds and handlers on a recorded log, without a bus |
+//! | `torn` | runs that fail on states of different times |
 //! | `turns`, `queues` | runs that write the same key, one after the other; who waits for which key |
 //! | `timers`, `tick_health` | requests that the instance sends to itself; which of them fail |
 //! | `deferred` | deliveries that wait for something outside of the instance |
@@ -64,6 +65,7 @@ mod states;
 mod tests;
 mod tick_health;
 mod timers;
+mod torn;
 mod turns;
 mod views;
 

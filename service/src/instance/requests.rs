@@ -37,6 +37,7 @@ use super::{
     ids::RequestIdentity,
     queues::{Handler, Ticket},
     states::Moment,
+    torn::FailedOn,
 };
 use crate::{
     outside::keys,
@@ -108,6 +109,7 @@ struct Open {
     heads: Vec<Head>,
     /// The states that its last run read or lacked.
     needs: BTreeSet<Key>,
+    failed_on: FailedOn,
 }
 
 impl Open {
@@ -260,6 +262,7 @@ impl<S: Service> Instance<S> {
                 predates_forgetting: false,
                 heads,
                 needs,
+                failed_on: FailedOn::default(),
             },
         );
         self.runnable.push_back(Waiter::Request(id));
@@ -406,7 +409,12 @@ impl<S: Service> Instance<S> {
             open.waited = Waited::AndLookedUpAgain;
             return self.set_phase(id, Phase::LookUp { asked: false });
         }
-        let stale: BTreeSet<Key> = ran.reads.into_keys().filter(|key| !self.is_fresh(key, came)).collect();
+        let mut stale: BTreeSet<Key> = ran.reads.keys().filter(|key| !self.is_fresh(key, came)).cloned().collect();
+        if response.status == 500
+            && let Some(open) = self.requests.open.get_mut(&id)
+        {
+            stale.extend(open.failed_on.unconfirmed(ran.reads, self.input, &self.states));
+        }
         if stale.is_empty() {
             self.record_all(ran.records);
             self.respond(id, Response { position: None, ..response });
