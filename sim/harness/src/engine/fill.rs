@@ -22,6 +22,9 @@ use crate::simulation::INSPECTIONS_FROM;
 /// How such a place begins.
 const OPEN: &str = "${";
 
+/// Requests at the end are added late, and may name any answer. So all are kept, up to this size.
+const UNNAMED_BYTES_MAX: usize = 16 * 1024;
+
 /// What operations may name, by operation.
 #[derive(Debug, Default)]
 pub(super) struct Answers {
@@ -30,12 +33,11 @@ pub(super) struct Answers {
     events: BTreeMap<u64, Arc<Event>>,
 }
 
-/// An answer; null until there is one.
+/// An answer; empty until there is one.
 #[derive(Debug, Default)]
 struct Kept {
-    body: Option<Value>,
-    /// An object with the one field `headers`.
-    headers: Value,
+    body: Option<String>,
+    headers: Vec<(String, String)>,
 }
 
 impl Answers {
@@ -50,17 +52,13 @@ impl Answers {
 
     /// Keeps an answer, which is JSON or a text, if it may be named.
     pub(super) fn keep(&mut self, operation: u64, body: &str) {
-        if let Some(answer) = self.responses.get_mut(&operation) {
-            answer.body = Some(serde_json::from_str(body).unwrap_or_else(|_| body.into()));
+        if body.len() <= UNNAMED_BYTES_MAX || self.responses.contains_key(&operation) {
+            self.responses.entry(operation).or_default().body = Some(body.to_owned());
         }
     }
 
-    /// Keeps the headers of an answer, if it may be named.
     pub(super) fn keep_headers(&mut self, operation: u64, headers: &[(String, String)]) {
-        if let Some(answer) = self.responses.get_mut(&operation) {
-            let headers: Value = headers.iter().cloned().collect();
-            answer.headers = [("headers", headers)].into_iter().collect();
-        }
+        self.responses.entry(operation).or_default().headers = headers.to_vec();
     }
 
     pub(super) fn keep_event(&mut self, operation: u64, event: Arc<Event>) {
@@ -74,7 +72,7 @@ impl Answers {
     /// The operation as it is sent: with answers and its event in the places that name them, and without details.
     pub(super) fn fill(&self, operation: &Operation, event: Option<&Event>) -> Operation {
         let (mut filled, encoding) = (operation.without_details(), operation.details().encoding);
-        if !self.responses.is_empty() || event.is_some() {
+        if filled.path.contains(OPEN) || filled.body.contains(OPEN) {
             let named = |name: &str| self.named(name, &operation.after, event);
             let escaped = |value: &Value| {
                 let quoted = Value::from(plain(value)).to_string();
@@ -123,7 +121,9 @@ impl Answers {
             }
         };
         let Kept { body, headers } = self.responses.get(&id)?;
-        let of_response = body.iter().flat_map(|body| [body, headers]).find_map(|whole| below(whole, parts.clone()));
+        let body = body.as_deref().map(|text| serde_json::from_str(text).unwrap_or_else(|_| Value::from(text)));
+        let headers = serde_json::json!({ "headers": headers.iter().cloned().collect::<Value>() });
+        let of_response = body.iter().flat_map(|body| [body, &headers]).find_map(|whole| below(whole, parts.clone()));
         of_response.cloned().or_else(|| of_event(self.event(id)?, name.split_once('.')?.1))
     }
 }
@@ -235,6 +235,14 @@ mod tests {
         answers.keep_headers(7, &[("etag", "\"1\""), ("location", "/orders/7")].map(|(a, b)| (a.into(), b.into())));
         assert_eq!(answers.fill_details(&asking, None).headers["x"], "a\"b \"1\"");
         assert_eq!(answers.fill(&asking, None).path, "/orders/7");
+    }
+
+    #[test]
+    fn a_request_that_is_added_after_an_answer_can_name_it() {
+        let (mut answers, late) = (Answers::default(), Operation::get("shop", "/orders/${before.id}").after(7));
+        answers.keep(7, r#"{"id":12}"#);
+        answers.look_at(&late);
+        assert_eq!(answers.fill(&late, None).path, "/orders/12");
     }
 
     #[test]
