@@ -1,8 +1,8 @@
 //! Drawn values often repeat earlier ones of their sequence, as a refund of exactly what was paid.
 //!
 //! * No body is edited, so each value is one that its action could draw anyway.
-//! * A body is given earlier random numbers. A function in Lua and a strategy draw from one such number, their seed.
-//! * `bus:int` is also given the integers of earlier bodies, and may take one within its bounds.
+//! * A function in Rust is given earlier random numbers. `bus:int` is given the integers of earlier bodies, and may take one.
+//! * What may be meant to be unique never repeats: a number of a wide range, a function in Lua, a strategy.
 
 use dacapo_properties::scenario::Draw;
 use serde_json::Value;
@@ -15,11 +15,13 @@ const ECHO: u64 = 25;
 /// Among so few choices, values repeat by themselves.
 const FEW: u64 = 8;
 
+/// Among more, no two values are equal by chance, and the workload may rely on that.
+const MANY: u64 = 1_000_000;
+
 /// What the bodies of one sequence have drawn.
 #[derive(Default)]
 pub(super) struct Echoes {
     numbers: Vec<u64>,
-    seeds: Vec<u64>,
     integers: Vec<i64>,
 }
 
@@ -30,7 +32,7 @@ impl Echoes {
         place: usize,
         draw: &mut dyn Draw,
     ) -> Result<Draft, String> {
-        let mut echoing = Echoing { draw, numbers: &mut self.numbers, seeds: &mut self.seeds };
+        let mut echoing = Echoing { draw, numbers: &mut self.numbers };
         let draft = catalogue.draft(place, &mut echoing, &self.integers)?;
         self.note(&draft.body);
         Ok(draft)
@@ -48,16 +50,15 @@ impl Echoes {
 struct Echoing<'a> {
     draw: &'a mut dyn Draw,
     numbers: &'a mut Vec<u64>,
-    seeds: &'a mut Vec<u64>,
 }
 
 impl Draw for Echoing<'_> {
     fn below(&mut self, n: u64) -> u64 {
-        if n <= FEW {
+        if n <= FEW || n == u64::MAX {
             return self.draw.below(n);
         }
-        let earlier = if n == u64::MAX { &mut *self.seeds } else { &mut *self.numbers };
-        if !earlier.is_empty() && self.draw.chance(ECHO) {
+        let earlier = &mut *self.numbers;
+        if n <= MANY && !earlier.is_empty() && self.draw.chance(ECHO) {
             let echo = *self.draw.pick(earlier);
             if echo < n {
                 return echo;

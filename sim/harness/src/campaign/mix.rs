@@ -6,6 +6,7 @@
 //! * Most of its faults of calls last for the whole run, and all spare the same calls. An outage would end a workflow at its first call.
 //! * Mostly, time jumps only when few requests are left. A jump fires the timers of all workflows, and so ends them.
 //! * The other seeds have all faults, stores and engines. Planned faults stay as they are in every seed.
+//! * A campaign that would be inconclusive makes up for its light seeds, since what it lacks may need the other faults.
 
 use dacapo_properties::Scenario;
 
@@ -21,8 +22,11 @@ use crate::{
 const TURNS: u64 = 20;
 const FULL_TURNS: [u64; 3] = [16, 18, 19];
 
-/// That leaves room for about five tours of the list, with their rivals.
-const OPERATIONS_PER_ACTION: usize = 10;
+/// How many seeds make up for light ones before the campaign is judged again.
+const ROUND: usize = 4;
+
+/// That leaves room for about four tours of the list, with their rivals.
+const OPERATIONS_PER_ACTION: usize = 7;
 const OPERATIONS_MAX: usize = 400;
 
 /// So many light seeds disturb no service. Delays pull the requests of a race apart.
@@ -46,6 +50,11 @@ pub enum Mix {
 }
 
 impl Mix {
+    /// Whether a scenario gets light seeds.
+    pub fn applies_to(self, scenario: &dyn Scenario) -> bool {
+        self != Self::Off && has_bus(scenario)
+    }
+
     /// Draws the plan of a seed, with a function that draws it from any profile.
     pub fn draw<E>(
         self,
@@ -54,7 +63,7 @@ impl Mix {
         profile: &Profile,
         draw: impl FnOnce(&Profile) -> Result<Plan, E>,
     ) -> Result<Plan, E> {
-        if self == Self::Off || !is_light(seed) || !has_bus(scenario) {
+        if !self.applies_to(scenario) || !is_light(seed) {
             return draw(profile);
         }
         let mut light = Profile { disk_permille: 0, ..profile.clone() };
@@ -72,6 +81,16 @@ impl Mix {
         }
         Ok(plan)
     }
+}
+
+/// The further seeds that make up for the light ones among these: as many, with all faults. They come in rounds, so that a
+/// campaign can end when it has tested enough.
+pub fn making_up_for(seeds: &[u64]) -> Vec<Vec<u64>> {
+    let [_, .., last] = seeds else { return Vec::new() };
+    let light = seeds.iter().filter(|seed| is_light(**seed)).count();
+    let further = (1..).map(|place| last.wrapping_add(place));
+    let full = further.filter(|seed| FULL_TURNS.contains(&(seed % TURNS)) && !seeds.contains(seed));
+    full.take(light).collect::<Vec<_>>().chunks(ROUND).map(<[u64]>::to_vec).collect()
 }
 
 fn is_light(seed: u64) -> bool {

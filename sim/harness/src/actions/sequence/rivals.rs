@@ -2,12 +2,13 @@
 //!
 //! * The requests about one id, the *leader*, are sent again about another id of its pool, by other customers.
 //! * What was made for the leader is made anew. Its owner may change. All other ids stay, and are shared.
+//! * Its bodies are drawn anew, since they may have values that are meant to be unique.
 //! * A rival races with the leader step by step, or follows it at a distance.
 //! * It keeps all rules of the list. A request that would break one is left out, with those that need it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Bindings, PAUSES_US, RACE_GAPS_US, Sequence, Step};
+use super::{Bindings, Draft, PAUSES_US, RACE_GAPS_US, Sequence, Step};
 
 const RIVALS: [u32; 4] = [0, 1, 2, 2];
 
@@ -15,7 +16,9 @@ const RIVALS: [u32; 4] = [0, 1, 2, 2];
 const RACE: u64 = 60;
 const YOUNGEST_LEADS: u64 = 70;
 const OTHER_OWNER: u64 = 60;
-const OTHER_BODY: u64 = 50;
+
+/// A body may name other ids each time that it is drawn.
+const DRAFTS_MAX: usize = 6;
 
 struct Rival {
     leader: usize,
@@ -89,7 +92,8 @@ impl Sequence<'_> {
     }
 
     fn copy(&mut self, place: usize, rival: &mut Rival) -> Result<(), String> {
-        let Step { action, mut draft, mut bindings, after, mut moment, .. } = self.steps[place].clone();
+        let Step { action, mut bindings, after, mut moment, .. } = self.steps[place].clone();
+        let Some(draft) = self.draft_within(action, &bindings)? else { return Ok(()) };
         let made = self.id_made_by(place).map(|old| (old, self.ids[old].pool.clone()));
         if let Some((_, pool)) = &made {
             if self.catalogue.actions.pools.get(pool).is_some_and(|it| self.count_ids(pool) >= it.size()) {
@@ -109,18 +113,23 @@ impl Sequence<'_> {
             bindings.insert(pool, new);
             rival.ids.insert(old, new);
         }
-        if self.draw.chance(OTHER_BODY) {
-            let other = self.draft(action)?;
-            if other.names.iter().all(|name| bindings.contains_key(name)) {
-                draft = other;
-            }
-        }
         moment.at_us += rival.lag_us;
         moment.customer = (moment.customer + rival.number) % self.shape.customers;
         let moment = self.with_due_customer(moment, action, &after);
         rival.steps.insert(place, self.steps.len());
         self.add(action, draft, bindings, after, moment);
         Ok(())
+    }
+
+    /// Draws a body that needs no other ids than these.
+    fn draft_within(&mut self, action: usize, bindings: &Bindings) -> Result<Option<Draft>, String> {
+        for _ in 0..DRAFTS_MAX {
+            let draft = self.draft(action)?;
+            if draft.names.iter().all(|name| bindings.contains_key(name)) {
+                return Ok(Some(draft));
+            }
+        }
+        Ok(None)
     }
 
     /// Whether its ids differ and fit each other, and it needs nothing that was done for an id which the rival has replaced.
