@@ -3,8 +3,10 @@
 //! Plans and saved bugs hold the name of a scenario. It is read once, into a [`Subject`].
 
 use std::{
+    collections::{BTreeMap, btree_map::Entry},
     fmt,
     path::{Path, PathBuf},
+    sync::{Mutex, PoisonError},
 };
 
 use dacapo_core::readable::readable;
@@ -179,13 +181,13 @@ impl Subject {
         }
     }
 
-    /// Reads its files, and makes its scenario.
+    /// Makes its scenario from its files.
     pub(crate) fn scenario(&self) -> anyhow::Result<Box<dyn Scenario>> {
         match self {
             Self::BuiltIn(name) => built_in(name),
             Self::BankScripts(folder) => Ok(Box::new(dacapo_bank::lua::bank_in(folder).map_err(usage)?)),
             Self::Scripts { services, workload } => {
-                Ok(Box::new(LuaScenario::read(services, &workload.clone().unwrap_or_default()).map_err(usage)?))
+                Ok(Box::new(read_once(services, &workload.clone().unwrap_or_default())?))
             }
             Self::Recorded { excerpt, of } => recorded::scenario(&self.to_string(), excerpt, of),
             Self::Programs(programs) => programs::scenario(programs),
@@ -316,6 +318,18 @@ fn built_in(name: &str) -> anyhow::Result<Box<dyn Scenario>> {
          lua:DIR:WORKLOAD for your own services",
         known.join(", ")
     )))
+}
+
+/// Loading scripts tries out each of their handlers, and one command needs its scenario a dozen times.
+fn read_once(services: &Path, workload: &Path) -> anyhow::Result<LuaScenario> {
+    static READ: Mutex<BTreeMap<[PathBuf; 3], LuaScenario>> = Mutex::new(BTreeMap::new());
+    let mut read = READ.lock().unwrap_or_else(PoisonError::into_inner);
+    let scenario =
+        match read.entry([std::env::current_dir().unwrap_or_default(), services.to_owned(), workload.to_owned()]) {
+            Entry::Occupied(known) => known.into_mut(),
+            Entry::Vacant(new) => new.insert(LuaScenario::read(services, workload).map_err(usage)?),
+        };
+    Ok(scenario.clone())
 }
 
 fn usage(error: impl fmt::Display) -> anyhow::Error {

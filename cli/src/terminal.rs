@@ -43,6 +43,8 @@ const ITEM_INDENT_MAX: usize = 16;
 #[derive(Debug)]
 pub(crate) struct Terminal {
     json: bool,
+    /// The lines for people are progress, and no result.
+    is_aside: bool,
     /// GitHub's runner reads the output, and carries out the commands in it.
     is_in_github: bool,
     /// Nothing more is written to stdout: its reader has closed it, as `| head` does, or it cannot take more.
@@ -68,6 +70,7 @@ impl Terminal {
     pub(crate) fn new(json: bool) -> Self {
         Self {
             json,
+            is_aside: false,
             is_in_github: false,
             closed: AtomicBool::new(false),
             cut_short: AtomicBool::new(false),
@@ -79,6 +82,11 @@ impl Terminal {
     /// For a job of GitHub Actions, in which no text may pass for a workflow command.
     pub(crate) fn in_github_if(self, is_in_github: bool) -> Self {
         Self { is_in_github, ..self }
+    }
+
+    /// One that prints its lines for people on stderr.
+    pub(crate) fn on_stderr(&self) -> Self {
+        Self { is_aside: true, is_in_github: self.is_in_github, ..Self::new(self.json) }
     }
 
     pub(crate) fn is_in_github(&self) -> bool {
@@ -111,7 +119,12 @@ impl Terminal {
 
     /// A line for people, on stdout.
     pub(crate) fn line(&self, text: impl Display) {
-        if !self.json {
+        if self.json {
+            return;
+        }
+        if self.is_aside {
+            self.note(text);
+        } else {
             self.out(|out| writeln!(out, "{}", self.defused(text)));
         }
     }

@@ -2,7 +2,8 @@
 
 use std::{
     path::Path,
-    sync::{Mutex, Once, PoisonError},
+    sync::{Mutex, PoisonError},
+    time::Duration,
 };
 
 use dacapo_harness::{
@@ -11,54 +12,61 @@ use dacapo_harness::{
         Added, BugBase, KnownBug, Provenance as Origin,
         saver::{FailureSaver, Kept},
     },
-    campaign::result::SeedResult,
+    campaign::{detailed::Depth, result::SeedResult},
     finding::Occurrence,
-    report::{FailureReport, Violated},
+    report::{Violated, early},
 };
 
 use super::mended;
 use crate::{
     inputs,
     provenance::Provenance,
-    sim_command::{accepted, word as typed},
+    sim_command::{CampaignInfo, accepted, word as typed},
     stopwatch::Stopwatch,
     subject::Subject,
     terminal::{Log, Terminal},
 };
 
-/// Saves the violation of a result.
+/// Saves the violation of a result, and shrinks it if that is due.
 pub(crate) fn keep(
     terminal: &Terminal,
     saver: &mut FailureSaver,
-    subject: &Subject,
     result: &SeedResult,
     violated: &Violated,
-    provenance: &Provenance,
+    info: &CampaignInfo<'_>,
 ) -> anyhow::Result<Kept> {
-    let mut plan = Plan::from_json(&violated.plan)?;
+    let (subject, mut plan) = (info.subject, Plan::from_json(&violated.plan)?);
     // Each partition may have built its own, and it is shrunk with these.
     plan.pin_images(&subject.images());
     describe(saver, subject);
-    let (runner, finding) = (subject.runner()?, result.finding());
-    // The first note says that shrinking begins. The story of a trial is clear without that, so nobody has to wait for it.
-    let story = Once::new();
-    let (log, watch) = (Mutex::new(Log::default()), Stopwatch::start());
-    let note = |note: String| {
-        // A note of progress begins with the size of the plan.
-        if let Some((size, _)) = note.split_once(" left after ")
-            && !log.lock().unwrap_or_else(PoisonError::into_inner).takes(size, watch.elapsed())
-        {
-            return;
-        }
-        if plan.has_trial() {
-            story.call_once(|| FailureReport::of(violated, &plan).print_story_with(terminal, finding.as_ref()));
-        }
-        terminal.note(note);
+    let (runner, origin) = (subject.runner()?, || origin(info.provenance, subject));
+    let added = saver.save(&*runner, plan.clone(), result.engine, (violated, result.finding().as_ref()), &origin)?;
+    let kept = if saver.is_due(&added.bug) {
+        let story = || early::print(&terminal.on_stderr(), result, &plan, early::WHILE_SHRINKING);
+        let first_run = |bug: &KnownBug| info.detailed.of(&*runner, &bug.plan, bug.engine, Depth::OneRun);
+        // The story of programs does not wait for that run either.
+        let took = if subject.is_programs() { Duration::MAX } else { first_run(&added.bug)?.took };
+        early::unless_done(early::patience(&plan, took), &story, || {
+            let run = first_run(&added.bug)?;
+            saver.shrink(&*runner, added, &run, &origin, &progress(terminal))
+        })?
+    } else {
+        Kept { added, otherwise: None }
     };
-    let origin = || origin(provenance, subject);
-    let kept = saver.keep_with(&*runner, plan.clone(), result.engine, (violated, finding.as_ref()), &origin, &note)?;
     kept.otherwise.iter().chain([&kept.added]).for_each(|added| tell(terminal, added));
     Ok(kept)
+}
+
+/// Prints the notes of shrinking: ever more seldom, and only if the plan has changed.
+fn progress(terminal: &Terminal) -> impl Fn(String) + Sync {
+    let (log, watch) = (Mutex::new(Log::default()), Stopwatch::start());
+    move |note: String| {
+        // A note of progress begins with the size of the plan.
+        let is_due = |(size, _)| log.lock().unwrap_or_else(PoisonError::into_inner).takes(size, watch.elapsed());
+        if note.split_once(" left after ").is_none_or(is_due) {
+            terminal.note(&note);
+        }
+    }
 }
 
 fn tell(terminal: &Terminal, Added { bug, path, is_new }: &Added) {

@@ -1,29 +1,28 @@
 //! `dacapo blame`: the step of a run at which its failure became inevitable. It runs random continuations from many
 //! steps, and finds the one at which the share of failing ones rises most.
 
-use std::{sync::Arc, time::Duration};
+use std::{path::Path, sync::Arc};
 
 use dacapo_core::{
     Timestamp, narrate,
-    trace::{Record, What},
+    trace::{Fingerprint, Record, What},
 };
-use dacapo_harness::{blame as blame_plan, campaign::result::explained};
-use dacapo_reporting::run::Blamed;
-use dacapo_sim::{
-    Blame, BlameError, BlameOptions, RunOptions, Share,
-    blame::{Certainty, SAMPLES},
-    bugbase::{KnownBug, Small},
+use dacapo_harness::{
+    blame as blame_plan,
+    campaign::result::{SeedResult, explained},
 };
+use dacapo_reporting::run::{Blamed, Run};
+use dacapo_sim::{Blame, BlameError, BlameOptions, Plan, RunOptions, Share, blame::Certainty, bugbase::KnownBug};
 use serde::Serialize;
 
 use super::{arguments::BlameArguments, is_undecided};
 use crate::{
     exit::{Exit, Usage},
-    interrupt::{Interrupt, SearchTime},
+    interrupt::SearchTime,
     sim_command::{record_line, tell},
     stopwatch::Stopwatch,
-    subject::Subject,
     terminal::{Terminal, count, good, span, strong},
+    view::record,
 };
 
 /// A share of failing continuations, for `--json`.
@@ -65,7 +64,7 @@ struct BlameLine<'a> {
 /// Finds the step, and prints it.
 pub(crate) fn run(terminal: &Terminal, arguments: &BlameArguments) -> anyhow::Result<Exit> {
     let (subject, named) = arguments.plan.find(terminal)?;
-    let engine = arguments.plan.engine(&subject, &named);
+    let (engine, known) = (arguments.plan.engine(&subject, &named), named.known.clone());
     // As `replay`, so that the steps are those that it prints.
     let plan = &if arguments.as_found { named.plan } else { named.smallest() };
     let runner = subject.runner()?;
@@ -99,8 +98,12 @@ pub(crate) fn run(terminal: &Terminal, arguments: &BlameArguments) -> anyhow::Re
         Err(error) => return Err(Usage::error(error.to_string())),
     };
     let wall_s = watch.elapsed().as_secs_f64();
-    tell(terminal, &explained(&*runner, plan, engine).map_err(|error| Usage::error(error.to_string()))?, plan);
+    let result = explained(&*runner, plan, engine).map_err(|error| Usage::error(error.to_string()))?;
+    tell(terminal, &result, plan);
     report(terminal, &blame, wall_s);
+    if let Some((bug, blamed)) = known.zip(in_words(&blame, plan)) {
+        mark_in_page(terminal, &bug, &result, blamed)?;
+    }
     let record = record_of(&blame);
     terminal.object(
         "blame",
@@ -128,46 +131,34 @@ pub(crate) fn run(terminal: &Terminal, arguments: &BlameArguments) -> anyhow::Re
     })
 }
 
-/// How long to look for the step before `sim` reports a failure.
-const BRIEF_BUDGET: Duration = Duration::from_secs(10);
-
-/// A search takes at least about so many runs. It is not begun if they do not fit.
-const RUNS_LEAST: u32 = 16 * SAMPLES as u32;
-
-/// The step that decides the run of a bug's smallest plan; none if it is not found in time, or if there is no such
-/// step.
-pub(crate) fn briefly(subject: &Subject, bug: &KnownBug, jobs: usize) -> anyhow::Result<Option<Blamed>> {
-    let Some(Small { plan, .. }) = &bug.small else { return Ok(None) };
-    // Our tests report dozens of failures, and cannot rely on a search that depends on the machine's speed.
-    if dacapo_core::planted::BUILT_IN && std::env::var_os("DACAPO_NO_BRIEF_BLAME").is_some() {
-        return Ok(None);
+/// Marks the step in the page that a campaign has drawn of this run, if there is one.
+fn mark_in_page(terminal: &Terminal, bug: &KnownBug, run: &SeedResult, blamed: Blamed) -> anyhow::Result<()> {
+    let (runs, id) = (Path::new(record::DIRECTORY), &bug.id);
+    let Ok(mut drawn) = Run::open(&runs.join(if bug.small.is_some() { format!("{id}-small") } else { id.clone() }))
+    else {
+        return Ok(());
+    };
+    if drawn.manifest.fingerprint == Fingerprint(run.fingerprint).to_string() {
+        drawn.manifest.blamed = Some(blamed);
+        terminal.status("picture", record::page(&drawn, runs.join(format!("{id}.html")))?.display());
     }
-    let (runner, run) = (subject.runner()?, RunOptions { engine: bug.engine, ..RunOptions::default() });
-    let watch = Stopwatch::start();
-    runner.run(plan, &run)?;
-    if Interrupt::listen()?.asked() || watch.elapsed() * RUNS_LEAST > BRIEF_BUDGET * jobs as u32 {
-        return Ok(None);
-    }
-    let options =
-        BlameOptions { run, budget: Some((Arc::new(SearchTime::begin()?), BRIEF_BUDGET)), samples: SAMPLES, jobs };
-    Ok(match blame_plan(&*runner, plan, &options) {
-        Ok(blame) if blame.certainty == Certainty::Located => record_of(&blame).map(|record| {
-            let Record { step, at, node, .. } = record;
-            let Blame { before, after, .. } = &blame;
-            let fault = plan.faults.iter().find(|fault| record.what == What::FaultBegun { fault: fault.id });
-            let what = match (&record.what, fault) {
-                (_, Some(fault)) => format!("by a fault: {}", fault.what.describe()),
-                (What::Mark { name }, _) => format!("on {node}: {name}"),
-                _ => format!("on {node}: {}", narrate::line(record).text),
-            };
-            let text = format!(
-                "at step {step} ({at}), {what}. Of random continuations from before it, {before} fail; from after it, \
-                 {after}"
-            );
-            Blamed { step: *step, text }
-        }),
-        _ => None,
-    })
+    Ok(())
+}
+
+/// The step that decides the run, in words; none unless it was located.
+fn in_words(blame: &Blame, plan: &Plan) -> Option<Blamed> {
+    let record = record_of(blame).filter(|_| blame.certainty == Certainty::Located)?;
+    let (Record { step, at, node, .. }, Blame { before, after, .. }) = (record, blame);
+    let fault = plan.faults.iter().find(|fault| record.what == What::FaultBegun { fault: fault.id });
+    let what = match (&record.what, fault) {
+        (_, Some(fault)) => format!("by a fault: {}", fault.what.describe()),
+        (What::Mark { name }, _) => format!("on {node}: {name}"),
+        _ => format!("on {node}: {}", narrate::line(record).text),
+    };
+    let text = format!(
+        "at step {step} ({at}), {what}. Of random continuations from before it, {before} fail; from after it, {after}"
+    );
+    Some(Blamed { step: *step, text })
 }
 
 fn record_of(blame: &Blame) -> Option<&Record> {

@@ -76,7 +76,7 @@ pub(crate) fn size(plan: &Plan) -> String {
 pub(crate) fn minimality(minimality: Minimality) -> &'static str {
     match minimality {
         Minimality::Minimal => "minimal: each of them is needed",
-        Minimality::TimeRanOut => "shrinking stopped early; `dacapo shrink` with more --time may find a smaller one",
+        Minimality::TimeRanOut => "shrinking stopped early; `dacapo shrink` goes on from there",
     }
 }
 

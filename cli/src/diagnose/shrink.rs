@@ -8,8 +8,12 @@ use std::{
 
 use anyhow::Context as _;
 use dacapo_harness::{
-    campaign::result::explained,
-    shrink::{Watch, default_budget, shrink_watched},
+    Engine, PlanError, Runner,
+    campaign::{
+        detailed::{Depth, DetailedRun},
+        result::explained,
+    },
+    shrink::{Watch, budget_for, shrink_run},
 };
 use dacapo_sim::{
     BugBase, Engines, Minimality, Plan, RunOptions, ShrinkError, ShrinkOptions, Shrunk,
@@ -17,7 +21,7 @@ use dacapo_sim::{
 };
 use serde::Serialize;
 
-use super::{arguments::ShrinkArguments, is_undecided, plan_text};
+use super::{arguments::ShrinkArguments, plan_text, tell_undecided};
 use crate::{
     bugs,
     bugs::mended::Changes,
@@ -54,17 +58,20 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ShrinkArguments) -> anyhow::R
     let whole = &named.plan;
     let runner = subject.runner()?;
     let time = Arc::new(SearchTime::begin()?);
-    if is_undecided(terminal, &*runner, whole, engine)? {
+    let known = named.known.as_ref().filter(|bug| bug.engine == engine && bug.plan == *whole);
+    let first = first_run(&*runner, whole, known, engine).map_err(|error| Usage::error(error.to_string()))?;
+    if let Some(why) = first.result.undecided() {
+        tell_undecided(terminal, whole, why);
         return Ok(Exit::Inconclusive);
     }
-    let budget = arguments.time.map_or_else(|| default_budget(&*runner, whole, engine), Ok)?;
+    let budget = arguments.time.unwrap_or_else(|| budget_for(first.took));
     terminal.note(format_args!(
         "{} {} {}, {}: {}, for up to {}",
         strong("shrink"),
         if whole.has_trial() { "trial" } else { "seed" },
         whole.seed,
         whole.scenario,
-        plan_text::size(whole),
+        plan_text::size(&first.plan),
         span(budget.as_secs_f64()),
     ));
     let options = ShrinkOptions {
@@ -73,8 +80,15 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ShrinkArguments) -> anyhow::R
         jobs: arguments.jobs.count(),
     };
     let watch = Stopwatch::start();
-    let progress = Watch { note: &|note| terminal.note(note), smaller: &|_| {} };
-    let (shrunk, other) = match shrink_watched(&*runner, whole, &options, progress) {
+    // If that fails, saving the last plan will say why.
+    let smaller = |plan: &Plan| {
+        if let Some(bug) = known {
+            let small = Small { minimality: Minimality::TimeRanOut, plan: plan.clone() };
+            drop(BugBase::at(&arguments.plan.bugs).keep_small(bug.clone(), small));
+        }
+    };
+    let progress = Watch { note: &|note| terminal.note(note), smaller: &smaller };
+    let (shrunk, other) = match shrink_run(&*runner, &first, &options, None, progress) {
         Ok(shrunk) => shrunk,
         Err(ShrinkError::Passes) => {
             terminal
@@ -84,7 +98,6 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ShrinkArguments) -> anyhow::R
         Err(ShrinkError::Plan(error)) => return Err(Usage::error(error.to_string())),
     };
     let wall_s = watch.elapsed().as_secs_f64();
-    let known = named.known.as_ref().filter(|bug| bug.engine == engine && bug.plan == *whole);
     let file = save(arguments, &subject, known, &shrunk)?;
     let result = explained(&*runner, &shrunk.plan, engine).map_err(|no| Usage::error(no.to_string()))?;
     tell(terminal, &result, &shrunk.plan);
@@ -121,6 +134,22 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ShrinkArguments) -> anyhow::R
         },
     );
     Ok(Exit::Violated)
+}
+
+/// The run that shrinking starts from. It goes on with the unfinished smaller plan of a bug, if that still shows the bug.
+fn first_run(
+    runner: &dyn Runner,
+    whole: &Plan,
+    known: Option<&KnownBug>,
+    engine: Engine,
+) -> Result<DetailedRun, PlanError> {
+    if let Some(KnownBug { small: Some(Small { minimality: Minimality::TimeRanOut, plan }), property, .. }) = known
+        && let Ok(run) = DetailedRun::of(runner, plan, engine, Depth::OneRun)
+        && run.result.failed() == Some(property)
+    {
+        return Ok(run);
+    }
+    DetailedRun::of(runner, whole, engine, Depth::OneRun)
 }
 
 /// Saves the plan in the file of `--out`, and with the bug if it is a saved one; without either, in `.dacapo/`.

@@ -127,6 +127,8 @@ struct Violation {
     commands: Labelled,
     /// The command that repeats it in a downloaded report.
     repeat_elsewhere: Option<String>,
+    /// The command that shrinks it further.
+    shrink: Option<String>,
     /// How to accept it.
     acceptance: Labelled,
 }

@@ -108,7 +108,9 @@ impl Entry {
         report.regression = violation.regression.as_deref();
         report.shrunk =
             violation.bug.as_ref().zip(violation.unshrunk.as_ref()).map(|(bug, (_, how_far))| (&bug.plan, *how_far));
-        report.shrink_further = &["`dacapo shrink` with a longer --time may find a smaller one"];
+        let go_on = format!("to go on: {}", violation.shrink.as_deref().unwrap_or_default());
+        let go_on = [go_on.as_str()];
+        report.shrink_further = &go_on;
         report.facts = self.others_of_group();
         report.commands.extend(self.repeat.clone().map(|command| ("repeat", command)));
         if matches!(form, Form::OneOfMany | Form::Story) {

@@ -10,19 +10,18 @@ use dacapo_harness::{
         standing::Standing,
     },
     campaign::{
+        detailed::Depth,
         end::CampaignEnd,
-        result::{SeedFailure, SeedResult, explained},
+        result::{SeedFailure, SeedResult},
         tally::Tally,
     },
     finding::Identity,
     report::Violated,
 };
-use dacapo_reporting::run::Blamed;
 
 use super::{CampaignInfo, failed_seeds, picture, report_files, saved_run, workflows};
 use crate::{
     bugs::{self, save, state::State},
-    diagnose::blame,
     exit::Usage,
     report::{
         self,
@@ -59,8 +58,6 @@ pub(crate) struct SavedFailure {
     pub(crate) bugs: String,
     /// The HTML page of the run, and the directory of its recording.
     pub(crate) picture: Option<(PathBuf, PathBuf)>,
-    /// The step that decided it.
-    pub(crate) blamed: Option<Blamed>,
 }
 
 /// Where the result is written, besides the terminal.
@@ -175,7 +172,7 @@ fn by_bug<'a>(
                     same.add(result.seed, identity, info.review.of_failure(position, &same.added));
                     continue;
                 }
-                let kept = save::keep(terminal, saver, info.subject, result, violated, info.provenance);
+                let kept = save::keep(terminal, saver, result, violated, info);
                 if let Some(kept) = told(terminal, kept) {
                     let mut known = found.iter_mut().filter_map(|(_, saved)| saved.as_mut());
                     if let Some(same) = known.find(|known| known.added.bug.id == kept.added.bug.id) {
@@ -183,8 +180,7 @@ fn by_bug<'a>(
                         same.add(result.seed, identity, info.review.of_failure(position, &same.added));
                         continue;
                     }
-                    let is_first = found.is_empty() && tally.tested.routes.is_empty();
-                    let failure = examined(terminal, saver, kept, (position, violated), identity, is_first, info);
+                    let failure = examined(terminal, saver, kept, (position, violated), identity, info);
                     told(terminal, saved_run::keep(saver.directory(), result, &failure));
                     saved = Some(failure);
                 }
@@ -214,31 +210,26 @@ impl SavedFailure {
     }
 }
 
-/// Runs the smallest plan of a bug and draws it. Blame takes long, and is for the first bug alone.
+/// Runs the smallest plan of a bug and draws it.
 fn examined(
     terminal: &Terminal,
     saver: &FailureSaver,
     kept: Kept,
     (position, violated): (usize, &Violated),
     identity: Identity,
-    is_first: bool,
     info: &CampaignInfo<'_>,
 ) -> SavedFailure {
     let Kept { added, otherwise } = kept;
     let (bug, bugs) = (&added.bug, bugs::flag(saver.directory()));
-    let run_smallest = || Ok(explained(&*info.subject.runner()?, bug.smallest(), bug.engine)?);
+    let run_smallest = || Ok(info.detailed_run(bug.smallest(), bug.engine, Depth::Needs)?.result.clone());
     let small = bug.small.as_ref().filter(|_| saver.shrinks()).and_then(|_| told(terminal, run_smallest()));
     let small = small.filter(|small| small.violated().is_some());
-    let blamed =
-        if is_first { told(terminal, blame::briefly(info.subject, bug, saver.jobs())).flatten() } else { None };
     // A picture takes another run, for which an interrupted campaign of programs has no time.
     let has_time = !(info.ended == CampaignEnd::Interrupted && info.subject.is_programs());
-    let draw = || told(terminal, picture::of_bug(terminal, violated, bug, blamed.clone(), &bugs, info));
+    let draw = || told(terminal, picture::of_bug(terminal, violated, bug, &bugs, info));
     let picture = has_time.then(draw).flatten();
-    // Its step is one of the smallest plan's run.
-    let blamed = blamed.filter(|_| small.is_some());
     let (state, regression) = info.review.of_failure(position, &added);
-    SavedFailure { added, identity, state, regression, again: Vec::new(), small, otherwise, bugs, picture, blamed }
+    SavedFailure { added, identity, state, regression, again: Vec::new(), small, otherwise, bugs, picture }
 }
 
 fn told<T>(terminal: &Terminal, result: anyhow::Result<T>) -> Option<T> {

@@ -7,6 +7,7 @@
 use std::{
     fs,
     path::{Path, PathBuf},
+    time::Duration,
 };
 
 use anyhow::{anyhow, bail, ensure};
@@ -17,6 +18,8 @@ use dacapo_harness::{
     campaign::{examination::Examination, policy::Needs, result::SeedResult},
     finding::{Identity, Occurrence},
     neighbours,
+    recorder::Keep,
+    report::{Telling, early},
     simulation::{Acceptance, planned},
 };
 use serde::{Deserialize, Serialize};
@@ -147,6 +150,9 @@ pub(super) fn replay(
         if let Replay::Fails { is_same: true, .. } = earlier.replay {
             terminal.note(format_args!("{} {}: {}", bad("still fails"), earlier.name(), earlier.identity));
         }
+        if earlier.patience() == Some(Duration::ZERO) {
+            earlier.tell(terminal);
+        }
     }
     Ok(())
 }
@@ -184,6 +190,19 @@ impl Earlier {
     /// The result of its plan, if that fails.
     pub(super) fn failure(&self) -> Option<&SeedResult> {
         if let Replay::Fails { result, .. } = &self.replay { Some(result) } else { None }
+    }
+
+    /// How long its story waits for the report of the campaign; none if its run has no story.
+    pub(super) fn patience(&self) -> Option<Duration> {
+        let ((plan, _), violated) = self.plan.as_ref().zip(self.failure()?.violated())?;
+        violated.has_story().then(|| early::patience(plan, Duration::ZERO))
+    }
+
+    pub(super) fn tell(&self, terminal: &Terminal) {
+        if let Some(((plan, _), result)) = self.plan.as_ref().zip(self.failure()) {
+            let next = format!("That is the run of {}. The campaign goes on; Ctrl-C ends it.", self.name());
+            early::print(&terminal.on_stderr(), result, plan, &next);
+        }
     }
 
     fn promoted(file: &Path) -> anyhow::Result<Self> {
@@ -270,8 +289,11 @@ impl Replayer<'_> {
 
     fn run(&self, earlier: &Earlier, plan: &Plan, engine: Engine) -> anyhow::Result<Replay> {
         let (scenario, tester) = (self.runner.scenario(), Tester::of(self.runner.scenario()));
-        let options = tester.watching(RunOptions { engine, ..RunOptions::default() });
-        let run = Examination { accepted: self.accepted, ..Examination::PLAIN }.run(self.runner, plan, &options)?;
+        // The story of a trial comes from the campaign's own trial, which is soon run. Any other is told from this run.
+        let (telling, keep) = if plan.has_trial() { (Telling::Brief, Keep::None) } else { (Telling::Story, Keep::All) };
+        let options = tester.watching(RunOptions { engine, keep, ..RunOptions::default() });
+        let examination = Examination { telling, accepted: self.accepted, ..Examination::PLAIN };
+        let run = examination.run(self.runner, plan, &options)?;
         if let Some(why) = run.result.undecided() {
             return Ok(Replay::Undecided(why.lines().next().unwrap_or_default().to_owned()));
         }

@@ -123,9 +123,12 @@ impl CampaignConfig {
         Ok(result.judged_plan(plan).clone())
     }
 
+    pub(super) fn mix(&self) -> Mix {
+        if self.subject.has_own_services() { profile::mix(&self.profile) } else { Mix::Off }
+    }
+
     fn draw(&self, scenario: &dyn Scenario, seed: u64, profile: &Profile) -> anyhow::Result<Plan> {
-        let mix = if self.subject.has_own_services() { profile::mix(&self.profile) } else { Mix::Off };
-        let plan = mix.draw(scenario, seed, profile, |profile| self.subject.draw(scenario, seed, profile))?;
+        let plan = self.mix().draw(scenario, seed, profile, |profile| self.subject.draw(scenario, seed, profile))?;
         Ok(Plan { bug: self.bug, ..plan })
     }
 

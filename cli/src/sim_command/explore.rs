@@ -6,7 +6,9 @@ use dacapo_core::{planted::Bug, readable::readable};
 use dacapo_harness::{
     bugbase::saver::{FailureSaver, Shrinking},
     campaign::{
+        detailed::{Depth, DetailedRuns},
         end::{CampaignEnd, Coverage},
+        mix,
         result::{SeedFailure, SeedResult},
         schedule::{Schedule, Workers},
         tally::Tally,
@@ -35,7 +37,7 @@ use super::{
     profile,
     report_files::Beginning,
     review::Review,
-    route_memory, some_of, trials,
+    route_memory, some_of, stories, trials,
 };
 use crate::{
     exit::Exit,
@@ -122,6 +124,8 @@ struct Processes<'a> {
     standing: ProgressState,
     alarm: Alarm<'a>,
     saver: &'a mut FailureSaver,
+    /// The saved bugs whose stories are told if the campaign does not end soon.
+    untold: Vec<&'a Earlier>,
     /// A violation that the schedule has not taken yet.
     seen: Option<SeedResult>,
     /// The seeds whose violations were told.
@@ -196,10 +200,8 @@ fn config_of(terminal: &Terminal, arguments: &SimArguments) -> anyhow::Result<Ca
     let subject = arguments.run.subject(terminal, arguments.scenario.as_deref())?;
     let subject = if arguments.share.partition.is_some() { subject.portable() } else { subject };
     let is_of_programs = subject.is_programs();
-    // Finding out which faults are needed takes a run for each: too long for many failures, and for programs.
-    let is_too_long = arguments.keep_going || is_of_programs;
     CampaignConfig {
-        telling: if is_too_long || is_attribution_off() { Telling::Story } else { Telling::Attributed },
+        telling: stories::of_workers(arguments, &subject),
         engines: if is_of_programs { Engines::Event } else { arguments.engine.engines() },
         ..CampaignConfig::new(
             &subject,
@@ -274,6 +276,7 @@ fn campaign(
         standing: ProgressState { of: seeds_here, has_test: suite.is_some(), ..ProgressState::default() },
         alarm: Alarm { terminal, subject: &config.subject, scenario: &*scenario, provenance, junit },
         saver: &mut saver,
+        untold: earlier.iter().filter(|it| it.patience().is_some_and(|time| !time.is_zero())).collect(),
         seen: None,
         told: Vec::new(),
         findings: BTreeSet::new(),
@@ -288,7 +291,11 @@ fn campaign(
         share: share.as_mut(),
     };
     let mut tally = Tally::of(&config.profile);
-    let ended = schedule.run(&mut processes, &mut tally)?;
+    let mut ended = schedule.run(&mut processes, &mut tally)?;
+    if ended == CampaignEnd::SeedsDone && share.is_none() && config.mix().applies_to(&*scenario) {
+        ended =
+            processes.make_up_for_light_seeds(&all_seeds().collect::<Vec<_>>(), arguments.keep_going, &mut tally)?;
+    }
     let tally = processes.in_order_of_seeds().unwrap_or(tally);
     processes.finish(ended, &tally);
     let finished = Finished { config: &config, suite, tally, ended, earlier, share, expected, beginning, watch };
@@ -331,7 +338,13 @@ fn conclude(
     if let Some(suite) = suite.filter(|suite| suite.count().is_some() && ended != CampaignEnd::Interrupted) {
         earlier::add_retrials(&mut earlier, config, suite)?;
     }
-    let mut review = Review::of(&earlier, &config.subject, &mut tally, &arguments.bugs)?;
+    let detailed = DetailedRuns::default();
+    // A story takes another run, for which an interrupted campaign of programs has no time.
+    if config.telling == Telling::Brief && !(ended == CampaignEnd::Interrupted && config.subject.is_programs()) {
+        let depth = if saver.shrinks() { Depth::OneRun } else { Depth::EachFault };
+        tally.failed.iter_mut().for_each(|result| stories::add(result, &config.subject, &detailed, depth));
+    }
+    let mut review = Review::of(&earlier, &config.subject, &mut tally, &arguments.bugs, &detailed)?;
     if extent.is_complete(&tally, ended) {
         review.name_unused(&earlier, &config.subject, &tally)?;
     }
@@ -368,6 +381,7 @@ fn conclude(
         provenance: &beginning.provenance,
         began: Some(&beginning.date),
         runs: work_directory::runs(files.directory),
+        detailed: &detailed,
         verdict: extent.judge(Verdict::of_campaign(&tally, ended, &expected, never, config.is_strict), &tally, ended),
     };
     missed_faults::judge(&mut info, &tally)?;
@@ -402,6 +416,9 @@ impl Workers<anyhow::Error> for Processes<'_> {
         self.standing.pulse = self.pool.pulse();
         self.standing.of = (self.trials)().or(self.standing.of);
         self.progress.show(self.terminal, &self.standing);
+        for earlier in self.untold.extract_if(.., |it| it.patience() < Some(self.watch.elapsed())) {
+            self.progress.aside(|| earlier.tell(self.terminal));
+        }
         let result = match self.pool.next()? {
             None | Some(Answer::Running(_)) => return Ok(None),
             Some(Answer::Seen(result)) => {
@@ -455,6 +472,30 @@ impl Workers<anyhow::Error> for Processes<'_> {
 }
 
 impl Processes<'_> {
+    /// Runs further seeds with all faults while too little is tested.
+    fn make_up_for_light_seeds(
+        &mut self,
+        seeds: &[u64],
+        keep_going: bool,
+        tally: &mut Tally,
+    ) -> anyhow::Result<CampaignEnd> {
+        let (config, mut ended) = (self.config, CampaignEnd::SeedsDone);
+        for (place, round) in mix::making_up_for(seeds).into_iter().enumerate() {
+            let verdict = Verdict::of_campaign(tally, ended, self.expected, Vec::new(), config.is_strict);
+            if verdict.untested.is_empty() || !tally.failed.is_empty() || ended != CampaignEnd::SeedsDone {
+                break;
+            }
+            if place == 0 {
+                let note = "too little is tested so far, so further seeds follow, with all faults";
+                self.progress.aside(|| self.terminal.aside(note));
+            }
+            self.standing.of = Some(tally.seeds + round.len() as u64);
+            let (seeds, engine_of) = (&mut round.into_iter(), &|seed| config.engines.of(seed));
+            ended = Schedule { seeds, engine_of, keep_going, until_covered: None, share: None }.run(self, tally)?;
+        }
+        Ok(ended)
+    }
+
     /// Counts the results anew, so that neither the fingerprint nor the seed of a finding depends on which routes came first.
     fn in_order_of_seeds(&mut self) -> Option<Tally> {
         let (mut results, mut tally) = (self.unsorted.take()?, Tally::of(&self.config.profile));
@@ -535,9 +576,4 @@ fn engines_words(subject: &Subject, engines: Engines) -> String {
         Engines::Stack => subject.engine_words(Engine::Stack),
         Engines::Turmoil => subject.engine_words(Engine::Turmoil),
     }
-}
-
-/// Our tests report dozens of failures, and need not know which faults each of them needs.
-pub(super) fn is_attribution_off() -> bool {
-    dacapo_core::planted::BUILT_IN && std::env::var_os("DACAPO_NO_ATTRIBUTION").is_some()
 }

@@ -1,13 +1,16 @@
 //! What is known of a campaign besides the results of its runs.
 
+use std::rc::Rc;
+
 use dacapo_harness::{
     campaign::{
+        detailed::{Depth, DetailedRun, DetailedRuns},
         end::CampaignEnd,
         verdict::{Conclusion, Verdict},
     },
     marks::Mark,
 };
-use dacapo_sim::Engines;
+use dacapo_sim::{Engine, Engines, Plan};
 
 use super::review::Review;
 use crate::{exit::Exit, provenance::Provenance, subject::Subject};
@@ -40,6 +43,8 @@ pub(crate) struct CampaignInfo<'a> {
     pub(crate) began: Option<&'a str>,
     /// Where the runs of its failures are recorded.
     pub(crate) runs: &'a std::path::Path,
+    /// The detailed runs that were made of its failures.
+    pub(crate) detailed: &'a DetailedRuns,
     /// What it comes to.
     pub(crate) verdict: Verdict,
     /// What has become of the project's earlier findings.
@@ -50,6 +55,13 @@ pub(crate) struct CampaignInfo<'a> {
     pub(crate) incomplete: Option<String>,
     /// The names of the profile or the faults that were asked for, and have tested nothing.
     pub(crate) missed_faults: Vec<String>,
+}
+
+impl CampaignInfo<'_> {
+    /// Runs a plan in detail, unless that was done.
+    pub(crate) fn detailed_run(&self, plan: &Plan, engine: Engine, depth: Depth) -> anyhow::Result<Rc<DetailedRun>> {
+        Ok(self.detailed.of(&*self.subject.runner()?, plan, engine, depth)?)
+    }
 }
 
 impl From<Conclusion> for Exit {

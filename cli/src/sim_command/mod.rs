@@ -31,6 +31,7 @@ mod review;
 mod route_memory;
 mod saved_run;
 mod stale_report;
+mod stories;
 pub(crate) mod trials;
 pub(crate) mod worker;
 mod workflows;

@@ -187,7 +187,8 @@ pub(crate) fn conclude(
     });
     let extent = Extent::merged(ends.iter().map(|end| &end.extent));
     extent.settle(&mut tally);
-    let mut review = Review::of(&earlier, &config.subject, &mut tally, saver.directory())?;
+    let detailed = dacapo_harness::campaign::detailed::DetailedRuns::default();
+    let mut review = Review::of(&earlier, &config.subject, &mut tally, saver.directory(), &detailed)?;
     review.began = began;
     if extent.is_complete(&tally, ended) {
         review.name_unused(&earlier, &config.subject, &tally)?;
@@ -207,6 +208,7 @@ pub(crate) fn conclude(
         missed_faults: Vec::new(),
         began: review.began.as_deref(),
         runs: crate::work_directory::runs(directory),
+        detailed: &detailed,
         as_drawn: true,
         verbose: arguments.verbose,
         is_replay: false,

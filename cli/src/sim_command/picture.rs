@@ -5,8 +5,11 @@
 
 use std::path::{Path, PathBuf};
 
-use dacapo_harness::{campaign::result::SeedResult, report::Violated};
-use dacapo_reporting::run::{Blamed, Run};
+use dacapo_harness::{
+    campaign::{detailed::Depth, result::SeedResult},
+    report::Violated,
+};
+use dacapo_reporting::run::Run;
 use dacapo_sim::{
     Engine, Minimality, Plan,
     bugbase::{KnownBug, Small},
@@ -27,7 +30,6 @@ pub(super) fn of_bug(
     terminal: &Terminal,
     violated: &Violated,
     bug: &KnownBug,
-    blamed: Option<Blamed>,
     bugs: &str,
     info: &CampaignInfo<'_>,
 ) -> anyhow::Result<(PathBuf, PathBuf)> {
@@ -43,14 +45,16 @@ pub(super) fn of_bug(
         } else {
             format!("{}, original plan", bug.id)
         },
-        plan: &bug.plan,
-        engine: bug.engine,
+        run: info.detailed_run(
+            &bug.plan,
+            bug.engine,
+            if bug.small.is_some() { Depth::OneRun } else { Depth::Needs },
+        )?,
         subject: info.subject,
         provenance: info.provenance,
         replay: format!("{} --as-found", command("replay")),
         commands: commands(" --as-found"),
         needed: if is_original { needed(violated) } else { Vec::new() },
-        blamed: None,
         beside: bug.small.iter().map(|_| ("smallest plan".to_owned(), small_id.clone())).collect(),
     };
     let mut path = runs.join(&bug.id);
@@ -60,14 +64,12 @@ pub(super) fn of_bug(
         path = runs.join(&small_id);
         let small = Recording {
             name: bug.id.clone(),
-            plan,
-            engine: bug.engine,
+            run: info.detailed_run(plan, bug.engine, Depth::Needs)?,
             subject: info.subject,
             provenance: info.provenance,
             replay: command("replay"),
             commands: commands(""),
             needed: plan.faults.iter().filter(|_| is_minimal).map(|fault| (fault.id, true)).collect(),
-            blamed,
             beside: vec![("original plan".to_owned(), bug.id.clone())],
         };
         run = record::record(&path, small)?;
@@ -116,7 +118,7 @@ pub(super) fn of_report(
         let plan = directory.join(format!("plan-{}.json", result.seed));
         format!("{} replay {}", program(), word(plan.display()))
     };
-    let mut recording = of_seed(&plan, result.engine, info, replay, needed(violated));
+    let mut recording = of_seed(&plan, result.engine, info, replay, needed(violated))?;
     if let Some(bug) = bug {
         recording
             .commands
@@ -129,24 +131,22 @@ pub(super) fn of_report(
 
 /// The plan generated from a seed.
 pub(super) fn of_seed<'a>(
-    plan: &'a Plan,
+    plan: &Plan,
     engine: Engine,
     info: &CampaignInfo<'a>,
     replay: String,
     needed: Vec<(u32, bool)>,
-) -> Recording<'a> {
-    Recording {
+) -> anyhow::Result<Recording<'a>> {
+    Ok(Recording {
         name: format!("{} {}", info.subject.run_noun(), plan.seed),
-        plan,
-        engine,
+        run: info.detailed_run(plan, engine, Depth::Needs)?,
         subject: info.subject,
         provenance: info.provenance,
         replay,
         commands: Vec::new(),
         needed,
-        blamed: None,
         beside: Vec::new(),
-    }
+    })
 }
 
 fn needed(violated: &Violated) -> Vec<(u32, bool)> {

@@ -10,6 +10,7 @@ use dacapo_harness::{
     BugBase, Tester,
     bugbase::saver::{FailureSaver, Shrinking},
     campaign::{
+        detailed::DetailedRuns,
         end::CampaignEnd,
         examination::Examination,
         policy::{Needs, Policy},
@@ -34,7 +35,7 @@ use super::{
     arguments::ReplayArguments,
     commands::{program, run_flags, word},
     conclusion::{Files, report},
-    explore::{Begun, is_attribution_off},
+    explore::Begun,
     picture,
     repeat::Elsewhere,
     review::Review,
@@ -110,7 +111,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ReplayArguments) -> anyhow::R
     let (watch, tester) = (Stopwatch::start(), Tester::of(runner.scenario()));
     tester.prepare_for(&plan);
     let options = tester.watching(options(arguments, &subject, engine));
-    let attributes = arguments.until.is_none() && !subject.is_programs() && !is_attribution_off();
+    let attributes = arguments.until.is_none() && !subject.is_programs();
     let telling = if attributes { Telling::Attributed } else { Telling::Story };
     let examination = Examination { twice: arguments.verify, telling, seen: &seen, ..Examination::PLAIN };
     let run = |options: &RunOptions| logged(|| examination.run(&attended, &plan, options));
@@ -170,6 +171,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ReplayArguments) -> anyhow::R
         missed_faults: Vec::new(),
         began: None,
         runs: Path::new(record::DIRECTORY),
+        detailed: &DetailedRuns::default(),
         as_drawn,
         verbose: arguments.verbose,
         is_replay: true,
@@ -195,7 +197,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ReplayArguments) -> anyhow::R
     if arguments.view {
         let path = Path::new(record::DIRECTORY).join(format!("replay-{}", plan.seed));
         let again = format!("{} {}", program(), typed(arguments, &subject, &plan));
-        record::record(&path, picture::of_seed(&plan, engine, &info, again, Vec::new()))?;
+        record::record(&path, picture::of_seed(&plan, engine, &info, again, Vec::new())?)?;
         view::show_run(terminal, &path)?;
     }
     // What a release has saved has no fingerprint, and keeps its exit code.

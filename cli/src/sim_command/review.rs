@@ -13,10 +13,11 @@ use std::{
 
 use dacapo_core::readable::readable;
 use dacapo_harness::{
-    BugBase, Plan,
+    BugBase,
     bugbase::{Added, standing::Standing},
     campaign::{
-        result::{self, SeedResult},
+        detailed::{Depth, DetailedRuns},
+        result::SeedResult,
         tally::Tally,
     },
     finding::{Identity, State},
@@ -26,7 +27,7 @@ use dacapo_harness::{
 use super::{
     accepted,
     earlier::{Earlier, Replay},
-    some_of,
+    some_of, stories,
 };
 use crate::{
     bugs::{retrial, save, state::QuietFinding},
@@ -48,10 +49,18 @@ pub(crate) struct Review {
 
 impl Review {
     /// Adds the bugs to the tally that only their own plans have found, and saves the states of those that do not fail.
-    pub(super) fn of(all: &[Earlier], subject: &Subject, tally: &mut Tally, bugs: &Path) -> anyhow::Result<Self> {
+    pub(super) fn of(
+        all: &[Earlier],
+        subject: &Subject,
+        tally: &mut Tally,
+        bugs: &Path,
+        detailed: &DetailedRuns,
+    ) -> anyhow::Result<Self> {
         for result in all.iter().filter_map(Earlier::failure) {
             if position_of_same(subject, tally, result)?.is_none() {
-                tally.add_saved(explained(subject, result));
+                let mut result = result.clone();
+                stories::add(&mut result, subject, detailed, Depth::Needs);
+                tally.add_saved(result);
             }
         }
         let (mut review, mut by_warning) = (Self::default(), BTreeMap::<String, Vec<String>>::new());
@@ -158,19 +167,6 @@ impl Review {
 fn position_of_same(subject: &Subject, tally: &Tally, result: &SeedResult) -> anyhow::Result<Option<usize>> {
     let scenario = subject.scenario()?;
     Ok(tally.failed.iter().position(|other| result.fails_like(other, &*scenario)))
-}
-
-/// With its story, if a further run tells that.
-fn explained(subject: &Subject, result: &SeedResult) -> SeedResult {
-    let again = || {
-        let plan = Plan::from_json(&result.violated()?.plan).ok()?;
-        result::explained(&*subject.runner().ok()?, &plan, result.engine).ok()
-    };
-    let mut explained = result.clone();
-    if let Some(again) = again() {
-        explained.take_violation(again);
-    }
-    explained
 }
 
 fn is_renamed(Earlier { identity, replay, retrial, .. }: &Earlier, later: &Identity) -> bool {

@@ -1,17 +1,18 @@
-//! Recording a run for the viewer: runs the plan again, and writes every record to a directory.
+//! Recording a run for the viewer: writes every record to a directory.
 
 use std::{
     fs,
     path::{Path, PathBuf},
+    rc::Rc,
 };
 
 use anyhow::Context as _;
-use dacapo_harness::secrets;
+use dacapo_harness::{campaign::detailed::DetailedRun, secrets};
 use dacapo_reporting::{
     export,
-    run::{self, Blamed, Fault, Manifest, Run},
+    run::{self, Fault, Manifest, Run},
 };
-use dacapo_sim::{Engine, Plan, recording};
+use dacapo_sim::recording;
 
 use super::bank;
 use crate::{provenance::Provenance, subject::Subject};
@@ -25,10 +26,8 @@ pub(crate) struct Recording<'a> {
     pub(crate) subject: &'a Subject,
     /// The title.
     pub(crate) name: String,
-    /// The plan.
-    pub(crate) plan: &'a Plan,
-    /// The engine that runs it.
-    pub(crate) engine: Engine,
+    /// The run.
+    pub(crate) run: Rc<DetailedRun>,
     /// The code that is run.
     pub(crate) provenance: &'a Provenance,
     /// The command that repeats it.
@@ -37,20 +36,17 @@ pub(crate) struct Recording<'a> {
     pub(crate) commands: Vec<(String, String)>,
     /// For which faults it is known whether they are needed.
     pub(crate) needed: Vec<(u32, bool)>,
-    /// The step that decided it, if that is known.
-    pub(crate) blamed: Option<Blamed>,
     /// Related runs: a description, and the name of the directory.
     pub(crate) beside: Vec<(String, String)>,
 }
 
-/// Runs the plan and writes the recording.
+/// Writes the recording.
 pub(crate) fn record(path: &Path, recording: Recording<'_>) -> anyhow::Result<Run> {
-    let Recording { subject, name, plan, engine, provenance, replay, mut commands, needed, blamed, beside } = recording;
-    let runner = subject.runner()?;
-    let (outcome, detail) = recording::run_in_detail(&*runner, plan, engine)?;
+    let Recording { subject, name, run, provenance, replay, mut commands, needed, beside } = recording;
+    let DetailedRun { plan, result, outcome, detail, .. } = &*run;
     commands.insert(0, ("repeat this run".to_owned(), replay.clone()));
-    let mut manifest = recording::manifest(name, plan, engine, &outcome);
-    recording::explain_in_detail(&mut manifest, runner.scenario(), plan, &outcome, &detail);
+    let mut manifest = recording::manifest(name, plan, result.engine, outcome);
+    recording::explain_in_detail(&mut manifest, &*subject.scenario()?, plan, outcome, detail);
     let faults = manifest.faults.into_iter().map(|fault| Fault {
         needed: needed.iter().find(|(id, _)| *id == fault.id).map(|(_, needed)| *needed),
         ..fault
@@ -58,7 +54,6 @@ pub(crate) fn record(path: &Path, recording: Recording<'_>) -> anyhow::Result<Ru
     let manifest = Manifest {
         scenario: secrets::masked_flags(&plan.scenario),
         provenance: provenance.to_string(),
-        blamed,
         faults: faults.collect(),
         commands,
         replay,
@@ -66,7 +61,7 @@ pub(crate) fn record(path: &Path, recording: Recording<'_>) -> anyhow::Result<Ru
         ..manifest
     };
     secrets::create_directory(path).with_context(|| format!("cannot record the run in {}", path.display()))?;
-    run::write_with(path, &manifest, outcome.records, &detail)
+    run::write_with(path, &manifest, outcome.records.clone(), detail)
         .with_context(|| format!("cannot record the run in {}", path.display()))
 }
 

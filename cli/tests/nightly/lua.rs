@@ -44,9 +44,6 @@ fn a_bug_is_told_in_folders_with_spaces_and_where_nothing_can_be_saved() {
     // What was found is told, also where nothing can be saved.
     let seed = bug["plan"]["seed"].to_string();
     let simulated = [&simulated[..], &["--seed", &seed]].concat();
-    let run = |directory: &Path, arguments: &[&str]| {
-        crate::support::dacapo(directory).args(arguments).env("DACAPO_NO_ATTRIBUTION", "1").output().expect("starts")
-    };
     fs::write(shop.join("taken"), "a file").expect("can be written");
     let unsaved = run(&shop, &[&simulated[..], &["--bugs", "taken/bugs"]].concat());
     assert_eq!(code(&unsaved), 1, "{unsaved:?}");

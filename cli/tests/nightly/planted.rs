@@ -4,8 +4,8 @@ use serde_json::Value;
 
 use crate::support::{
     code,
-    planted::{lines, run, scratch},
-    stdout,
+    planted::{lines, scratch},
+    run, stdout,
 };
 
 #[test]

@@ -63,7 +63,7 @@ fn failures_have_their_fingerprints_in_a_deeper_folder_of_another_user() {
         replay.args(["-c", "umask 077; exec \"$0\" replay \"../../$1\" --json"]).arg(other.join("dacapo")).arg(&plan);
         replay.current_dir(other.join("a/b/report/repeat")).uid(NOBODY).gid(NOBODY).env_clear().env("HOME", &*other);
         replay.envs([("PATH", "/none:/usr/bin:/bin"), ("TZ", "Asia/Tokyo"), ("LC_ALL", "de_DE.UTF-8")]);
-        replay.envs([("DACAPO_CONTAINER_TOOL", "none"), (crate::support::NO_BRIEF_BLAME, "1")]);
+        replay.env("DACAPO_CONTAINER_TOOL", "none");
         let replayed = replay.output().expect("starts");
         assert_eq!(code(&replayed), 1, "{plan}: {replayed:?}");
         let summary: Value =

@@ -74,6 +74,7 @@ mod serve;
 mod stacks;
 mod streams;
 mod support;
+mod telling;
 mod timers;
 mod timers_of_types;
 mod verdicts;

@@ -5,8 +5,8 @@ use serde_json::Value;
 
 use crate::support::{
     Scratch, code,
-    planted::{lines, run, scratch},
-    stdout,
+    planted::{lines, scratch},
+    run, stdout,
 };
 
 /// A campaign finds each of them within so many seeds. `dacapo bugs planted` tells how soon on

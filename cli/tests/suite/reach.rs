@@ -1,6 +1,9 @@
 //! What a default campaign of a user's services reaches, and what it says of that.
 
-use std::{collections::BTreeSet, fs};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs,
+};
 
 use dacapo_harness::{Family, Plan, Profile, Trigger, campaign::mix::Mix, plan::StoreKind};
 use dacapo_sim::lua::LuaScenario;
@@ -77,6 +80,62 @@ fn a_guarded_implicit_send_is_not_left_to_a_receipt_listener() {
 }
 
 #[test]
+fn a_route_does_not_fail_on_two_keys_that_it_has_read_around_one_commit() {
+    let service = "bus:register('shop')
+        bus:add_rebuild_handler('Set', function(_, key) redis:set(key, true) end)
+        local function load(key) bus:guard(key) return redis:get(key) end
+        bus:add_route('/pairs/{id}', POST, function(_, _, args)
+          if load('left-' .. args.id) then return 409 end
+          assert(not load('right-' .. args.id), 'half of a commit')
+          for _, side in ipairs({ 'left-', 'right-' }) do bus:send('Set', side .. args.id, false, nil, {}) end
+          return 201
+        end)";
+    let workload = "bus:workload(function()
+          local all = {}
+          for id = 1, 30 do
+            for customer = 0, 1 do
+              all[#all + 1] = { service = 'shop', path = '/pairs/' .. id, customer = customer, at = id / 4 + customer * id / 1000 }
+            end
+          end
+          return all
+        end)";
+    printed(&project("reach-torn", service, workload), "sim --seeds 3 --profile calm --no-shrink", 0);
+}
+
+#[test]
+fn a_campaign_that_lacks_a_fault_of_the_bus_makes_up_for_its_light_seeds() {
+    let service = "bus:register('shop')
+        bus:add_route('/often', POST, function() bus:send('Done', 'all', true, nil, {}) return 200 end)
+        bus:add_route('/never', POST, function() return 200 end)";
+    let shop = project("reach-making-up", service, "bus:actions({ service = 'shop', 'POST /often' })");
+    assert!(printed(&shop, "sim --seeds 3 --operations 8", 0).contains("held in 3 seeds"));
+    let text = printed(&shop, "sim --seeds 3 --operations 8 --strict --json", 3);
+    let seeds: Vec<&str> =
+        text.split(r#""kind":"seed","seed":"#).skip(1).map(|it| it.split(',').next().unwrap()).collect();
+    assert_eq!(seeds, ["1", "2", "3", "16", "18", "19"]);
+}
+
+#[test]
+fn a_reference_that_a_function_draws_belongs_to_one_order() {
+    let workload = "local reference = function() return math.random(1 << 40) end
+        local list = { service = 'shop', ids = { item = 1, order = 3 }, { 'PUT /items/{item}', makes = 'item' },
+          { 'POST /orders/{order}', makes = 'order' } }
+        for step = 1, 12 do list[#list + 1] = { 'POST /orders/{order}/{item}/' .. step, { reference = reference } } end
+        bus:actions(list)";
+    let scenario = scenario(&project("reach-unique", BILLING, workload));
+    for seed in 1..=10 {
+        let mut paths = BTreeMap::new();
+        for operation in
+            Plan::draw(&scenario, seed, &Profile::calm()).operations.iter().filter(|it| it.body.contains("reference"))
+        {
+            let path = operation.target().to_owned();
+            assert_eq!(*paths.entry(operation.body.clone()).or_insert_with(|| path.clone()), path);
+        }
+        assert!(paths.len() > 20);
+    }
+}
+
+#[test]
 fn a_misspelt_field_of_an_event_is_named_and_so_are_the_routes_that_it_starves() {
     let shop = project("reach-misspelt", BILLING, &PAYING.replace("data.due", "data.dew"));
     let text = printed(&shop, "sim --seeds 1", 0);
@@ -129,7 +188,7 @@ fn long_list(name: &str, flags: &str) -> Scratch {
 fn a_longer_list_gets_more_operations_unless_the_user_says_otherwise_and_stats_have_every_route() {
     let shop = long_list("reach-sizes", "");
     let text = printed(&shop, "sim --seeds 1 --stats", 0);
-    assert!(text.contains("tested 200 operations"), "{text}");
+    assert!(text.contains("tested 140 operations"), "{text}");
     assert!(LETTERS.chars().all(|letter| text.contains(&format!("POST /do/{letter} "))), "{text}");
     for flags in ["--operations 80", "--profile swarm", "--faults reset"] {
         assert!(printed(&shop, &format!("sim --seeds 1 {flags}"), 0).contains("tested 80 operations"), "{flags}");

@@ -70,7 +70,6 @@ fn the_table_of_planted_bugs_names_every_bug_and_how_it_was_measured() {
 fn run_here(directory: &Path, arguments: &[&str]) -> Output {
     let mut command = support::dacapo(directory);
     command.env("GIT_DIR", root().join(".git")).env("GIT_WORK_TREE", root()).env("COLUMNS", "100");
-    command.env_remove(support::NO_BRIEF_BLAME);
     command.args(arguments).output().expect("the binary can be started")
 }
 

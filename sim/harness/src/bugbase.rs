@@ -410,7 +410,12 @@ impl BugBase {
 
     /// Keeps a smaller plan of a bug.
     pub fn keep_small(&self, mut bug: KnownBug, small: Small) -> Result<PathBuf, BugBaseError> {
-        bug.small = smaller(bug.small, Some(small));
+        // Shrinking that goes on from an unfinished plan may only have lowered it.
+        let former = bug
+            .small
+            .take()
+            .filter(|former| former.minimality == Minimality::Minimal || items(&former.plan) < items(&small.plan));
+        bug.small = smaller(former, Some(small));
         let path = self.path(&bug);
         self.write(&path, &bug)?;
         Ok(path)
@@ -490,12 +495,13 @@ fn replace(path: &Path, text: &str) -> io::Result<()> {
     fs::write(&unfinished, text).and_then(|()| fs::rename(&unfinished, path))
 }
 
+fn items(plan: &Plan) -> u64 {
+    plan.operation_count().saturating_add(plan.faults.len() as u64)
+}
+
 /// The smaller of two plans; of equally small ones, the one that is known to be minimal.
 fn smaller(one: Option<Small>, other: Option<Small>) -> Option<Small> {
-    let size = |small: &Small| {
-        let items = small.plan.operation_count().saturating_add(small.plan.faults.len() as u64);
-        (items, small.minimality != Minimality::Minimal)
-    };
+    let size = |small: &Small| (items(&small.plan), small.minimality != Minimality::Minimal);
     match (one, other) {
         (Some(one), Some(other)) => Some(if size(&other) < size(&one) { other } else { one }),
         (one, other) => one.or(other),

@@ -6,6 +6,8 @@
 //! `dacapo sim` and the checks of tests use the same loop, sums and verdict as [`explore`], with workers of their own.
 
 #[doc(hidden)]
+pub mod detailed;
+#[doc(hidden)]
 pub mod end;
 #[doc(hidden)]
 pub mod examination;

@@ -2,14 +2,23 @@
 
 use std::{
     sync::{
-        Arc,
+        Arc, Mutex,
         atomic::{AtomicU64, Ordering},
     },
     time::Duration,
 };
 
 use dacapo_core::{Now, Timestamp, WallTime, hooks::Clock, trace::What};
-use dacapo_sim::{Engine, Harm, Minimality, Plan, Profile, RunOptions, ShrinkError, ShrinkOptions, run, shrink};
+use dacapo_harness::{
+    Outcome, PlanError, Runner,
+    campaign::detailed::{Depth, DetailedRun},
+    plan::StoreKind,
+    shrink::{Watch, shrink_run},
+};
+use dacapo_properties::Scenario;
+use dacapo_sim::{
+    Engine, Harm, Minimality, Plan, Profile, RunOptions, ShrinkError, ShrinkOptions, run, run::Simulator, shrink,
+};
 
 use crate::support::{Flaw, Tally, judged::JudgedTally, short};
 
@@ -164,4 +173,52 @@ fn a_panic_shrinks_to_what_it_takes_to_reach_the_same_place() {
     assert_eq!(shrunk.failing.property, "no_panic");
     assert!(shrunk.violation.message.contains("the mirror breaks"), "{}", shrunk.violation.message);
     assert!(shrunk.plan.faults.is_empty() && shrunk.plan.operations.len() <= 6, "{:?}", shrunk.plan.operations);
+}
+
+/// Notes each plan that it runs.
+struct Noting<'a>(Simulator<'a>, Mutex<Vec<(Plan, Engine)>>);
+
+impl Runner for Noting<'_> {
+    fn scenario(&self) -> &dyn Scenario {
+        self.0.scenario()
+    }
+
+    fn run(&self, plan: &Plan, options: &RunOptions) -> Result<Outcome, PlanError> {
+        self.1.lock().unwrap().push((plan.clone(), options.engine));
+        self.0.run(plan, options)
+    }
+}
+
+const UNWATCHED: Watch<'static> = Watch { note: &|_| {}, smaller: &|_| {} };
+
+#[test]
+fn one_run_serves_story_and_shrinking_and_a_bound_on_runs_ends_alike_for_any_jobs() {
+    let scenario = granted_after_a_crash();
+    let (whole, runner) = (failing(&scenario), Noting(Simulator(&scenario), Mutex::default()));
+    let first = DetailedRun::of(&runner, &whole, Engine::Event, Depth::OneRun).unwrap();
+    assert!(first.result.violated().unwrap().has_story());
+    assert_eq!(runner.1.lock().unwrap().len(), 1);
+    let [alone, together] = [1, 3]
+        .map(|jobs| shrink_run(&runner, &first, &ShrinkOptions { jobs, ..options() }, Some(7), UNWATCHED).unwrap().0);
+    assert_eq!((alone.minimality, &alone.plan), (Minimality::TimeRanOut, &together.plan));
+    assert!(alone.runs <= 8 && alone.plan != whole, "{}", alone.runs);
+    assert_eq!(runner.1.lock().unwrap().iter().filter(|(plan, _)| *plan == whole).count(), 1);
+}
+
+#[test]
+fn a_failure_of_the_full_stack_is_mostly_shrunk_on_events_and_in_memory() {
+    let scenario = JudgedTally::by(|_, record| {
+        record.is_some_and(|record| matches!(record.what, What::OperationAnswered { status: 201, .. }))
+    });
+    let mut whole = Plan::draw(&scenario, 1, &short());
+    whole.settings.store = StoreKind::Disk;
+    let runner = Noting(Simulator(&scenario), Mutex::default());
+    let on_stack = RunOptions { engine: Engine::Stack, ..RunOptions::default() };
+    let options = ShrinkOptions { run: on_stack.clone(), ..ShrinkOptions::default() };
+    let shrunk = dacapo_harness::shrink(&runner, &whole, &options).unwrap();
+    assert_eq!((shrunk.plan.settings.store, shrunk.plan.operations.len()), (StoreKind::Memory, 1));
+    assert!(!run(&scenario, &shrunk.plan, &on_stack).unwrap().passed());
+    let runs = runner.1.into_inner().unwrap();
+    let large_on_stack = runs.iter().filter(|(plan, engine)| *engine == Engine::Stack && plan.operations.len() > 1);
+    assert_eq!(large_on_stack.count(), 1);
 }

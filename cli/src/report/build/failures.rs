@@ -83,6 +83,7 @@ fn of_run(result: &SeedResult, violated: &Violated) -> Entry {
             further_facts: Vec::new(),
             commands: Vec::new(),
             repeat_elsewhere: None,
+            shrink: None,
             acceptance: Vec::new(),
         }));
     }
@@ -148,6 +149,7 @@ fn add_saved(violation: &mut Violation, result: &SeedResult, saved: &SavedFailur
     violation.picture.clone_from(&saved.picture);
     violation.otherwise = saved.otherwise.as_ref().map(|other| (other.bug.message.clone(), other.bug.id.clone()));
     violation.repeat_elsewhere = sources.has_directory.then(|| repeat::command("replay", bug, subject));
+    violation.shrink = Some(command("shrink", saved));
     violation.facts = facts(saved, is_trial);
 
     violation.commands.push(match bug.small {
@@ -166,8 +168,8 @@ fn add_saved(violation: &mut Violation, result: &SeedResult, saved: &SavedFailur
     }
 }
 
-fn facts(SavedFailure { added, state, again, picture, blamed, .. }: &SavedFailure, is_trial: bool) -> Labelled {
-    let mut facts = Vec::from_iter(blamed.as_ref().map(|blamed| ("decided", blamed.text.clone())));
+fn facts(SavedFailure { added, state, again, picture, .. }: &SavedFailure, is_trial: bool) -> Labelled {
+    let mut facts = Vec::new();
     let is_repeated = *state == State::Known && added.bug.count > 1;
     let times = if is_repeated { format!("found {} times", added.bug.count) } else { state.word().to_owned() };
     facts.push(("saved", format!("{} ({times}) in {}", added.bug.id, added.path.display())));

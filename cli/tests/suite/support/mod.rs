@@ -23,9 +23,6 @@ use std::{
 pub(crate) use dacapo_testkit::{Scratch, free_port, skip};
 use rustix::process::{Pid, Signal, kill_process};
 
-/// Without this variable, the report of a shrunk failure looks for its deciding step for up to ten seconds on all cores.
-pub(crate) const NO_BRIEF_BLAME: &str = "DACAPO_NO_BRIEF_BLAME";
-
 /// A new folder that simulated programs can read: their temporary folders are their own.
 pub(crate) fn scratch_for_programs(test: &str) -> Scratch {
     Scratch::below(Path::new(env!("CARGO_TARGET_TMPDIR")), test)
@@ -98,7 +95,7 @@ impl Drop for Running {
 pub(crate) fn dacapo(directory: &Path) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_dacapo"));
     command.current_dir(directory).env("NO_COLOR", "1").env_remove("RUST_LOG").stdin(Stdio::null());
-    command.env(NO_BRIEF_BLAME, "1").env_remove("GITHUB_ACTIONS").env_remove("GITHUB_WORKSPACE");
+    command.env_remove("GITHUB_ACTIONS").env_remove("GITHUB_WORKSPACE");
     // No test calls a container engine, or pulls.
     command.env("DACAPO_CONTAINER_TOOL", "none");
     command

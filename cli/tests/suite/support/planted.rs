@@ -1,16 +1,9 @@
 //! Campaigns with planted bugs.
 
-use std::{path::Path, process::Output};
-
 use dacapo_core::planted::BUILT_IN;
 use serde_json::Value;
 
-use crate::support::{Scratch, dacapo, skip};
-
-/// A campaign that is run like this does not try its failure without each fault.
-pub(crate) fn run(directory: &Path, arguments: &[&str]) -> Output {
-    dacapo(directory).args(arguments).env("DACAPO_NO_ATTRIBUTION", "1").output().expect("starts")
-}
+use crate::support::{Scratch, skip};
 
 /// A folder for a test; none in a build without planted bugs.
 pub(crate) fn scratch(test: &str) -> Option<Scratch> {

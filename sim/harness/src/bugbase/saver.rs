@@ -11,12 +11,13 @@ use dacapo_properties::Scenario;
 use super::{Added, BugBase, BugBaseError, Finding, KnownBug, Provenance, Small, inputs::Inputs};
 use crate::{
     acceptance::Acceptance,
+    campaign::detailed::{Depth, DetailedRun},
     engine::Engine,
     finding::Occurrence,
     plan::{Plan, PlanError},
     report::Violated,
     run::{RunOptions, Runner},
-    shrink::{ShrinkError, ShrinkOptions, Shrunk, Watch, default_budget, shrink_watched},
+    shrink::{Minimality, ShrinkError, ShrinkOptions, Shrunk, Watch, automatic_runs, budget_for, shrink_run},
 };
 
 /// A trial has one race or fault. With so few requests around that, a smaller plan would tell the same story.
@@ -168,30 +169,46 @@ impl FailureSaver {
         origin: &dyn Fn() -> Provenance,
         note: &(dyn Fn(String) + Sync),
     ) -> Result<Kept, BugBaseError> {
-        self.keep_with(runner, plan, engine, (violated, None), origin, note)
+        let added = self.save(runner, plan, engine, (violated, None), origin)?;
+        if !self.is_due(&added.bug) {
+            return Ok(Kept { added, otherwise: None });
+        }
+        let run = DetailedRun::of(runner, &added.bug.plan, added.bug.engine, Depth::OneRun)?;
+        self.shrink(runner, added, &run, origin, note)
     }
 
-    /// Like [`keep`](Self::keep), for a violation that comes with its finding.
-    pub fn keep_with(
+    /// Saves a violation, as a new bug or as one more of a known one.
+    pub fn save(
         &mut self,
         runner: &dyn Runner,
         plan: Plan,
         engine: Engine,
         (violated, finding): (&Violated, Option<&TrialFinding>),
         origin: &dyn Fn() -> Provenance,
-        note: &(dyn Fn(String) + Sync),
-    ) -> Result<Kept, BugBaseError> {
+    ) -> Result<Added, BugBaseError> {
         let occurrence = violated.occurrence(&plan, finding);
         let known = self.known(runner, &plan, &occurrence, origin)?;
-        let mut added = self.add(known, plan, None, (violated, &occurrence), engine, origin)?;
-        let is_small = added.bug.plan.trial_outline().is_some_and(|it| it.requests.len() <= SMALL_TRIAL_REQUESTS_MAX);
-        let is_due = self.shrinking == Shrinking::All || (self.shrinks() && !self.has_shrunk && !is_small);
-        if !is_due || added.bug.small.is_some() {
-            return Ok(Kept { added, otherwise: None });
-        }
+        self.add(known, plan, None, (violated, &occurrence), engine, origin)
+    }
+
+    /// Whether a saved bug is to be shrunk.
+    pub fn is_due(&self, bug: &KnownBug) -> bool {
+        let is_small = bug.plan.trial_outline().is_some_and(|it| it.requests.len() <= SMALL_TRIAL_REQUESTS_MAX);
+        let is_wanted = self.shrinking == Shrinking::All || (self.shrinks() && !self.has_shrunk && !is_small);
+        is_wanted && bug.small.is_none()
+    }
+
+    /// Shrinks a bug, and saves each smaller plan at once. The run is that of the bug's own plan, on its engine.
+    pub fn shrink(
+        &mut self,
+        runner: &dyn Runner,
+        mut added: Added,
+        run: &DetailedRun,
+        origin: &dyn Fn() -> Provenance,
+        note: &(dyn Fn(String) + Sync),
+    ) -> Result<Kept, BugBaseError> {
         self.has_shrunk = true;
-        // The smaller plan of a known bug has to come of that bug's plan, and run on its engine.
-        let Some((shrunk, other)) = self.shrink(runner, &added.bug, note)? else {
+        let Some((shrunk, other)) = self.smallest(runner, &added.bug, run, note)? else {
             return Ok(Kept { added, otherwise: None });
         };
         let (small, engine) = (Small { minimality: shrunk.minimality, plan: shrunk.plan }, added.bug.engine);
@@ -200,7 +217,7 @@ impl FailureSaver {
         let mut otherwise = None;
         if let Some(other) = other {
             let small = Small { minimality: other.minimality, plan: other.plan.clone() };
-            let violated = Violated { message: other.violation.message.clone(), ..violated.clone() };
+            let violated = Violated::seen(&other.plan, &other.outcome, &other.violation, &[]);
             let occurrence = violated.occurrence(&other.plan, None);
             otherwise = Some(match self.known(runner, &other.plan, &occurrence, origin)? {
                 Some(bug) => Added { path: self.base.path(&bug), bug, is_new: false },
@@ -215,27 +232,37 @@ impl FailureSaver {
         self.base.count(bug.clone(), bug.last_seen.clone(), None)
     }
 
-    fn shrink(
+    /// None if the run has not failed as the bug did.
+    fn smallest(
         &self,
         runner: &dyn Runner,
-        KnownBug { id, seed, plan, engine, property, .. }: &KnownBug,
+        bug: &KnownBug,
+        run: &DetailedRun,
         note: &(dyn Fn(String) + Sync),
     ) -> Result<Option<(Shrunk, Option<Shrunk>)>, PlanError> {
-        let budget = default_budget(runner, plan, *engine)?;
+        let (KnownBug { id, seed, plan, engine, property, .. }, base) = (bug, &self.base);
         let noun = if plan.has_trial() { "trial" } else { "seed" };
+        if run.result.failed() != Some(property) {
+            note(format!("{noun} {seed} did not fail the same way again; check it with --verify"));
+            return Ok(None);
+        }
+        let (budget, runs_max) = (budget_for(run.took), automatic_runs(runner.scenario(), plan));
+        let bound = runs_max.map_or_else(|| duration::show(budget), |runs| format!("{runs} runs"));
         note(format!(
-            "shrinking the plan of {noun} {seed} for up to {}; it is saved as {id}, and Ctrl-C keeps the smallest so far",
-            duration::show(budget)
+            "shrinking the plan of {noun} {seed} for up to {bound}; it is saved as {id}, and Ctrl-C keeps the smallest so far"
         ));
-        let run = RunOptions { engine: *engine, ..RunOptions::default() };
-        let options = ShrinkOptions { run, budget: Some((Arc::clone(&self.clock), budget)), jobs: self.jobs };
-        match shrink_watched(runner, plan, &options, Watch { note, smaller: &|_| {} }) {
-            Ok(shrunk) if shrunk.0.failing.property == *property => Ok(Some(shrunk)),
-            // The run is not deterministic.
-            Ok(_) | Err(ShrinkError::Passes) => {
-                note(format!("{noun} {seed} did not fail the same way again; check it with --verify"));
-                Ok(None)
-            }
+        // If that fails, saving the last plan will say why.
+        let smaller = |plan: &Plan| {
+            drop(base.keep_small(bug.clone(), Small { minimality: Minimality::TimeRanOut, plan: plan.clone() }));
+        };
+        let options = ShrinkOptions {
+            run: RunOptions { engine: *engine, ..RunOptions::default() },
+            budget: Some((Arc::clone(&self.clock), budget)),
+            jobs: self.jobs,
+        };
+        match shrink_run(runner, run, &options, runs_max, Watch { note, smaller: &smaller }) {
+            Ok(shrunk) => Ok(Some(shrunk)),
+            Err(ShrinkError::Passes) => Ok(None),
             Err(ShrinkError::Plan(error)) => Err(error),
         }
     }

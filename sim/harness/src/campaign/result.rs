@@ -9,7 +9,10 @@ use dacapo_core::{
 use dacapo_properties::{Judged, Scenario};
 use serde::{Deserialize, Serialize};
 
-use super::examination::Examination;
+use super::{
+    detailed::{Depth, DetailedRun},
+    examination::Examination,
+};
 use crate::{
     acceptance::Acceptance,
     engine::{Engine, phases::BEYOND_LIMITS},
@@ -159,7 +162,7 @@ pub fn violated_in(runner: &dyn Runner, plan: &Plan, engine: Engine) -> Result<O
 /// The result of a plan, with the story of its violation.
 #[doc(hidden)]
 pub fn explained(runner: &dyn Runner, plan: &Plan, engine: Engine) -> Result<SeedResult, PlanError> {
-    Ok(run_plan(runner, plan, false, Telling::Story, &RunOptions { engine, ..RunOptions::default() })?.result)
+    Ok(DetailedRun::of(runner, plan, engine, Depth::Needs)?.result)
 }
 
 /// For a property of every program that a trial has violated.

@@ -32,8 +32,10 @@ pub(super) fn lines(violated: &Violated, out: &dyn Printer) -> Vec<String> {
             more => others(more, &format!("had begun; {how}")),
         });
     } else {
-        if without_faults.is_some() {
+        if faults.iter().all(|fault| fault.needed.is_some()) {
             lines.push("some are needed, but any single one can be left out; the last ones were".to_owned());
+        } else if without_faults.is_some() {
+            lines.push("some are needed, and shrinking finds them; the last ones were".to_owned());
         }
         let hidden = faults.len().saturating_sub(FAULTS_SHOWN_MAX);
         lines.extend(faults[hidden..].iter().map(line));

@@ -4,12 +4,14 @@
 //! | module | content |
 //! |---|---|
 //! | `violated` | the facts of a violation, and the runs that find them out |
+//! | `early` | when a story is told before its report |
 //! | `faults` | the faults that were involved, in words |
 //! | `difference` | two runs of one plan that differ, in words |
 //! | `warning` | what a campaign that passed has not tested, and the keys that it parked |
 //! | `printer` | where the lines go |
 
 pub(crate) mod difference;
+pub mod early;
 mod faults;
 mod printer;
 mod violated;

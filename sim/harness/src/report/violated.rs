@@ -22,6 +22,9 @@ use crate::{
 /// How many records are kept with a violation; `replay --trace` prints all.
 const STORY_LINES_MAX: usize = 12;
 
+/// Up to so many faults are left out one by one. Of more, shrinking finds the needed ones with fewer runs.
+const ATTRIBUTED_MAX: usize = 8;
+
 /// How much is found out about a failure, at the price of further runs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Telling {
@@ -29,7 +32,7 @@ pub enum Telling {
     Brief,
     /// Also the records that led to it: one more run.
     Story,
-    /// Also which faults are needed: one more run for each, unless runs are costly.
+    /// Also which faults are needed: one more run for each, unless they are many or runs are costly.
     Attributed,
 }
 
@@ -82,6 +85,11 @@ impl Violated {
     /// `plan` is its own, already parsed.
     pub(crate) fn occurrence(&self, plan: &Plan, finding: Option<&Finding>) -> Occurrence {
         Occurrence::new(plan, &self.property, &self.message, finding.cloned())
+    }
+
+    /// Whether a detailed run has explained it.
+    pub fn has_story(&self) -> bool {
+        !(self.told.is_empty() && self.timeline.is_empty() && self.story.is_empty())
     }
 
     /// What is known without a further run. `of_faults` are the records of faults that began or ended.
@@ -154,7 +162,7 @@ impl Violated {
             Ok(outcome.violation.is_some_and(|violation| violation.property == self.property))
         };
         let without_faults = breaks(&Plan { faults: Vec::new(), ..plan.clone() })?;
-        if !without_faults {
+        if !without_faults && self.faults.len() <= ATTRIBUTED_MAX {
             for line in &mut self.faults {
                 line.needed = Some(!breaks(&plan.clone().without_fault(line.fault))?);
             }

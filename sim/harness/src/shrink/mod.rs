@@ -4,6 +4,7 @@
 //! those of a family or a host), then items one by one (`ddmin`), then what is left is lowered: strengths, durations,
 //! times, settings. The seed stays as it is, and what is drawn during a run depends on it and on identities alone, so
 //! that taking one item out re-times no other.
+//! The store in memory and the event engine are tried early, since they make all further runs cheaper.
 //! It never makes a plan larger. If it meets a smaller plan that breaks the same property in another way,
 //! [`shrink_both`] hands back that one, too.
 //!
@@ -47,17 +48,19 @@ use dacapo_core::system::SystemClock;
 use dacapo_properties::Violation;
 
 pub use self::failure::{Failing, Kinds};
+pub(crate) use self::watch::automatic_runs;
 #[doc(hidden)]
-pub use self::watch::{Watch, default_budget};
+pub use self::watch::{Watch, budget_for, default_budget};
 use self::{
     items::Item,
     sendable::FixedNumbers,
-    sought::Sought,
-    trials::{Trials, size},
+    sought::{Fate, Sought},
+    trials::{Limits, Trials, size},
     watch::Progress,
 };
 use crate::{
-    deadline::{Budget, Deadline, OutOfTime},
+    campaign::detailed::DetailedRun,
+    deadline::{Budget, OutOfTime},
     engine::Engine,
     explain,
     plan::{Plan, PlanError},
@@ -109,7 +112,7 @@ impl fmt::Debug for ShrinkOptions {
 pub enum Minimality {
     /// Without any one of its operations or faults it passes, or fails in another way: each was tried.
     Minimal,
-    /// Time ran out before that was known.
+    /// Its time or its runs ran out before that was known.
     TimeRanOut,
 }
 
@@ -145,7 +148,8 @@ pub enum ShrinkError {
 
 /// Shrinks a plan that fails.
 pub fn shrink(runner: &dyn Runner, plan: &Plan, options: &ShrinkOptions) -> Result<Shrunk, ShrinkError> {
-    Ok(shrink_until(runner, plan, options, options.budget.as_ref().map(Deadline::within), Watch::NOBODY)?.0)
+    let (mut limits, first) = (Limits::of(options, None), with_records(runner, plan, options)?);
+    Ok(shrink_until(runner, (plan, &first), options, &mut limits, Watch::NOBODY)?.0)
 }
 
 /// The same. If a still smaller plan was met that breaks the property in another way, that is shrunk as well, within the
@@ -166,34 +170,83 @@ pub fn shrink_watched(
     options: &ShrinkOptions,
     watch: Watch<'_>,
 ) -> Result<(Shrunk, Option<Shrunk>), ShrinkError> {
-    let deadline = options.budget.as_ref().map(Deadline::within);
-    let (shrunk, other) = shrink_until(runner, plan, options, deadline.clone(), watch)?;
+    let limits = Limits::of(options, None);
+    shrink_with_other(runner, (plan, &with_records(runner, plan, options)?), options, limits, watch)
+}
+
+/// Shrinks the plan of a run that was made already, with at most so many candidates.
+#[doc(hidden)]
+pub fn shrink_run(
+    runner: &dyn Runner,
+    run: &DetailedRun,
+    options: &ShrinkOptions,
+    runs_max: Option<usize>,
+    watch: Watch<'_>,
+) -> Result<(Shrunk, Option<Shrunk>), ShrinkError> {
+    shrink_with_other(runner, (&run.plan, &run.outcome), options, Limits::of(options, runs_max), watch)
+}
+
+/// A plan, and its run with all records.
+type Start<'a> = (&'a Plan, &'a Outcome);
+
+fn with_records(runner: &dyn Runner, plan: &Plan, options: &ShrinkOptions) -> Result<Outcome, PlanError> {
+    runner.run(plan, &RunOptions { keep: Keep::All, until: None, branch: None, ..options.run.clone() })
+}
+
+fn shrink_with_other(
+    runner: &dyn Runner,
+    start: Start<'_>,
+    options: &ShrinkOptions,
+    mut limits: Limits,
+    watch: Watch<'_>,
+) -> Result<(Shrunk, Option<Shrunk>), ShrinkError> {
+    let (shrunk, other) = shrink_until(runner, start, options, &mut limits, watch)?;
+    let Some(other) = other.filter(|other| size(other) < size(&shrunk.plan)) else { return Ok((shrunk, None)) };
+    let (first, watch) = (with_records(runner, &other, options)?, Watch { note: watch.note, ..Watch::NOBODY });
+    let (other, _) = shrink_until(runner, (&other, &first), options, &mut limits, watch)?;
+    Ok((shrunk, Some(other)))
+}
+
+/// Shrinks the plan of a slower engine on the event engine; none unless it fails the same way there.
+fn on_event_engine(
+    runner: &dyn Runner,
+    plan: &Plan,
+    is_same: &dyn Fn(&Violation) -> bool,
+    options: &ShrinkOptions,
+    limits: &mut Limits,
+    watch: Watch<'_>,
+) -> Option<Shrunk> {
+    if options.run.engine == Engine::Event || plan.is_of_cluster() || plan.behaviour().costly_runs {
+        return None;
+    }
+    let options = ShrinkOptions { run: RunOptions { engine: Engine::Event, ..options.run.clone() }, ..options.clone() };
+    let first = with_records(runner, plan, &options).ok()?;
+    if !first.violation.as_deref().is_some_and(is_same) {
+        return None;
+    }
+    // Its smaller plans may pass on the plan's own engine, so nobody gets them.
     let watch = Watch { note: watch.note, ..Watch::NOBODY };
-    let other = other.filter(|other| size(other) < size(&shrunk.plan));
-    let other = other.map(|other| shrink_until(runner, &other, options, deadline, watch)).transpose()?;
-    Ok((shrunk, other.map(|(other, _)| other)))
+    shrink_until(runner, (plan, &first), &options, limits, watch).ok().map(|(shrunk, _)| shrunk)
 }
 
 /// The shrunk plan, and the smallest that was met which fails in another way.
 fn shrink_until(
     runner: &dyn Runner,
-    plan: &Plan,
+    (plan, first): Start<'_>,
     options: &ShrinkOptions,
-    deadline: Option<Deadline>,
+    limits: &mut Limits,
     watch: Watch<'_>,
 ) -> Result<(Shrunk, Option<Plan>), ShrinkError> {
     let plain_run = RunOptions { keep: Keep::None, until: None, branch: None, ..options.run.clone() };
-    let mut first = runner.run(plan, &RunOptions { keep: Keep::All, ..plain_run.clone() })?;
     let Some(violation) = first.violation.as_deref() else { return Err(ShrinkError::Passes) };
-    let records = std::mem::take(&mut first.records);
-    let named = explain::named_operations(runner.scenario(), &records, violation);
+    let records = &first.records;
+    let named = explain::named_operations(runner.scenario(), records, violation);
     let is_costly = plan.behaviour().costly_runs && size(plan) > STRUCK_ITEMS_MIN;
-    let mut guesses = if is_costly { guess::candidates(plan, &records, &named) } else { Vec::new() };
-    let id = explain::FailingId::of(runner.scenario(), plan, &records, violation);
-    guesses.extend(id.iter().flat_map(|id| one_id::candidates(plan, &records, id)));
+    let mut guesses = if is_costly { guess::candidates(plan, records, &named) } else { Vec::new() };
+    let id = explain::FailingId::of(runner.scenario(), plan, records, violation);
+    guesses.extend(id.iter().flat_map(|id| one_id::candidates(plan, records, id)));
     guesses.extend((!named.is_empty()).then(|| items::with_only_operations(plan, named)));
-    let trial = plan.details().trial.map(|trial| (trial, recorded::named(&records, violation)));
-    drop(records);
+    let trial = plan.details().trial.map(|trial| (trial, recorded::named(records, violation)));
     let kinds = Kinds::in_plans(runner.scenario(), &[plan]);
     let failing = kinds.of(violation.property, &violation.message);
     let (has_id, judgement) = (id.is_some(), &first.reached.invariants);
@@ -206,13 +259,17 @@ fn shrink_until(
         stuck: (has_workflow && goes_on).then(|| judgement.stuck.clone()),
     };
     let progress = Progress::of(watch, plan);
-    let trials = Trials::new(runner, &plain_run, sought, options.jobs, deadline, progress);
+    let cheap = on_event_engine(runner, plan, &|other| kinds.is(&failing, other), options, limits, watch);
+    let trials = Trials::new(runner, &plain_run, sought, options.jobs, limits, progress);
     let fixed = FixedNumbers::of(&plan.operations);
     let mut shrinking = Shrinking { plan: plan.clone(), trials, fixed: &fixed };
     shrinking.bound(violation.step);
+    if cheap.is_some_and(|cheap| shrinking.adopt(cheap)) {
+        guesses.clear();
+    }
     let done = match trial {
         Some((trial, named)) => shrinking.shrink_trial(&trial, &named),
-        None => shrinking.go(&first, guesses, has_id),
+        None => shrinking.go(first, guesses, has_id),
     };
     let minimality = match done {
         Ok(()) => Minimality::Minimal,
@@ -237,6 +294,7 @@ impl Shrinking<'_> {
     /// `guesses` rest on what the violation names.
     fn go(&mut self, first: &Outcome, guesses: Vec<Plan>, has_id: bool) -> Result<(), OutOfTime> {
         self.try_these(guesses)?;
+        self.try_these(settings::in_memory(&self.plan))?;
         self.cut_what_came_too_late(first)?;
         if has_id {
             self.go_for_one_id()?;
@@ -263,6 +321,16 @@ impl Shrinking<'_> {
                 return Ok(());
             }
         }
+    }
+
+    /// Takes what another engine has found if it fails here too, even if the time is over.
+    fn adopt(&mut self, Shrunk { plan, runs, .. }: Shrunk) -> bool {
+        self.trials.runs += runs + 1;
+        let Fate::Fails(step) = self.trials.fate(&plan) else { return false };
+        self.trials.progress.found(&plan);
+        self.plan = plan;
+        self.bound(step);
+        true
     }
 
     /// A failing run of fewer things has fewer records; one that goes on for much longer is taken to pass. What fails

@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::lower::lower_numbers;
 use crate::{
     cast,
-    plan::{Plan, Settings},
+    plan::{Plan, Settings, StoreKind},
 };
 
 /// What has a rule of its own, or says how long a run is: not a matter of being plain.
@@ -17,6 +17,18 @@ const KEPT: &[&str] = &["customers", "duration_us", "tick_us", "store"];
 
 /// A run must have some time before it is healed.
 const DURATION_LEAST_US: u64 = 100_000;
+
+/// The plan with its store in memory, which is the cheapest. Programs keep their disks.
+pub(super) fn in_memory(plan: &Plan) -> Option<Plan> {
+    if plan.settings.store == StoreKind::Memory || plan.behaviour().costly_runs || plan.is_of_programs() {
+        return None;
+    }
+    let mut plan = plan.clone();
+    (plan.settings.store, plan.settings.older) = (StoreKind::Memory, None);
+    plan.faults.retain(|fault| !fault.family.is_of_disk());
+    super::items::adjust_mask(&mut plan);
+    Some(plan)
+}
 
 /// The plan with every setting plain: the boldest candidate.
 pub(super) fn plain(plan: &Plan) -> Option<Plan> {

@@ -3,11 +3,15 @@
 //! A plan is tried once; what came of it is remembered. Several threads may try a batch at once: the first of the batch
 //! that fails is taken, so that they change nothing but the time it takes.
 
-use std::{collections::BTreeMap, thread};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    thread,
+};
 
 use dacapo_core::{digest::digest_of, trace::Record};
 
 use super::{
+    ShrinkOptions,
     sought::{Fate, Sought},
     watch::Progress,
 };
@@ -18,6 +22,32 @@ use crate::{
     run::{RunOptions, Runner},
 };
 
+/// What ends shrinking early.
+pub(super) struct Limits {
+    deadline: Option<Deadline>,
+    /// How many candidates may be tried.
+    runs_max: usize,
+    /// The digests of those that one job would have tried. What further jobs try ahead does not count.
+    counted: BTreeSet<u64>,
+}
+
+impl Limits {
+    pub(super) fn of(options: &ShrinkOptions, runs_max: Option<usize>) -> Self {
+        let deadline = options.budget.as_ref().map(Deadline::within);
+        Self { deadline, runs_max: runs_max.unwrap_or(usize::MAX), counted: BTreeSet::new() }
+    }
+
+    /// How many of these candidates may be tried, from the first on.
+    fn allowed(&self, digests: &[u64]) -> usize {
+        let mut new = BTreeSet::new();
+        let fits = |digest: &&u64| {
+            new.extend((!self.counted.contains(*digest)).then_some(**digest));
+            self.counted.len() + new.len() <= self.runs_max
+        };
+        digests.iter().take_while(fits).count()
+    }
+}
+
 /// Tries candidates.
 pub(super) struct Trials<'a> {
     runner: &'a dyn Runner,
@@ -25,8 +55,8 @@ pub(super) struct Trials<'a> {
     /// What candidates must break, and how.
     pub(super) sought: Sought,
     jobs: usize,
-    deadline: Option<Deadline>,
-    progress: Progress<'a>,
+    limits: &'a mut Limits,
+    pub(super) progress: Progress<'a>,
     /// By the plan's digest, what came of it and up to which step it was looked at.
     seen: BTreeMap<u64, (Fate, u64)>,
     /// Runs that were made.
@@ -45,7 +75,7 @@ impl<'a> Trials<'a> {
         options: &RunOptions,
         sought: Sought,
         jobs: usize,
-        deadline: Option<Deadline>,
+        limits: &'a mut Limits,
         progress: Progress<'a>,
     ) -> Self {
         let options = RunOptions { keep: Keep::None, clock: None, ..options.clone() };
@@ -56,7 +86,7 @@ impl<'a> Trials<'a> {
             options,
             sought,
             jobs,
-            deadline,
+            limits,
             progress,
             seen,
             runs: 0,
@@ -84,7 +114,10 @@ impl<'a> Trials<'a> {
             if batch.is_empty() {
                 return Ok(None);
             }
-            let fates = self.fates(&batch, &digests)?;
+            let allowed = self.limits.allowed(&digests);
+            let fates = self.fates(&batch[..allowed], &digests[..allowed])?;
+            let failing = fates.iter().position(|fate| matches!(fate, Fate::Fails(_)));
+            self.limits.counted.extend(&digests[..failing.map_or(allowed, |index| index + 1)]);
             // What stands behind the first that fails is tried only with several jobs, and must change nothing.
             for (plan, fate) in batch.iter().zip(&fates).take_while(|(_, fate)| !matches!(fate, Fate::Fails(_))) {
                 if *fate == Fate::FailsOtherwise && self.otherwise.as_ref().is_none_or(|than| size(plan) < size(than)) {
@@ -99,6 +132,9 @@ impl<'a> Trials<'a> {
             if let Some((_, plan, _)) = &found {
                 self.progress.found(plan);
                 return Ok(found);
+            }
+            if allowed < digests.len() {
+                return Err(OutOfTime);
             }
             tried += digests.len();
         }
@@ -136,7 +172,7 @@ impl<'a> Trials<'a> {
         if new.is_empty() {
             return Ok(fates.into_iter().flatten().collect());
         }
-        if let Some(deadline) = &self.deadline {
+        if let Some(deadline) = &self.limits.deadline {
             deadline.check()?;
         }
         let this = &*self;
@@ -156,7 +192,7 @@ impl<'a> Trials<'a> {
         Ok(fates.into_iter().flatten().collect())
     }
 
-    fn fate(&self, plan: &Plan) -> Fate {
+    pub(super) fn fate(&self, plan: &Plan) -> Fate {
         let outcome = self.runner.run(plan, &self.sought.options(&self.options, self.steps_max));
         // A candidate that cannot be carried out is none.
         outcome.map_or(Fate::Passes, |outcome| self.sought.fate(self.runner.scenario(), plan, &outcome))

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use dacapo_core::{Timestamp, duration, hooks::Clock as _, system::SystemClock};
+use dacapo_properties::Scenario;
 
 use crate::{
     engine::Engine,
@@ -17,6 +18,11 @@ const RUNS: u32 = 1_000;
 /// The least and the most that the default budget is.
 const BUDGET: (Duration, Duration) = (Duration::from_secs(20), Duration::from_secs(15 * 60));
 
+/// A campaign shrinks programs for so many runs. On a bus, each run starts several interpreters, and the first few tries
+/// gain most, since the failing id is known.
+const RUNS_OF_PROGRAMS: usize = 300;
+const RUNS_OF_PROGRAMS_ON_BUS: usize = 30;
+
 /// The time between two notes.
 const NOTE_EVERY: Duration = Duration::from_secs(5);
 
@@ -28,8 +34,16 @@ pub fn default_budget(runner: &dyn Runner, plan: &Plan, engine: Engine) -> Resul
     Ok(budget_for(clock.now().monotonic.since(began)))
 }
 
-fn budget_for(cost: Duration) -> Duration {
+/// How long a plan may be shrunk whose run takes so long.
+pub fn budget_for(cost: Duration) -> Duration {
     Duration::from_secs((cost * RUNS).clamp(BUDGET.0, BUDGET.1).as_secs().next_multiple_of(10))
+}
+
+/// How many candidates a campaign tries for a plan; none if only its time bounds it.
+pub(crate) fn automatic_runs(scenario: &dyn Scenario, plan: &Plan) -> Option<usize> {
+    let runs =
+        if scenario.has_programs_on_bus() && !plan.has_trial() { RUNS_OF_PROGRAMS_ON_BUS } else { RUNS_OF_PROGRAMS };
+    plan.behaviour().costly_runs.then_some(runs)
 }
 
 /// Who is told how shrinking is getting on.

@@ -23,7 +23,9 @@ use super::{
 use crate::{
     acceptance::Acceptance,
     campaign::{
+        detailed::{Depth, DetailedRun},
         examination::Examination,
+        mix,
         policy::Policy,
         pulse::Pulse,
         result::{FinishedRun, SeedFailure, SeedResult},
@@ -42,9 +44,9 @@ use crate::{
     profile::Profile,
     recorder::Keep,
     recording,
-    report::{self, Layout, Plain, Printer as _, Telling, Violated},
+    report::{self, Layout, Plain, Printer as _, Telling, Violated, early},
     run::{Outcome, RunOptions, Runner},
-    shrink::{Minimality, ShrinkError, ShrinkOptions, Shrunk, Watch, default_budget, shrink_watched},
+    shrink::{ShrinkError, ShrinkOptions, Shrunk, Watch, budget_for, shrink_run},
     tested::{Tested, Tester, Warning},
     verify::{Audited, Compared, Difference, verify},
     workflows::CommonBaselines,
@@ -124,6 +126,10 @@ impl Check<'_> {
         let ran = ran.and_then(|()| match which {
             Which::Plan(file) => runs.saved(&read(&file)?, Origin::File(&file), &mut tally),
             Which::Seeds(seeds) if seeds.is_empty() => Err(SetupError::NoSeeds.into()),
+            Which::Seeds(seeds) if demands_situations && share.is_none() => {
+                runs.seeds(seeds.clone(), None, &mut tally)?;
+                runs.make_up_for_light_seeds(&seeds, &mut tally)
+            }
             Which::Seeds(seeds) => runs.seeds(seeds, share.as_mut(), &mut tally),
         });
         let checked = Checked::of(&tally, runs.seeds, runs.regressions);
@@ -315,20 +321,6 @@ impl Origin<'_> {
     }
 }
 
-/// What shrinking makes of a plan.
-struct Smaller {
-    plan: Plan,
-    /// None if it was not tried.
-    minimality: Option<Minimality>,
-    otherwise: Option<Shrunk>,
-}
-
-impl Smaller {
-    fn of(plan: &Plan) -> Self {
-        Self { plan: plan.clone(), minimality: None, otherwise: None }
-    }
-}
-
 /// The runs of a check. They are made on the test's thread, which has its name and captures its output. A failure is
 /// examined at once, and ends the campaign as an error.
 struct Runs<'a> {
@@ -379,6 +371,22 @@ impl Runs<'_> {
         let (seeds, engine_of) = (&mut seeds.into_iter(), self.check.engine_of);
         Schedule { seeds, engine_of, keep_going: false, until_covered: None, share }.run(self, tally)?;
         self.first_again(tally)
+    }
+
+    fn make_up_for_light_seeds(&mut self, seeds: &[u64], tally: &mut Tally) -> Result<(), CheckError> {
+        let Check { demands, runner, engine_of, .. } = *self.check;
+        if !demands.mix.applies_to(runner.scenario()) {
+            return Ok(());
+        }
+        for round in mix::making_up_for(seeds) {
+            let missed = demands.missed(&Checked::of(tally, self.seeds.clone(), self.regressions));
+            if Verdict::of_check(tally, Some(missed), demands.is_strict).untested.is_empty() {
+                break;
+            }
+            let seeds = &mut round.into_iter();
+            Schedule { seeds, engine_of, keep_going: false, until_covered: None, share: None }.run(self, tally)?;
+        }
+        Ok(())
     }
 
     /// Runs the first plan once more when all are done: a clock in whole seconds, a file that was written or a variable
@@ -531,18 +539,25 @@ impl Runs<'_> {
     /// What there is to tell of a plan that breaks a promise.
     fn broken(&self, drawn: &Plan, failed: &Outcome, origin: Origin<'_>) -> Result<CheckError, PlanError> {
         let seen = failed.violation.as_deref().expect("it has failed");
-        let again = verify(self.check.runner, drawn, &self.options(drawn))?;
-        if let Some(difference) = again.difference.or_else(|| Difference::between(failed, &again.outcome)) {
-            return Ok(CheckError::NotDeterministic(difference));
-        }
-        let Smaller { plan, minimality, otherwise } = match origin {
-            Origin::Seed => self.smaller(drawn, seen.property)?,
-            Origin::File(_) | Origin::Regression(_) | Origin::Retimed(_) => Smaller::of(drawn),
+        let (runner, engine) = (self.check.runner, self.options(drawn).engine);
+        let shrinks = matches!(origin, Origin::Seed) && !self.check.shrink_within.is_zero();
+        let detailed = |plan: &Plan, depth| {
+            let (run, logged) = logged(|| DetailedRun::of(runner, plan, engine, depth));
+            run.map(|run| (run, logged))
         };
-        // Once more, with its records kept, to tell what led to the violation.
-        let engine = self.options(&plan).engine;
-        let (outcome, logged) = logged(|| recording::run_in_detail(self.check.runner, &plan, engine));
-        let (outcome, detail) = outcome?;
+        let (mut run, mut logged) = detailed(drawn, if shrinks { Depth::OneRun } else { Depth::Needs })?;
+        if let Some(difference) = Difference::between(failed, &run.outcome) {
+            // Two runs that have their records show more of it.
+            let in_records = verify(runner, drawn, &self.options(drawn))?.difference;
+            return Ok(CheckError::NotDeterministic(in_records.unwrap_or(difference)));
+        }
+        let (mut minimality, mut otherwise) = (None, None);
+        if shrinks {
+            let (shrunk, other) = self.smaller(&run, seen.property)?;
+            (minimality, otherwise) = (Some(shrunk.minimality), other);
+            (run, logged) = detailed(&shrunk.plan, Depth::Needs)?;
+        }
+        let DetailedRun { plan, outcome, detail, .. } = run;
         let violation = outcome.violation.as_deref().expect("this very plan was seen to break a promise");
         let (violated, lines) =
             Violated::with_story(self.check.runner.scenario(), &plan, &outcome, violation, (&outcome.records, &detail));
@@ -596,22 +611,18 @@ impl Runs<'_> {
     }
 
     /// The smallest plan that breaks the same promise, as far as there is time.
-    fn smaller(&self, plan: &Plan, property: &str) -> Result<Smaller, PlanError> {
-        let (Check { runner, jobs, plans, .. }, engine) = (self.check, self.options(plan).engine);
-        if self.check.shrink_within.is_zero() {
-            return Ok(Smaller::of(plan));
-        }
-        let file = save::unfinished(*plans, plan, property);
-        let budget = match self.check.shrink_within {
-            Duration::MAX => default_budget(*runner, plan, engine)?,
-            budget => budget,
-        };
+    fn smaller(&self, run: &DetailedRun, property: &str) -> Result<(Shrunk, Option<Shrunk>), PlanError> {
+        let Check { runner, jobs, plans, shrink_within, .. } = *self.check;
+        let file = save::unfinished(plans, &run.plan, property);
+        let budget = if shrink_within == Duration::MAX { budget_for(run.took) } else { shrink_within };
         let note = |note: String| tell(&format!("{note}; the smallest plan so far is in {}", file.display()));
         let watch = Watch { note: &note, smaller: &|smaller| save::so_far(&file, smaller) };
-        match shrink_watched(*runner, plan, &ShrinkOptions::within(budget, engine, *jobs), watch) {
-            Ok((Shrunk { plan, minimality, .. }, otherwise)) => {
-                Ok(Smaller { plan, minimality: Some(minimality), otherwise })
-            }
+        let story = Plain::default();
+        early::print(&story, &run.result, &run.plan, early::WHILE_SHRINKING);
+        let (story, options) = (story.text(), ShrinkOptions::within(budget, run.result.engine, jobs));
+        let shrink = || shrink_run(runner, run, &options, None, watch);
+        match early::unless_done(early::patience(&run.plan, run.took), &|| tell(&story), shrink) {
+            Ok(shrunk) => Ok(shrunk),
             Err(ShrinkError::Plan(error)) => Err(error),
             Err(ShrinkError::Passes) => unreachable!("this very plan was seen to break a promise"),
         }

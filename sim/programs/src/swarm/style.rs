@@ -20,16 +20,16 @@ pub(super) enum Style {
     Long,
 }
 
-/// Seeds take turns, so that a short campaign has its share of each.
+/// Seeds take turns, so that a short campaign has its share of each. Seed 1 is a cheap one, since it is repeated after every edit.
 const TURNS: [Style; 10] = {
     use Style::{Few, Links, Long, Mixed};
-    [Long, Mixed, Links, Long, Few, Few, Mixed, Long, Links, Few]
+    [Long, Few, Links, Long, Mixed, Few, Mixed, Long, Links, Few]
 };
 
 /// The same if no server calls another. Outages and faults of links then only try the patience of customers and clients.
 const TURNS_ALONE: [Style; 10] = {
     use Style::{Few, Links, Long, Mixed};
-    [Few, Mixed, Few, Mixed, Links, Few, Mixed, Few, Mixed, Long]
+    [Few, Few, Few, Mixed, Links, Mixed, Mixed, Few, Mixed, Long]
 };
 
 /// The turns in which a cluster is split instead. Each style keeps at least one.

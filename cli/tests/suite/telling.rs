@@ -1,0 +1,71 @@
+//! When a failure is told, and which runs come before that.
+
+use std::fs;
+
+use crate::support::{Scratch, code, planted::lines, run, scratch_for_programs, stderr, stdout};
+
+const SERVICE: &str = r#"bus:register("shop")
+bus:add_route("/orders/{id}", POST, function(_, _, args)
+  bus:send("Placed", args.id, true, nil, {})
+  return 201
+end)
+"#;
+
+/// Seven of its requests are needed, and nothing says which.
+const WORKLOAD: &str = r#"bus:workload(function()
+  local all = {}
+  for id = 1, 24 do all[id] = { service = "shop", path = "/orders/" .. id, at = id / 20 } end
+  return all
+end)
+local thirds = 0
+bus:invariant("few", function(event)
+  if event.type == "Placed" and event.key % 3 == 0 then thirds = thirds + 1 end
+  return thirds < 7, "too many"
+end)
+"#;
+
+fn shop(scratch: Scratch) -> Scratch {
+    fs::create_dir(scratch.join("services")).expect("is made");
+    fs::write(scratch.join("services/shop.lua"), SERVICE).expect("is written");
+    fs::write(scratch.join("workload.lua"), WORKLOAD).expect("is written");
+    scratch
+}
+
+#[track_caller]
+fn failing(shop: &Scratch, line: &str) -> (String, String) {
+    let output = run(shop, &line.split(' ').collect::<Vec<_>>());
+    assert_eq!(code(&output), 1, "{output:?}");
+    (stderr(&output), stdout(&output))
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn programs_are_told_first_and_shrunk_for_a_few_runs_from_which_shrink_goes_on() {
+    let shop = shop(scratch_for_programs("telling-programs"));
+    let sim = "sim --with-bus --services services --workload workload.lua --profile calm --lasting 2s --seeds 1";
+    let (progress, report) = failing(&shop, sim);
+    let (story, _) = progress.split_once("for up to 30 runs").expect(&progress);
+    assert!(story.contains("VIOLATED few"), "{progress}");
+    assert_eq!(report.matches("VIOLATED").count(), 1, "{report}");
+    let id = report.split_whitespace().find(|word| word.starts_with("bug-")).expect("is saved");
+    assert!(report.contains(&format!("shrink {id}")) && report.contains("stopped early"), "{report}");
+
+    let (progress, _) = failing(&shop, &format!("{sim} --no-shrink"));
+    let (before_seeds, _) = progress.split_once(&format!("That is the run of {id}")).expect(&progress);
+    assert!(before_seeds.contains("VIOLATED few") && !before_seeds.contains("failed seed"), "{progress}");
+
+    let (progress, _) = failing(&shop, &format!("shrink {id} --time 1ms"));
+    assert!(progress.contains("operations") && !progress.contains("24 operations"), "{progress}");
+}
+
+#[test]
+fn faults_are_left_out_one_by_one_only_without_shrinking() {
+    let tried_without_faults = |flags: &str| {
+        let line = format!("sim --seed 1 --faults slow-pair --lasting 1s --json{flags}");
+        let (_, objects) = failing(&shop(Scratch::new("telling-faults")), &line);
+        let violation = &lines(&objects, "violation")[0]["violation"];
+        assert!(violation["story"].as_array().is_some_and(|story| !story.is_empty()), "{violation}");
+        violation["without_faults"].as_bool()
+    };
+    assert_eq!([" --no-shrink", ""].map(tried_without_faults), [Some(true), None]);
+}
