@@ -31,7 +31,6 @@ pub fn strategy<S: proptest::strategy::Strategy>(strategy: S) -> impl Fn(&mut dy
         test_runner::{Config, RngAlgorithm, TestRng, TestRunner},
     };
     move |draw| {
-        // One number decides the value, so that a sequence can repeat it.
         let mut seed = [0; 32];
         seed[..8].copy_from_slice(&draw.below(u64::MAX).to_le_bytes());
         let mut runner = TestRunner::new_with_rng(Config::default(), TestRng::from_seed(RngAlgorithm::ChaCha, &seed));

@@ -13,7 +13,7 @@ use dacapo_harness::{
         detailed::{Depth, DetailedRun},
         result::explained,
     },
-    shrink::{Watch, budget_for, shrink_run},
+    shrink::{Kinds, Watch, budget_for, shrink_run},
 };
 use dacapo_sim::{
     BugBase, Engines, Minimality, Plan, RunOptions, ShrinkError, ShrinkOptions, Shrunk,
@@ -143,9 +143,10 @@ fn first_run(
     known: Option<&KnownBug>,
     engine: Engine,
 ) -> Result<DetailedRun, PlanError> {
-    if let Some(KnownBug { small: Some(Small { minimality: Minimality::TimeRanOut, plan }), property, .. }) = known
+    let kinds = Kinds::in_plans(runner.scenario(), &[whole]);
+    if let Some(bug @ KnownBug { small: Some(Small { minimality: Minimality::TimeRanOut, plan }), .. }) = known
         && let Ok(run) = DetailedRun::of(runner, plan, engine, Depth::OneRun)
-        && run.result.failed() == Some(property)
+        && run.outcome.violation.as_deref().is_some_and(|now| kinds.is(&kinds.of(&bug.property, &bug.message), now))
     {
         return Ok(run);
     }

@@ -84,6 +84,10 @@ impl Machine for Reporting {
         self.machine.wake_for_each_state();
     }
 
+    fn trust_failures(&mut self) {
+        self.machine.trust_failures();
+    }
+
     fn has_read_models(&self) -> bool {
         self.machine.has_read_models()
     }

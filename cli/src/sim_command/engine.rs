@@ -124,7 +124,7 @@ impl CampaignConfig {
     }
 
     pub(super) fn mix(&self) -> Mix {
-        if self.subject.has_own_services() { profile::mix(&self.profile) } else { Mix::Off }
+        profile::mix(&self.subject, &self.profile)
     }
 
     fn draw(&self, scenario: &dyn Scenario, seed: u64, profile: &Profile) -> anyhow::Result<Plan> {

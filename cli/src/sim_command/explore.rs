@@ -482,7 +482,10 @@ impl Processes<'_> {
         let (config, mut ended) = (self.config, CampaignEnd::SeedsDone);
         for (place, round) in mix::making_up_for(seeds).into_iter().enumerate() {
             let verdict = Verdict::of_campaign(tally, ended, self.expected, Vec::new(), config.is_strict);
-            if verdict.untested.is_empty() || !tally.failed.is_empty() || ended != CampaignEnd::SeedsDone {
+            let lacks_faults =
+                config.is_strict && missed_faults::lacks_faults(&profile::named(&config.profile)?, tally);
+            let is_tested = verdict.untested.is_empty() && !lacks_faults;
+            if is_tested || !tally.failed.is_empty() || ended != CampaignEnd::SeedsDone {
                 break;
             }
             if place == 0 {

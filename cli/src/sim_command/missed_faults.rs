@@ -3,10 +3,11 @@
 //! * A **profile** is missed if the kind of fault that it exists for never began, or if trials have none of its kinds.
 //! * A **named kind** is missed if trials do not have it, or none of a whole test had it. Without a test, a named kind that never
 //!   began makes any campaign inconclusive (`profile::never_began`).
-//! * **All faults** are missed if none was active while a client ran, a request waited or an event was handled.
+//! * **All faults** are missed if none was active while a client ran, a request waited or an event was handled. A short campaign with
+//!   light seeds only gets a warning, since those may have no fault at all.
 
 use dacapo_harness::{
-    campaign::{end::CampaignEnd, tally::Tally},
+    campaign::{end::CampaignEnd, mix, tally::Tally},
     tested::TrialKind,
 };
 use dacapo_sim::{Family, Profile};
@@ -43,6 +44,10 @@ pub(super) fn judge(info: &mut CampaignInfo<'_>, tally: &Tally) -> anyhow::Resul
     let mut all = Vec::new();
     if has_test {
         all.extend(in_trials(&profile, tally, info.cut.is_none()));
+    } else if profile::mix(info.subject, info.profile).applies_to(&*info.subject.scenario()?)
+        && tally.seeds < mix::TURNS
+    {
+        idle_faults(&profile, tally).into_iter().for_each(|idle| info.verdict.add_doubt(idle.sentence));
     } else {
         all.extend(idle_faults(&profile, tally));
     }
@@ -52,6 +57,11 @@ pub(super) fn judge(info: &mut CampaignInfo<'_>, tally: &Tally) -> anyhow::Resul
         info.missed_faults.push(name);
     }
     Ok(())
+}
+
+/// Whether no fault of a campaign with light seeds has met any work, although it is long enough for that to count.
+pub(super) fn lacks_faults(profile: &Profile, tally: &Tally) -> bool {
+    tally.seeds >= mix::TURNS && idle_faults(profile, tally).is_some()
 }
 
 fn has_begun(kind: Family, tally: &Tally) -> bool {

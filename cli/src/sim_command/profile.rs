@@ -8,7 +8,7 @@ use dacapo_core::duration;
 use dacapo_harness::campaign::{mix::Mix, tally::Tally, verdict};
 use dacapo_sim::{Engines, Family, Profile, simulation::Faults};
 
-use crate::exit::Usage;
+use crate::{exit::Usage, subject::Subject};
 
 /// The default profile.
 pub(super) const DEFAULT: &str = "swarm";
@@ -93,10 +93,10 @@ pub(crate) fn named(name: &str) -> anyhow::Result<Profile> {
     Ok(profile)
 }
 
-/// Whether a user's services get light seeds under this name of a profile.
-pub(super) fn mix(name: &str) -> Mix {
+/// Whether a subject gets light seeds under this name of a profile.
+pub(super) fn mix(subject: &Subject, name: &str) -> Mix {
     let has_part = |begin: &str| name.split(':').any(|part| part.starts_with(begin));
-    if !has_part(DEFAULT) || has_part("faults=") || has_part(NO_LIGHT_SEEDS) {
+    if !subject.has_own_services() || !has_part(DEFAULT) || has_part("faults=") || has_part(NO_LIGHT_SEEDS) {
         Mix::Off
     } else if has_part("operations=") {
         Mix::SizedByUser

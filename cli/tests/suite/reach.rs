@@ -5,7 +5,7 @@ use std::{
     fs,
 };
 
-use dacapo_harness::{Family, Plan, Profile, Trigger, campaign::mix::Mix, plan::StoreKind};
+use dacapo_harness::{Engine, Family, Plan, Profile, RunOptions, Trigger, campaign::mix::Mix, plan::StoreKind};
 use dacapo_sim::lua::LuaScenario;
 
 use crate::support::{Scratch, code, run, stderr, stdout};
@@ -99,7 +99,13 @@ fn a_route_does_not_fail_on_two_keys_that_it_has_read_around_one_commit() {
           end
           return all
         end)";
-    printed(&project("reach-torn", service, workload), "sim --seeds 3 --profile calm --no-shrink", 0);
+    let shop = project("reach-torn", service, workload);
+    printed(&shop, "sim --seeds 3 --profile calm --no-shrink", 0);
+    // A plan without a salt is as 0.6.0 has saved it, and runs as it did.
+    let (scenario, options) = (scenario(&shop), RunOptions { engine: Engine::Event, ..RunOptions::default() });
+    let passes =
+        |seed| dacapo_sim::run(&scenario, &Plan::draw(&scenario, seed, &Profile::calm()), &options).unwrap().passed();
+    assert!(!(1..=3).all(passes));
 }
 
 #[test]
@@ -113,6 +119,13 @@ fn a_campaign_that_lacks_a_fault_of_the_bus_makes_up_for_its_light_seeds() {
     let seeds: Vec<&str> =
         text.split(r#""kind":"seed","seed":"#).skip(1).map(|it| it.split(',').next().unwrap()).collect();
     assert_eq!(seeds, ["1", "2", "3", "16", "18", "19"]);
+}
+
+#[test]
+fn light_seeds_without_a_fault_leave_a_strict_campaign_conclusive() {
+    let service = "bus:register('shop') bus:add_route('/do', POST, function() bus:send('Done', 'all', true, nil, {}) return 200 end)";
+    let shop = project("reach-quiet", service, "bus:actions({ service = 'shop', 'POST /do' })");
+    assert!(printed(&shop, "sim --seed 3 --operations 12 --strict", 0).contains("no fault met a running client"));
 }
 
 #[test]

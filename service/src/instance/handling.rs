@@ -1,6 +1,6 @@
 //! Handling deliveries: bring the event into its key's state, run the handler, complete, and take the bus's answer.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use dacapo_core::{
     Event, Guard, Key, NewEvent, Position, Timestamp, Version,
@@ -202,7 +202,10 @@ impl<S: Service> Instance<S> {
         let Some(open) = self.deliveries.get_mut(event.position) else { return false };
         let (came, mut others) = (open.came, ran.reads.clone());
         others.remove(&event.key);
-        let mut stale = open.failed_on.unconfirmed(others.clone(), self.input, &self.states);
+        let mut stale = BTreeSet::new();
+        if !self.trusts_failures {
+            stale = open.failed_on.unconfirmed(others.clone(), self.input, &self.states);
+        }
         stale.extend(others.into_keys().filter(|key| !self.is_fresh(key, came)));
         self.fetches.want_all(&stale, waiter);
         !stale.is_empty()

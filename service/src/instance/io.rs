@@ -153,6 +153,9 @@ pub trait Machine: Send {
     /// Lets a step run again for each state that arrives, as in 0.5.0. The simulator calls this for older plans.
     #[doc(hidden)]
     fn wake_for_each_state(&mut self) {}
+    /// Lets a failure count whatever the ages of the states that it has read, as in 0.6.0. The simulator calls this for older plans.
+    #[doc(hidden)]
+    fn trust_failures(&mut self) {}
     /// Lets a panic in the service's code fail only its request or its key. Drivers call this before [`Input::Started`],
     /// except in simulations.
     #[doc(hidden)]

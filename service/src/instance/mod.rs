@@ -129,6 +129,8 @@ pub struct Instance<S: Service> {
     /// Sorted.
     view_types: Vec<EventType>,
     narrows_guards: bool,
+    /// Older plans run without the rules of `torn`.
+    trusts_failures: bool,
     panics: Panics,
     now: Now,
     /// Counts the inputs, to tell what came first within one microsecond.
@@ -190,6 +192,7 @@ impl<S: Service> Instance<S> {
             questions: Questions::default(),
             states: States::new(),
             fetches: Fetches::default(),
+            trusts_failures: false,
             forms: Forms::default(),
             queries: Queries::default(),
             deliveries: Deliveries::default(),
@@ -523,6 +526,10 @@ impl<S: Service> Machine for Instance<S> {
 
     fn wake_for_each_state(&mut self) {
         self.fetches.wakes_for_each = true;
+    }
+
+    fn trust_failures(&mut self) {
+        self.trusts_failures = true;
     }
 
     fn allow_narrow_guards(&mut self) {

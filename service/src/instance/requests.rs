@@ -411,6 +411,7 @@ impl<S: Service> Instance<S> {
         }
         let mut stale: BTreeSet<Key> = ran.reads.keys().filter(|key| !self.is_fresh(key, came)).cloned().collect();
         if response.status == 500
+            && !self.trusts_failures
             && let Some(open) = self.requests.open.get_mut(&id)
         {
             stale.extend(open.failed_on.unconfirmed(ran.reads, self.input, &self.states));

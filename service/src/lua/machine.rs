@@ -90,6 +90,10 @@ impl Machine for LuaMachine {
         self.instance.wake_for_each_state();
     }
 
+    fn trust_failures(&mut self) {
+        self.instance.trust_failures();
+    }
+
     fn allow_narrow_guards(&mut self) {
         self.instance.allow_narrow_guards();
     }

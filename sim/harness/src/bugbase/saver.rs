@@ -159,7 +159,7 @@ impl FailureSaver {
     }
 
     /// Saves the violation of a plan on an engine, and then shrinks it. `origin` says where a new bug comes from; `note`
-    /// gets progress.
+    /// gets progress. This is kept for programs of 0.3.0; the command takes its steps one by one.
     pub fn keep(
         &mut self,
         runner: &dyn Runner,

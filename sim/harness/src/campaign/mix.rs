@@ -19,7 +19,7 @@ use crate::{
 };
 
 /// Of each 20 seeds, these are not light, besides those of the slower engines. With those, programs keep each style of run.
-const TURNS: u64 = 20;
+pub const TURNS: u64 = 20;
 const FULL_TURNS: [u64; 3] = [16, 18, 19];
 
 /// How many seeds make up for light ones before the campaign is judged again.

@@ -82,6 +82,11 @@ impl Verdict {
         }
     }
 
+    /// Adds something that was not tested, and changes no conclusion.
+    pub fn add_doubt(&mut self, sentence: String) {
+        self.doubts.push(sentence);
+    }
+
     /// What was not tested and does not change the conclusion, in sentences.
     pub fn warnings(&self) -> &[String] {
         if self.fails_for_gaps { &[] } else { &self.unreached }

@@ -22,6 +22,7 @@ pub struct Releases {
     data: DataDirectory,
     /// The plan is from before steps waited for many states at once.
     wakes_for_each_state: bool,
+    trusts_failures: bool,
 }
 
 impl Releases {
@@ -36,6 +37,7 @@ impl Releases {
             former: if until_us.is_empty() { Vec::new() } else { scenario.former_releases() },
             until_us,
             wakes_for_each_state: !plan.behaviour().states_together,
+            trusts_failures: !plan.behaviour().doubts_failures,
             ..Self::default()
         }
     }
@@ -51,6 +53,9 @@ impl Releases {
             None => (present.make)(config),
         };
         machine.keep_data_in(&self.data);
+        if self.trusts_failures {
+            machine.trust_failures();
+        }
         if self.wakes_for_each_state {
             machine.wake_for_each_state();
         }

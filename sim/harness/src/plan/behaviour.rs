@@ -85,6 +85,8 @@ pub struct Behaviour {
     pub narrow_guards: bool,
     /// A step in Rust or Lua that waits for many states runs again only when the last has come.
     pub states_together: bool,
+    /// A step in Rust or Lua that fails on several states runs again if they were not current together.
+    pub doubts_failures: bool,
     /// Commits of the bus wait for publishers from syncs of 1 ms on.
     pub least_commit_wait: bool,
 
@@ -167,6 +169,7 @@ impl Plan {
             one_clock: details.one_clock,
             narrow_guards: self.version >= 6,
             states_together: details.states_together,
+            doubts_failures: details.salt != 0,
             least_commit_wait: self.version >= 6,
             health_times: revision_2,
             single_start: revision_2,

@@ -13,6 +13,7 @@
 //! | `failure` | when two failures are the same |
 //! | `sought` | what else a smaller plan must keep, so that it passes after a fix |
 //! | `one_id` | the shorter way where the failing id is known |
+//! | `sequences` | only the requests that hang together with a suspect |
 //! | `trials` | trying candidates, each once, on several threads |
 //! | `guess` | the named request with those that it met, or with one later fault |
 //! | `ddmin` | taking chunks out of any list |
@@ -35,6 +36,7 @@ mod lower;
 mod one_id;
 mod recorded;
 mod sendable;
+mod sequences;
 mod settings;
 mod sought;
 mod strike;
@@ -213,20 +215,24 @@ fn on_event_engine(
     plan: &Plan,
     is_same: &dyn Fn(&Violation) -> bool,
     options: &ShrinkOptions,
-    limits: &mut Limits,
     watch: Watch<'_>,
 ) -> Option<Shrunk> {
     if options.run.engine == Engine::Event || plan.is_of_cluster() || plan.behaviour().costly_runs {
         return None;
     }
-    let options = ShrinkOptions { run: RunOptions { engine: Engine::Event, ..options.run.clone() }, ..options.clone() };
+    // The other half of the time is for the plan's own engine, in case the result passes there.
+    let budget = options.budget.clone().map(|(clock, time)| (clock, time / 2));
+    let options =
+        ShrinkOptions { run: RunOptions { engine: Engine::Event, ..options.run.clone() }, budget, jobs: options.jobs };
     let first = with_records(runner, plan, &options).ok()?;
     if !first.violation.as_deref().is_some_and(is_same) {
         return None;
     }
     // Its smaller plans may pass on the plan's own engine, so nobody gets them.
     let watch = Watch { note: watch.note, ..Watch::NOBODY };
-    shrink_until(runner, (plan, &first), &options, limits, watch).ok().map(|(shrunk, _)| shrunk)
+    shrink_until(runner, (plan, &first), &options, &mut Limits::of(&options, None), watch)
+        .ok()
+        .map(|(shrunk, _)| shrunk)
 }
 
 /// The shrunk plan, and the smallest that was met which fails in another way.
@@ -244,8 +250,10 @@ fn shrink_until(
     let is_costly = plan.behaviour().costly_runs && size(plan) > STRUCK_ITEMS_MIN;
     let mut guesses = if is_costly { guess::candidates(plan, records, &named) } else { Vec::new() };
     let id = explain::FailingId::of(runner.scenario(), plan, records, violation);
-    guesses.extend(id.iter().flat_map(|id| one_id::candidates(plan, records, id)));
+    guesses.extend(id.iter().flat_map(|id| one_id::candidates(plan, records, &id.circles)));
+    let sequences = sequences::of_failure(plan, records, id.as_ref(), &named);
     guesses.extend((!named.is_empty()).then(|| items::with_only_operations(plan, named)));
+    guesses.extend(one_id::candidates(plan, records, &[sequences]));
     let trial = plan.details().trial.map(|trial| (trial, recorded::named(records, violation)));
     let kinds = Kinds::in_plans(runner.scenario(), &[plan]);
     let failing = kinds.of(violation.property, &violation.message);
@@ -259,7 +267,7 @@ fn shrink_until(
         stuck: (has_workflow && goes_on).then(|| judgement.stuck.clone()),
     };
     let progress = Progress::of(watch, plan);
-    let cheap = on_event_engine(runner, plan, &|other| kinds.is(&failing, other), options, limits, watch);
+    let cheap = on_event_engine(runner, plan, &|other| kinds.is(&failing, other), options, watch);
     let trials = Trials::new(runner, &plain_run, sought, options.jobs, limits, progress);
     let fixed = FixedNumbers::of(&plan.operations);
     let mut shrinking = Shrinking { plan: plan.clone(), trials, fixed: &fixed };

@@ -8,13 +8,13 @@ use std::collections::BTreeMap;
 use dacapo_core::trace::{Record, What};
 
 use super::{Shrinking, clients, items, lower, settings};
-use crate::{deadline::OutOfTime, explain::FailingId, plan::Plan};
+use crate::{deadline::OutOfTime, plan::Plan};
 
 /// Up to so many requests are tried to meet without any fault.
 const MEETING_MAX: usize = 3;
 
-/// Plans with only the id's requests: without faults, with them, and at the times to which the faults have delayed the requests.
-pub(super) fn candidates(plan: &Plan, records: &[Record], id: &FailingId) -> Vec<Plan> {
+/// Plans with only the requests of one circle: without faults, with them, and at the times to which the faults have delayed the requests.
+pub(super) fn candidates(plan: &Plan, records: &[Record], circles: &[Vec<u64>]) -> Vec<Plan> {
     let mut sent_us = BTreeMap::new();
     for record in records {
         if let What::OperationSent { operation, .. } = record.what {
@@ -22,7 +22,7 @@ pub(super) fn candidates(plan: &Plan, records: &[Record], id: &FailingId) -> Vec
         }
     }
     let (mut without_faults, mut with_faults) = (Vec::new(), Vec::new());
-    for circle in id.circles.iter().filter(|circle| !circle.is_empty()) {
+    for circle in circles.iter().filter(|circle| !circle.is_empty()) {
         let fewer = items::with_only_operations(plan, circle.clone());
         let mut as_sent = fewer.clone();
         for operation in &mut as_sent.operations {

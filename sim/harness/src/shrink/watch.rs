@@ -27,6 +27,8 @@ const RUNS_OF_PROGRAMS_ON_BUS: usize = 30;
 const NOTE_EVERY: Duration = Duration::from_secs(5);
 
 /// How long a plan may be shrunk unless somebody says otherwise. It runs the plan once, to see what a run costs.
+///
+/// This is kept for programs of 0.3.0. [`budget_for`] needs no run.
 pub fn default_budget(runner: &dyn Runner, plan: &Plan, engine: Engine) -> Result<Duration, PlanError> {
     let clock = SystemClock::new();
     let began = clock.now().monotonic;
