@@ -11,10 +11,13 @@ use crate::{Position, Timestamp, Version, finding::Source, underway};
 
 /// Bounds the memory of a run. A story lacks the lines of later invocations.
 pub const INVOCATIONS_MAX: usize = 100_000;
+/// So many frames of a stack are looked at.
+pub const FRAMES_MAX: usize = 64;
 /// A state is noted up to this length.
 const STATE_CHARS_MAX: usize = 400;
 
-/// The innermost line is first. When the run has ended, only the first one in the application's own files is left.
+/// The innermost line is first, and line 0 stands for calls that the language has forgotten. When the run has ended, one source is
+/// left, whose outermost caller is the line that decided.
 pub type Stack = Vec<Source>;
 
 /// One run of a function of a service.
@@ -35,7 +38,9 @@ pub struct Invocation {
     pub kind: Kind,
     /// The position of the event that it was given.
     pub position: Position,
-    /// Where the function is defined.
+    /// The request that it was given, such as `GET /orders/3`.
+    pub request: String,
+    /// Where the function is defined or registered.
     pub stack: Stack,
     /// The type that implements a service in Rust. Its functions are looked up by this name.
     #[serde(skip)]
@@ -180,9 +185,14 @@ pub fn note(add: impl FnOnce(&mut Invocation)) {
     }
 }
 
+/// How many invocations are kept so far.
+pub fn count() -> usize {
+    ENDED.with_borrow(Vec::len)
+}
+
 /// Keeps the invocation that has begun.
 pub fn end() {
-    if IS_COLLECTING.get() && ENDED.with_borrow(Vec::len) < INVOCATIONS_MAX {
+    if IS_COLLECTING.get() && count() < INVOCATIONS_MAX {
         ENDED.with_borrow_mut(|ended| ended.extend(OPEN.take()));
     }
 }

@@ -25,6 +25,7 @@
 //! to real outsides.
 
 #[cfg(feature = "net")]
+mod backtrace;
 pub mod client;
 pub mod driver;
 pub mod fixture;

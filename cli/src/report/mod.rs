@@ -106,6 +106,8 @@ struct Violation {
     /// The smallest plan that was run. `violated` and `finding` are of its run.
     plan: Plan,
     violated: Violated,
+    /// The story that the terminal tells in a campaign. It is empty if that is the whole one.
+    brief_story: Vec<String>,
     finding: Option<Finding>,
     /// The violation in the plan as it was found, if that was shrunk, and how far.
     unshrunk: Option<(Violated, Minimality)>,

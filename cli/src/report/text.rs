@@ -8,6 +8,9 @@ use super::{Entry, Labelled, Level, Violation};
 /// A timeline with more requests and faults is left to the replay, if a story tells what matters.
 const TIMELINE_MAX: usize = 6;
 
+/// A story tells the faults of a run that has at most so many.
+const FAULTS_IN_STORY_MAX: usize = 4;
+
 /// How much is told of a violation.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Form {
@@ -98,6 +101,10 @@ impl Entry {
         if hides_timeline {
             violated.timeline.clear();
         }
+        let is_abridged = !violation.brief_story.is_empty() && matches!(form, Form::Story | Form::WithFiles);
+        if is_abridged {
+            violated.told.clone_from(&violation.brief_story);
+        }
         if let Some(finding) = &mut finding
             && form == Form::OneOfMany
         {
@@ -119,7 +126,11 @@ impl Entry {
         }
 
         report.with_records = form == Form::WithRecords;
+        let needs_no_fault = violated.faults.is_empty() || violated.without_faults == Some(true);
         report.faults_of = match &violation.unshrunk {
+            // The story says that, and tells the few faults of a shrunk plan.
+            _ if is_abridged && needs_no_fault => None,
+            Some(_) if is_abridged && violated.faults.len() <= FAULTS_IN_STORY_MAX => None,
             None => Some(&violated),
             Some((as_found, _)) if report.with_records => Some(as_found),
             Some(_) if hides_timeline && !violated.faults.is_empty() => Some(&violated),
@@ -133,7 +144,11 @@ impl Entry {
             report.commands.clone_from(&violation.commands);
         }
         report.commands.extend(acceptances(self.group()));
-        report.print_with(out, finding.as_ref(), &self.diagnosis_of_group());
+        if is_abridged {
+            report.print_abridged(out, &violated.told, &self.diagnosis_of_group());
+        } else {
+            report.print_with(out, finding.as_ref(), &self.diagnosis_of_group());
+        }
     }
 }
 

@@ -47,14 +47,19 @@ fn a_missed_event_a_doubled_event_and_an_impure_fold_are_found_in_python() {
     }
 }
 
-#[test]
-fn mistakes_in_folds_are_found_in_typescript() {
-    let Some(built) = built() else { return };
+fn in_typescript(test: &str) -> Option<Subject> {
+    let built = built()?;
     let [client, package, modules] =
         ["dist/src", "package.json", "node_modules"].map(|it| format!("{built}/typescript/{it}"));
-    let subject = Subject::of("typescript", &[&client, &package], "node counts.js".to_owned());
+    let subject = Subject::of(test, &[&client, &package], "node counts.js".to_owned());
     std::os::unix::fs::symlink(modules, subject.trial.scratch.join("node_modules")).expect("can be made");
     subject.trial.write("counts.js", JAVASCRIPT);
+    Some(subject)
+}
+
+#[test]
+fn mistakes_in_folds_are_found_in_typescript() {
+    let Some(subject) = in_typescript("typescript") else { return };
     subject.passes_with_all_judged();
     let file = "src/states.js";
     let twice = "fold(how === 'hydrated' ? fold(entry.state, event) : entry.state,";
@@ -113,6 +118,57 @@ asyncio.run(service.run())"#;
     let failed = subject.simulated(&[]);
     assert_prints(&failed, 1, &["VIOLATED stays_sold", "cancels the timer Due", "in expire, which emits the event"]);
     assert!(!failed.1.contains("without what came after it"), "{}", failed.1);
+}
+
+/// Runs a service whose handler of `Asked` emits `Refunded` through the module `kit`, and demands that its line is named.
+fn assert_names_line(subject: &Subject, line: &str) {
+    let never = r#"bus:invariant("no_refund", { on = { Refunded = function() error("is refunded") end } })"#;
+    subject.trial.write("w.lua", &format!("{WORKLOAD}\n{never}"));
+    assert_prints(&subject.simulated(&[]), 1, &[&format!("look at     {line}, which emits the event")]);
+}
+
+#[test]
+fn the_line_that_decides_is_named_behind_wrappers_in_python() {
+    const KIT: &str = r#"
+def send(step, kind, key): step.emit(kind, key)
+def emit(step, kind, key): send(step, kind, key)
+def on(service, kind):
+    def add(react):
+        @service.on(kind)
+        async def handle(event, step): await react(step, event.key)
+    return add"#;
+    const SERVICE: &str = r#"import asyncio, dacapo, kit
+service = dacapo.Service("counts", lambda: 0)
+@kit.on(service, "Asked")
+async def answer(step, key):
+    refund(step, key)
+def refund(step, key): kit.emit(step, "Refunded", key)
+asyncio.run(service.run())"#;
+    let Some(subject) = Subject::in_python("wrappers-python") else { return };
+    subject.trial.write("kit.py", KIT);
+    subject.trial.write("counts.py", SERVICE);
+    assert_names_line(&subject, "counts.py:5 in answer");
+}
+
+#[test]
+fn the_line_that_decides_is_named_behind_wrappers_in_typescript() {
+    const KIT: &str = r#"
+function send(step, kind, key) { step.emit(kind, key); }
+export function emit(step, kind, key) { send(step, kind, key); }
+export function on(service, kind, react) { service.on(kind, async (event, step) => { await react(step, event.key); }); }"#;
+    const SERVICE: &str = r#"import { Service } from "./src/index.js";
+import * as kit from "./kit.js";
+const service = new Service("counts", () => 0);
+function refund(step, key) { kit.emit(step, "Refunded", key); }
+kit.on(service, "Asked", async (step, key) => {
+  await step.state(key);
+  refund(step, key);
+});
+await service.run();"#;
+    let Some(subject) = in_typescript("wrappers-typescript") else { return };
+    subject.trial.write("kit.js", KIT);
+    subject.trial.write("counts.js", SERVICE);
+    assert_names_line(&subject, "counts.js:7");
 }
 
 #[test]

@@ -29,6 +29,9 @@ pub struct Line {
     /// The name of a pattern, as the beginning of a title: `Lost update of accounts.balance`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mistake: Option<String>,
+    /// What a campaign's report says in its place. If that is empty, only a replay and a page have the line.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub brief: Option<String>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -65,6 +68,7 @@ impl LineKind {
             role: None,
             comparison: None,
             mistake: None,
+            brief: None,
         }
     }
 }
@@ -120,10 +124,19 @@ pub fn as_text(story: &[Line]) -> Vec<String> {
             continue;
         }
         shown.push(place);
-        let helper = if source.caller.is_some() { format!(" [through {source}]") } else { String::new() };
-        text.extend([line.to_string(), format!("{INDENTATION}{place}: {}{helper}", place.text.trim())]);
+        text.extend([line.to_string(), format!("{INDENTATION}{place}: {}{}", place.text.trim(), helpers(source))]);
     }
     text
+}
+
+/// ` [through shop.lua:6, kit.lua:3]`, in the order of the calls. It is empty for a source without a caller.
+fn helpers(mut source: &Source) -> String {
+    let mut helpers = Vec::new();
+    while let Some(caller) = &source.caller {
+        helpers.insert(0, source.to_string());
+        source = caller;
+    }
+    if helpers.is_empty() { String::new() } else { format!(" [through {}]", helpers.join(", ")) }
 }
 
 #[cfg(test)]

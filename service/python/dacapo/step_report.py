@@ -12,7 +12,7 @@ import sys
 import traceback
 import zlib
 from collections.abc import Iterable
-from types import CodeType, FrameType
+from types import CodeType, FrameType, FunctionType
 from weakref import WeakKeyDictionary
 
 from .errors import described
@@ -21,6 +21,7 @@ from .events import Event, NewEvent
 PATH = os.environ.get("DACAPO_STEPS", "")
 # These keep a report small.
 FRAMES_MAX = 4
+CALLERS_MAX = 64
 ITEMS_MAX = 16
 ERROR_CHARS_MAX = 400
 
@@ -90,8 +91,30 @@ def definition_of(function: object) -> Stack:
     """Returns the line at which a function begins."""
     while isinstance(function, functools.partial):
         function = function.func
-    code = getattr(inspect.unwrap(function), "__code__", None) if callable(function) else None
+    code = getattr(_innermost(inspect.unwrap(function)), "__code__", None) if callable(function) else None
     return [_place(code, code.co_firstlineno)] if code and not code.co_filename.startswith(_LIBRARIES) else []
+
+
+def _innermost(function: object) -> object:
+    """Looks behind decorators without `functools.wraps`: their closure holds one function that was defined elsewhere."""
+    for _ in range(CALLERS_MAX):
+        if not isinstance(function, FunctionType):
+            break
+        scope = function.__code__.co_qualname.partition(".<locals>.")[0] + ".<locals>."
+        given = [it for it in _closure(function) if isinstance(it, FunctionType) and not it.__code__.co_qualname.startswith(scope)]
+        if len(given) != 1 or inspect.iscoroutinefunction(given[0]) != inspect.iscoroutinefunction(function):
+            break
+        function = inspect.unwrap(given[0])
+    return function
+
+
+def _closure(function: FunctionType) -> list[object]:
+    values = []
+    for cell in function.__closure__ or ():
+        # A variable may have no value yet.
+        with contextlib.suppress(ValueError):
+            values.append(cell.cell_contents)
+    return values
 
 
 def _report_death(service: str, task: asyncio.Task[object]) -> None:
@@ -101,7 +124,13 @@ def _report_death(service: str, task: asyncio.Task[object]) -> None:
 
 
 def _caller() -> Stack:
-    return _stack(traceback.walk_stack(sys._getframe()), 2)
+    """Returns the lines from the call of this client outwards, up to the function that the client or the event loop has called."""
+    frames = itertools.dropwhile(_is_of_library, traceback.walk_stack(sys._getframe()))
+    return _stack(itertools.takewhile(lambda frame: not _is_of_library(frame), frames), CALLERS_MAX)
+
+
+def _is_of_library(frame: tuple[FrameType, int]) -> bool:
+    return frame[0].f_code.co_filename.startswith(_LIBRARIES)
 
 
 def _stack(frames: Iterable[tuple[FrameType, int]], most: int) -> Stack:

@@ -1,15 +1,17 @@
 //! Notes what handlers, routes and folds do, for the story of a simulated run. In production nothing is noted.
 
-use std::{panic::Location, path::Path};
+use std::panic::Location;
 
 use dacapo_core::{
     Event, EventType, Key,
-    finding::Source,
     invocation::{self, Failure, Kind, Stack},
 };
 
 use super::{Instance, context::HandlerRun};
-use crate::service::Service;
+use crate::{
+    backtrace::stack_of,
+    service::{Request, Service},
+};
 
 impl<S: Service> Instance<S> {
     pub(super) fn begin_invocation(&self, kind: Kind, event: Option<&Event>) {
@@ -18,6 +20,17 @@ impl<S: Service> Instance<S> {
             (begun.kind, begun.release, begun.rust_type) = (kind, self.service.code(), std::any::type_name::<S>());
             if let Some(event) = event {
                 (begun.position, begun.key, begun.version) = (event.position, event.key.to_string(), event.version);
+            }
+        });
+    }
+
+    pub(super) fn begin_invocation_of(&self, request: &Request) {
+        self.begin_invocation(Kind::Decision, None);
+        invocation::note(|open| {
+            let route = request.routed();
+            open.request = format!("{} {}", route.method_name(), route.template());
+            for (name, value) in &request.parameters {
+                open.request = open.request.replace(&format!("{{{name}}}"), value);
             }
         });
     }
@@ -46,7 +59,8 @@ impl<S: Service> Instance<S> {
 pub(super) fn note_read(key: &Key) {
     let caller = Location::caller();
     invocation::note(|open| {
-        if let Some(stack) = of_application(caller) {
+        let is_first = open.reads.iter().all(|read| read.key != key.as_str());
+        if is_first && let Some(stack) = stack_of(caller) {
             open.add_read(key.as_str(), None, None, stack);
         }
     });
@@ -56,17 +70,8 @@ pub(super) fn note_read(key: &Key) {
 pub(super) fn note_emit(event_type: &EventType, key: &Key) {
     let caller = Location::caller();
     invocation::note(|open| {
-        if let Some(stack) = of_application(caller) {
+        if let Some(stack) = stack_of(caller) {
             open.add_emit(event_type.as_str(), key.as_str(), stack);
         }
     });
-}
-
-/// Returns none for a caller in this crate, such as the host of scripts, which notes the script's lines itself.
-fn of_application(caller: &Location<'_>) -> Option<Stack> {
-    let own_sources = Path::new(file!()).parent()?.parent()?;
-    if Path::new(caller.file()).starts_with(own_sources) {
-        return None;
-    }
-    Some(vec![Source::new(caller.file(), caller.line(), "", "")])
 }

@@ -360,7 +360,7 @@ impl<S: Service> Instance<S> {
         self.read_models.step_came = came.input;
         let about = About::Route(request.route);
         let doing = || Doing { host: self.config.name.clone(), verb: "answers", about };
-        self.begin_invocation(dacapo_core::invocation::Kind::Decision, None);
+        self.begin_invocation_of(&request);
         let (result, ran) = self.run(|service, context| match refused {
             Some((events, response)) => {
                 let inconsistent = Inconsistent { request: &request, events: &events };

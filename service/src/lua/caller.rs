@@ -1,24 +1,23 @@
-//! Who has called the function of a script that sends, reads or registers. A story names that line beside a wrapper's own.
+//! The calls that have led to a function that sends, reads or registers. A story chooses its line among them.
 
-use dacapo_core::invocation::{self, Stack};
+use dacapo_core::{
+    finding::Source,
+    invocation::{self, FRAMES_MAX, Stack},
+};
 use mlua::Lua;
 
 use super::script::Script;
 
-/// So many frames are searched for one of the script.
-const LEVELS_MAX: usize = 8;
-
-/// It is empty if the function has no name, or if nothing is noted.
+/// The innermost call is first. It is empty if nothing is noted.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Caller(Option<Box<Call>>);
+pub(super) struct Caller(Vec<Call>);
 
 #[derive(Debug, Clone)]
-struct Call {
-    /// The name by which the function was called.
-    name: String,
-    /// Both are like `shop.lua:12`.
-    defined_at: String,
-    called_at: String,
+enum Call {
+    /// It is like `shop.lua:12`.
+    At(String),
+    /// Lua forgets the line of a tail call.
+    Forgotten,
 }
 
 /// Runs must not differ by what is noted for a story, so all callers are equal.
@@ -29,8 +28,24 @@ impl PartialEq for Caller {
 }
 
 impl Caller {
+    /// It ends at the top level of a file, since a line with `require` decides nothing.
     pub(super) fn of(lua: &Lua) -> Self {
-        Self(Call::of(lua).map(Box::new))
+        let mut calls = Vec::new();
+        for level in 1..=FRAMES_MAX {
+            let has_caller = lua.inspect_stack(level, |frame| {
+                let source = frame.source();
+                let file = source.short_src.filter(|file| file != "prelude");
+                if let Some((file, line)) = file.zip(frame.current_line()) {
+                    calls.push(Call::At(format!("{file}:{line}")));
+                    calls.extend(frame.is_tail_call().then_some(Call::Forgotten));
+                }
+                source.what != "main"
+            });
+            if has_caller != Some(true) {
+                break;
+            }
+        }
+        Self(calls)
     }
 
     /// Looks at the stack only while an invocation is noted.
@@ -40,30 +55,11 @@ impl Caller {
         caller
     }
 
-    /// A line, and behind it this caller. A callback is not defined under the name by which it is called, and gets no caller.
-    pub(super) fn stack(&self, script: &Script, line: &str) -> Stack {
-        let mut stack = script.line_in(line);
-        if let Some(Call { name, defined_at, called_at }) = self.0.as_deref()
-            && let Some(definition) = script.line_in(defined_at).first()
-            && [format!("{name}("), format!("{name} = function")].iter().any(|head| definition.text.contains(head))
-        {
-            stack.extend(script.line_in(called_at));
-        }
-        stack
-    }
-}
-
-impl Call {
-    fn of(lua: &Lua) -> Option<Self> {
-        let place = |level| {
-            let place =
-                lua.inspect_stack(level, |frame| Some((frame.source().short_src?.into_owned(), frame.current_line()?)));
-            place.flatten().filter(|(file, _)| file != "prelude")
+    pub(super) fn stack(&self, script: &Script) -> Stack {
+        let source = |call: &Call| match call {
+            Call::At(place) => script.line_in(place).pop(),
+            Call::Forgotten => Some(Source::default()),
         };
-        let (level, (file, _)) = (1..LEVELS_MAX).find_map(|level| Some((level, place(level)?)))?;
-        let (outer_file, outer_line) = place(level + 1)?;
-        let (name, first_line) =
-            lua.inspect_stack(level, |frame| Some((frame.names().name?.into_owned(), frame.source().line_defined?)))??;
-        Some(Self { name, defined_at: format!("{file}:{first_line}"), called_at: format!("{outer_file}:{outer_line}") })
+        self.0.iter().filter_map(source).collect()
     }
 }

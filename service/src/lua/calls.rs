@@ -79,9 +79,9 @@ impl LuaService {
         run.correlation = Some(event.correlation.clone());
         invocation::note(|open| match (doing, open.kind) {
             (Doing::Listening, Kind::Delivery) => {
-                (open.kind, open.stack) = (Kind::Handler, handler.caller.stack(self.script(), &handler.line));
+                (open.kind, open.stack) = (Kind::Handler, handler.caller.stack(self.script()));
             }
-            (Doing::Rebuilding, Kind::Fold) => open.stack = handler.caller.stack(self.script(), &handler.line),
+            (Doing::Rebuilding, Kind::Fold) => open.stack = handler.caller.stack(self.script()),
             _ => {}
         });
         self.vm.invoke(run, look, &handler.function, |lua| arguments_of(lua, event, status))
@@ -157,6 +157,7 @@ impl LuaService {
             let Some((every, handler)) = registered.timers.get(timer) else {
                 return Ok((Response::error(404, "there is no such timer"), Run::idle()));
             };
+            invocation::note(|open| open.stack = handler.caller.stack(self.script()));
             // The time is that of the span, whenever the call is made.
             let span: u64 = request.idempotency_key.as_deref().and_then(|key| key.parse().ok()).unwrap_or_default();
             let time = WallTime(span.saturating_mul(every.as_micros() as u64));
@@ -172,7 +173,7 @@ impl LuaService {
         let Some((_, handler)) = registered.routes.iter().find(|(route, _)| matches(route)) else {
             return Ok((Response::error(404, "there is no such route"), Run::idle()));
         };
-        invocation::note(|open| open.stack = handler.caller.stack(self.script(), &handler.line));
+        invocation::note(|open| open.stack = handler.caller.stack(self.script()));
         let data: Value = match request.body.trim() {
             "" => Value::Null,
             body => match serde_json::from_str(body) {

@@ -326,7 +326,7 @@ impl LuaService {
                 sent_from::note(&event_type, &key, &data, cause, &line);
             }
             invocation::note(|open| {
-                open.add_emit(event_type.as_str(), key.as_str(), caller.stack(self.script(), &line));
+                open.add_emit(event_type.as_str(), key.as_str(), caller.stack(self.script()));
             });
             let expectation = versions.get(&key).map_or(Expectation::Any, |version| Expectation::Version(*version));
             context.emit_implied(event_type, key, data, expectation, correlation);

@@ -214,7 +214,7 @@ impl<E: Entities, C: Clone + Send + Sync + 'static> Typed<E, C> {
                 return Ok(());
             }
             let Some((id, event)) = V::read(stored)? else { return Ok(()) };
-            invocation::note(|open| open.stack = vec![Source::new(added_at.file(), added_at.line(), "", "")]);
+            note_definition(added_at);
             handler(step, id, event)
         }));
         self
@@ -232,14 +232,23 @@ impl<E: Entities, C: Clone + Send + Sync + 'static> Typed<E, C> {
             let is_same = other.method_name() == method && shape(other.template()) == shape(path);
             assert!(!is_same, "{} has the route {method} {path} twice; remove one", self.name);
         }
+        let added_at = Location::caller();
         self.routes.push((
             route,
-            Arc::new(move |step, request| function.respond(step, request, &mut placeholders(path), Seal)),
+            Arc::new(move |step, request| {
+                note_definition(added_at);
+                function.respond(step, request, &mut placeholders(path), Seal)
+            }),
         ));
         // The first route that matches is taken. In this order, that is the one which axum takes.
         self.routes.sort_by_key(|(route, _)| shape(route.template()).iter().map(Option::is_none).collect::<Vec<_>>());
         self
     }
+}
+
+/// A function does not know its own line, so a story names the one that has added it.
+fn note_definition(added_at: &Location<'_>) {
+    invocation::note(|open| open.stack = vec![Source::new(added_at.file(), added_at.line(), "", "")]);
 }
 
 impl<E: Entities, C: Clone + Send + Sync + 'static> Service for Typed<E, C> {

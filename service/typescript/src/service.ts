@@ -180,6 +180,7 @@ export class Service<State, Events = AnyEvents> extends Bus<Events> {
     const isIdDrawn = keepsResult && !id;
     if (isIdDrawn) id = newId();
     const terms = { id: id ? String(id) : undefined, isIdDrawn, keepsResult, record, trace: traceOf(traceparent, tracestate) };
+    noteDefinition(decision);
     const decided = await runner.decisions.decide(decision, terms);
     return keepsResult ? decided : decided.receipts;
   }

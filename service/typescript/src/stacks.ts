@@ -11,19 +11,39 @@ export interface Place {
 }
 
 const FRAME = /^\s+at (?:async )?(?:.*? \()?((?:file:\/\/)?\/.*):(\d+):(\d+)\)?$/gm;
+const CALLERS_MAX = 64;
 
 const maps = new Map<string, { map: SourceMap; folder: string } | undefined>();
 let clientFolder: string | undefined;
 
 /** The innermost come first. */
 export function placesOf(error: unknown, most: number): Place[] {
-  clientFolder ??= dirname(framesOf(new Error()).next().value?.path ?? "");
   const places: Place[] = [];
   for (const place of framesOf(error)) {
-    if (dirname(place.path) !== clientFolder && !isInstalled(place.path)) places.push(place);
+    if (!isOfClient(place) && !isInstalled(place.path)) places.push(place);
     if (places.length === most) break;
   }
   return places;
+}
+
+/** The lines from the call of this client outwards, up to the function that the client has called. */
+export function callers(): Place[] {
+  const limit = Error.stackTraceLimit;
+  // Unlike an assignment, this does not throw if `Error` is frozen.
+  Reflect.set(Error, "stackTraceLimit", CALLERS_MAX);
+  const error = new Error();
+  Reflect.set(Error, "stackTraceLimit", limit);
+  const places: Place[] = [];
+  for (const place of framesOf(error)) {
+    if (isOfClient(place) && places.length > 0) break;
+    if (!isOfClient(place) && !isInstalled(place.path)) places.push(place);
+  }
+  return places;
+}
+
+function isOfClient(place: Place): boolean {
+  clientFolder ??= dirname(framesOf(new Error()).next().value?.path ?? "");
+  return dirname(place.path) === clientFolder;
 }
 
 function* framesOf(error: unknown): Generator<Place, undefined> {

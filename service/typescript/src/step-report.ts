@@ -5,7 +5,7 @@ import { openSync, writeSync } from "node:fs";
 
 import { described } from "./errors.js";
 import type { Event, NewEvent } from "./events.js";
-import { type Place, placesOf } from "./stacks.js";
+import { type Place, callers, placesOf } from "./stacks.js";
 
 const PATH = process.env.DACAPO_STEPS ?? "";
 // These keep a report small.
@@ -33,14 +33,14 @@ export class StepReport {
 
   /** Is called before the state is awaited, while the caller is on the stack. The result takes the version. */
   reading(key: string): (version: number) => void {
-    const stack = caller();
+    const stack = callers();
     return (version) => {
       if (this.reads.length < ITEMS_MAX) this.reads.push({ key, version, stack });
     };
   }
 
   emitted(type: string, key: string): void {
-    if (this.emits.length < ITEMS_MAX) this.emits.push({ type, key, stack: caller() });
+    if (this.emits.length < ITEMS_MAX) this.emits.push({ type, key, stack: callers() });
   }
 
   end(): void {
@@ -50,7 +50,7 @@ export class StepReport {
 
 /** Notes the line that registers a function, since a function does not know its own. */
 export function noteDefinition(added: unknown): void {
-  if (IS_REPORTING && typeof added === "function") definitions.set(added, caller());
+  if (IS_REPORTING && typeof added === "function") definitions.set(added, callers());
 }
 
 export function definitionOf(registered: object): Place[] | undefined {
@@ -69,10 +69,6 @@ export function reportFailure(service: string, kind: "delivery" | "read_model", 
   if (!IS_REPORTING) return;
   const stack = error instanceof Error ? [error.cause, error].flatMap((it) => placesOf(it, FRAMES_MAX)) : [];
   write({ service, kind, position, failure: { error: described(error).slice(0, ERROR_CHARS_MAX), stack } });
-}
-
-function caller(): Place[] {
-  return placesOf(new Error(), 2);
 }
 
 function write(fields: object): void {

@@ -108,7 +108,7 @@ export class OpenStep<State> implements HandlerStep<State>, SchedulingStep<State
 
   /** Runs the user's function on this step. */
   async take(decision: Decision<State>, handler?: object, event?: Event): Promise<this> {
-    if (IS_REPORTING) this.report = new StepReport(this.definition.name, handler, event);
+    if (IS_REPORTING) this.report = new StepReport(this.definition.name, handler ?? decision, event);
     try {
       this.result = await this.reach.watch(() => decision(this));
     } finally {

@@ -40,7 +40,7 @@ pub(crate) fn detailed(runner: &dyn Runner, plan: &Plan, options: &RunOptions) -
     explain::complete_sources(&mut invocations);
     if let Some(detail) = calls.detail_mut() {
         detail.invocations.append(&mut invocations);
-        explain::name_callers(&mut detail.invocations);
+        explain::choose_lines(&mut detail.invocations);
     }
     Ok((outcome?, calls))
 }

@@ -171,13 +171,104 @@ fn wrappers_are_told_with_their_callers() {
     assert_has(&story, &["follows Weighed at post.lua:5", "[through post.lua:2]", r#"post.lua:4: on("Weighed""#]);
 }
 
+/// The lines to look at, the likeliest first.
+fn suspects_of(scenario: &LuaScenario) -> Vec<String> {
+    let plan = Plan::draw(scenario, 1, &Profile::calm());
+    let (_, detail) = run_in_detail(&Simulator(scenario), &plan, Engine::Event).expect("runs");
+    Diagnosis::of_story(&detail.story, None).suspects.iter().map(ToString::to_string).collect()
+}
+
+#[test]
+fn the_line_that_decides_is_named_behind_wrappers_in_a_shared_module() {
+    const KIT: &str = r#"local kit = {}
+        local function send(kind, key) bus:send(kind, key, false, nil, {}) end
+        function kit.emit(kind, key) send(kind, key) end
+        function kit.tell(...) return kit.emit(...) end
+        function kit.on(kind, react) bus:add_event_listener(kind, function(_, key) react(key) end) end
+        return kit"#;
+    const HEAD: &str = r#"bus:register("post") local kit = require("kit")
+        local function cancel(key) kit.tell("Cancelled", key) end"#;
+    let rule = r#"bus:at_most_one("one_end", "Weighed", "Cancelled")"#;
+    for (handler, line) in [
+        ("kit.on('Weighed', function(key)\n cancel(key)\n end)", 4),
+        ("kit.on('Weighed', cancel)", 2),
+        ("kit.on('Weighed', function(key)\n return kit.emit('Cancelled', key)\n end)", 3),
+    ] {
+        let post = Script::of("post.lua", &format!("{HEAD}\n{handler}")).with_module("kit", KIT);
+        let workload = Script::of("workload.lua", &format!("{REQUEST}\n{rule}"));
+        let scenario = LuaScenario::of("lua:test", vec![Script::of("depot.lua", DEPOT), post], &workload).unwrap();
+        let suspects = suspects_of(&scenario);
+        assert_eq!(suspects[0], format!("post.lua:{line}, which emits the event"), "{handler}");
+        assert_eq!(suspects.last().unwrap(), "depot.lua:8, which emits the step before", "{handler}");
+    }
+}
+
+/// A payment of 3 is abandoned. The view of any payment is wrong, and its webhook does nothing.
+const PAYMENTS: &str = r#"bus:register("shop")
+bus:add_route("/payments/{id}", POST, function(_, _, args, data)
+  bus:send("Requested", "payment-" .. args.id, false, nil, { amount = data.amount, receipt = "r7" .. args.id })
+  return HTTP_CREATED
+end)
+bus:add_event_listener("Requested", function(_, key, _, data)
+  bus:send(data.amount == 3 and "Abandoned" or "Captured", key, true, nil, data)
+end)
+bus:add_route("/payments/{id}", GET, function() return HTTP_OK, { amount = 0 } end)
+bus:add_route("/webhooks/{id}", POST, function(_, _, args) return redis:get("payment-" .. args.id) and 409 or 200 end)"#;
+
+/// Twelve payments, whose ids are a prefix and their amount. A check at the end fails with the message.
+fn payments(prefix: &str, further_request: &str, message: &str) -> LuaScenario {
+    let workload = format!(
+        r#"bus:workload(function()
+          local requests = {{ {further_request} }}
+          for n = 1, 12 do
+            table.insert(requests, {{ at = n / 10, service = "shop", path = "/payments/{prefix}" .. n, body = {{ amount = n }} }})
+          end
+          return requests
+        end)
+        bus:at_the_end("agrees", function(events)
+          for _, event in ipairs(events) do assert(event.type ~= "Abandoned", "{message}") end
+        end)"#
+    );
+    let scripts = vec![Script::of("shop.lua", PAYMENTS)];
+    LuaScenario::of("lua:test", scripts, &Script::of("workload.lua", &workload)).expect("loads")
+}
+
+#[test]
+fn a_check_at_the_end_that_names_an_id_has_its_story_and_shrinks_to_it_at_once() {
+    for (prefix, message) in [("pay_", "2 amounts of pay_3 differ"), ("", "2 lines of payment 3"), ("", "r73 is void")]
+    {
+        let scenario = payments(prefix, "", message);
+        assert_has(&told_of(&scenario), &["at shop.lua:7", r#"emits Requested {"amount":3"#, "It emits Abandoned"]);
+        let run = RunOptions { engine: Engine::Event, ..RunOptions::default() };
+        let options = ShrinkOptions { run, ..ShrinkOptions::default() };
+        let shrunk = shrink(&Simulator(&scenario), &Plan::draw(&scenario, 1, &Profile::calm()), &options).unwrap();
+        let paths: Vec<&str> = shrunk.plan.operations.iter().map(Operation::target).collect();
+        assert_eq!(paths, [format!("/payments/{prefix}3")]);
+        assert!(shrunk.runs <= 10, "{message}: {} runs", shrunk.runs);
+    }
+}
+
+#[test]
+fn an_amount_in_a_message_is_no_id() {
+    assert_eq!(suspects_of(&payments("", "", "the sum is off by 5")), [""; 0]);
+}
+
+#[test]
+fn a_route_without_an_event_is_named_if_its_path_is_or_if_it_was_granted_in_vain() {
+    for (request, message, line) in [
+        (r#"method = "GET", path = "/payments/pay_3""#, "GET /payments/pay_3 has 0", 9),
+        (r#"path = "/webhooks/pay_3""#, "pay_3 is not heard", 10),
+    ] {
+        let suspects =
+            suspects_of(&payments("pay_", &format!(r#"{{ at = 3, service = "shop", {request} }}"#), message));
+        assert!(suspects.contains(&format!("shop.lua:{line}, which begins the handler")), "{suspects:?}");
+    }
+}
+
 #[test]
 fn both_steps_that_are_out_of_order_are_lines_to_look_at() {
     let rule = r#"bus:workflow("parcel", { begins = "Booked", ends = { "Weighed", "Cancelled" } })"#;
-    let scenario = load(LATE, rule).expect("the scripts load");
-    let plan = Plan::draw(&scenario, 1, &Profile::calm());
-    let (_, detail) = run_in_detail(&Simulator(&scenario), &plan, Engine::Event).expect("runs");
-    let suspects: Vec<_> = Diagnosis::of_story(&detail.story, None).suspects.iter().map(ToString::to_string).collect();
+    let suspects = suspects_of(&load(LATE, rule).expect("the scripts load"));
     assert_eq!(suspects, ["depot.lua:8, which emits the event", "post.lua:3, which emits the step before"]);
 }
 

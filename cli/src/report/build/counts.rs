@@ -139,6 +139,10 @@ fn totals(out: &Passage, sources: &Sources<'_>) {
 fn declared_invariants(out: &Passage, tally: &Tally, detail: Detail) {
     const NONE: &str = "none looks at ";
     let (mut lines, unwatched) = (tally.tested.invariants.table(), tally.tested.invariants.unwatched());
+    if detail == Detail::Brief && !tally.failed.is_empty() {
+        let rows = tally.tested.invariants.rows().iter().zip(lines);
+        lines = rows.filter(|(row, _)| row.violated > 0).map(|(_, line)| line).collect();
+    }
     if tally.failed.is_empty() && !unwatched.is_empty() {
         let width = if detail == Detail::Stats { usize::MAX } else { LINE_CHARS - NONE.len() };
         lines.push(format!("{NONE}{}", within(width, &unwatched)));

@@ -95,7 +95,7 @@ fn get(lua: &Lua, host: &Host, key: &str) -> mlua::Result<Option<Arc<Value>>> {
     invocation::note(|open| {
         if host.shared.lock().doing.may_send() {
             let state = value.as_ref().map_or_else(|| "nil".to_owned(), ToString::to_string);
-            open.add_read(key, None, Some(&state), Caller::of(lua).stack(&host.script, &line(lua)));
+            open.add_read(key, None, Some(&state), Caller::of(lua).stack(&host.script));
         }
     });
     Ok(value)

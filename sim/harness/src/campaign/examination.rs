@@ -3,7 +3,7 @@
 use std::sync::mpsc;
 
 use dacapo_core::{
-    finding::{Diagnosis, Finding, Severity},
+    finding::{Finding, Severity},
     trace::{Record, What},
 };
 
@@ -164,7 +164,7 @@ impl Examination<'_> {
             *violated = examined;
             match &mut result.finding {
                 Some(finding) => finding.story = story,
-                None => result.set_diagnosis(Diagnosis::of_story(&story, None)),
+                None => result.set_story(&story),
             }
         }
         Ok(FinishedRun { result, outcome: first.outcome, difference, calls: first.calls })

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use dacapo_core::{
-    finding::{Diagnosis, Finding, Verdict},
+    finding::{Diagnosis, Finding, Line, Verdict},
     readable::readable,
 };
 use dacapo_properties::{Judged, Scenario};
@@ -16,6 +16,7 @@ use super::{
 use crate::{
     acceptance::Acceptance,
     engine::{Engine, phases::BEYOND_LIMITS},
+    explain,
     fault::Family,
     finding::{Identity, Occurrence, released},
     marks::Reached,
@@ -64,6 +65,9 @@ pub struct SeedResult {
     /// What the story shows of a violation that has no finding.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) diagnosis: Option<Box<Diagnosis>>,
+    /// The story of that violation in fewer lines, if it has such a form.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) brief_story: Vec<String>,
     /// The acceptance that covers what it warns of.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) accepted_warning: Option<Acceptance>,
@@ -257,7 +261,16 @@ impl SeedResult {
         diagnosis
     }
 
-    pub(super) fn set_diagnosis(&mut self, diagnosis: Diagnosis) {
+    /// What a campaign's report tells in the place of [`Violated::told`]. It is empty if that is the same.
+    #[doc(hidden)]
+    pub fn brief_story(&self) -> &[String] {
+        &self.brief_story
+    }
+
+    /// Keeps what the story shows of a violation that has no finding.
+    pub(super) fn set_story(&mut self, story: &[Line]) {
+        let diagnosis = Diagnosis::of_story(story, None);
+        self.brief_story = explain::brief_text(story);
         self.diagnosis = (diagnosis != Diagnosis::default()).then(|| Box::new(diagnosis));
     }
 
@@ -288,6 +301,7 @@ impl SeedResult {
     pub fn take_violation(&mut self, other: Self) {
         if other.violated().is_some() {
             (self.failure, self.finding, self.diagnosis) = (other.failure, other.finding, other.diagnosis);
+            self.brief_story = other.brief_story;
         }
     }
 
@@ -340,6 +354,7 @@ impl SeedResult {
             failure: None,
             finding: None,
             diagnosis: None,
+            brief_story: Vec::new(),
             accepted_warning: None,
             accepted: None,
             accepted_as: None,

@@ -6,10 +6,12 @@
 //! | `steps` | the steps that belong to a violation |
 //! | `writes` | who wrote each event, knowing and demanding which version |
 //! | `subject` | the id that fails, and the events that its invariant saw |
+//! | `named_id` | the id in a message that names no key |
 //! | `origins` | the request behind each event |
 //! | `failing_id` | what shrinking must keep of that id |
 //! | `needs` | whether a violation needs a fault or a jump of a clock |
 //! | `handlings` | how events were handled, and at which lines: for what services promise |
+//! | `brief` | what a campaign's report leaves to a replay |
 //! | `key` | the versions of a key, and decisions that raced on it |
 //! | `calls` | calls to other systems, and their outcomes |
 //! | `messages` | the story of some events and requests, message by message: for what the bus promises |
@@ -20,6 +22,7 @@
 //! | `cause` | the statements and file calls of programs that led to it |
 //! | `output` | what programs wrote, and how they ended |
 
+mod brief;
 mod calls;
 mod cause;
 mod failing_id;
@@ -27,6 +30,7 @@ mod handlings;
 mod key;
 mod messages;
 mod missed_write;
+mod named_id;
 mod needs;
 mod origins;
 mod output;
@@ -47,17 +51,18 @@ use dacapo_core::{
 use dacapo_picture::{detail::Detail, run::has_bus, words::clipped};
 use dacapo_properties::{PROMISES, Scenario, Violation, cluster, of_programs};
 
+use self::{brief::ToldEvents, origins::Origins, subject::Subject, timeline::Timeline, writes::Writes};
 pub(crate) use self::{
+    brief::text as brief_text,
     cause::add_undone,
     failing_id::FailingId,
-    handlings::sources::{complete as complete_sources, name_callers},
+    handlings::{callers::choose as choose_lines, sources::complete as complete_sources},
     needs::Needs,
 };
 pub use self::{
     key::{Decision, Race},
     steps::steps,
 };
-use self::{origins::Origins, subject::Subject, timeline::Timeline, writes::Writes};
 use crate::{campaign::properties, engine::phases::BEYOND_LIMITS, plan::Plan};
 
 /// With more faults than this, few of them have to do with it.
@@ -182,7 +187,8 @@ pub(crate) fn explain_knowing(
         return made_readable(story);
     }
     let subject = if past.is_of_service() { Subject::of(&past, plan) } else { None };
-    let of_handlings = handlings::story::of(&past, plan, subject.as_ref(), needs);
+    let mut told = ToldEvents::default();
+    let of_handlings = handlings::story::of(&past, plan, subject.as_ref(), needs, &mut told);
     let mut story = of_handlings.unwrap_or_else(|| {
         let sentences = messages::sentences(&past, plan).into_iter().map(|text| LineKind::Sentence.line(text));
         sentences.chain(handlings::story::of_fold(&past)).collect()
@@ -193,25 +199,29 @@ pub(crate) fn explain_knowing(
     }
     story.extend(pattern);
     if past.is_of_invariant() && !plan.has_trial() {
-        story.splice(..0, [needs.opening(&past, plan), requests_of(&past, plan, subject.as_ref())].concat());
+        story.splice(..0, [needs.opening(&past, plan), requests_of(&past, plan, subject.as_ref(), &told)].concat());
         entitle_by_message(&mut story, violation);
     }
     if !detail.secrets.is_empty() {
         for line in &mut story {
-            line.text = crate::secrets::masked(&line.text, &detail.secrets);
+            for text in line.brief.iter_mut().chain([&mut line.text]) {
+                *text = crate::secrets::masked(text, &detail.secrets);
+            }
         }
     }
     made_readable(story)
 }
 
-fn requests_of(past: &Past<'_>, plan: &Plan, subject: Option<&Subject<'_>>) -> Vec<Line> {
+fn requests_of(past: &Past<'_>, plan: &Plan, subject: Option<&Subject<'_>>, told: &ToldEvents<'_>) -> Vec<Line> {
     // Of a large plan, a race needs only its two decisions.
     let is_race = key::History::of(past).is_some_and(|history| history.is_violating_race());
     if is_race && plan.operations.len() > timeline::IN_ORDER_MAX {
         return Vec::new();
     }
     let (origins, keys) = (Origins::of(past, plan), subject.map(Subject::keys).unwrap_or_default());
-    timeline::requests_in_order(past, &origins.of_keys(&keys).iter().map(|origin| origin.operation.id).collect())
+    let wanted = origins.of_keys(&keys).iter().map(|origin| origin.operation.id).collect();
+    let Some((heading, listed)) = timeline::requests_in_order(past, &wanted) else { return Vec::new() };
+    brief::requests(heading, listed, &origins, told)
 }
 
 /// A story that has shown no mistake gets the invariant's message as its title.
@@ -245,7 +255,9 @@ pub(crate) fn mark_actions(
 
 fn made_readable(mut story: Vec<Line>) -> Vec<Line> {
     for line in &mut story {
-        line.text = readable(&line.text).to_string();
+        for text in line.brief.iter_mut().chain([&mut line.text]) {
+            *text = readable(text).to_string();
+        }
         if let Some(comparison) = &mut line.comparison {
             comparison.rewrite(&|text| readable(text).to_string());
         }

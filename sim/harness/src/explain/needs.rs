@@ -6,7 +6,7 @@ use dacapo_core::{
 };
 use dacapo_picture::detail::Detail;
 
-use super::{FAULTS_MAX, Past, time};
+use super::{FAULTS_MAX, Past, brief, time};
 use crate::{
     engine::Engine,
     fault::{Fault, Harm},
@@ -78,8 +78,11 @@ impl Needs {
         if past.may_lack_timer() {
             sentences.extend(time::waiting_timers(past).map(|timers| format!("The run was cut short. {timers}")));
         }
+        let mut lines: Vec<Line> = sentences.drain(..).map(|text| LineKind::Sentence.line(text)).collect();
         if !self.clock_faults.is_empty() {
-            sentences.push(needing(&self.clock_faults));
+            let line = LineKind::Sentence.line(needing(&self.clock_faults));
+            // The story tells a plan's only fault where it begins.
+            lines.push(if plan.faults.len() == 1 { brief::left_out(line) } else { line });
         }
         if self.fails_without_faults {
             sentences.push("No fault is needed: the plan violates this without its faults too.".to_owned());
@@ -90,7 +93,8 @@ impl Needs {
             sentences
                 .push("This run needs a jump of the clocks: it passes if the workload lets no time pass.".to_owned());
         }
-        sentences.into_iter().map(|text| LineKind::Sentence.line(text)).collect()
+        lines.extend(sentences.into_iter().map(|text| LineKind::Sentence.line(text)));
+        lines
     }
 }
 

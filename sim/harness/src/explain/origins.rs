@@ -24,13 +24,15 @@ pub(super) struct Origin<'a> {
     pub(super) route: String,
     /// The keys that it has read, and those of the events that have come of it.
     keys: BTreeSet<String>,
+    has_events: bool,
 }
 
 impl<'a> Origins<'a> {
     pub(super) fn of(past: &Past<'a>, plan: &'a Plan) -> Self {
         let (mut all, mut by_correlation, mut ids) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
         for operation in &plan.operations {
-            all.insert(operation.id, Origin { operation, route: operation.target().to_owned(), keys: BTreeSet::new() });
+            let route = operation.target().to_owned();
+            all.insert(operation.id, Origin { operation, route, keys: BTreeSet::new(), has_events: false });
             ids.insert(asking::idempotency_key(operation.id), operation.id);
         }
         let log = past.writes.log.values().copied();
@@ -45,6 +47,7 @@ impl<'a> Origins<'a> {
         for event in log.filter(|event| is_fact(event)) {
             if let Some(origin) = by_correlation.get(&event.correlation).and_then(|id| all.get_mut(id)) {
                 origin.keys.insert(event.key.to_string());
+                origin.has_events = true;
             }
         }
         Self { all, by_correlation }
@@ -52,6 +55,11 @@ impl<'a> Origins<'a> {
 
     pub(super) fn of_event(&self, event: &Event) -> Option<&Origin<'a>> {
         self.all.get(self.by_correlation.get(&event.correlation)?)
+    }
+
+    /// Whether an event is known to have come of a request.
+    pub(super) fn has_events(&self, operation: u64) -> bool {
+        self.all.get(&operation).is_some_and(|origin| origin.has_events)
     }
 
     pub(super) fn of_keys(&self, keys: &BTreeSet<&str>) -> Vec<&Origin<'a>> {

@@ -1,12 +1,13 @@
 //! The id that a violation is about, and the events of it that its invariant saw.
 //!
-//! A declared workflow or invariant names both. For any other property, the id is the first key in its message.
+//! A declared workflow or invariant names both. For any other property, the id is the first key in its message,
+//! or else [an id](super::named_id) in it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use dacapo_core::{Event, Key, Position, bookkeeping::is_bookkeeping, trace::What};
 
-use super::{Past, calls, key::History};
+use super::{Past, calls, key::History, named_id};
 use crate::{invariants::Retelling, plan::Plan};
 
 pub(super) struct Subject<'a> {
@@ -18,6 +19,8 @@ pub(super) struct Subject<'a> {
     pub(super) ending: Ending,
     /// If a step of a workflow violates: the step before it. Either may be the wrong one.
     pub(super) step_before: Option<&'a Event>,
+    /// Its states only name its steps.
+    pub(super) is_workflow: bool,
     /// Only a declaration has states, and a line.
     pub(super) states: BTreeMap<Position, String>,
     pub(super) line: Option<String>,
@@ -36,7 +39,7 @@ pub(super) enum Ending {
 
 impl<'a> Subject<'a> {
     pub(super) fn of(past: &'a Past<'a>, plan: &Plan) -> Option<Self> {
-        Self::of_declaration(past, plan).or_else(|| Self::of_message(past))
+        Self::of_declaration(past, plan).or_else(|| Self::of_message(past)).or_else(|| Self::of_named_id(past))
     }
 
     /// All that a key holds.
@@ -45,7 +48,16 @@ impl<'a> Subject<'a> {
         let last = *events.iter().rfind(|event| is_fact(event)).or(events.last())?;
         events.retain(|event| is_fact(event));
         let (id, ending) = (key.to_string(), Ending::Precedes);
-        Some(Self { id, events, last, ending, step_before: None, states: BTreeMap::new(), line: None })
+        Some(Self {
+            id,
+            events,
+            last,
+            ending,
+            step_before: None,
+            is_workflow: false,
+            states: BTreeMap::new(),
+            line: None,
+        })
     }
 
     pub(super) fn keys(&self) -> BTreeSet<&'a str> {
@@ -68,9 +80,10 @@ impl<'a> Subject<'a> {
             Ending::Precedes
         };
         let (&last, earlier) = events.split_last()?;
-        let is_out_of_order = ending == Ending::Violates && declaration.steps().is_some();
+        let is_workflow = declaration.steps().is_some();
+        let is_out_of_order = ending == Ending::Violates && is_workflow;
         let step_before = earlier.last().copied().filter(|_| is_out_of_order);
-        Some(Self { id: breach.id, events, last, ending, step_before, states, line: Some(breach.line) })
+        Some(Self { id: breach.id, events, last, ending, step_before, is_workflow, states, line: Some(breach.line) })
     }
 
     fn of_message(past: &'a Past<'a>) -> Option<Self> {
@@ -85,6 +98,21 @@ impl<'a> Subject<'a> {
             (subject.last, subject.ending) = (event, Ending::Stuck(types));
         }
         Some(subject)
+    }
+
+    fn of_named_id(past: &Past<'a>) -> Option<Self> {
+        let (id, events) = named_id::of(past).filter(|_| past.is_of_invariant())?;
+        let (last, ending) = (*events.last()?, Ending::Precedes);
+        Some(Self {
+            id,
+            events,
+            last,
+            ending,
+            step_before: None,
+            is_workflow: false,
+            states: BTreeMap::new(),
+            line: None,
+        })
     }
 
     /// The event that violates a `followed_by`, and the types of that rule.

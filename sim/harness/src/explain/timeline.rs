@@ -19,6 +19,7 @@ use serde_json::Value;
 
 use super::{
     Past,
+    brief::Listed,
     cause::{Cause, ERROR_CHARS_MAX},
     missed_write::MissedWrite,
     output,
@@ -136,8 +137,8 @@ impl Timeline {
     }
 }
 
-/// The requests of a run in their order, below a heading. Of many, it has the last of those that are `wanted`.
-pub(super) fn requests_in_order(past: &Past<'_>, wanted: &BTreeSet<u64>) -> Vec<finding::Line> {
+/// The requests of a run in their order, and their heading. Of many, it has the last of those that are `wanted`.
+pub(super) fn requests_in_order(past: &Past<'_>, wanted: &BTreeSet<u64>) -> Option<(finding::Line, Vec<Listed>)> {
     let mut listed = requests(past);
     let all = listed.len();
     if all > IN_ORDER_MAX {
@@ -145,13 +146,11 @@ pub(super) fn requests_in_order(past: &Past<'_>, wanted: &BTreeSet<u64>) -> Vec<
         listed.drain(..listed.len().saturating_sub(IN_ORDER_MAX));
     }
     let heading = match listed.len() {
-        0 => return Vec::new(),
+        0 => return None,
         some if some < all => format!("{some} of the {all} requests, in order:"),
         _ => "The requests, in order:".to_owned(),
     };
-    let has_several = past.scenario.cast().len() > 1;
-    let lines = listed.iter().map(|request| LineKind::Detail.line(request.line(past, has_several).text));
-    [LineKind::Sentence.line(heading)].into_iter().chain(lines).collect()
+    Some((LineKind::Sentence.line(heading), listed.iter().map(|request| request.listed(past)).collect()))
 }
 
 /// The operations that touch what the violation names, the closest first.
@@ -269,6 +268,19 @@ impl Request<'_> {
         let mut line = Line::of(sent, &words);
         line.steps.extend(self.outcomes.last().map(|outcome| outcome.step));
         line
+    }
+
+    fn listed(&self, past: &Past<'_>) -> Listed {
+        let target = format!("{} {}", self.method, self.path);
+        let success = match self.outcomes[..] {
+            [Record { what: What::OperationAnswered { status: status @ 200..300, .. }, .. }] => Some(status),
+            _ => None,
+        };
+        let success = success.filter(|_| self.method != "GET" && !past.names(self.path));
+        let outcomes = success.map_or_else(|| self.outcomes(), ToString::to_string);
+        let mut line = LineKind::Detail.line(self.line(past, past.scenario.cast().len() > 1).text);
+        line.brief = Some(format!("At {} {target}{} → {outcomes}", self.sent.at, spaced(self.body)));
+        Listed { operation: self.operation, is_plain: success.is_some() || self.outcomes.is_empty(), target, line }
     }
 
     fn outcomes(&self) -> String {

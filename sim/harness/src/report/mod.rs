@@ -114,6 +114,36 @@ impl<'a> FailureReport<'a> {
             }
             out.blank();
         }
+        self.print_facts(out, finding);
+        if !self.commands.is_empty() {
+            out.blank();
+        }
+        self.print_commands(out);
+    }
+
+    /// Prints a [brief story](crate::campaign::result::SeedResult::brief_story) in the place of the whole one, and no timeline.
+    #[doc(hidden)]
+    pub fn print_abridged(&self, out: &dyn Printer, story: &[String], diagnosis: &Diagnosis) {
+        self.print_abridged_beginning(out, story, diagnosis);
+        self.print_facts(out, None);
+        self.print_commands(out);
+    }
+
+    /// Prints the title, a brief story and the lines to look at.
+    #[doc(hidden)]
+    pub fn print_abridged_beginning(&self, out: &dyn Printer, story: &[String], diagnosis: &Diagnosis) {
+        self.print_title(out, diagnosis);
+        let seen = self.print_headline(out, None, "");
+        out.blank();
+        let seen = seen.filter(|seen| diagnosis.title.as_ref() != Some(seen));
+        for sentence in story.iter().chain(&seen) {
+            out.print(Layout::Item, &format!("  {sentence}"));
+        }
+        print_suspects(out, diagnosis);
+        out.blank();
+    }
+
+    fn print_facts(&self, out: &dyn Printer, finding: Option<&Finding>) {
         let faults = self
             .faults_of
             .filter(|_| !tells_trial(finding))
@@ -124,9 +154,9 @@ impl<'a> FailureReport<'a> {
         }
         self.print_plan(out);
         self.facts.iter().for_each(|(label, fact)| out.print(Layout::Status(label), fact));
-        if !self.commands.is_empty() {
-            out.blank();
-        }
+    }
+
+    fn print_commands(&self, out: &dyn Printer) {
         self.commands.iter().for_each(|(label, command)| out.print(Layout::Command(label), command));
         if let Some((message, place)) = &self.otherwise {
             out.print(Layout::Status("also"), "a smaller plan violates the same property in another way:");

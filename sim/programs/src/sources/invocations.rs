@@ -42,7 +42,7 @@ impl Reported {
     }
 }
 
-/// Leaves each stack its innermost line of the application with its caller, and hides secrets.
+/// Leaves each stack the application's own lines, and hides secrets.
 pub(crate) fn resolve(invocations: &mut [Invocation], checkout: &mut Checkout<'_>, secrets: &BTreeSet<String>) {
     let mut known: BTreeMap<(String, Vec<Frame>), Vec<Source>> = BTreeMap::new();
     for run in invocations {
@@ -58,20 +58,21 @@ pub(crate) fn resolve(invocations: &mut [Invocation], checkout: &mut Checkout<'_
 
 fn own_lines(checkout: &mut Checkout<'_>, host: &str, frames: &[Frame], secrets: &BTreeSet<String>) -> Vec<Source> {
     let mut lines = Vec::new();
-    for frame in frames.iter().filter(|frame| frame.line > 0) {
+    for frame in frames {
+        // A script's stack has a frame without a line for each tail call.
+        if frame.line == 0 {
+            lines.extend(frame.file.is_empty().then(Source::default));
+            continue;
+        }
+        // Clients of 0.6.0 also report the line of a module that has started the event loop.
+        if frame.function == "<module>" && !lines.is_empty() {
+            break;
+        }
         match checkout.line_of(host, frame) {
             Origin::Own(line) => lines.push(checkout.show(&line, secrets)),
             Origin::Library => {}
             Origin::Outdated => break,
         }
     }
-    let has_caller = matches!(&lines[..], [inner, outer, ..] if calls(outer, inner));
-    lines.truncate(if has_caller { 2 } else { 1 });
     lines
-}
-
-/// Frames of libraries are not reported, so the next one may only have started the event loop.
-fn calls(outer: &Source, inner: &Source) -> bool {
-    let name = inner.function.rsplit('.').next().unwrap_or_default();
-    !name.is_empty() && outer.text.contains(&format!("{name}(")) && !outer.text.contains(&format!("run({name}("))
 }

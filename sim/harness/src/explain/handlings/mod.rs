@@ -11,9 +11,13 @@
 //! | `story`, `scenes`, `words` | what is told, and in which sentences |
 //! | `unpublished` | an event that a program has never got into the log |
 //! | `sources` | the text of lines in Rust and Lua |
+//! | `callers` | which line of a stack has decided |
+//! | `requests` | the requests that have decided something without an event |
 
+pub(crate) mod callers;
 mod gather;
 mod order;
+mod requests;
 mod scenes;
 mod signs;
 pub(crate) mod sources;

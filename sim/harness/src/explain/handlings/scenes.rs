@@ -4,15 +4,17 @@
 //! * Its *context* is what shares a key or a correlation with those, or what their handlers have read. A shrunk plan needs all its
 //!   requests, so in a small plan everything is context.
 //! * A long story keeps the id's first and last scenes. Of the context it keeps what is rare, and then what is near the last event.
+//! * A [brief] story keeps fewer of both, and no context from before the id's first scene that it keeps.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use dacapo_core::{
-    CorrelationId, Event, WallTime,
+    CorrelationId, Event,
     finding::{Line, LineKind, Role},
     trace::{Record, What},
 };
 use dacapo_picture::words::{clipped, count, day_and_clock};
+use dacapo_properties::Operation;
 
 use super::{
     Handling, Handlings, is_of_timer,
@@ -20,7 +22,14 @@ use super::{
     words::{DEEDS_MAX, VALUE_CHARS_MAX, deciding, head, is_told},
 };
 use crate::{
-    explain::{FAULTS_MAX, calls, origins::Origins, subject::Subject, timeline::IN_ORDER_MAX},
+    explain::{
+        FAULTS_MAX,
+        brief::{self, ToldEvents},
+        calls,
+        origins::Origins,
+        subject::Subject,
+        timeline::IN_ORDER_MAX,
+    },
     plan::{Plan, time_jump},
 };
 
@@ -28,6 +37,8 @@ use crate::{
 const OWN_MAX: (usize, usize) = (4, 12);
 /// So many scenes of context are told: of a small plan, and of any other.
 const CONTEXT_MAX: (usize, usize) = (18, 6);
+/// A brief story has so many last scenes of the id, and so many of context.
+const BRIEF_MAX: (usize, usize) = (5, 3);
 /// Context of one kind is told so often.
 const ALIKE_MAX: usize = 4;
 /// So many last events of the id are told with their code, and with what was read for them.
@@ -40,16 +51,18 @@ pub(super) struct Scenes<'h, 'a> {
     plan: &'a Plan,
     subject: &'h Subject<'a>,
     suspects: &'h [Suspect<'h, 'a>],
+    /// The earlier step from which the last event follows.
+    step_before: Option<&'a Event>,
     origins: Origins<'a>,
     keys: BTreeSet<&'h str>,
     correlations: BTreeSet<&'a CorrelationId>,
 }
 
-struct Scene {
+struct Scene<'a> {
     step: u64,
     weight: Weight,
-    /// The bus's time, if the scene writes an event.
-    time: Option<WallTime>,
+    /// The first event that it writes.
+    event: Option<&'a Event>,
     lines: Vec<Line>,
 }
 
@@ -72,33 +85,63 @@ impl<'h, 'a> Scenes<'h, 'a> {
         let deciding = suspects.iter().map(|it| it.handling.deciding()).chain(handlings.emitter_of(subject.last));
         keys.extend(deciding.flat_map(|run| &run.reads).map(|read| read.key.as_str()));
         let correlations = subject.events.iter().map(|event| &event.correlation).collect();
-        Self { handlings, plan, subject, suspects, origins: Origins::of(handlings.past, plan), keys, correlations }
+        let (origins, step_before) = (Origins::of(handlings.past, plan), handlings.step_before(subject, suspects));
+        Self { handlings, plan, subject, suspects, step_before, origins, keys, correlations }
     }
 
-    pub(super) fn told(&self) -> Vec<Line> {
+    pub(super) fn told(&self, told: &mut ToldEvents<'a>) -> Vec<Line> {
         let mut scenes = self.of_records();
         for handling in &self.handlings.all {
             scenes.extend(self.of_handling(handling));
         }
-        scenes.sort_by_key(|scene| scene.step);
-        let left_out = self.left_out(&scenes);
-        let (mut story, mut former_lead) = (Vec::new(), None);
-        for (_, mut scene) in scenes.into_iter().enumerate().filter(|(place, _)| !left_out.contains(place)) {
-            if let Some((time, record)) = scene.time.zip(self.handlings.past.at(scene.step)) {
-                let lead = time.0.saturating_sub(record.at.0);
-                add_date(&mut scene.lines[0], time, lead.saturating_sub(former_lead.replace(lead).unwrap_or(lead)));
-            }
-            story.extend(scene.lines);
+        if let Some(request) = self.handlings.suspect_request(self.subject) {
+            let lines = self.handlings.request_lines(&request);
+            scenes.push(Scene { step: request.run.step, weight: Weight::Needed, event: None, lines });
         }
-        if !left_out.is_empty() {
-            let others = count(left_out.len() as u64, "other step", "other steps");
-            story.push(LineKind::Sentence.line(format!("(Not listed: {others}.)")));
+        scenes.sort_by_key(|scene| scene.step);
+        let (all, left_out) = (scenes.len(), self.left_out(&scenes));
+        let mut scenes: Vec<Scene<'a>> =
+            scenes.into_iter().enumerate().filter(|(place, _)| !left_out.contains(place)).map(|it| it.1).collect();
+        self.add_dates(&mut scenes);
+        let (mut story, in_brief) = (Vec::new(), in_brief(&scenes));
+        for (place, Scene { event, lines, .. }) in scenes.into_iter().enumerate() {
+            if in_brief.contains(&place) {
+                told.all.extend(event);
+                told.with_request.extend(event.filter(|it| self.request_of(it).is_some()));
+                story.extend(lines);
+            } else {
+                story.extend(lines.into_iter().map(brief::left_out));
+            }
+        }
+        if all > in_brief.len() {
+            let mut line = LineKind::Sentence.line(not_listed(left_out.len()));
+            line.brief = Some(not_listed(all - in_brief.len()));
+            story.push(line);
         }
         story
     }
 
+    /// Ends the first sentence of a scene with its date, if the clocks have jumped.
+    fn add_dates(&self, scenes: &mut [Scene<'a>]) {
+        let mut former_lead = None;
+        for Scene { step, event, lines, .. } in scenes {
+            let Some((event, record)) = event.zip(self.handlings.past.at(*step)).filter(|(_, it)| !is_found(it)) else {
+                continue;
+            };
+            let lead = event.time.0.saturating_sub(record.at.0);
+            let jumped_us = lead.saturating_sub(former_lead.replace(lead).unwrap_or(lead));
+            if jumped_us >= JUMP_MIN_US {
+                let (head, (day, clock)) = (&mut lines[0], day_and_clock(event.time));
+                let minute = clock.rsplit_once(':').map_or("", |(minute, _)| minute);
+                let dated =
+                    format!("{} That is {} later, on {day} at {minute}.", head.text, time_jump::length(jumped_us));
+                head.brief = Some(std::mem::replace(&mut head.text, dated));
+            }
+        }
+    }
+
     /// The places of the scenes that a long story lacks.
-    fn left_out(&self, scenes: &[Scene]) -> BTreeSet<usize> {
+    fn left_out(&self, scenes: &[Scene<'a>]) -> BTreeSet<usize> {
         let own: Vec<usize> = (0..scenes.len()).filter(|place| scenes[*place].weight == Weight::Own).collect();
         let mut left_out: BTreeSet<usize> = own.into_iter().skip(OWN_MAX.0).rev().skip(OWN_MAX.1).collect();
         let last_step = self.handlings.commit_of(self.subject.last).map_or(u64::MAX, |commit| commit.step);
@@ -134,10 +177,10 @@ impl<'h, 'a> Scenes<'h, 'a> {
     }
 
     /// A handling that decides has a scene for each of its first attempts.
-    fn of_handling(&self, handling: &'h Handling<'a>) -> Vec<Scene> {
+    fn of_handling(&self, handling: &'h Handling<'a>) -> Vec<Scene<'a>> {
         let Handling { event, emitted, .. } = handling;
         let suspect = self.suspects.iter().find(|it| std::ptr::eq(it.handling, handling)).copied();
-        let weight = if suspect.is_some() {
+        let weight = if suspect.is_some() || self.step_before.is_some_and(|step| handling.has_emitted(step)) {
             Weight::Needed
         } else if emitted.iter().any(|it| self.subject.has(it)) {
             Weight::Own
@@ -155,7 +198,8 @@ impl<'h, 'a> Scenes<'h, 'a> {
         if let Some(suspect) = suspect {
             lines.extend(self.handlings.ground(suspect, run));
         } else if handling.is_silent() || emitted.iter().any(|it| self.is_detailed(it)) {
-            lines.extend(run.reads.iter().take(DEEDS_MAX).map(|read| self.handlings.read_line(run, read, None)));
+            let reads = run.reads.iter().take(DEEDS_MAX).map(|read| self.handlings.read_line(run, read, None));
+            lines.extend(reads.map(brief::left_out));
         }
         match Handlings::mishap(run, suspect.is_some()) {
             Some(mishap) => lines.push(mishap),
@@ -168,12 +212,12 @@ impl<'h, 'a> Scenes<'h, 'a> {
         let mut scenes = Vec::new();
         for (step, lines) in self.handlings.beside(handling, run, suspect.map(|it| it.sign)) {
             let weight = if suspect.is_some() { Weight::Needed } else { Weight::Context("attempt".to_owned()) };
-            scenes.push(Scene { step, weight, time: None, lines });
+            scenes.push(Scene { step, weight, event: None, lines });
         }
         // The invariant sees events in the order of their commits.
         let commit = emitted.first().filter(|_| failed.is_none()).and_then(|it| self.handlings.commit_of(it));
         let step = commit.map_or(run.step, |commit| commit.step);
-        scenes.push(Scene { step, weight, time: emitted.first().map(|it| it.time), lines });
+        scenes.push(Scene { step, weight, event: emitted.first().copied(), lines });
         scenes
     }
 
@@ -205,11 +249,8 @@ impl<'h, 'a> Scenes<'h, 'a> {
         lines
     }
 
-    /// A named mistake tells which of two steps is wrong. Without one, the reader has to look at both.
     fn role_as_step_before(&self, event: &Event) -> Option<Role> {
-        let is_before = self.subject.step_before.is_some_and(|step| step.id == event.id);
-        let is_open = self.suspects.iter().all(|suspect| suspect.sign == Sign::None);
-        (is_before && is_open && self.handlings.line_of(event).is_some()).then_some(Role::StepBefore)
+        self.step_before.is_some_and(|step| step.id == event.id).then_some(Role::StepBefore)
     }
 
     fn with_source(&self, line: Line, event: &Event, role: Option<Role>) -> Line {
@@ -221,15 +262,23 @@ impl<'h, 'a> Scenes<'h, 'a> {
 
     fn state_after(&self, event: &Event) -> Option<Line> {
         let state = clipped(self.subject.states.get(&event.position)?, VALUE_CHARS_MAX);
-        Some(LineKind::Detail.line(format!("→ {}: {state}", self.subject.id)))
+        let line = LineKind::Detail.line(format!("→ {}: {state}", self.subject.id));
+        let is_telling = !self.subject.is_workflow && event.id == self.subject.last.id;
+        Some(if is_telling { line } else { brief::left_out(line) })
+    }
+
+    /// The request whose route has emitted an event.
+    fn request_of(&self, event: &'a Event) -> Option<&Operation> {
+        let is_of_route = self.handlings.producer_of(event).is_none() && self.handlings.asked_for(event).id == event.id;
+        Some(self.origins.of_event(event).filter(|_| is_of_route && !is_of_timer(event))?.operation)
     }
 
     /// An event of a request, a timer or a courier.
-    fn of_event(&self, commit: &Record, event: &'a Event) -> Option<Scene> {
+    fn of_event(&self, commit: &Record, event: &'a Event) -> Option<Scene<'a>> {
         let (handlings, is_own) = (self.handlings, self.subject.has(event));
         let is_wrong = self.suspects.is_empty() && handlings.asked_for(self.subject.last).id == event.id;
         let is_given = self.suspects.iter().any(|it| it.handling.event.id == event.id);
-        let weight = if is_wrong || is_given {
+        let weight = if is_wrong || is_given || self.role_as_step_before(event).is_some() {
             Weight::Needed
         } else if is_own {
             Weight::Own
@@ -239,8 +288,7 @@ impl<'h, 'a> Scenes<'h, 'a> {
             return None;
         };
         let asked = handlings.asked_for(event);
-        let origin = self.origins.of_event(event).filter(|_| asked.id == event.id && !is_of_timer(event));
-        let request = origin.map(|it| format!(", for {} {}", it.operation.method_name(), it.operation.target()));
+        let request = self.request_of(event).map(|it| format!(", for {} {}", it.method_name(), it.target()));
         let text = format!("At {} {}{}.", commit.at, handlings.written(event), request.unwrap_or_default());
         let role = if is_wrong { Some(Role::Emit) } else { self.role_as_step_before(event) };
         let mut lines = vec![self.with_source(LineKind::Sentence.line(text), asked, role)];
@@ -257,18 +305,18 @@ impl<'h, 'a> Scenes<'h, 'a> {
             lines.push(LineKind::Detail.line(format!("It demands no version of {}.", event.key)));
         }
         lines.extend(self.state_after(event));
-        Some(Scene { step: commit.step, weight, time: (!is_found(commit)).then_some(event.time), lines })
+        Some(Scene { step: commit.step, weight, event: Some(event), lines })
     }
 
     /// The faults, jumps and calls, and the events that no handler has emitted.
-    fn of_records(&self) -> Vec<Scene> {
+    fn of_records(&self) -> Vec<Scene<'a>> {
         let (past, mut scenes) = (self.handlings.past, Vec::new());
         let of_handlers: BTreeSet<_> = self.handlings.all.iter().flat_map(|it| &it.emitted).map(|it| &it.id).collect();
         for (event, commit) in self.handlings.log.values().filter(|(event, _)| !of_handlers.contains(&event.id)) {
             scenes.extend(self.of_event(commit, event));
         }
         let faults = past.records.iter().filter(|record| matches!(record.what, What::FaultBegun { .. })).count();
-        let (mut last_call, mut last_words) = (None, String::new());
+        let (mut last_call, mut last_words, mut last_fault) = (None, String::new(), None);
         for record @ Record { step, at, what, .. } in past.records {
             let mut weight = Weight::Needed;
             let words = match what {
@@ -290,8 +338,17 @@ impl<'h, 'a> Scenes<'h, 'a> {
                 _ => None,
             };
             if let Some(words) = words.filter(|words| *words != last_words) {
+                // The jump that a fault makes at once says all that its beginning says.
+                if let (What::Said { .. }, Some((began, place))) = (what, last_fault.take())
+                    && began == at
+                {
+                    let beginning: &mut Scene<'a> = &mut scenes[place];
+                    beginning.lines[0].brief = Some(String::new());
+                } else if matches!(what, What::FaultBegun { .. }) {
+                    last_fault = Some((at, scenes.len()));
+                }
                 let lines = vec![LineKind::Sentence.line(format!("At {at} {words}."))];
-                scenes.push(Scene { step: *step, weight, time: None, lines });
+                scenes.push(Scene { step: *step, weight, event: None, lines });
                 last_words = words;
             }
         }
@@ -304,11 +361,23 @@ fn is_found(commit: &Record) -> bool {
     matches!(commit.what, What::Found { .. })
 }
 
-/// Ends the first sentence of a scene with its date, if the clocks have jumped.
-fn add_date(head: &mut Line, time: WallTime, jumped_us: u64) {
-    if jumped_us >= JUMP_MIN_US {
-        let ((day, clock), jumped) = (day_and_clock(time), time_jump::length(jumped_us));
-        let minute = clock.rsplit_once(':').map_or("", |(minute, _)| minute);
-        head.text = format!("{} That is {jumped} later, on {day} at {minute}.", head.text);
+/// The places of the scenes that a brief story has.
+fn in_brief(scenes: &[Scene<'_>]) -> BTreeSet<usize> {
+    let latest_first = || (0..scenes.len()).rev();
+    let mut kept: BTreeSet<usize> =
+        latest_first().filter(|it| scenes[*it].weight == Weight::Own).take(BRIEF_MAX.0).collect();
+    kept.extend(latest_first().filter(|it| scenes[*it].weight == Weight::Needed));
+    let first = kept.iter().copied().find(|it| scenes[*it].event.is_some()).unwrap_or(0);
+    let is_context = |place: &usize| matches!(scenes[*place].weight, Weight::Context(_)) && *place > first;
+    kept.extend(latest_first().filter(is_context).take(BRIEF_MAX.1));
+    kept
+}
+
+/// It is empty for no steps.
+fn not_listed(steps: usize) -> String {
+    if steps == 0 {
+        String::new()
+    } else {
+        format!("(Not listed: {}.)", count(steps as u64, "other step", "other steps"))
     }
 }

@@ -102,6 +102,17 @@ impl<'a> Handlings<'a> {
         suspects
     }
 
+    /// The earlier step that may be the wrong one: that of a workflow, or else the cause of the last event. A named mistake tells
+    /// which of the two is wrong, so then there is none.
+    pub(super) fn step_before(&self, subject: &Subject<'a>, suspects: &[Suspect<'_, 'a>]) -> Option<&'a Event> {
+        if suspects.iter().any(|suspect| suspect.sign != Sign::None) {
+            return None;
+        }
+        let cause = || Some(suspects.iter().find(|suspect| suspect.wrong.is_some())?.handling.event);
+        let step = subject.step_before.or_else(|| cause().map(|event| self.asked_for(event)))?;
+        self.line_of(step).map(|_| step)
+    }
+
     /// The call that an event answers, or else the event itself.
     pub(super) fn asked_for(&self, event: &'a Event) -> &'a Event {
         self.cause_of(event).filter(|cause| is_call(cause)).unwrap_or(event)

@@ -4,7 +4,6 @@
 //!   workspace's root. If it is not found, its lines are only named.
 //! * A function in Rust does not know its own line. So `handle` and `apply` are looked for in the implementation of `Service`, within
 //!   the files in which that service has read or emitted.
-//! * In any language, a line is a *wrapper* if it does not name what it emits, reads or registers. Then its caller is named too.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -13,7 +12,6 @@ use std::{
 };
 
 use dacapo_core::{
-    bookkeeping::CALL_REQUESTED,
     finding::Source,
     invocation::{Invocation, Kind},
     readable::readable,
@@ -27,7 +25,7 @@ pub(crate) fn complete(invocations: &mut [Invocation]) {
     let mut paths: BTreeMap<&str, BTreeSet<String>> = BTreeMap::new();
     for run in &mut *invocations {
         let own = paths.entry(run.rust_type).or_default();
-        own.extend(run.stacks_mut().into_iter().flatten().map(|source| source.path.clone()));
+        own.extend(run.stacks_mut().into_iter().flatten().filter(|it| it.line > 0).map(|source| source.path.clone()));
     }
     let mut methods = BTreeMap::new();
     for run in invocations {
@@ -41,34 +39,6 @@ pub(crate) fn complete(invocations: &mut [Invocation]) {
             *source = files.shown(source);
         }
     }
-}
-
-/// Leaves each stack one line. That of a wrapper has the next one as its caller.
-pub(crate) fn name_callers(invocations: &mut [Invocation]) {
-    let letters = |text: &str| text.replace('_', "").to_lowercase();
-    for run in invocations {
-        for emit in &mut run.emits {
-            // The types of timers and calls stand in nobody's code.
-            if !emit.event_type.starts_with('$') && !emit.event_type.starts_with(CALL_REQUESTED) {
-                join(&mut emit.stack, |text| letters(text).contains(&letters(&emit.event_type)));
-            }
-        }
-        if let Some(failure) = &mut run.failure {
-            failure.stack.truncate(1);
-        }
-        for stack in run.stacks_mut() {
-            join(stack, |text| text.contains(['"', '\'', '`']));
-        }
-    }
-}
-
-fn join(stack: &mut Vec<Source>, is_specific: impl Fn(&str) -> bool) {
-    if let [line, caller, ..] = &mut stack[..]
-        && !is_specific(&line.text)
-    {
-        line.caller = Some(Box::new(caller.clone()));
-    }
-    stack.truncate(1);
 }
 
 #[derive(Default)]
@@ -104,7 +74,7 @@ impl Files {
             return known.clone();
         }
         let mut source = noted.clone();
-        if source.text.is_empty() {
+        if source.text.is_empty() && source.line > 0 {
             source.quote(self.text(&noted.path));
         }
         let path = Path::new(&noted.path);

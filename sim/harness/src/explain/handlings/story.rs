@@ -21,6 +21,7 @@ use super::{
 use crate::{
     explain::{
         Needs, Past,
+        brief::{self, ToldEvents},
         key::History,
         messages,
         subject::{Ending, Subject},
@@ -34,13 +35,14 @@ pub(in crate::explain) fn of<'a>(
     plan: &'a Plan,
     subject: Option<&Subject<'a>>,
     needs: &Needs,
+    told: &mut ToldEvents<'a>,
 ) -> Option<Vec<Line>> {
     let handlings = Handlings::of(past);
     let is_declared = subject.is_some_and(|it| it.line.is_some());
     let is_at_event = subject.is_some_and(|it| it.ending == Ending::Violates);
     let dead_read_model = || handlings.dead_read_model().filter(|_| past.is_of_service() && !is_at_event);
     if !is_declared && let Some(failed) = handlings.quoted().or_else(dead_read_model) {
-        return Some(handlings.story(plan, &Subject::of_key(past, &failed.handling.event.key)?, &[failed]));
+        return Some(handlings.story(plan, &Subject::of_key(past, &failed.handling.event.key)?, &[failed], told));
     }
     // No handler is the cause of a read model that hangs.
     if !past.is_of_service() || past.violation.property == "read_models_keep_up" {
@@ -52,16 +54,17 @@ pub(in crate::explain) fn of<'a>(
         && suspects.iter().all(|suspect| suspect.sign == Sign::None)
         && let Some(lost) = unpublished::story(past, true)
     {
-        return Some(if is_declared { [handlings.story(plan, subject, &suspects), lost].concat() } else { lost });
+        return Some(if is_declared { [handlings.story(plan, subject, &suspects, told), lost].concat() } else { lost });
     }
     // A handler that has read nothing has lost no race.
     let has_read = handlings.producer_of(subject.last).is_none_or(|it| !it.deciding().reads.is_empty());
     let is_explained = !has_read && suspects.iter().any(|it| handlings.overtaker(it.handling).is_some());
     Some(match History::of(past) {
         Some(history) if !is_declared && !is_explained && history.is_violating_race() => {
+            told.all = history.told();
             handlings.race(plan, &history, subject.last)
         }
-        _ => handlings.story(plan, subject, &suspects),
+        _ => handlings.story(plan, subject, &suspects, told),
     })
 }
 
@@ -109,8 +112,14 @@ impl<'a> Handlings<'a> {
         story
     }
 
-    fn story(&self, plan: &'a Plan, subject: &Subject<'a>, suspects: &[Suspect<'_, 'a>]) -> Vec<Line> {
-        let mut story = Scenes::new(self, plan, subject, suspects).told();
+    fn story(
+        &self,
+        plan: &'a Plan,
+        subject: &Subject<'a>,
+        suspects: &[Suspect<'_, 'a>],
+        told: &mut ToldEvents<'a>,
+    ) -> Vec<Line> {
+        let mut story = Scenes::new(self, plan, subject, suspects).told(told);
         let Subject { id, last, .. } = subject;
         let mut sentences = Vec::new();
         if let Some(race) = History::until(self.past, last).filter(History::is_race).and_then(|it| it.race())
@@ -130,7 +139,7 @@ impl<'a> Handlings<'a> {
         if let Some(line) = &subject.line {
             let when = if subject.ending == Ending::Violates { last.event_type.as_str() } else { "rest" };
             let name = self.past.violation.property;
-            story.push(LineKind::Sentence.line(format!("{name} fails for {id} at {when}. [{line}]")));
+            story.push(brief::left_out(LineKind::Sentence.line(format!("{name} fails for {id} at {when}. [{line}]"))));
         }
         if let Some(pattern) = suspects.first().and_then(|suspect| self.pattern(*suspect)) {
             conclude(&mut story, pattern);

@@ -3,7 +3,7 @@
 use dacapo_core::{
     Event, Version,
     bookkeeping::is_bookkeeping,
-    finding::{Line, LineKind, Role, Source, outermost},
+    finding::{Line, LineKind, Role, Source},
     invocation::{Invocation, Read},
     timer::{self, Change},
 };
@@ -108,10 +108,7 @@ impl<'a> Handlings<'a> {
         };
         let state = state.map(|state| format!(": {}", clipped(state, VALUE_CHARS_MAX))).unwrap_or_default();
         let line = LineKind::Detail.line(format!("It reads {}{version}{state}.", read.key));
-        // A line above the handler or in another file is that of a helper, which serves correct handlers too.
-        let places = read.stack.first().map(outermost).zip(run.stack.first().map(outermost));
-        let is_in_helper = places.is_some_and(|(read, handler)| read.path != handler.path || read.line < handler.line);
-        deciding(line, read.stack.first(), if is_in_helper { None } else { role })
+        deciding(line, read.stack.first(), role)
     }
 
     /// What the deciding attempt was given.

@@ -1,0 +1,74 @@
+//! The requests that have decided something without an event. No event leads to their routes, so a story names them itself.
+//!
+//! * The violation may **name the path** of a request, as a check of its response does.
+//! * Otherwise, if no event violates: a request that should change something was **granted in vain**. It has read a key of the
+//!   failing id, and emitted nothing.
+//!
+//! Only the last such request is told. Programs do not report which request a decision is for.
+
+use std::collections::BTreeMap;
+
+use dacapo_core::{
+    details::is_safe,
+    finding::{Line, LineKind, Role},
+    invocation::Invocation,
+    trace::{Record, What},
+};
+
+use super::{
+    Handlings,
+    words::{DEEDS_MAX, deciding},
+};
+use crate::explain::subject::{Ending, Subject};
+
+/// A request whose route has emitted nothing.
+pub(super) struct SilentRequest<'a> {
+    pub(super) run: &'a Invocation,
+    method: &'a str,
+    path: &'a str,
+    status: u16,
+}
+
+impl<'a> Handlings<'a> {
+    pub(super) fn suspect_request(&self, subject: &Subject<'a>) -> Option<SilentRequest<'a>> {
+        let (mut requests, keys) = (self.silent_requests(), subject.keys());
+        let is_named = |it: &SilentRequest<'_>| {
+            self.past.names(it.path) && !self.past.violation.message.contains(&format!("{}/", it.path))
+        };
+        let is_in_vain = |it: &SilentRequest<'_>| {
+            let is_granted = (200..300).contains(&it.status) && !is_safe(it.method);
+            is_granted && it.run.reads.iter().any(|read| keys.contains(read.key.as_str()))
+        };
+        let in_vain = || requests.iter().rposition(is_in_vain).filter(|_| subject.ending != Ending::Violates);
+        let place = requests.iter().rposition(is_named).or_else(in_vain)?;
+        Some(requests.swap_remove(place))
+    }
+
+    pub(super) fn request_lines(&self, SilentRequest { run, status, .. }: &SilentRequest<'_>) -> Vec<Line> {
+        let head = format!("At {} {} answers {} with {status}, and emits nothing.", run.at, run.host, run.request);
+        let mut lines = vec![deciding(LineKind::Sentence.line(head), run.stack.first(), Some(Role::Handler))];
+        lines.extend(run.reads.iter().take(DEEDS_MAX).map(|read| self.read_line(run, read, None)));
+        lines
+    }
+
+    /// In the order of their responses. A route may run several times for one, and its last run decides.
+    fn silent_requests(&self) -> Vec<SilentRequest<'a>> {
+        let (mut sent, mut requests) = (BTreeMap::new(), Vec::new());
+        for Record { step, what, .. } in self.past.records {
+            if let What::OperationSent { operation, method, path, .. } = what {
+                let path = path.split_once('?').map_or(path.as_str(), |(path, _)| path);
+                sent.entry(*operation).or_insert((*step, method.as_str(), path));
+            } else if let What::OperationAnswered { operation, status, .. } = what
+                && let Some(&(sent_at, method, path)) = sent.get(operation)
+            {
+                let meanwhile = &self.invocations[self.invocations.partition_point(|run| run.step < sent_at)..];
+                let runs = meanwhile.iter().take_while(|run| run.step < *step);
+                let last = runs.filter(|run| run.request.split_once(' ') == Some((method, path))).last();
+                if let Some(run) = last.filter(|run| run.emits.is_empty()) {
+                    requests.push(SilentRequest { run, method, path, status: *status });
+                }
+            }
+        }
+        requests
+    }
+}
