@@ -38,7 +38,10 @@ use dacapo_properties::{Judge, Scenario as _};
 use greeter::{GuestEvent, greeter};
 use pages::{Page, root};
 
-use crate::support::{self, Scratch, code, run, stderr, stdout};
+use crate::{
+    support::{self, Scratch, code, run, stderr, stdout},
+    telling::{ROWS_MAX, rows_on_screen},
+};
 
 const SUCCESS: &str = "dacapo sim";
 const FAILURE: &str = "dacapo sim --bug overdraft-unguarded";
@@ -119,6 +122,7 @@ fn the_failure_that_is_shown_names_the_promise_in_its_words() {
     let judged = Judge::new(&Limits::default(), dacapo_bank::bank().properties()).summary();
     let shown = whole.block("failure");
     assert_eq!(shown[0], format!("$ {FAILURE}"));
+    assert!(rows_on_screen(&shown[1..].join("\n")) <= ROWS_MAX, "{shown:#?}");
     let violated = shown.iter().find_map(|line| line.strip_prefix(VIOLATED)).expect("a promise is broken");
     let in_its_words = |name: &str, sentence: &str| violated == format!("{name}: {sentence}");
     assert!(judged.iter().any(|judged| in_its_words(judged.name, judged.sentence)), "{violated}");

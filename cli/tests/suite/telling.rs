@@ -2,7 +2,18 @@
 
 use std::fs;
 
-use crate::support::{Scratch, code, planted::lines, run, scratch_for_programs, stderr, stdout};
+use crate::{
+    readme::pages::root,
+    support::{Scratch, code, planted::lines, run, scratch_for_programs, stderr, stdout},
+};
+
+/// A report fits a screen of so many rows.
+pub(crate) const ROWS_MAX: usize = 35;
+
+/// The rows that a text takes in 100 columns.
+pub(crate) fn rows_on_screen(text: &str) -> usize {
+    text.lines().map(|line| line.chars().count().div_ceil(100).max(1)).sum()
+}
 
 const SERVICE: &str = r#"bus:register("shop")
 bus:add_route("/orders/{id}", POST, function(_, _, args)
@@ -68,4 +79,34 @@ fn faults_are_left_out_one_by_one_only_without_shrinking() {
         violation["without_faults"].as_bool()
     };
     assert_eq!([" --no-shrink", ""].map(tried_without_faults), [Some(true), None]);
+}
+
+#[test]
+fn the_bug_of_the_readme_fits_a_screen_and_its_replay_has_every_detail() {
+    let scratch = Scratch::new("telling-screen");
+    fs::create_dir(scratch.join("services")).expect("is made");
+    for file in ["services/orders.lua", "invariants.lua", "workload.lua"] {
+        fs::copy(root().join("examples/expiry").join(file), scratch.join(file)).expect("is copied");
+    }
+    let (_, report) = failing(&scratch, "sim --jobs 1");
+    assert!(rows_on_screen(&report) <= ROWS_MAX, "{report}");
+    let tellings_of_fault =
+        |text: &str| text.matches("moves all clocks").count() + text.matches("a timer fires").count();
+    assert_eq!(tellings_of_fault(&report), 1, "{report}");
+
+    let id = report.split_whitespace().find(|word| word.starts_with("bug-")).expect("is saved");
+    let (_, replay) = failing(&scratch, &format!("replay {id}"));
+    for detail in ["The requests, in order:", "a fault begins", "open at Placed", "Seen at step"] {
+        assert!(replay.contains(detail) && !report.contains(detail), "{detail}: {report}{replay}");
+    }
+}
+
+#[test]
+fn requests_that_only_set_things_up_share_a_line() {
+    let shop = shop(Scratch::new("telling-set-up"));
+    let workload = WORKLOAD.replace("1, 24", "1, 9").replace("thirds < 7, \"too many\"", "thirds < 3, event.key");
+    fs::write(shop.join("workload.lua"), workload).expect("is written");
+    let (_, report) = failing(&shop, "sim --profile calm --seed 1 --no-shrink");
+    assert!(report.contains("8 requests set things up: POST /orders/1, POST /orders/2,"), "{report}");
+    assert_eq!(report.matches("POST /orders/9").count(), 1, "{report}");
 }

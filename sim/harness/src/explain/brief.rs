@@ -69,11 +69,13 @@ pub(super) fn requests(
         events.iter().filter_map(|event| Some(origins.of_event(event)?.operation.id)).collect()
     };
     let (leading, beside_event) = (behind(&told.all), behind(&told.with_request));
+    // A story that is not about an id does not know which requests matter.
+    let sets_up = |operation| !told.all.is_empty() && !leading.contains(&operation) && origins.has_events(operation);
     let (mut lines, mut set_up) = (Vec::new(), Vec::new());
     for Listed { operation, is_plain, target, line } in listed {
         if is_plain && beside_event.contains(&operation) {
             lines.push(left_out(line));
-        } else if is_plain && !leading.contains(&operation) && origins.has_events(operation) {
+        } else if is_plain && sets_up(operation) {
             set_up.push(target);
             lines.push(left_out(line));
         } else {

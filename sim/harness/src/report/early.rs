@@ -45,7 +45,11 @@ pub fn unless_done<T>(patience: Duration, tell: &(dyn Fn() + Sync), work: impl F
 pub fn print(out: &dyn Printer, result: &SeedResult, plan: &Plan, next: &str) {
     let Some(violated) = result.violated() else { return };
     out.blank();
-    FailureReport::of(violated, plan).print_beginning(out, result.finding().as_ref(), &result.diagnosis());
+    let report = FailureReport::of(violated, plan);
+    match result.brief_story() {
+        [] => report.print_beginning(out, result.finding().as_ref(), &result.diagnosis()),
+        story => report.print_abridged_beginning(out, story, &result.diagnosis()),
+    }
     out.print(Layout::Sentence, next);
 }
 
