@@ -6,7 +6,7 @@ use dacapo_core::{
 };
 use dacapo_picture::detail::Detail;
 
-use super::{FAULTS_MAX, Past, brief, time};
+use super::{FAULTS_MAX, Past, time};
 use crate::{
     engine::Engine,
     fault::{Fault, Harm},
@@ -80,9 +80,7 @@ impl Needs {
         }
         let mut lines: Vec<Line> = sentences.drain(..).map(|text| LineKind::Sentence.line(text)).collect();
         if !self.clock_faults.is_empty() {
-            let line = LineKind::Sentence.line(needing(&self.clock_faults));
-            // The story tells a plan's only fault where it begins.
-            lines.push(if plan.faults.len() == 1 { brief::left_out(line) } else { line });
+            lines.push(needing(&self.clock_faults, plan));
         }
         if self.fails_without_faults {
             sentences.push("No fault is needed: the plan violates this without its faults too.".to_owned());
@@ -99,11 +97,15 @@ impl Needs {
 }
 
 /// A fault that only lets a deadline pass moves the clocks too. But that happens in production with good clocks.
-fn needing(clock_faults: &[Fault]) -> String {
+fn needing(clock_faults: &[Fault], plan: &Plan) -> Line {
     let are_of_deadlines = clock_faults.iter().all(Fault::awaits_workflow);
     let needed = if are_of_deadlines { "time to pass at a bad moment" } else { "a jump of a clock" };
     let faults: Vec<String> = clock_faults.iter().map(|it| format!("#{} ({})", it.id, it.what.describe())).collect();
-    format!("This run needs {needed}: it passes without fault {}.", faults.join(" and "))
+    let mut line =
+        LineKind::Sentence.line(format!("This run needs {needed}: it passes without fault {}.", faults.join(" and ")));
+    // The story tells a plan's only fault where it begins.
+    line.brief = (plan.faults.len() == 1).then(|| format!("This run needs {needed}."));
+    line
 }
 
 fn begun_faults<'p>(past: &Past<'_>, plan: &'p Plan) -> Vec<&'p Fault> {

@@ -134,7 +134,6 @@ impl<'a> FailureReport<'a> {
     pub fn print_abridged_beginning(&self, out: &dyn Printer, story: &[String], diagnosis: &Diagnosis) {
         self.print_title(out, diagnosis);
         let seen = self.print_headline(out, None, "");
-        out.blank();
         let seen = seen.filter(|seen| diagnosis.title.as_ref() != Some(seen));
         for sentence in story.iter().chain(&seen) {
             out.print(Layout::Item, &format!("  {sentence}"));

@@ -1,6 +1,6 @@
 //! The requests that have decided something without an event. No event leads to their routes, so a story names them itself.
 //!
-//! * The violation may **name the path** of a request, as a check of its response does.
+//! * The violation may **name the path** of a request, as a check of its response does. Then no handler is suspected.
 //! * Otherwise, if no event violates: a request that should change something was **granted in vain**. It has read a key of the
 //!   failing id, and emitted nothing.
 //!
@@ -25,22 +25,20 @@ use crate::explain::subject::{Ending, Subject};
 pub(super) struct SilentRequest<'a> {
     pub(super) run: &'a Invocation,
     method: &'a str,
-    path: &'a str,
     status: u16,
+    /// The violation has its path.
+    pub(super) is_named: bool,
 }
 
 impl<'a> Handlings<'a> {
     pub(super) fn suspect_request(&self, subject: &Subject<'a>) -> Option<SilentRequest<'a>> {
         let (mut requests, keys) = (self.silent_requests(), subject.keys());
-        let is_named = |it: &SilentRequest<'_>| {
-            self.past.names(it.path) && !self.past.violation.message.contains(&format!("{}/", it.path))
-        };
         let is_in_vain = |it: &SilentRequest<'_>| {
             let is_granted = (200..300).contains(&it.status) && !is_safe(it.method);
             is_granted && it.run.reads.iter().any(|read| keys.contains(read.key.as_str()))
         };
         let in_vain = || requests.iter().rposition(is_in_vain).filter(|_| subject.ending != Ending::Violates);
-        let place = requests.iter().rposition(is_named).or_else(in_vain)?;
+        let place = requests.iter().rposition(|it| it.is_named).or_else(in_vain)?;
         Some(requests.swap_remove(place))
     }
 
@@ -65,7 +63,8 @@ impl<'a> Handlings<'a> {
                 let runs = meanwhile.iter().take_while(|run| run.step < *step);
                 let last = runs.filter(|run| run.request.split_once(' ') == Some((method, path))).last();
                 if let Some(run) = last.filter(|run| run.emits.is_empty()) {
-                    requests.push(SilentRequest { run, method, path, status: *status });
+                    let is_named = self.past.names(path) && !self.past.violation.message.contains(&format!("{path}/"));
+                    requests.push(SilentRequest { run, method, status: *status, is_named });
                 }
             }
         }

@@ -18,6 +18,7 @@ use dacapo_properties::Operation;
 
 use super::{
     Handling, Handlings, is_of_timer,
+    requests::SilentRequest,
     signs::{Sign, Suspect},
     words::{DEEDS_MAX, VALUE_CHARS_MAX, deciding, head, is_told},
 };
@@ -53,6 +54,7 @@ pub(super) struct Scenes<'h, 'a> {
     suspects: &'h [Suspect<'h, 'a>],
     /// The earlier step from which the last event follows.
     step_before: Option<&'a Event>,
+    request: Option<SilentRequest<'a>>,
     origins: Origins<'a>,
     keys: BTreeSet<&'h str>,
     correlations: BTreeSet<&'a CorrelationId>,
@@ -81,12 +83,15 @@ impl<'h, 'a> Scenes<'h, 'a> {
         subject: &'h Subject<'a>,
         suspects: &'h [Suspect<'h, 'a>],
     ) -> Self {
+        let request = handlings.suspect_request(subject);
+        let has_sign = suspects.iter().any(|suspect| suspect.sign != Sign::None);
+        let suspects = if request.as_ref().is_some_and(|it| it.is_named) && !has_sign { &[] } else { suspects };
         let mut keys = subject.keys();
         let deciding = suspects.iter().map(|it| it.handling.deciding()).chain(handlings.emitter_of(subject.last));
         keys.extend(deciding.flat_map(|run| &run.reads).map(|read| read.key.as_str()));
         let correlations = subject.events.iter().map(|event| &event.correlation).collect();
         let (origins, step_before) = (Origins::of(handlings.past, plan), handlings.step_before(subject, suspects));
-        Self { handlings, plan, subject, suspects, step_before, origins, keys, correlations }
+        Self { handlings, plan, subject, suspects, step_before, request, origins, keys, correlations }
     }
 
     pub(super) fn told(&self, told: &mut ToldEvents<'a>) -> Vec<Line> {
@@ -94,8 +99,8 @@ impl<'h, 'a> Scenes<'h, 'a> {
         for handling in &self.handlings.all {
             scenes.extend(self.of_handling(handling));
         }
-        if let Some(request) = self.handlings.suspect_request(self.subject) {
-            let lines = self.handlings.request_lines(&request);
+        if let Some(request) = &self.request {
+            let lines = self.handlings.request_lines(request);
             scenes.push(Scene { step: request.run.step, weight: Weight::Needed, event: None, lines });
         }
         scenes.sort_by_key(|scene| scene.step);
@@ -135,7 +140,7 @@ impl<'h, 'a> Scenes<'h, 'a> {
                 let minute = clock.rsplit_once(':').map_or("", |(minute, _)| minute);
                 let dated =
                     format!("{} That is {} later, on {day} at {minute}.", head.text, time_jump::length(jumped_us));
-                head.brief = Some(std::mem::replace(&mut head.text, dated));
+                head.brief.get_or_insert(std::mem::replace(&mut head.text, dated));
             }
         }
     }
@@ -273,10 +278,20 @@ impl<'h, 'a> Scenes<'h, 'a> {
         Some(self.origins.of_event(event).filter(|_| is_of_route && !is_of_timer(event))?.operation)
     }
 
+    /// The plan's path may have references to earlier responses.
+    fn sent_path<'s>(&'s self, request: &'s Operation) -> &'s str {
+        let sent = self.handlings.past.records.iter().find_map(|record| match &record.what {
+            What::OperationSent { operation, path, .. } if *operation == request.id => Some(path.as_str()),
+            _ => None,
+        });
+        sent.unwrap_or_else(|| request.target())
+    }
+
     /// An event of a request, a timer or a courier.
     fn of_event(&self, commit: &Record, event: &'a Event) -> Option<Scene<'a>> {
         let (handlings, is_own) = (self.handlings, self.subject.has(event));
-        let is_wrong = self.suspects.is_empty() && handlings.asked_for(self.subject.last).id == event.id;
+        let has_suspect = !self.suspects.is_empty() || self.request.as_ref().is_some_and(|it| it.is_named);
+        let is_wrong = !has_suspect && handlings.asked_for(self.subject.last).id == event.id;
         let is_given = self.suspects.iter().any(|it| it.handling.event.id == event.id);
         let weight = if is_wrong || is_given || self.role_as_step_before(event).is_some() {
             Weight::Needed
@@ -288,10 +303,23 @@ impl<'h, 'a> Scenes<'h, 'a> {
             return None;
         };
         let asked = handlings.asked_for(event);
-        let request = self.request_of(event).map(|it| format!(", for {} {}", it.method_name(), it.target()));
-        let text = format!("At {} {}{}.", commit.at, handlings.written(event), request.unwrap_or_default());
+        let request = self.request_of(event).map(|it| format!(", for {} {}", it.method_name(), self.sent_path(it)));
+        let written = format!("At {} {}", commit.at, handlings.written(event));
+        let mut head = LineKind::Sentence.line(format!("{written}{}.", request.unwrap_or_default()));
+        // The event before it in the same write has named the request.
+        let is_before = |other: &&Event| other.correlation == event.correlation && other.position < event.position;
+        if !is_own
+            && self
+                .subject
+                .events
+                .iter()
+                .filter(|it| handlings.commit_of(it).is_some_and(|own| own.step == commit.step))
+                .any(is_before)
+        {
+            head.brief = Some(format!("{written}."));
+        }
         let role = if is_wrong { Some(Role::Emit) } else { self.role_as_step_before(event) };
-        let mut lines = vec![self.with_source(LineKind::Sentence.line(text), asked, role)];
+        let mut lines = vec![self.with_source(head, asked, role)];
         if is_wrong && let Some(run) = handlings.emitter_of(event) {
             for read in run.reads.iter().take(DEEDS_MAX) {
                 lines.push(handlings.read_line(
