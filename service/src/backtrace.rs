@@ -19,7 +19,8 @@ use dacapo_core::{
 const INVOCATIONS_MAX: usize = 300;
 
 /// The standard library and dependencies are below folders of these names.
-const LIBRARIES: [&str; 3] = ["rustc", "rustlib", ".cargo"];
+const STANDARD_LIBRARY: [&str; 2] = ["rustc", "rustlib"];
+const DEPENDENCIES: [&str; 1] = [".cargo"];
 
 /// The first backtrace of the process shows whether the build has lines.
 static LACKS_LINES: AtomicBool = AtomicBool::new(false);
@@ -35,9 +36,10 @@ pub(crate) fn stack_of(caller: &Location<'_>) -> Option<Stack> {
         return Some(vec![innermost]);
     }
     let frames = frames(&Backtrace::force_capture().to_string(), &std::env::current_dir().unwrap_or_default());
-    let stack = up_to_handler(&frames, &innermost, own_sources);
-    LACKS_LINES.store(stack.is_none(), Ordering::Relaxed);
-    Some(stack.unwrap_or_else(|| vec![innermost]))
+    // The standard library has its lines in any build.
+    let has_lines = frames.iter().any(|frame| frame.line > 0 && !frame.is_below(&STANDARD_LIBRARY));
+    LACKS_LINES.store(!has_lines, Ordering::Relaxed);
+    Some(up_to_handler(&frames, &innermost, own_sources).unwrap_or_else(|| vec![innermost]))
 }
 
 #[derive(Default)]
@@ -50,6 +52,10 @@ struct Frame {
 }
 
 impl Frame {
+    fn is_below(&self, folders: &[&str]) -> bool {
+        self.file.iter().any(|folder| folders.iter().any(|name| folder == *name))
+    }
+
     /// It is empty for a closure.
     fn function(&self) -> &str {
         let name = self.symbol.rsplit("::").next().unwrap_or_default();
@@ -86,7 +92,7 @@ fn up_to_handler(frames: &[Frame], innermost: &Source, own_sources: &Path) -> Op
     };
     let mut stack = Vec::new();
     for frame in frames[first..].iter().take_while(|frame| !is_of_dacapo(frame)).take(FRAMES_MAX) {
-        if frame.line > 0 && !frame.file.iter().any(|folder| LIBRARIES.iter().any(|name| folder == *name)) {
+        if frame.line > 0 && !frame.is_below(&STANDARD_LIBRARY) && !frame.is_below(&DEPENDENCIES) {
             let file = root.and_then(|root| frame.file.strip_prefix(root).ok()).unwrap_or(&frame.file);
             stack.push(Source::new(&file.to_string_lossy(), frame.line, frame.function(), ""));
         }

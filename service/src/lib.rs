@@ -24,8 +24,8 @@
 //! All that uses the network needs the feature `net`, which is on by default: running a service, the clients, and calls
 //! to real outsides.
 
-#[cfg(feature = "net")]
 mod backtrace;
+#[cfg(feature = "net")]
 pub mod client;
 pub mod driver;
 pub mod fixture;

@@ -280,7 +280,8 @@ impl Request<'_> {
         let outcomes = success.map_or_else(|| self.outcomes(), ToString::to_string);
         let mut line = LineKind::Detail.line(self.line(past, past.scenario.cast().len() > 1).text);
         line.brief = Some(format!("At {} {target}{} → {outcomes}", self.sent.at, spaced(self.body)));
-        Listed { operation: self.operation, is_plain: success.is_some() || self.outcomes.is_empty(), target, line }
+        let is_plain = success.is_some() || (self.outcomes.is_empty() && !past.names(self.path));
+        Listed { operation: self.operation, is_plain, target, line }
     }
 
     fn outcomes(&self) -> String {
