@@ -47,7 +47,9 @@ pub(super) fn judge(info: &mut CampaignInfo<'_>, tally: &Tally) -> anyhow::Resul
     } else if profile::mix(info.subject, info.profile).applies_to(&*info.subject.scenario()?)
         && tally.seeds < mix::TURNS
     {
-        idle_faults(&profile, tally).into_iter().for_each(|idle| info.verdict.add_doubt(idle.sentence));
+        if let Some(idle) = idle_faults(&profile, tally) {
+            info.verdict.add_doubt(idle.sentence);
+        }
     } else {
         all.extend(idle_faults(&profile, tally));
     }

@@ -129,14 +129,14 @@ fn assert_names_line(subject: &Subject, line: &str) {
 
 #[test]
 fn the_line_that_decides_is_named_behind_wrappers_in_python() {
-    const KIT: &str = r#"
+    const KIT: &str = r"
 def send(step, kind, key): step.emit(kind, key)
 def emit(step, kind, key): send(step, kind, key)
 def on(service, kind):
     def add(react):
         @service.on(kind)
         async def handle(event, step): await react(step, event.key)
-    return add"#;
+    return add";
     const SERVICE: &str = r#"import asyncio, dacapo, kit
 service = dacapo.Service("counts", lambda: 0)
 @kit.on(service, "Asked")
@@ -152,10 +152,10 @@ asyncio.run(service.run())"#;
 
 #[test]
 fn the_line_that_decides_is_named_behind_wrappers_in_typescript() {
-    const KIT: &str = r#"
+    const KIT: &str = r"
 function send(step, kind, key) { step.emit(kind, key); }
 export function emit(step, kind, key) { send(step, kind, key); }
-export function on(service, kind, react) { service.on(kind, async (event, step) => { await react(step, event.key); }); }"#;
+export function on(service, kind, react) { service.on(kind, async (event, step) => { await react(step, event.key); }); }";
     const SERVICE: &str = r#"import { Service } from "./src/index.js";
 import * as kit from "./kit.js";
 const service = new Service("counts", () => 0);

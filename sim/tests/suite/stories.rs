@@ -180,12 +180,12 @@ fn suspects_of(scenario: &LuaScenario) -> Vec<String> {
 
 #[test]
 fn the_line_that_decides_is_named_behind_wrappers_in_a_shared_module() {
-    const KIT: &str = r#"local kit = {}
+    const KIT: &str = r"local kit = {}
         local function send(kind, key) bus:send(kind, key, false, nil, {}) end
         function kit.emit(kind, key) send(kind, key) end
         function kit.tell(...) return kit.emit(...) end
         function kit.on(kind, react) bus:add_event_listener(kind, function(_, key) react(key) end) end
-        return kit"#;
+        return kit";
     const HEAD: &str = r#"bus:register("post") local kit = require("kit")
         local function cancel(key) kit.tell("Cancelled", key) end"#;
     let rule = r#"bus:at_most_one("one_end", "Weighed", "Cancelled")"#;
