@@ -147,16 +147,21 @@ fn a_bug_that_has_only_lost_its_timing_is_not_mended() {
 fn the_story_is_the_same_everywhere_and_fits_a_terminal() {
     let project = Project::of("story", PURSES, WORKLOAD);
     let text = project.says(&shrinking(), 1);
+    let id = project.bug();
+    let replay = project.says(&format!("replay {id}"), 1);
     let story =
-        text.split("\n\n").skip_while(|part| !part.contains("VIOLATED")).nth(1).expect("it follows the property");
-    has(&story.replace("ben", "ann"), &["ann had ", "ann spent ", "decided", "demand", "Then ann had -"]);
+        replay.split("\n\n").skip_while(|part| !part.contains("VIOLATED")).nth(1).expect("it follows the property");
+    // The campaign tells it in brief.
+    for told in [story, &text] {
+        has(&told.replace("ben", "ann"), &["ann had ", "ann spent ", "decided", "demand", "Then ann had -"]);
+    }
     assert!(
         text.lines().last().is_some_and(|last| last.starts_with("failed: ") && last.contains(" holds -")),
         "{text}"
     );
-    has(&text, &["shrunk from 24 operations, 0 faults", "s customer-", ", of seed "]);
-    let id = project.bug();
-    for (verb, exit) in [("bugs show", 0), ("replay", 1), ("blame --samples 2", 1)] {
+    has(&text, &["shrunk from 24 operations, 0 faults"]);
+    has(&replay, &["s customer-", ", of seed "]);
+    for (verb, exit) in [("bugs show", 0), ("blame --samples 2", 1)] {
         has(&project.says(&format!("{verb} {id}"), exit), &[story]);
     }
     let page = fs::read_to_string(project.0.path().join(format!(".dacapo/runs/{id}.html"))).expect("is drawn");

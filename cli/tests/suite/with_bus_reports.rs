@@ -124,7 +124,7 @@ asyncio.run(service.run())"#;
 fn assert_names_line(subject: &Subject, line: &str) {
     let never = r#"bus:invariant("no_refund", { on = { Refunded = function() error("is refunded") end } })"#;
     subject.trial.write("w.lua", &format!("{WORKLOAD}\n{never}"));
-    assert_prints(&subject.simulated(&[]), 1, &[&format!("look at     {line}, which emits the event")]);
+    assert_prints(&subject.simulated(&[]), 1, &[&format!("look at {line}, which emits the event")]);
 }
 
 #[test]
@@ -159,6 +159,7 @@ export function on(service, kind, react) { service.on(kind, async (event, step) 
     const SERVICE: &str = r#"import { Service } from "./src/index.js";
 import * as kit from "./kit.js";
 const service = new Service("counts", () => 0);
+service.fold("Asked", (count) => count + 1);
 function refund(step, key) { kit.emit(step, "Refunded", key); }
 kit.on(service, "Asked", async (step, key) => {
   await step.state(key);
@@ -168,7 +169,7 @@ await service.run();"#;
     let Some(subject) = in_typescript("wrappers-typescript") else { return };
     subject.trial.write("kit.js", KIT);
     subject.trial.write("counts.js", SERVICE);
-    assert_names_line(&subject, "counts.js:7");
+    assert_names_line(&subject, "counts.js:8");
 }
 
 #[test]
