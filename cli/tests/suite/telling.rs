@@ -53,7 +53,7 @@ fn failing(shop: &Scratch, line: &str) -> (String, String) {
 #[test]
 fn programs_are_told_first_and_shrunk_for_a_few_runs_from_which_shrink_goes_on() {
     let shop = shop(scratch_for_programs("telling-programs"));
-    let sim = "sim --with-bus --services services --workload workload.lua --profile calm --lasting 2s --seeds 1";
+    let sim = "sim --with-bus --services services --program idle=sleep\t1000 --workload workload.lua --profile calm --lasting 2s --seeds 1";
     let (progress, report) = failing(&shop, sim);
     let (story, _) = progress.split_once("for up to 30 runs").expect(&progress);
     assert!(story.contains("VIOLATED few"), "{progress}");

@@ -184,7 +184,7 @@ impl Runner for Noting<'_> {
     }
 
     fn run(&self, plan: &Plan, options: &RunOptions) -> Result<Outcome, PlanError> {
-        self.1.lock().unwrap().push((plan.clone(), options.engine));
+        self.1.lock().expect("no run has panicked").push((plan.clone(), options.engine));
         self.0.run(plan, options)
     }
 }
