@@ -6,7 +6,7 @@ use dacapo_core::{planted::Bug, readable::readable};
 use dacapo_harness::{
     bugbase::saver::{FailureSaver, Shrinking},
     campaign::{
-        detailed::{Depth, DetailedRuns},
+        detailed::DetailedRuns,
         end::{CampaignEnd, Coverage},
         mix,
         result::{SeedFailure, SeedResult},
@@ -16,7 +16,6 @@ use dacapo_harness::{
     },
     marks::{Mark, one_in},
     partition::{Partition, share::Share},
-    report::Telling,
     simulation::Acceptance,
 };
 use dacapo_sim::{
@@ -340,9 +339,8 @@ fn conclude(
     }
     let detailed = DetailedRuns::default();
     // A story takes another run, for which an interrupted campaign of programs has no time.
-    if config.telling == Telling::Brief && !(ended == CampaignEnd::Interrupted && config.subject.is_programs()) {
-        let depth = if saver.shrinks() { Depth::OneRun } else { Depth::EachFault };
-        tally.failed.iter_mut().for_each(|result| stories::add(result, &config.subject, &detailed, depth));
+    if !(ended == CampaignEnd::Interrupted && config.subject.is_programs()) {
+        stories::add_all(&mut tally, config, saver.shrinks(), &detailed);
     }
     let mut review = Review::of(&earlier, &config.subject, &mut tally, &arguments.bugs, &detailed)?;
     if extent.is_complete(&tally, ended) {

@@ -10,6 +10,7 @@ use dacapo_harness::{
     Plan,
     bugbase::{inputs::Inputs, saver::FailureSaver},
     campaign::{
+        detailed::DetailedRuns,
         end::CampaignEnd,
         result::SeedResult,
         tally::Tally,
@@ -187,7 +188,8 @@ pub(crate) fn conclude(
     });
     let extent = Extent::merged(ends.iter().map(|end| &end.extent));
     extent.settle(&mut tally);
-    let detailed = dacapo_harness::campaign::detailed::DetailedRuns::default();
+    let detailed = DetailedRuns::default();
+    super::stories::add_all(&mut tally, config, saver.shrinks(), &detailed);
     let mut review = Review::of(&earlier, &config.subject, &mut tally, saver.directory(), &detailed)?;
     review.began = began;
     if extent.is_complete(&tally, ended) {

@@ -114,7 +114,7 @@ fn a_campaign_that_lacks_a_fault_of_the_bus_makes_up_for_its_light_seeds() {
         bus:add_route('/often', POST, function() bus:send('Done', 'all', true, nil, {}) return 200 end)
         bus:add_route('/never', POST, function() return 200 end)";
     let shop = project("reach-making-up", service, "bus:actions({ service = 'shop', 'POST /often' })");
-    assert!(printed(&shop, "sim --seeds 3 --operations 8", 0).contains("held in 3 seeds"));
+    assert!(printed(&shop, "sim --seeds 3 --operations 8", 0).contains(" in 3 seeds"));
     let text = printed(&shop, "sim --seeds 3 --operations 8 --strict --json", 3);
     let seeds: Vec<&str> =
         text.split(r#""kind":"seed","seed":"#).skip(1).map(|it| it.split(',').next().unwrap()).collect();

@@ -257,7 +257,7 @@ fn shrink_until(
     let trial = plan.details().trial.map(|trial| (trial, recorded::named(records, violation)));
     let kinds = Kinds::in_plans(runner.scenario(), &[plan]);
     let failing = kinds.of(violation.property, &violation.message);
-    let (has_id, judgement) = (id.is_some(), &first.reached.invariants);
+    let (of_id, judgement) = (id.as_ref().map(|id| id.circles[1].clone()), &first.reached.invariants);
     let has_workflow = runner.scenario().declarations().list().iter().any(|it| it.steps().is_some());
     let goes_on = judgement.first.is_some() || violation.step == 0;
     let sought = Sought {
@@ -277,7 +277,7 @@ fn shrink_until(
     }
     let done = match trial {
         Some((trial, named)) => shrinking.shrink_trial(&trial, &named),
-        None => shrinking.go(first, guesses, has_id),
+        None => shrinking.go(first, guesses, of_id),
     };
     let minimality = match done {
         Ok(()) => Minimality::Minimal,
@@ -299,13 +299,13 @@ struct Shrinking<'a> {
 }
 
 impl Shrinking<'_> {
-    /// `guesses` rest on what the violation names.
-    fn go(&mut self, first: &Outcome, guesses: Vec<Plan>, has_id: bool) -> Result<(), OutOfTime> {
+    /// `guesses` rest on what the violation names. `of_id` are the requests of its id, if it has one.
+    fn go(&mut self, first: &Outcome, guesses: Vec<Plan>, of_id: Option<Vec<u64>>) -> Result<(), OutOfTime> {
         self.try_these(guesses)?;
         self.try_these(settings::in_memory(&self.plan))?;
         self.cut_what_came_too_late(first)?;
-        if has_id {
-            self.go_for_one_id()?;
+        if let Some(own) = of_id {
+            self.go_for_one_id(&own)?;
             // Of several faults, one often only delays a request. The long way can move the request instead.
             if self.plan.faults.len() <= 1 {
                 return Ok(());

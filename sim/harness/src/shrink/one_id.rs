@@ -3,7 +3,7 @@
 //! All requests of other ids go in one try. The rest keep their bodies and their distances: a smaller amount or a tighter schedule
 //! costs many runs, may be one that the workload never sends, and makes the story no clearer.
 
-use std::collections::BTreeMap;
+use std::{cmp::Reverse, collections::BTreeMap};
 
 use dacapo_core::trace::{Record, What};
 
@@ -13,29 +13,44 @@ use crate::{deadline::OutOfTime, plan::Plan};
 /// Up to so many requests are tried to meet without any fault.
 const MEETING_MAX: usize = 3;
 
+/// So many other requests are tried beside those of the id.
+const NEIGHBOURS: [usize; 4] = [0, 4, 12, 32];
+
 /// Plans with only the requests of one circle: without faults, with them, and at the times to which the faults have delayed the requests.
 pub(super) fn candidates(plan: &Plan, records: &[Record], circles: &[Vec<u64>]) -> Vec<Plan> {
+    let sent_us = first_sent_us(records);
+    let (mut without_faults, mut with_faults) = (Vec::new(), Vec::new());
+    for circle in circles.iter().filter(|circle| !circle.is_empty()) {
+        let fewer = items::with_only_operations(plan, circle.clone());
+        without_faults.push(items::with_only(&fewer, &items::operations(&fewer)));
+        with_faults.extend([fewer.clone(), as_sent(fewer, &sent_us)]);
+    }
+    [without_faults, with_faults].concat()
+}
+
+fn first_sent_us(records: &[Record]) -> BTreeMap<u64, u64> {
     let mut sent_us = BTreeMap::new();
     for record in records {
         if let What::OperationSent { operation, .. } = record.what {
             sent_us.entry(operation).or_insert(record.at.0);
         }
     }
-    let (mut without_faults, mut with_faults) = (Vec::new(), Vec::new());
-    for circle in circles.iter().filter(|circle| !circle.is_empty()) {
-        let fewer = items::with_only_operations(plan, circle.clone());
-        let mut as_sent = fewer.clone();
-        for operation in &mut as_sent.operations {
-            operation.at_us = sent_us.get(&operation.id).copied().unwrap_or(operation.at_us);
-        }
-        without_faults.push(items::with_only(&fewer, &items::operations(&fewer)));
-        with_faults.extend([fewer, as_sent]);
+    sent_us
+}
+
+fn as_sent(mut plan: Plan, sent_us: &BTreeMap<u64, u64>) -> Plan {
+    for operation in &mut plan.operations {
+        operation.at_us = sent_us.get(&operation.id).copied().unwrap_or(operation.at_us);
     }
-    [without_faults, with_faults].concat()
+    plan
 }
 
 impl Shrinking<'_> {
-    pub(super) fn go_for_one_id(&mut self) -> Result<(), OutOfTime> {
+    pub(super) fn go_for_one_id(&mut self, own: &[u64]) -> Result<(), OutOfTime> {
+        if self.plan.behaviour().costly_runs {
+            self.ddmin(items::faults(&self.plan), &items::operations(&self.plan))?;
+            self.try_with_neighbours(own)?;
+        }
         self.take_kinds_of_variations_out()?;
         if self.plan.behaviour().costly_runs {
             self.let_one_fault_strike()?;
@@ -56,6 +71,22 @@ impl Shrinking<'_> {
                 return Ok(());
             }
         }
+    }
+
+    /// A race may need the load of the requests just before it. Programs have few runs, so these are tried before any search.
+    fn try_with_neighbours(&mut self, own: &[u64]) -> Result<(), OutOfTime> {
+        let whole = self.plan.clone();
+        if whole.operations.len() <= own.len() + NEIGHBOURS[1] {
+            return Ok(());
+        }
+        let sent_us = first_sent_us(&self.trials.records(&whole));
+        let last_us = own.iter().filter_map(|id| sent_us.get(id)).max();
+        let mut earlier: Vec<u64> = sent_us.keys().copied().collect();
+        earlier.retain(|id| !own.contains(id) && sent_us.get(id) <= last_us);
+        earlier.sort_by_key(|id| Reverse(sent_us[id]));
+        let with = |count: usize| earlier.iter().take(count).chain(own).copied().collect();
+        self.try_these(NEIGHBOURS.map(|count| as_sent(items::with_only_operations(&whole, with(count)), &sent_us)))
+            .map(drop)
     }
 
     /// Otherwise a story would tell of timers that have no part in it.

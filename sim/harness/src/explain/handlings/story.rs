@@ -21,7 +21,7 @@ use super::{
 use crate::{
     explain::{
         Needs, Past,
-        brief::{self, ToldEvents},
+        brief::ToldEvents,
         key::History,
         messages,
         subject::{Ending, Subject},
@@ -139,7 +139,7 @@ impl<'a> Handlings<'a> {
         if let Some(line) = &subject.line {
             let when = if subject.ending == Ending::Violates { last.event_type.as_str() } else { "rest" };
             let name = self.past.violation.property;
-            story.push(brief::left_out(LineKind::Sentence.line(format!("{name} fails for {id} at {when}. [{line}]"))));
+            story.push(LineKind::Sentence.line(format!("{name} fails for {id} at {when}. [{line}]")));
         }
         if let Some(pattern) = suspects.first().and_then(|suspect| self.pattern(*suspect)) {
             conclude(&mut story, pattern);
