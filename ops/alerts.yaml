@@ -36,6 +36,21 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.job }}: No following backup has caught up with this store. Run `dacapo backup --follow`, or see its log."
+      - alert: DacapoDiskFilling
+        # A tenth is left, or the last hour's trend fills it within a day. Watch the disks of PostgreSQL yourself.
+        expr: >
+          dacapo_disk_free_bytes < 0.1 * dacapo_disk_size_bytes
+          or dacapo_disk_free_bytes < 0.4 * dacapo_disk_size_bytes and predict_linear(dacapo_disk_free_bytes[1h], 86400) < 0
+        for: 10m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.job }}: The store's disk has {{ $value | humanize1024 }}B left. When it is full, the bus refuses events."
+      - alert: DacapoServicePaused
+        expr: max without (instance) (dacapo_service_paused) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }}: An operator has paused {{ $labels.service }}. `dacapo pause --resume` ends that."
       - alert: DacapoBacklogOld
         expr: max without (instance) (dacapo_service_backlog_age_seconds) > 300
         for: 1m
@@ -58,7 +73,7 @@ groups:
         expr: max without (instance) (dacapo_service_lanes_parked) > 0
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.job }}: Keys of {{ $labels.service }} wait for `dacapo retry` or `dacapo skip`."
+          summary: "{{ $labels.job }}: Keys of {{ $labels.service }} are parked. `dacapo why` has their errors, and says whether the bus retries them."
       - alert: DacapoHandlerKeepsLosing
         expr: max without (instance) (dacapo_service_conflicts_in_a_row) >= 8
         for: 1m

@@ -35,6 +35,16 @@ pub struct Size {
     pub wal_bytes: u64,
 }
 
+/// The file system that holds a store.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Space {
+    /// What the bus may still write.
+    pub free_bytes: u64,
+    pub size_bytes: u64,
+}
+
 /// A store behind an asynchronous door. Each method is the one of the same name of
 /// [`Store`](dacapo_core::store::Store) or [`Reader`](dacapo_core::store::Reader).
 pub trait StorePort: Send + Sync + 'static {
@@ -70,6 +80,11 @@ pub trait StorePort: Send + Sync + 'static {
 
     /// How large the store is on disk; none if it is nowhere. Told at once, whatever the store is doing.
     fn size(&self) -> Option<Size> {
+        None
+    }
+    /// The space around it; none if it is no file. Told at once.
+    #[doc(hidden)]
+    fn space(&self) -> Option<Space> {
         None
     }
     /// When a following backup last held everything, also before this process began. Told at once.

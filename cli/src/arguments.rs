@@ -104,6 +104,8 @@ pub(crate) enum Verb {
     Retry(RetryArguments),
     /// Skip a parked key's event permanently, or give up a call
     Skip(SkipArguments),
+    /// Stop the deliveries of a service or its calls, or resume them
+    Pause(crate::administer::pause::PauseArguments),
     /// Back up a store, also while a bus is using it
     Backup(BackupArguments),
     /// Replace a store by a backup

@@ -23,13 +23,13 @@ pub(crate) const LAST: usize = 998;
 const GROUPS: &[(&str, &[&str])] = &[
     ("Start here", &["sim", "replay", "serve", "view", "new", "demo"]),
     ("Study a failure", &["bugs", "shrink", "blame", "diff", "export", "list"]),
-    ("Operate the bus", &["service", "publish", "bridge", "types", "retry", "skip", "token"]),
+    ("Operate the bus", &["service", "publish", "bridge", "types", "retry", "skip", "pause"]),
     ("Inspect the bus", &["events", "state", "why", "check"]),
     ("Keep a store safe", &["backup", "restore", "verify", "copy", "accept-loss"]),
     ("Forget a person", &["personal", "forget"]),
     ("Change services", &["rehearse", "fork", "join", "readers", "retire"]),
     ("Test the bus itself", &["bench", "search", "crash"]),
-    ("Set up", &["doctor", "completions", "man"]),
+    ("Set up", &["doctor", "token", "completions", "man"]),
 ];
 
 /// The flags of `sim` by task, each with its name in the code.

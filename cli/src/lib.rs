@@ -128,6 +128,7 @@ fn run_verb(terminal: &Terminal, verb: Verb) -> Exit {
         Verb::Retire(arguments) => streams::retire(terminal, &arguments),
         Verb::Retry(arguments) => administer::retry(terminal, arguments),
         Verb::Skip(arguments) => administer::skip(terminal, &arguments),
+        Verb::Pause(arguments) => administer::pause::run(terminal, &arguments),
         Verb::View(arguments) => view::run(terminal, &arguments),
         Verb::Export(arguments) => view::export::run(terminal, &arguments),
         Verb::Diff(arguments) => view::diff::run(terminal, &arguments),

@@ -43,6 +43,9 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ServeArguments) -> anyhow::Re
     let tokens = if settings.auth { Tokens::Demanded } else { Tokens::Kept };
     let (shown, is_file) = (location::shown(&db), !location::is_address(&db));
     logging::start();
+    for warning in &settings.overridden_stores {
+        tracing::warn!("{warning}");
+    }
     let was_missing = is_file && wrong_store::is_missing(&db);
     let runtime = production::runtime()?;
     // A port that is taken must not leave a new store behind. An existing store is opened first, which may take long.

@@ -14,7 +14,8 @@ pub const REQUEST_ANSWERED: &str = "RequestAnswered";
 pub const CALL_REQUESTED: &str = "CallRequested.";
 
 /// How the id begins of the response that the bus writes for a call that is given up.
-pub(crate) const GIVEN_UP_ID_PREFIX: &str = "$given-up/";
+#[doc(hidden)]
+pub const GIVEN_UP_ID_PREFIX: &str = "$given-up/";
 
 /// The type of the event that keeps a number which `redis:incr` gave.
 pub const SCRIPT_COUNTED: &str = "ScriptCounted";

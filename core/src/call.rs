@@ -27,6 +27,15 @@ pub const KEY_LIFETIME: &str = "dacapokeylifetime";
 #[doc(hidden)]
 pub const DELIVERED: &str = "dacapodelivered";
 
+/// The attribute by which the bus says that no earlier attempt of a call can have taken effect. Its value is the `attempt` of
+/// the delivery. It is not in the log.
+#[doc(hidden)]
+pub const UNTRIED: &str = "dacapountried";
+
+/// The longest timeout, deadline and expiry of a call. No longer wait is of use, and sums of times stay far from overflowing.
+#[doc(hidden)]
+pub const WAIT_MS_MAX: u64 = 30 * 24 * 3_600_000;
+
 /// The attribute of an event that may repeat an earlier one, with the earliest time of that.
 pub(crate) const REPEATS: &str = "dacaporepeats";
 

@@ -104,6 +104,12 @@ pub trait Hooks: Send + Sync + 'static {
         true
     }
 
+    /// Whether a bus tells couriers how long a call has waited, and whether it is untried. In the runs of older plans it does not.
+    #[doc(hidden)]
+    fn allows_call_history(&self) -> bool {
+        true
+    }
+
     /// Whether instances limit their guards to the types that they fold. In the runs of older plans they do not.
     #[doc(hidden)]
     fn allows_narrow_guards(&self) -> bool {

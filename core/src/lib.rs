@@ -86,6 +86,8 @@ pub mod names;
 pub mod narrate;
 pub mod notice;
 pub mod origin;
+#[doc(hidden)]
+pub mod pause;
 pub mod personal;
 pub mod planted;
 pub mod read_model;

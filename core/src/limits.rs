@@ -249,6 +249,13 @@ impl Limits {
         (self.disconnects_max / SUSPECTS_SHARE).max(1)
     }
 
+    /// The shortest and the longest time between two probes of a service's parked lanes: 10 s and 5 minutes by default.
+    /// A lower `delivery_deadline` shortens both.
+    pub fn probe_gaps(&self) -> (Duration, Duration) {
+        let shortest = (self.delivery_deadline / 3).clamp(Duration::from_millis(1), Duration::from_secs(10));
+        (shortest, shortest * 30)
+    }
+
     /// What each of them may be set to. Settings of users are checked against it.
     pub const RANGES: &'static [Range] = &[
         Range::count("connections_max", 1),

@@ -2,7 +2,11 @@
 
 use serde_json::Value;
 
-use crate::event::Event;
+use crate::{
+    bus::PROBED_BY,
+    event::Event,
+    pause::{PAUSED, RESUMED},
+};
 
 /// A system event in words.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -16,7 +20,7 @@ pub struct Notice {
 
 impl Notice {
     /// The types of the events that have one.
-    pub const TYPES: &[&str] = &["$Parked", "$Retried", "$Skipped", "$TypeNotTaken", "$TypesChanged"];
+    pub const TYPES: &[&str] = &["$Parked", PAUSED, RESUMED, "$Retried", "$Skipped", "$TypeNotTaken", "$TypesChanged"];
 
     /// The notice of an event, if it has one.
     pub fn of(event: &Event) -> Option<Self> {
@@ -30,12 +34,24 @@ impl Notice {
         let lane = format!("{} {}", quoted(&service), quoted(&key));
         let id = event.causation.as_ref().map_or("", |id| id.as_str());
         let sentence = match event_type {
+            "$Parked" if data["probed"] == true => format!(
+                "the key {key} of {service} is parked at event {id}, after {} failures: {}; its later events wait; the bus \
+                 tries it again by itself, and `dacapo skip {lane}` passes the event over",
+                field("failures"),
+                field("reason")
+            ),
             "$Parked" => format!(
                 "the key {key} of {service} is parked at event {id}, after {} failures: {}; its later events wait; fix the \
                  cause and run `dacapo retry {lane}`, or pass the event over with `dacapo skip {lane}`",
                 field("failures"),
                 field("reason")
             ),
+            PAUSED => format!(
+                "an operator has paused {service}, so it gets no events until `dacapo pause --resume {}`",
+                quoted(&service)
+            ),
+            RESUMED => format!("an operator has resumed {service}"),
+            "$Retried" if data["by"] == PROBED_BY => format!("the parked key {key} of {service} works again"),
             "$Retried" => format!("the key {key} of {service} is delivered again"),
             "$Skipped" if data["no_response_because"].is_string() => format!(
                 "the call {id} of {service} is given up, and {key} gets no response: {}",
@@ -58,7 +74,7 @@ impl Notice {
             ),
             _ => format!("an administrator has changed the types of {service}; it takes: {}", field("types")),
         };
-        Some(Self { sentence, needs_action: matches!(event_type, "$Parked" | "$TypeNotTaken") })
+        Some(Self { sentence, needs_action: matches!(event_type, "$Parked" | PAUSED | "$TypeNotTaken") })
     }
 }
 

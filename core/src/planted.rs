@@ -80,6 +80,7 @@ bugs! {
     CauseByPlace = "cause-by-place": "the idempotency key of a call follows from the place of its cause in an earlier step";
     FollowerSkipsLateCompletions = "follower-skips-late-completions": "a following backup takes no completions of events that it already has";
     CallOutlivesKey = "call-outlives-key": "a courier repeats a call after its external service has forgotten the idempotency key";
+    PauseLostAtStart = "pause-lost-at-start": "a bus that starts delivers to a service that an operator has paused";
 }
 
 impl std::fmt::Display for Bug {

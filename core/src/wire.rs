@@ -20,7 +20,7 @@ use crate::{
 };
 
 pub use hello::Hello;
-pub use nack::{Nack, PAUSES_GRANTED};
+pub use nack::{GIVE_BACK, Nack, PAUSES_GRANTED};
 pub use only::Only;
 pub use refused::{Asked, Refused};
 

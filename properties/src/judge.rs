@@ -126,6 +126,17 @@ impl Judge {
         Self { lookers: Lookers::of(&self.observers, &self.properties), ..self }
     }
 
+    /// Also judges [the pauses of services](crate::pause_is_obeyed), if the run has any.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn judging_pauses(mut self, has_pauses: bool) -> Self {
+        if has_pauses {
+            self.observers.push(Box::<crate::pause_is_obeyed::PauseIsObeyed>::default());
+            self.lookers = Lookers::of(&self.observers, &self.properties);
+        }
+        self
+    }
+
     /// Looks at the next record. The first violation is told here, and afterwards only by
     /// [`violation`](Self::violation) and [`finish`](Self::finish).
     pub fn observe(&mut self, record: &Record) -> Verdict {

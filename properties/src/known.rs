@@ -1,7 +1,9 @@
 //! What the records so far tell, gathered once for all observers.
 
+use std::collections::BTreeSet;
+
 use dacapo_core::{
-    NodeName, Position, Timestamp,
+    NodeName, Position, ServiceName, Timestamp,
     digest::StableHasher,
     trace::{Frame, Record, What},
     wire::{Deliver, FromBus, ToBus},
@@ -23,6 +25,8 @@ pub struct Known {
     pub(crate) logs: Logs,
     connections: Connections,
     pub(crate) declared: Declared,
+    /// The services of which an instance has asked the bus to retry parked keys.
+    pub(crate) retrying_parked: BTreeSet<ServiceName>,
     pub(crate) leaders: Leaders,
 }
 
@@ -79,6 +83,7 @@ impl Known {
             && let ToBus::Hello(hello) = &**frame
         {
             self.declared.hello(hello);
+            self.retrying_parked.extend(hello.has_retry_parked().then(|| hello.service.clone()));
         }
         if let What::FrameSent { connection, frame: Frame::FromBus(frame) } = &record.what
             && let FromBus::Deliver(deliver) = &**frame

@@ -33,6 +33,7 @@ pub mod observer;
 pub mod of_programs;
 pub mod one_key_per_intent;
 mod operation;
+pub mod pause_is_obeyed;
 pub mod property;
 pub mod refusal_is_certain;
 pub mod releases;

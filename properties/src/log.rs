@@ -49,6 +49,14 @@ pub struct Behind {
     pub commit: u64,
 }
 
+/// When a service was paused.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Pause {
+    pub(crate) durable: Moment,
+    /// Which commit of the log it was.
+    pub(crate) commit: u64,
+}
+
 /// What the log says about one service.
 #[derive(Debug, Clone, Default)]
 pub struct ServiceLog {
@@ -60,6 +68,7 @@ pub struct ServiceLog {
     frontier: Position,
     ended: BTreeMap<Position, Done>,
     behind: BTreeMap<Key, Behind>,
+    pub(crate) pause: Option<Pause>,
     /// The last delivery of each event that has not ended.
     pub(crate) delivered: BTreeMap<Position, Delivery>,
 }
@@ -73,6 +82,11 @@ impl ServiceLog {
     /// What it takes, sorted by type.
     pub fn types(&self) -> &[Taken] {
         &self.types
+    }
+
+    /// Whether an operator has paused it.
+    pub fn is_paused(&self) -> bool {
+        self.pause.is_some()
     }
 
     /// When its types last changed after its registration.
@@ -292,6 +306,11 @@ impl Log {
         }
         self.entries.push(Entry { event: Arc::clone(event), durable: now });
         self.ids.entry(event.id.clone()).or_insert(event.position);
+        if let Some((service, is_paused)) = crate::pause_is_obeyed::change_by(event) {
+            let begun = Pause { durable: now, commit: self.commits };
+            let pause = &mut self.service_mut(&service).pause;
+            *pause = is_paused.then(|| pause.unwrap_or(begun));
+        }
         match self.keys.get_mut(&event.key) {
             Some(positions) => positions.push(event.position),
             None => {

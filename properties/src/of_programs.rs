@@ -9,7 +9,7 @@ pub mod ticks;
 use std::{collections::BTreeMap, hash::Hash as _};
 
 use dacapo_core::{
-    Limits, Position, ServiceName, Timestamp,
+    Event, Limits, Position, ServiceName, Timestamp,
     digest::StableHasher,
     trace::{Frame, Record, What},
     wire::ToBus,
@@ -22,7 +22,7 @@ use crate::{
     known::Known,
     log::Log,
     observer::{Observer, bus_observers},
-    property::{Moment, Promise, Verdict},
+    property::{Promise, Verdict},
 };
 
 /// The promises that are judged.
@@ -67,12 +67,16 @@ pub(crate) fn observers(limits: &Limits) -> Vec<Box<dyn Observer>> {
     observers
 }
 
-/// Since when the oldest work waits: an event that a service takes and has not ended, or a parked lane.
+/// Since when the oldest work waits: an event that a service takes and has not ended, a parked lane, or a pause.
 pub fn oldest_work(log: &Log) -> Option<Timestamp> {
     let of_service = log.services().flat_map(|(_, service)| {
         let parked = service.lanes_behind().filter(|lane| lane.parked.is_some());
         let parked = parked.filter_map(|lane| Some(service.behind(&lane.key)?.durable.at));
-        undone(log, service).take(1).map(|entry| entry.durable.at).chain(parked)
+        undone(log, service)
+            .take(1)
+            .map(|entry| entry.durable.at)
+            .chain(parked)
+            .chain(service.pause.map(|it| it.durable.at))
     });
     of_service.min()
 }
@@ -80,8 +84,13 @@ pub fn oldest_work(log: &Log) -> Option<Timestamp> {
 #[derive(Debug, Clone, Default)]
 struct HandlersSucceed {
     healed: Option<Timestamp>,
-    failures: BTreeMap<(ServiceName, Position), Vec<Moment>>,
+    /// How often each event has failed that late, and the last reason.
+    failures: BTreeMap<(ServiceName, Position), (usize, String)>,
     checks: u64,
+}
+
+fn cannot_handle(service: &ServiceName, event: &Event, reason: &str) -> String {
+    format!("{service} cannot handle {} on {}@{}: {reason}", event.event_type, event.key, event.version)
 }
 
 impl Observer for HandlersSucceed {
@@ -108,20 +117,31 @@ impl Observer for HandlersSucceed {
         if nack.pause().is_some() {
             return Ok(());
         }
-        let failures = self.failures.entry((who.service.clone(), nack.position)).or_default();
-        failures.push(record.into());
-        let Some(entry) = known.log().at(nack.position).filter(|_| failures.len() > FAILURES_MAX) else {
-            return Ok(());
-        };
-        let (service, event) = (&who.service, &entry.event);
-        let message =
-            format!("{service} cannot handle {} on {}@{}: {}", event.event_type, event.key, event.version, nack.reason);
-        HANDLERS_SUCCEED.broken(record, message, &[entry.durable])
+        let (count, reason) = self.failures.entry((who.service.clone(), nack.position)).or_default();
+        *count += 1;
+        reason.clone_from(&nack.reason);
+        let Some(entry) = known.log().at(nack.position).filter(|_| *count > FAILURES_MAX) else { return Ok(()) };
+        HANDLERS_SUCCEED.broken(record, cannot_handle(&who.service, &entry.event, reason), &[entry.durable])
+    }
+
+    /// The bus probes one parked lane at a time, so none of many may fail often enough.
+    fn finish(&mut self, known: &Known) -> Verdict {
+        let log = known.log();
+        for ((name, position), (_, reason)) in &self.failures {
+            if let (Some(service), Some(entry)) = (log.service(name), log.at(*position))
+                && known.retrying_parked.contains(name)
+                && service.done(*position).is_none()
+                && service.behind(&entry.event.key).is_some_and(|behind| behind.record.parked.is_some())
+            {
+                return HANDLERS_SUCCEED.broken_at_end(cannot_handle(name, &entry.event, reason), &[entry.durable]);
+            }
+        }
+        Ok(())
     }
 
     fn memory(&self, _: &Known, _: Timestamp, to: &mut StableHasher) {
         self.healed.is_some().hash(to);
-        self.failures.iter().for_each(|(event, failures)| (event, failures.len()).hash(to));
+        self.failures.iter().for_each(|(event, (count, _))| (event, count).hash(to));
     }
 
     fn checks(&self) -> u64 {

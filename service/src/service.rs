@@ -165,6 +165,15 @@ pub trait Service: Clone + Send + Sync + 'static {
         Start::Beginning
     }
 
+    /// Whether the bus retries the keys that failures of its handlers have parked, so that an outage ends by itself. By
+    /// default they wait for `dacapo retry`.
+    ///
+    /// The bus tries one of them from time to time, and all others when that works. So skip an event that must never be
+    /// handled *before* you deploy a handler that can.
+    fn retries_parked(&self) -> bool {
+        false
+    }
+
     /// A number to raise when `apply` or `form` changes: the simulator does not compare states that were folded by
     /// different code.
     fn code(&self) -> u32 {

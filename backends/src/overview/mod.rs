@@ -8,6 +8,7 @@ mod clock_jumps;
 mod failed_calls;
 mod log;
 mod old_events;
+mod pauses;
 mod read_models;
 mod sightings;
 mod timers;
@@ -20,7 +21,7 @@ use dacapo_core::{
     EventType, InstanceName, Key, Position, ServiceName, WallTime,
     bus::InstanceStatus,
     limits::PAGE_EVENTS_MAX,
-    store::{LaneRecord, Reader, ServiceRecord, StoreError},
+    store::{LaneRecord, LookUp, Reader, ServiceRecord, StoreError, service_key},
     why::{self, LaneFacts, OpenCall, ServiceFacts, WaitingEvent, Why},
 };
 use serde::{Deserialize, Serialize};
@@ -30,6 +31,7 @@ pub use self::{
     clock_jumps::ClockJump,
     failed_calls::FailedCalls,
     old_events::OldEvents,
+    pauses::Pause,
     read_models::StaleReadModel,
     timers::{FailedTick, FailedTimer, WaitingTimer},
     unknown_calls::UnknownCall,
@@ -87,11 +89,15 @@ pub struct Overview {
 /// What waits for one service.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
+#[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
 pub struct ServiceOverview {
     /// Its name.
     pub name: ServiceName,
     /// Those that are connected; none if a store tells.
     pub instances: Option<Vec<ConnectedInstance>>,
+    /// An operator has paused it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub paused: Option<Pause>,
     /// Events that it takes and is not done with.
     pub backlog: usize,
     /// Counting has stopped at its limit, so there may be more events, and older ones.
@@ -110,6 +116,9 @@ pub struct ServiceOverview {
     pub keys_parked: usize,
     /// At most a page of them.
     pub parked: Vec<ParkedKey>,
+    /// The bus retries by itself those that failures have parked; false if a store tells.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub retries_parked: bool,
     /// How many calls have paused and have no response; 0 if a store tells.
     pub calls_paused: usize,
     /// At most a page of calls, one for a key. A bus names those that were tried, a store those that wait.
@@ -183,7 +192,8 @@ impl Overview {
     pub fn of_store(store: &mut dyn Reader, standing: &Standing, now: WallTime) -> Result<Self, StoreError> {
         let facts = standing.services.iter().map(|service| ServiceFacts::of_records(service.clone(), &standing.lanes));
         let log = &mut Log::Store(store);
-        let facts: Vec<_> = facts.collect();
+        let mut facts: Vec<_> = facts.collect();
+        at_once(pauses::find(log, &mut facts))?;
         let overview = at_once(Self::read(log, &facts, &Sightings::default(), standing.end, now))?;
         at_once(overview.with_next_timers(log, &facts))
     }
@@ -251,8 +261,11 @@ impl Overview {
         let services =
             facts.iter().cloned().zip(backlogs).map(|(facts, backlog)| ServiceOverview::of(facts, backlog, sightings));
         let mut services: Vec<ServiceOverview> = services.collect();
-        for (courier, _) in services.iter_mut().zip(facts).filter(|(_, facts)| facts.is_courier()) {
-            courier.check_oldest_call(log, now).await?;
+        for (service, facts) in services.iter_mut().zip(facts) {
+            service.paused = pauses::read(log, facts).await?;
+            if facts.is_courier() {
+                service.check_oldest_call(log, now).await?;
+            }
         }
         Ok(Self {
             time: now,
@@ -291,6 +304,7 @@ impl ServiceOverview {
         Self {
             name: facts.name,
             instances: facts.instances.map(ConnectedInstance::among),
+            paused: None,
             backlog: backlog.events,
             capped: backlog.capped,
             oldest: backlog.oldest,
@@ -298,6 +312,7 @@ impl ServiceOverview {
             old_events: None,
             keys_parked: facts.parked_count,
             parked,
+            retries_parked: facts.retries_parked,
             conflicts_in_a_row: facts.conflicts_in_a_row,
             calls_paused: facts.paused_count,
             calls: facts.calls,
@@ -328,8 +343,12 @@ impl KeyOverview {
     pub fn of_store(store: &mut dyn Reader, facts: &LaneFacts) -> Result<Self, StoreError> {
         let ground = facts.ground(store)?;
         let (timers, timers_capped) = at_once(timers_of_key(&mut Log::Store(store), &facts.key, &ground.head))?;
+        let key = service_key(&facts.service);
+        let found = store.look_up(&LookUp { heads: vec![key.clone()], ..LookUp::default() })?;
+        let mut outlook = why::Outlook::default();
+        outlook.is_paused = found.heads.get(&key).and_then(dacapo_core::pause::of_head).is_some();
         Ok(Self {
-            lane: why::explain(facts, &ground),
+            lane: why::explain_outlook(why::explain(facts, &ground), facts, &ground, outlook),
             last_status: None,
             timers,
             timers_capped,

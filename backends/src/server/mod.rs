@@ -268,6 +268,9 @@ async fn live(parts: Parts<Accept>, old_clients: Option<OldClients>) -> Result<(
         if !shared.world.hooks.allows_least_commit_wait() {
             bus = bus.without_least_commit_wait();
         }
+        if !shared.world.hooks.allows_call_history() {
+            bus = bus.without_call_history();
+        }
         if shared.access.holds_timers() {
             bus = bus.with_timers_held();
         }

@@ -84,7 +84,10 @@ impl Transport for Outboxes<'_> {
 
     fn received(&mut self, conn: ConnId, frame: &ToBus) {
         self.shared.metrics.received(frame);
-        self.watch.received(conn, frame);
+        if self.shared.config.spans.is_some() {
+            let now = self.now();
+            self.shared.metrics.spans_dropped.add(self.watch.received(conn, frame, now));
+        }
     }
 
     fn denied(&mut self) {

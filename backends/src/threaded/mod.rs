@@ -33,7 +33,7 @@ use futures_util::stream::{self, StreamExt as _};
 use self::queue::Queue;
 use crate::{
     backup_lag::{BackupNote, LatestBackup},
-    port::{Pending, Pieces, Size, StorePort},
+    port::{Pending, Pieces, Size, Space, StorePort},
 };
 
 /// What is read at once of a backup that is sent.
@@ -160,6 +160,13 @@ impl StorePort for ThreadedStore {
         // The length alone: a file that is opened here and closed again would take SQLite's locks with it.
         let bytes = |path: &Path| std::fs::metadata(path).map_or(0, |file| file.len());
         Some(Size { store_bytes: bytes(path), wal_bytes: bytes(Path::new(&wal)) })
+    }
+
+    #[cfg(unix)]
+    fn space(&self) -> Option<Space> {
+        let volume = rustix::fs::statvfs(self.path.as_deref()?).ok()?;
+        let bytes = |blocks: u64| blocks.saturating_mul(volume.f_frsize);
+        Some(Space { free_bytes: bytes(volume.f_bavail), size_bytes: bytes(volume.f_blocks) })
     }
 
     fn latest_backup(&self) -> Option<LatestBackup> {

@@ -120,6 +120,44 @@ async fn a_trace_goes_through_publish_delivery_and_completion_and_its_spans_reac
 }
 
 #[tokio::test]
+async fn a_failed_handler_a_failed_attempt_and_an_unknown_call_are_spans_with_an_error_and_without_its_text() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port is free");
+    let endpoint = format!("http://{}", listener.local_addr().expect("is bound"));
+    let (spans, exported) = Spans::channel();
+    tokio::spawn(export(exported, Collector::of(&endpoint).expect("is an endpoint")));
+    let collected = tokio::spawn(collect(listener, 5));
+    let server = Server::with(ServerConfig { spans: Some(spans), ..ServerConfig::default() }).await;
+    let (mut socket, call) = (server.socket().await, "CallRequested.shop.bank");
+    let hello = json!({"kind": "hello", "service": "shop.bank", "instance": "one", "incarnation": 1, "types": [call], "credit": 4, "pauses": true});
+    socket.text(hello.to_string()).await;
+    socket.text(json!({"kind": "ready"}).to_string()).await;
+    let event = json!({"id": "e-1", "type": call, "key": "k", "source": "shop", "attributes": {"traceparent": traceparent("01")}});
+    assert_eq!(server.post("/v1/events", &event.to_string()).await.0, 200);
+    let unknown = json!({"id": "e-1/0", "type": "Charged", "key": "k", "data": {"in_doubt": true}});
+    for mut answer in [
+        json!({"kind": "nack", "reason": "Ann is unknown"}),
+        json!({"kind": "nack", "reason": "Ann is busy", "pause_ms": 1}),
+        json!({"kind": "complete", "events": [unknown]}),
+    ] {
+        let deliver = loop {
+            if let Some(FromBus::Deliver(deliver)) = socket.next().await {
+                break deliver;
+            }
+        };
+        (answer["position"], answer["token"]) = (json!(deliver.event.position), json!(deliver.token));
+        socket.text(answer.to_string()).await;
+    }
+
+    let spans = timeout(PATIENCE, collected).await.expect("come in time").expect("does not panic");
+    let failed: Vec<String> = spans.iter().filter(|span| span["status"]["code"] == 2).map(Value::to_string).collect();
+    assert_eq!(failed.len(), 3, "{spans:?}");
+    for (span, kind) in failed.iter().zip(["handler_failed", "attempt_failed", "call_unknown"]) {
+        assert!(span.contains(kind) && !span.contains("Ann"), "{span}");
+    }
+    server.shut_down().await;
+}
+
+#[tokio::test]
 async fn spans_that_a_collector_refuses_for_now_are_sent_again_and_those_it_will_never_take_are_counted() {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port is free");
     let endpoint = format!("http://{}", listener.local_addr().expect("is bound"));

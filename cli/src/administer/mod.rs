@@ -1,6 +1,9 @@
-//! `dacapo types`, `dacapo retry` and `dacapo skip`: what an administrator does to a service on a running bus.
+//! `dacapo types`, `retry`, `skip` and `pause`: what an administrator does to a service on a running bus.
 
+pub(crate) mod pause;
 pub(crate) mod timers;
+
+use std::{collections::BTreeMap, fmt};
 
 use clap::Args;
 use dacapo_backends::overview::Overview;
@@ -11,7 +14,7 @@ use dacapo_core::{
     store::Query,
 };
 use dacapo_service::{Client, ClientError, Method};
-use serde::{Deserialize, de::DeserializeOwned};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 use tokio::runtime::Runtime;
 
@@ -108,10 +111,15 @@ pub(crate) fn types(terminal: &Terminal, arguments: TypesArguments) -> anyhow::R
     }
     let finding = Concerned::find(terminal, &bus.client, Types::Named(&edit.give_up), Some(service), &timers);
     let concerned = if edit.give_up.is_empty() { None } else { Some(bus.runtime.block_on(finding)?) };
+    let passed_over: BTreeMap<&EventType, Backlog> =
+        edit.give_up.iter().filter_map(|event_type| Some((event_type, bus.backlog_of(event_type)?))).collect();
     let Done { position } = bus.call(Method::Post, &["types"], &json!(edit))?;
-    terminal.object("types_changed", &json!({ "service": service, "position": position }));
+    terminal.object("types_changed", &json!({ "service": service, "position": position, "passed_over": passed_over }));
     for event_type in &edit.give_up {
         terminal.line(format_args!("{service} has given up {event_type}"));
+        if let Some(backlog) = passed_over.get(event_type) {
+            terminal.line(format_args!("  {backlog}"));
+        }
     }
     for event_type in &edit.add {
         terminal.line(format_args!("{service} takes {event_type}"));
@@ -210,6 +218,24 @@ struct GivenUp {
     no_response_because: Option<String>,
 }
 
+/// The events of one type that a service has not ended.
+#[derive(Serialize, Deserialize)]
+struct Backlog {
+    events: u64,
+    keys: u64,
+    capped: bool,
+}
+
+impl fmt::Display for Backlog {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.events == 0 && !self.capped {
+            return f.write_str("no event of that type was waiting");
+        }
+        let (events, keys) = (count(self.events, "waiting event", "waiting events"), count(self.keys, "key", "keys"));
+        write!(f, "that passes over {}{events} of {keys}", if self.capped { "at least " } else { "" })
+    }
+}
+
 struct Target<'a> {
     service: &'a ServiceName,
     client: Client,
@@ -225,6 +251,11 @@ impl<'a> Target<'a> {
     fn call<T: DeserializeOwned>(&self, method: Method, below: &[&str], body: &Value) -> anyhow::Result<T> {
         let path = [&["v1", "services", self.service.as_str()], below].concat();
         self.runtime.block_on(self.client.call(method, &path, body)).map_err(told)
+    }
+
+    /// None if the bus does not tell, as one of 0.6.0. That must not keep a type from being given up.
+    fn backlog_of(&self, event_type: &EventType) -> Option<Backlog> {
+        self.call(Method::Get, &["backlog", event_type.as_str()], &Value::Null).ok()
     }
 
     fn is_courier(&self) -> anyhow::Result<bool> {

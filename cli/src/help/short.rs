@@ -375,6 +375,11 @@ pub(super) const SUMMARIES: &[Summary] = &[
         example: "dacapo skip accounts acc-7",
     },
     Summary {
+        verb: "pause",
+        flags: &[("resume", "End the pause"), BUS, TOKEN],
+        example: "dacapo pause orders.payments",
+    },
+    Summary {
         verb: "restore",
         flags: &[
             ("db", "The store to replace; no bus may be using it"),

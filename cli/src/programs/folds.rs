@@ -88,6 +88,10 @@ impl Machine for Reporting {
         self.machine.trust_failures();
     }
 
+    fn behave_as_0_6(&mut self) {
+        self.machine.behave_as_0_6();
+    }
+
     fn has_read_models(&self) -> bool {
         self.machine.has_read_models()
     }

@@ -65,17 +65,17 @@ impl Values {
 
     /// Also takes the password out of the address that is shown, and sets the default that differs in a cluster.
     pub(super) fn settle_cluster(&mut self) -> anyhow::Result<ClusterSettings> {
-        if let Some(db) = self.0.get_mut("db")
+        if let Some(db) = self.by_name.get_mut("db")
             && let Some(text) = db.value.as_str().filter(|text| Address::is_one(text))
         {
             let address = Address::parse(text).map_err(|error| Usage::error(format!("{}: {error}", db.origin)))?;
             db.value = Value::from(address.to_string());
-            let heartbeat = self.0.get_mut("limits.heartbeat_deadline").expect("every limit has a default");
+            let heartbeat = self.by_name.get_mut("limits.heartbeat_deadline").expect("every limit has a default");
             if heartbeat.origin == Origin::Default {
                 heartbeat.value = Value::from(HEARTBEAT_DEADLINE.as_millis() as i64);
             }
         }
-        let advertise = self.0.get("advertise").map(|setting| {
+        let advertise = self.by_name.get("advertise").map(|setting| {
             let origin = names::origin(setting.value.as_str().unwrap_or_default()).ok();
             origin.filter(|it| it.starts_with("http://") || it.starts_with("https://")).ok_or_else(|| {
                 let help = "write it like https://bus-1:7171";
@@ -85,7 +85,7 @@ impl Values {
                 ))
             })
         });
-        let lease = &self.0["lease_ms"];
+        let lease = &self.by_name["lease_ms"];
         let lease_ms = lease.value.as_integer().unwrap_or_default() as u64;
         if lease_ms < LEASE_MS_LEAST {
             return Err(Usage::error(format!(
@@ -95,10 +95,10 @@ impl Values {
         }
         Ok(ClusterSettings {
             advertise: advertise.transpose()?,
-            allow_asynchronous: self.0["allow_asynchronous"].value == Value::from(true),
-            ignore_database_clock: self.0["ignore_database_clock"].value == Value::from(true),
+            allow_asynchronous: self.by_name["allow_asynchronous"].value == Value::from(true),
+            ignore_database_clock: self.by_name["ignore_database_clock"].value == Value::from(true),
             lease: Duration::from_millis(lease_ms),
-            scheme: if self.0.contains_key("tls_cert") { "https" } else { "http" },
+            scheme: if self.by_name.contains_key("tls_cert") { "https" } else { "http" },
         })
     }
 }

@@ -7,6 +7,7 @@
 mod cluster;
 mod keys;
 mod nearest;
+mod overridden;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -153,6 +154,8 @@ pub(crate) struct Settings {
     pub(crate) cluster: ClusterSettings,
     /// The limits of the bus.
     pub(crate) limits: Limits,
+    /// A warning for each store that a later origin has overridden.
+    pub(crate) overridden_stores: Vec<String>,
     /// All of them by name, those of limits as `limits.name`.
     pub(crate) shown: BTreeMap<String, SettingValue>,
 }
@@ -179,7 +182,7 @@ fn gather(arguments: &SettingArguments, environment: &dyn Fn(&str) -> Option<Str
 /// Other names that begin with `DACAPO_` may belong to other programs.
 fn check_variables(variables: impl Iterator<Item = (OsString, OsString)>) -> anyhow::Result<()> {
     let values = Values::defaults()?;
-    let names = KEYS.iter().map(|key| key.name).chain(values.0.keys().map(String::as_str));
+    let names = KEYS.iter().map(|key| key.name).chain(values.by_name.keys().map(String::as_str));
     let known: BTreeSet<String> = names.map(variable).chain([CONFIG.to_owned()]).collect();
     let limits = variable(&format!("{LIMITS}."));
     for (name, value) in variables {
@@ -202,7 +205,10 @@ fn text_of<'a>(value: &'a OsStr, origin: &str) -> anyhow::Result<&'a str> {
     })
 }
 
-struct Values(BTreeMap<String, SettingValue>);
+struct Values {
+    by_name: BTreeMap<String, SettingValue>,
+    overridden_stores: Vec<SettingValue>,
+}
 
 impl Values {
     fn defaults() -> anyhow::Result<Self> {
@@ -210,7 +216,7 @@ impl Values {
         let limits = limits.into_iter().map(|(name, value)| (format!("{LIMITS}.{name}"), value));
         let keys = KEYS.iter().filter_map(|key| Some((key.name.to_owned(), key.kind.default()?)));
         let setting = |(name, value)| (name, SettingValue { value, origin: Origin::Default });
-        Ok(Self(keys.chain(limits).map(setting).collect()))
+        Ok(Self { by_name: keys.chain(limits).map(setting).collect(), overridden_stores: Vec::new() })
     }
 
     /// Refuses an unknown key, and a value of the wrong kind or out of range.
@@ -220,7 +226,7 @@ impl Values {
         }
         let fits = match KEYS.iter().find(|key| key.name == name) {
             Some(key) => key.kind.fits(&value),
-            None if self.0.contains_key(name) => value.is_integer(),
+            None if self.by_name.contains_key(name) => value.is_integer(),
             None => return Err(self.unknown(name, &origin)),
         };
         if !fits {
@@ -230,16 +236,17 @@ impl Values {
         }
         // Two names of one setting.
         let name = if name == "store" { "db" } else { name };
-        self.0.insert(name.to_owned(), SettingValue { value, origin });
+        let former = self.by_name.insert(name.to_owned(), SettingValue { value, origin });
+        self.overridden_stores.extend(former.filter(|_| name == "db"));
         Ok(())
     }
 
     fn unknown(&self, name: &str, origin: &Origin) -> anyhow::Error {
         let limit = format!("{LIMITS}.{name}");
-        if self.0.contains_key(&limit) {
+        if self.by_name.contains_key(&limit) {
             return Usage::error(format!("{origin}: {name} is a limit; put it under [{LIMITS}]"));
         }
-        let names = KEYS.iter().map(|key| key.name).chain(self.0.keys().map(String::as_str));
+        let names = KEYS.iter().map(|key| key.name).chain(self.by_name.keys().map(String::as_str));
         let help = match nearest(name, names) {
             Some(near) => format!("did you mean {near}?"),
             None => "docs/reference/configuration.md lists them all".to_owned(),
@@ -281,7 +288,7 @@ impl Values {
         let names: Vec<String> = KEYS
             .iter()
             .map(|key| key.name.to_owned())
-            .chain(self.0.keys().filter(|name| name.starts_with(LIMITS)).cloned())
+            .chain(self.by_name.keys().filter(|name| name.starts_with(LIMITS)).cloned())
             .collect();
         for name in names {
             let variable = variable(&name);
@@ -346,16 +353,18 @@ impl Values {
     }
 
     fn settle(mut self) -> anyhow::Result<Settings> {
-        let db = self.0.get("db").and_then(|setting| setting.value.as_str()).map(PathBuf::from);
+        let db = self.by_name.get("db").and_then(|setting| setting.value.as_str()).map(PathBuf::from);
+        let overridden_stores =
+            self.overridden_stores.iter().filter_map(|store| overridden::warning(store, &self.by_name["db"])).collect();
         let cluster = self.settle_cluster()?;
-        let text = |name: &str| self.0.get(name).and_then(|setting| setting.value.as_str());
-        let flag = |name: &str| self.0.get(name).and_then(|setting| setting.value.as_bool()).unwrap_or_default();
-        if let Some(setting) = self.0.get("db").filter(|setting| setting.value.as_str() == Some("")) {
+        let text = |name: &str| self.by_name.get(name).and_then(|setting| setting.value.as_str());
+        let flag = |name: &str| self.by_name.get(name).and_then(|setting| setting.value.as_bool()).unwrap_or_default();
+        if let Some(setting) = self.by_name.get("db").filter(|setting| setting.value.as_str() == Some("")) {
             return Err(Usage::error(format!("{}: db is empty; give the path of a store", setting.origin)));
         }
         let listen = text("listen").unwrap_or_default();
         let listen = address(listen).map_err(|why| {
-            let origin = self.0.get("listen").map_or(&Origin::Default, |setting| &setting.origin);
+            let origin = self.by_name.get("listen").map_or(&Origin::Default, |setting| &setting.origin);
             Usage::error(format!("{origin}: listen = {why}"))
         })?;
         let tls = match (text("tls_cert"), text("tls_key")) {
@@ -368,15 +377,16 @@ impl Values {
             }
         };
         let texts = |name: &str| {
-            let texts = self.0.get(name).and_then(|setting| setting.value.as_array()).into_iter().flatten();
+            let texts = self.by_name.get(name).and_then(|setting| setting.value.as_array()).into_iter().flatten();
             texts.filter_map(|text| Some(text.as_str()?.to_owned())).collect::<Vec<String>>()
         };
         let (auth, insecure_plain_text) = (flag("auth"), flag("insecure_plain_text"));
-        let number = |name: &str| self.0.get(name).and_then(|setting| u32::try_from(setting.value.as_integer()?).ok());
+        let number =
+            |name: &str| self.by_name.get(name).and_then(|setting| u32::try_from(setting.value.as_integer()?).ok());
         let store_cache_kib = number("store_cache_kib").unwrap_or_default();
         let (otlp, cors, hosts) = (text("otlp").map(str::to_owned), texts("cors"), texts("hosts"));
         let addresses: Result<Vec<_>, _> = texts("old_client_addresses").iter().map(|text| text.parse()).collect();
-        let origin = self.0.get("old_client_addresses").map_or(&Origin::Default, |setting| &setting.origin);
+        let origin = self.by_name.get("old_client_addresses").map_or(&Origin::Default, |setting| &setting.origin);
         let addresses = addresses.map_err(|help| Usage::error(format!("{origin}: old_client_addresses: {help}")))?;
         if !(addresses.is_empty() || (auth && flag("old_clients"))) {
             return Err(Usage::error(format!(
@@ -385,7 +395,7 @@ impl Values {
         }
         let old_clients = flag("old_clients").then(|| OldClients::new(addresses, hosts.clone()));
         let limits: Table = self
-            .0
+            .by_name
             .iter()
             .filter_map(|(name, setting)| {
                 Some((name.strip_prefix(LIMITS)?.strip_prefix('.')?.to_owned(), setting.value.clone()))
@@ -409,7 +419,8 @@ impl Values {
             store_cache_kib,
             cluster,
             limits,
-            shown: self.0,
+            overridden_stores,
+            shown: self.by_name,
         })
     }
 }
@@ -488,6 +499,19 @@ mod tests {
         assert_eq!((origin("listen"), origin("limits.grace")), ("DACAPO_LISTEN".to_owned(), "--set".to_owned()));
         assert!(origin("limits.failures_max").contains(".toml"));
         assert_eq!(origin("limits.heads_max"), "default");
+    }
+
+    #[test]
+    fn a_store_that_is_overridden_is_named_without_its_password() {
+        let warnings = |variable: &str, flag: &str| {
+            let arguments = SettingArguments { db: Some(flag.into()), ..SettingArguments::default() };
+            let environment = |name: &str| (name == "DACAPO_STORE").then(|| variable.to_owned());
+            gather(&arguments, &environment).expect("both are stores").overridden_stores
+        };
+        let [warning] = &warnings("postgres://ann:sesame@db/dacapo", "old.db")[..] else { panic!("there is one") };
+        assert!(warning.contains("of DACAPO_STORE is ignored, since --db names old.db"), "{warning}");
+        assert!(!warning.contains("sesame"), "{warning}");
+        assert!(warnings("old.db", "old.db").is_empty() && warnings("./Cargo.toml", "Cargo.toml").is_empty());
     }
 
     #[test]

@@ -41,6 +41,10 @@ fn print_service(terminal: &Terminal, overview: &Overview, service: &ServiceOver
         (_, false) => events,
     };
     terminal.line(format_args!("{}: {backlog}", strong(&service.name)));
+    if let Some(pause) = &service.paused {
+        let (age, name) = (duration::show(overview.age(pause.since)), &service.name);
+        terminal.status("paused", format_args!("{pause}, {age} ago; `dacapo pause --resume {name}` ends that"));
+    }
     if let Some(instances) = &service.instances {
         let names: Vec<String> = instances.iter().map(ToString::to_string).collect();
         terminal.status("instances", if names.is_empty() { "none is connected".to_owned() } else { names.join(", ") });
@@ -72,6 +76,9 @@ pub(crate) fn print_parked(terminal: &Terminal, overview: &Overview, service: &S
 
 fn print_keys(terminal: &Terminal, overview: &Overview, service: &ServiceOverview) {
     print_parked(terminal, overview, service);
+    if service.keys_parked > 0 && service.retries_parked {
+        terminal.status("", "the bus retries by itself those that failures have parked (`retry_parked`)");
+    }
     let mut calls = Groups::default();
     for call in &service.calls {
         calls.add(call.last_status.as_deref().unwrap_or("no response yet").to_owned(), &call.key, call.since);

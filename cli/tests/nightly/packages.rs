@@ -143,9 +143,9 @@ fn the_debian_package_installs_a_binary_a_unit_and_a_user() {
     works(&root.join("usr/bin/dacapo"), scratch.path());
     let unit = fs::read_to_string(root.join("usr/lib/systemd/system/dacapo.service")).expect("is there");
     let command = unit.lines().find_map(|line| line.strip_prefix("ExecStart=")).expect("starts something");
-    assert!(command.starts_with("/usr/bin/dacapo serve --db /var/lib/dacapo/"), "{command}");
+    assert_eq!(command, "/usr/bin/dacapo serve --db ${STORE} --no-create --listen ${LISTEN}");
+    assert!(unit.contains("\nEnvironment=STORE=/var/lib/dacapo/"), "{unit}");
     assert!(unit.contains("\nUser=dacapo\n") && !unit.contains("DynamicUser"), "{unit}");
-    assert!(command.contains(" --no-create "), "{command}");
     let unit = fs::read_to_string(root.join("usr/lib/systemd/system/dacapo-backup.service")).expect("is there");
     assert!(unit.contains("\nExecStart=/usr/bin/dacapo backup --follow "), "{unit}");
 

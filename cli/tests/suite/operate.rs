@@ -4,6 +4,7 @@ mod alerts;
 mod backup_lag;
 mod following;
 mod old_calls;
+mod pause;
 pub(crate) mod restore;
 mod wrong_store;
 

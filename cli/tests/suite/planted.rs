@@ -35,6 +35,7 @@ const FOUND: &[(Bug, u32)] = &[
     (Bug::ForeignLogBelieved, 100),
     (Bug::EarlyDeliveryOvertakes, 100),
     (Bug::GuardCountsOneType, 20),
+    (Bug::PauseLostAtStart, 50),
 ];
 
 /// In CI, `bus_against_model` catches these bugs of the machine. Their campaigns run in `tools/nightly`.

@@ -60,7 +60,7 @@ fn a_store_and_its_viewer_show_a_timer_that_fired_to_no_service() {
 #[test]
 fn every_command_with_a_default_bus_obeys_the_variable() {
     let scratch = Scratch::new("default-bus");
-    for verb in ["why", "service", "types", "retry", "skip", "readers", "retire", "personal", "forget"] {
+    for verb in ["why", "service", "types", "retry", "skip", "pause", "readers", "retire", "personal", "forget"] {
         // The help shows the default, so a command that ignores the variable reaches no bus of this machine.
         let mut command = dacapo(scratch.path());
         command.env("DACAPO_BUS", "http://elsewhere:1").args([verb, "--help"]);

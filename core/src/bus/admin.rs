@@ -1,4 +1,4 @@
-//! Requests of administrators: list, retry, skip, change a service's types. Each change is an event in the log.
+//! Requests of administrators: list, retry, skip, pause, change a service's types. Each change is an event in the log.
 
 use std::collections::BTreeMap;
 
@@ -44,6 +44,9 @@ impl Bus {
                 Some(facts) => AdminAnswer::Lane(Box::new(facts)),
                 None => no_such_service(&service),
             },
+            Admin::Outlook { service, key } => AdminAnswer::Outlook(self.outlook(&service, &key)),
+            Admin::Pause { service } => self.set_paused(&service, true, by.as_ref()),
+            Admin::Resume { service } => self.set_paused(&service, false, by.as_ref()),
             Admin::Retry { service, key } => return self.read_parked(conn, service, key, false, by),
             Admin::Skip { service, key } if self.lacks_courier(&service, &key) => {
                 return self.read_first_call(conn, service, key, None, by);
@@ -121,6 +124,7 @@ impl Bus {
         how: Release<'_>,
         by: Option<&TokenName>,
     ) {
+        self.call_off_probe(name, key);
         let Some(service) = self.services.existing_mut(name) else { return };
         // Another administrator may have been faster.
         let Some(lane) = service.lanes.get_mut(key).filter(|lane| lane.parked.is_some()) else {
@@ -246,6 +250,8 @@ fn lane_status(service: &Service, key: &Key, lane: &Lane) -> LaneStatus {
         format!("waits after {} failures before it is delivered again", lane.failures)
     } else if let (Some(owner), false) = (&lane.owner, lane.open.is_empty()) {
         format!("{owner} is handling it")
+    } else if service.is_paused {
+        "waits until its service is resumed".to_owned()
     } else if let Some(event_type) = &lane.wants {
         format!("waits for a ready instance that takes {event_type}")
     } else if service.suspects.contains(key) {

@@ -207,7 +207,7 @@ impl Bus {
             return;
         }
         if let Some(pause) = nack.pause() {
-            return self.pause_lane(&service, &key, nack.text(), pause);
+            return self.pause_lane(&service, &key, nack, pause);
         }
         self.mark(marks::NACKED);
         self.fail_lane(&service, &key, nack.text());

@@ -2,9 +2,10 @@
 //!
 //! * A courier *pauses* a call between its attempts. The lane then waits in the log, and takes neither credit nor room from
 //!   other keys. A pause is no failure, so it never parks. It is not durable: after a start, the call comes at once.
+//! * A pause of 0 ms without a reason only gives the call back. It is no trouble, and the lane stays in line.
 //! * A courier that says `bye` has not been crashed by its calls, so that counts against none of them.
 //! * To skip a call gives it up. The bus writes its one response with the skip. Only a call that is in trouble can be
-//!   skipped. Without a courier, all are in trouble. A skip that names its call touches no other, however late it comes.
+//!   skipped. Without a courier, or with a paused one, all are in trouble. A skip that names its call touches no other, however late it comes.
 //!   If the log refuses the response, the lane goes on all the same, and the administrator is told.
 //! * An instance that says that it is a courier gets the bus's time with each call, so that one clock judges all ages. Each of its
 //!   responses of unknown effect is noted in a system event, since the log has no other index of those.
@@ -31,7 +32,7 @@ use crate::{
     lineage,
     names::{EventType, InstanceName, Key, Position, ServiceName, TokenName, Version},
     store::{Page, Read, UnhandledEvent},
-    wire::{ErrorCode, Events, Fenced, FromBus, PAUSES_GRANTED},
+    wire::{ErrorCode, Events, FromBus, Nack, PAUSES_GRANTED},
 };
 
 const GIVEN_UP: &str = "an operator gave it up; an earlier attempt may have taken effect";
@@ -98,13 +99,21 @@ impl Bus {
         );
     }
 
-    pub(super) fn pause_lane(&mut self, name: &ServiceName, key: &Key, reason: &str, pause: Duration) {
+    pub(super) fn pause_lane(&mut self, name: &ServiceName, key: &Key, nack: &Nack, pause: Duration) {
+        let (pause, gives_back) = (pause.min(PAUSE_MAX), nack.gives_back() && self.accounts_for_calls);
+        if !gives_back {
+            self.note_attempt(name, key, pause);
+        }
         self.withdraw(name, key, Lost::Returned);
         let Some(lane) = self.lane_mut(name, key) else { return };
-        let reason = lane.pending.front().map(|first| crate::personal::redacted(reason, &first.event));
+        lane.call.untried_through = nack.is_untried().then_some(nack.token.attempt);
+        if gives_back {
+            return self.enqueue(name, key);
+        }
+        let reason = lane.pending.front().map(|first| crate::personal::redacted(nack.text(), &first.event));
         lane.paused = reason.map(|reason| reason.chars().take(PAUSE_REASON_CHARS_MAX).collect());
         lane.disconnects = 0;
-        self.hold_back(name, key, pause.min(PAUSE_MAX));
+        self.hold_back(name, key, pause);
     }
 
     /// Delivers all paused calls again. They are not in memory, and any may have lost its values by a forgetting.
@@ -129,11 +138,11 @@ impl Bus {
         }
     }
 
-    /// Whether this key's calls, if it has any, wait only for a courier to start.
+    /// Whether this key's calls, if it has any, wait only for a courier to start, or to be resumed.
     pub(super) fn lacks_courier(&self, name: &ServiceName, key: &Key) -> bool {
         let Some(service) = self.services.get(name) else { return false };
         let is_parked = service.lanes.get(key).is_some_and(|lane| lane.parked.is_some());
-        makes_calls(service) && service.instances.is_empty() && !is_parked
+        makes_calls(service) && is_unserved(service) && !is_parked
     }
 
     /// Without a courier few calls are in memory, so the log says whether there is one to skip.
@@ -178,7 +187,7 @@ impl Bus {
             return self.answer(conn, error(ErrorCode::NotFound, message, help));
         }
         let Some(service) = self.services.existing_mut(&name) else { return };
-        if service.instances.is_empty() && makes_calls(service) && call.event.position > service.loaded {
+        if is_unserved(service) && makes_calls(service) && call.event.position > service.loaded {
             service
                 .lanes
                 .get_or_insert_with(&key, || Box::new(Lane { next_version: call.event.version, ..Lane::default() }));
@@ -196,25 +205,19 @@ impl Bus {
             .open
             .front()
             .is_some_and(|open| self.now.monotonic.since(open.since) > self.config.limits.delivery_deadline);
-        let is_in_trouble = lane.paused.is_some() || is_kept || service.instances.is_empty();
+        let is_in_trouble = lane.paused.is_some() || is_kept || is_unserved(service);
         if !is_in_trouble || lane.parked.is_some() || lane.wants.is_some() || lane.open.iter().any(|open| open.judging)
         {
             return;
         }
-        let conn = lane.owner.as_ref().and_then(|owner| service.instances.get(owner)?.conn);
-        let durable = Some(self.knowledge.durable_sequence);
-        let sent = lane.pending.iter().zip(&lane.open).filter(|(_, open)| open.held_by <= durable);
-        let fenced: Vec<_> = sent.map(|(pending, open)| (pending.event.position, open.token)).collect();
+        let sent = self.sent_deliveries(name, key);
         self.withdraw(name, key, Lost::Returned);
         if let Some(lane) = self.lane_mut(name, key) {
             lane.parked = Some("an operator is giving up its first call".to_owned());
         }
         self.cancel_backoff(name, key);
         self.spill(name, key);
-        let Some(conn) = conn else { return };
-        for (position, token) in fenced {
-            self.send(conn, Fenced { position, token, reason: GIVEN_UP.to_owned() });
-        }
+        self.fence(sent, GIVEN_UP);
     }
 
     /// Begins to give up the first event of a parked lane. False if that is no call, and so is merely skipped.
@@ -257,6 +260,10 @@ impl Bus {
         };
         self.release(conn, (&courier, &event.key), Some(call), how, by.as_ref());
     }
+}
+
+fn is_unserved(service: &Service) -> bool {
+    service.instances.is_empty() || service.is_paused
 }
 
 fn makes_calls(service: &Service) -> bool {

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use super::{
-    Bus, Output,
+    Bus, ConnId, Output,
+    call_history::CallHistory,
     existing::{Existing, existing},
     line::Ticket,
     service::{Lane, Open, Service, Window},
@@ -40,6 +41,9 @@ pub(super) struct Ending<'a> {
     pub(super) attempt: u32,
     pub(super) produced: &'a [Produced],
 }
+
+/// Open deliveries that have left for their owner, with its connection.
+pub(super) struct Sent(Option<ConnId>, Vec<(Position, Token)>);
 
 impl Ending<'_> {
     pub(super) fn skipped() -> Self {
@@ -110,7 +114,7 @@ impl Bus {
 
     /// Delivers what can be delivered.
     pub(super) fn deliver_ready(&mut self, name: &ServiceName) {
-        if self.draining {
+        if self.draining || self.services.existing(name).is_some_and(|service| service.is_paused) {
             return;
         }
         if self.config.planted.is(Bug::BackoffBlocksOthers)
@@ -228,7 +232,11 @@ impl Bus {
             if again {
                 self.mark(marks::REDELIVERED);
             }
-            let output = Output::Send { conn, frame: self.presentable(frame.into()) };
+            let mut frame = self.presentable(frame.into());
+            if let FromBus::Deliver(deliver) = &mut frame {
+                self.tell_history(name, deliver, index == 0);
+            }
+            let output = Output::Send { conn, frame };
             if held_by.is_some() {
                 self.outbox.push(held_by, output);
             } else {
@@ -351,6 +359,23 @@ impl Bus {
         }
     }
 
+    /// What a lane's owner has to be told if its open deliveries are withdrawn now.
+    pub(super) fn sent_deliveries(&self, name: &ServiceName, key: &Key) -> Sent {
+        let found = self.services.existing(name).and_then(|service| Some((service, service.lanes.existing(key)?)));
+        let Some((service, lane)) = found else { return Sent(None, Vec::new()) };
+        let conn = lane.owner.as_ref().and_then(|owner| service.instances.get(owner)?.conn);
+        let durable = Some(self.knowledge.durable_sequence);
+        let sent = lane.pending.iter().zip(&lane.open).filter(|(_, open)| open.held_by <= durable);
+        Sent(conn, sent.map(|(pending, open)| (pending.event.position, open.token)).collect())
+    }
+
+    pub(super) fn fence(&mut self, Sent(conn, deliveries): Sent, reason: &str) {
+        let Some(conn) = conn else { return };
+        for (position, token) in deliveries {
+            self.send(conn, Fenced { position, token, reason: reason.to_owned() });
+        }
+    }
+
     /// The lane has no owner any more; what it has open was withdrawn before.
     pub(super) fn disown(&mut self, name: &ServiceName, key: &Key) {
         let Some(Service { lanes, instances, suspects, .. }) = self.services.existing_mut(name) else { return };
@@ -373,6 +398,9 @@ impl Bus {
         self.withdraw(name, key, Lost::Failed);
         let Some(lane) = self.lane_mut(name, key) else { return };
         lane.paused = None;
+        if lane.probe.is_under_way() {
+            return self.probe_failed(name, key, reason);
+        }
         lane.failures += 1;
         let failures = lane.failures;
         let system = key.is_reserved();
@@ -405,6 +433,11 @@ impl Bus {
     /// Lists a lane and lets go of its events in memory: they are in the log, and it may stand for long.
     pub(super) fn spill(&mut self, name: &ServiceName, key: &Key) {
         self.list_lane(name, key);
+        self.unload(name, key);
+    }
+
+    /// Lets go of the events of a lane that is listed.
+    pub(super) fn unload(&mut self, name: &ServiceName, key: &Key) {
         let Some(service) = self.services.existing_mut(name) else { return };
         let Some(lane) = service.lanes.existing_mut(key) else { return };
         debug_assert!(lane.open.is_empty(), "open deliveries are withdrawn first");
@@ -421,10 +454,11 @@ impl Bus {
     pub(super) fn backoff_passed(&mut self, name: &ServiceName, key: &Key) {
         let Some(lane) = self.lane_mut(name, key) else { return };
         lane.backoff = None;
+        self.note_end_of_pause(name, key);
         self.enqueue(name, key);
     }
 
-    /// Sets a lane aside until an administrator retries or skips.
+    /// Sets a lane aside until an administrator retries or skips, or a probe succeeds.
     pub(super) fn park(&mut self, name: &ServiceName, key: &Key, reason: &str) {
         let Some(service) = self.services.existing_mut(name) else { return };
         let Some(lane) = service.lanes.existing_mut(key) else { return };
@@ -445,10 +479,14 @@ impl Bus {
             return;
         }
         lane.parked = Some(reason.to_owned());
+        let is_probed = self.plan_probes(name, key);
         self.cancel_backoff(name, key);
         self.spill(name, key);
         self.mark(marks::PARKED);
-        let data = serde_json::json!({ "service": name, "key": key, "position": position, "failures": failures, "reason": reason });
+        let mut data = serde_json::json!({ "service": name, "key": key, "position": position, "failures": failures, "reason": reason });
+        if is_probed {
+            data["probed"] = true.into();
+        }
         self.system_event(name, "$Parked", cause, &data);
     }
 
@@ -471,6 +509,10 @@ impl Bus {
 
     /// The first event of a lane is done: completed or skipped.
     pub(super) fn ended(&mut self, name: &ServiceName, key: &Key, position: Position, ending: Ending<'_>) {
+        let probed = self.lane_mut(name, key).filter(|lane| lane.probe.is_under_way());
+        if let Some(event) = probed.and_then(|lane| Some(std::sync::Arc::clone(&lane.pending.front()?.event))) {
+            self.probe_succeeded(name, key, Some(&event));
+        }
         let Some(service) = self.services.existing_mut(name) else { return };
         let Some(lane) = service.lanes.existing_mut(key) else { return };
         let Some(first) = existing(lane.pending.pop_front(), "the event that ended") else { return };
@@ -481,6 +523,7 @@ impl Bus {
         lane.failures = 0;
         lane.disconnects = 0;
         lane.paused = None;
+        lane.call = CallHistory::default();
         service.resumed.remove(key);
         lane.attempts.remove(&first.event.version);
         self.open_keys.remove(&(name.clone(), position));

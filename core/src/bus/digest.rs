@@ -13,6 +13,7 @@ use super::{
     group_commit::{GroupCommit, Outbox, QueuedOutput},
     judge::{Inbox, Waiting},
     knowledge::Knowledge,
+    probes::Probing,
     reads::OpenRead,
     service::{Instance, Lane, LaneReading, Service},
     sessions::Conn,
@@ -57,6 +58,7 @@ impl Bus {
             now,
             stopped,
             draining,
+            accounts_for_calls: _, // It never changes.
             outbox,
             gather,
             commit_wait,
@@ -99,11 +101,11 @@ impl Bus {
         let tight = knowledge_digest(knowledge, &base, to);
         inbox_digest(inbox, tight, &base, to);
         for (id, conn) in conns {
-            let Conn { instance, heard, reads, is_early, pauses, is_courier, told_by } = conn;
+            let Conn { instance, heard, reads, is_early, pauses, is_courier, retries_parked, told_by } = conn;
             if *is_early {
                 told_by.unwrap_or(0).saturating_sub(knowledge.durable_sequence).hash(to);
             }
-            (id, instance, reads, pauses, is_courier, base.now.since(*heard)).hash(to);
+            (id, instance, reads, pauses, is_courier, retries_parked, base.now.since(*heard)).hash(to);
         }
         for ((conn, request), stream) in streams {
             (conn, request).hash(to);
@@ -228,12 +230,16 @@ fn service_digest(service: &Service, base: &Base<'_>, to: &mut StableHasher) {
         tickets: _, // Only the order counts.
         suspects,
         epoch,
+        is_paused,
+        probing,
         system_events_skipped: _,
         sizes_told: _, // For people.
     } = service;
     (name, types, head, frontier, loaded, outstanding, pending, turn, unowned.ranked_in(unowned), suspects, epoch)
         .hash(to);
-    (last_change, widened_at, wanted).hash(to);
+    (last_change, widened_at, wanted, is_paused).hash(to);
+    let Probing { next_at, news_at, parkings: _ } = probing;
+    next_at.map(|at| (base.until(at), base.now.since(*news_at))).hash(to);
     reading.as_ref().map(|(read, arriving)| (base.rank(*read), arriving)).hash(to);
     for (key, lane) in lanes.sorted() {
         key.hash(to);
@@ -252,12 +258,14 @@ fn service_digest(service: &Service, base: &Base<'_>, to: &mut StableHasher) {
             queue,
             pauses,
             is_courier,
+            retries_parked,
             grace,
             ready_since,
             suspect,
         } = instance;
         (name, incarnation, conn, session, ready, credit, open, pauses, is_courier, grace.map(|at| base.until(at)))
             .hash(to);
+        retries_parked.hash(to);
         (base.until(*ready_since + base.limits.backoff_first), suspect, types, queue.ranked_in(unowned)).hash(to);
     }
 }
@@ -275,7 +283,9 @@ fn lane_digest(lane: &Lane, base: &Base<'_>, to: &mut StableHasher) {
         disconnects,
         backoff,
         paused,
+        call,
         parked,
+        probe,
         listed,
         spilled,
         reading,
@@ -284,7 +294,8 @@ fn lane_digest(lane: &Lane, base: &Base<'_>, to: &mut StableHasher) {
     } = lane;
     (owner, epoch, next_version, attempts, failures, disconnects, wants, paused).hash(to);
     (parked, listed, spilled, queued, deadline.map(|at| base.until(at)), backoff.map(|at| base.until(at))).hash(to);
-    (pending, open.len()).hash(to);
+    // The bus decides nothing by how long a call has waited.
+    (pending, open.len(), call.untried_through, parked.as_ref().map(|_| probe)).hash(to);
     for open in open {
         (open.token, open.held_by.map(|sequence| base.ahead(sequence)), open.judging, &open.conflict).hash(to);
     }

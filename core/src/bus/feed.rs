@@ -217,7 +217,7 @@ impl Bus {
         // behind the others. But it reads no further than the service has come, or busy lanes would keep the window full
         // for ever. Only events that were delivered before may stand further on, as after a restart.
         let page = limits.lane_pending_max.min(limits.read_page_events);
-        let (through, limit) = if lane.paused.is_some() {
+        let (through, limit) = if lane.paused.is_some() || lane.probe.is_under_way() {
             (durable, 1)
         } else if service.loaded == durable || self.config.planted.is(Bug::LanesReadAhead) {
             (durable, page)
@@ -263,9 +263,12 @@ impl Bus {
         }
         let knowledge = &self.knowledge;
         loaded.retain(|pending| knowledge.done(name, pending.event.position).is_none());
+        if loaded.is_empty() && met {
+            self.probe_succeeded(name, key, None);
+        }
         let Some(service) = self.services.existing_mut(name) else { return };
         let Some(lane) = service.lanes.existing_mut(key) else { return };
-        lane.spilled = !met;
+        lane.spilled = !met || lane.parked.is_some();
         lane.attempts = attempts;
         service.pending += loaded.len();
         if lane.paused.is_some() && !loaded.is_empty() {

@@ -8,7 +8,7 @@ use crate::{
     names::{EventType, InstanceName, Key, Position, ServiceName, Term, TokenName, Version},
     store::{Commit, Found, LookUp, Page, Read, StoreError, SystemEvent, Taken},
     trace::What,
-    why::{LaneFacts, OpenCall, ServiceFacts},
+    why::{LaneFacts, OpenCall, Outlook, ServiceFacts},
     wire::{self, FromBus, Start, ToBus},
 };
 
@@ -108,6 +108,23 @@ pub enum Admin {
         /// The call.
         position: Position,
     },
+    /// Deliver nothing to a service until it is resumed, also after a restart. Audited.
+    Pause {
+        /// The service.
+        service: ServiceName,
+    },
+    /// End its pause. Audited.
+    Resume {
+        /// The service.
+        service: ServiceName,
+    },
+    /// Whether a lane goes on by itself, for [`crate::why::explain_outlook`].
+    Outlook {
+        /// The service.
+        service: ServiceName,
+        /// The lane's key.
+        key: Key,
+    },
 }
 
 /// A change of single types of a service.
@@ -177,6 +194,8 @@ pub enum AdminAnswer {
         /// Why there is none.
         reason: String,
     },
+    /// Of [`Admin::Outlook`].
+    Outlook(Outlook),
 }
 
 /// A service as the bus sees it.

@@ -16,14 +16,15 @@
 //! `answers` checks the completion. Beside them, `suspects` finds events that crash their
 //! instances, `reads` reads and replays the log, `sessions` keeps connections and instances, `admin` answers
 //! administrators, `types` changes what a service takes, `takers` moves lanes between releases, `moves` lets it
-//! take one type instead of another, `key_timers` fires timers, `calls` pauses calls and gives them up, `paired_calls`
-//! and `reruns` tell which calls repeat others, and
-//! `knowledge` caches a bounded part of what the store knows.
+//! take one type instead of another, `key_timers` fires timers, `calls` pauses calls and gives them up, `call_history`
+//! tells couriers how long a call has waited, `paired_calls` and `reruns` tell which calls repeat others, `pauses` stops a
+//! service for an operator, `probes` lets parked lanes heal, and `knowledge` caches a bounded part of what the store knows.
 
 mod admin;
 mod answers;
 mod audit;
 mod batch;
+mod call_history;
 mod calls;
 mod commit_wait;
 mod deliver;
@@ -42,6 +43,8 @@ mod line;
 mod moves;
 mod numbered;
 mod paired_calls;
+mod pauses;
+mod probes;
 mod reads;
 mod reruns;
 mod service;
@@ -63,6 +66,7 @@ pub use io::{
     Admin, AdminAnswer, ConnId, Input, InstanceStatus, LaneStatus, Output, ServiceStatus, TypeStatus, TypesEdit,
     TypesStatus,
 };
+pub(crate) use probes::PROBED_BY;
 
 use crate::{
     event::{Data, Event},
@@ -112,6 +116,8 @@ pub struct Bus {
     inherited: Position,
     /// Nothing is delivered any more: the process is about to end.
     draining: bool,
+    /// False only in the runs of older plans; see [`call_history`].
+    accounts_for_calls: bool,
     /// As of the current input.
     now: Now,
     /// It has said [`Output::Stop`]; nothing is taken any more.
@@ -153,7 +159,9 @@ impl Bus {
         let mut services = BTreeMap::new();
         for record in recovered.services {
             let head = heads.remove(&service_key(&record.name)).unwrap_or_default();
-            services.insert(record.name.clone(), Service::new(record, head));
+            let mut service = Service::new(record, head);
+            service.is_paused &= !config.planted.is(Bug::PauseLostAtStart);
+            services.insert(service.name.clone(), service);
         }
         let mut timers = Timers::default();
         timers.arm(now.monotonic + config.limits.heartbeat_deadline / 3, Timer::CheckTerm);
@@ -164,6 +172,7 @@ impl Bus {
             now,
             stopped: false,
             draining: false,
+            accounts_for_calls: true,
             outbox: Outbox::default(),
             gather: GroupCommit::new(recovered.term),
             commit_wait: None,
@@ -201,6 +210,13 @@ impl Bus {
         bus.read_moves();
         bus.run_until_idle();
         bus
+    }
+
+    /// The same bus, which delivers calls as they are in the log: for the runs of older plans.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn without_call_history(self) -> Self {
+        Self { accounts_for_calls: false, ..self }
     }
 
     /// Takes one input. Drain [`poll_output`](Self::poll_output) afterwards.
@@ -309,6 +325,7 @@ impl Bus {
                 }
                 Timer::Deadline(service, key) => self.deadline_passed(&service, &key),
                 Timer::Backoff(service, key) => self.backoff_passed(&service, &key),
+                Timer::Probe(service) => self.probe_due(&service),
                 Timer::Suspects(service) => {
                     self.dirty.insert(service);
                 }

@@ -13,11 +13,13 @@ use std::{
 
 use super::{
     ConnId,
+    call_history::CallHistory,
     existing::Existing,
     feed::Arriving,
     line::{Line, Ticket},
     moves::Matched,
     numbered::Numbered,
+    probes::{Probe, Probing},
     takers::Wanted,
     types::LastChange,
 };
@@ -72,6 +74,9 @@ pub(super) struct Service {
     pub(super) suspects: BTreeSet<Key>,
     /// The last epoch given to any lane: they only grow, so a forgotten lane never gets an old one again.
     pub(super) epoch: u64,
+    /// By an operator; see [`pauses`](super::pauses).
+    pub(super) is_paused: bool,
+    pub(super) probing: Probing,
     pub(super) system_events_skipped: u64,
     pub(super) sizes_told: SizesTold<2>,
 }
@@ -84,6 +89,8 @@ impl Service {
             last_change: Some(LastChange::default()),
             widened_at: Position::ZERO,
             wanted: BTreeMap::new(),
+            is_paused: crate::pause::of_head(&head).is_some(),
+            probing: Probing::default(),
             head,
             frontier: record.frontier,
             loaded: record.frontier,
@@ -210,6 +217,7 @@ impl Service {
 
 /// One connected process of a service, or one that may come back within its grace.
 #[derive(Debug, Clone)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
 pub(super) struct Instance {
     pub(super) incarnation: u64,
     /// What its `hello` declared, sorted.
@@ -227,6 +235,8 @@ pub(super) struct Instance {
     pub(super) pauses: bool,
     /// It has said that it is a [courier](super::calls).
     pub(super) is_courier: bool,
+    /// It has asked for [probes](super::probes).
+    pub(super) retries_parked: bool,
     /// When its grace ends, if it is away.
     pub(super) grace: Option<Timestamp>,
     /// When it last became ready.
@@ -311,7 +321,9 @@ pub(super) struct Lane {
     pub(super) backoff: Option<Timestamp>,
     /// Why its instance last paused the first event that is not done. While the pause lasts, `backoff` is its end.
     pub(super) paused: Option<String>,
+    pub(super) call: CallHistory,
     pub(super) parked: Option<String>,
+    pub(super) probe: Probe,
     /// It is on the list of lanes behind.
     pub(super) listed: bool,
     /// Events at or before the service's `loaded` are in the log only.
@@ -356,7 +368,7 @@ impl Lane {
 
     /// Whether nothing of it may be delivered now.
     pub(super) fn is_blocked(&self) -> bool {
-        self.parked.is_some() || self.backoff.is_some()
+        (self.parked.is_some() && !self.probe.is_under_way()) || self.backoff.is_some()
     }
 
     /// Whether its first event may be what ends its instances.

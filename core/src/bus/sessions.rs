@@ -20,6 +20,7 @@ use crate::{
 
 /// A connection as the bus holds it.
 #[derive(Debug, Clone, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "each is an option of `hello`")]
 pub(super) struct Conn {
     /// The instance that speaks on it, once it has said hello.
     pub(super) instance: Option<(ServiceName, InstanceName)>,
@@ -33,6 +34,8 @@ pub(super) struct Conn {
     pub(super) pauses: bool,
     /// Its instance has said that it is a [courier](super::calls).
     pub(super) is_courier: bool,
+    /// Its instance has asked for [probes](super::probes).
+    pub(super) retries_parked: bool,
     /// The commit behind which a frame waits that no delivery may pass.
     pub(super) told_by: Option<u64>,
 }
@@ -122,7 +125,8 @@ impl Bus {
         state.is_early |= hello.has_early_deliveries();
         state.pauses |= hello.has_pauses();
         state.is_courier |= hello.is_of_courier();
-        let (pauses, is_courier) = (state.pauses, state.is_courier);
+        state.retries_parked |= hello.has_retry_parked();
+        let Conn { pauses, is_courier, retries_parked, .. } = *state;
         let mut hello = hello.without_options();
         match self.settle_types(conn, &mut hello) {
             Ok(true) => {}
@@ -180,6 +184,7 @@ impl Bus {
             instance.types = sorted(types);
             instance.pauses = pauses;
             instance.is_courier = is_courier;
+            instance.retries_parked = retries_parked;
         }
         if let Some(state) = self.conns.existing_mut(&conn) {
             state.instance = Some((name, instance_name));
@@ -230,6 +235,7 @@ impl Bus {
             queue: Line::default(),
             pauses: false,
             is_courier: false,
+            retries_parked: false,
             grace: None,
             ready_since: Timestamp::ZERO,
             suspect: None,
@@ -314,6 +320,7 @@ impl Bus {
             if service.idle.share_with(&instance_name, ready, moved_max, next_epoch) > 0 {
                 self.mark(marks::IDLE_LANES_MOVED);
             }
+            self.probe_soon(&name);
         }
         self.dirty.insert(name);
     }
@@ -402,6 +409,9 @@ impl Bus {
             self.services.existing_mut(&name).and_then(|service| service.instances.existing_mut(&instance))
         {
             instance.credit = credit.credit.min(credit_max);
+        }
+        if credit.credit == 0 {
+            self.ask_to_give_back(conn);
         }
         self.dirty.insert(name);
     }

@@ -22,6 +22,11 @@ impl Wanted {
     pub(super) fn len(&self) -> usize {
         self.in_log.len() + self.in_memory.len()
     }
+
+    pub(super) fn remove(&mut self, key: &Key) {
+        self.in_log.retain(|other| other != key);
+        self.in_memory.retain(|other| other != key);
+    }
 }
 
 impl Bus {

@@ -22,6 +22,8 @@ pub(super) enum Timer {
     Suspects(ServiceName),
     /// Another bus may have taken over.
     CheckTerm,
+    /// A parked lane of the service may be tried.
+    Probe(ServiceName),
 }
 
 #[derive(Debug, Clone, Default)]

@@ -8,7 +8,7 @@ use crate::{
     limits::PAGE_EVENTS_MAX,
     names::{Key, ServiceName},
     time::Timestamp,
-    why::{LaneFacts, Live, OpenCall, OpenFacts, ServiceFacts, SuspectFacts, WaitingEvent},
+    why::{LaneFacts, Live, OpenCall, OpenFacts, Outlook, ServiceFacts, SuspectFacts, WaitingEvent},
 };
 
 impl Bus {
@@ -45,6 +45,8 @@ impl Bus {
         let mut facts = ServiceFacts::of_records(service.record(), &[]);
         facts.instances = Some(admin::instances(service));
         facts.loaded = service.loaded;
+        facts.pause = crate::pause::of_head(&service.head);
+        facts.retries_parked = service.retries_parked();
         let is_courier = facts.is_courier();
         for (key, lane) in service.lanes.sorted() {
             // A lane may have read further than its service.
@@ -69,6 +71,13 @@ impl Bus {
             }
         }
         facts
+    }
+
+    pub(super) fn outlook(&self, name: &ServiceName, key: &Key) -> Outlook {
+        let Some(service) = self.services.get(name) else { return Outlook::default() };
+        let is_probed = service.lanes.get(key).is_some_and(|lane| service.probes(lane, &self.config.limits));
+        let next_probe_ms = service.probing.next_at.map(|at| self.until_ms(at));
+        Outlook { is_paused: service.is_paused, retries_parked: service.retries_parked(), is_probed, next_probe_ms }
     }
 
     pub(super) fn call_facts(&self, name: &ServiceName, key: &Key) -> Option<OpenCall> {

@@ -21,7 +21,7 @@ use crate::{
 };
 
 pub use service::{OpenCall, ServiceFacts, SpilledLane, WaitingEvent};
-pub use words::{explain, explain_call, explain_with_types};
+pub use words::{explain, explain_call, explain_outlook, explain_with_types};
 
 /// Events of a lane that are looked at: enough to tell a few from many.
 pub const WAITING_EVENTS_MAX: usize = 100;
@@ -97,6 +97,20 @@ pub struct OpenFacts {
     pub conflict: Vec<Head>,
 }
 
+/// Whether a lane goes on by itself.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Serialize)]
+#[non_exhaustive]
+pub struct Outlook {
+    /// An operator has paused its service.
+    pub is_paused: bool,
+    /// An instance of its service has asked the bus to retry parked keys.
+    pub retries_parked: bool,
+    /// It is parked, and the bus does retry it.
+    pub is_probed: bool,
+    /// Milliseconds until the bus tries one of the service's parked keys.
+    pub next_probe_ms: Option<u64>,
+}
+
 /// What a store tells of a lane.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Ground {
@@ -122,7 +136,8 @@ pub enum Cause {
     Idle,
     /// Its first event failed too often.
     Parked,
-    /// Its first event failed, was paused, or may be what ends the service's instances, and comes again after a while.
+    /// Its first event failed, was paused, or may be what ends the service's instances, and comes again after a while. Or an
+    /// operator has paused the service.
     BackingOff,
     /// An instance has its first event, and has not answered.
     Delivered,

@@ -47,6 +47,10 @@ pub struct ServiceFacts {
     pub paused_count: usize,
     /// The most conflicts that one open delivery has met; 0 if a store tells.
     pub conflicts_in_a_row: u32,
+    /// If an operator has paused it: the version of that `$Paused` on its reserved key. The records of a store do not tell.
+    pub pause: Option<Version>,
+    /// An instance has asked the bus to retry parked keys.
+    pub retries_parked: bool,
 }
 
 /// An event that a service is not done with.
@@ -108,6 +112,8 @@ impl ServiceFacts {
             calls: Vec::new(),
             paused_count: 0,
             conflicts_in_a_row: 0,
+            pause: None,
+            retries_parked: false,
         };
         for lane in lanes {
             if lane.service != facts.name {

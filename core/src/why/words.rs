@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{Cause, Ground, LaneFacts, Live, OpenCall, OpenFacts, SuspectFacts, Why, service::is_call_of};
+use super::{Cause, Ground, LaneFacts, Live, OpenCall, OpenFacts, Outlook, SuspectFacts, Why, service::is_call_of};
 use crate::{
     bus::{InstanceStatus, TypesStatus},
     duration,
@@ -58,6 +58,35 @@ pub fn explain_call(mut why: Why, facts: &LaneFacts, ground: &Ground, call: &Ope
         why.help = format!("{} `dacapo skip` gives the call up; its response is then an error.", why.help);
     }
     why
+}
+
+/// Adds to an explanation that the lane's service is paused, or whether its parked lane is retried.
+pub fn explain_outlook(mut why: Why, facts: &LaneFacts, ground: &Ground, outlook: Outlook) -> Why {
+    let LaneFacts { service, key, .. } = facts;
+    if why.cause == Cause::Parked && outlook.is_probed {
+        let next = outlook.next_probe_ms.map(|ms| format!(", the next in {}", millis(ms))).unwrap_or_default();
+        why.help = format!(
+            "The bus retries the parked keys of {service} by itself, one at a time{next}. When one works, it tries all others. \
+             `dacapo retry` does so now, and `dacapo skip` passes the event over for ever."
+        );
+    } else if why.cause == Cause::Parked && facts.failures > 0 && !outlook.retries_parked {
+        why.help +=
+            " If the service's code sets `retry_parked`, the bus retries keys that failures have parked by itself.";
+    }
+    let is_open = facts.live.as_ref().is_some_and(|live| live.open.is_some());
+    if !outlook.is_paused || ground.waiting.is_empty() {
+        return why;
+    }
+    if why.cause == Cause::Parked || is_open {
+        why.why = format!("{} An operator has paused {service}, so nothing more is delivered.", why.why);
+        return why;
+    }
+    let sentence = format!("An operator has paused {service}, so nothing of the lane {key} is delivered.");
+    let mut help = format!("`dacapo pause --resume {service}` ends the pause.");
+    if ground.waiting.first().is_some_and(|first| is_call_of(service, &first.event_type)) {
+        help += " Until then, `dacapo skip` can give the call up; its response is then an error.";
+    }
+    put_together(facts, ground, (Cause::BackingOff, sentence, help))
 }
 
 fn put_together(facts: &LaneFacts, ground: &Ground, (cause, sentence, help): (Cause, String, String)) -> Why {

@@ -15,6 +15,8 @@ const EARLY: &str = "$early";
 const PAUSES: &str = "$pauses";
 /// Stands there for `"courier": true`.
 const COURIER: &str = "$courier";
+/// Stands there for `"retry_parked": true`.
+const RETRY_PARKED: &str = "$retry_parked";
 
 /// Introduces an instance. The first frame of its connection; a connection that only publishes sends none.
 #[derive(Debug, Clone, PartialEq, Hash, Serialize, Deserialize)]
@@ -73,15 +75,26 @@ impl Hello {
         self.types.iter().any(|entry| entry.as_str() == COURIER)
     }
 
+    /// The same, asking the bus to retry the service's parked keys by itself.
+    #[must_use]
+    pub fn with_retry_parked(self, retry_parked: bool) -> Self {
+        self.with_entry(RETRY_PARKED, retry_parked)
+    }
+
+    /// Whether it asks for [that](Self::with_retry_parked).
+    pub fn has_retry_parked(&self) -> bool {
+        self.types.iter().any(|entry| entry.as_str() == RETRY_PARKED)
+    }
+
     /// The same, asking for no option, such as early deliveries or pauses.
     #[must_use]
     pub fn without_options(self) -> Self {
-        self.with_early_deliveries(false).with_pauses(false).of_courier(false)
+        self.with_early_deliveries(false).with_pauses(false).of_courier(false).with_retry_parked(false)
     }
 
     /// Those entries of `types` that are types.
     pub fn event_types(&self) -> impl Iterator<Item = &EventType> {
-        let is_option = |entry: &EventType| matches!(entry.as_str(), EARLY | PAUSES | COURIER);
+        let is_option = |entry: &EventType| matches!(entry.as_str(), EARLY | PAUSES | COURIER | RETRY_PARKED);
         self.types.iter().filter(move |entry| !is_option(entry) && crate::streams::Instead::from_entry(entry).is_none())
     }
 
@@ -95,6 +108,7 @@ impl Hello {
 /// A `hello` as it is on the wire.
 #[derive(Serialize, Deserialize)]
 #[serde(rename = "Hello")]
+#[expect(clippy::struct_excessive_bools, reason = "each is a field of the frame")]
 struct Written {
     service: ServiceName,
     instance: InstanceName,
@@ -111,24 +125,27 @@ struct Written {
     pauses: bool,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     courier: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    retry_parked: bool,
 }
 
 impl From<Written> for Hello {
-    fn from(
-        Written { service, instance, incarnation, types, start, credit, bearer, early, pauses, courier }: Written,
-    ) -> Self {
+    fn from(written: Written) -> Self {
+        let Written { service, instance, incarnation, types, start, credit, bearer, .. } = written;
         Self { service, instance, incarnation, types, start, credit, bearer }
-            .with_early_deliveries(early)
-            .with_pauses(pauses)
-            .of_courier(courier)
+            .with_early_deliveries(written.early)
+            .with_pauses(written.pauses)
+            .of_courier(written.courier)
+            .with_retry_parked(written.retry_parked)
     }
 }
 
 impl From<Hello> for Written {
     fn from(hello: Hello) -> Self {
         let (early, pauses, courier) = (hello.has_early_deliveries(), hello.has_pauses(), hello.is_of_courier());
+        let retry_parked = hello.has_retry_parked();
         let Hello { service, instance, incarnation, types, start, credit, bearer } = hello.without_options();
-        Self { service, instance, incarnation, types, start, credit, bearer, early, pauses, courier }
+        Self { service, instance, incarnation, types, start, credit, bearer, early, pauses, courier, retry_parked }
     }
 }
 

@@ -11,10 +11,17 @@ use crate::names::Position;
 /// written.
 const PAUSE: &str = "\u{1e}pause_ms=";
 
+/// Follows those milliseconds for `"untried": true`. It is never written.
+const UNTRIED: &str = ",untried";
+
 /// The `request` of the empty `events` frame by which a bus says that it takes [pauses](Nack::pausing). It follows the
 /// `welcome` of an instance that has [asked](super::Hello::with_pauses). No former bus has delivered an event behind
 /// its `position`, so for those [`Token::attempt`] counts all deliveries.
 pub const PAUSES_GRANTED: u64 = crate::personal::NOTICE - 1;
+
+/// The `request` of the empty `events` frame by which a bus asks a courier to give back the calls that it is not attempting.
+/// It follows all deliveries, when the courier has set its credit to 0 or an operator has paused it.
+pub const GIVE_BACK: u64 = crate::personal::NOTICE - 2;
 
 /// The handling failed; the event comes again after a back-off. Withdraws later open deliveries of the lane.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -37,6 +44,22 @@ impl Nack {
         Self { reason: format!("{}{PAUSE}{pause_ms}", self.text()), ..self }
     }
 
+    /// The same pause, saying that no attempt of its call can have taken effect so far. The bus tells that to the next courier.
+    #[must_use]
+    pub fn untried(self) -> Self {
+        if self.pause().is_none() || self.is_untried() { self } else { Self { reason: self.reason + UNTRIED, ..self } }
+    }
+
+    /// Whether it is a pause of an [untried](Self::untried) call.
+    pub fn is_untried(&self) -> bool {
+        self.parts().is_some() && self.reason.ends_with(UNTRIED)
+    }
+
+    /// Whether it only gives the delivery back: a pause of 0 ms without a reason.
+    pub fn gives_back(&self) -> bool {
+        self.parts() == Some(("", 0))
+    }
+
     /// How long it pauses; none for a failure.
     pub fn pause(&self) -> Option<Duration> {
         self.parts().map(|(_, pause_ms)| Duration::from_millis(pause_ms))
@@ -49,7 +72,7 @@ impl Nack {
 
     fn parts(&self) -> Option<(&str, u64)> {
         let (text, pause_ms) = self.reason.rsplit_once(PAUSE)?;
-        Some((text, pause_ms.parse().ok()?))
+        Some((text, pause_ms.strip_suffix(UNTRIED).unwrap_or(pause_ms).parse().ok()?))
     }
 }
 
@@ -62,13 +85,16 @@ struct Written {
     reason: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pause_ms: Option<u64>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    untried: bool,
 }
 
 impl From<Written> for Nack {
-    fn from(Written { position, token, reason, pause_ms }: Written) -> Self {
+    fn from(Written { position, token, reason, pause_ms, untried }: Written) -> Self {
         // A reason may quote any text, and must not become a pause by that.
         let nack = Self { position, token, reason: reason.replace(PAUSE, " pause_ms=") };
         match pause_ms {
+            Some(pause_ms) if untried => nack.pausing(Duration::from_millis(pause_ms)).untried(),
             Some(pause_ms) => nack.pausing(Duration::from_millis(pause_ms)),
             None => nack,
         }
@@ -77,8 +103,8 @@ impl From<Written> for Nack {
 
 impl From<Nack> for Written {
     fn from(nack: Nack) -> Self {
-        let pause_ms = nack.parts().map(|(_, pause_ms)| pause_ms);
-        Self { position: nack.position, token: nack.token, reason: nack.text().to_owned(), pause_ms }
+        let (pause_ms, untried) = (nack.parts().map(|(_, pause_ms)| pause_ms), nack.is_untried());
+        Self { position: nack.position, token: nack.token, reason: nack.text().to_owned(), pause_ms, untried }
     }
 }
 
@@ -95,6 +121,18 @@ mod tests {
             let nack: Nack = serde_json::from_str(text).expect("is one");
             assert_eq!((nack.text(), nack.pause()), ("busy", pause));
             assert_eq!(serde_json::to_string(&nack).expect("is plain data"), text);
+        }
+    }
+
+    #[test]
+    fn only_a_pause_can_be_untried() {
+        let read = |text: &str| serde_json::from_str::<Nack>(text).expect("is one");
+        let untried = PLAIN.replace(r#""busy""#, r#""","pause_ms":0,"untried":true"#);
+        assert!(read(&untried).is_untried() && read(&untried).gives_back());
+        assert_eq!(serde_json::to_string(&read(&untried)).expect("is plain data"), untried);
+        for other in [r#""busy","untried":true"#, r#""busy,untried""#, r#"",untried","pause_ms":0"#] {
+            let nack = read(&PLAIN.replace(r#""busy""#, other));
+            assert!(!nack.is_untried() && !nack.gives_back(), "{other}");
         }
     }
 

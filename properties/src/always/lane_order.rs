@@ -4,7 +4,8 @@
 //! ended. Deliveries are compared with earlier deliveries: an earlier event that has not ended must be open with the
 //! same owner, and only where the limits allow several open deliveries. Nothing of a lane is delivered after it was
 //! parked or failed; a delivery may have been decided while the bus gathered that very commit, so this counts from the
-//! next commit on. The cursors for a restart (`cursors`) may pass over nothing either.
+//! next commit on. Only a service that has asked for probes gets the first event of a parked lane again. The cursors for a
+//! restart (`cursors`) may pass over nothing either.
 
 use std::collections::BTreeMap;
 
@@ -32,7 +33,7 @@ use crate::{
 pub const PROMISE: Promise = Promise {
     name: "lane_order",
     sentence: "a lane's events are completed in version order, none is passed over except by a skip, and nothing of \
-               a parked lane is delivered",
+               a parked lane is delivered but a probe",
     source: "ARCHITECTURE.md, promise 5",
 };
 
@@ -212,7 +213,10 @@ impl LaneOrder {
         self.checks += 1;
         self.redeliveries += u64::from(deliver.token.attempt > 1);
         let event = &deliver.event;
+        let lane = lane_of(&mut self.lanes, service, &owner.service, &event.key);
+        let is_first = first_undone(lane, known.log(), service, &event.key, event.version).is_none();
         if let Some(behind) = service.behind(&event.key)
+            && !(is_first && known.retrying_parked.contains(&owner.service))
             && let Some(reason) = &behind.record.parked
             && (known.log().commits() > behind.commit || deliver.token.term > known.log().term())
         {
@@ -222,10 +226,8 @@ impl LaneOrder {
             );
             return PROMISE.broken(record, message, &[behind.durable]);
         }
-        let lane = lane_of(&mut self.lanes, service, &owner.service, &event.key);
         let failed = lane.failed.filter(|(_, commit)| known.log().commits() > *commit).map(|(failed, _)| failed);
         let windowed = self.windowed;
-        first_undone(lane, known.log(), service, &event.key, event.version);
         for entry in taken_between(known.log(), service, &event.key, lane.through, event.version) {
             if service.done(entry.event.position).is_some() {
                 continue;

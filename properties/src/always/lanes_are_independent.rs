@@ -12,6 +12,7 @@
 //! * the lane is not free: an earlier event of it is not done, or it is on the list of lanes behind;
 //! * not every release takes its type, and the bus has put its lane on that list in time;
 //! * the service has moved to its type, and the bus may have to ask the store about its former version;
+//! * an operator has paused the service;
 //! * no credit: more events of the service are not done than the smallest credit of its instances;
 //! * the lane's owner may be away: not all of the service's instances are connected and ready, or one is being
 //!   replaced;
@@ -246,7 +247,7 @@ impl LanesAreIndependent {
             if !commit.services.iter().any(|record| record.name == *name) {
                 service.arrive(known, commit, now, submitted);
             }
-            service.live &= service.open.len() < window(pending_max, &self.members, name);
+            service.live &= service.open.len() < window(pending_max, &self.members, name) && !known.is_paused();
             service.settle(self.members.settled_credit(name), submitted);
         }
     }
@@ -260,8 +261,8 @@ impl LanesAreIndependent {
             self.beside_failed += u64::from(!service.failed.is_empty());
         }
         // A lane that is read from the log may run ahead of its service.
-        let by_its_service =
-            deliver.token.attempt == 1 && log.service(&name).is_some_and(|it| it.behind(&event.key).is_none());
+        let is_in_line = |it: &ServiceLog| it.behind(&event.key).is_none() && !it.is_paused();
+        let by_its_service = deliver.token.attempt == 1 && log.service(&name).is_some_and(is_in_line);
         // What was decided before a bus began to end may still be handed over.
         if by_its_service && !self.ends && event.position == log.end() && service.open.len() < self.pending_max {
             service.live = true;

@@ -6,7 +6,8 @@ use std::sync::Arc;
 
 use dacapo_core::{
     Attributes, Event, EventId, Key, NodeName, Position, Receipt, Term, Timestamp, Version, WallTime,
-    call::DELIVERED,
+    bookkeeping::CALL_REQUESTED,
+    call::{DELIVERED, UNTRIED},
     digest::StableHasher,
     store::Recovered,
     trace::{Frame, Record, What},
@@ -318,7 +319,7 @@ impl Sent<'_> {
     }
 
     fn deliver(&mut self, deliver: &Deliver) -> Verdict {
-        self.event("a delivery", &as_stored(&deliver.event))?;
+        self.event("a delivery", &as_stored(&deliver.event, self.known.log()))?;
         let known = self.known;
         let Some(who) = known.connections().introduced(self.node(), self.connection) else { return Ok(()) };
         let Some(service) = self.log().service(&who.service) else { return Ok(()) };
@@ -409,11 +410,28 @@ impl Sent<'_> {
     }
 }
 
-/// A delivered event without the time that a courier gets with it.
-fn as_stored(event: &Arc<Event>) -> Arc<Event> {
+/// Whether a delivered call is the stored one with a later deadline.
+fn has_only_later_deadline(delivered: &Event, stored: &Event) -> bool {
+    let apart = |call: &Event| {
+        let mut data: serde_json::Value = call.data.to().ok()?;
+        Some((data.pointer_mut("/call/deadline_ms")?.take().as_u64()?, data))
+    };
+    delivered.data.as_str() != stored.data.as_str()
+        && apart(delivered).zip(apart(stored)).is_some_and(|(new, old)| new.0 > old.0 && new.1 == old.1)
+}
+
+/// A delivered event without what the bus adds to a call for its courier.
+fn as_stored(event: &Arc<Event>, log: &Log) -> Arc<Event> {
     let mut event = Arc::clone(event);
-    if event.attributes.get(DELIVERED).is_some() {
-        let stored = event.attributes.iter().filter(|(name, _)| *name != DELIVERED);
+    if !event.event_type.as_str().starts_with(CALL_REQUESTED) {
+        return event;
+    }
+    if let Some(entry) = log.at(event.position).filter(|entry| has_only_later_deadline(&event, &entry.event)) {
+        Arc::make_mut(&mut event).data = entry.event.data.clone();
+    }
+    let is_added = |name: &str| name == DELIVERED || name == UNTRIED;
+    if event.attributes.iter().any(|(name, _)| is_added(name)) {
+        let stored = event.attributes.iter().filter(|(name, _)| !is_added(name));
         let stored = stored.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
         Arc::make_mut(&mut event).attributes = Attributes::of(stored).expect("a part of valid attributes is valid");
     }

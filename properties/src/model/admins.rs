@@ -37,6 +37,9 @@ impl Model {
             | Admin::Lane { .. }
             | Admin::Waiting
             | Admin::Call { .. }
+            | Admin::Outlook { .. }
+            | Admin::Pause { .. }
+            | Admin::Resume { .. }
             | Admin::Types { .. }
             | Admin::SkipUnreadable { .. }
             | Admin::Audit(_) => {}

@@ -27,6 +27,7 @@ pub(super) fn section(
             } }
         } }
         @if service.keys_parked > service.parked.len() { p.faint { "Only the first " (grouped(service.parked.len() as u64)) " are shown." } }
+        @if service.retries_parked { p.faint { "The bus retries by itself those that failures have parked." } }
         @if context.live { p.faint { "Retry a key once its handler is fixed. " code { "dacapo skip" } " instead passes over the failing event for ever." } }
     } } }
 }

@@ -58,6 +58,7 @@ fn services(context: &PageContext<'_>, overview: &Overview) -> Markup {
     let rows = html! { @for service in &overview.services { tr {
         th scope="row" {
             (parts::service(context, service.name.as_str()))
+            @if service.paused.is_some() { " " span.chip.warn { "paused" } }
             @if service.keys_parked > 0 { " " span.chip.bad { (grouped(service.keys_parked as u64)) " parked" } }
         }
         td { @match service.instances.as_deref() {
@@ -68,6 +69,7 @@ fn services(context: &PageContext<'_>, overview: &Overview) -> Markup {
         td.mono.nowrap { @if service.capped { "at least " } (grouped(service.backlog as u64)) }
         (age(overview, service.oldest.as_ref().map(|oldest| oldest.since)))
         td.what {
+            @if let Some(pause) = &service.paused { div { "Paused " (pause) ", " (duration::show(overview.age(pause.since))) " ago." } }
             @if let Some(oldest) = &service.oldest {
                 (oldest.event_type) " of " (parts::key(context, &oldest.key)) " at " (parts::position(context, oldest.position))
             }

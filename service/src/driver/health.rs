@@ -38,6 +38,8 @@ impl Probe {
 /// What probes are answered from.
 #[derive(Debug, Default)]
 pub(super) struct Health {
+    /// It was asked to end, and takes no more requests.
+    pub(super) is_leaving: bool,
     /// Whether the bus has welcomed this instance.
     pub(super) welcomed: bool,
     /// Why not, if that is known.
@@ -80,6 +82,7 @@ impl Health {
     fn trouble(&self) -> Option<String> {
         let away = "the instance has no connection to the bus; it goes on trying";
         match (&self.obstacle, &self.unready) {
+            _ if self.is_leaving => Some("the instance is shutting down".to_owned()),
             (_, None) if self.welcomed => None,
             (Some(Obstacle::Away(why)), _) => Some(format!("{away}: {why}")),
             (Some(refused), _) => Some(refused.to_string()),

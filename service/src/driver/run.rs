@@ -321,7 +321,10 @@ impl<C: Connect> Driver<'_, C> {
 
     async fn take(&mut self, happened: Happened<C>) -> Result<(), DriverError> {
         match happened {
-            Happened::Shutdown => self.tell(Input::Shutdown).await,
+            Happened::Shutdown => {
+                self.http_state.health().is_leaving = true;
+                self.tell(Input::Shutdown).await
+            }
             Happened::Heard(Heard::Text(text)) => self.take_text(&text).await,
             Happened::Heard(Heard::Ended(reason)) => self.disconnected(&reason).await,
             Happened::Replaced => self.disconnected("another bus has taken over").await,

@@ -32,14 +32,14 @@ impl<S: Service> Instance<S> {
 
     /// Gives a deferred delivery back, to get it again after the pause. Returns false if the bus takes no pauses, or the
     /// delivery has ended.
-    pub(crate) fn pause(&mut self, event: &Event, pause: Duration, reason: &str) -> bool {
+    pub(crate) fn pause(&mut self, event: &Event, pause: Duration, reason: &str, is_untried: bool) -> bool {
         let position = event.position;
         let may_pause = self.may_pause() && self.deliveries.deferred.contains(&position);
         let Some(open) = self.deliveries.get(position).filter(|open| may_pause && open.event.id == event.id) else {
             return false;
         };
-        let nack = nack_of(position, open.token, reason);
-        self.send(nack.pausing(pause));
+        let nack = nack_of(position, open.token, reason).pausing(pause);
+        self.send(if is_untried { nack.untried() } else { nack });
         self.drop_delivery(position);
         self.work();
         self.forget_surplus_states();
@@ -62,7 +62,12 @@ impl<S: Service> Instance<S> {
         self.deliveries.deferred.iter().filter_map(|position| Some(&self.deliveries.get(*position)?.event))
     }
 
-    /// Handles one of them again.
+    /// Whether a delivery has not been handled yet, or its completion has no answer.
+    pub(crate) fn has_undeferred_deliveries(&self) -> bool {
+        self.deliveries.iter().any(|(position, _)| !self.deliveries.deferred.contains(position))
+    }
+
+    /// Handles a deferred delivery again.
     pub(crate) fn go_on(&mut self, position: Position) {
         self.deliveries.deferred.remove(&position);
         self.runnable.push_back(Waiter::Delivery(position));

@@ -34,7 +34,7 @@ const UNPROVEN_MAX: u64 = 1_000;
 enum Witness {
     /// It was read or delivered.
     Seen(Arc<Event>),
-    /// It is this instance's own: of the event in the log, its receipt has told the place and the time.
+    /// Only its place and its time are known as the log has them: it is this instance's own, or a delivered call.
     Sent(Arc<Event>),
     /// A former life has kept it.
     Kept(Checkpoint),
@@ -86,7 +86,7 @@ impl Identity {
         }
     }
 
-    /// An event of the instance's own has entered the log.
+    /// An event is in the log, perhaps with other data or attributes than this copy has.
     pub(super) fn sent(&mut self, event: &Arc<Event>) {
         if event.position > self.position() {
             self.witness = Some(Witness::Sent(Arc::clone(event)));

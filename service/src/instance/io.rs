@@ -36,7 +36,7 @@ pub enum Input {
         /// Its number.
         id: u64,
     },
-    /// The process is asked to end: say `bye`, then [`Output::Exit`].
+    /// The process is asked to end: finish the open requests, say `bye`, then [`Output::Exit`]. Asked again, it ends at once.
     Shutdown,
     /// The time of `poll_timeout` has come.
     Timeout,
@@ -156,6 +156,9 @@ pub trait Machine: Send {
     /// Lets a failure count whatever the ages of the states that it has read, as in 0.6.0. The simulator calls this for older plans.
     #[doc(hidden)]
     fn trust_failures(&mut self) {}
+    /// Lets it end at once, and treat calls as 0.6.0 did. The simulator calls this for older plans.
+    #[doc(hidden)]
+    fn behave_as_0_6(&mut self) {}
     /// Lets a panic in the service's code fail only its request or its key. Drivers call this before [`Input::Started`],
     /// except in simulations.
     #[doc(hidden)]

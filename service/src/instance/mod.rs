@@ -105,7 +105,7 @@ use self::{
     rebuild::Rebuild,
     reconcile::Reconcile,
     requests::Requests,
-    session::{Connection, Link},
+    session::{Connection, Link, SHUTTING_DOWN},
     states::States,
     timers::Timers,
     views::View,
@@ -120,6 +120,7 @@ const STATES_CHECKED_EVERY: u64 = 64;
 
 /// One process of the service `S`.
 #[derive(Clone)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
 pub struct Instance<S: Service> {
     service: S,
     config: InstanceConfig,
@@ -131,6 +132,10 @@ pub struct Instance<S: Service> {
     narrows_guards: bool,
     /// Older plans run without the rules of `torn`.
     trusts_failures: bool,
+    /// See [`Machine::behave_as_0_6`].
+    is_of_0_6: bool,
+    /// It was asked to end, and finishes its open requests.
+    is_leaving: bool,
     panics: Panics,
     now: Now,
     /// Counts the inputs, to tell what came first within one microsecond.
@@ -193,6 +198,8 @@ impl<S: Service> Instance<S> {
             states: States::new(),
             fetches: Fetches::default(),
             trusts_failures: false,
+            is_of_0_6: false,
+            is_leaving: false,
             forms: Forms::default(),
             queries: Queries::default(),
             deliveries: Deliveries::default(),
@@ -292,7 +299,12 @@ impl<S: Service> Instance<S> {
         let Some(frame) = self.frame_of_session(frame) else { return };
         match frame {
             FromBus::Deliver(deliver) => {
-                self.identity.saw(&deliver.event);
+                // The bus adds to the delivered copy of a call, so the log's event differs from it.
+                if self.connection.is_courier && !self.is_of_0_6 {
+                    self.identity.sent(&deliver.event);
+                } else {
+                    self.identity.saw(&deliver.event);
+                }
                 self.delivered(deliver);
             }
             FromBus::Completed(completed) => self.completed(&completed),
@@ -441,11 +453,13 @@ impl<S: Service> Machine for Instance<S> {
         debug_assert!(now.monotonic >= self.now.monotonic, "the monotonic clock went back");
         self.now = now;
         self.input += 1;
-        if matches!(self.connection.link, Link::Ended) {
-            if let Input::Request { id, .. } = input {
-                let response = Response::error(503, "the instance is shutting down; repeat the request");
-                self.outputs.push_back(Output::Respond { id, response });
-            }
+        let has_ended = matches!(self.connection.link, Link::Ended);
+        if let Input::Request { id, .. } = input
+            && (has_ended || self.is_leaving)
+        {
+            return self.outputs.push_back(Output::Respond { id, response: Response::error(503, SHUTTING_DOWN) });
+        }
+        if has_ended {
             return;
         }
         match input {
@@ -455,10 +469,11 @@ impl<S: Service> Machine for Instance<S> {
             Input::Disconnected => self.disconnected(),
             Input::Request { id, request } => self.requested(id, request),
             Input::RequestGone { id } => self.request_gone(id),
-            Input::Shutdown => self.shut_down(),
+            Input::Shutdown => self.begin_to_leave(),
             Input::Timeout => self.tick(),
         }
         self.work();
+        self.leave_if_done();
         self.run_timers();
         self.report_read_models();
         self.forget_surplus_states();
@@ -485,7 +500,7 @@ impl<S: Service> Machine for Instance<S> {
             self.connection.due(self.questions.oldest()),
             self.deliveries.due().filter(|_| up),
             self.requests.due(),
-            self.timers.due(self.now),
+            self.timers.due(self.now).filter(|_| !self.is_leaving),
             self.view.due(),
             self.read_models.due(),
             self.queues.due(),
@@ -530,6 +545,10 @@ impl<S: Service> Machine for Instance<S> {
 
     fn trust_failures(&mut self) {
         self.trusts_failures = true;
+    }
+
+    fn behave_as_0_6(&mut self) {
+        self.is_of_0_6 = true;
     }
 
     fn allow_narrow_guards(&mut self) {

@@ -309,6 +309,14 @@ impl<S: Service> Instance<S> {
         }
     }
 
+    /// Refuses the requests that have no events on their way to the log.
+    pub(super) fn refuse_undecided_requests(&mut self, sentence: &str) {
+        let undecided = self.requests.open.iter().filter(|(_, open)| !matches!(open.phase, Phase::Publish { .. }));
+        for id in undecided.map(|(id, _)| *id).collect::<Vec<u64>>() {
+            self.answer_error(id, 503, sentence);
+        }
+    }
+
     /// Does what can be done for a request now; else something will wake it.
     pub(super) fn step_request(&mut self, id: u64) {
         if self.connection.is_identifying() {

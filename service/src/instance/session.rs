@@ -4,6 +4,9 @@
 //!
 //! An instance never ends because the bus went away. Whatever goes wrong with a connection (refused, silent, an error
 //! frame, an overdue answer) has one cure: close it, wait, connect again, and resume what is unfinished.
+//!
+//! An instance that is asked to end takes no more requests, and finishes those that are open. Each has its deadline, so that is
+//! bounded. Without a bus it waits only for those whose events may be in the log.
 
 use std::time::Duration;
 
@@ -19,6 +22,8 @@ use crate::service::Service;
 
 /// How long a bus may take to answer `hello`: as long as its default heartbeat deadline.
 const WELCOME_DEADLINE: Duration = Duration::from_secs(5);
+
+pub(super) const SHUTTING_DOWN: &str = "the instance is shutting down; repeat the request";
 
 /// The connection as the instance sees it.
 #[derive(Debug, Clone)]
@@ -153,7 +158,7 @@ impl<S: Service> Instance<S> {
             bearer: self.config.bearer.clone(),
         };
         let hello = hello.with_early_deliveries(self.connection.is_early).with_pauses(self.connection.wants_pauses);
-        self.send(hello.of_courier(self.connection.is_courier));
+        self.send(hello.of_courier(self.connection.is_courier).with_retry_parked(self.service.retries_parked()));
     }
 
     pub(super) fn disconnected(&mut self) {
@@ -296,7 +301,23 @@ impl<S: Service> Instance<S> {
         }
     }
 
-    pub(super) fn shut_down(&mut self) {
+    pub(super) fn begin_to_leave(&mut self) {
+        if std::mem::replace(&mut self.is_leaving, true) || self.is_of_0_6 {
+            return self.shut_down();
+        }
+        if !self.connection.is_up() {
+            self.refuse_undecided_requests(SHUTTING_DOWN);
+        }
+    }
+
+    pub(super) fn leave_if_done(&mut self) {
+        if self.is_leaving && self.requests_from_outside() == 0 {
+            self.shut_down();
+            self.work();
+        }
+    }
+
+    fn shut_down(&mut self) {
         if matches!(self.connection.link, Link::Ended) {
             return;
         }
@@ -308,7 +329,7 @@ impl<S: Service> Instance<S> {
         }
         self.lose_session();
         self.connection.link = Link::Ended;
-        self.refuse_requests("the instance is shutting down; repeat the request");
+        self.refuse_requests(SHUTTING_DOWN);
         self.outputs.push_back(Output::Exit);
     }
 }

@@ -149,6 +149,7 @@ impl Timers {
 impl<S: Service> Instance<S> {
     pub(super) fn run_timers(&mut self) {
         while !matches!(self.connection.link, Link::Idle | Link::Ended)
+            && !self.is_leaving
             && let Some((id, request)) = self.timers.next(self.now)
         {
             self.open_request(id, request);

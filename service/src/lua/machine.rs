@@ -94,6 +94,10 @@ impl Machine for LuaMachine {
         self.instance.trust_failures();
     }
 
+    fn behave_as_0_6(&mut self) {
+        self.instance.behave_as_0_6();
+    }
+
     fn allow_narrow_guards(&mut self) {
         self.instance.allow_narrow_guards();
     }

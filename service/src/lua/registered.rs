@@ -54,6 +54,7 @@ impl DeclaredActions {
 pub(super) struct Registered {
     pub(super) name: Option<ServiceName>,
     pub(super) start: Start,
+    pub(super) retries_parked: bool,
     pub(super) listeners: BTreeMap<EventType, Handler>,
     pub(super) rebuilds: BTreeMap<EventType, Handler>,
     pub(super) receipts: BTreeMap<EventType, Handler>,

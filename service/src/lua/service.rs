@@ -516,6 +516,10 @@ impl Service for LuaService {
         self.vm.registered.start
     }
 
+    fn retries_parked(&self) -> bool {
+        self.vm.registered.retries_parked
+    }
+
     fn instead(&self) -> Vec<crate::Instead> {
         self.vm.registered.instead.clone()
     }

@@ -3,7 +3,12 @@
 use std::time::Duration;
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
-use dacapo_core::{Data, EventType, ServiceName, bookkeeping::CALL_REQUESTED, call::CallRequest, uri::encoded};
+use dacapo_core::{
+    Data, EventType, ServiceName,
+    bookkeeping::CALL_REQUESTED,
+    call::{CallRequest, WAIT_MS_MAX},
+    uri::encoded,
+};
 use http::{
     Method,
     header::{HeaderName, HeaderValue},
@@ -16,9 +21,6 @@ use super::Body;
 /// The most bytes of an answer's body, and of what a call is [about](Call::about). Both fit into one event, however
 /// much has to be escaped.
 pub const BODY_BYTES_MAX: usize = 128 << 10;
-
-/// No longer wait is of use, and sums of times stay far from overflowing.
-const WAIT_MS_MAX: u64 = 30 * 24 * 3_600_000;
 
 /// Headers that frame the request, or have a method of their own.
 const RESERVED_HEADERS: [&str; 5] = ["host", "content-length", "transfer-encoding", "connection", "idempotency-key"];
@@ -151,8 +153,8 @@ impl Call {
         self
     }
 
-    /// For how long after its commit the call is repeated; the default is 10 minutes. One attempt is made however
-    /// late, unless the call has an [`expiry`](Self::expiry).
+    /// For how long the call is repeated; the default is 10 minutes. Time in which no attempt can be made does not count,
+    /// such as a stop of the service or a backlog. To bound the call's age, give it an [`expiry`](Self::expiry).
     pub fn deadline(self, deadline: Duration) -> Self {
         Self { deadline_ms: u64::try_from(deadline.as_millis()).unwrap_or(u64::MAX), ..self }
     }
@@ -310,7 +312,7 @@ impl Outcome {
             ),
             Body::Text(text) => (text, false, None),
             Body::Bytes(bytes, why) => (STANDARD.encode(bytes), true, why),
-            Body::Missing(why) => (String::new(), false, Some(why)),
+            Body::Missing(why) | Body::BrokenOff(why) => (String::new(), false, Some(why)),
         };
         Self { status, body, base64, error, about, in_doubt: false }
     }

@@ -8,9 +8,11 @@
 //! With a bus that takes no pauses, it keeps the delivery.
 //!
 //! A refusal of a repeat does not prove that nothing happened; [`doubt`](super::doubt) has those rules. [`lateness`] says
-//! when a call is too old to be sent.
+//! when a call is too old to be sent, [`broken`](super::broken) when a 2xx is asked for again, and [`leaving`] how calls are
+//! given back.
 
 mod lateness;
+mod leaving;
 
 use std::{
     collections::{BTreeMap, btree_map::Entry},
@@ -24,11 +26,13 @@ use dacapo_core::{
     personal::{FORGOTTEN, NOTICE},
     planted::Bug,
     trace::What,
-    wire::{Credit, Events, FromBus, Read, ReadWhat},
+    wire::{Credit, Events, FromBus, GIVE_BACK, Read, ReadWhat},
 };
 
+use self::leaving::Leaving;
 use super::{
     Body, Heard, Reply, Transport,
+    broken::BrokenResponses,
     bus_clock::BusClock,
     call::{Outcome, Requested, type_of},
     doubt::Doubts,
@@ -41,10 +45,6 @@ use crate::{
     instance::{Context, Input, Instance, InstanceConfig, Machine, Output},
     service::{Interrupt, Route, Service},
 };
-
-/// How long a courier that is asked to end waits for its open attempts. Kubernetes kills after 30 s by default.
-const GRACE_PERIOD: Duration = Duration::from_secs(20);
-const GRACE_PERIOD_WITHOUT_DOUBT: Duration = Duration::from_secs(2);
 
 /// A read of earlier calls has this number plus an id from the count of attempts. The instance counts its own from 1.
 const READS_FROM: u64 = 1 << 51;
@@ -89,6 +89,7 @@ enum Sent {
 /// Makes the calls of one service to one outside. [`ServiceRunner`](crate::ServiceRunner) and the simulator start one
 /// beside each instance.
 #[derive(Clone)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
 pub struct Courier<T> {
     instance: Instance<Answering>,
     transport: T,
@@ -105,8 +106,11 @@ pub struct Courier<T> {
     paused: BTreeMap<Position, (EventId, Progress)>,
     attempts: u64,
     records: Vec<What>,
-    /// It was asked to end, and does so by then.
-    ends_at: Option<Timestamp>,
+    leaving: Option<Leaving>,
+    /// The bus has asked for its calls back, and has delivered none since.
+    is_recalled: bool,
+    /// See [`Machine::behave_as_0_6`].
+    is_of_0_6: bool,
 }
 
 impl<T: Transport> Courier<T> {
@@ -117,7 +121,8 @@ impl<T: Transport> Courier<T> {
     pub fn new(service: &ServiceName, outside: &ServiceName, transport: T, config: InstanceConfig) -> Self {
         let name = courier_name(service, outside).unwrap_or_else(|error| panic!("{error}"));
         let doubts = (!config.planted.is(Bug::ConflictIsFinal)).then(Doubts::default);
-        let answering = Answering { name, takes: type_of(service, outside), outcomes: BTreeMap::new(), doubts };
+        let (takes, broken) = (type_of(service, outside), BrokenResponses::default());
+        let answering = Answering { name, takes, outcomes: BTreeMap::new(), broken, doubts };
         let ignores_key_lifetime = config.planted.is(Bug::CallOutlivesKey);
         let mut instance = Instance::new(answering, config);
         instance.ask_for_pauses(true);
@@ -137,7 +142,9 @@ impl<T: Transport> Courier<T> {
             paused,
             attempts: 0,
             records: Vec::new(),
-            ends_at: None,
+            leaving: None,
+            is_recalled: false,
+            is_of_0_6: false,
         }
     }
 
@@ -199,7 +206,7 @@ impl<T: Transport> Courier<T> {
                     open.due = progress.not_before;
                     too_early.push((position, open.due.since(now.monotonic)));
                 }
-                open.progress = progress;
+                open.resume(progress);
             }
         }
         for (position, left) in too_early {
@@ -226,16 +233,13 @@ impl<T: Transport> Courier<T> {
             }
         }
         let late = self.open.values().filter(|open| open.due <= now.monotonic);
-        let why = |open: &Open| {
-            format!(
-                "no {} within {} ms",
-                if open.status.is_some() { "whole body" } else { "answer" },
-                open.call.timeout_ms
-            )
+        let body = |open: &Open| match open.status {
+            Some(_) => Body::BrokenOff(format!("no whole body within {} ms", open.call.timeout_ms)),
+            None => Body::Missing(format!("no answer within {} ms", open.call.timeout_ms)),
         };
-        let late: Vec<(u64, String)> = late.filter_map(|open| Some((open.attempt?, why(open)))).collect();
-        for (attempt, why) in late {
-            self.ended(now, attempt, Body::Missing(why), Sent::Perhaps);
+        let late: Vec<(u64, Body)> = late.filter_map(|open| Some((open.attempt?, body(open)))).collect();
+        for (attempt, body) in late {
+            self.ended(now, attempt, body, Sent::Perhaps);
         }
     }
 
@@ -245,7 +249,18 @@ impl<T: Transport> Courier<T> {
         }
     }
 
+    /// Notes an attempt that has ended with a broken 2xx. Returns whether its call is asked again.
+    fn asks_again_for_body(&mut self, attempt: u64, body: &Body) -> bool {
+        let Some(open) = self.open.values().find(|open| open.attempt == Some(attempt)) else { return false };
+        let (Some((status @ 200..300, _)), Body::BrokenOff(_)) = (open.status, body) else { return false };
+        if !open.call.is_final(status) || !self.is_safe_to_repeat(open) || self.is_of_0_6 {
+            return false;
+        }
+        self.instance.service_mut().broken.note(&open.event, open.outcome(Some(status), body.clone()))
+    }
+
     fn ended(&mut self, now: Now, attempt: u64, body: Body, sent: Sent) {
+        let asks_again = self.asks_again_for_body(attempt, &body);
         let Some(open) = self.open.values_mut().find(|open| open.attempt == Some(attempt)) else { return };
         let body = open.refusal.take().unwrap_or(body);
         if let Some(uses) = open.uses.take() {
@@ -255,6 +270,7 @@ impl<T: Transport> Courier<T> {
         let is_unauthorized = matches!(status, Some(401 | 403)) || sent == Sent::LacksHeaders;
         let mut retry = match status {
             _ if is_unauthorized && self.holds_unauthorized => Retry::Held,
+            _ if asks_again => Retry::AfterConflict,
             Some(status) if open.call.is_final(status) => Retry::Never,
             _ => Retry::AfterFailure,
         };
@@ -325,13 +341,24 @@ impl<T: Transport> Courier<T> {
             doubts.hear(now.monotonic, &frame, logs_replaced);
         }
         match &frame {
-            FromBus::Completed(completed) => drop(answering.outcomes.remove(&completed.position)),
+            FromBus::Completed(completed) => {
+                answering.outcomes.remove(&completed.position);
+                answering.broken.forget(completed.position);
+            }
+            FromBus::Events(Events { request: GIVE_BACK, .. }) => self.is_recalled = true,
             FromBus::Events(page) if (READS_FROM..=READS_FROM + self.attempts).contains(&page.request) => {
                 let now = self.clock.now(now);
                 self.history_read(now, page);
                 return self.earlier_calls_read(now, page);
             }
-            FromBus::Deliver(deliver) => self.clock.hear(now, &deliver.event),
+            FromBus::Deliver(deliver) => {
+                self.is_recalled = false;
+                if self.leaving.is_some() && !self.is_of_0_6 {
+                    // A new session has the credit of its `hello`.
+                    self.instance.send_if_up(Credit { request: None, credit: 0 });
+                }
+                self.clock.hear(now, &deliver.event);
+            }
             // The log may be another, or have lost personal values.
             FromBus::Welcome(_) | FromBus::Events(Events { request: NOTICE, .. }) => {
                 self.histories.clear();
@@ -343,19 +370,7 @@ impl<T: Transport> Courier<T> {
         self.instance.handle_input(now, Input::Frame(frame));
     }
 
-    fn begin_shutdown(&mut self, now: Now) {
-        if self.instance.service_mut().doubts.is_none() {
-            self.ends_at.get_or_insert(now.monotonic + GRACE_PERIOD_WITHOUT_DOUBT);
-            return;
-        }
-        self.ends_at.get_or_insert(now.monotonic + GRACE_PERIOD);
-        if self.attempts_under_way() > 0 {
-            // New keys go to other instances meanwhile.
-            self.instance.send_if_up(Credit { request: None, credit: 0 });
-        }
-    }
-
-    /// Gives a call back to the bus until its next attempt. If the bus does not take it, it stays open.
+    /// Gives a call back to the bus until its next attempt. It stays open if the bus does not take it, or if it is done.
     fn pause(&mut self, position: Position, pause: Duration) {
         let reason = self.open.get(&position).and_then(|open| open.progress.last_failure.clone());
         self.pause_because(position, pause, &reason.unwrap_or_default());
@@ -364,7 +379,9 @@ impl<T: Transport> Courier<T> {
     fn pause_because(&mut self, position: Position, pause: Duration, reason: &str) {
         let Entry::Occupied(open) = self.open.entry(position) else { return };
         let pause = pause.min(self.transport.hurries_in().unwrap_or(Duration::MAX));
-        if !self.instance.pause(&open.get().event, pause, reason) {
+        let (event, answering) = (&open.get().event, self.instance.service());
+        let is_untried = !self.is_of_0_6 && answering.doubts.as_ref().is_some_and(|doubts| doubts.is_untried(event));
+        if answering.broken.first_of(event).is_some() || !self.instance.pause(event, pause, reason, is_untried) {
             return;
         }
         if self.paused.len() >= PAUSED_MAX {
@@ -376,7 +393,9 @@ impl<T: Transport> Courier<T> {
 
     fn finish(&mut self, position: Position, outcome: Outcome) {
         let Some(open) = self.open.remove(&position) else { return };
-        let outcomes = &mut self.instance.service_mut().outcomes;
+        let Answering { outcomes, broken, .. } = self.instance.service_mut();
+        let is_whole_success = outcome.succeeded() && (outcome.error.is_none() || !outcome.body.is_empty());
+        let outcome = broken.first_of(&open.event).filter(|_| !is_whole_success).cloned().unwrap_or(outcome);
         if outcomes.len() >= OUTCOMES_MAX {
             outcomes.pop_first();
         }
@@ -397,6 +416,9 @@ impl<T: Transport> Courier<T> {
             if !self.pace.admits(now.monotonic, under_way + begun) {
                 break;
             }
+            if self.pace.is_limited() {
+                open.excuse(now.monotonic.since(open.due));
+            }
             self.attempts += 1;
             self.transport.send(now, open.begin(self.attempts, now.monotonic, hurries));
         }
@@ -414,12 +436,13 @@ impl<T: Transport> Machine for Courier<T> {
         self.hear(by_bus);
         self.follow_deliveries(by_bus);
         self.hold_back_late_calls(now);
-        let Some(ends_at) = self.ends_at else { return self.begin_attempts(by_bus) };
-        self.open.retain(|_, open| open.attempt.is_some() && now.monotonic < ends_at);
-        if self.open.is_empty() {
-            self.ends_at = None;
-            self.instance.handle_input(now, Input::Shutdown);
+        if self.leaving.is_none() && !self.is_recalled {
+            return self.begin_attempts(by_bus);
         }
+        if !self.is_of_0_6 {
+            self.give_calls_back();
+        }
+        self.leave_if_done(now);
     }
 
     fn poll_output(&mut self) -> Option<Output> {
@@ -427,7 +450,7 @@ impl<T: Transport> Machine for Courier<T> {
     }
 
     fn poll_timeout(&self) -> Option<Timestamp> {
-        let others = [self.instance.poll_timeout(), self.transport.due(), self.ends_at];
+        let others = [self.instance.poll_timeout(), self.transport.due(), self.leaving.map(Leaving::due)];
         let free_at = self.pace.free_at(self.attempts_under_way());
         self.open.values().filter_map(|open| open.wake_at(free_at)).chain(others.into_iter().flatten()).min()
     }
@@ -444,10 +467,15 @@ impl<T: Transport> Machine for Courier<T> {
         self.instance.logs_replaced()
     }
 
+    fn behave_as_0_6(&mut self) {
+        self.is_of_0_6 = true;
+        self.instance.behave_as_0_6();
+    }
+
     fn check_invariants(&self) {
         self.instance.check_invariants();
         let is_open = |event: &Arc<Event>| self.open.contains_key(&event.position);
-        assert!(self.ends_at.is_some() || self.instance.deferred().all(is_open), "a delivery waits for no call");
+        assert!(self.leaving.is_some() || self.instance.deferred().all(is_open), "a delivery waits for no call");
     }
 
     fn digest(&self) -> u64 {
@@ -472,6 +500,7 @@ struct Answering {
     takes: EventType,
     /// With the id of the event that asked, since a replaced log has another at its position.
     outcomes: BTreeMap<Position, (EventId, Outcome)>,
+    broken: BrokenResponses,
     /// None in a courier [without doubt](Courier::without_doubt).
     doubts: Option<Doubts>,
 }
@@ -500,7 +529,8 @@ impl Service for Answering {
             None if event.attributes.get(FORGOTTEN).is_some_and(is_gone) => {
                 let why =
                     "its personal values were forgotten, so it is not sent; an earlier attempt may have taken effect";
-                Outcome::of(None, Body::Missing(why.to_owned()), call.about)
+                let unknown = || Outcome::of(None, Body::Missing(why.to_owned()), dacapo_core::Data::null());
+                Outcome { about: call.about, ..self.broken.first_of(event).cloned().unwrap_or_else(unknown) }
             }
             None => return call.check().map(|()| context.defer()).map_err(Interrupt::Failed),
         };

@@ -6,6 +6,9 @@
 //! * the bus has counted a delivery that this courier has not seen. Its receiver may have crashed, or may still be calling;
 //! * it was in the log when the bus started, since the counts of deliveries are not durable.
 //!
+//! A delivery does not count if the bus says that the former courier gave the call back *untried*: with no attempt that may
+//! have acted.
+//!
 //! A call is *asked again* if an earlier call of its key has the same idempotency key, or if a restore may have lost such a
 //! call. Its refusals are in doubt too, except 402: that is the result of the payment under this idempotency key. So a
 //! handler that asks again learns of a decline.
@@ -22,6 +25,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use dacapo_core::{
     Event, EventId, Position, Term, Timestamp, Version,
+    call::UNTRIED,
     wire::{Deliver, FromBus, PAUSES_GRANTED, Token},
 };
 
@@ -125,6 +129,11 @@ impl Doubts {
         self.get(call).is_none_or(|doubt| doubt.may_have_acted)
     }
 
+    /// Whether the next courier may take this call as new.
+    pub(super) fn is_untried(&self, call: &Event) -> bool {
+        self.get(call).is_some_and(|doubt| !doubt.is_repeat() && doubt.conflicts == 0)
+    }
+
     pub(super) fn may_be_asked_again(&self, call: &Event) -> bool {
         self.get(call).is_none_or(|doubt| doubt.is_asked_again != Some(false))
     }
@@ -142,15 +151,17 @@ impl Doubts {
     }
 
     fn delivered(&mut self, now: Timestamp, Deliver { token, previous, event }: &Deliver) {
+        let is_untried = event.attributes.get(UNTRIED).is_some_and(|attempt| attempt.parse() == Ok(token.attempt));
         if let Some(doubt) = self.get_mut(event) {
             let last = std::mem::replace(&mut doubt.last_delivery, *token);
-            doubt.may_have_acted |= token.term != last.term || token.attempt != last.attempt.saturating_add(1);
+            let has_missed_one = token.attempt != last.attempt.saturating_add(1) && !is_untried;
+            doubt.may_have_acted |= token.term != last.term || has_missed_one;
             return;
         }
         if self.calls.len() >= CALLS_MAX {
             self.calls.pop_first();
         }
-        let may_have_acted = token.attempt > 1 || event.position <= self.inherited;
+        let may_have_acted = (token.attempt > 1 && !is_untried) || event.position <= self.inherited;
         let mut doubt = Doubt {
             call: event.id.clone(),
             last_delivery: *token,

@@ -213,7 +213,7 @@ impl Shared {
                 Ok(Some(piece)) if bytes.len() + piece.len() > BODY_BYTES_MAX => return body::too_large(),
                 Ok(Some(piece)) => bytes.extend(piece),
                 Ok(None) => break,
-                Err(why) => return Body::Missing(format!("the body broke off: {why}")),
+                Err(why) => return Body::BrokenOff(format!("the body broke off: {why}")),
             }
         }
         let body = body::decoded(answer.response.headers(), bytes);

@@ -26,6 +26,7 @@
 
 #[cfg(feature = "net")]
 mod body;
+mod broken;
 mod bus_clock;
 mod call;
 mod courier;

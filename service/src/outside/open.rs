@@ -76,7 +76,7 @@ pub(super) enum Retry {
     Never,
     /// At the deadline, the response has no status.
     AfterFailure,
-    /// The outside may be busy with an earlier attempt. At the deadline, the response has its status.
+    /// The outside may be busy with an earlier attempt, or its 2xx has broken off. At the deadline, the response has its status.
     AfterConflict,
     /// The credentials do not work. The deadline begins anew.
     Held,
@@ -174,6 +174,19 @@ impl Open {
         Attempt { id, number: self.progress.attempts, event, request, timeout }
     }
 
+    /// Goes on from an earlier delivery. The bus has added to the deadline what the call has waited since.
+    pub(super) fn resume(&mut self, progress: Progress) {
+        let waited = self.progress.deadline_age.saturating_sub(progress.deadline_age);
+        self.progress = progress;
+        self.excuse(waited);
+    }
+
+    /// Moves the deadline by a time in which no attempt could be made.
+    pub(super) fn excuse(&mut self, waited: Duration) {
+        self.progress.deadline = self.progress.deadline + waited;
+        self.progress.deadline_age += waited;
+    }
+
     /// Brings the deadline forward if the wall clock has gained on the monotonic one, as after a suspension.
     pub(super) fn follow_wall_clock(&mut self, now: Now) {
         let left = self.progress.deadline_age.saturating_sub(age_of(&self.event, now));
@@ -193,6 +206,7 @@ impl Open {
             return Next::Finish(self.outcome(status, body));
         }
         let why = match (status, body) {
+            (Some(status @ 200..300), Body::BrokenOff(why)) => format!("status {status}, but {why}"),
             (Some(status), _) => format!("status {status}"),
             (None, Body::Missing(why)) => why,
             (None, _) => "a body without a status".to_owned(),
@@ -231,7 +245,7 @@ impl Open {
         half + Duration::from_millis(jitter_ms)
     }
 
-    fn outcome(&self, status: Option<u16>, body: Body) -> Outcome {
+    pub(super) fn outcome(&self, status: Option<u16>, body: Body) -> Outcome {
         Outcome::of(status, body, self.call.about.clone())
     }
 }

@@ -216,6 +216,30 @@ fn a_late_call_is_attempted_once_unless_it_has_expired() {
 }
 
 #[test]
+fn what_the_bus_adds_to_a_deadline_counts_at_a_courier_that_knows_the_call() {
+    let mut rig = Rig::new(call().deadline(3 * SECOND), true);
+    pause_of(rig.deliver(1));
+    rig.now = Now { monotonic: Timestamp::ZERO + 902 * SECOND, wall: WallTime(902_000_000) };
+    rig.event = Rig::new(call().deadline(905 * SECOND), true).event;
+    assert_eq!(pause_of(rig.deliver(2)), 2 * SECOND);
+}
+
+#[test]
+fn a_call_that_waits_for_its_turn_is_given_back_as_untried_unless_an_attempt_may_have_acted() {
+    let endings: [(Ending, bool); 2] =
+        [(|id| Heard::Unsent(id, "connection refused".to_owned()), true), (status::<503>, false)];
+    for (first, is_untried) in endings {
+        let mut rig = Rig::scripted(call(), true, vec![first]);
+        rig.courier = rig.courier.at_pace(Pace::new(Some(0.1), None).expect("is valid"));
+        rig.deliver(1);
+        rig.now.monotonic = Timestamp::ZERO + 2 * SECOND;
+        assert_eq!(rig.deliver(2), None);
+        let Some(ToBus::Nack(nack)) = rig.input(Input::Shutdown) else { panic!("it is not given back") };
+        assert_eq!((nack.gives_back(), nack.is_untried()), (true, is_untried));
+    }
+}
+
+#[test]
 fn retry_after_holds_although_the_bus_ends_a_pause_early() {
     let mut rig = Rig::new(call(), true);
     assert_eq!(pause_of(rig.deliver(1)), 2 * SECOND);

@@ -69,6 +69,8 @@ pub enum Body {
     Bytes(Vec<u8>, Option<String>),
     /// Nothing that could be kept, and why.
     Missing(String),
+    /// It did not arrive whole, and why. A repeat of the request may bring it.
+    BrokenOff(String),
 }
 
 /// An answer of an outside.

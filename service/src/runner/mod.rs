@@ -86,8 +86,8 @@ impl RunError {
 
 /// Runs a service on the bus at this address, until Ctrl-C or SIGTERM.
 ///
-/// It reconnects when the bus was away, logs through `tracing`, and shuts down in order: the bus gives its work to
-/// other instances at once. If the bus requires a token, it is taken from the environment variable `DACAPO_TOKEN`. To
+/// It reconnects when the bus was away, logs through `tracing`, and shuts down in order: it finishes its open requests,
+/// and the bus gives its work to other instances at once. If the bus requires a token, it is taken from the environment variable `DACAPO_TOKEN`. To
 /// serve HTTP routes, and for other settings, use [`ServiceRunner`].
 ///
 /// ```no_run

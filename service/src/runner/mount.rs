@@ -36,8 +36,13 @@ impl ServiceRunner {
     ///         .nest("/api", orders.router().route_layer(map_request(authenticate)))
     ///         .merge(orders.health_router());
     ///     let listener = tokio::net::TcpListener::bind("127.0.0.1:8080").await?;
-    ///     tokio::spawn(axum::serve(listener, app).into_future());
-    ///     Ok(orders.run().await?)
+    ///     // At SIGTERM, `run` finishes the open requests. The server then sends their responses.
+    ///     let (stop, stopped) = tokio::sync::oneshot::channel::<()>();
+    ///     let server = axum::serve(listener, app).with_graceful_shutdown(async { drop(stopped.await) });
+    ///     let server = tokio::spawn(server.into_future());
+    ///     orders.run().await?;
+    ///     drop(stop);
+    ///     Ok(server.await??)
     /// }
     /// ```
     ///

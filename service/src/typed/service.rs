@@ -43,6 +43,7 @@ pub struct Typed<E, C = ()> {
     secrets: Vec<String>,
     instead: Vec<Instead>,
     start: Start,
+    retries_parked: bool,
     code: u32,
 }
 
@@ -75,6 +76,7 @@ impl<E: Entities, C: Clone + Send + Sync + 'static> Typed<E, C> {
             secrets: Vec::new(),
             instead: Vec::new(),
             start: Start::Beginning,
+            retries_parked: false,
             code: 1,
         }
     }
@@ -194,6 +196,11 @@ impl<E: Entities, C: Clone + Send + Sync + 'static> Typed<E, C> {
     /// Where in the log it begins when it first registers. The default is the oldest event.
     pub fn starting(self, start: Start) -> Self {
         Self { start, ..self }
+    }
+
+    /// Has the bus [retry parked keys](Service::retries_parked) by itself.
+    pub fn retry_parked(self) -> Self {
+        Self { retries_parked: true, ..self }
     }
 
     /// Sets the [number](Service::code) to raise when an entity folds differently.
@@ -335,6 +342,10 @@ impl<E: Entities, C: Clone + Send + Sync + 'static> Service for Typed<E, C> {
 
     fn start(&self) -> Start {
         self.start
+    }
+
+    fn retries_parked(&self) -> bool {
+        self.retries_parked
     }
 
     fn code(&self) -> u32 {

@@ -497,6 +497,16 @@ pub enum Harm {
         /// The request waits, so that the timer's event is handled first; else that event waits.
         handled: bool,
     },
+    /// An operator pauses a service or a courier, and resumes it at the end.
+    ServicePaused {
+        /// Without a name, it is one of those that have registered.
+        service: Option<ServiceName>,
+    },
+    /// The first attempt of a call is carried out, and the body of its 2xx breaks off.
+    OutsideBreaksOff {
+        /// Which share of the calls, in thousandths.
+        share_permille: u32,
+    },
 }
 
 impl Harm {
@@ -588,6 +598,8 @@ impl Harm {
             | Self::Follower { .. }
             | Self::DeadlinePasses { .. }
             | Self::TimerFirst { .. }
+            | Self::ServicePaused { .. }
+            | Self::OutsideBreaksOff { .. }
             | Self::Restore { .. } => Vec::new(),
         }
     }

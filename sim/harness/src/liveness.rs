@@ -13,7 +13,9 @@ use dacapo_core::{
     names::{EventType, Key, Position, ServiceName},
     store::{Commit, LaneChange},
 };
+use dacapo_properties::pause_is_obeyed;
 use dacapo_service::driver::CONNECT_DEADLINE;
+use serde::Deserialize;
 
 use crate::{engine::waiting_timers::WaitingTimers, plan::Settings};
 
@@ -55,6 +57,10 @@ pub struct LogProgress {
     services: BTreeMap<ServiceName, Work>,
     may_be_skipped: BTreeSet<(ServiceName, EventType)>,
     obsolete: Vec<(ServiceName, EventType)>,
+    /// The services whose update takes `retry_parked` away.
+    pub(crate) stop_probing: BTreeSet<ServiceName>,
+    /// The bound has been extended for the lanes that are parked now.
+    awaits_probes: bool,
     pub(crate) timers: WaitingTimers,
 }
 
@@ -63,6 +69,9 @@ struct Work {
     types: BTreeMap<EventType, Position>,
     open: BTreeMap<Position, Key>,
     parked: BTreeSet<Key>,
+    /// The keys whose last `$Parked` says that the bus retries them.
+    probed: BTreeSet<Key>,
+    is_paused: bool,
     ended: BTreeSet<Position>,
 }
 
@@ -143,11 +152,46 @@ impl LogProgress {
                 }
             }
         }
+        self.awaits_probes &= self.services.values().any(|work| !work.parked.is_empty());
+    }
+
+    fn follow_system_event(&mut self, event: &Event) {
+        #[derive(Deserialize)]
+        struct Parked {
+            service: ServiceName,
+            key: Key,
+            #[serde(default)]
+            probed: bool,
+        }
+        if let Some((service, is_paused)) = pause_is_obeyed::change_by(event) {
+            self.services.entry(service).or_default().is_paused = is_paused;
+        } else if event.event_type.as_str() == "$Parked"
+            && let Ok(Parked { service, key, probed }) = event.data.to()
+        {
+            let keys = &mut self.services.entry(service).or_default().probed;
+            _ = if probed { keys.insert(key) } else { keys.remove(&key) };
+        }
+    }
+
+    /// The registered services, each with whether it is paused.
+    pub(crate) fn pauses(&self) -> impl Iterator<Item = (&ServiceName, bool)> {
+        self.services.iter().map(|(name, work)| (name, work.is_paused))
+    }
+
+    /// Whether the bus retries a parked lane by itself.
+    pub(crate) fn is_probed(&self, ParkedLane { service, key, .. }: &ParkedLane) -> bool {
+        self.services.get(service).is_some_and(|work| work.probed.contains(key)) && !self.stop_probing.contains(service)
+    }
+
+    /// Whether lanes wait for probes, and have not been given their time yet.
+    pub(crate) fn begin_to_await_probes(&mut self) -> bool {
+        self.parked().iter().any(|lane| self.is_probed(lane)) && !std::mem::replace(&mut self.awaits_probes, true)
     }
 
     fn add(&mut self, event: &Event) {
         self.position = event.position;
         self.timers.observe(event);
+        self.follow_system_event(event);
         self.events.push((event.event_type.clone(), event.key.clone()));
         for work in self.services.values_mut() {
             if work.takes(&event.event_type, event.position) {
@@ -194,7 +238,7 @@ impl LogProgress {
     /// Whether all of these services are registered and nothing is left to do, not even for an administrator.
     pub fn is_done(&self, services: &[ServiceName]) -> bool {
         services.iter().all(|service| self.services.contains_key(service))
-            && self.services.values().all(|work| work.open.is_empty() && work.parked.is_empty())
+            && self.services.values().all(|work| work.open.is_empty() && work.parked.is_empty() && !work.is_paused)
             && self.to_give_up().next().is_none()
             && self.timers.owed().next().is_none()
     }
@@ -210,6 +254,8 @@ impl LogProgress {
             let ParkedLane { service, key, .. } = &parked[0];
             sentences.push(format!("the lane {key} of {service} is still parked, although it was retried"));
         }
+        sentences
+            .extend(self.pauses().filter(|(_, is_paused)| *is_paused).map(|(it, _)| format!("{it} is still paused")));
         sentences.extend(self.to_give_up().map(|(service, it)| format!("{service} has not given up {it}")));
         let owed = self.timers.owed().take(count);
         sentences

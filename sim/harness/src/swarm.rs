@@ -451,6 +451,13 @@ impl Drawing<'_> {
             Family::DeadlinePasses | Family::TimerFirst => {
                 deadlines::draw(family, &mut self.stream, self.settings.duration_us)
             }
+            Family::ServicePaused => {
+                let service = self.stream.pick(&self.cast.services).0.clone();
+                (trigger, self.ms(500, 6_000), Harm::ServicePaused { service: Some(service) })
+            }
+            Family::OutsideBreaksOff => {
+                (trigger, self.outage(), Harm::OutsideBreaksOff { share_permille: self.of_calls() })
+            }
             Family::HostileClient => (trigger, self.ms(1_000, 6_000), Harm::Hostile {}),
             Family::Follower => {
                 let run_ms = self.settings.duration_us / MS;

@@ -23,6 +23,10 @@ pub(crate) const FOLDER_VARIABLE: &str = "DACAPO_STORE_FOLDER";
 pub(crate) const TERM_VARIABLE: &str = "DACAPO_USED_TERM";
 /// Is set if the commits of the bus may wait for publishers.
 pub(crate) const COMMIT_WAIT_VARIABLE: &str = "DACAPO_COMMIT_WAIT";
+/// It is set if the bus tells couriers what it knows of a call's earlier deliveries.
+pub(crate) const CALL_HISTORY_VARIABLE: &str = "DACAPO_CALL_HISTORY";
+/// The services that have asked a former life of the bus to retry their parked keys, as a list in JSON.
+pub(crate) const PROBED_VARIABLE: &str = "DACAPO_PROBED";
 
 /// These programs of PostgreSQL refuse to run as root.
 const NOT_AS_ROOT: [&str; 8] =

@@ -11,9 +11,9 @@ use dacapo_core::{
     call::{Called, Served, delivered_at},
     trace::{Record, What},
 };
-use dacapo_harness::outside::{AttemptId, CallFaults, Decision, Fate, KeyMemory, Provider, Request, Returned};
+use dacapo_harness::outside::{AttemptId, CallFaults, Decision, Fate, KeyMemory, Provider, Request, Returned, Sender};
 use dacapo_properties::{Scenario, scenario::StandIn};
-use dacapo_service::outside::{Attempt, Heard, Reply, Transport};
+use dacapo_service::outside::{Attempt, Body, Heard, Reply, Transport};
 
 use crate::{
     engine::{Branch, chance::Chance},
@@ -103,14 +103,17 @@ impl Shared {
 
     fn call_faults(&self) -> CallFaults<'_> {
         let active = self.faults.iter().filter(|fault| self.active.contains(&fault.id)).collect();
-        CallFaults { chance: &self.chance, active, are_aimed: self.behaviour.is_some_and(|it| it.aims_at_calls) }
+        let (are_aimed, spares_keyless) =
+            self.behaviour.map(|it| (it.aims_at_calls, it.survives_waits)).unwrap_or_default();
+        CallFaults { chance: &self.chance, active, are_aimed, spares_keyless }
     }
 
     /// How long each way of an attempt takes, and what becomes of it and of its copies.
     fn draw(&self, outside: &ServiceName, attempt: &Attempt) -> (Duration, Vec<Fate>) {
         let identity = (&attempt.event.key, attempt.event.version, attempt.number);
         let usual_us = self.chance.between("call", &identity, self.latency_us);
-        let (extra_us, fates) = self.call_faults().of_outside(outside).on_the_way(&identity_of(attempt));
+        let (extra_us, fates) =
+            self.call_faults().of_outside(outside).on_the_way(&identity_of(attempt), Sender::Courier(&attempt.event));
         (Duration::from_micros(usual_us.saturating_add(extra_us)), fates)
     }
 
@@ -140,7 +143,7 @@ fn identity_of(attempt: &Attempt) -> AttemptId {
 #[derive(Clone)]
 enum Travelling {
     Request { attempt: Attempt, fate: Fate, way: Duration },
-    Answer(u64, Result<Reply, String>),
+    Answer(Heard),
 }
 
 /// The way of one courier.
@@ -176,13 +179,19 @@ impl Simulated {
         let served = shared.ask_mock(&self.to, &request, &decision);
         drop(shared);
         let (returned, mishap) = fate.settle(decision, &served, way * 2 > attempt.timeout);
-        let answer = match returned {
-            Returned::OfMock(reply) | Returned::OfFault(reply) => Some((now + way, Ok(reply))),
-            Returned::Lost => Some((NEVER, Err("the connection broke".to_owned()))),
-            Returned::Nothing => None,
+        let (arrives, answer) = match returned {
+            Returned::OfMock(reply) | Returned::OfFault(reply) => {
+                (now + way, vec![Heard::Ended(attempt.id, Ok(reply))])
+            }
+            Returned::BrokenOff(Reply { status, retry_after, .. }) => {
+                let body = Body::BrokenOff("the body broke off: the connection broke".to_owned());
+                (now + way, vec![Heard::Status(attempt.id, status, retry_after), Heard::Body(attempt.id, body)])
+            }
+            Returned::Lost => (NEVER, vec![Heard::Ended(attempt.id, Err("the connection broke".to_owned()))]),
+            Returned::Nothing => (NEVER, Vec::new()),
         };
-        if let Some((arrives, result)) = answer {
-            self.put(if self.released.is_some() { now } else { arrives }, Travelling::Answer(attempt.id, result));
+        for heard in answer {
+            self.put(if self.released.is_some() { now } else { arrives }, Travelling::Answer(heard));
         }
         self.called(request, served, mishap)
     }
@@ -225,7 +234,7 @@ impl Transport for Simulated {
         let is_there = |(at, number): &&(Timestamp, u64)| *at <= now.monotonic || Some(*number) <= self.released;
         let next = *self.travelling.keys().find(is_there)?;
         Some(match self.travelling.remove(&next)? {
-            Travelling::Answer(attempt, result) => Heard::Ended(attempt, result),
+            Travelling::Answer(heard) => heard,
             Travelling::Request { attempt, fate, way } => {
                 Heard::Record(What::Called { called: Box::new(self.serve(now.monotonic, &attempt, fate, way)) })
             }

@@ -12,6 +12,7 @@ mod full_stack;
 mod guarded;
 mod lua;
 mod operations;
+mod outages;
 mod providers;
 mod releases;
 mod restore;

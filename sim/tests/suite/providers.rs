@@ -115,6 +115,24 @@ fn a_late_charge_arrives_after_its_refund() {
 }
 
 #[test]
+fn a_charge_whose_response_breaks_off_stays_done_on_every_engine() {
+    for engine in [Engine::Event, Engine::Stack, Engine::Turmoil] {
+        order_with(Harm::OutsideBreaksOff { share_permille: 1_000 }, 2, &["/charge"]).engine(engine).check(seed(1));
+    }
+}
+
+#[test]
+fn a_pause_beyond_the_deadline_leaves_a_call_its_retries_on_every_engine() {
+    for engine in [Engine::Event, Engine::Stack, Engine::Turmoil] {
+        let paused = Harm::ServicePaused { service: Some(ServiceName::of("shop.bank")) };
+        let throttles = Harm::OutsideThrottles { share_permille: 1_000, retry_after_us: 200_000 };
+        let pause = at(Duration::ZERO).lasting(Duration::from_secs(5)).harm(paused);
+        let checked = order_with(throttles, 6, &["/charge"]).planned([pause]).engine(engine).check(seed(1));
+        assert!(checked.checks["pause_is_obeyed"] > 1, "{engine:?}");
+    }
+}
+
+#[test]
 fn a_violation_that_needs_a_new_fault_fails_only_if_strict_or_named() {
     let fails = |simulation: Simulation| {
         let is_charged = promise("no_refund", "each charge succeeds").outside(bank(), |paths| {

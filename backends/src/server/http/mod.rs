@@ -6,6 +6,7 @@
 //! the bus nothing.
 
 mod accept;
+mod backlog;
 mod backup;
 mod browsers;
 mod cloudevents;
@@ -86,6 +87,9 @@ const ROUTES: &[&str] = &[
     "GET /v1/keys/{key}",
     "GET /v1/why",
     "GET /v1/services",
+    "POST /v1/services/{service}/pause",
+    "POST /v1/services/{service}/resume",
+    "GET /v1/services/{service}/backlog/{type}",
     "GET /v1/services/{service}/lanes",
     "GET /v1/services/{service}/lanes/{key}/why",
     "POST /v1/services/{service}/lanes/{key}/retry",
@@ -123,6 +127,9 @@ pub(super) fn router(shared: Arc<Shared>) -> Router {
         .route("/v1/keys/{key}", get(keys::one))
         .route("/v1/why", get(why::overview))
         .route("/v1/services", get(services::list))
+        .route("/v1/services/{service}/pause", post(services::pause))
+        .route("/v1/services/{service}/resume", post(services::resume))
+        .route("/v1/services/{service}/backlog/{type}", get(backlog::of_type))
         .route("/v1/services/{service}/lanes", get(services::lanes))
         .route("/v1/services/{service}/lanes/{key}/why", get(why::why))
         .route("/v1/services/{service}/lanes/{key}/retry", post(services::retry))

@@ -62,6 +62,27 @@ pub(super) async fn retry(
     ask(&shared, permit, Admin::Retry { service, key }, 0).await
 }
 
+/// Delivers nothing to a service until it is resumed.
+pub(super) async fn pause(
+    State(shared): State<Arc<Shared>>,
+    Extension(permit): Extension<Permit>,
+    service: Parts<String>,
+    uri: Uri,
+) -> Result<Response, HttpError> {
+    Fields::of(&uri, &[])?;
+    ask(&shared, permit, Admin::Pause { service: name(path(service)?)? }, 0).await
+}
+
+pub(super) async fn resume(
+    State(shared): State<Arc<Shared>>,
+    Extension(permit): Extension<Permit>,
+    service: Parts<String>,
+    uri: Uri,
+) -> Result<Response, HttpError> {
+    Fields::of(&uri, &[])?;
+    ask(&shared, permit, Admin::Resume { service: name(path(service)?)? }, 0).await
+}
+
 /// Lets a service do without an event of a key that it cannot read.
 pub(super) async fn skip_unreadable(
     State(shared): State<Arc<Shared>>,
@@ -175,7 +196,9 @@ pub(super) async fn ask(
             Ok(json(StatusCode::OK, &serde_json::json!({ "position": position, "no_response_because": reason })))
         }
         AdminAnswer::Types(types) => Ok(json(StatusCode::OK, &types)),
-        AdminAnswer::Lane(_) | AdminAnswer::Waiting(_) | AdminAnswer::Call(_) => Err(other_page()),
+        AdminAnswer::Lane(_) | AdminAnswer::Waiting(_) | AdminAnswer::Call(_) | AdminAnswer::Outlook(_) => {
+            Err(other_page())
+        }
         AdminAnswer::Error(error) => Err(error.into()),
     }
 }

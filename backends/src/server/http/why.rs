@@ -24,7 +24,7 @@ use crate::{
     server::shared::Shared,
 };
 
-/// Services whose oldest event an overview explains. Each takes three questions to the bus and two to the store.
+/// Services whose oldest event an overview explains. Each takes four questions to the bus and two to the store.
 const EXPLAINED_MAX: usize = 64;
 
 pub(super) async fn overview(
@@ -78,9 +78,12 @@ async fn explain(
     let answers = (
         ask(shared, permit, Admin::Lane { service: service.clone(), key: key.clone() }).await?,
         ask(shared, permit, Admin::Call { service: service.clone(), key: key.clone() }).await?,
+        ask(shared, permit, Admin::Outlook { service: service.clone(), key: key.clone() }).await?,
         ask(shared, permit, Admin::Types { service }).await?,
     );
-    let (AdminAnswer::Lane(facts), AdminAnswer::Call(call), AdminAnswer::Types(types)) = answers else {
+    let (AdminAnswer::Lane(facts), AdminAnswer::Call(call), AdminAnswer::Outlook(outlook), AdminAnswer::Types(types)) =
+        answers
+    else {
         return Err(other_page());
     };
     let look_up = LookUp { heads: vec![key.clone()], ..LookUp::default() };
@@ -100,6 +103,7 @@ async fn explain(
     if let Some(call) = &call {
         lane = why::explain_call(lane, &facts, &ground, call);
     }
+    let lane = why::explain_outlook(lane, &facts, &ground, outlook);
     let last_status = call.and_then(|call| call.last_status);
     Ok((
         KeyOverview {

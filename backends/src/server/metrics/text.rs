@@ -6,6 +6,7 @@ use dacapo_core::bus::{Admin, AdminAnswer, ServiceStatus};
 
 use super::{Metrics, SYSTEM_EVENTS, page::MetricsPage, waiting};
 use crate::cluster::{Node, Role};
+use crate::port::Space;
 use crate::server::{
     permit::Permit,
     shared::{Phase, Shared},
@@ -69,6 +70,10 @@ fn of_process(shared: &Shared, page: &mut MetricsPage) {
         page.header("dacapo_store_bytes", "The store's size on disk.", "gauge");
         page.labelled("dacapo_store_bytes", "file", "store", size.store_bytes);
         page.labelled("dacapo_store_bytes", "file", "wal", size.wal_bytes);
+    }
+    if let Some(Space { free_bytes, size_bytes }) = shared.port.space() {
+        page.gauge("dacapo_disk_free_bytes", "Free space on the store's file system.", free_bytes);
+        page.gauge("dacapo_disk_size_bytes", "The size of that file system.", size_bytes);
     }
 }
 
@@ -179,9 +184,12 @@ fn of_services(shared: &Shared, services: &[ServiceStatus], page: &mut MetricsPa
         ("dacapo_service_lanes_behind", "Lanes that the frontier has passed.", "gauge", &|service| {
             service.lanes_behind as u64
         }),
-        ("dacapo_service_lanes_parked", "Of these, parked lanes, which wait for retry or skip.", "gauge", &|service| {
-            service.lanes_parked as u64
-        }),
+        (
+            "dacapo_service_lanes_parked",
+            "Of these, parked lanes, which wait for a retry or a skip.",
+            "gauge",
+            &|service| service.lanes_parked as u64,
+        ),
         ("dacapo_service_instances_connected", "Instances that are connected.", "gauge", &connected),
         ("dacapo_service_instances_ready", "Of these, those that take deliveries.", "gauge", &ready),
         (

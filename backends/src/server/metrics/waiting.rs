@@ -29,7 +29,8 @@ pub(super) async fn read(shared: &Arc<Shared>, permit: Permit) -> Option<Overvie
 
 pub(super) fn write(overview: &Overview, page: &mut MetricsPage) {
     let age = |service: &ServiceOverview| service.oldest.as_ref().map_or(0, |it| overview.age(it.since).as_secs());
-    let figures: [(&str, &str, Figure<'_>); 6] = [
+    let figures: [(&str, &str, Figure<'_>); 7] = [
+        ("dacapo_service_paused", "1 while an operator has paused the service.", &|it| u64::from(it.paused.is_some())),
         ("dacapo_service_backlog_events", "Events that the service takes and is not done with.", &|it| {
             it.backlog as u64
         }),

@@ -147,7 +147,8 @@ fn body(spans: &[Span]) -> Value {
     let spans: Vec<Value> = spans
         .iter()
         .map(|span| {
-            let attributes: Vec<Value> = span.attributes.iter().map(|(key, value)| text(key, value)).collect();
+            let mut attributes: Vec<Value> = span.attributes.iter().map(|(key, value)| text(key, value)).collect();
+            attributes.extend(span.failure.map(|failure| text("error.type", failure.name())));
             json!({
                 "traceId": span.trace,
                 "spanId": span.id,
@@ -158,7 +159,7 @@ fn body(spans: &[Span]) -> Value {
                 "startTimeUnixNano": (u128::from(span.began.0) * 1_000).to_string(),
                 "endTimeUnixNano": (u128::from(span.ended.0) * 1_000).to_string(),
                 "attributes": attributes,
-                "status": {"code": if span.failed { 2 } else { 1 }},
+                "status": {"code": if span.failure.is_some() { 2 } else { 1 }},
             })
         })
         .collect();

@@ -9,7 +9,7 @@ use std::env;
 
 use axum::Router;
 use dacapo_service::ServiceRunner;
-use tokio::net::TcpListener;
+use tokio::{net::TcpListener, sync::oneshot};
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -18,6 +18,11 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     // Add your own routes and middleware here. Route traffic by /readyz, and restart by /health_check.
     let app = Router::new().merge(runner.router()).merge(runner.health_router());
     let listener = TcpListener::bind(env::var("LISTEN").unwrap_or("127.0.0.1:8080".into())).await?;
-    tokio::spawn(axum::serve(listener, app).into_future());
-    Ok(runner.run().await.map_err(|error| error.to_string())?)
+    // At SIGTERM, `run` finishes the open requests. The server then sends their responses, and ends.
+    let (stop, stopped) = oneshot::channel::<()>();
+    let server = axum::serve(listener, app).with_graceful_shutdown(async { drop(stopped.await) });
+    let server = tokio::spawn(server.into_future());
+    runner.run().await.map_err(|error| error.to_string())?;
+    drop(stop);
+    Ok(server.await??)
 }

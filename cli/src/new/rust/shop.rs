@@ -13,6 +13,7 @@ type Shop = (Shelf, Order);
 
 pub fn shop() -> Typed<Shop> {
     Typed::new("NAME")
+        .retry_parked()
         .on(on_order)
         .post("/shelves/{id}/add", add)
         .post("/orders/{id}", place)

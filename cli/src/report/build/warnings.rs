@@ -56,7 +56,7 @@ pub(super) fn accepted(property: &str, sentence: &str) -> Entry {
 }
 
 pub(super) fn of_parked(keys: &[String], runs: &str) -> Option<Entry> {
-    const ADVICE: &str = "if a handler fails while another system is down, ask that system with a call. The simulator \
+    const ADVICE: &str = "set `retry_parked` in the service, or ask a system that may be down with a call. The simulator \
                           retries a parked key; in production it waits for `dacapo retry`";
     if keys.is_empty() {
         return None;

@@ -234,7 +234,7 @@ fn a_saved_script_takes_its_new_type_and_the_past_and_the_old_type_need_a_comman
     site.logs("bus", "no instance of mails takes Reminded");
     assert!(site.command("types mails", 0).contains("taken by no instance; waiting keys: 1"));
     assert!(site.command("why --service mails --key a", 0).contains("No connected instance of mails takes Reminded"));
-    site.command("types mails --give-up Reminded", 0);
+    assert!(site.command("types mails --give-up Reminded", 0).contains("passes over 1 waiting event of 1 key"));
     site.has_mailed("a", &[2, 3, 1, 5]);
 }
 
@@ -292,6 +292,9 @@ fn no_token_and_a_missing_right_are_refusals_and_a_service_may_only_add_types() 
     assert!(site.command("types mails --token-file mails", 0).contains("Cancelled"));
     assert!(site.command("types mails --give-up Reminded --token-file mails", 2).contains("does not allow"));
     site.command("types mails --give-up Reminded --token-file admin", 0);
+    assert!(site.command("pause mails --token-file mails", 2).contains("does not allow"));
+    site.command("pause mails --token-file admin", 0);
+    assert!(site.command("why --token-file admin", 0).contains("by admin"));
 }
 
 #[test]

@@ -26,6 +26,8 @@ const TROUBLES: &[(&str, &str, &str, &str)] = &[
     ("DacapoRestarted", "dacapo_restarts_total", ZERO, GROWS),
     ("DacapoBackupBehind", "dacapo_backup_lag_seconds", ZERO, GROWS),
     ("DacapoBackupMissing", "dacapo_backup_lag_seconds", ZERO, ENDS),
+    ("DacapoDiskFilling", "dacapo_disk_free_bytes", HIGH, "3900-60x30"),
+    ("DacapoServicePaused", "dacapo_service_paused", ZERO, ONE),
     ("DacapoBacklogOld", "dacapo_service_backlog_age_seconds", ZERO, GROWS),
     ("DacapoBacklogLarge", "dacapo_service_backlog_events", ZERO, HIGH),
     ("DacapoBacklogUnknown", "dacapo_timers_overdue", ZERO, ENDS),
@@ -66,7 +68,7 @@ fn series(metric: &str, job: &str, instance: &str, values: &str) -> Value {
 /// All metrics of a job that is well, but for one.
 fn healthy_without(job: &str, left_out: &str) -> Vec<Value> {
     let mut metrics: BTreeSet<_> = TROUBLES.iter().map(|(_, metric, well, _)| (*metric, *well)).collect();
-    metrics.insert(("dacapo_store_bytes", HIGH));
+    metrics.extend([("dacapo_store_bytes", HIGH), ("dacapo_disk_size_bytes", HIGH)]);
     metrics.retain(|(metric, _)| *metric != left_out);
     metrics.into_iter().map(|(metric, values)| series(metric, job, "a", values)).collect()
 }

@@ -21,6 +21,11 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let app = Router::new()
         .nest("/api", runner.router().route_layer(map_request(authenticate)))
         .merge(runner.health_router());
-    tokio::spawn(axum::serve(tokio::net::TcpListener::bind("127.0.0.1:8080").await?, app).into_future());
-    Ok(runner.run().await?)
+    // At SIGTERM, `run` finishes the open requests. The server then sends their responses.
+    let (stop, stopped) = tokio::sync::oneshot::channel::<()>();
+    let server = axum::serve(tokio::net::TcpListener::bind("127.0.0.1:8080").await?, app);
+    let server = tokio::spawn(server.with_graceful_shutdown(async { drop(stopped.await) }).into_future());
+    runner.run().await?;
+    drop(stop);
+    Ok(server.await??)
 }

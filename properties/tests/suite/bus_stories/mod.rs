@@ -4,6 +4,7 @@
 //! back. The suite beside this one (`bus_against_model`) draws its stories by chance.
 
 mod again;
+mod call_history;
 mod calls;
 mod commit_wait;
 mod early;
@@ -12,6 +13,8 @@ mod fairness;
 mod lanes;
 mod limits;
 mod paired_calls;
+mod pauses;
+mod probes;
 mod publishing;
 mod readable;
 mod rebuilds;

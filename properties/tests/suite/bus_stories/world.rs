@@ -10,7 +10,7 @@ use dacapo_core::{
     Source, Timestamp, Version, WallTime,
     bus::{Admin, AdminAnswer, Bus, Config, ConnId, Input, Output},
     store::{Found, Page, StoreError},
-    wire::{Complete, Credit, Deliver, ErrorCode, FromBus, Hello, Nack, Publish, Ready, Receipts, Start, ToBus},
+    wire::{Complete, Credit, Deliver, ErrorCode, FromBus, Hello, Nack, Ping, Publish, Ready, Receipts, Start, ToBus},
 };
 use dacapo_properties::model::Log;
 
@@ -195,6 +195,17 @@ impl World {
             self.input(Input::Timeout);
         }
         self.now.monotonic = until;
+    }
+
+    /// Lets seconds pass on both clocks, while these connections stay alive.
+    pub(crate) fn pass_seconds(&mut self, seconds: u64, alive: &[ConnId]) {
+        for _ in 0..seconds {
+            self.now.wall.0 += 1_000_000;
+            self.pass(Duration::from_secs(1));
+            for conn in alive {
+                self.say(*conn, Ping { nonce: 0 });
+            }
+        }
     }
 
     pub(crate) fn connect(&mut self) -> ConnId {

@@ -38,6 +38,20 @@ fn a_request_is_answered_when_its_events_are_in_the_log() {
 }
 
 #[test]
+fn a_shutdown_finishes_the_open_request_and_refuses_a_new_one() {
+    let mut rig = Rig::ready();
+    let publish = published(&mut rig, 1, post("a", 5, "op-1"));
+    rig.input(Input::Shutdown);
+    rig.ask(2, post("b", 5, "op-2"));
+    assert_eq!((status(&rig, 1).0, status(&rig, 2).0), (0, 503));
+    assert!(rig.acts.is_empty());
+    let receipts = rig.accept(publish);
+    rig.frame(receipts);
+    assert_eq!(status(&rig, 1), (201, "5"));
+    assert_eq!(rig.acts, ["close", "exit"]);
+}
+
+#[test]
 fn a_repeated_request_is_answered_from_the_log_at_any_instance() {
     let mut rig = Rig::ready();
     let publish = published(&mut rig, 1, post("a", 5, "op-1"));

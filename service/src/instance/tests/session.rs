@@ -142,10 +142,12 @@ fn an_error_about_a_question_that_nobody_asks_is_old_news() {
 }
 
 #[test]
-fn a_shutdown_says_bye_answers_what_is_open_and_ends() {
+fn a_second_shutdown_says_bye_answers_what_is_open_and_ends() {
     let mut rig = Rig::ready();
     rig.ask(1, get("a"));
     rig.take_sent();
+    rig.input(Input::Shutdown);
+    assert!(rig.acts.is_empty());
     rig.input(Input::Shutdown);
     assert_eq!(rig.take_kinds(), ["bye"]);
     assert_eq!(rig.acts, ["close", "exit"]);

@@ -1,4 +1,4 @@
-//! `bus:register`: the name of a service, and where in the log it starts.
+//! `bus:register`: the name of a service, where in the log it starts, and whether its parked keys heal.
 
 use dacapo_core::{ServiceName, wire::Start};
 use mlua::Lua;
@@ -7,11 +7,13 @@ use serde::Deserialize;
 use super::{Arguments, fail};
 use crate::lua::registered::Registered;
 
-#[derive(Deserialize)]
+#[derive(Default, Deserialize)]
 #[serde(deny_unknown_fields, expecting = "options such as { start = \"now\" }")]
 struct Options {
     #[serde(default)]
     start: Start,
+    #[serde(default)]
+    retry_parked: bool,
 }
 
 pub(super) fn register(lua: &Lua, arguments: &mut Arguments<'_>, registered: &mut Registered) -> mlua::Result<()> {
@@ -25,6 +27,7 @@ pub(super) fn register(lua: &Lua, arguments: &mut Arguments<'_>, registered: &mu
     let options: Option<Options> = serde_json::from_value(arguments.json()?)
         .or_else(|error| fail(lua, format!("{}: {error}", arguments.usage)))?;
     registered.name = Some(name);
-    registered.start = options.map(|it| it.start).unwrap_or_default();
+    let Options { start, retry_parked } = options.unwrap_or_default();
+    (registered.start, registered.retries_parked) = (start, retry_parked);
     Ok(())
 }

@@ -4,7 +4,8 @@
 //! * An outside forgets an idempotency key after its *key lifetime*. That counts from the commit of the first call under the key
 //!   that may have taken effect: this one, an [earlier one](crate::outside::earlier_calls), or one that the bus has marked it as
 //!   repeating. An attempt must arrive by then, so the last one begins a timeout before, but at least half of the lifetime is used.
-//! * Such a call ends as unknown. Its response waits twice as long for each earlier call, so a handler that asks again without
+//! * So with a key lifetime of 0, a call takes effect at most once.
+//! * A call that is too old ends as unknown. Its response waits twice as long for each earlier call, so a handler that asks again without
 //!   end does not spin.
 //! * Without a key lifetime, a call in doubt is warned of when it is nearly a day old.
 
@@ -46,6 +47,12 @@ impl<T: Transport> Courier<T> {
         while let Some((position, hindrance)) =
             self.open.iter().find_map(|(position, open)| Some((*position, self.hindrance(open, own_now)?)))
         {
+            let done = self.instance.service().broken.first_of(&self.open[&position].event).cloned();
+            if let Some(done) = done {
+                self.finish(position, done);
+                self.follow_deliveries(now);
+                continue;
+            }
             match hindrance {
                 Hindrance::Expired => self.finish(position, self.open[&position].expired()),
                 Hindrance::EarlierCallsUnread => {
@@ -76,7 +83,7 @@ impl<T: Transport> Courier<T> {
         if open.reading.is_some() {
             return (open.due <= now.monotonic).then_some(Hindrance::ReadUnanswered);
         }
-        if self.ends_at.is_some() || !open.is_ready(now.monotonic, self.transport.hurries()) {
+        if self.leaving.is_some() || self.is_recalled || !open.is_ready(now.monotonic, self.transport.hurries()) {
             return None;
         }
         if self.needs_earlier_calls(open) {
@@ -88,6 +95,11 @@ impl<T: Transport> Courier<T> {
         let latest = self.clock.at_the_latest(own_now);
         let may_be_late = open.has_expired(latest) || self.is_key_forgotten(open, latest.wall);
         (may_be_late && self.instance.may_pause()).then_some(Hindrance::ClocksDisagree)
+    }
+
+    /// Whether a repeat of a call that is done takes no further effect, if it comes soon.
+    pub(super) fn is_safe_to_repeat(&self, open: &Open) -> bool {
+        is_safe(&open.call.request.method) || self.key_lifetime.is_some_and(|lifetime| !lifetime.is_zero())
     }
 
     /// Keys mean nothing in a request that only reads.

@@ -38,6 +38,8 @@ const NEW_KINDS: &[(Family, Family)] = &[
     (Family::OutsideLate, Family::OutsideSlow),
     (Family::DeadlinePasses, Family::ClockStep),
     (Family::TimerFirst, Family::ClockStep),
+    (Family::ServicePaused, Family::CrashAtPoint),
+    (Family::OutsideBreaksOff, Family::OutsideAnswerLost),
 ];
 
 /// Many faults of deadlines meet none, or meet services that other faults have stopped.
@@ -59,7 +61,7 @@ impl Profile {
             if is_named(new) || is_named(older) || (new.is_of_outsides() && scenario.calls().is_empty()) {
                 continue;
             }
-            if new.is_of_deadlines() && !has_bus(scenario) {
+            if !new.is_of_outsides() && !has_bus(scenario) {
                 continue;
             }
             if let Some(strength) = self.families.get(&older) {

@@ -7,6 +7,7 @@ use std::sync::LazyLock;
 use dacapo_core::finding::Verdict;
 use dacapo_properties::{
     PROMISES, Promise, Property, cluster, follower_holds_a_commit, handlers, of_programs, one_key_per_intent,
+    pause_is_obeyed,
 };
 
 use super::policy::{Demand, Needs};
@@ -81,6 +82,7 @@ fn table() -> Vec<Row> {
     let of_stores = vec![BACKUPS_ARE_WHOLE, OLDER_STORES_ARE_KEPT, LOST_EVENTS_COME_BACK, LOSS_IS_NOTICED];
     let groups = [
         ("services", Needs::NOTHING, promises(of_all)),
+        ("services", Needs::NOTHING, promises(vec![&pause_is_obeyed::PROMISE])),
         ("services", Needs::NOTHING, words(&outside::properties())),
         ("services", Needs::STRICT, promises(vec![&one_key_per_intent::PROMISE])),
         ("services", Needs::BASELINES, vec![(frozen_comparison::PROPERTY, frozen_comparison::SENTENCE)]),

@@ -31,7 +31,7 @@ pub(super) enum Again {
     Never,
     /// If that plan has a new fault of an external service.
     ForProviders,
-    /// If it has any new fault.
+    /// Also if it has a fault of deadlines.
     ForNewFaults,
     Always,
 }

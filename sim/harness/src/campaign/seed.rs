@@ -15,7 +15,7 @@ use super::{
     sampling::{self, Again, Baselines, Facts},
 };
 use crate::{
-    Harm, Plan, PlanError, Profile, RunOptions, Runner, Tester,
+    Family, Harm, Plan, PlanError, Profile, RunOptions, Runner, Tester,
     report::Telling,
     workflows::{
         CommonBaselines, WorkflowSummary,
@@ -161,7 +161,8 @@ impl SeedRuns<'_> {
         let strict = Policy::strict_if(true);
         let profile = strict.profile(self.profile, scenario);
         let plan = strict.mark_update((self.draw)(seed, &profile)?).with_strict_end(scenario);
-        let has_fault = plan.new_faults().any(|fault| again == Again::ForNewFaults || !fault.family.is_of_deadlines());
+        let counts = |kind: Family| kind.is_of_outsides() || (again == Again::ForNewFaults && kind.is_of_deadlines());
+        let has_fault = plan.new_faults().any(|fault| counts(fault.family));
         Ok((again == Again::Always || has_fault).then_some(plan))
     }
 

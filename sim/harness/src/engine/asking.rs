@@ -8,7 +8,7 @@ use dacapo_properties::Operation;
 
 use crate::{
     cast,
-    engine::chance::Chance,
+    engine::{chance::Chance, faults::FaultTable, pauses},
     liveness::{LogProgress, ParkedLane},
     plan::Settings,
 };
@@ -40,8 +40,18 @@ pub fn back_off_us(settings: &Settings, chance: &Chance, operation: u64, attempt
     chance.between("customer back-off", &(operation, attempt), (high / 2, high))
 }
 
+/// What the administrator asks of the bus now.
+pub fn administering(chance: &Chance, faults: &FaultTable, progress: &LogProgress) -> Vec<Admin> {
+    let mut requests = if faults.pauses_services() { pauses::requests(faults, progress.pauses()) } else { Vec::new() };
+    if faults.is_healed() {
+        requests.extend(mending(chance, progress));
+    }
+    requests
+}
+
 /// What an administrator does about the lanes that are parked: mostly retries, since what made them fail is mended; now
-/// and then passes over what may be passed over. After an update, they give up the types of the former release.
+/// and then passes over what may be passed over. After an update, they give up the types of the former release. They
+/// leave alone what the bus retries by itself.
 pub fn mending(chance: &Chance, progress: &LogProgress) -> Vec<Admin> {
     let mend = |ParkedLane { service, key, skippable }: ParkedLane| {
         let skips = skippable.is_some_and(|first| {
@@ -53,7 +63,7 @@ pub fn mending(chance: &Chance, progress: &LogProgress) -> Vec<Admin> {
         service,
         edit: TypesEdit { give_up: vec![event_type], ..TypesEdit::default() },
     });
-    progress.parked().into_iter().map(mend).chain(give_up).collect()
+    progress.parked().into_iter().filter(|lane| !progress.is_probed(lane)).map(mend).chain(give_up).collect()
 }
 
 /// The key under which an operation takes effect once.

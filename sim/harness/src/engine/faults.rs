@@ -106,6 +106,7 @@ pub struct FaultTable {
     wall_clocks: WallClocks,
     deadlines: Deadlines,
     runs_until_rest: bool,
+    pauses_services: bool,
     healed: bool,
     /// Rises with every change, so that what is derived can be derived again only then.
     changes: u64,
@@ -131,6 +132,7 @@ impl FaultTable {
             wall_clocks: WallClocks::default(),
             deadlines: Deadlines::default(),
             runs_until_rest: false,
+            pauses_services: faults.iter().any(|fault| matches!(fault.what, Harm::ServicePaused { .. })),
             healed: false,
             changes: 0,
         }
@@ -510,6 +512,16 @@ impl FaultTable {
     /// How often the follower crashes, in thousandths of its steps; none while there is no follower.
     pub fn follower(&self) -> Option<u32> {
         self.active().find_map(|(fault, _)| fault.what.follower_crashes())
+    }
+
+    /// Whether an operator pauses a service at some time of the run.
+    pub fn pauses_services(&self) -> bool {
+        self.pauses_services
+    }
+
+    /// A number that belongs to a fault, for a choice that only the run can make.
+    pub(super) fn number_of(&self, fault: &Fault) -> u64 {
+        self.chance.number("choice of a fault", &fault.id)
     }
 
     /// Whether somebody wants a backup.

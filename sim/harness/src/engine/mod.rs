@@ -29,6 +29,7 @@ pub mod faults;
 pub(crate) mod fill;
 pub mod identity;
 pub mod panics;
+pub mod pauses;
 pub mod pending_operations;
 pub mod phases;
 pub mod releases;

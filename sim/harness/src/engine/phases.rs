@@ -22,13 +22,13 @@ pub fn simulator() -> NodeName {
 pub fn judge(scenario: &dyn Scenario, plan: &Plan) -> Judge {
     let properties = || policy::demanded_of_services(plan, scenario.properties());
     if plan.is_of_cluster() {
-        return Judge::of_cluster(&plan.settings.limits, properties());
+        return Judge::of_cluster(&plan.settings.limits, properties()).judging_pauses(plan.pauses_service());
     }
     let spares = (0..plan.restores()).map(|_| properties()).collect();
     let (judge, details) = (Judge::new(&plan.settings.limits, properties()).renewing(spares), plan.details());
     let has_follower = plan.faults.iter().any(|fault| fault.what.follower_crashes().is_some());
     let judge = if has_follower { judge.judging_follower() } else { judge };
-    policy::judging_keys(judge, &details)
+    policy::judging_keys(judge.judging_pauses(plan.pauses_service()), &details)
 }
 
 /// Where a run is.
@@ -93,7 +93,8 @@ pub fn end_faults(faults: &mut FaultTable, progress: &mut LogProgress, now_us: u
     ended
 }
 
-/// The bound is over. If timers have kept making new work, they are stopped, and this returns when the rest must be done.
+/// The bound is over. Returns when the rest must be done, if the run goes on: for the probes of parked lanes, or because timers
+/// have kept making new work, and are stopped now.
 pub fn stop_timers(
     settings: &Settings,
     faults: &mut FaultTable,
@@ -101,6 +102,11 @@ pub fn stop_timers(
     pending: &PendingOperations,
     now_us: u64,
 ) -> Option<u64> {
+    if progress.begin_to_await_probes() {
+        // The first may be the longest gap away, and lanes that depend on each other need several.
+        let (_, longest_gap) = settings.limits.probe_gaps();
+        return Some(now_us + 3 * longest_gap.as_micros() as u64 + bound_us(settings, progress, pending));
+    }
     let stopped_at = progress.timers.stop(faults.bus_time(now_us))?;
     faults.stop_bus_time(stopped_at);
     Some(now_us + bound_us(settings, progress, pending))

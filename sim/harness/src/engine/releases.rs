@@ -2,13 +2,18 @@
 //!
 //! The hosts of an update share its time equally. Each is down for the first quarter of its turn.
 
-use dacapo_core::{EventType, NodeName, Now, ServiceName, Timestamp, WallTime, streams::Instead, wire::ToBus};
+use dacapo_core::{
+    EventType, NodeName, Now, ServiceName, Timestamp, WallTime,
+    streams::Instead,
+    wire::{Hello, ToBus},
+};
 use dacapo_properties::{Scenario, ServiceSpec, releases::of_former_release};
 use dacapo_service::{Input, InstanceConfig, Machine, Output, read_model::DataDirectory};
 
 use crate::{
     cast::Cast,
     fault::{Family, Fault, Harm, Trigger},
+    liveness::LogProgress,
     plan::{Plan, PlanError},
 };
 
@@ -23,6 +28,7 @@ pub struct Releases {
     /// The plan is from before steps waited for many states at once.
     wakes_for_each_state: bool,
     trusts_failures: bool,
+    is_of_0_6: bool,
 }
 
 impl Releases {
@@ -38,6 +44,7 @@ impl Releases {
             until_us,
             wakes_for_each_state: !plan.behaviour().states_together,
             trusts_failures: !plan.behaviour().doubts_failures,
+            is_of_0_6: !plan.behaviour().survives_waits,
             ..Self::default()
         }
     }
@@ -56,10 +63,24 @@ impl Releases {
         if self.trusts_failures {
             machine.trust_failures();
         }
+        if self.is_of_0_6 {
+            machine.behave_as_0_6();
+        }
         if self.wakes_for_each_state {
             machine.wake_for_each_state();
         }
         machine
+    }
+
+    /// The progress of an empty log, which knows what the administrator has to do after the update.
+    pub fn progress(&self, scenario: &dyn Scenario) -> LogProgress {
+        let mut progress = LogProgress::new(scenario.may_be_skipped()).giving_up(self.obsolete(scenario));
+        for former in self.former.iter().filter(|former| retries_parked(former)) {
+            if !scenario.services().iter().any(|present| present.name == former.name && retries_parked(present)) {
+                progress.stop_probing.insert(former.name.clone());
+            }
+        }
+        progress
     }
 
     /// The types that only a former release takes. One that the service moves away from needs no administrator.
@@ -133,14 +154,22 @@ fn updated_hosts(scenario: &dyn Scenario) -> Vec<NodeName> {
 
 /// What a release declares in its `hello`.
 fn types_of(release: &ServiceSpec) -> Vec<EventType> {
+    hello_of(release).map(|hello| hello.types).unwrap_or_default()
+}
+
+fn retries_parked(release: &ServiceSpec) -> bool {
+    hello_of(release).is_some_and(|hello| hello.has_retry_parked())
+}
+
+fn hello_of(release: &ServiceSpec) -> Option<Hello> {
     let mut machine = release.sample();
     for input in [Input::Started, Input::Connected] {
         machine.handle_input(Now { monotonic: Timestamp::ZERO, wall: WallTime(0) }, input);
         while let Some(output) = machine.poll_output() {
             if let Output::Send(ToBus::Hello(hello)) = output {
-                return hello.types;
+                return Some(hello);
             }
         }
     }
-    Vec::new()
+    None
 }

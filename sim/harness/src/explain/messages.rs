@@ -7,7 +7,7 @@ use dacapo_core::{
     Event, NodeName, Position, Receipt, ServiceName,
     store::Commit,
     trace::{Frame, How, InCluster, Record, What},
-    wire::{FromBus, ToBus, Token},
+    wire::{FromBus, GIVE_BACK, PAUSES_GRANTED, ToBus, Token},
 };
 use dacapo_picture::{
     run::{Fate, Message, messages},
@@ -382,7 +382,7 @@ impl<'a> Course<'a> {
             FromBus::Fenced(it) => {
                 format!("the bus tells {client} that {} is no longer its to complete", self.event(it.position))
             }
-            FromBus::Events(page) if page.request != dacapo_core::wire::PAUSES_GRANTED => {
+            FromBus::Events(page) if ![PAUSES_GRANTED, GIVE_BACK].contains(&page.request) => {
                 format!("the bus sends {client} {} events, as all up to position {}", page.events.len(), page.position)
             }
             FromBus::Receipts(receipts) => match receipts.receipts.first()? {

@@ -197,6 +197,10 @@ families! {
     DeadlinePasses = "deadline-passes",
     /// Time jumps, so that a timer fires just before the next request of its workflow.
     TimerFirst = "timer-first",
+    /// An operator pauses a service, or its calls to one external service, and resumes it later.
+    ServicePaused = "service-paused",
+    /// Other systems do what was asked, and the body of their 2xx breaks off.
+    OutsideBreaksOff = "outside-breaks-off",
 }
 
 impl Family {
@@ -228,6 +232,7 @@ impl Family {
     /// Whether only services that call other systems can meet it.
     pub const fn is_of_outsides(self) -> bool {
         matches!(self, Self::OutsideSlow | Self::OutsideFails | Self::OutsideAnswerLost | Self::OutsideTwice)
+            || matches!(self, Self::OutsideBreaksOff)
             || self.is_of_providers()
     }
 

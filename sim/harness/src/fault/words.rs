@@ -120,6 +120,11 @@ impl Harm {
             Self::DeadlinePasses { waits, .. } => format!("a deadline passes while {} waits", waits.describe()),
             Self::TimerFirst { handled: true, .. } => "a timer is handled just before a request".to_owned(),
             Self::TimerFirst { handled: false, .. } => "a timer fires just before a request".to_owned(),
+            Self::ServicePaused { service: Some(service) } => format!("an operator pauses {service}"),
+            Self::ServicePaused { service: None } => "an operator pauses a service".to_owned(),
+            Self::OutsideBreaksOff { share_permille } => {
+                format!("{share_permille} in 1000 responses to calls break off")
+            }
             Self::Hostile {} => "hostile client".to_owned(),
             Self::Follower { crashes_permille } => format!("follower that crashes in {crashes_permille} of 1000 steps"),
             Self::Backup { room_bytes, syncs_fail_permille, reads_fail_permille } => {

@@ -3,8 +3,10 @@
 //! * A key is forgotten once it has not been used for the key lifetime that its call states. Without one, it never is.
 //! * The mock keeps the keys, so from then on it gets that one under a new name.
 //! * A jump of the clocks takes no time, and must not overtake a request. So an attempt counts by the time of its delivery.
-//! * A restore comes soon enough for the provider to know the keys of all lost calls.
+//! * A restore comes soon enough for the provider to know the keys of all lost calls. A simulated bus does not mark their
+//!   repeats as a real one does, so those keys are never forgotten.
 //! * Only plans with faults of deadlines have this, so it is a [new kind of fault](crate::campaign) as those are.
+//! * A provider with a key lifetime of 0 knows no keys. In all strict plans it acts on every request.
 
 use std::collections::BTreeMap;
 
@@ -20,6 +22,9 @@ use crate::{fault::Fault, plan::Plan};
 #[derive(Debug, Default)]
 pub struct KeyMemory {
     forgets: bool,
+    judges_keyless: bool,
+    /// False in older plans, where such a key ages from its next attempt.
+    keeps_keys_after_restore: bool,
     keys: BTreeMap<(ServiceName, String), Use>,
 }
 
@@ -27,18 +32,26 @@ pub struct KeyMemory {
 struct Use {
     last: Option<WallTime>,
     times_forgotten: u32,
+    is_kept: bool,
 }
 
 impl KeyMemory {
     pub fn of(plan: &Plan) -> Self {
-        Self { forgets: plan.faults.iter().any(Fault::awaits_workflow), ..Self::default() }
+        let forgets = plan.faults.iter().any(Fault::awaits_workflow);
+        let is_of_today = plan.behaviour().survives_waits;
+        let judges_keyless = is_of_today && plan.has_strict_end();
+        Self { forgets, judges_keyless, keeps_keys_after_restore: is_of_today, keys: BTreeMap::new() }
     }
 
     /// Takes an attempt of a call that was delivered at this time, and renames its key if that was forgotten.
     pub fn pass(&mut self, outside: &ServiceName, call: &Event, delivered: WallTime, request: &mut CallRequest) {
-        let Some(lifetime) = key_lifetime(call).filter(|_| self.forgets && !is_safe(&request.method)) else { return };
+        let Some(lifetime) = key_lifetime(call).filter(|_| !is_safe(&request.method)) else { return };
+        let knows_no_keys = self.judges_keyless && lifetime.is_zero();
+        if !self.forgets && !knows_no_keys {
+            return;
+        }
         let used = self.keys.entry((outside.clone(), request.idempotency_key.clone())).or_default();
-        if used.last.is_some_and(|last| delivered.since(last) > lifetime) {
+        if !used.is_kept && used.last.is_some_and(|last| knows_no_keys || delivered.since(last) > lifetime) {
             used.times_forgotten += 1;
         }
         used.last = used.last.max(Some(delivered.max(call.time)));
@@ -49,6 +62,40 @@ impl KeyMemory {
 
     /// A backup was restored.
     pub fn restart_ages(&mut self) {
-        self.keys.values_mut().for_each(|used| used.last = None);
+        for used in self.keys.values_mut() {
+            (used.last, used.is_kept) = (None, self.keeps_keys_after_restore);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use dacapo_core::call::KEY_LIFETIME;
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_key_from_before_a_restore_is_not_forgotten_after_a_refused_attempt() {
+        let call = json!({
+            "position": 1, "id": "call", "type": "CallRequested.shop.bank", "key": "ann", "version": 1, "correlation": "c",
+            "time": 0, "source": "shop", "data": null, "attributes": { KEY_LIFETIME: "1000" },
+        });
+        let call: Event = serde_json::from_str(&call.to_string()).expect("is an event");
+        for (is_restored, expected) in [(false, "charge-forgotten-1"), (true, "charge")] {
+            let mut memory = KeyMemory { forgets: true, keeps_keys_after_restore: true, ..KeyMemory::default() };
+            let key_at = |memory: &mut KeyMemory, seconds: u64| {
+                let request = json!({ "method": "POST", "path": "/", "idempotency_key": "charge" });
+                let mut request: CallRequest = serde_json::from_value(request).expect("is a request");
+                memory.pass(&ServiceName::of("bank"), &call, WallTime(seconds * 1_000_000), &mut request);
+                request.idempotency_key
+            };
+            key_at(&mut memory, 0);
+            if is_restored {
+                memory.restart_ages();
+            }
+            key_at(&mut memory, 0);
+            assert_eq!(key_at(&mut memory, 86_400), expected);
+        }
     }
 }

@@ -16,7 +16,7 @@ use dacapo_properties::{
 pub use self::{
     key_memory::KeyMemory,
     provider::{Decision, Provider, ProviderFault, Request},
-    way::{AttemptId, CallFaults, Fate, Returned},
+    way::{AttemptId, CallFaults, Fate, Returned, Sender},
 };
 use crate::plan::Plan;
 

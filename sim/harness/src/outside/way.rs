@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
-use dacapo_core::{Key, Version, call::Served};
+use dacapo_core::{
+    Event, Key, Version,
+    call::{Served, key_lifetime},
+};
 use dacapo_service::outside::Reply;
 
 use super::{
@@ -22,12 +25,24 @@ pub struct AttemptId {
     pub number: u32,
 }
 
+/// Who sends an attempt, as far as that decides which faults it can meet.
+#[derive(Debug, Clone, Copy)]
+pub enum Sender<'a> {
+    /// A courier, for the call of this event.
+    Courier(&'a Event),
+    Program,
+}
+
 /// What becomes of an attempt between its caller and the provider.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fate {
     Answered,
-    Fails { applied: bool },
+    Fails {
+        applied: bool,
+    },
     Lost,
+    /// The body of a 2xx does not arrive whole.
+    BreaksOff,
     Copy,
 }
 
@@ -36,6 +51,8 @@ pub enum Fate {
 pub enum Returned {
     OfMock(Reply),
     OfFault(Reply),
+    /// Its status arrives, and the connection breaks within its body.
+    BrokenOff(Reply),
     /// No response comes, and the connection breaks when the faults end.
     Lost,
     Nothing,
@@ -49,6 +66,8 @@ pub struct CallFaults<'a> {
     pub active: Vec<&'a Fault>,
     /// Whether those that were drawn spare most calls.
     pub are_aimed: bool,
+    /// Whether a provider without keys gets no copies. No service could make those harmless.
+    pub spares_keyless: bool,
 }
 
 impl CallFaults<'_> {
@@ -71,7 +90,13 @@ impl CallFaults<'_> {
     }
 
     /// How many microseconds longer each way of an attempt takes, and what becomes of it and of its copies.
-    pub fn on_the_way(&self, attempt: &AttemptId) -> (u64, Vec<Fate>) {
+    pub fn on_the_way(&self, attempt: &AttemptId, sender: Sender<'_>) -> (u64, Vec<Fate>) {
+        let (may_break_off, may_be_copied) = match sender {
+            Sender::Courier(call) => {
+                (attempt.number == 1, !(self.spares_keyless && key_lifetime(call) == Some(Duration::ZERO)))
+            }
+            Sender::Program => (false, true),
+        };
         let identity = (&attempt.key, attempt.version, attempt.number);
         let (mut way_us, mut fates) = (0_u64, vec![Fate::Answered]);
         for Fault { id, what, .. } in self.meeting(attempt) {
@@ -85,7 +110,14 @@ impl CallFaults<'_> {
                     fates[0] = Fate::Fails { applied: strikes(500) }
                 }
                 Harm::OutsideAnswerLost { share_permille } if strikes(share_permille) => fates[0] = Fate::Lost,
-                Harm::OutsideTwice { share_permille } if strikes(share_permille) => fates.push(Fate::Copy),
+                Harm::OutsideTwice { share_permille } if may_be_copied && strikes(share_permille) => {
+                    fates.push(Fate::Copy);
+                }
+                Harm::OutsideBreaksOff { share_permille }
+                    if may_break_off && fates[0] == Fate::Answered && strikes(share_permille) =>
+                {
+                    fates[0] = Fate::BreaksOff;
+                }
                 _ => {}
             }
         }
@@ -139,8 +171,20 @@ impl Fate {
         };
         let has_reply = matches!(of_provider, Returned::OfMock(_) | Returned::OfFault(_));
         let (returned, on_the_way) = match self {
-            Self::Answered if has_reply && is_late => (of_provider, Some("the way is slower than the caller waits")),
+            Self::Answered | Self::BreaksOff if has_reply && is_late => {
+                (of_provider, Some("the way is slower than the caller waits"))
+            }
             Self::Answered => (of_provider, None),
+            Self::BreaksOff => match of_provider {
+                Returned::OfMock(reply)
+                    if (200..300).contains(&reply.status)
+                        && !matches!(reply.status, 204 | 205)
+                        && !reply.body.is_empty() =>
+                {
+                    (Returned::BrokenOff(reply), Some("the body of that response breaks off"))
+                }
+                whole => (whole, None),
+            },
             Self::Fails { .. } if decision.remark.is_some() => {
                 (Returned::OfFault(reply(500)), Some("on the way, that becomes a 500"))
             }

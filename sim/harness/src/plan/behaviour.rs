@@ -7,6 +7,9 @@ use super::Plan;
 #[doc(hidden)]
 pub const REVISION: u32 = 3;
 
+/// The [revision](super::PlanDetails::bus_revision) of the plans with a bus that are drawn today.
+pub(super) const BUS_REVISION: u32 = 1;
+
 /// What holds in the runs of a plan. For a plan of programs that is drawn today, all that concerns them does.
 #[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -78,6 +81,9 @@ pub struct Behaviour {
     pub couriers_doubt: bool,
     /// Those couriers judge ages by the bus's clock, and the bus notes their calls of unknown effect.
     pub one_clock: bool,
+    /// The bus tells couriers how long a call has waited, and whether it is untried. Couriers give calls back, and ask again
+    /// for a broken body. Instances finish their requests when they end. A provider with a key lifetime of 0 knows no keys.
+    pub survives_waits: bool,
     /// Drawn faults of external services spare most calls.
     pub aims_at_calls: bool,
 
@@ -167,6 +173,7 @@ impl Plan {
             couriers_doubt: details.couriers_doubt,
             aims_at_calls: details.aims_at_calls,
             one_clock: details.one_clock,
+            survives_waits: details.bus_revision >= 1,
             narrow_guards: self.version >= 6,
             states_together: details.states_together,
             doubts_failures: details.salt != 0,

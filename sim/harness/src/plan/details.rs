@@ -64,6 +64,10 @@ pub struct PlanDetails {
     /// The revision of the simulator of programs for which the plan was drawn. Its runs behave as that one did.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub revision: u32,
+    /// The revision of the bus and of services for which the plan was drawn.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub bus_revision: u32,
     /// The requests of a recorded test, which are sent in the place of operations.
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]

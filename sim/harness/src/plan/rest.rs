@@ -20,9 +20,10 @@ pub enum Rest {
 }
 
 impl Plan {
-    /// Says in a new plan how it ends. On a bus, clocks recover; and an id that can get stuck is judged only at rest.
+    /// Says in a new plan how it ends, and which bus it is for. On a bus, clocks recover; and an id that can get stuck is judged only at rest.
     pub(super) fn mark_end(&mut self, scenario: &dyn Scenario) {
         let mut details = self.details();
+        details.bus_revision = if has_bus(scenario) { super::behaviour::BUS_REVISION } else { 0 };
         let outlasts = |fault: &Fault| matches!(fault.what, Harm::ClockStep { .. } | Harm::ClockDrift { .. });
         details.clocks_recover = self.faults.iter().any(outlasts) && has_bus(scenario);
         if scenario.declarations().list().iter().any(Declaration::demands_rest) {

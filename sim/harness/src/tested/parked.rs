@@ -1,4 +1,5 @@
-//! Keys that were parked in runs of programs. The simulator retries them, which in production only a person does.
+//! Keys that were parked in runs of programs. The simulator retries them, which in production only a person does. Those that
+//! the bus retries by itself are left out.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -88,10 +89,12 @@ impl Finder {
             key: Key,
             position: Option<Position>,
             reason: String,
+            #[serde(default)]
+            probed: bool,
         }
         self.log.insert(event.position, Arc::clone(event));
         if event.event_type.as_str() == "$Parked"
-            && let Ok(Said { service, key, position, reason }) = event.data.to()
+            && let Ok(Said { service, key, position, reason, probed: false }) = event.data.to()
             && self.lanes.insert((service.clone(), key.clone()))
         {
             let failed = position.and_then(|position| self.log.get(&position));

@@ -3,7 +3,14 @@
 mod mock;
 mod port;
 
-use std::{error::Error, io, process::ExitCode, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeSet,
+    error::Error,
+    io,
+    process::ExitCode,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
 
 use dacapo_backends::{
     SqliteStore,
@@ -11,13 +18,14 @@ use dacapo_backends::{
     threaded::ThreadedStore,
 };
 use dacapo_core::{
-    Key, NodeName, ServiceName,
+    Limits, NodeName, ServiceName,
     hooks::{Hooks, World},
     planted::Planted,
-    store::Store as _,
+    store::{LaneRecord, Store as _},
     system,
     time::Now,
-    trace::{self, Record, What},
+    trace::{self, Frame, Record, What},
+    wire::{Hello, ToBus},
 };
 use dacapo_harness::cast;
 use dacapo_service::{Client, Method};
@@ -34,13 +42,19 @@ use crate::{
     Program,
     hosted::{Hosted, OfBus},
     program,
-    system::{BUG_VARIABLE, COMMIT_WAIT_VARIABLE, DOUBT_VARIABLE, FOLDER_VARIABLE, STORE_FOLDER, TERM_VARIABLE},
+    system::{
+        BUG_VARIABLE, CALL_HISTORY_VARIABLE, COMMIT_WAIT_VARIABLE, DOUBT_VARIABLE, FOLDER_VARIABLE, PROBED_VARIABLE,
+        STORE_FOLDER, TERM_VARIABLE,
+    },
 };
 
 const PORT: u16 = 7171;
 
 /// A lane stays parked for so long. A handler may have failed only since a fault had taken away what it needs.
 const RETRY_AFTER: Duration = Duration::from_secs(2);
+
+/// The services whose latest `hello` asks the bus to retry parked keys.
+static PROBED: Mutex<BTreeSet<ServiceName>> = Mutex::new(BTreeSet::new());
 
 impl Program {
     /// The bus. It is the last of the programs, so that it is part of no preparation.
@@ -69,6 +83,9 @@ fn serve() -> Result<(), Box<dyn Error>> {
         Some(Record { what: What::CommitDurable { commit }, .. }) => Some(commit),
         _ => None,
     };
+    if let Ok(services) = std::env::var(PROBED_VARIABLE) {
+        *probed() = serde_json::from_str(&services)?;
+    }
     let store = ThreadedStore::start(open_store()?, 1)?;
     tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {
         let ((trigger, shutdown), mut terminated) = (Trigger::new(), signal(SignalKind::terminate())?);
@@ -100,12 +117,25 @@ fn open_store() -> Result<SqliteStore, Box<dyn Error>> {
     Ok(store)
 }
 
-/// Retries parked lanes, as an administrator would.
-async fn administer(bus: Client, mut parked: mpsc::UnboundedReceiver<(ServiceName, Key)>) {
-    while let Some((service, key)) = parked.recv().await {
+fn probed() -> MutexGuard<'static, BTreeSet<ServiceName>> {
+    PROBED.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Keeps the services whose parked keys the bus retries.
+pub(crate) fn note_hello(probed: &mut BTreeSet<ServiceName>, hello: &Hello) {
+    _ = if hello.has_retry_parked() { probed.insert(hello.service.clone()) } else { probed.remove(&hello.service) };
+}
+
+/// Retries parked lanes, as an administrator would, unless the bus does that by itself.
+async fn administer(bus: Client, mut parked: mpsc::UnboundedReceiver<LaneRecord>) {
+    while let Some(LaneRecord { service, key, failures, .. }) = parked.recv().await {
         let bus = bus.clone();
         tokio::spawn(async move {
             tokio::time::sleep(RETRY_AFTER).await;
+            // An update may take the setting away.
+            while failures >= Limits::default().failures_max && probed().contains(&service) {
+                tokio::time::sleep(RETRY_AFTER).await;
+            }
             let path = ["v1", "services", service.as_str(), "lanes", key.as_str(), "retry"];
             // If that fails, the bus recovers, and finds the lane parked again.
             let _: Result<Value, _> = bus.call(Method::Post, &path, &Value::Null).await;
@@ -121,6 +151,11 @@ impl Hooks for Printing {
     }
 
     fn record(&self, _: &NodeName, _: Now, what: What) {
+        if let What::FrameReceived { frame: Frame::ToBus(frame), .. } = &what
+            && let ToBus::Hello(hello) = &**frame
+        {
+            note_hello(&mut probed(), hello);
+        }
         tell(OfBus::Record(record(what)));
     }
 
@@ -130,6 +165,10 @@ impl Hooks for Printing {
 
     fn allows_least_commit_wait(&self) -> bool {
         std::env::var_os(COMMIT_WAIT_VARIABLE).is_some_and(|kind| kind == "least")
+    }
+
+    fn allows_call_history(&self) -> bool {
+        std::env::var_os(CALL_HISTORY_VARIABLE).is_some()
     }
 
     fn allows_commit_wait(&self) -> bool {

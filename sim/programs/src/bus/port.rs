@@ -12,7 +12,7 @@ use dacapo_backends::{
     threaded::ThreadedStore,
 };
 use dacapo_core::{
-    Key, Position, ServiceName, Term,
+    Position, Term,
     store::{
         Cleaning, Commit, Completion, Found, LaneChange, LaneRecord, LookUp, Page, Query, QueryPage, Read, Recovered,
         StoreError,
@@ -34,7 +34,7 @@ struct Witness {
     /// How many commits were given to the store, and of how many the outcome was told.
     begun: AtomicU64,
     told: watch::Sender<u64>,
-    parks: mpsc::UnboundedSender<(ServiceName, Key)>,
+    parks: mpsc::UnboundedSender<LaneRecord>,
 }
 
 impl Witnessed {
@@ -42,7 +42,7 @@ impl Witnessed {
     pub(super) fn new(
         store: ThreadedStore,
         doubtful: Option<Arc<Commit>>,
-        parks: mpsc::UnboundedSender<(ServiceName, Key)>,
+        parks: mpsc::UnboundedSender<LaneRecord>,
     ) -> Self {
         let (doubtful, begun, told) = (Mutex::new(doubtful), AtomicU64::new(0), watch::Sender::new(0));
         Self(Arc::new(Witness { store, doubtful, begun, told, parks }))
@@ -68,7 +68,7 @@ impl Witness {
     fn look_at(&self, lane: &LaneRecord) {
         if lane.parked.is_some() {
             // Nobody listens when the process ends.
-            let _ = self.parks.send((lane.service.clone(), lane.key.clone()));
+            let _ = self.parks.send(lane.clone());
         }
     }
 

@@ -60,7 +60,7 @@ impl<S: Scenario> Engine<S> {
             || policy::demanded_of_programs(plan.details(), outside::demanded_by(plan, self.scenario.properties()));
         let spares = (0..plan.restores()).map(|_| properties()).collect();
         let judge = Judge::of_programs(&Limits::default(), properties()).renewing(spares);
-        policy::judging_keys(judge, plan.details())
+        policy::judging_keys(judge.judging_pauses(plan.pauses_service()), plan.details())
     }
 
     fn check_updates(&self, plan: &ParsedPlan) -> Result<(), PlanError> {

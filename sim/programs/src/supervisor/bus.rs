@@ -3,6 +3,7 @@
 //! Programs record no frames. So a frame that the bus receives is recorded as sent by its peer at that moment, and one that
 //! the bus sends is recorded as received when the network has carried its bytes there.
 
+mod administrator;
 mod deadlines;
 mod lockstep;
 
@@ -21,13 +22,14 @@ use dacapo_harness::engine::waiting_timers::WaitingTimers;
 use dacapo_preload::output::ASSERTIONS;
 use dacapo_properties::{Known, of_programs::oldest_work};
 
+pub(super) use self::administrator::Pausing;
 use self::lockstep::Lockstep;
 use super::{Run, US_NS, host, read_models::ReadModels};
 use crate::{
     hosted::OfBus,
     program::ProgramSpec,
     run_request::{Ending, RunRequest},
-    system::{BUG_VARIABLE, BUS_ADDRESS, COMMIT_WAIT_VARIABLE, DOUBT_VARIABLE},
+    system::{BUG_VARIABLE, BUS_ADDRESS, CALL_HISTORY_VARIABLE, COMMIT_WAIT_VARIABLE, DOUBT_VARIABLE, PROBED_VARIABLE},
 };
 
 /// An event has so long to be handled once the faults are over: three deadlines of a delivery.
@@ -55,6 +57,8 @@ pub(super) struct Bus {
     /// The caches of states that programs have reported, each with its host.
     pub(super) caches: BTreeSet<(usize, u64)>,
     pub(super) read_models: ReadModels,
+    /// The services whose latest `hello` asks the bus to retry parked keys.
+    probed: BTreeSet<ServiceName>,
     lockstep: Lockstep,
     /// Since when the run waits without a break for services to handle everything.
     busy_since_us: Option<u64>,
@@ -119,6 +123,10 @@ impl Run<'_> {
             let waits = self.request.plan.behaviour().commit_wait;
             let kind = if self.request.plan.behaviour().least_commit_wait { "least" } else { "1" };
             spec.variables.extend(waits.then(|| (COMMIT_WAIT_VARIABLE.into(), kind.into())));
+            spec.variables.extend(self.behaviour.survives_waits.then(|| (CALL_HISTORY_VARIABLE.into(), "1".into())));
+            if !bus.probed.is_empty() {
+                spec.variables.push((PROBED_VARIABLE.into(), serde_json::json!(bus.probed).to_string()));
+            }
             return;
         }
         for (ours, value) in [BUS_ADDRESS, FOLDS].into_iter().chain(self.behaviour.step_reports.then_some(STEPS)) {
@@ -195,6 +203,7 @@ impl Run<'_> {
                     self.updates.observe_frame(bus.known.log(), peer.host, *connection, frame);
                     if let ToBus::Hello(hello) = &**frame {
                         peer.service = Some(hello.service.clone());
+                        crate::bus::note_hello(&mut bus.probed, hello);
                     }
                 }
                 if let Some(sender) = bus.peers.get(connection).map(|peer| self.names[peer.host].clone()) {

@@ -53,6 +53,12 @@ impl HttpEnd {
         self.unsent.extend(encode(response));
     }
 
+    /// Responds without the second half of the body.
+    pub(super) fn break_off(&mut self, response: &Message) {
+        self.respond(response);
+        self.unsent.truncate(self.unsent.len() - response.body.len().div_ceil(2));
+    }
+
     pub(super) fn has_unsent(&self) -> bool {
         !self.unsent.is_empty()
     }

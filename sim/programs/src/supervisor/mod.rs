@@ -219,6 +219,7 @@ struct Run<'a> {
     mocks: mocks::Mocks,
     updates: updates::Updates,
     restores: restores::Restores,
+    pausing: bus::Pausing,
     attempts: Attempts,
     memory: Memory,
     waiting: Option<waits::Waiting>,
@@ -268,6 +269,7 @@ impl<'a> Run<'a> {
             mocks: mocks::Mocks::of(&request.plan),
             updates: updates::Updates::of(&request.plan, &names),
             restores: restores::Restores::default(),
+            pausing: bus::Pausing::default(),
             aims: aims::Aim::all(&request.plan, &names),
             grace_ns: recovery::grace_ns(&request.plan),
             chance,
@@ -366,6 +368,7 @@ impl<'a> Run<'a> {
         self.change_faults()?;
         self.make_backups()?;
         self.roll_update()?;
+        self.pause_services()?;
         self.move_hosts()?;
         self.release_if_due()?;
         self.end_round_if_due();

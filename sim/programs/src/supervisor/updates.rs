@@ -23,15 +23,8 @@ use dacapo_core::{
 };
 use dacapo_harness::{Harm, Plan, Trigger, engine::faults::Down};
 use dacapo_properties::log::Log;
-use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
-use super::{
-    Run, SECOND_NS, US_NS,
-    former_routes::FormerRoutes,
-    host,
-    http_end::{self, HttpEnd},
-    starts::RESTART_NS,
-};
+use super::{Run, SECOND_NS, US_NS, former_routes::FormerRoutes, http_end::HttpEnd, starts::RESTART_NS};
 use crate::{
     program::ProgramSpec,
     run_request::{Ending, Line},
@@ -283,18 +276,12 @@ impl Run<'_> {
         if !self.faults.is_healed() || !self.updates.former_hosts.is_empty() {
             return Ok(());
         }
-        let (n, obsolete) = (bus.host, self.updates.obsolete_types(bus.known.log()));
-        let (from, port) = (host::own_address(self.specs, n), self.specs[n].port.unwrap_or_default());
+        let obsolete = self.updates.obsolete_types(bus.known.log());
         self.updates.giving_up.clear();
         for (service, types) in obsolete {
-            let target = format!("/v1/services/{}/types", utf8_percent_encode(service.as_str(), NON_ALPHANUMERIC));
             let body = serde_json::to_vec(&serde_json::json!({ "give_up": types }))?;
-            let request = http_end::post(&format!("{}:{port}", self.names[n]), &target, body);
-            let (network, world) = self.network();
-            if let Ok(fd) = network.connect_privately(from, (n, port.into()), &world) {
-                self.updates.giving_up.push(HttpEnd::of_client(fd, &request));
-                self.mail.insert(n);
-            }
+            let request = self.post_to_bus(&service, "types", body);
+            self.updates.giving_up.extend(request);
         }
         Ok(())
     }

@@ -3,7 +3,7 @@
 //!
 //! * **Faults of calls** need a mock. All are new kinds for programs, so a profile has them only if it names them, or if it has
 //!   been given the new kinds.
-//! * **Faults that let deadlines pass** need a bus.
+//! * **Faults that let deadlines pass** need a bus, and so do pauses of services.
 //! * **A restore** needs a bus, and a profile that names it. It loses events, which few workloads allow for. Its backup is made
 //!   just before a request, so that there is something to lose.
 //! * **A rolling update** needs a former release. It is then in every run with faults, unless other kinds are named.
@@ -37,7 +37,7 @@ pub(crate) fn is_met(family: Family, scenario: &dyn Scenario, hosts: &[HostSpec]
             let is_implied = !profile.families.is_empty() && !names_kinds(profile);
             (is_named || is_implied) && !updated_hosts(hosts).is_empty()
         }
-        _ if family.is_of_deadlines() => scenario.has_programs_on_bus(),
+        _ if family.is_of_deadlines() || family == Family::ServicePaused => scenario.has_programs_on_bus(),
         _ if family.is_of_outsides() => {
             let has_new_kinds = profile.families.keys().any(|kind| kind.is_of_providers());
             (is_named || has_new_kinds)
@@ -65,6 +65,10 @@ pub(super) fn add(plan: &mut Plan, scenario: &dyn Scenario, hosts: &[HostSpec], 
     for mut fault in swarm::faults(plan.seed, &mask, &Cast::of(scenario, 0), &settings) {
         if let Harm::RollingUpdate { hosts: updated, .. } = &mut fault.what {
             *updated = updated_hosts(hosts);
+        }
+        if let Harm::ServicePaused { service } = &mut fault.what {
+            // A program need not have the name of its service.
+            *service = None;
         }
         if fault.family == Family::Restore {
             aim_at_request(&mut fault, plan);

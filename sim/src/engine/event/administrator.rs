@@ -1,4 +1,5 @@
-//! The administrator: after the faults have ended, retries the lanes that were parked, or skips their first event.
+//! The administrator: pauses and resumes services as the faults want. After the faults have ended, retries the lanes that were
+//! parked, or skips their first event.
 
 use std::collections::VecDeque;
 
@@ -18,7 +19,7 @@ const LOOK_AGAIN_US: u64 = 200_000;
 /// A life of the administrator's host.
 pub(super) struct AdministratorProcess {
     host: HostId,
-    parked: VecDeque<Admin>,
+    requests: VecDeque<Admin>,
     /// What is asked now, and until when its answer is waited for.
     asking: Option<(ConnectionId, u64)>,
     asked: u64,
@@ -27,14 +28,14 @@ pub(super) struct AdministratorProcess {
 
 impl AdministratorProcess {
     pub(super) fn start(host: HostId) -> Self {
-        Self { host, parked: VecDeque::new(), asking: None, asked: 0, looks_at_us: 0 }
+        Self { host, requests: VecDeque::new(), asking: None, asked: 0, looks_at_us: 0 }
     }
 
     pub(super) fn hear(&mut self, run_state: &mut RunState, connection: ConnectionId, heard: &Heard) {
         if self.asking.is_none_or(|(asking, _)| asking != connection) {
             return;
         }
-        match (heard, self.parked.front()) {
+        match (heard, self.requests.front()) {
             (Heard::Opened, Some(admin)) => {
                 let admin = admin.clone();
                 run_state.request(connection, Asked::Bus(admin));
@@ -47,7 +48,7 @@ impl AdministratorProcess {
     fn next(&mut self, run_state: &mut RunState) {
         if let Some((connection, _)) = self.asking.take() {
             run_state.close(connection, self.host);
-            self.parked.pop_front();
+            self.requests.pop_front();
         }
     }
 
@@ -55,15 +56,15 @@ impl AdministratorProcess {
         if self.asking.is_some_and(|(_, until_us)| until_us <= run_state.now_us) {
             self.next(run_state);
         }
-        if self.asking.is_none() && self.parked.is_empty() {
+        if self.asking.is_none() && self.requests.is_empty() {
             if self.looks_at_us > run_state.now_us {
                 run_state.wake_at(self.host, self.looks_at_us);
                 return;
             }
-            self.parked = asking::mending(&run_state.chance, &run_state.progress).into();
+            self.requests = asking::administering(&run_state.chance, &run_state.faults, &run_state.progress).into();
             self.looks_at_us = run_state.now_us + LOOK_AGAIN_US;
         }
-        if self.asking.is_none() && !self.parked.is_empty() {
+        if self.asking.is_none() && !self.requests.is_empty() {
             self.asked += 1;
             let life = run_state.incarnations[self.host].number;
             let identity = network::identity(&("administrator", life, self.asked));

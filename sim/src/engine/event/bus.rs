@@ -311,6 +311,7 @@ impl BusProcess {
         let bus = Bus::new(config, recovered, run_state.clock(self.host));
         let behaviour = run_state.plan.behaviour();
         let bus = if behaviour.commit_wait { bus.with_commit_wait() } else { bus };
+        let bus = if behaviour.survives_waits { bus } else { bus.without_call_history() };
         self.bus = Some(if behaviour.least_commit_wait { bus } else { bus.without_least_commit_wait() });
         self.state = State::Runs;
     }

@@ -144,8 +144,7 @@ impl RunLoop {
         let chance = Chance::new(plan.seed, options.branch);
         let mut run_state = RunState::new(Arc::new(plan.clone()), chance, recorder, names, standing);
         run_state.releases = Releases::of(scenario, plan);
-        run_state.progress =
-            liveness::LogProgress::new(scenario.may_be_skipped()).giving_up(run_state.releases.obsolete(scenario));
+        run_state.progress = run_state.releases.progress(scenario);
         let services = services.into_iter().map(|service| service.name).collect();
         Self { run_state, hosts, services, phase: Phase::Faults, change_us: None, panicked: false, stuck: false }
     }

@@ -1,5 +1,5 @@
-//! The administrator: after the faults have ended, retries the lanes that were parked, or skips their first event.
-//! Otherwise, requests that wait for a parked event would never be answered.
+//! The administrator: pauses and resumes services as the faults want. After the faults have ended, retries the lanes that were
+//! parked, or skips their first event. Otherwise, requests that wait for a parked event would never be answered.
 
 use std::{sync::Arc, time::Duration};
 
@@ -23,8 +23,9 @@ const LOOK_AGAIN: Duration = Duration::from_millis(200);
 pub(crate) async fn run(run_state: Arc<RunState>, life: Arc<Incarnation>) {
     let deadline = Duration::from_micros(run_state.plan.settings.attempt_deadline_us);
     loop {
-        let mending = asking::mending(&run_state.chance, &run_state.progress());
-        if mending.is_empty() {
+        let mending = asking::administering(&run_state.chance, &run_state.faults(), &run_state.progress());
+        let is_healed = run_state.faults().is_healed();
+        if mending.is_empty() && is_healed {
             run_state.work_changed().await;
             continue;
         }
@@ -56,6 +57,8 @@ fn path(admin: &Admin) -> Option<String> {
         Admin::Retry { service, key } => (service, key, "retry"),
         Admin::Skip { service, key } => (service, key, "skip"),
         Admin::EditTypes { service, .. } => return Some(format!("/v1/services/{}/types", encoded(service.as_str()))),
+        Admin::Pause { service } => return Some(format!("/v1/services/{}/pause", encoded(service.as_str()))),
+        Admin::Resume { service } => return Some(format!("/v1/services/{}/resume", encoded(service.as_str()))),
         _ => return None,
     };
     Some(format!("/v1/services/{}/lanes/{}/{what}", encoded(service.as_str()), encoded(key.as_str())))

@@ -44,7 +44,7 @@ pub(crate) fn initial_state(
     let cast = Cast::of(scenario, plan.settings.customers);
     let instances = cast.services.iter().map(|(service, count)| (service.clone(), *count as u64)).collect();
     let releases = Releases::of(scenario, plan);
-    let progress = liveness::LogProgress::new(scenario.may_be_skipped()).giving_up(releases.obsolete(scenario));
+    let progress = releases.progress(scenario);
     let plan = Arc::new(plan.clone());
     let names = names(&cast, &plan);
     let mut run_state = RunState::new(plan, chance, recorder, progress, names, instances, network);

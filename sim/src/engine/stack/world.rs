@@ -106,6 +106,10 @@ impl Hooks for SimHooks {
         self.run_state.plan.behaviour().least_commit_wait
     }
 
+    fn allows_call_history(&self) -> bool {
+        self.run_state.plan.behaviour().survives_waits
+    }
+
     fn allows_commit_wait(&self) -> bool {
         self.run_state.plan.behaviour().commit_wait
     }

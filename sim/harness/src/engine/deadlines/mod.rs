@@ -4,7 +4,8 @@
 //!   or the end of a call's retries. Without one it never begins. Only one is active at a time.
 //! * It keeps that event or request waiting, and all wall clocks jump to the deadline. Monotonic clocks do not.
 //! * When the timer has fired or the call has ended, the wait goes on for the fault's lag, so that the consequences come first.
-//! * If a call has a key lifetime and the fault several deadlines, the call first fails for the lag. Then time jumps beyond that lifetime.
+//! * A call first fails for the lag, since only attempts and their pauses use its deadline up.
+//! * If it has a key lifetime and the fault several deadlines, time then jumps beyond that lifetime.
 //! * Then it ends, or time jumps to the workflow's next deadline.
 //!
 //! Which events and requests it meets depends on their keys and ids, so shrinking can take all others out.
@@ -33,7 +34,7 @@ use super::{chance::Chance, waiting_timers::WaitingTimers};
 use crate::{
     fault::{Fault, Harm, Trigger, Waits},
     outside::aim,
-    plan::Plan,
+    plan::{Behaviour, Plan},
 };
 
 /// The faults of a run that let deadlines pass.
@@ -52,6 +53,8 @@ pub(super) struct Deadlines {
     /// The keys that have ever had a timer.
     timed_keys: BTreeSet<Key>,
     aims_at_calls: bool,
+    /// False in older plans, where waiting used a deadline up.
+    lets_calls_fail_first: bool,
 }
 
 /// Where a fault may begin.
@@ -116,8 +119,15 @@ impl Deadlines {
             return Self::default();
         }
         let followers = plan.operations.iter().filter(|it| !it.after.is_empty()).map(|it| it.id).collect();
-        let aims_at_calls = plan.behaviour().aims_at_calls;
-        Self { pending, followers, aims_at_calls, hold: Some(Hold::default()), ..Self::default() }
+        let Behaviour { aims_at_calls, survives_waits: lets_calls_fail_first, .. } = plan.behaviour();
+        Self {
+            pending,
+            followers,
+            aims_at_calls,
+            lets_calls_fail_first,
+            hold: Some(Hold::default()),
+            ..Self::default()
+        }
     }
 
     /// Whether a step may come without any time passing.
@@ -247,14 +257,19 @@ impl Deadlines {
                     if self.aims_at_calls && aim::spares(fault, chance, &event.key, event.version) {
                         return None;
                     }
-                    let active = match key_forgotten_at(event) {
-                        Some(deadline) if *deadlines > 1 && deadline <= present.limit => Active {
-                            call: Some(Call { deadline, outlives_key: true, ..call }),
-                            stage: Stage::Lags { until_us: now_us.saturating_add(*lag_us) },
-                            ..active(Workflow::default(), 1, *lag_us)
-                        },
-                        _ => Active { call: Some(call), ..active(Workflow::of_event(event), *deadlines, *lag_us) },
+                    let (mut active, fails_first) = match key_forgotten_at(event) {
+                        Some(deadline) if *deadlines > 1 && deadline <= present.limit => {
+                            let call = Some(Call { deadline, outlives_key: true, ..call });
+                            (Active { call, ..active(Workflow::default(), 1, *lag_us) }, true)
+                        }
+                        _ => {
+                            let of_workflow = active(Workflow::of_event(event), *deadlines, *lag_us);
+                            (Active { call: Some(call), ..of_workflow }, self.lets_calls_fail_first)
+                        }
                     };
+                    if fails_first {
+                        active.stage = Stage::Lags { until_us: now_us.saturating_add(*lag_us) };
+                    }
                     return Some((Held::Outside(outside), active));
                 }
                 timers.iter().next()?;

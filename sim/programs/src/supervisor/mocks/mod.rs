@@ -25,7 +25,7 @@ use dacapo_core::{
     Event, Key, Position, ServiceName, Timestamp, Version, call::CallRequest, trace::Frame, wire::FromBus,
 };
 use dacapo_harness::{
-    outside::{AttemptId, CallFaults, Decision, Fate, KeyMemory, Provider, Request},
+    outside::{AttemptId, CallFaults, Decision, Fate, KeyMemory, Provider, Request, Sender},
     plan::Plan,
     simulation::planned::is_planned,
 };
@@ -94,6 +94,8 @@ enum Travelling {
     Request(Rc<Attempt>, Fate),
     /// Without a response, that connection is closed.
     Response(u64, Option<Message>),
+    /// That connection is closed within the body of this response.
+    BrokenResponse(u64, Message),
 }
 
 /// A request of which the provider has decided.
@@ -164,6 +166,12 @@ impl Mocks {
         recent.filter_map(|(job, _)| job.attempt.call.as_ref())
     }
 
+    /// Closes a connection once it has sent what it is given now.
+    fn close(&mut self, connection: u64) -> &mut HttpEnd {
+        self.closing.push(self.waiting.remove(&connection).expect("a request has one response"));
+        self.closing.last_mut().expect("it was put there above")
+    }
+
     fn next_number(&mut self) -> u64 {
         self.last_number += 1;
         self.last_number
@@ -212,13 +220,9 @@ impl Run<'_> {
         {
             match entry.remove() {
                 Travelling::Request(attempt, fate) => self.reach_provider(attempt, fate)?,
-                Travelling::Response(connection, response) => {
-                    let mut end = self.mocks.waiting.remove(&connection).expect("a request has one response");
-                    if let Some(response) = &response {
-                        end.respond(response);
-                    }
-                    self.mocks.closing.push(end);
-                }
+                Travelling::Response(connection, None) => _ = self.mocks.close(connection),
+                Travelling::Response(connection, Some(response)) => self.mocks.close(connection).respond(&response),
+                Travelling::BrokenResponse(connection, response) => self.mocks.close(connection).break_off(&response),
             }
         }
         self.catch_up_providers()?;
@@ -275,8 +279,9 @@ impl Run<'_> {
                 AttemptId { key: Key::of(self.names[route.caller].as_str()), version: Version(connection), number: 1 }
             }
         };
+        let sender = call.as_ref().map_or(Sender::Program, |call| Sender::Courier(&call.event));
         let (way_us, fates) =
-            if is_of_server { self.call_faults(route).on_the_way(&id) } else { (0, vec![Fate::Answered]) };
+            if is_of_server { self.call_faults(route).on_the_way(&id, sender) } else { (0, vec![Fate::Answered]) };
         let attempt = Rc::new(Attempt { connection, route, request, call, id, way_us });
         for fate in fates {
             self.send_on_way(way_us, Travelling::Request(Rc::clone(&attempt), fate));
@@ -288,6 +293,7 @@ impl Run<'_> {
         let active = self.faults.active().map(|(fault, _)| fault);
         CallFaults {
             are_aimed: self.behaviour.aims_at_calls,
+            spares_keyless: self.behaviour.survives_waits,
             chance: &self.chance,
             active: active.filter(|it| is_planned(it) || !without.contains(&it.family)).collect(),
         }

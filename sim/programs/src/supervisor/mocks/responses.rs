@@ -58,6 +58,11 @@ impl Run<'_> {
         let (takes_us, mut response) = match returned {
             Returned::OfMock(reply) => (attempt.way_us, of_mock.or_else(|| Some(message_of(reply)))),
             Returned::OfFault(reply) => (attempt.way_us, Some(message_of(reply))),
+            Returned::BrokenOff(reply) => {
+                let response = of_mock.unwrap_or_else(|| message_of(reply));
+                self.send_on_way(attempt.way_us, Travelling::BrokenResponse(attempt.connection, response));
+                return Ok(());
+            }
             Returned::Lost => (u64::MAX, None),
             Returned::Nothing => (0, None),
         };

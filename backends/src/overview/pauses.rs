@@ -1,0 +1,52 @@
+//! Services that an operator has paused.
+
+use std::fmt;
+
+use dacapo_core::{
+    Version, WallTime, pause,
+    readable::readable,
+    store::{LookUp, Page, Read, StoreError, service_key},
+    why::ServiceFacts,
+};
+use serde::{Deserialize, Serialize};
+
+use super::Log;
+
+/// The pause of a service.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Pause {
+    /// When it was last asked for.
+    pub since: WallTime,
+    /// The token that asked, where the bus demands tokens.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub by: Option<String>,
+}
+
+impl fmt::Display for Pause {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "by {}", readable(self.by.as_deref().unwrap_or("an operator")))
+    }
+}
+
+/// Completes the facts of a store. A bus knows its pauses.
+pub(super) async fn find(log: &mut Log<'_>, services: &mut [ServiceFacts]) -> Result<(), StoreError> {
+    let heads = services.iter().map(|service| service_key(&service.name)).collect();
+    let found = log.look_up(LookUp { heads, ..LookUp::default() }).await?;
+    for service in services {
+        service.pause = found.heads.get(&service_key(&service.name)).and_then(pause::of_head);
+    }
+    Ok(())
+}
+
+pub(super) async fn read(log: &mut Log<'_>, service: &ServiceFacts) -> Result<Option<Pause>, StoreError> {
+    #[derive(Deserialize)]
+    struct Said {
+        by: Option<String>,
+    }
+    let Some(Version(version)) = service.pause else { return Ok(None) };
+    let read = Read::Key { key: service_key(&service.name), after: Version(version - 1), types: Vec::new(), limit: 1 };
+    let page = log.read(read).await?;
+    let Page::Key { events, .. } = page else { panic!("a key read was answered with {page:?}") };
+    Ok(events.first().map(|event| Pause { since: event.time, by: event.data.to().ok().and_then(|Said { by }| by) }))
+}

@@ -1,0 +1,109 @@
+//! `dacapo pause`: stops the deliveries of a service, or resumes them.
+//!
+//! The command ends when the open deliveries have ended too. So after it, a courier makes no call.
+
+use std::time::Duration;
+
+use clap::Args;
+use dacapo_backends::overview::{Overview, ServiceOverview};
+use dacapo_core::{ServiceName, duration};
+use dacapo_service::{ClientError, Method};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::{Done, Target, TargetArguments, told};
+use crate::{
+    exit::{Exit, Usage},
+    terminal::{Terminal, count},
+    why::overview_of_bus,
+};
+
+const LOOK_EVERY: Duration = Duration::from_millis(100);
+
+/// A little more than a delivery's deadline and an attempt's timeout are by default.
+const LOOKS_MAX: u32 = 350;
+
+/// `pause`
+#[derive(Debug, Args)]
+#[command(after_help = "\
+The service's routes and timers go on. To stop only its calls to one provider,
+name that courier, as `dacapo why` lists it:
+  dacapo pause orders.payments")]
+pub(crate) struct PauseArguments {
+    #[command(flatten)]
+    target: TargetArguments,
+    /// End the pause
+    #[arg(long)]
+    resume: bool,
+}
+
+pub(crate) fn run(terminal: &Terminal, arguments: &PauseArguments) -> anyhow::Result<Exit> {
+    let bus = Target::of(&arguments.target)?;
+    let (service, verb) = (bus.service, if arguments.resume { "resume" } else { "pause" });
+    let path = ["v1", "services", service.as_str(), verb];
+    let Done { position } = match bus.runtime.block_on(bus.client.call(Method::Post, &path, &Value::Null)) {
+        Err(ClientError::Answered { status: 404, .. }) if open_deliveries(&bus)?.is_some() => {
+            return Err(Usage::error("this bus cannot pause a service; upgrade it to a release after 0.6.0"));
+        }
+        Err(ClientError::Answered { status: 404, .. }) => {
+            return Err(Usage::error(format!("there is no service {service}; `dacapo why` lists the services")));
+        }
+        answer => answer.map_err(told)?,
+    };
+    terminal.object(verb, &json!({ "service": service, "position": position }));
+    if arguments.resume {
+        terminal.line(format_args!("{service} is resumed"));
+        return Ok(Exit::Passed);
+    }
+    terminal.line(format_args!("{service} is paused until `dacapo pause --resume {service}`"));
+    let exit = await_open_deliveries(terminal, &bus)?;
+    if !bus.is_courier()? {
+        tell_what_goes_on(terminal, service, &bus.runtime.block_on(overview_of_bus(&bus.client))?);
+    }
+    Ok(exit)
+}
+
+/// None if there is no such service.
+fn open_deliveries(bus: &Target<'_>) -> anyhow::Result<Option<u64>> {
+    #[derive(Deserialize)]
+    struct Listed {
+        services: Vec<Service>,
+    }
+    #[derive(Deserialize)]
+    struct Service {
+        name: ServiceName,
+        open: u64,
+    }
+    let listing = bus.client.call(Method::Get, &["v1", "services"], &Value::Null);
+    let Listed { services } = bus.runtime.block_on(listing).map_err(told)?;
+    Ok(services.iter().find(|service| service.name == *bus.service).map(|service| service.open))
+}
+
+fn await_open_deliveries(terminal: &Terminal, bus: &Target<'_>) -> anyhow::Result<Exit> {
+    let deliveries = |open| count(open, "open delivery", "open deliveries");
+    let mut looks = 0;
+    while let Some(open @ 1..) = open_deliveries(bus)? {
+        looks += 1;
+        if looks == 10 {
+            terminal.aside(format_args!("waiting for {}", deliveries(open)));
+        } else if looks == LOOKS_MAX {
+            terminal.note(format_args!(
+                "error: after {}, it still works on {}; the pause holds, and repeating this command waits again",
+                duration::show(LOOK_EVERY * LOOKS_MAX),
+                deliveries(open)
+            ));
+            return Ok(Exit::Failed);
+        }
+        bus.runtime.block_on(async { tokio::time::sleep(LOOK_EVERY).await });
+    }
+    Ok(Exit::Passed)
+}
+
+fn tell_what_goes_on(terminal: &Terminal, service: &ServiceName, overview: &Overview) {
+    terminal.line("its routes and timers go on, and their events wait");
+    let prefix = format!("{service}.");
+    let runs = |other: &&ServiceOverview| other.name.as_str().starts_with(&prefix) && other.paused.is_none();
+    for courier in overview.services.iter().filter(runs) {
+        terminal.line(format_args!("so do the calls of {0}; `dacapo pause {0}` stops them", courier.name));
+    }
+}

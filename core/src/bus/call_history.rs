@@ -1,0 +1,122 @@
+//! What a courier cannot know of a call's earlier deliveries, and the bus adds to the delivered copy.
+//!
+//! * **Time in which no attempt could be made is added to `deadline_ms`**: a stop, a pause of the service, a backlog. Only attempts
+//!   and the pauses after them use the deadline up. An attempt counts for at most its timeout, since a courier may hold a call
+//!   for its rate limit. The copy is changed, and no field added, so that couriers of all releases gain.
+//! * **A courier may say that no attempt so far can have taken effect.** The next delivery says so too, whoever gets it. Any
+//!   delivery that ends without those words leaves the call in doubt.
+//!
+//! Neither is durable. To a bus that has just started, a call has waited since its commit, and is in doubt.
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use serde_json::value::RawValue;
+
+use super::{Bus, calls::is_call_of, existing::Existing};
+use crate::{
+    call::{UNTRIED, WAIT_MS_MAX},
+    event::{Data, Event},
+    names::{Key, ServiceName},
+    time::WallTime,
+    wire::Deliver,
+};
+
+/// A shorter wait is part of every delivery, and not worth a copy of the data.
+const WAIT_MIN: Duration = Duration::from_secs(1);
+
+/// Of the first call of a lane.
+#[derive(Debug, Clone, Default)]
+pub(super) struct CallHistory {
+    /// How long it has waited for an attempt, up to `counted_until`.
+    waited: Duration,
+    /// None before its first delivery.
+    counted_until: Option<WallTime>,
+    /// Up to this delivery, none of its attempts can have taken effect.
+    pub(super) untried_through: Option<u32>,
+}
+
+type Fields<'a> = BTreeMap<String, &'a RawValue>;
+
+impl Bus {
+    /// Lets a call's copy say what this bus knows of it, and notes the delivery.
+    pub(super) fn tell_history(&mut self, name: &ServiceName, deliver: &mut Deliver, is_first_of_lane: bool) {
+        if !self.accounts_for_calls || !is_call_of(&deliver.event.event_type, name) {
+            return;
+        }
+        let (now, mut behind_first) = (self.now.wall, CallHistory::default());
+        let Some(lane) = self.lane_mut(name, &deliver.event.key) else { return };
+        let history = if is_first_of_lane { &mut lane.call } else { &mut behind_first };
+        let since = history.counted_until.replace(now).unwrap_or(deliver.event.time);
+        // The clock may have been set back.
+        history.waited = (history.waited + now.since(since)).min(now.since(deliver.event.time));
+        if history.waited >= WAIT_MIN
+            && let Some(data) = with_later_deadline(&deliver.event.data, history.waited)
+        {
+            Arc::make_mut(&mut deliver.event).data = data;
+        }
+        let attempt = deliver.token.attempt;
+        if history.untried_through == Some(attempt - 1)
+            && let Ok(attributes) = deliver.event.attributes.clone().with(UNTRIED, &attempt.to_string())
+        {
+            Arc::make_mut(&mut deliver.event).attributes = attributes;
+        }
+    }
+
+    /// Notes that a courier is about to pause the open call of a lane after an attempt.
+    pub(super) fn note_attempt(&mut self, name: &ServiceName, key: &Key, pause: Duration) {
+        let now = self.now;
+        let Some(lane) = self.lane_mut(name, key).filter(|lane| lane.call.counted_until.is_some()) else { return };
+        let (Some(first), Some(open)) = (lane.pending.front(), lane.open.front()) else { return };
+        let held = now.monotonic.since(open.since);
+        lane.call.waited += held.saturating_sub(timeout_of(&first.event).unwrap_or(held));
+        lane.call.counted_until = Some(WallTime(now.wall.0.saturating_add(pause.as_micros() as u64)));
+    }
+
+    /// Notes that the pause of a call is over. If a courier is there, time that the wall clock has skipped belongs to that pause.
+    pub(super) fn note_end_of_pause(&mut self, name: &ServiceName, key: &Key) {
+        let Some(service) = self.services.existing_mut(name) else { return };
+        let is_served = !service.is_paused && service.instances.values().any(super::service::Instance::takes_work);
+        if let Some(until) = service.lanes.existing_mut(key).and_then(|lane| lane.call.counted_until.as_mut())
+            && is_served
+        {
+            *until = self.now.wall;
+        }
+    }
+}
+
+fn timeout_of(call: &Event) -> Option<Duration> {
+    let data: serde_json::Value = call.data.to().ok()?;
+    data["call"]["timeout_ms"].as_u64().map(Duration::from_millis)
+}
+
+/// All other values keep their text. None if it is no call, or its deadline cannot be later.
+fn with_later_deadline(data: &Data, by: Duration) -> Option<Data> {
+    let mut requested: Fields<'_> = serde_json::from_str(data.as_str()).ok()?;
+    let mut call: Fields<'_> = serde_json::from_str(requested.get("call")?.get()).ok()?;
+    let deadline_ms: u64 = call.get("deadline_ms")?.get().parse().ok().filter(|ms| *ms < WAIT_MS_MAX)?;
+    let later_ms = deadline_ms.saturating_add(by.as_millis() as u64).min(WAIT_MS_MAX);
+    let later = RawValue::from_string(later_ms.to_string()).ok()?;
+    call.insert("deadline_ms".to_owned(), &later);
+    let call = serde_json::value::to_raw_value(&call).ok()?;
+    requested.insert("call".to_owned(), &call);
+    Some(Data::of(&requested))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn later(text: &str, by_seconds: u64) -> Option<String> {
+        let data = Data::from_text(text).unwrap();
+        with_later_deadline(&data, Duration::from_secs(by_seconds)).map(|data| data.as_str().to_owned())
+    }
+
+    #[test]
+    fn only_the_deadline_changes_and_it_stays_in_the_range_of_couriers() {
+        let call = |ms: u64| format!(r#"{{"answer":"A","call":{{"about":[1.10,1e400],"deadline_ms":{ms}}}}}"#);
+        assert_eq!(later(&call(600_000), 900), Some(call(1_500_000)));
+        assert_eq!(later(&call(600_000), 40 * 86_400), Some(call(WAIT_MS_MAX)));
+        assert_eq!(later(&call(WAIT_MS_MAX + 1), 900), None);
+        assert_eq!(later(r#"{"call":7}"#, 900), None);
+    }
+}

@@ -1,0 +1,49 @@
+//! An operator's pause of a service.
+//!
+//! * Nothing is delivered to a paused service. Its open deliveries may be answered, and it may read and publish.
+//! * A courier holds calls that wait for their turn, so it is asked to give those back.
+//! * The calls of a paused courier can be skipped, and a parked lane can be retried or skipped. A retry waits for the resume.
+//! * Pausing or resuming twice is harmless, and is audited twice.
+
+use super::{AdminAnswer, Bus, ConnId, admin::no_such_service, audit::say_who, existing::Existing};
+use crate::{
+    names::{ServiceName, TokenName},
+    pause::{PAUSED, RESUMED},
+    wire::{Events, GIVE_BACK},
+};
+
+impl Bus {
+    pub(super) fn set_paused(&mut self, name: &ServiceName, is_paused: bool, by: Option<&TokenName>) -> AdminAnswer {
+        let Some(service) = self.services.get_mut(name) else { return no_such_service(name) };
+        service.is_paused = is_paused;
+        let mut data = serde_json::json!({ "service": name });
+        say_who(&mut data, by);
+        let position = self.system_event(name, if is_paused { PAUSED } else { RESUMED }, None, &data);
+        if is_paused {
+            self.recall_calls(name);
+        } else {
+            self.probe_soon(name);
+            self.dirty.insert(name.clone());
+        }
+        AdminAnswer::Done(position)
+    }
+
+    fn recall_calls(&mut self, name: &ServiceName) {
+        let Some(service) = self.services.existing(name) else { return };
+        let conns: Vec<ConnId> = service.instances.values().filter_map(|instance| instance.conn).collect();
+        for conn in conns {
+            self.ask_to_give_back(conn);
+        }
+    }
+
+    /// Tells a courier that no delivery follows those that it has got.
+    pub(super) fn ask_to_give_back(&mut self, conn: ConnId) {
+        if self.accounts_for_calls && self.conns.get(&conn).is_some_and(|state| state.is_courier) {
+            let position = self.knowledge.position;
+            self.send(
+                conn,
+                Events { request: GIVE_BACK, events: Vec::new(), heads: Vec::new(), position, more: false },
+            );
+        }
+    }
+}

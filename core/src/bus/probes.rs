@@ -1,0 +1,209 @@
+//! Parked lanes heal by themselves, if an instance of their service has asked for that.
+//!
+//! * A *probe* delivers the first event of a parked lane once. The lane stays parked meanwhile, so it keeps its error and its
+//!   alert, and can be retried or skipped. A probe that fails writes nothing.
+//! * One lane of a service is probed at a time: of those with the fewest failed probes, the one that was parked last.
+//! * If its event completes, the cause may be gone. So all other lanes get a probe at once, which is a *sweep*.
+//! * The gap between two probes grows with the time since the last news: a parking, a success, a new instance or a resume.
+//! * Only failures of a handler are probed. A lane that crashes or a move have parked waits for a person.
+
+use std::{cmp::Reverse, time::Duration};
+
+use super::{
+    Bus,
+    deliver::Lost,
+    existing::Existing,
+    service::{Lane, Service},
+    timers::Timer,
+};
+use crate::{
+    event::Event,
+    limits::Limits,
+    names::{Key, ServiceName},
+    time::Timestamp,
+};
+
+/// Stands for the administrator in the `$Retried` of a probe.
+pub(crate) const PROBED_BY: &str = "$probe";
+
+/// The gap is this part of the time since the last news.
+const GAPS_IN_QUIET_TIME: u32 = 10;
+
+/// The probes of one lane.
+#[derive(Debug, Clone, Default, Hash)]
+pub(super) struct Probe {
+    under_way: Option<Kind>,
+    failures: u32,
+    /// Counts the parkings of its service; 0 if a former bus has parked it.
+    parking: u64,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+enum Kind {
+    Single,
+    Sweep,
+}
+
+/// The schedule of a service's probes.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Probing {
+    pub(super) next_at: Option<Timestamp>,
+    pub(super) news_at: Timestamp,
+    pub(super) parkings: u64,
+}
+
+impl Probe {
+    pub(super) fn is_under_way(&self) -> bool {
+        self.under_way.is_some()
+    }
+}
+
+impl Lane {
+    fn may_be_probed(&self, limits: &Limits) -> bool {
+        self.parked.is_some() && self.failures >= limits.failures_max
+    }
+}
+
+impl Service {
+    pub(super) fn retries_parked(&self) -> bool {
+        self.instances.values().any(|instance| instance.retries_parked)
+    }
+
+    /// Whether the bus retries this lane by itself.
+    pub(super) fn probes(&self, lane: &Lane, limits: &Limits) -> bool {
+        lane.may_be_probed(limits) && self.retries_parked()
+    }
+
+    fn takes_probes(&self) -> bool {
+        !self.is_paused && self.instances.values().any(|instance| instance.retries_parked && instance.takes_work())
+    }
+}
+
+impl Bus {
+    /// Notes that a lane was just parked. Returns whether it will be probed.
+    pub(super) fn plan_probes(&mut self, name: &ServiceName, key: &Key) -> bool {
+        let Some(service) = self.services.existing_mut(name) else { return false };
+        service.probing.parkings += 1;
+        let Some(lane) = service.lanes.existing_mut(key) else { return false };
+        if lane.probe.is_under_way() {
+            // No failure parks a probe. Without its count, a later bus leaves it alone too.
+            lane.failures = 0;
+        }
+        lane.probe = Probe { parking: service.probing.parkings, ..Probe::default() };
+        let is_probed = lane.may_be_probed(&self.config.limits) && service.retries_parked();
+        if is_probed {
+            self.probe_soon(name);
+        }
+        is_probed
+    }
+
+    /// There is news for a service's parked lanes.
+    pub(super) fn probe_soon(&mut self, name: &ServiceName) {
+        let Some(service) = self.services.existing_mut(name).filter(|service| service.retries_parked()) else { return };
+        service.probing.news_at = self.now.monotonic;
+        self.arm_probe(name);
+    }
+
+    /// A probe that is due sooner keeps its time.
+    fn arm_probe(&mut self, name: &ServiceName) {
+        let Some(Service { probing, .. }) = self.services.existing_mut(name) else { return };
+        let at = self.now.monotonic + gap(&self.config.limits, self.now.monotonic.since(probing.news_at));
+        if probing.next_at.is_some_and(|armed| armed <= at) {
+            return;
+        }
+        let timer = Timer::Probe(name.clone());
+        if let Some(former) = probing.next_at.replace(at) {
+            self.timers.cancel(former, &timer);
+        }
+        self.timers.arm(at, timer);
+    }
+
+    pub(super) fn probe_due(&mut self, name: &ServiceName) {
+        let limits = &self.config.limits;
+        let Some(service) = self.services.existing_mut(name) else { return };
+        service.probing.next_at = None;
+        let parked = service.lanes.sorted_where(|_, lane| lane.may_be_probed(limits));
+        if parked.is_empty() || !service.takes_probes() {
+            return;
+        }
+        let idle = parked.into_iter().filter(|(_, lane)| !lane.probe.is_under_way());
+        let chosen = idle.min_by_key(|(_, lane)| (lane.probe.failures, Reverse(lane.probe.parking)));
+        if let Some(key) = chosen.map(|(key, _)| key.clone()) {
+            self.begin_probe(name, &key, Kind::Single);
+        }
+        self.arm_probe(name);
+    }
+
+    fn begin_probe(&mut self, name: &ServiceName, key: &Key, kind: Kind) {
+        let Some(lane) = self.lane_mut(name, key) else { return };
+        lane.probe.under_way = Some(kind);
+        self.enqueue(name, key);
+    }
+
+    /// The event of a probe has failed, and its delivery is withdrawn. The lane shows the latest error while this bus runs.
+    pub(super) fn probe_failed(&mut self, name: &ServiceName, key: &Key, reason: &str) {
+        let Some(lane) = self.lane_mut(name, key) else { return };
+        if let Some(first) = lane.pending.front() {
+            lane.parked = Some(crate::personal::redacted(reason, &first.event));
+        }
+        lane.probe = Probe { under_way: None, failures: lane.probe.failures.saturating_add(1), ..lane.probe };
+        lane.disconnects = 0;
+        self.unload(name, key);
+    }
+
+    /// Lets a lane go on if it is being probed. Its first event has ended, or it has none that the service still takes.
+    pub(super) fn probe_succeeded(&mut self, name: &ServiceName, key: &Key, ended: Option<&Event>) {
+        let Some(lane) = self.lane_mut(name, key) else { return };
+        let Some(kind) = lane.probe.under_way.take() else { return };
+        let data = serde_json::json!({
+            "service": name, "key": key, "position": ended.map(|event| event.position),
+            "failures": std::mem::take(&mut lane.failures), "parked_because": lane.parked.take(), "by": PROBED_BY,
+        });
+        let cause = ended.map(|event| (event.id.clone(), event.correlation.clone()));
+        self.system_event(name, "$Retried", cause, &data);
+        if kind == Kind::Single {
+            self.sweep(name);
+        }
+    }
+
+    fn sweep(&mut self, name: &ServiceName) {
+        let limits = &self.config.limits;
+        let Some(service) = self.services.existing(name) else { return };
+        let idle = service.lanes.sorted_where(|_, lane| lane.may_be_probed(limits) && !lane.probe.is_under_way());
+        for key in idle.into_iter().map(|(key, _)| key.clone()).collect::<Vec<_>>() {
+            self.begin_probe(name, &key, Kind::Sweep);
+        }
+        self.probe_soon(name);
+    }
+
+    /// Ends the probe of a lane for an administrator, so that it holds nothing and stands in no line.
+    pub(super) fn call_off_probe(&mut self, name: &ServiceName, key: &Key) {
+        let is_probed = |service: &Service| service.lanes.get(key).is_some_and(|lane| lane.probe.is_under_way());
+        if !self.services.get(name).is_some_and(is_probed) {
+            return;
+        }
+        let sent = self.sent_deliveries(name, key);
+        self.withdraw(name, key, Lost::Returned);
+        self.cancel_backoff(name, key);
+        self.unload(name, key);
+        let Some(Service { lanes, instances, unowned, suspects, wanted, .. }) = self.services.existing_mut(name) else {
+            return;
+        };
+        let Some(lane) = lanes.existing_mut(key) else { return };
+        (lane.probe.under_way, lane.paused, lane.queued) = (None, None, false);
+        if let Some(line) = lane.wants.take().and_then(|event_type| wanted.existing_mut(&event_type)) {
+            line.remove(key);
+        }
+        if let Some(owner) = lane.owner.as_ref().and_then(|owner| instances.get_mut(owner)) {
+            owner.queue.retain(|queued| queued != key);
+        }
+        unowned.retain(|queued| queued != key);
+        suspects.remove(key);
+        self.fence(sent, "an operator retries or skips its parked key");
+    }
+}
+
+fn gap(limits: &Limits, since_news: Duration) -> Duration {
+    let (shortest, longest) = limits.probe_gaps();
+    (since_news / GAPS_IN_QUIET_TIME).clamp(shortest, longest)
+}

@@ -1,0 +1,111 @@
+//! What the bus tells a courier of a call's past: how long it has waited, and whether it is untried.
+
+use std::time::Duration;
+
+use dacapo_core::{
+    Data, EventType, InstanceName, Key, NewEvent, ServiceName,
+    bus::{Admin, AdminAnswer, ConnId},
+    call::UNTRIED,
+    wire::{Bye, Deliver, FromBus, GIVE_BACK, Hello, Nack, Ready, Start},
+};
+use serde_json::{Value, json};
+
+use super::world::{World, event};
+
+const CALL: &str = "CallRequested.shop.bank";
+const DEADLINE_SECONDS: u64 = 600;
+
+fn name() -> ServiceName {
+    ServiceName::of("shop.bank")
+}
+
+fn courier(world: &mut World) -> ConnId {
+    let conn = world.connect();
+    let (instance, types) = (InstanceName::of("one"), vec![EventType::of(CALL)]);
+    let hello = Hello {
+        service: name(),
+        instance,
+        incarnation: conn.0,
+        types,
+        start: Start::Beginning,
+        credit: 4,
+        bearer: None,
+    };
+    world.say(conn, hello.with_pauses(true).of_courier(true));
+    world.heard(conn);
+    world.say(conn, Ready {});
+    conn
+}
+
+fn call(world: &mut World) {
+    let call = json!({ "deadline_ms": DEADLINE_SECONDS * 1_000, "timeout_ms": 5_000 });
+    let data = Data::of(&json!({ "call": call, "answer": "Answered" }));
+    world.publish(vec![NewEvent { event_type: EventType::of(CALL), data, ..event("call", "ann") }]);
+}
+
+fn seconds_added(deliver: &Deliver) -> u64 {
+    let data: Value = deliver.event.data.to().expect("is JSON");
+    data["call"]["deadline_ms"].as_u64().expect("is a number") / 1_000 - DEADLINE_SECONDS
+}
+
+fn pause(deliver: &Deliver, reason: &str, seconds: u64) -> Nack {
+    let nack = Nack { position: deliver.event.position, token: deliver.token, reason: reason.to_owned() };
+    nack.pausing(Duration::from_secs(seconds))
+}
+
+#[test]
+fn a_stop_and_a_pause_are_added_to_the_deadline_and_attempts_are_not() {
+    let mut world = World::new();
+    call(&mut world);
+    world.pass_seconds(900, &[]);
+    let conn = courier(&mut world);
+    let first = world.delivered(conn).remove(0);
+    assert_eq!(seconds_added(&first), 900);
+
+    world.pass_seconds(3, &[conn]);
+    world.say(conn, pause(&first, "status 503", 20));
+    world.pass_seconds(20, &[conn]);
+    let second = world.delivered(conn).remove(0);
+    assert_eq!(seconds_added(&second), 900);
+
+    world.say(conn, pause(&second, "status 503", 20));
+    world.admin(Admin::Pause { service: name() });
+    world.pass_seconds(120, &[conn]);
+    world.admin(Admin::Resume { service: name() });
+    assert_eq!(seconds_added(&world.delivered(conn).remove(0)), 1_000);
+    assert!(world.log.events()[0].data.as_str().contains(":600000"), "the log keeps what was asked for");
+}
+
+#[test]
+fn a_call_is_untried_only_if_its_last_delivery_ended_with_that_word() {
+    let mut world = World::new();
+    call(&mut world);
+    let mut marks = Vec::new();
+    for says_untried in [true, false, false] {
+        let conn = courier(&mut world);
+        let deliver = world.delivered(conn).remove(0);
+        marks.push(deliver.event.attributes.get(UNTRIED).map(str::to_owned));
+        world.credit(conn, 0);
+        assert!(matches!(&world.heard(conn)[..], [FromBus::Events(it)] if it.request == GIVE_BACK));
+        if says_untried {
+            world.say(conn, pause(&deliver, "", 0).untried());
+        }
+        world.say(conn, Bye {});
+    }
+    assert_eq!(marks, [None, Some("2".to_owned()), None]);
+}
+
+#[test]
+fn a_paused_courier_is_asked_for_its_calls_which_can_then_be_skipped() {
+    let mut world = World::new();
+    let conn = courier(&mut world);
+    call(&mut world);
+    let deliver = world.delivered(conn).remove(0);
+    world.admin(Admin::Pause { service: name() });
+    assert!(matches!(&world.heard(conn)[..], [FromBus::Events(it)] if it.request == GIVE_BACK));
+    world.say(conn, pause(&deliver, "", 0).untried());
+    let skipped = world.admin(Admin::Skip { service: name(), key: Key::of("ann") });
+    assert!(matches!(skipped, AdminAnswer::Done(_)), "{skipped:?}");
+    world.admin(Admin::Resume { service: name() });
+    assert_eq!(world.delivered(conn), []);
+}

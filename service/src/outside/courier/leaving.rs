@@ -1,0 +1,77 @@
+//! A courier that is asked to end, or that an operator has paused.
+//!
+//! * It begins no attempt, and gives back each call that it holds. Of one that cannot have taken effect it says so, and the bus
+//!   tells the next courier. Otherwise an outside without idempotency keys would never get that call.
+//! * To end, it sets its credit to 0, and the bus says when the last delivery has come. It then waits for its open attempts, and
+//!   until their completions are durable.
+
+use std::time::Duration;
+
+use dacapo_core::{Now, Position, Timestamp, wire::Credit};
+
+use super::Courier;
+use crate::{
+    instance::{Input, Machine as _},
+    outside::Transport,
+};
+
+/// How long a courier that is asked to end waits for its open attempts. Kubernetes kills after 30 s by default.
+const GRACE_PERIOD: Duration = Duration::from_secs(20);
+const GRACE_PERIOD_WITHOUT_DOUBT: Duration = Duration::from_secs(2);
+
+/// A bus up to 0.6.0 never says that the last delivery has come.
+const LAST_DELIVERY_WITHIN: Duration = Duration::from_secs(1);
+
+/// A courier that was asked to end.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Leaving {
+    ends_at: Timestamp,
+    /// Until when it waits for deliveries that are on their way.
+    last_delivery_by: Option<Timestamp>,
+}
+
+impl Leaving {
+    pub(super) fn due(self) -> Timestamp {
+        self.last_delivery_by.unwrap_or(self.ends_at)
+    }
+}
+
+impl<T: Transport> Courier<T> {
+    pub(super) fn begin_shutdown(&mut self, now: Now) {
+        let doubts = self.instance.service().doubts.is_some();
+        let gives_back = !self.is_of_0_6 && self.instance.may_pause();
+        self.leaving.get_or_insert(Leaving {
+            ends_at: now.monotonic + if doubts { GRACE_PERIOD } else { GRACE_PERIOD_WITHOUT_DOUBT },
+            last_delivery_by: gives_back.then(|| now.monotonic + LAST_DELIVERY_WITHIN),
+        });
+        if gives_back || (doubts && self.attempts_under_way() > 0) {
+            // New keys go to other instances meanwhile.
+            self.instance.send_if_up(Credit { request: None, credit: 0 });
+        }
+    }
+
+    /// Gives back the calls that have no attempt under way. One that has had a 2xx ends with that.
+    pub(super) fn give_calls_back(&mut self) {
+        let idle = self.open.iter().filter(|(_, open)| open.attempt.is_none()).map(|(position, _)| *position);
+        for position in idle.collect::<Vec<Position>>() {
+            let event = &self.open[&position].event;
+            match self.instance.service().broken.first_of(event).cloned() {
+                Some(done) => self.finish(position, done),
+                None => self.pause_because(position, Duration::ZERO, ""),
+            }
+        }
+    }
+
+    /// Ends the courier if nothing is left to wait for.
+    pub(super) fn leave_if_done(&mut self, now: Now) {
+        let Some(leaving) = &mut self.leaving else { return };
+        let is_late = now.monotonic >= leaving.ends_at;
+        leaving.last_delivery_by.take_if(|by| self.is_recalled || *by <= now.monotonic);
+        let awaits_bus = leaving.last_delivery_by.is_some() || self.instance.has_undeferred_deliveries();
+        self.open.retain(|_, open| open.attempt.is_some() && !is_late);
+        if self.open.is_empty() && (is_late || self.is_of_0_6 || !awaits_bus || !self.instance.may_pause()) {
+            self.leaving = None;
+            self.instance.handle_input(now, Input::Shutdown);
+        }
+    }
+}
