@@ -78,7 +78,7 @@ class Courier(Instance[None]):
     def __init__(self, name: str, outside: Outside, options: Options, settings: Settings) -> None:
         definition = Definition(name, lambda: None, handlers={ids.CALL_REQUESTED + name: self._answer})
         credit = max(options.credit, outside.at_once or 0)
-        options = replace(options, credit=credit, start="beginning", rebuild=False, handling_max=None, drain_max=DRAIN_MAX)
+        options = replace(options, credit=credit, start="beginning", rebuild=False, handling_max=None, drain_max=DRAIN_MAX, retry_parked=False)
         # As decimals, the numbers in `about` come back as they were written.
         super().__init__(definition, options, replace(settings, numbers="decimal"))
         self._outside, self._pace = outside, Pace(outside.rate, outside.at_once)

@@ -53,6 +53,7 @@ class Definition(Generic[S]):
     outsides: dict[str, Outside] = field(default_factory=dict)
     personal: list[Frame] = field(default_factory=list)
     read_models: dict[str, ReadModelSpec] = field(default_factory=dict)
+    retired: list[str] = field(default_factory=list)
 
     def formed(self, event: Event) -> Event:
         """An event in today's form. Its data is a copy, since a fold may keep it in a state that the next one changes."""

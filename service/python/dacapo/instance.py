@@ -12,6 +12,7 @@ from typing import Generic
 from . import call_keys, fold_report, ids, keyed_facts, lineages, own_events, schedule
 from .client import Client
 from .definition import Definition
+from .dropped_types import warn_of_dropped_types
 from .errors import BusError, Lost, Refused, Unreadable
 from .events import Event, Frame
 from .handlers import Handlers
@@ -32,6 +33,7 @@ class Options:
     credit: int
     handling_max: float | None
     drain_max: float
+    retry_parked: bool = False
     pid: int = field(default_factory=os.getpid)
     """Of the process that chose them."""
 
@@ -50,7 +52,7 @@ class Instance(Client, Generic[S]):
         self._name, self._incarnation = "", 0
         # The log, the folds and the forms that the states are made of.
         self._origin_of_states: object = None
-        self._takes_deliveries = self._reads_at_events = False
+        self._takes_deliveries = self._reads_at_events = self._has_checked_types = False
 
     @property
     def era(self) -> tuple[int, int]:
@@ -122,6 +124,8 @@ class Instance(Client, Generic[S]):
     def _hello(self) -> Frame:
         hello = {"kind": "hello", "service": self.source, **self.identity, "early": True}
         types = sorted({*self.definition.handlers, *self.definition.folds})
+        if self.options.retry_parked:
+            hello["retry_parked"] = True
         return hello | {"types": types, "start": self.options.start, "credit": self.options.credit}
 
     async def _greet(self) -> None:
@@ -134,6 +138,9 @@ class Instance(Client, Generic[S]):
         await self._personal.declare()
         if self.definition.outsides:
             await self._old_events.read_registration()
+        if self.definition.folds and not self._has_checked_types:
+            await warn_of_dropped_types(self, [*self.definition.handlers, *self.definition.folds, *self.definition.retired])
+            self._has_checked_types = True
         if self._takes_deliveries:
             self.link.send({"kind": "ready"})
 

@@ -42,6 +42,9 @@ class Service(Bus, Generic[S]):
     takes more than `handling_max` seconds has failed. With `rebuild` it folds the whole log before it takes deliveries;
     otherwise it reads each key when it needs it. `start` says where a service begins that the bus does not know yet. With
     `health_at="0.0.0.0:8080"` it answers `/readyz` there. `secrets` names further fields to leave out of recorded requests.
+
+    With `retry_parked`, the bus retries the keys that failures of handlers have parked, so an outage ends by itself. `retired` names
+    the types that an earlier release took, and that no state needs any more.
     """
 
     _bus_client: Runner[S]
@@ -63,9 +66,11 @@ class Service(Bus, Generic[S]):
         numbers: Numbers = "native",
         health_at: str | None = None,
         secrets: Iterable[str] = (),
+        retry_parked: bool = False,
+        retired: Iterable[str] = (),
     ) -> None:
-        self.__definition, self.__secrets = Definition(name, initial), listed(secrets)
-        self.__options, self.__health_at = Options(instance, start, rebuild, credit, handling_max, timeout), health_at
+        self.__definition, self.__secrets = Definition(name, initial, retired=listed(retired)), listed(secrets)
+        self.__options, self.__health_at = Options(instance, start, rebuild, credit, handling_max, timeout, retry_parked), health_at
         super().__init__(address, source=name, token=token, tls=tls, timeout=timeout, numbers=numbers)
 
     def fold(self, *types: str) -> Callable[[Fold[S]], Fold[S]]:

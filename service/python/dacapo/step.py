@@ -14,6 +14,7 @@ from .events import Event, NewEvent, is_name
 from .guards import Guards, Reach, running
 from .key_lifetime import KEY_LIFETIME
 from .ids import CALL_REQUESTED
+from .side_tasks import SideTasks
 
 S = TypeVar("S")
 
@@ -42,12 +43,13 @@ class Step(Generic[S]):
         self._read: dict[str, int] = {}
         self._events: list[NewEvent] = []
         self._result: Any = None
-        self._has_seen_states = self._has_ended = False
+        self._has_seen_states = self._has_ended = self._has_succeeded = False
+        self._side_tasks = SideTasks()
         self._report: step_report.StepReport | None = None
 
     async def state(self, key: str) -> S:
         """The state of a key, without what this step emits. Do not change it."""
-        known = await self._known(key)
+        known = await self._side_tasks.read(self._known(key))
         if not self._has_ended:
             self._read.setdefault(key, known.version)
         if self._report:
@@ -63,12 +65,15 @@ class Step(Generic[S]):
         if not self._at_event:
             raise BusError("this step handles no event; use `state`")
         self._has_seen_states = True
-        return (await self._at_event()).state
+        return (await self._side_tasks.read(self._at_event())).state
 
     def emit(self, type: str, key: str, data: Any = None) -> None:
         """Adds an event to what this step produces, with a copy of the data."""
         if self._has_ended:
             log.warning("%s of %s is not published, since its step has ended; await all that emits", type, key)
+            # Of a step that has failed, nothing is committed.
+            if self._report and self._has_succeeded:
+                self._report.emitted_late(type, key)
         else:
             self._events.append(NewEvent(type, key, plain(data), id=""))
             if self._report:
@@ -149,14 +154,16 @@ class Step(Generic[S]):
             self._events[-1] = replace(self._events[-1], attributes={KEY_LIFETIME: str(round(lifetime * 1000))})
 
     async def _take(self, decision: Callable[[Self], object], handler: object = None, event: Event | None = None) -> Self:
-        """Runs the user's function on this step."""
+        """Runs the user's function on this step, and waits for the reads that it has begun."""
         if step_report.PATH:
             self._report = step_report.StepReport(self._service, handler or decision, event)
         token = running.set(self._reach)
         try:
-            if inspect.isawaitable(result := decision(self)):
-                result = await result
-            self._result = result
+            with self._side_tasks.watching():
+                if inspect.isawaitable(result := decision(self)):
+                    result = await result
+            await self._side_tasks.settled()
+            self._result, self._has_succeeded = result, True
         finally:
             self._has_ended = True
             if self._report:

@@ -55,6 +55,10 @@ class StepReport:
         if len(self._emits) < ITEMS_MAX:
             self._emits.append({"type": type, "key": key, "stack": _caller()})
 
+    def emitted_late(self, type: str, key: str) -> None:
+        """Reports an event that came after the step's end. A strict campaign fails for it."""
+        _write({"service": self._fields["service"], "late": {"type": type, "key": key, "stack": _caller()}})
+
     def end(self) -> None:
         _write(self._fields | {"reads": self._reads, "emits": self._emits, "has_ended": True})
 

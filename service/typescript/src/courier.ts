@@ -97,7 +97,7 @@ export class Courier extends Instance<null> {
 
   constructor(name: string, private readonly outside: Outside, options: Options, settings: Settings) {
     const credit = Math.max(options.credit, outside.pace.atOnce ?? 0);
-    const own = { credit, start: "beginning", rebuild: false, handlingMaxMs: Infinity, drainMaxMs: DRAIN_MAX_MS } as const;
+    const own = { credit, start: "beginning", rebuild: false, handlingMaxMs: Infinity, drainMaxMs: DRAIN_MAX_MS, retryParked: false } as const;
     super(new Definition(name, () => null, settings.warn), { ...options, ...own }, { ...settings, numbers: "native" });
     this.pace = new Pace(outside.pace);
     this.definition.handlers.set(CALL_REQUESTED + name, async (event, step) => {

@@ -17,7 +17,7 @@ import type { Decided } from "./decided.js";
 import type { Decision } from "./definition.js";
 import { Declined, Inconsistent, Refused } from "./errors.js";
 import { type Event, type NewEvent, type Receipt, newId } from "./events.js";
-import { asData, parse, snapshot, stringify } from "./exact.js";
+import { asData, keepingNumbers, parse, stringify } from "./exact.js";
 import type { Guards } from "./guards.js";
 import { digest, spareName, stepName } from "./ids.js";
 import type { Instance } from "./instance.js";
@@ -139,7 +139,7 @@ export class Decisions<State> {
       });
       if (asked.keepsResult) {
         // The result may hold values that were read without a guard, so a forgetting makes the step run again.
-        [step.result, step.hasSeenStates] = [snapshot(step.result), true];
+        [step.result, step.hasSeenStates] = [keepingNumbers(step.result), true];
       } else if (step.events.length === 0 && !(asked.id && declined)) {
         // Nothing is committed, so nothing has to hold.
         step.read.clear();

@@ -37,6 +37,7 @@ export class Definition<State> {
   readonly personal: Rule[] = [];
   readonly readModels = new Map<string, Required<ReadModelOptions>>();
   readonly secrets: string[] = [];
+  readonly retired: string[] = [];
 
   constructor(readonly name: string, readonly initial: () => State, readonly warn: Warn) {}
 

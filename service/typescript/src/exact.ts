@@ -56,6 +56,11 @@ export function snapshot(value: unknown): unknown {
   return (parse(stringify([value]), "decimal") as [unknown])[0];
 }
 
+/** A snapshot in which each `number` is read as one again. Beyond 2 ** 53 a whole one gets `.0`, since digits alone are a `bigint`. */
+export function keepingNumbers(value: unknown): unknown {
+  return (parse(JSON.stringify([value], markLarge).replace(MARKED, "$1"), "decimal") as [unknown])[0];
+}
+
 /** Other languages write whole numbers also as `5.0` or `1e3`. */
 function whole(text: string): bigint | undefined {
   const [, before = "", behind = "", exponent = "0"] = /^(-?\d+)(?:\.(\d+))?(?:[eE](.+))?$/.exec(text) ?? [];
@@ -75,6 +80,11 @@ function revive(_: string, value: unknown): unknown {
   if (typeof value !== "string" || !value.startsWith(MARK)) return value;
   const text = value.slice(MARK.length);
   return /^-?\d+$/.test(text) ? BigInt(text) : new Decimal(text);
+}
+
+function markLarge(name: string, value: unknown): unknown {
+  const looksLikeBigint = typeof value === "number" && !Number.isSafeInteger(value) && /^-?\d+$/.test(String(value));
+  return looksLikeBigint ? `${MARK}${value}.0` : mark(name, value);
 }
 
 function mark(_: string, value: unknown): unknown {

@@ -9,8 +9,8 @@ import { type Requested, answered } from "./calls.js";
 import { checkpointOf, markIn } from "./changes.js";
 import type { Decision, Definition } from "./definition.js";
 import { Inconsistent, Refused } from "./errors.js";
-import { type AnyEvents, type Event, type NewEvent, type NewEventOf, withNumbers } from "./events.js";
-import { type Numbers, asData, parse, snapshot, stringify } from "./exact.js";
+import { type AnyEvents, type Event, type EventOf, type NewEvent, type NewEventOf, withNumbers } from "./events.js";
+import { type Numbers, asData, keepingNumbers, parse, snapshot, stringify } from "./exact.js";
 import { CALL_REQUESTED, FACT, stepName, withFacts } from "./ids.js";
 import { checkBatch, checkData, checkEvents, checkName } from "./limits.js";
 import type { ReadModel } from "./read-models.js";
@@ -20,6 +20,9 @@ import { type Known, OpenStep, type SchedulingStep } from "./step.js";
 
 // A timer that fires so often at one time is scheduled in a circle.
 const FIRINGS_AT_ONE_TIME_MAX = 100;
+
+/** An event that a step has emitted: one of the service's own, a call, or the setting or cancelling of a timer. Its `type` tells its data. */
+export type Emitted<Events = AnyEvents> = EventOf<Events> | Event<`CallRequested.${string}` | "$TimerSet" | "$TimerCancelled">;
 
 /** A timer of a key. */
 interface Waiting {
@@ -57,7 +60,7 @@ export class Fixture<State, Events = AnyEvents> {
   }
 
   /** Runs the handler of an event. A new one is added to the log first. */
-  async handle(event: NewEventOf<Events> | Event): Promise<Event[]> {
+  async handle(event: NewEventOf<Events> | Event): Promise<Emitted<Events>[]> {
     const handler = this.definition.handlers.get(event.type);
     if (!handler) throw new TypeError(`${this.definition.name} has no handler for ${event.type}; add such an event by \`given\``);
     const handled = "position" in event ? event : this.publish(event);
@@ -65,7 +68,7 @@ export class Fixture<State, Events = AnyEvents> {
   }
 
   /** Makes a decision. What it throws is passed on. */
-  decide(decision: (step: SchedulingStep<State, Events>) => unknown): Promise<Event[]> {
+  decide(decision: (step: SchedulingStep<State, Events>) => unknown): Promise<Emitted<Events>[]> {
     return this.step(decision);
   }
 
@@ -73,7 +76,7 @@ export class Fixture<State, Events = AnyEvents> {
   async resultOf<Result>(decision: (step: SchedulingStep<State, Events>) => Result): Promise<Awaited<Result>> {
     let body = "";
     await this.step(async (step) => {
-      body = stringify(snapshot(await decision(step)));
+      body = stringify(keepingNumbers(await decision(step)));
       checkData("the kept result", body);
     });
     return asData(parse(body, this.numbers), this.numbers) as Awaited<Result>;
@@ -91,7 +94,7 @@ export class Fixture<State, Events = AnyEvents> {
   }
 
   /** Runs a timer for the interval that `time` is in. */
-  async tick(name: string): Promise<Event[]> {
+  async tick(name: string): Promise<Emitted<Events>[]> {
     const timer = this.definition.timers.get(name);
     if (!timer) throw new TypeError(`${this.definition.name} has no timer ${name}; name one of [${[...this.definition.timers.keys()].join(", ")}]`);
     return this.step((step) => timer.handler({ timer: name, time: this.time - (this.time % timer.everyUs) }, step));
@@ -101,7 +104,7 @@ export class Fixture<State, Events = AnyEvents> {
    * Lets so many milliseconds pass. Each scheduled event that falls due is appended at its time, and handled if it has a handler.
    * Returns these events and what their handlers have emitted. Timers at intervals run only by `tick`.
    */
-  async advance(ms: number): Promise<Event[]> {
+  async advance(ms: number): Promise<Emitted<Events>[]> {
     const [end, first, firings] = [this.time + Math.round(checkedDelay(ms) * 1000), this.events.length, new Map<string, number>()];
     for (let timer = this.nextTimer(); timer && timer.due <= end; timer = this.nextTimer()) {
       this.time = Math.max(this.time, timer.due);
@@ -114,11 +117,11 @@ export class Fixture<State, Events = AnyEvents> {
       if (this.definition.handlers.has(fired.type)) await this.handle(fired);
     }
     this.time = end;
-    return this.events.slice(first);
+    return this.events.slice(first) as Emitted<Events>[];
   }
 
   /** Answers the event that asks for a call, and handles the answer. Without a status, the call's deadline has passed. */
-  async answer(call: Event | undefined, status: number | undefined, json?: unknown, { inDoubt = false } = {}): Promise<Event[]> {
+  async answer(call: Event | undefined, status: number | undefined, json?: unknown, { inDoubt = false } = {}): Promise<Emitted<Events>[]> {
     if (!call?.type.startsWith(CALL_REQUESTED)) throw new TypeError(`${call?.type} asks for no call; pass the event that \`step.call\` has emitted`);
     const error = status ? undefined : "no final answer before the deadline";
     const outcome = { status, body: json === undefined ? "" : stringify(json), error, in_doubt: inDoubt };
@@ -127,7 +130,7 @@ export class Fixture<State, Events = AnyEvents> {
     return this.definition.handlers.has(answer.type) ? this.handle(answer) : [];
   }
 
-  private async step(decision: Decision<State>, cause?: Event): Promise<Event[]> {
+  private async step(decision: Decision<State>, cause?: Event): Promise<Emitted<Events>[]> {
     const [{ name }, known] = [this.definition, (key: string, until?: number) => Promise.resolve(this.folded(key, until))];
     const step = new OpenStep(this.definition, new AbortController().signal, known, cause && (() => known(cause.key, cause.position)));
     const { events, guards } = (await step.take(decision)).demands(stepName(name, cause?.id ?? `decision-${this.events.length}`));
@@ -135,7 +138,8 @@ export class Fixture<State, Events = AnyEvents> {
     checkEvents(events, this.events, this.definition.personal);
     // Tests compare whole events, so only the keys that the versions of a public event share are shown.
     const keyed = cause?.attributes?.[FACT] ? withCallKeys(cause, events, false) : events;
-    return (cause ? withFacts(name, cause.id, keyed) : keyed).map((event) => this.append({ ...event, correlation: events[0]?.id }, name, cause));
+    const named = cause ? withFacts(name, cause.id, keyed) : keyed;
+    return named.map((event) => this.append({ ...event, correlation: events[0]?.id }, name, cause) as Emitted<Events>);
   }
 
   private folded(key: string, until?: number): Known<State> {

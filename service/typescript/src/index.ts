@@ -8,7 +8,7 @@ export type { Tick } from "./definition.js";
 export { Behind, BusError, Declined, Inconsistent, LogReplaced, Refused, Unanswered, Unreadable } from "./errors.js";
 export type { AnyEvents, Event, EventOf, History, NewEvent, NewEventOf, Receipt } from "./events.js";
 export { Decimal, type Numbers } from "./exact.js";
-export { Fixture } from "./fixture.js";
+export { type Emitted, Fixture } from "./fixture.js";
 export type { Health } from "./health.js";
 export type { OutsideOptions } from "./outside.js";
 export type { ReadModel, ReadModelOptions } from "./read-models.js";

@@ -8,6 +8,7 @@ import { isDeepStrictEqual } from "node:util";
 import { withCallKeys } from "./call-keys.js";
 import { Client } from "./client.js";
 import type { Definition } from "./definition.js";
+import { warnOfDroppedTypes } from "./dropped-types.js";
 import { Lost, Refused, Unanswered } from "./errors.js";
 import type { Event, NewEvent } from "./events.js";
 import { FoldReport } from "./fold-report.js";
@@ -34,6 +35,7 @@ export interface Options {
   credit: number;
   handlingMaxMs: number;
   drainMaxMs: number;
+  retryParked: boolean;
 }
 
 export class Instance<State> extends Client {
@@ -52,6 +54,7 @@ export class Instance<State> extends Client {
   private welcomed = new Latch();
   private phase: "starting" | "working" | "stopping" = "starting";
   private readsAtEvents = false;
+  private hasCheckedTypes = false;
   /** The log and the folds that the states are made of. */
   private originOfStates?: object;
 
@@ -121,9 +124,9 @@ export class Instance<State> extends Client {
   }
 
   protected override hello(): object {
-    const [{ start, credit }, { handlers, folds }] = [this.options, this.definition];
+    const [{ start, credit, retryParked }, { handlers, folds }] = [this.options, this.definition];
     const types = [...new Set([...handlers.keys(), ...folds.keys()])];
-    return { kind: "hello", service: this.source, ...this.identity, types, start, credit, early: true };
+    return { kind: "hello", service: this.source, ...this.identity, types, start, credit, early: true, retry_parked: retryParked || undefined };
   }
 
   protected override async greet(): Promise<void> {
@@ -135,6 +138,9 @@ export class Instance<State> extends Client {
     this.originOfStates = origin;
     for (const rule of this.definition.personal) await this.personal.declare(rule);
     if (this.definition.outsides.size > 0) await this.oldEvents.readRegistration();
+    const { handlers, folds, retired } = this.definition;
+    if (folds.size > 0 && !this.hasCheckedTypes) await warnOfDroppedTypes(this, [...handlers.keys(), ...folds.keys(), ...retired]);
+    this.hasCheckedTypes = true;
     if (this.phase === "working") this.link.send({ kind: "ready" });
   }
 

@@ -36,6 +36,10 @@ export interface ServiceOptions extends Omit<BusOptions, "source"> {
   healthAt?: string;
   /** Further fields to leave out of recorded requests. */
   secrets?: readonly string[];
+  /** The bus retries the keys that failures of handlers have parked, so an outage ends by itself. By default they wait for `dacapo retry`. */
+  retryParked?: boolean;
+  /** The types that an earlier release took, and that no state needs any more. */
+  retired?: readonly string[];
 }
 
 /** A service with states that begin as `initial()`. Call `run`, or `start` and `stop` beside a web framework. */
@@ -46,9 +50,10 @@ export class Service<State, Events = AnyEvents> extends Bus<Events> {
     super({ ...options, source: name });
     const [{ instance, start = "beginning", rebuild = false, credit = 64 }, handlingMaxMs] = [options, options.handlingMaxMs ?? 300_000];
     const settings = { ...this[CLIENT].settings, blockedMaxMs: handlingMaxMs };
-    const own = { instance, start, rebuild, credit, handlingMaxMs, drainMaxMs: settings.timeoutMs };
+    const own = { instance, start, rebuild, credit, handlingMaxMs, drainMaxMs: settings.timeoutMs, retryParked: Boolean(options.retryParked) };
     this[CLIENT] = new Runner(new Definition(name, initial, settings.warn), own, settings, options.healthAt);
     this[CLIENT].definition.secrets.push(...listed(options.secrets));
+    this[CLIENT].definition.retired.push(...listed(options.retired));
   }
 
   /** Says what the state is after an event of these types. `fold` must depend on nothing else. */

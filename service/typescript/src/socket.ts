@@ -3,9 +3,14 @@
 import type { Duplex } from "node:stream";
 import { setImmediate } from "node:timers";
 import type { MessagePort } from "node:worker_threads";
+
+// The order of these two counts.
+import { takeBack } from "./lend-require.js";
 import WebSocket from "ws";
 
 import { type Frame, MESSAGE_BYTES_MAX, SILENCE_MAX_MS, type Token, isSame } from "./frames.js";
+
+takeBack();
 
 // A third of the shortest heartbeat deadline that a bus has by default.
 const PING_EVERY_MS = 500;

@@ -25,7 +25,7 @@ export class StepReport {
   private readonly reads: object[] = [];
   private readonly emits: object[] = [];
 
-  constructor(service: string, handler?: object, event?: Event) {
+  constructor(private readonly service: string, handler?: object, event?: Event) {
     const id = (process.pid % 2 ** 20) * 2 ** 32 + ++count;
     this.fields = { id, service, kind: event ? "handler" : "decision", position: event?.position, stack: handler && definitionOf(handler) };
     if (event) write(this.fields);
@@ -41,6 +41,11 @@ export class StepReport {
 
   emitted(type: string, key: string): void {
     if (this.emits.length < ITEMS_MAX) this.emits.push({ type, key, stack: callers() });
+  }
+
+  /** Reports an event that came after the step's end. A strict campaign fails for it. */
+  emittedLate(type: string, key: string): void {
+    write({ service: this.service, late: { type, key, stack: callers() } });
   }
 
   end(): void {

@@ -4,10 +4,11 @@ import { type Call, requested } from "./calls.js";
 import type { Decision, Definition } from "./definition.js";
 import { BusError } from "./errors.js";
 import type { AnyEvents, Event, NewEvent } from "./events.js";
-import { snapshot } from "./exact.js";
+import { keepingNumbers } from "./exact.js";
 import { type Guards, Reach } from "./guards.js";
 import { CALL_REQUESTED } from "./ids.js";
 import { KEY_LIFETIME } from "./key-lifetime.js";
+import { OpenReads } from "./open-reads.js";
 import { CANCELLED, type Due, SET, cancelling, setting } from "./schedule.js";
 import { IS_REPORTING, StepReport } from "./step-report.js";
 
@@ -59,7 +60,9 @@ export class OpenStep<State> implements HandlerStep<State>, SchedulingStep<State
   events: NewEvent[] = [];
   result: unknown;
   hasSeenStates = false;
+  private readonly openReads = new OpenReads();
   private hasEnded = false;
+  private hasSucceeded = false;
   private report?: StepReport;
 
   constructor(
@@ -71,7 +74,7 @@ export class OpenStep<State> implements HandlerStep<State>, SchedulingStep<State
 
   async state(key: string): Promise<State> {
     const reportRead = this.report?.reading(key);
-    const { state, version } = await this.known(key);
+    const { state, version } = await this.openReads.track(this.known(key));
     reportRead?.(version);
     if (!this.read.has(key) && !this.hasEnded) this.read.set(key, version);
     this.hasSeenStates = true;
@@ -81,12 +84,12 @@ export class OpenStep<State> implements HandlerStep<State>, SchedulingStep<State
   async stateAtEvent(): Promise<State> {
     if (!this.atEvent) throw new BusError("this step handles no event; use `state`");
     this.hasSeenStates = true;
-    return (await this.atEvent()).state;
+    return (await this.openReads.track(this.atEvent())).state;
   }
 
   emit(type: string, key: string, data: unknown): void {
-    if (this.hasEnded) this.definition.warn(`${type} of ${key} is not published, since its step has ended; await all that emits`);
-    else this.events.push({ type, key, data: snapshot(data) });
+    if (this.hasEnded) return this.dropLate(type, key);
+    this.events.push({ type, key, data: keepingNumbers(data) });
     this.report?.emitted(type, key);
   }
 
@@ -106,11 +109,15 @@ export class OpenStep<State> implements HandlerStep<State>, SchedulingStep<State
     if (lifetimeMs !== undefined && emitted && !this.hasEnded) emitted.attributes = { [KEY_LIFETIME]: String(Math.round(lifetimeMs)) };
   }
 
-  /** Runs the user's function on this step. */
+  /** Runs the user's function on this step, and waits for the reads that it has begun. */
   async take(decision: Decision<State>, handler?: object, event?: Event): Promise<this> {
     if (IS_REPORTING) this.report = new StepReport(this.definition.name, handler ?? decision, event);
     try {
-      this.result = await this.reach.watch(() => decision(this));
+      await this.reach.watch(async () => {
+        this.result = await decision(this);
+        await this.openReads.settled();
+      });
+      this.hasSucceeded = true;
     } finally {
       this.hasEnded = true;
       this.report?.end();
@@ -129,5 +136,11 @@ export class OpenStep<State> implements HandlerStep<State>, SchedulingStep<State
     const isNarrow = this.read.size > 0 && !this.reach.isWhole;
     const only = isNarrow ? { keys: [...this.read.keys()], types: [...this.definition.folds.keys()] } : undefined;
     return { events, guards: { heads: [...left].map(([key, version]) => ({ key, version })), only } };
+  }
+
+  private dropLate(type: string, key: string): void {
+    this.definition.warn(`${type} of ${key} is not published, since its step has ended; await all that emits`);
+    // Of a step that has failed, nothing is committed.
+    if (this.hasSucceeded) this.report?.emittedLate(type, key);
   }
 }

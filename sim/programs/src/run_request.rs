@@ -11,7 +11,8 @@ use dacapo_core::{
     trace::{self, Record},
 };
 pub(crate) use dacapo_harness::campaign::properties::{
-    EVERYTHING_ENDS, FORMER_ROUTES_WORK, KEEPS_RUNNING, READ_MODELS_KEEP_UP, STARTS_AGAIN, UPDATE_PARKS_NO_KEY,
+    EVERYTHING_ENDS, FORMER_ROUTES_WORK, KEEPS_RUNNING, READ_MODELS_KEEP_UP, STARTS_AGAIN, STEPS_COMMIT_WHOLE,
+    UPDATE_PARKS_NO_KEY,
 };
 use dacapo_harness::{Harm, Plan, engine::Branch, plan::TableRows};
 use dacapo_properties::{Operation, of_programs::folds::Report};
@@ -370,6 +371,8 @@ pub(crate) enum Ending {
     ParkedByUpdate(String),
     /// A former release keeps failing at a request: which, and how.
     FormerRouteFails(String),
+    /// A step has emitted an event after its end: which, and where.
+    EmittedLate(String),
     /// A handler keeps asking for a call that can only fail: which.
     CallsForEver(String),
     /// The programs cannot be tested like this: why, and what to do.

@@ -181,8 +181,8 @@ impl Plan {
     }
 }
 
-/// A trial may have strict folders in any campaign.
-fn has_strict_programs(details: &PlanDetails) -> bool {
+/// Whether a plan of programs is judged strictly. A trial may have strict folders in any campaign.
+pub fn has_strict_programs(details: &PlanDetails) -> bool {
     details.trial.as_ref().map_or(details.strict_folders, |trial| trial.is_strict)
 }
 

@@ -26,6 +26,7 @@ pub const UPDATE_PARKS_NO_KEY: Words =
     ("update_parks_no_key", "during a rolling update, the former release can handle what the new one writes");
 pub const FORMER_ROUTES_WORK: Words =
     ("former_routes_work", "during a rolling update, the former release still serves its requests");
+pub const STEPS_COMMIT_WHOLE: Words = ("steps_commit_whole", "no step emits an event after it has ended");
 pub const BACKUPS_ARE_WHOLE: Words = (
     "backups_are_whole",
     "a backup changes nothing of its store, leaves nothing behind when it fails, and what bears its name can be restored",
@@ -95,6 +96,7 @@ fn table() -> Vec<Row> {
         ("--with-bus", Needs::NOTHING, promises(only_of_programs)),
         ("--with-bus", Needs::NOTHING, vec![READ_MODELS_KEEP_UP, UPDATE_PARKS_NO_KEY, FORMER_ROUTES_WORK]),
         ("--with-bus", Needs::STRICT, words(&of_programs::ticks::added_to(Vec::new(), true))),
+        ("--with-bus", Needs::STRICT, vec![STEPS_COMMIT_WHOLE]),
         ("--test", Needs::NOTHING, verdicts(TRIALS_ALWAYS)),
         ("--test", Needs::demand(Demand::Webhook), verdicts("twice_as_once in_any_order")),
         ("--test", Needs::STRICT, verdicts(TRIALS_STRICT)),

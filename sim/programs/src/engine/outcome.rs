@@ -18,7 +18,7 @@ use crate::{
     hold,
     run_request::{
         Audit, EVERYTHING_ENDS, Ending, Exit, FORMER_ROUTES_WORK, KEEPS_RUNNING, READ_MODELS_KEEP_UP, RunRequest,
-        STARTS_AGAIN, UPDATE_PARKS_NO_KEY,
+        STARTS_AGAIN, STEPS_COMMIT_WHOLE, UPDATE_PARKS_NO_KEY,
     },
     script::ParsedPlan,
 };
@@ -118,6 +118,7 @@ impl Run {
             Some(Ending::StaleReadModel(how)) => recorder.accuse(violation(READ_MODELS_KEEP_UP, step, how.clone())),
             Some(Ending::ParkedByUpdate(how)) => recorder.accuse(violation(UPDATE_PARKS_NO_KEY, step, how.clone())),
             Some(Ending::FormerRouteFails(how)) => recorder.accuse(violation(FORMER_ROUTES_WORK, step, how.clone())),
+            Some(Ending::EmittedLate(how)) => recorder.accuse(violation(STEPS_COMMIT_WHOLE, step, how.clone())),
             Some(Ending::CallsForEver(how)) => {
                 let promise = everything_is_done::PROMISE;
                 recorder.accuse(violation((promise.name, promise.sentence), step, how.clone()));

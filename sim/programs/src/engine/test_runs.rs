@@ -46,6 +46,7 @@ impl<S: Scenario> Engine<S> {
                 | Ending::StaleReadModel(why)
                 | Ending::ParkedByUpdate(why)
                 | Ending::FormerRouteFails(why)
+                | Ending::EmittedLate(why)
                 | Ending::CallsForEver(why)
                 | Ending::Unusable(why)
                 | Ending::BeyondLimits(why)

@@ -2,9 +2,12 @@
 
 use std::io;
 
-use dacapo_core::trace::What;
+use dacapo_core::{invocation::Emit, trace::What};
+use dacapo_harness::campaign::policy;
 use dacapo_picture::words::clipped;
 use dacapo_properties::of_programs::folds::Report;
+use serde::Deserialize as _;
+use serde_json::Value;
 
 use super::Run;
 use crate::run_request::{Audit, Ending, Line, fold_report};
@@ -21,6 +24,11 @@ impl Run<'_> {
     /// Programs report their steps in every run, so that the run which is told is the one that has failed.
     pub(super) fn take_step(&mut self, n: usize, line: String) -> io::Result<()> {
         self.hold_emitted_events(n, &line);
+        if policy::has_strict_programs(self.details)
+            && let Some(how) = self.specs.get(n).and_then(|spec| late_emit(spec.name.as_str(), &line))
+        {
+            self.end(Ending::EmittedLate(how));
+        }
         if self.request.audit != Audit::Detail || n >= self.specs.len() {
             return Ok(());
         }
@@ -50,4 +58,19 @@ impl Run<'_> {
         )));
         Ok(())
     }
+}
+
+/// Describes the event that a step has emitted after its end, if this report has one.
+fn late_emit(host: &str, line: &str) -> Option<String> {
+    // Most reports need no parsing.
+    if !line.contains("\"late\"") {
+        return None;
+    }
+    let report: Value = serde_json::from_str(line).ok()?;
+    let Emit { event_type, key, stack, .. } = Emit::deserialize(report.pointer("/dacapo_step/late")?).ok()?;
+    let place = stack.first().map(|it| format!(" at {}:{}", it.path, it.line)).unwrap_or_default();
+    Some(format!(
+        "{host} has emitted {event_type} of {key}{place} after its step had ended, so the step lacks that event; \
+         await all that emits"
+    ))
 }

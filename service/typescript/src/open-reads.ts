@@ -1,0 +1,36 @@
+/**
+ * The reads that a step's function has begun and not awaited, as in `forEach(async …)`. The step waits for them, so that it commits whole.
+ *
+ * - It waits while a read is open, and then for one turn of the loop, in which the callers emit or begin the next read.
+ * - It waits for nothing else, since work may be meant to outlive it. What that emits later is not committed.
+ * - If a read fails meanwhile, the step fails.
+ */
+
+import timers from "node:timers";
+
+// A test may replace the timers later.
+const { setImmediate } = timers;
+
+export class OpenReads {
+  private readonly open = new Set<Promise<unknown>>();
+  private begun = 0;
+
+  async track<T>(read: Promise<T>): Promise<T> {
+    this.begun++;
+    this.open.add(read);
+    try {
+      return await read;
+    } finally {
+      this.open.delete(read);
+    }
+  }
+
+  /** To be awaited when the function has returned. */
+  async settled(): Promise<void> {
+    for (let awaited = 0; awaited < this.begun; ) {
+      awaited = this.begun;
+      await Promise.all(this.open);
+      await new Promise((resolve) => setImmediate(resolve));
+    }
+  }
+}
