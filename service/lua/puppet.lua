@@ -2,7 +2,7 @@
 
 local settings = require "settings"
 
-bus:register("accounts", { start = settings.start })
+bus:register("accounts", { start = settings.start, retry_parked = settings.retry_parked })
 
 local function say(line) log:info("puppet says " .. json.encode(line)) end
 

@@ -23,12 +23,13 @@ accounts: Service[Line] = Service(
     "accounts",
     lambda: {"balance": 0, "name": ""},
     health_at=f"127.0.0.1:{SETTINGS['port']}" if "port" in SETTINGS else None,
-    **{name: SETTINGS[name] for name in ("instance", "start", "rebuild", "handling_max") if name in SETTINGS},
+    **{name: SETTINGS[name] for name in ("instance", "start", "rebuild", "handling_max", "retry_parked", "retired") if name in SETTINGS},
     secrets=["iban"],
     **OPTIONS,
 )
 bus = accounts if "instance" in SETTINGS else Bus(source="puppet", **OPTIONS)
 home = threading.local()
+detached: list[asyncio.Task[None]] = []
 
 
 def say(**line: object) -> None:
@@ -91,6 +92,8 @@ async def wait(gate: str, how: str | None) -> None:
 
 
 async def carry_out(order: Line, step: Step[Line]) -> None:
+    if order.get("detached"):
+        return detached.append(asyncio.create_task(carry_out(order | {"detached": False}, step)))
     account, data = await (accounts if "unguarded" in order else step).state(order["account"]), {"amount": order["amount"]}
     if "counts" in order:
         return step.emit("Stated", "statements", {"events": len((await accounts.read(order["account"])).events)})

@@ -14,6 +14,7 @@ TOPICS = [
     "lineages",
     "refusals",
     "ages",
+    "outages",
     "forgetting",
     "forms",
     "publishing",

@@ -184,7 +184,8 @@ def after_the_deadline_the_answer_has_no_status(world):
 
 @rule()
 def the_body_of_an_answer_is_text_or_base64_or_left_out(world):
-    """Decode a body to text, or give it in Base64. Leave out one that breaks off or has over 128 KiB; its status counts."""
+    """Decode a body to text, or give it in Base64. Leave out one that has over 128 KiB, or that breaks off and is not
+    asked for again; its status counts."""
     text, large = "Zoë".encode(), b"x" * (128 << 10)
     texts = {
         "/gzip": reply(200, gzip.compress(text), content_encoding="gzip"),

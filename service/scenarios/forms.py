@@ -49,3 +49,19 @@ def an_unreadable_event_that_was_completed_can_be_skipped(world):
         same(service.state()[0], "Failed")
         world.ask("POST", f"services/accounts/lanes/ann/skip/{position}")
     same(service.state(), 200)
+
+
+@rule("embedded")
+def a_dropped_type_is_told(world):
+    """If you have states, warn at the start of each type that a `$TypesChanged` of your service lists and you do not take, unless
+    the service has retired it."""
+    world.serve()
+
+    def warnings(instance, **settings):
+        service = world.service(instance, **settings)
+        same(service.stop(), 0)
+        return [line for line in service.log if "does not take" in line]
+
+    same(warnings("first", versions=["Debited"]), [])
+    same(["does not take Debited," in it for it in warnings("renamed", versions=["Charged"])], [True])
+    same(warnings("retired", versions=["Charged"], retired=["Debited"]), [])

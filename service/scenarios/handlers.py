@@ -137,3 +137,17 @@ def slips_work_or_are_told(world):
         until(lambda: is_told(slip, word) or n in client.all("n"), slip)
         if not is_told(slip, word) and client.until(n=n).get("error") != "Refused":
             same((slip, client.outcome(n)), (slip, works))
+
+
+@rule("waiting")
+def a_step_waits_for_the_reads_that_it_has_begun(world):
+    """If a step's function returns while a read is open, wait for that read and for those that follow it. Commit what is emitted
+    meanwhile, with its guards."""
+    world.serve()
+    service = world.service()
+    world.publish(deposit(2), deposit(1, "bob"))
+    world.handled(world.publish(order("a", needs="bob", unless="cy", detached=True)))
+    same(world.decided(), [("Withdrawn", 1)])
+    [completion] = [it for it in service.relay.all("complete") if it.get("events")]
+    same(sorted(it["key"] for it in completion["guards"]), ["bob", "cy"])
+    same((service.request("b", needs="bob", detached=True)[0], world.decided()), ("Done", [("Withdrawn", 1)] * 2))

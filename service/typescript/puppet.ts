@@ -12,6 +12,8 @@ import { Bus, BusError, Declined, Fixture, Service, effectOf } from "./src/index
 import type { Call, Change, Inconsistent, NewEventOf, Outcome, Refused, Request, SchedulingStep, Step } from "./src/index.js";
 
 interface Settings extends Partial<Record<"describe" | "rebuild" | "numbers" | "personal" | "forms" | "says_folds" | "by_hand" | "forks", true>> {
+  retry_parked?: boolean;
+  retired?: string[];
   instance?: string;
   start?: "now";
   versions?: "Made"[];
@@ -43,6 +45,7 @@ interface Order {
   otherwise?: string;
   greet?: true;
   unguarded?: boolean;
+  detached?: boolean;
   renews?: string;
   counts?: boolean;
   pause?: number;
@@ -95,6 +98,8 @@ const accounts = new Service<Account, Events>("accounts", () => ({ balance: zero
   instance: settings.instance,
   start: settings.start,
   rebuild: settings.rebuild,
+  retryParked: settings.retry_parked,
+  retired: settings.retired,
   secrets: ["iban"],
   handlingMaxMs: ms(settings.handling_max),
   healthAt: settings.port ? `127.0.0.1:${settings.port}` : undefined,
@@ -139,6 +144,7 @@ async function wait(gate: string, how: string | undefined, signal: AbortSignal):
 }
 
 async function carryOut(order: Order, step: SchedulingStep<Account, Events>): Promise<void> {
+  if (order.detached) return void carryOut({ ...order, detached: false }, step);
   const [{ balance, name }, { amount }] = [await (order.unguarded ? accounts : step).state(order.account), order];
   if (order.counts) return step.emit("Stated", "statements", { events: (await accounts.read(order.account)).events.length });
   if (order.renews === "events") await accounts.read(order.account);

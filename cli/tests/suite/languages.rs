@@ -96,6 +96,13 @@ fn the_parts_of_both_clients_work_without_a_bus() {
 }
 
 #[test]
+fn the_npm_package_loads_under_require_jest_and_esbuild() {
+    let Some(built) = built() else { return };
+    let tests = format!("{built}/typescript/dist/tests/package.test.js");
+    assert_prints(&printed(Command::new("node").args(["--test", &tests]).env("DACAPO", DACAPO)), 0, &["fail 0"]);
+}
+
+#[test]
 fn the_template_for_python_leads_to_its_mistake() {
     follow_readme("python", "service.py", ["MISTAKE = False", "MISTAKE = True"]);
 }

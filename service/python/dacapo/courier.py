@@ -3,6 +3,9 @@
 To the bus it is a service of its own, which completes the delivery of a requested call with the outcome. Between attempts it
 pauses the delivery at the bus. So an outside that is down fails no handler, parks no key, and takes no place from other keys.
 A bus of 0.2.0 has no pauses, and the courier then keeps the delivery.
+
+Only attempts and the pauses after them use up a call's deadline. The bus adds to the delivered `deadline_ms` what the call has
+waited there, and the courier adds the wait for its turn.
 """
 
 import asyncio
@@ -14,6 +17,7 @@ from dataclasses import dataclass, field, replace
 
 from . import calls, ids, key_lifetime
 from .answered import Answered
+from .broken_bodies import BrokenBodies
 from .bus_clock import BusClock
 from .call_keys import PLACE
 from .calls import Outcome
@@ -26,8 +30,9 @@ from .key_lifetime import AGE_TO_WARN, KEY_FORGOTTEN, Histories
 from .lanes import Delivery, Pause
 from .outside import Outside, Reply
 from .pace import Pace
+from .recall import GiveBack, Recall
 from .step import Step
-from .wire import PAUSES_GRANTED, Settings
+from .wire import GIVE_BACK, PAUSES_GRANTED, Settings
 
 PAUSE_FIRST, PAUSE_MAX = 0.2, 30.0
 # The longest `Retry-After` that a held call obeys, since no deadline bounds it.
@@ -48,12 +53,15 @@ class _Progress:
 
     committed: float
     failures: int
+    deadline_ms: float = 0
+    """Counts from the commit, and includes the time in which no attempt could be made."""
     last_failure: str = ""
     not_before: float = -math.inf
     """What `Retry-After` has asked for. A bus that restarts ends a pause early."""
     held_for: float = 0
     """From the commit to the end of its last wait for credentials. The deadline is so much later."""
     doubt: Doubt = field(default_factory=Doubt)
+    broken_bodies: BrokenBodies = field(default_factory=BrokenBodies)
     earlier: list[float] | None = None
     """The times of the calls that it repeats, by the bus's clock. None unless they were read."""
     has_delayed_response: bool = False
@@ -63,8 +71,11 @@ class _Progress:
         """The seconds until a limit that counts from the commit."""
         return self.committed + float(limit_ms) / 1000 - time.monotonic()
 
-    def to_deadline(self, call: Frame) -> float:
-        return self.left(call["deadline_ms"]) + self.held_for
+    def to_deadline(self) -> float:
+        return self.left(self.deadline_ms) + self.held_for
+
+    def pause(self, seconds: float, why: str) -> Pause:
+        return Pause(math.ceil(seconds * 1000), why, is_untried=self.doubt.is_untried)
 
     def next_pause(self) -> float:
         return min(PAUSE_FIRST * 2.0 ** min(self.failures - 1, 20), PAUSE_MAX) * random.uniform(0.5, 1)
@@ -86,12 +97,13 @@ class Courier(Instance[None]):
         self._attempts: dict[Mark, asyncio.Task[Reply | None]] = {}
         self._progress: dict[Mark, _Progress] = {}
         self._may_pause = False
-        self._bus_past = BusPast()
+        self._bus_past, self._recall = BusPast(), Recall()
         self._bus_clock, self._histories, self._answered = BusClock(), Histories(self.page), Answered(self)
         # The deliveries that are being handled, each with what tells of its end.
         self._handling: dict[Delivery, asyncio.Event] = {}
 
     async def stop(self) -> None:
+        self._recall.leave()
         try:
             await super().stop()
         finally:
@@ -110,15 +122,25 @@ class Courier(Instance[None]):
                 self._bus_past.note_restore()
 
     async def _drained(self) -> None:
+        if self._may_pause:
+            await self._recall.last_delivery()
+            return await super()._drained()
+        # Only the calls with an attempt end, since this bus takes none back.
         for delivery, ended in list(self._handling.items()):
             if Mark.of(delivery.event) in self._attempts:
                 await ended.wait()
 
     def _hear(self, frame: Frame) -> None:
+        if frame.get("request") == GIVE_BACK:
+            return self._recall.note_request()
         if frame["kind"] == "welcome":
             self._bus_past.note_welcome(frame)
         if frame["kind"] == "deliver":
             self._bus_clock.hear(frame["event"]["position"], frame["event"].get("attributes", {}))
+            self._recall.note_delivery()
+            if self._is_stopping:
+                # A new session has the credit of its `hello`.
+                self.link.send({"kind": "credit", "credit": 0})
         elif frame["kind"] in ("welcome", "events"):
             # The log may be another, or have lost personal values.
             self._histories, self._answered = Histories(self.page), Answered(self)
@@ -145,7 +167,8 @@ class Courier(Instance[None]):
         if await self._answered.has(event):
             return
         progress = self._progress_of(event)
-        outcome = await self._call(event, progress)
+        progress.deadline_ms = max(progress.deadline_ms, float(event.data["call"]["deadline_ms"]))
+        outcome = await self._outcome_of(event, progress)
         if progress.doubt.is_in_doubt(outcome.status):
             outcome = replace(outcome, in_doubt=True)
         if outcome.status and not outcome.succeeded:
@@ -153,18 +176,28 @@ class Courier(Instance[None]):
             log.warning("a call of %s for %s ends with status %d, and %s", self.source, event.key, outcome.status, effect)
         step.emit(event.data["answer"], event.key, calls.answered(event.data, outcome))
 
+    async def _outcome_of(self, event: Event, progress: _Progress) -> Outcome:
+        try:
+            return progress.broken_bodies.response(await self._call(event, progress))
+        except (GiveBack, Pause) as interruption:
+            if progress.broken_bodies.first:
+                return progress.broken_bodies.first
+            if isinstance(interruption, Pause):
+                raise
+        if not self._may_pause:
+            # The delivery is dropped after `bye`, and goes to another instance.
+            await asyncio.Event().wait()
+        raise progress.pause(0, "")
+
     async def _call(self, event: Event, progress: _Progress) -> Outcome:
         mark, call = Mark.of(event), event.data["call"]
         is_forgotten = any(it and not it.startswith("call.about") for it in event.attributes.get("forgotten", "").split(","))
         while mark in self._attempts or not is_forgotten:
             if (early := progress.not_before - time.monotonic()) > 0:
-                await self._pause(early, progress.last_failure)
+                await self._pause(progress, early, progress.last_failure)
             if mark not in self._attempts:
                 await self._read_earlier_calls(event, progress)
-            has_turn = mark in self._attempts or await self._pace.admits(progress.left(call.get("expiry_ms", math.inf)))
-            if self._is_stopping and mark not in self._attempts:
-                # The delivery is dropped after `bye`, and goes to another instance.
-                await asyncio.Event().wait()
+            has_turn = mark in self._attempts or await self._has_turn(call, progress)
             if has_turn and mark not in self._attempts and self._is_key_forgotten(event, progress):
                 return await self._end_unsent(event, progress)
             if not has_turn or not (reply := await asyncio.shield(self._attempts.get(mark) or self._begin(event, progress))):
@@ -174,15 +207,26 @@ class Courier(Instance[None]):
             progress.committed = min(progress.committed, time.monotonic() - self._age(event))
             outcome = reply.outcome
             progress.doubt.note_reply(call, reply)
-            if await self._is_last(event, progress, reply):
+            lacks_body = progress.broken_bodies.asks_again(call, reply, self._outside.key_lifetime)
+            if not lacks_body and await self._is_last(event, progress, reply):
                 # The body may repeat the values.
                 return Outcome(outcome.status, error="its personal values were forgotten") if is_forgotten else outcome
             self._attempts.pop(mark, None)
             progress.failures += 1
             progress.last_failure = f"status {outcome.status}" if outcome.status else str(outcome.error)
+            if lacks_body:
+                progress.last_failure += f", but {outcome.error}"
             if not is_forgotten and (last := await self._wait_to_repeat(event, progress, reply)):
                 return last
         return Outcome(error="its personal values were forgotten, so it is not sent; an earlier attempt may have taken effect")
+
+    async def _has_turn(self, call: Frame, progress: _Progress) -> bool:
+        """Waits for it, unless the call expires first."""
+        began = time.monotonic()
+        async with self._recall.interrupting():
+            has_turn = await self._pace.admits(progress.left(call.get("expiry_ms", math.inf)))
+        progress.deadline_ms += (time.monotonic() - began) * 1000
+        return has_turn
 
     async def _read_earlier_calls(self, event: Event, progress: _Progress) -> None:
         if self._outside.key_lifetime is None or progress.earlier is not None or progress.doubt.is_asked_again is False:
@@ -200,7 +244,7 @@ class Courier(Instance[None]):
         expires_at = event.time / 1e6 + float(event.data["call"].get("expiry_ms", math.inf)) / 1000
         if self._may_pause and now < min(forgotten_at, expires_at) <= self._bus_clock.at_the_latest():
             self._bus_clock.ask_again(event.position)
-            raise Pause(0, "the courier asks for the bus's time")
+            raise progress.pause(0, "the courier asks for the bus's time")
         if lifetime is None and now - first >= AGE_TO_WARN and not progress.has_warned:
             progress.has_warned = True
             log.warning(
@@ -212,10 +256,12 @@ class Courier(Instance[None]):
         return forgotten_at <= now < expires_at
 
     async def _end_unsent(self, event: Event, progress: _Progress) -> Outcome:
+        if progress.broken_bodies.first:
+            return progress.broken_bodies.first
         left = key_lifetime.response_delay(event, len(progress.earlier or [])) - self._age(event)
         if left > 0 and not progress.has_delayed_response:
             progress.has_delayed_response = True
-            await self._pause(left, KEY_FORGOTTEN)
+            await self._pause(progress, left, KEY_FORGOTTEN)
         log.error("a call of %s for %s is %s", self.source, event.key, KEY_FORGOTTEN)
         return Outcome(error=f"{KEY_FORGOTTEN}; an earlier attempt may have taken effect")
 
@@ -230,7 +276,7 @@ class Courier(Instance[None]):
             # The outside may be busy with an earlier attempt.
             longest_pause = min(PAUSE_FIRST * 2.0 ** min(progress.failures, 20), PAUSE_MAX)
             expires_first = progress.left(call.get("expiry_ms", math.inf)) <= max(longest_pause, reply.retry_after)
-            return expires_first or progress.to_deadline(call) <= reply.retry_after
+            return expires_first or progress.to_deadline() <= reply.retry_after
         return True
 
     async def _is_asked_again(self, event: Event) -> bool:
@@ -248,13 +294,13 @@ class Courier(Instance[None]):
     async def _wait_to_repeat(self, event: Event, progress: _Progress, reply: Reply) -> Outcome | None:
         """Returns the outcome instead, if there can be no other attempt."""
         call, why, at_least = event.data["call"], progress.last_failure, reply.retry_after
-        to_deadline, to_expiry = progress.to_deadline(call), progress.left(call.get("expiry_ms", math.inf))
+        to_deadline, to_expiry = progress.to_deadline(), progress.left(call.get("expiry_ms", math.inf))
         if self._outside.holds(reply):
             why = progress.last_failure = f"{why}, held until the credentials work"
             at_least = min(at_least, HELD_PAUSE_MAX)
             wait = max(progress.next_pause(), at_least)
             progress.held_for = time.monotonic() + wait - progress.committed
-        elif to_deadline <= at_least and call["deadline_ms"] < call.get("expiry_ms", math.inf):
+        elif to_deadline <= at_least and progress.deadline_ms < call.get("expiry_ms", math.inf):
             log.error("a call of %s for %s failed, and its deadline allows no other attempt: %s", self.source, event.key, why)
             return Outcome(error=f"no final answer before the deadline; last: {why}")
         else:
@@ -264,13 +310,14 @@ class Courier(Instance[None]):
             return progress.expired()
         log.warning("a call of %s for %s failed, and is repeated in %d ms: %s", self.source, event.key, wait * 1000, why)
         progress.not_before = time.monotonic() + at_least
-        await self._pause(wait, why)
+        await self._pause(progress, wait, why)
         return None
 
-    async def _pause(self, seconds: float, why: str) -> None:
-        if self._may_pause:
-            raise Pause(math.ceil(seconds * 1000), why)
-        await asyncio.sleep(seconds)
+    async def _pause(self, progress: _Progress, seconds: float, why: str) -> None:
+        if self._may_pause and not progress.broken_bodies.first:
+            raise progress.pause(seconds, why)
+        async with self._recall.interrupting():
+            await asyncio.sleep(seconds)
 
     def _progress_of(self, event: Event) -> _Progress:
         if (mark := Mark.of(event)) not in self._progress:

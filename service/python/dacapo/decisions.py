@@ -7,17 +7,19 @@ A repeat must not run the function, and only the bus knows what other instances 
 
 A result is kept in an answer at the end of the batch. The other events are the same with and without it, so releases that keep
 results and releases that do not can serve copies of one request. A decision without events has its answer under the first id.
+
+An instance that stops refuses new decisions, and finishes the open ones. Without a bus it waits only for those that it has sent.
 """
 
 import asyncio
 from collections.abc import Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import Any, Generic
 
 from . import call_keys, exact, ids, lineages, schedule
 from .data import plain
 from .definition import Decision
-from .errors import Declined, Inconsistent, Refused
+from .errors import Declined, Inconsistent, Refused, Unanswered
 from .events import Event, NewEvent, Receipt, is_name, new_id
 from .guards import Guards
 from .instance import Instance
@@ -57,6 +59,14 @@ class Terms:
     """The caller has given no id, so this is no repeat."""
 
 
+@dataclass(eq=False, slots=True)
+class OpenDecision:
+    """A call of `decide` that has not returned."""
+
+    was_sent: bool = False
+    ended: asyncio.Event = field(default_factory=asyncio.Event)
+
+
 class RequestNames:
     """The names of a request without a body or a caller, as an instance in Rust derives them."""
 
@@ -78,17 +88,19 @@ class RequestNames:
 class Decisions(Generic[S]):
     def __init__(self, instance: Instance[S]) -> None:
         self.instance = instance
-        self.open: list[asyncio.Event] = []
+        self.open: list[OpenDecision] = []
 
     async def decide(self, decision: Decision[S], terms: Terms) -> Decided:
-        self.open.append(ended := asyncio.Event())
+        if self.instance.refuses_decisions:
+            raise Unanswered(f"{self.instance.source} is stopping, so it has not made this decision; repeat the request")
+        self.open.append(call := OpenDecision())
         try:
-            return await self._decide(decision, terms)
+            return await self._decide(decision, terms, call)
         finally:
-            self.open.remove(ended)
-            ended.set()
+            self.open.remove(call)
+            call.ended.set()
 
-    async def _decide(self, decision: Decision[S], terms: Terms) -> Decided:
+    async def _decide(self, decision: Decision[S], terms: Terms, call: OpenDecision) -> Decided:
         own_id, may_be_made = terms.id or new_id(), bool(terms.id)
         name = ids.step_name(self.instance.source, own_id)
         looks_first = may_be_made and not terms.is_id_drawn
@@ -99,7 +111,7 @@ class Decisions(Generic[S]):
                     return await self._outcome(name, first, terms)
             looks_first = True
             try:
-                made = await self._make(decision, name, terms)
+                made = await self._make(decision, name, terms, call)
             except Anew:
                 may_be_made = True
                 continue
@@ -136,7 +148,7 @@ class Decisions(Generic[S]):
             self.instance.states.moved(event.key, receipt.version, event.type)
         return receipts
 
-    async def _make(self, decision: Decision[S], name: str, terms: Terms) -> Decided | Declined:
+    async def _make(self, decision: Decision[S], name: str, terms: Terms, call: OpenDecision) -> Decided | Declined:
         declined: Declined | None = None
 
         async def run() -> Step[S]:
@@ -159,6 +171,7 @@ class Decisions(Generic[S]):
                 step = await turn.step(run)
                 try:
                     if step._events or terms.keeps_result or terms.id and declined:
+                        call.was_sent = True
                         return await self._write(step, declined, name, terms)
                 except Inconsistent:
                     continue

@@ -6,6 +6,8 @@ A refusal is certain only if the courier can account for all earlier attempts. A
 * the bus has counted a delivery that this courier has not seen. Its receiver may have crashed, or may still be calling;
 * it was in the log when the bus started, since the counts of deliveries are not durable.
 
+A delivery does not count if the bus says that the former courier gave the call back *untried*: with no attempt that may have acted.
+
 A call is *asked again* if an earlier call of its key has the same idempotency key, or if a restore may have lost such a call.
 Its refusals are in doubt too, except 402: that is the result of the payment under this idempotency key.
 
@@ -33,6 +35,8 @@ KEY_LIFETIME = 86_400.0
 # A 409 or 422 lasts if so many attempts get it, which takes 12 to 26 s.
 CONFLICTS_MAX = 8
 PAYMENT_DECLINED = 402
+# The attribute of a delivery whose call is untried. Its value is the `attempt` of that delivery.
+UNTRIED = "dacapountried"
 
 
 @dataclass(slots=True)
@@ -71,6 +75,11 @@ class Doubt:
     def is_repeat(self) -> bool:
         return self.may_have_acted or self.is_asked_again is True
 
+    @property
+    def is_untried(self) -> bool:
+        """Whether the next courier may take this call as new."""
+        return not self.is_repeat and self.conflicts == 0
+
     def retries_conflict(self, status: int | None) -> bool:
         if status == 422:
             return (self.is_repeat or self.conflicts > 0) and self.unprocessed < CONFLICTS_MAX
@@ -79,10 +88,12 @@ class Doubt:
     def note_delivery(self, delivery: Delivery, bus: BusPast) -> None:
         token, last = delivery.token, self.last_token
         self.last_token = token
+        is_next = token["attempt"] == (last["attempt"] if last else 0) + 1
+        has_missed_one = not is_next and delivery.event.attributes.get(UNTRIED) != str(token["attempt"])
         if last:
-            self.may_have_acted |= token["term"] != last["term"] or token["attempt"] != last["attempt"] + 1
+            self.may_have_acted |= has_missed_one or token["term"] != last["term"]
             return
-        self.may_have_acted = token["attempt"] > 1 or delivery.event.position <= bus.inherited
+        self.may_have_acted = has_missed_one or delivery.event.position <= bus.inherited
         self.follows_new_bus = time.monotonic() < bus.new_until
         if time.monotonic() < bus.restored_until:
             self.is_asked_again = True

@@ -17,6 +17,10 @@ class Handlers:
         self._slice_began: float | None = None
         self._waiting: deque[object] = deque()
 
+    @property
+    def are_idle(self) -> bool:
+        return not self._running
+
     async def run(self, key: str, handler: Callable[[], Awaitable[object]]) -> None:
         """Raises what the handler raises. If this is cancelled or late, it cancels the handler and does not wait for it."""
         if former := self._running.get(key):

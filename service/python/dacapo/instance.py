@@ -65,6 +65,11 @@ class Instance(Client, Generic[S]):
         return bool(self._personal.declared)
 
     @property
+    def refuses_decisions(self) -> bool:
+        """An instance that stops takes them only while a handler runs, since that may decide."""
+        return self._is_stopping and self._handlers.are_idle and not self.link.failure
+
+    @property
     def identity(self) -> Frame:
         return {"instance": self._name, "incarnation": self._incarnation}
 
@@ -95,6 +100,7 @@ class Instance(Client, Generic[S]):
                     self.link.send({"kind": "credit", "credit": 0})
                     await self.catch_up()
                     await self._drained()
+            await self._commits_answered()
             self.link.send({"kind": "bye"})
             self.link.is_leaving = True
             if self.link.wire:
@@ -120,6 +126,9 @@ class Instance(Client, Generic[S]):
 
     async def _drained(self) -> None:
         await self._lanes.drained()
+
+    async def _commits_answered(self) -> None:
+        """Waits for the work that may have taken effect, also without a connection."""
 
     def _hello(self) -> Frame:
         hello = {"kind": "hello", "service": self.source, **self.identity, "early": True}

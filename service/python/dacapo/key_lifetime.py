@@ -5,6 +5,7 @@
 * An earlier call counts unless its response is a certain refusal. Only responses of one type are read: that of the call which asks.
 * A call whose request was forgotten has no idempotency key. While its effect is unknown, it counts for its correlation.
 * An attempt must arrive in time, so the last one begins a timeout before, but at least half of the lifetime is used.
+* So with a key lifetime of 0, a call takes effect at most once.
 * The response waits twice as long for each earlier call, so a handler that asks again without end does not spin.
 """
 
@@ -15,7 +16,7 @@ from dataclasses import dataclass, field
 from .bus_clock import time_in
 from .calls import Outcome
 from .client import Page
-from .events import Event
+from .events import Event, Frame
 
 # The attribute that tells the simulator and `dacapo why` the lifetime, in milliseconds.
 KEY_LIFETIME = "dacapokeylifetime"
@@ -106,9 +107,13 @@ class Histories:
 
 def first_possible_effect(call: Event, may_have_acted: bool, earlier: list[float]) -> float:
     """Infinite if there is none. Keys mean nothing in a request that only reads."""
-    if call.data["call"]["request"].get("method") in ("GET", "HEAD", "OPTIONS", "TRACE"):
+    if only_reads(call.data["call"]):
         return math.inf
     return min(call.time / 1e6 if may_have_acted else math.inf, time_in(call.attributes, REPEATS) or math.inf, *earlier)
+
+
+def only_reads(call: Frame) -> bool:
+    return call["request"].get("method") in ("GET", "HEAD", "OPTIONS", "TRACE")
 
 
 def usable_part(lifetime: float, call: Event) -> float:

@@ -29,8 +29,11 @@ class Delivery:
 class Pause(Exception):
     """Gives a delivery back to the bus for a time. That is no failure, and its place is free meanwhile."""
 
-    def __init__(self, milliseconds: int, reason: str) -> None:
-        self.milliseconds, self.reason = milliseconds, reason
+    def __init__(self, milliseconds: int, reason: str, *, is_untried: bool) -> None:
+        self.milliseconds, self.reason, self.is_untried = milliseconds, reason, is_untried
+
+    def to_frame(self) -> Frame:
+        return {"reason": self.reason, "pause_ms": self.milliseconds, **({"untried": True} if self.is_untried else {})}
 
 
 @dataclass(slots=True)
@@ -116,7 +119,7 @@ class Lanes:
             return True
         except Pause as pause:
             # A bus that grants pauses has sent no delivery behind this one.
-            self._client.link.send(delivery.frame("nack") | {"reason": pause.reason, "pause_ms": pause.milliseconds})
+            self._client.link.send(delivery.frame("nack") | pause.to_frame())
             return False
         except BaseException as error:
             if task.cancelling() or task.get_loop().is_closed():

@@ -12,7 +12,7 @@ from websockets import InvalidStatus, WebSocketException
 from . import exact
 from .errors import BusError, Lost, Refused, log
 from .events import Frame
-from .wire import MESSAGE_BYTES_MAX, NOTICE, PAUSES_GRANTED, Settings, Wire
+from .wire import GIVE_BACK, MESSAGE_BYTES_MAX, NOTICE, PAUSES_GRANTED, Settings, Wire
 
 REDIRECTS_MAX = 4
 # Only a person can help against these.
@@ -172,7 +172,7 @@ class Link:
     async def _read(self, wire: Wire) -> None:
         while True:
             for frame in await wire.receive():
-                if frame.get("request", NOTICE) in (NOTICE, PAUSES_GRANTED):
+                if frame.get("request", NOTICE) in (NOTICE, PAUSES_GRANTED, GIVE_BACK):
                     self._hear(frame)
                 # Otherwise whoever asked has given up.
                 elif answers := self._answers.get(frame["request"]):

@@ -40,6 +40,8 @@ class Reply:
     outcome: Outcome
     sent: Literal["perhaps", "no", "lacks headers"]
     retry_after: float = 0
+    is_broken: bool = False
+    """The response has not arrived whole. A repeat may bring it."""
 
 
 class Outside:
@@ -133,15 +135,16 @@ class _Exchange:
         self._response: _FinalResponse | None = None
         self._body: Outcome | None = None
         self._retry_after = 0.0
-        self._is_aborted = self._has_ended = False
+        self._is_aborted = self._has_ended = self._has_broken_off = False
 
     async def reply(self, ends_at: float) -> Reply:
         limit = self._loop.call_at(ends_at, self._woken.set)
         try:
             await self._woken.wait()
             is_unsent, body, status = self._has_ended and not self._socket, self._body, self._status
+            is_broken = body is None or self._has_broken_off
             body = body or Outcome(error=f"no {'whole body' if status else 'answer'} within {round(self._timeout * 1000)} ms")
-            return Reply(Outcome(status, body.body, body.base64, body.error), "no" if is_unsent else "perhaps", self._retry_after)
+            return Reply(Outcome(status, body.body, body.base64, body.error), "no" if is_unsent else "perhaps", self._retry_after, is_broken)
         finally:
             limit.cancel()
             self._abort()
@@ -152,6 +155,7 @@ class _Exchange:
         except TimeoutError:
             condition = "spent"
         except (OSError, HTTPException, ValueError) as error:
+            self._has_broken_off = True
             self._body = Outcome(error=f"{'the answer broke off: ' if self._status else ''}{str(error)[:200] or type(error).__name__}")
             condition = "broken"
         # Each side sets its flag before it reads the other's, so a socket that is shut down is never used again.
@@ -194,7 +198,8 @@ class _Exchange:
         self._retry_after = _retry_after(response.headers) if "retry-after" in response.headers else 0
         if (response.length or 0) > BODY_BYTES_MAX or len(content := response.read(BODY_BYTES_MAX + 1)) > BODY_BYTES_MAX:
             return _TOO_LARGE
-        return Outcome(error="the body broke off") if response.length else decoded(response.headers, content)
+        self._has_broken_off = bool(response.length)
+        return Outcome(error="the body broke off") if self._has_broken_off else decoded(response.headers, content)
 
 
 def _in_lower_case(headers: Mapping[str, str]) -> dict[str, str]:

@@ -82,7 +82,12 @@ class Runner(Instance[S]):
 
     async def _drained(self) -> None:
         await super()._drained()
-        for ended in list(self.decisions.open):
+        for decision in list(self.decisions.open):
+            await decision.ended.wait()
+
+    async def _commits_answered(self) -> None:
+        # Each decision ends at its own timeout.
+        for ended in [it.ended for it in self.decisions.open if it.was_sent]:
             await ended.wait()
 
     def _parts(self) -> list[Instance[Any]]:

@@ -126,7 +126,7 @@ class Service(Bus, Generic[S]):
         `hold_unauthorized`, calls are retried after 401 and 403 until the credentials work, whatever their deadlines.
 
         `key_lifetime` has the seconds for which it remembers an idempotency key. After that, a call that may have taken effect is not
-        sent again under its key, and ends as unknown. By default it is sent however late.
+        sent again under its key, and ends as unknown. With 0, a call takes effect at most once. By default it is sent however late.
 
         This instance begins at most `rate` attempts a second, and has at most `at_once` under way; by default as many as its credit.
 
@@ -177,7 +177,7 @@ class Service(Bus, Generic[S]):
         await super().start()
 
     async def stop(self) -> None:
-        """Takes no more deliveries, finishes open ones and decisions within `timeout`, and hands its keys to other instances."""
+        """Takes no more deliveries and decisions, finishes the open ones within `timeout`, and hands its keys to other instances."""
         await super().stop()
 
     async def run(self) -> None:

@@ -26,6 +26,8 @@ SILENCE_MAX = 5.0
 NOTICE = (1 << 53) - 1
 # The `request` of the frame in which it says that deliveries may be paused.
 PAUSES_GRANTED = NOTICE - 1
+# The `request` of the frame in which it asks a courier for the calls that have no attempt under way.
+GIVE_BACK = NOTICE - 2
 # Frames share a message up to this size. A larger one would save nothing more.
 SHARED_BYTES_MAX = 64 << 10
 # So long after a write, the thread looks for frames again by itself. A loop that blocks delays a frame by no more.

@@ -304,6 +304,42 @@ class Timers(unittest.IsolatedAsyncioTestCase):
             await fixture.feed(table)
         self.assertEqual([(it.event.position, it.event.data) for it in taken], [(1, 200), (3, 200)])
 
+    async def test_a_step_waits_for_its_reads_and_for_nothing_else(self):
+        fixture, committed, tasks = Fixture(service := Service("shop", int)), asyncio.Event(), []
+        service.fold("Taken")(lambda count, _: count + 1)
+
+        async def take(step, key):
+            if key == "late":
+                await committed.wait()
+            for _ in range(10):
+                await asyncio.gather(step.state(key), step.state("stock"))
+            step.emit("Taken", key)
+
+        def taking(*keys):
+            return lambda step: tasks.extend(asyncio.create_task(take(step, key)) for key in keys)
+
+        self.assertEqual([it.key for it in await fixture.decide(taking("a", "b", "late"))], ["a", "b"])
+        with self.assertLogs("dacapo") as logs:
+            committed.set()
+            await asyncio.wait(tasks)
+        self.assertIn("Taken of late is not published", logs.output[0])
+        self.assertEqual(len(fixture.events), 2)
+
+    async def test_a_step_fails_with_a_task_that_has_read_for_it(self):
+        fixture, tasks = Fixture(service := Service("shop", int)), []
+        service.fold("Taken")(lambda count, _: count + 1)
+
+        async def take(step):
+            step.emit("Taken", "a", 1 // await step.state("a"))
+
+        def confirm(step):
+            tasks.append(asyncio.create_task(take(step)))
+            step.emit("Confirmed", "order")
+
+        with self.assertRaises(ZeroDivisionError):
+            await fixture.decide(confirm)
+        self.assertEqual(fixture.events, [])
+
 
 class KeptQueries(unittest.IsolatedAsyncioTestCase):
     async def test_only_a_whole_200_with_its_length_is_taken(self):

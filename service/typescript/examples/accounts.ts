@@ -1,5 +1,7 @@
 /** The bank's accounts service, beside express. With UNGUARDED=1 it has a mistake. */
 
+import { once } from "node:events";
+
 import { Declined, Service, type Step, Unanswered } from "dacapo";
 import express, { type ErrorRequestHandler, type RequestHandler } from "express";
 
@@ -26,7 +28,7 @@ type State = Account | boolean;
 /** Unlike a refusal it is not remembered, so the same request may succeed later. */
 class NotYet extends Error {}
 
-const service = new Service<State, Events>("accounts", () => false);
+const service = new Service<State, Events>("accounts", () => false, { retryParked: true });
 
 service.fold(["AccountCreationRequest", "AcceptedTransaction", "RejectedTransaction"], () => true);
 service.fold("AccountCreated", (state, { data }) => state || { owner: data.user, name: data.name, balance: 0, entries: [], entries_before: 0 });
@@ -97,5 +99,8 @@ app.get("/accounts/:id/statement", show("balance", "entries", "entries_before"))
 app.post("/accounts/:id/deposit", move("ConfirmedCredit", "deposit", 1), show("balance"));
 app.post("/accounts/:id/withdraw", move("ConfirmedDebit", "withdrawal", -1), show("balance"));
 const server = app.use(refuse).listen(Number(process.env.PORT ?? 8080), process.env.HOST ?? "0.0.0.0");
-await service.run();
-server.close();
+await service.start();
+// A route reads a state after its decision, so the service must outlast the open requests.
+await Promise.race([once(process, "SIGTERM"), once(process, "SIGINT")]);
+await once(server.close(), "close");
+await service.stop();

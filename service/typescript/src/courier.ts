@@ -4,11 +4,15 @@
  * To the bus it is a service of its own, which completes the delivery of a requested call with the outcome. Between attempts it
  * pauses the delivery at the bus. So an outside that is down fails no handler, parks no key, and takes no place from other keys.
  * A bus of 0.2.0 has no pauses, and the courier then keeps the delivery.
+ *
+ * Only attempts and the pauses after them use up a call's deadline. The bus adds to the delivered `deadline_ms` what the call has
+ * waited there, and the courier adds the wait for its turn.
  */
 
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { Answered } from "./answered.js";
+import { BrokenBodies } from "./broken-bodies.js";
 import { BusClock } from "./bus-clock.js";
 import { PLACE } from "./call-keys.js";
 import { type Outcome, type Requested, answered, check, withTrace } from "./calls.js";
@@ -16,7 +20,7 @@ import { Definition } from "./definition.js";
 import { BusPast, Doubt, isFinal } from "./doubt.js";
 import { Unanswered } from "./errors.js";
 import { type Event, markOf } from "./events.js";
-import { type Frame, PAUSES_GRANTED } from "./frames.js";
+import { type Frame, GIVE_BACK, PAUSES_GRANTED } from "./frames.js";
 import { CALL_REQUESTED, FACT, digest } from "./ids.js";
 import { Instance, type Options } from "./instance.js";
 import { AGE_TO_WARN_MS, type CallEvent, Histories, KEY_FORGOTTEN, firstPossibleEffect, responseDelayMs, usablePartMs } from "./key-lifetime.js";
@@ -24,6 +28,7 @@ import { type Delivery, Pause } from "./lanes.js";
 import type { Settings } from "./link.js";
 import type { Outside, Reply } from "./outside.js";
 import { Pace } from "./pace.js";
+import { GiveBack, Recall } from "./recall.js";
 import { timerMs, unlessAborted, within } from "./waiting.js";
 
 const [PAUSE_FIRST_MS, PAUSE_MAX_MS] = [200, 30_000];
@@ -41,10 +46,13 @@ const PROGRESS_KEPT_MAX = 16_384;
 /** How far a call has come. Times are on the monotonic clock. */
 class Progress {
   failures = 0;
+  /** Counts from the commit, and includes the time in which no attempt could be made. */
+  deadlineMs = 0;
   lastFailure = "";
   /** What `Retry-After` has asked for. A bus that restarts ends a pause early. */
   notBefore = -Infinity;
   readonly doubt = new Doubt();
+  readonly brokenBodies = new BrokenBodies();
   /** The times of the calls that it repeats, by the bus's clock. Undefined unless they were read. */
   earlier?: number[];
   hasDelayedResponse = false;
@@ -64,8 +72,12 @@ class Progress {
     return this.committed + limitMs - performance.now();
   }
 
-  toDeadlineMs({ call }: Requested): number {
-    return this.leftMs(call.deadline_ms) + this.heldForMs;
+  toDeadlineMs(): number {
+    return this.leftMs(this.deadlineMs) + this.heldForMs;
+  }
+
+  pause(ms: number, why: string): Pause {
+    return new Pause(ms, why, this.doubt.isUntried);
   }
 
   hold(waitMs: number): void {
@@ -89,7 +101,7 @@ export class Courier extends Instance<null> {
   private readonly pace: Pace;
   private readonly handling = new Map<Delivery, Promise<void>>();
   private mayPause = false;
-  private isStopping = false;
+  private readonly recall = new Recall();
   private readonly busPast = new BusPast();
   private readonly busClock = new BusClock();
   private histories = new Histories(this);
@@ -109,7 +121,7 @@ export class Courier extends Instance<null> {
   }
 
   override async stop(): Promise<void> {
-    this.isStopping = true;
+    this.recall.leave();
     await super.stop();
     if (this.attempts.size > 0) this.outside.hangUp();
     this.attempts.clear();
@@ -129,14 +141,17 @@ export class Courier extends Instance<null> {
   }
 
   protected override async drained(): Promise<void> {
+    if (this.mayPause) return this.recall.lastDelivery().then(() => super.drained());
+    // Only the calls with an attempt end, since this bus takes none back.
     for (const [{ event }, handled] of this.handling) {
       if (this.attempts.has(markOf(event).join())) await Promise.allSettled([handled]);
     }
   }
 
   protected override hear(frame: Frame): void {
+    if (frame.kind === "events" && frame.request === GIVE_BACK) return this.recall.noteRequest();
     if (frame.kind === "welcome") this.busPast.noteWelcome(frame);
-    if (frame.kind === "deliver") this.busClock.hear(frame.event);
+    if (frame.kind === "deliver") this.noteDelivery(frame.event);
     // The log may be another, or have lost personal values.
     if (frame.kind === "welcome" || frame.kind === "events") [this.histories, this.answeredCalls] = [new Histories(this), new Answered(this)];
     if (frame.kind === "events" && frame.request === PAUSES_GRANTED) [this.mayPause, this.busPast.inherited] = [true, frame.position];
@@ -156,9 +171,18 @@ export class Courier extends Instance<null> {
     for (const kept of [this.attempts, this.progress]) kept.delete(markOf(delivery.event).join());
   }
 
+  private noteDelivery(call: Event): void {
+    this.busClock.hear(call);
+    this.recall.noteDelivery();
+    // A new session has the credit of its `hello`.
+    if (this.recall.isLeaving) this.link.send({ kind: "credit", credit: 0 });
+  }
+
   private async outcomeOf(event: CallEvent, signal: AbortSignal): Promise<Outcome> {
     const progress = this.progressOf(event);
-    const outcome = await this.call(event, progress, signal);
+    progress.deadlineMs = Math.max(progress.deadlineMs, event.data.call.deadline_ms);
+    const last = await this.call(event, progress, signal).catch((error: unknown) => this.interrupted(progress, error, signal));
+    const outcome = progress.brokenBodies.response(last);
     const in_doubt = progress.doubt.isInDoubt(outcome.status);
     if (outcome.status && outcome.status >= 300) {
       const effect = in_doubt ? "may have taken effect" : "is refused";
@@ -167,12 +191,22 @@ export class Courier extends Instance<null> {
     return { ...outcome, in_doubt };
   }
 
+  /** Gives the call back, unless it is done. */
+  private async interrupted(progress: Progress, error: unknown, signal: AbortSignal): Promise<Outcome> {
+    if (!(error instanceof GiveBack || error instanceof Pause)) throw error;
+    if (progress.brokenBodies.first) return progress.brokenBodies.first;
+    if (error instanceof Pause) throw error;
+    // The delivery is dropped after `bye`, and goes to another instance.
+    if (!this.mayPause) await unlessAborted(signal, new Promise(() => {}));
+    throw progress.pause(0, "");
+  }
+
   private async call(event: CallEvent, progress: Progress, signal: AbortSignal): Promise<Outcome> {
     const mark = markOf(event).join();
     const isForgotten = event.attributes?.forgotten?.split(",").some((field) => !field.startsWith("call.about"));
     while (this.attempts.has(mark) || !isForgotten) {
       const earlyMs = progress.notBefore - performance.now();
-      if (earlyMs > 0) await this.pause(Math.ceil(earlyMs), progress.lastFailure, signal);
+      if (earlyMs > 0) await this.pause(progress, Math.ceil(earlyMs), progress.lastFailure, signal);
       const reply = await unlessAborted(signal, this.attempts.get(mark) ?? this.attemptInTurn(event, progress, signal));
       if (reply === "key forgotten") return this.endUnsent(event, progress, signal);
       if (reply === "expired") {
@@ -182,13 +216,15 @@ export class Courier extends Instance<null> {
       const { status } = reply;
       progress.followWallClock(this.busClock.ageMs(event));
       progress.doubt.noteReply(event.data, reply);
-      if (await unlessAborted(signal, this.isLast(event, progress, reply))) {
+      const lacksBody = progress.brokenBodies.asksAgain(event.data, reply, this.outside.keyLifetimeMs);
+      if (!lacksBody && (await unlessAborted(signal, this.isLast(event, progress, reply)))) {
         // The body may repeat the values.
         return isForgotten ? { status, body: "", error: "its personal values were forgotten" } : reply;
       }
       this.attempts.delete(mark);
       progress.failures++;
       progress.lastFailure = status ? `status ${status}` : String(reply.error);
+      if (lacksBody) progress.lastFailure += `, but ${reply.error}`;
       const last = isForgotten ? undefined : await this.waitToRepeat(event, progress, reply, signal);
       if (last) return last;
     }
@@ -206,7 +242,7 @@ export class Courier extends Instance<null> {
     // The outside may be busy with an earlier attempt.
     const longestPauseMs = Math.min(PAUSE_FIRST_MS * 2 ** progress.failures, PAUSE_MAX_MS);
     const expiresFirst = progress.leftMs(event.data.call.expiry_ms ?? Infinity) <= Math.max(longestPauseMs, reply.retryAfterMs);
-    return expiresFirst || progress.toDeadlineMs(event.data) <= reply.retryAfterMs;
+    return expiresFirst || progress.toDeadlineMs() <= reply.retryAfterMs;
   }
 
   private async isAskedAgain(event: CallEvent, signal: AbortSignal): Promise<boolean> {
@@ -219,13 +255,13 @@ export class Courier extends Instance<null> {
 
   /** Returns the outcome instead, if there can be no other attempt. */
   private async waitToRepeat(event: CallEvent, progress: Progress, reply: Reply, signal: AbortSignal): Promise<Outcome | undefined> {
-    const { deadline_ms, expiry_ms = Infinity } = event.data.call;
+    const { expiry_ms = Infinity } = event.data.call;
     const isHeld = this.outside.holds(reply);
     if (isHeld) progress.lastFailure += ", held until the credentials work";
     const atLeastMs = isHeld ? Math.min(reply.retryAfterMs, HELD_PAUSE_MAX_MS) : reply.retryAfterMs;
     const [failed, why] = [`a call of ${this.source} for ${event.key} failed`, progress.lastFailure];
-    const [toDeadlineMs, toExpiryMs] = [isHeld ? Infinity : progress.toDeadlineMs(event.data), progress.leftMs(expiry_ms)];
-    if (toDeadlineMs <= atLeastMs && deadline_ms < expiry_ms) {
+    const [toDeadlineMs, toExpiryMs] = [isHeld ? Infinity : progress.toDeadlineMs(), progress.leftMs(expiry_ms)];
+    if (toDeadlineMs <= atLeastMs && progress.deadlineMs < expiry_ms) {
       this.settings.warn(`${failed}, and its deadline allows no other attempt: ${why}`);
       return { body: "", error: `no final answer before the deadline; last: ${why}` };
     }
@@ -237,12 +273,12 @@ export class Courier extends Instance<null> {
     }
     this.settings.warn(`${failed}, and is repeated in ${waitMs} ms: ${why}`);
     progress.notBefore = performance.now() + atLeastMs;
-    await this.pause(waitMs, why, signal);
+    await this.pause(progress, waitMs, why, signal);
   }
 
-  private async pause(ms: number, why: string, signal: AbortSignal): Promise<void> {
-    if (this.mayPause) throw new Pause(ms, why);
-    await sleep(timerMs(ms), undefined, { signal });
+  private async pause(progress: Progress, ms: number, why: string, signal: AbortSignal): Promise<void> {
+    if (this.mayPause && !progress.brokenBodies.first) throw progress.pause(ms, why);
+    await this.recall.interrupting(signal, (either) => sleep(timerMs(ms), undefined, { signal: either }));
   }
 
   private progressOf(event: Event): Progress {
@@ -261,11 +297,13 @@ export class Courier extends Instance<null> {
     // Either clock counts: the monotonic one stands still while a machine sleeps.
     const leftMs = () => Math.min(progress.leftMs(expiry_ms), expiry_ms - this.busClock.ageMs(event));
     while (leftMs() > 0) {
-      if (!(await this.pace.admits(leftMs(), signal))) continue;
+      const began = performance.now();
+      const isAdmitted = await this.recall.interrupting(signal, (either) => this.pace.admits(leftMs(), either));
+      progress.deadlineMs += performance.now() - began;
+      if (!isAdmitted) continue;
       try {
         signal.throwIfAborted();
-        // The delivery is dropped after `bye`, and goes to another instance.
-        if (this.isStopping) await unlessAborted(signal, new Promise(() => {}));
+        this.recall.check();
         if (leftMs() <= 0) break;
         return this.isKeyForgotten(event, progress) ? "key forgotten" : await this.begin(event, markOf(event).join());
       } finally {
@@ -289,7 +327,7 @@ export class Courier extends Instance<null> {
     const tooLateAt = Math.min(forgottenAt, event.time / 1000 + (event.data.call.expiry_ms ?? Infinity));
     if (this.mayPause && now < tooLateAt && tooLateAt <= this.busClock.atTheLatest()) {
       this.busClock.askAgain(event);
-      throw new Pause(0, "the courier asks for the bus's time");
+      throw progress.pause(0, "the courier asks for the bus's time");
     }
     if (keyLifetimeMs === undefined && now - first >= AGE_TO_WARN_MS && !progress.hasWarned) {
       progress.hasWarned = true;
@@ -302,10 +340,11 @@ export class Courier extends Instance<null> {
   }
 
   private async endUnsent(event: CallEvent, progress: Progress, signal: AbortSignal): Promise<Outcome> {
+    if (progress.brokenBodies.first) return progress.brokenBodies.first;
     const leftMs = responseDelayMs(event, progress.earlier?.length ?? 0) - this.busClock.ageMs(event);
     if (leftMs > 0 && !progress.hasDelayedResponse) {
       progress.hasDelayedResponse = true;
-      await this.pause(Math.ceil(leftMs), KEY_FORGOTTEN, signal);
+      await this.pause(progress, Math.ceil(leftMs), KEY_FORGOTTEN, signal);
     }
     this.settings.warn(`a call of ${this.source} for ${event.key} is ${KEY_FORGOTTEN}`);
     return { body: "", error: `${KEY_FORGOTTEN}; an earlier attempt may have taken effect` };

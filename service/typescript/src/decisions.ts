@@ -8,6 +8,8 @@
  *
  * A result is kept in an answer at the end of the batch. The other events are the same with and without it, so releases that keep
  * results and releases that do not can serve copies of one request. A decision without events has its answer under the first id.
+ *
+ * An instance that stops refuses new decisions, and finishes the open ones. Without a bus it waits only for those that it has sent.
  */
 
 import { setMaxListeners } from "node:events";
@@ -15,7 +17,7 @@ import { setMaxListeners } from "node:events";
 import { withCallKeys } from "./call-keys.js";
 import type { Decided } from "./decided.js";
 import type { Decision } from "./definition.js";
-import { Declined, Inconsistent, Refused } from "./errors.js";
+import { Declined, Inconsistent, Refused, Unanswered } from "./errors.js";
 import { type Event, type NewEvent, type Receipt, newId } from "./events.js";
 import { asData, keepingNumbers, parse, stringify } from "./exact.js";
 import type { Guards } from "./guards.js";
@@ -72,22 +74,30 @@ interface Answered {
   request: { route: string };
 }
 
+/** A call of `decide` that has not returned. */
+interface OpenDecision {
+  mayBeInLog: boolean;
+}
+
 /** One call of `decide`. `name` is how the ids of its events begin. */
 interface Asked extends Terms {
   readonly signal: AbortSignal;
+  readonly call: OpenDecision;
   name: string;
   wasSent: boolean;
 }
 
 export class Decisions<State> {
-  readonly open = new Set<Promise<unknown>>();
+  readonly open = new Map<OpenDecision, Promise<unknown>>();
 
   constructor(readonly instance: Instance<State>) {}
 
   decide(decision: Decision<State>, terms: Terms): Promise<Decided> {
-    const deciding = this.instance.inTime((signal) => this.once(decision, terms, signal));
-    this.open.add(deciding);
-    return deciding.finally(() => this.open.delete(deciding));
+    const [{ instance }, call] = [this, { mayBeInLog: false }];
+    if (instance.refusesDecisions) throw new Unanswered(`${instance.source} is stopping, so it has not made this decision; repeat the request`);
+    const deciding = instance.inTime((signal) => this.once(decision, terms, call, signal));
+    this.open.set(call, deciding);
+    return deciding.finally(() => this.open.delete(call));
   }
 
   turn(): Turn<State> {
@@ -113,8 +123,8 @@ export class Decisions<State> {
     return receipts;
   }
 
-  private async once(decision: Decision<State>, terms: Terms, signal: AbortSignal): Promise<Decided> {
-    for (const asked = { ...terms, signal, name: stepName(this.instance.source, terms.id ?? newId()), wasSent: false }; ; asked.wasSent = true) {
+  private async once(decision: Decision<State>, terms: Terms, call: OpenDecision, signal: AbortSignal): Promise<Decided> {
+    for (const asked = { ...terms, call, signal, name: stepName(this.instance.source, terms.id ?? newId()), wasSent: false }; ; asked.wasSent = true) {
       const first = asked.wasSent || !asked.isIdDrawn ? await this.lookUp(asked) : undefined;
       const { name } = asked;
       if (first) return this.outcome(asked, first);
@@ -170,6 +180,7 @@ export class Decisions<State> {
       batch = [...batch, { ...answer, id: `${name}/${events.length > 0 ? "answer" : 0}`, expectation: undefined }];
     }
     if (trace) batch = batch.map((event) => ({ ...event, attributes: { ...event.attributes, ...trace } }));
+    asked.call.mayBeInLog = true;
     const receipts = await this.commit({ events: batch, guards }, asked.signal);
     // The first copy may have had more events, or values that are forgotten by now.
     if (id && receipts[0]?.isDuplicate) return undefined;

@@ -7,6 +7,8 @@
  * - the bus has counted a delivery that this courier has not seen. Its receiver may have crashed, or may still be calling;
  * - it was in the log when the bus started, since the counts of deliveries are not durable.
  *
+ * A delivery does not count if the bus says that the former courier gave the call back *untried*: with no attempt that may have acted.
+ *
  * A call is *asked again* if an earlier call of its key has the same idempotency key, or if a restore may have lost such a call.
  * Its refusals are in doubt too, except 402: that is the result of the payment under this idempotency key.
  *
@@ -31,6 +33,8 @@ const KEY_LIFETIME_MS = 86_400_000;
 /** A 409 or 422 lasts if so many attempts get it, which takes 12 to 26 s. */
 const CONFLICTS_MAX = 8;
 const PAYMENT_DECLINED = 402;
+/** The attribute of a delivery whose call is untried. Its value is the `attempt` of that delivery. */
+const UNTRIED = "dacapountried";
 
 /** What a courier knows of the time before its bus. Times are on the monotonic clock. */
 export class BusPast {
@@ -62,6 +66,11 @@ export class Doubt {
   /** Attempts that got 422. */
   private unprocessed = 0;
 
+  /** Whether the next courier may take this call as new. */
+  get isUntried(): boolean {
+    return !this.isRepeat && this.conflicts === 0;
+  }
+
   retriesConflict(status?: number): boolean {
     if (status === 422) return (this.isRepeat || this.conflicts > 0) && this.unprocessed < CONFLICTS_MAX;
     return status === 409 && (this.isRepeat || this.conflicts < CONFLICTS_MAX);
@@ -74,11 +83,13 @@ export class Doubt {
   noteDelivery({ token, event, previous }: Delivery, bus: BusPast): void {
     const last = this.lastToken;
     this.lastToken = token;
+    const isNext = token.attempt === (last?.attempt ?? 0) + 1;
+    const hasMissedOne = !isNext && event.attributes?.[UNTRIED] !== String(token.attempt);
     if (last) {
-      this.mayHaveActed ||= token.term !== last.term || token.attempt !== last.attempt + 1;
+      this.mayHaveActed ||= hasMissedOne || token.term !== last.term;
       return;
     }
-    this.mayHaveActed = token.attempt > 1 || event.position <= bus.inherited;
+    this.mayHaveActed = hasMissedOne || event.position <= bus.inherited;
     this.followsNewBus = performance.now() < bus.newUntil;
     if (performance.now() < bus.restoredUntil) this.isAskedAgain = true;
     else if (previous === 0) this.isAskedAgain = false;

@@ -9,6 +9,8 @@ export const SILENCE_MAX_MS = 5000;
 export const NOTICE = Number.MAX_SAFE_INTEGER;
 /** The `request` of the frame in which it says that deliveries may be paused. */
 export const PAUSES_GRANTED = NOTICE - 1;
+/** The `request` of the frame in which it asks a courier for the calls that have no attempt under way. */
+export const GIVE_BACK = NOTICE - 2;
 
 export interface Token {
   term: number;

@@ -78,6 +78,11 @@ export class Instance<State> extends Client {
     return this.personal.declared.length > 0;
   }
 
+  /** An instance that stops takes them only while a handler runs, since that may decide. */
+  get refusesDecisions(): boolean {
+    return this.phase === "stopping" && this.handlers.areIdle && !this.link.failure;
+  }
+
   get identity(): { instance: string; incarnation: number } {
     return { instance: this.name, incarnation: this.incarnation };
   }
@@ -107,6 +112,7 @@ export class Instance<State> extends Client {
     this.link.send({ kind: "credit", credit: 0 });
     // Whatever is left is delivered to other instances.
     await atMost(this.options.drainMaxMs, () => this.catchUp().then(() => this.drained()));
+    await this.commitsAnswered();
     this.link.send({ kind: "bye" });
     this.link.isLeaving = true;
     // The bus answers by closing. A socket that is closed before that may lose the `bye`.
@@ -117,6 +123,9 @@ export class Instance<State> extends Client {
   protected drained(): Promise<void> {
     return this.lanes.drained();
   }
+
+  /** Waits for the work that may have taken effect, also without a connection. */
+  protected async commitsAnswered(): Promise<void> {}
 
   protected override seen(event: Event): Event {
     if (this.personal.declared.length > 0) this.personal.note(event);

@@ -6,6 +6,7 @@
  * - An earlier call counts unless its response is a certain refusal. Only responses of one type are read: that of the call which asks.
  * - A call whose request was forgotten has no idempotency key. While its effect is unknown, it counts for its correlation.
  * - An attempt must arrive in time, so the last one begins a timeout before, but at least half of the lifetime is used.
+ * - So with a key lifetime of 0, a call takes effect at most once.
  * - The response waits twice as long for each earlier call, so a handler that asks again without end does not spin.
  */
 
@@ -114,9 +115,13 @@ export class Histories {
 
 /** Infinite if there is none. Keys mean nothing in a request that only reads. */
 export function firstPossibleEffect(call: CallEvent, mayHaveActed: boolean, earlier: number[]): number {
-  if (["GET", "HEAD", "OPTIONS", "TRACE"].includes(call.data.call.request.method)) return Infinity;
+  if (onlyReads(call.data)) return Infinity;
   const own = Math.min(mayHaveActed ? call.time / 1000 : Infinity, timeIn(call, REPEATS) ?? Infinity);
   return earlier.reduce((first, time) => Math.min(first, time), own);
+}
+
+export function onlyReads({ call }: Requested): boolean {
+  return ["GET", "HEAD", "OPTIONS", "TRACE"].includes(call.request.method);
 }
 
 export function usablePartMs(lifetimeMs: number, { data }: CallEvent): number {

@@ -24,7 +24,7 @@ export class Delivery {
 
 /** Gives a delivery back to the bus for a time. That is no failure, and its place is free meanwhile. */
 export class Pause extends Error {
-  constructor(readonly ms: number, reason: string) {
+  constructor(readonly ms: number, reason: string, readonly isUntried: boolean) {
     super(reason);
   }
 }
@@ -106,7 +106,7 @@ export class Lanes {
         if (delivery.dropped.signal.aborted) return;
         if (error instanceof Pause) {
           // A bus that grants pauses has sent no delivery behind this one.
-          this.client.link.send({ ...delivery.frame("nack"), reason: error.message, pause_ms: error.ms });
+          this.client.link.send({ ...delivery.frame("nack"), reason: error.message, pause_ms: error.ms, untried: error.isUntried || undefined });
           return this.drop(delivery);
         }
         reportFailure(this.client.source, "delivery", delivery.event, error);

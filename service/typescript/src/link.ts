@@ -5,7 +5,7 @@ import { MessageChannel, type MessagePort, receiveMessageOnPort } from "node:wor
 
 import { BusError, Busy, Lost, Refused, type Warn } from "./errors.js";
 import { type Numbers, parse, stringify } from "./exact.js";
-import { type Failure, type Frame, MESSAGE_BYTES_MAX, NOTICE, PAUSES_GRANTED, type Token } from "./frames.js";
+import { type Failure, type Frame, GIVE_BACK, MESSAGE_BYTES_MAX, NOTICE, PAUSES_GRANTED, type Token } from "./frames.js";
 import type { End, FromSocket, Order, ToSocket } from "./socket.js";
 import { Latch, Queue } from "./waiting.js";
 
@@ -220,7 +220,7 @@ export class Link {
   private hear(frame: Frame): void {
     const request = ("request" in frame ? frame.request : undefined) ?? NOTICE;
     if (frame.kind === "pong") this.port?.postMessage(null satisfies ToSocket);
-    else if (request === NOTICE || request === PAUSES_GRANTED) this.owner.hear(frame);
+    else if ([NOTICE, PAUSES_GRANTED, GIVE_BACK].includes(request)) this.owner.hear(frame);
     // If nobody waits, whoever asked has given up.
     else this.answers.get(request)?.put(frame);
   }

@@ -21,7 +21,7 @@ export interface OutsideOptions extends PaceOptions {
   holdUnauthorized?: boolean;
   /**
    * How long it remembers an idempotency key. After that, a call that may have taken effect is not sent again under its key, and
-   * ends as unknown. By default it is sent however late.
+   * ends as unknown. With 0, a call takes effect at most once. By default it is sent however late.
    */
   keyLifetimeMs?: number;
   /**
@@ -33,8 +33,8 @@ export interface OutsideOptions extends PaceOptions {
   ca?: string | Buffer;
 }
 
-/** How an attempt has ended. */
-export type Reply = Outcome & { retryAfterMs: number; sent: "perhaps" | "no" | "lacks headers" };
+/** How an attempt has ended. It `isBroken` if the response has not arrived whole; a repeat may bring it. */
+export type Reply = Outcome & { retryAfterMs: number; sent: "perhaps" | "no" | "lacks headers"; isBroken?: boolean };
 
 const TOO_LARGE = { body: "", error: `the body has more bytes than the limit, which is ${BODY_BYTES_MAX}` };
 // Many servers leave the frame of zlib out.
@@ -108,16 +108,17 @@ export class Outside {
     const noteBeginning = (bytes: Buffer) => (beginning = (beginning + bytes.toString("latin1", 0, 16)).slice(0, 16));
     return new Promise((resolve) => {
       const status = () => answer?.statusCode ?? (Number(/^HTTP\/1\.[01] ([2-9]\d\d)\s/.exec(beginning)?.[1]) || undefined);
-      const end = (body: Outcome) => {
+      const end = (body: Outcome & Pick<Reply, "isBroken">) => {
         clearTimeout(late);
         resolve({ ...body, status: status(), retryAfterMs: retryAfterMs(answer?.headers ?? {}), sent: isConnecting ? "no" : "perhaps" });
         sent.socket?.off("data", noteBeginning);
         // After a whole response, the connection may already serve another request.
         if (!answer?.readableEnded || !sent.writableFinished) sent.destroy();
       };
-      const fail = ({ message, code }: NodeJS.ErrnoException) => end({ body: "", error: `${status() ? "the answer broke off: " : ""}${message || code}` });
+      const breakOff = (error: string) => end({ body: "", error, isBroken: true });
+      const fail = ({ message, code }: NodeJS.ErrnoException) => breakOff(`${status() ? "the answer broke off: " : ""}${message || code}`);
       // If a handler has blocked the loop, the answer may be there and unread.
-      const giveUp = () => setImmediate(() => end({ body: "", error: `no ${status() ? "whole body" : "answer"} within ${timeoutMs} ms` }));
+      const giveUp = () => setImmediate(() => breakOff(`no ${status() ? "whole body" : "answer"} within ${timeoutMs} ms`));
       const late = setTimeout(giveUp, timerMs(Math.max(1, endsAt - performance.now()))).unref();
       sent.on("socket", (socket) => socket.prependListener("data", noteBeginning));
       sent.on("error", () => {

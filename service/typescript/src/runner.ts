@@ -58,7 +58,12 @@ export class Runner<State> extends Instance<State> {
 
   protected override async drained(): Promise<void> {
     await super.drained();
-    await Promise.allSettled(this.decisions.open);
+    await Promise.allSettled(this.decisions.open.values());
+  }
+
+  /** Each decision ends at its own timeout. */
+  protected override async commitsAnswered(): Promise<void> {
+    await Promise.allSettled([...this.decisions.open].filter(([call]) => call.mayBeInLog).map(([, ended]) => ended));
   }
 
   private async stopAll(): Promise<void> {

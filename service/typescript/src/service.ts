@@ -136,7 +136,7 @@ export class Service<State, Events = AnyEvents> extends Bus<Events> {
     return super.start();
   }
 
-  /** Takes no more deliveries, finishes open ones and decisions within `timeoutMs`, and hands its keys to other instances. */
+  /** Takes no more deliveries and decisions, finishes the open ones within `timeoutMs`, and hands its keys to other instances. */
   override stop(): Promise<void> {
     return super.stop();
   }

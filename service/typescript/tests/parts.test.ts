@@ -3,11 +3,13 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
+import type { Requested } from "../src/calls.js";
 import { canonical } from "../src/fold-report.js";
 import { digest } from "../src/ids.js";
 import { type Call, type Change, Decimal, type Due, Fixture, type Numbers, type Outcome, Service, type Step } from "../src/index.js";
 import { RecentlyUsed } from "../src/recently-used.js";
 import { READS, type Ticket, Turns, WRITES } from "../src/turns.js";
+import { Latch } from "../src/waiting.js";
 
 function stored(data: unknown, numbers?: Numbers): unknown {
   return new Fixture(new Service("shop", () => 0, { numbers })).given({ type: "Placed", key: "order", data })[0]?.data;
@@ -153,4 +155,40 @@ await test("the key that was used longest ago makes room", () => {
     else assert.equal(keys.use(key, round), model.push(key) > 5 ? model.shift() : undefined);
     assert.equal(keys.size, model.length);
   }
+});
+
+await test("a number that a step emits comes back as a number, and a stored one as before", async () => {
+  const numbers = [1e16, -(2 ** 53), 12345678901234568, 2 ** 53 - 1, 1e21, 0.1, 10n ** 16n];
+  const service = new Service<number, Record<"Made" | "Due" | "Sent", unknown>>("shop", () => 0).outside("mail", "http://mail.example");
+  const fixture = new Fixture(service);
+  const [made, call] = await fixture.decide((step) => {
+    step.emit("Made", "k", numbers);
+    step.call("mail", "k", { path: "/", json: [1e16], answer: "Sent", about: numbers });
+    step.schedule("Due", "k", numbers, { afterMs: 0 });
+  });
+  await fixture.answer(call, 200);
+  const about = (fixture.events.at(-1)?.data as Outcome).about;
+  assert.deepEqual([made?.data, about, (await fixture.advance(0))[0]?.data, await fixture.resultOf(() => numbers)], Array(4).fill(numbers));
+  assert.equal((call?.data as Requested).call.request.body, "[10000000000000000]");
+  assert.equal(stored(new Decimal("10000000000000000")), 10n ** 16n);
+});
+
+await test("a step waits for its reads, and for nothing else", async () => {
+  const warnings: string[] = [];
+  const fixture = new Fixture(new Service("shop", () => 0, { warn: (text) => warnings.push(text) }).fold("Taken", (count) => count + 1));
+  const committed = new Latch();
+  let late: Promise<void> | undefined;
+  const events = await fixture.decide((step) => {
+    const take = async (key: string) => {
+      await Promise.all([step.state(key), step.state("stock")]);
+      await step.state("prices");
+      step.emit("Taken", key, null);
+    };
+    ["a", "b"].forEach((key) => void take(key));
+    late = committed.opened.then(() => take("late"));
+  });
+  committed.open();
+  await late;
+  assert.deepEqual([events.map(({ key }) => key), fixture.events.length], [["a", "b"], 2]);
+  assert.match(warnings.join(), /^Taken of late is not published/);
 });

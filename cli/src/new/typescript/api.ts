@@ -4,9 +4,18 @@ import { randomUUID } from "node:crypto";
 import { createServer, type IncomingMessage } from "node:http";
 import { json } from "node:stream/consumers";
 
-import { Declined, type Step } from "dacapo";
+import { BusError, Declined, type Step } from "dacapo";
 
 import { type Events, service } from "./service.js";
+
+// What enters the log stays there, so each value has a bound.
+const COUNT_MAX = 1_000_000;
+const BODY_BYTES_MAX = 4096;
+
+function isValid({ shelf, count }: Events["Ordered"]): boolean {
+  const isCount = Number.isInteger(count) && count >= 1 && count <= COUNT_MAX;
+  return isCount && typeof shelf === "string" && /^[\w.-]{1,64}$/.test(shelf);
+}
 
 function deliver({ shelf, count }: Events["Ordered"], step: Step<number, Events>): object {
   step.emit("Added", shelf, { count });
@@ -24,10 +33,9 @@ async function route(request: IncomingMessage): Promise<unknown> {
   const { method, url = "", headers } = request;
   const decision = { "/deliveries": deliver, "/orders": order }[url];
   if (method !== "POST" || !decision) throw new Declined("there is no such route", { status: 404 });
-  const body = (await json(request).catch(() => null)) as Events["Ordered"] | null;
-  if (!body || typeof body.shelf !== "string" || !/^[\w.-]{1,64}$/.test(body.shelf) || !Number.isInteger(body.count)) {
-    throw new Declined("send a shelf, such as shelf-a, and a count", { status: 400 });
-  }
+  const isSmall = Number(headers["content-length"]) <= BODY_BYTES_MAX;
+  const body = (isSmall ? await json(request).catch(() => null) : null) as Events["Ordered"] | null;
+  if (!body || !isValid(body)) throw new Declined(`send a shelf, such as shelf-a, and a count from 1 to ${COUNT_MAX}`, { status: 400 });
   // A repeat with the same Idempotency-Key gets the first result, and has no effect.
   const { result } = await service.decide((step) => decision(body, step), {
     id: headers["idempotency-key"]?.toString(),
@@ -37,11 +45,19 @@ async function route(request: IncomingMessage): Promise<unknown> {
   return result;
 }
 
+function statusOf(error: unknown): number {
+  if (error instanceof Declined) return error.status;
+  return error instanceof BusError ? 503 : 500;
+}
+
 await service.start();
-createServer((request, response) => {
+const server = createServer((request, response) => {
   const respond = (status: number, body: unknown) => response.writeHead(status, { "content-type": "application/json" }).end(JSON.stringify(body));
   route(request).then(
     (result) => respond(202, result),
-    (error: unknown) => respond(error instanceof Declined ? error.status : 500, { error: String(error) }),
+    (error: unknown) => respond(statusOf(error), { error: String(error) }),
   );
 }).listen(8080);
+// At SIGTERM the service finishes the open decisions, and refuses new ones.
+await service.run();
+server.close();

@@ -14,8 +14,8 @@ export interface Events {
   SoldOut: null;
 }
 
-// The state of a shelf is its count, which begins as 0.
-export const service = new Service<number, Events>("NAME", () => 0);
+// The state of a shelf is its count, which begins as 0. Keys whose handler has failed, as in an outage, are retried by the bus.
+export const service = new Service<number, Events>("NAME", () => 0, { retryParked: true });
 
 service.fold("Added", (count, event) => count + event.data.count);
 service.fold("Taken", (count, event) => count - event.data.count);

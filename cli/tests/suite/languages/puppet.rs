@@ -31,6 +31,7 @@ struct Settings {
     versions: Vec<String>,
     start: dacapo_service::Start,
     rebuild: bool,
+    retry_parked: bool,
     says_folds: bool,
 }
 

@@ -145,6 +145,10 @@ impl Service for Accounts {
         self.0.start
     }
 
+    fn retries_parked(&self) -> bool {
+        self.0.retry_parked
+    }
+
     fn outsides(&self) -> Vec<ServiceName> {
         self.0.outside.iter().map(|_| ServiceName::of("mail")).collect()
     }
