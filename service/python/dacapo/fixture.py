@@ -66,12 +66,12 @@ class Fixture(Generic[S]):
         """Makes a decision, and returns the result that `Service.decide` would keep."""
         body = ""
 
-        async def keeping(step: Step[S]) -> None:
+        def keep(result: object) -> None:
             nonlocal body
-            body = exact.dumps(plain(await awaited(decision(step))), ensure_ascii=False)
+            body = exact.dumps(plain(result), ensure_ascii=False)
             limits.check_data("the kept result", body)
 
-        await self._step(keeping, None)
+        await self._step(decision, None, keep)
         return exact.as_data(exact.loads(body, self._numbers), self._numbers)
 
     async def feed(self, read_model: ReadModel) -> None:
@@ -115,13 +115,15 @@ class Fixture(Generic[S]):
         answered = self._append(answer, call.type.removeprefix(ids.CALL_REQUESTED), call)
         return await self.handle(answered) if answered.type in self._definition.handlers else []
 
-    async def _step(self, decision: Callable[[Step[S]], object], cause: Event | None) -> list[Event]:
+    async def _step(self, decision: Callable[[Step[S]], object], cause: Event | None, keep: Callable[[object], None] = lambda _: None) -> list[Event]:
         async def known(key: str, until: int | None = None) -> Known[S]:
             return self._folded(key, until or len(self.events))
 
         service = self._definition.name
         step = Step(service, known, self._definition.outsides, (lambda: known(cause.key, cause.position)) if cause else None)
-        events, guards = (await step._take(decision))._demands(ids.step_name(service, cause.id if cause else f"decision-{len(self.events)}"))
+        await step._take(decision)
+        keep(step._result)
+        events, guards = step._demands(ids.step_name(service, cause.id if cause else f"decision-{len(self.events)}"))
         frames = [event.to_frame(service) for event in events]
         limits.check_batch(frames, len(guards.versions) if events or cause else 0)
         limits.check_events(frames, self.events, self._definition.personal)

@@ -75,8 +75,8 @@ export class Fixture<State, Events = AnyEvents> {
   /** Makes a decision, and returns the result that `Service.decide` would keep. */
   async resultOf<Result>(decision: (step: SchedulingStep<State, Events>) => Result): Promise<Awaited<Result>> {
     let body = "";
-    await this.step(async (step) => {
-      body = stringify(keepingNumbers(await decision(step)));
+    await this.step(decision, undefined, (result) => {
+      body = stringify(keepingNumbers(result));
       checkData("the kept result", body);
     });
     return asData(parse(body, this.numbers), this.numbers) as Awaited<Result>;
@@ -126,14 +126,17 @@ export class Fixture<State, Events = AnyEvents> {
     const error = status ? undefined : "no final answer before the deadline";
     const outcome = { status, body: json === undefined ? "" : stringify(json), error, in_doubt: inDoubt };
     const requested = call.data as Requested;
-    const answer = this.append({ type: requested.answer, key: call.key, data: answered(requested, outcome) }, call.type.slice(CALL_REQUESTED.length), call);
+    const data = keepingNumbers(answered(requested, outcome));
+    const answer = this.append({ type: requested.answer, key: call.key, data }, call.type.slice(CALL_REQUESTED.length), call);
     return this.definition.handlers.has(answer.type) ? this.handle(answer) : [];
   }
 
-  private async step(decision: Decision<State>, cause?: Event): Promise<Emitted<Events>[]> {
+  private async step(decision: Decision<State>, cause?: Event, keep?: (result: unknown) => void): Promise<Emitted<Events>[]> {
     const [{ name }, known] = [this.definition, (key: string, until?: number) => Promise.resolve(this.folded(key, until))];
     const step = new OpenStep(this.definition, new AbortController().signal, known, cause && (() => known(cause.key, cause.position)));
-    const { events, guards } = (await step.take(decision)).demands(stepName(name, cause?.id ?? `decision-${this.events.length}`));
+    await step.take(decision);
+    keep?.(step.result);
+    const { events, guards } = step.demands(stepName(name, cause?.id ?? `decision-${this.events.length}`));
     checkBatch(events, events.length > 0 || cause ? guards.heads.length : 0);
     checkEvents(events, this.events, this.definition.personal);
     // Tests compare whole events, so only the keys that the versions of a public event share are shown.
@@ -194,7 +197,7 @@ export class Fixture<State, Events = AnyEvents> {
     this.waiting.delete(timerOf(request));
     const { name, type, data } = request.data as SetTimer;
     const id = `$timer/${createHash("sha256").update(request.id).digest("hex").slice(0, 32)}`;
-    return this.append({ id, type, key: request.key, data, attributes: { timer: name } }, request.source, request);
+    return this.append({ id, type, key: request.key, data: keepingNumbers(data), attributes: { timer: name } }, request.source, request);
   }
 }
 

@@ -74,3 +74,15 @@ fn late_emit(host: &str, line: &str) -> Option<String> {
          await all that emits"
     ))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_member_late_tells_of_a_late_emit() {
+        let late = r#"{"dacapo_step":{"late":{"type":"Taken","key":"a","stack":[{"path":"/s.py","line":7}]}}}"#;
+        assert!(late_emit("shop", late).unwrap().starts_with("shop has emitted Taken of a at /s.py:7 after"));
+        assert_eq!(late_emit("shop", r#"{"dacapo_step":{"emits":[{"type":"Taken","key":"late"}]}}"#), None);
+    }
+}
