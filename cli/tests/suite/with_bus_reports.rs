@@ -85,6 +85,14 @@ fn a_tick_that_always_fails_is_a_violation_in_python_and_one_that_recovers_is_no
 }
 
 #[test]
+fn an_emit_after_its_step_fails_a_strict_campaign() {
+    let Some(subject) = Subject::in_python("late") else { return };
+    let late = "asyncio.get_running_loop().call_later(0.1, step.emit, 'Noted', event.key); step.emit";
+    let failed = subject.with("counts.py", "step.emit", late);
+    assert_prints(&failed, 1, &["VIOLATED steps_commit_whole", "has emitted Noted of k"]);
+}
+
+#[test]
 fn a_script_is_judged_beside_a_program_that_reports_nothing_and_the_summary_names_that_one() {
     let Some(subject) = Subject::in_python("silent") else { return };
     subject.trial.write("counts.py", &format!("import os; del os.environ['DACAPO_FOLDS']{PYTHON}"));
