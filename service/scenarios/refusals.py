@@ -65,7 +65,8 @@ def a_422_to_a_repeat_may_mean_busy(world):
 
 @rule()
 def a_delivery_to_another_courier_is_an_attempt_in_doubt(world):
-    """A call is in doubt if the bus has counted a delivery that you have not seen, also between two of your own."""
+    """A call is in doubt if the bus has counted a delivery that you have not seen, also between two of your own, unless it
+    says that the call is untried."""
     never = barrier(world)
     one, outside = begin(world, lambda it: (it.earlier or never.wait()) and in_turn(it), grace=0)
     world.publish(told("k", calls=[{"path": "/closed/409/401", "timeout": PATIENCE}]))
