@@ -35,7 +35,6 @@ const FOUND: &[(Bug, u32)] = &[
     (Bug::ForeignLogBelieved, 100),
     (Bug::EarlyDeliveryOvertakes, 100),
     (Bug::GuardCountsOneType, 20),
-    (Bug::PauseLostAtStart, 50),
 ];
 
 /// In CI, `bus_against_model` catches these bugs of the machine. Their campaigns run in `tools/nightly`.
@@ -88,7 +87,7 @@ fn first_seed(bug: Bug) -> u64 {
     }
 }
 
-/// The bugs that the bank cannot show, each with a scenario that can, and the property that it breaks there.
+/// The bugs that need new faults or another scenario than the bank, each with its scenario, and the property that it breaks there.
 const IN_SCENARIOS: &[(Bug, &str, &str)] = &[
     (Bug::OldReleaseGetsNewType, "rolling-update", "releases_work_side_by_side"),
     (Bug::MoveForgetsLateEvents, "moving-consumer", "each_order_has_one_mail"),
@@ -96,6 +95,7 @@ const IN_SCENARIOS: &[(Bug, &str, &str)] = &[
     (Bug::CallKeyByPlace, "renewals", "one_key_per_intent"),
     (Bug::ConflictIsFinal, "renewals", "refusal_is_certain"),
     (Bug::CallOutlivesKey, "renewals", "calls_are_answered"),
+    (Bug::PauseLostAtStart, "bank", "pause_is_obeyed"),
     (Bug::OwnedLanesFirst, "subscriptions", "delivery_is_fair"),
     (Bug::LanesReadAhead, "subscriptions", "delivery_is_fair"),
     (Bug::TimerOutlivesCancel, "subscriptions", "timers_fire_once"),

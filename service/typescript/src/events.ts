@@ -3,6 +3,7 @@
 import { randomBytes } from "node:crypto";
 
 import { type Numbers, asData } from "./exact.js";
+import { unmarked } from "./large-numbers.js";
 
 /** The data of each type of event, if you do not declare them. */
 export type AnyEvents = Record<string, unknown>;
@@ -80,7 +81,7 @@ export function newId(): string {
 
 /** An event with its numbers as they are to be read. The status of a call is no amount, so it stays a `number`. */
 export function withNumbers(event: Event, numbers: Numbers): Event {
-  if (numbers === "native") return event;
+  if (numbers === "native") return unmarked(event);
   const [data, { status, body }] = [asData(event.data, numbers), (event.data ?? {}) as { status?: unknown; body?: unknown }];
   // The bus knows the answer to a call by the same signs.
   const isOutcome = event.causation && event.source.includes(".") && typeof status === "number" && typeof body === "string";

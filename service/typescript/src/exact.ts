@@ -57,8 +57,17 @@ export function snapshot(value: unknown): unknown {
 }
 
 /** A snapshot in which each `number` is read as one again. Beyond 2 ** 53 a whole one gets `.0`, since digits alone are a `bigint`. */
-export function keepingNumbers(value: unknown): unknown {
-  return (parse(JSON.stringify([value], markLarge).replace(MARKED, "$1"), "decimal") as [unknown])[0];
+export function keepingNumbers(value: unknown, visit?: (part: unknown) => void): unknown {
+  const text = JSON.stringify([value], (name, part: unknown) => {
+    visit?.(part);
+    return isLarge(part) ? `${MARK}${String(part)}.0` : mark(name, part);
+  });
+  return (parse(text.replace(MARKED, "$1"), "decimal") as [unknown])[0];
+}
+
+/** Whether this is a `number` whose digits are read as a `bigint`. */
+export function isLarge(value: unknown): boolean {
+  return typeof value === "number" && Math.abs(value) > Number.MAX_SAFE_INTEGER && Math.abs(value) < 1e21;
 }
 
 /** Other languages write whole numbers also as `5.0` or `1e3`. */
@@ -80,11 +89,6 @@ function revive(_: string, value: unknown): unknown {
   if (typeof value !== "string" || !value.startsWith(MARK)) return value;
   const text = value.slice(MARK.length);
   return /^-?\d+$/.test(text) ? BigInt(text) : new Decimal(text);
-}
-
-function markLarge(name: string, value: unknown): unknown {
-  const looksLikeBigint = typeof value === "number" && !Number.isSafeInteger(value) && /^-?\d+$/.test(String(value));
-  return looksLikeBigint ? `${MARK}${value}.0` : mark(name, value);
 }
 
 function mark(_: string, value: unknown): unknown {

@@ -36,7 +36,7 @@ interface Waiting {
  * Each step returns the events that it has emitted. They are in the log then, and are handled only if you pass them to `handle`.
  * Data goes through JSON, as on a bus. A step that a bus would refuse throws, and leaves nothing in the log. No call is made.
  */
-export class Fixture<State, Events = AnyEvents> {
+export class Fixture<State, Events = AnyEvents, Result = Event> {
   readonly events: Event[] = [];
   /** The time of new events and of ticks, in microseconds since 1970. */
   time = 0;
@@ -47,6 +47,11 @@ export class Fixture<State, Events = AnyEvents> {
 
   constructor(service: Service<State, Events>) {
     [this.definition, this.numbers] = [service[CLIENT].definition, service[CLIENT].settings.numbers];
+  }
+
+  /** This fixture, with results whose `type` tells their `data`. */
+  typed(): Fixture<State, Events, Emitted<Events>> {
+    return this as unknown as Fixture<State, Events, Emitted<Events>>;
   }
 
   /** Adds events to the log, without handling them. Their data may have an old form. */
@@ -60,7 +65,7 @@ export class Fixture<State, Events = AnyEvents> {
   }
 
   /** Runs the handler of an event. A new one is added to the log first. */
-  async handle(event: NewEventOf<Events> | Event): Promise<Emitted<Events>[]> {
+  async handle(event: NewEventOf<Events> | Event): Promise<Result[]> {
     const handler = this.definition.handlers.get(event.type);
     if (!handler) throw new TypeError(`${this.definition.name} has no handler for ${event.type}; add such an event by \`given\``);
     const handled = "position" in event ? event : this.publish(event);
@@ -68,18 +73,18 @@ export class Fixture<State, Events = AnyEvents> {
   }
 
   /** Makes a decision. What it throws is passed on. */
-  decide(decision: (step: SchedulingStep<State, Events>) => unknown): Promise<Emitted<Events>[]> {
+  decide(decision: (step: SchedulingStep<State, Events>) => unknown): Promise<Result[]> {
     return this.step(decision);
   }
 
   /** Makes a decision, and returns the result that `Service.decide` would keep. */
-  async resultOf<Result>(decision: (step: SchedulingStep<State, Events>) => Result): Promise<Awaited<Result>> {
+  async resultOf<Kept>(decision: (step: SchedulingStep<State, Events>) => Kept): Promise<Awaited<Kept>> {
     let body = "";
     await this.step(decision, undefined, (result) => {
       body = stringify(keepingNumbers(result));
       checkData("the kept result", body);
     });
-    return asData(parse(body, this.numbers), this.numbers) as Awaited<Result>;
+    return asData(parse(body, this.numbers), this.numbers) as Awaited<Kept>;
   }
 
   /** Gives a read model the events after its checkpoint. What it throws is passed on. */
@@ -94,7 +99,7 @@ export class Fixture<State, Events = AnyEvents> {
   }
 
   /** Runs a timer for the interval that `time` is in. */
-  async tick(name: string): Promise<Emitted<Events>[]> {
+  async tick(name: string): Promise<Result[]> {
     const timer = this.definition.timers.get(name);
     if (!timer) throw new TypeError(`${this.definition.name} has no timer ${name}; name one of [${[...this.definition.timers.keys()].join(", ")}]`);
     return this.step((step) => timer.handler({ timer: name, time: this.time - (this.time % timer.everyUs) }, step));
@@ -104,7 +109,7 @@ export class Fixture<State, Events = AnyEvents> {
    * Lets so many milliseconds pass. Each scheduled event that falls due is appended at its time, and handled if it has a handler.
    * Returns these events and what their handlers have emitted. Timers at intervals run only by `tick`.
    */
-  async advance(ms: number): Promise<Emitted<Events>[]> {
+  async advance(ms: number): Promise<Result[]> {
     const [end, first, firings] = [this.time + Math.round(checkedDelay(ms) * 1000), this.events.length, new Map<string, number>()];
     for (let timer = this.nextTimer(); timer && timer.due <= end; timer = this.nextTimer()) {
       this.time = Math.max(this.time, timer.due);
@@ -117,11 +122,11 @@ export class Fixture<State, Events = AnyEvents> {
       if (this.definition.handlers.has(fired.type)) await this.handle(fired);
     }
     this.time = end;
-    return this.events.slice(first) as Emitted<Events>[];
+    return this.events.slice(first) as Result[];
   }
 
   /** Answers the event that asks for a call, and handles the answer. Without a status, the call's deadline has passed. */
-  async answer(call: Event | undefined, status: number | undefined, json?: unknown, { inDoubt = false } = {}): Promise<Emitted<Events>[]> {
+  async answer(call: Event | undefined, status: number | undefined, json?: unknown, { inDoubt = false } = {}): Promise<Result[]> {
     if (!call?.type.startsWith(CALL_REQUESTED)) throw new TypeError(`${call?.type} asks for no call; pass the event that \`step.call\` has emitted`);
     const error = status ? undefined : "no final answer before the deadline";
     const outcome = { status, body: json === undefined ? "" : stringify(json), error, in_doubt: inDoubt };
@@ -131,7 +136,7 @@ export class Fixture<State, Events = AnyEvents> {
     return this.definition.handlers.has(answer.type) ? this.handle(answer) : [];
   }
 
-  private async step(decision: Decision<State>, cause?: Event, keep?: (result: unknown) => void): Promise<Emitted<Events>[]> {
+  private async step(decision: Decision<State>, cause?: Event, keep?: (result: unknown) => void): Promise<Result[]> {
     const [{ name }, known] = [this.definition, (key: string, until?: number) => Promise.resolve(this.folded(key, until))];
     const step = new OpenStep(this.definition, new AbortController().signal, known, cause && (() => known(cause.key, cause.position)));
     await step.take(decision);
@@ -142,7 +147,7 @@ export class Fixture<State, Events = AnyEvents> {
     // Tests compare whole events, so only the keys that the versions of a public event share are shown.
     const keyed = cause?.attributes?.[FACT] ? withCallKeys(cause, events, false) : events;
     const named = cause ? withFacts(name, cause.id, keyed) : keyed;
-    return named.map((event) => this.append({ ...event, correlation: events[0]?.id }, name, cause) as Emitted<Events>);
+    return named.map((event) => this.append({ ...event, correlation: events[0]?.id }, name, cause) as Result);
   }
 
   private folded(key: string, until?: number): Known<State> {

@@ -48,7 +48,7 @@ export function withFacts(service: string, parent: string, events: NewEvent[]): 
     places.set(event.type, place + 1);
     const isPublic = stream.length < event.type.length && !event.type.startsWith(CALL_REQUESTED);
     const fact = isPublic && digest(["fact", 2, withoutVersion(service), stream, parent, place]);
-    return fact ? { ...event, attributes: { [FACT]: fact } } : event;
+    return fact ? { ...event, attributes: { ...event.attributes, [FACT]: fact } } : event;
   });
 }
 

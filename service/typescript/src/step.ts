@@ -8,6 +8,7 @@ import { keepingNumbers } from "./exact.js";
 import { type Guards, Reach } from "./guards.js";
 import { CALL_REQUESTED } from "./ids.js";
 import { KEY_LIFETIME } from "./key-lifetime.js";
+import { marked } from "./large-numbers.js";
 import { OpenReads } from "./open-reads.js";
 import { CANCELLED, type Due, SET, cancelling, setting } from "./schedule.js";
 import { IS_REPORTING, StepReport } from "./step-report.js";
@@ -89,7 +90,8 @@ export class OpenStep<State> implements HandlerStep<State>, SchedulingStep<State
 
   emit(type: string, key: string, data: unknown): void {
     if (this.hasEnded) return this.dropLate(type, key);
-    this.events.push({ type, key, data: keepingNumbers(data) });
+    const comesBackInAnother = type === SET || type.startsWith(CALL_REQUESTED);
+    this.events.push({ type, key, ...(comesBackInAnother ? { data: keepingNumbers(data) } : marked(data)) });
     this.report?.emitted(type, key);
   }
 

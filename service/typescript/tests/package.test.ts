@@ -83,7 +83,7 @@ try {
   await test("its types are found from CommonJS and from a module", () => {
     const typed = `
       export async function counts(service: Service<number, { Taken: { count: number }; Confirmed: null }>): Promise<number[]> {
-        return (await new Fixture(service).tick("sweep")).map((event) => (event.type === "Taken" ? event.data.count : 0));
+        return (await new Fixture(service).typed().tick("sweep")).map((event) => (event.type === "Taken" ? event.data.count : 0));
       }`;
     const files = ["typed.cts", "typed.mts"].map((name) => written(name, IMPORTS, typed));
     assert.equal(run(join(TOOLS, "tsc"), "--noEmit", "--strict", "--skipLibCheck", "--types", "node", "--module", "node16", ...files), "");

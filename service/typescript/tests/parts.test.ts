@@ -4,9 +4,11 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 
 import type { Requested } from "../src/calls.js";
+import { stringify } from "../src/exact.js";
 import { canonical } from "../src/fold-report.js";
 import { digest } from "../src/ids.js";
 import { type Call, type Change, Decimal, type Due, Fixture, type Numbers, type Outcome, Service, type Step } from "../src/index.js";
+import { marked } from "../src/large-numbers.js";
 import { RecentlyUsed } from "../src/recently-used.js";
 import { READS, type Ticket, Turns, WRITES } from "../src/turns.js";
 import { Latch } from "../src/waiting.js";
@@ -171,6 +173,13 @@ await test("a number that a step emits comes back as a number, and a stored one 
   assert.deepEqual([made?.data, about, (await fixture.advance(0))[0]?.data, await fixture.resultOf(() => numbers)], Array(4).fill(numbers));
   assert.equal((call?.data as Requested).call.request.body, "[10000000000000000]");
   assert.equal(stored(new Decimal("10000000000000000")), 10n ** 16n);
+});
+
+await test("a large number keeps the digits that other languages read as an integer", async () => {
+  const [data, service] = [{ nanos: [1.8e18] }, new Service<number, Record<"orders.v1.Made", unknown>>("shop", () => 0)];
+  service.on("orders.v1.Made", (_, step) => step.emit("orders.v1.Made", "other", data));
+  const [made] = await new Fixture(service).handle({ type: "orders.v1.Made", key: "k", data: null });
+  assert.deepEqual([made?.data, stringify(marked(data).data)], [data, '{"nanos":[1800000000000000000]}']);
 });
 
 await test("a step waits for its reads, and for nothing else", async () => {

@@ -14,7 +14,7 @@ import { Bus, Fixture } from "dacapo";
 import { type Events, service as stock } from "./service.js";
 
 await test("a shelf was sold out although it is full again", async () => {
-  const fixture = new Fixture(stock);
+  const fixture = new Fixture(stock).typed();
   const [, taken] = fixture.given(...["Added", "Taken", "Added"].map((type) => ({ type, key: "shelf-a", data: { count: 2 } })));
   assert.ok(taken);
   assert.deepEqual((await fixture.handle(taken)).map(({ type }) => type), ["SoldOut"]);
