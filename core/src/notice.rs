@@ -66,6 +66,13 @@ impl Notice {
             _ if data["by"] == crate::streams::MOVED_BY => {
                 format!("{service} has moved to {}; what it has done is not delivered again", field("from_beginning"))
             }
+            _ if data["added"].as_array().is_some_and(Vec::is_empty) => {
+                format!(
+                    "{} takes only some of the types of {service}, which are: {}",
+                    field("instance"),
+                    field("types")
+                )
+            }
             _ if data["added"].is_array() => format!(
                 "{service} also takes {} from now on, because {} does; to handle earlier events too, run `dacapo types \
                  {service} --from-beginning TYPE`",

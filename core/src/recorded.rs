@@ -101,8 +101,8 @@ impl fmt::Display for Recorded {
 pub fn path_of(route: &str, parameters: &BTreeMap<String, String>) -> String {
     let (mut path, mut query) = (route.to_owned(), Vec::new());
     for (name, value) in parameters {
-        let place = format!("{{{name}}}");
-        if path.contains(&place) {
+        let places = [format!("{{{name}}}"), format!("{{*{name}}}")];
+        if let Some(place) = places.into_iter().find(|place| path.contains(place)) {
             path = path.replace(&place, &uri::encoded(value));
         } else {
             query.push(format!("{}={}", uri::encoded(name), uri::encoded(value)));

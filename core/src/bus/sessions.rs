@@ -127,8 +127,10 @@ impl Bus {
         state.is_courier |= hello.is_of_courier();
         state.retries_parked |= hello.has_retry_parked();
         let Conn { pauses, is_courier, retries_parked, .. } = *state;
+        let lists_types = hello.has_list_types();
         let mut hello = hello.without_options();
         match self.settle_types(conn, &mut hello) {
+            Ok(true) if lists_types => self.list_types(&hello),
             Ok(true) => {}
             Ok(false) => return,
             Err((code, message, help)) => {

@@ -109,6 +109,21 @@ impl Bus {
         Ok(())
     }
 
+    /// Lists a service's types in the log, so that a release which only takes fewer can learn what it has dropped. A
+    /// registration does not list them, and every change does.
+    pub(super) fn list_types(&mut self, hello: &Hello) {
+        let Some(service) = self.services.existing(&hello.service) else { return };
+        let is_listed = service.head.by_type.iter().any(|(event_type, _)| event_type.as_str() == TYPES_CHANGED);
+        if is_listed || service.types.iter().all(|taken| hello.types.contains(&taken.event_type)) {
+            return;
+        }
+        let data = serde_json::json!({
+            "service": hello.service, "types": service.type_names(), "start": Start::Now, "given_up": [],
+            "added": [], "instance": hello.instance,
+        });
+        self.system_event(&hello.service, TYPES_CHANGED, None, &data);
+    }
+
     pub(super) fn types_status(&self, name: &ServiceName) -> AdminAnswer {
         let Some(service) = self.services.get(name) else { return no_such_service(name) };
         let Some(last) = &service.last_change else { return recovering() };

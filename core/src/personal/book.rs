@@ -128,7 +128,9 @@ impl Book {
 
     /// Whether all that a rule says is declared.
     pub fn covers(&self, rule: &Rule) -> bool {
-        let alike = || self.rules().filter(|other| other.event_type == rule.event_type && other.about == rule.about);
+        let alike = || {
+            self.rules().filter(|other| other.applies_to(&rule.event_type, &rule.prefix) && other.about == rule.about)
+        };
         rule.fields.iter().all(|field| alike().any(|other| other.fields.contains(field)))
     }
 
@@ -220,7 +222,8 @@ impl Book {
         let timer = SetTimer::read(&event.event_type, &event.data);
         let (event_type, data) =
             timer.as_ref().map_or((&event.event_type, &event.data), |it| (&it.event_type, &it.data));
-        let (data, rules) = (data.as_str(), self.rules().filter(|rule| rule.event_type == *event_type));
+        let (data, rules) =
+            (data.as_str(), self.rules().filter(|rule| rule.applies_to(event_type, event.key.as_str())));
         let mut rules = rules.filter(|rule| rule.fields.iter().any(|field| fields::find(data, field).is_some()));
         rules.find_map(|rule| rule.named_in(data).err())
     }
@@ -250,7 +253,7 @@ impl Book {
 
     fn own_fields_of(&self, event: &Event) -> Vec<(&str, Vec<Key>)> {
         let mut fields = Vec::new();
-        for rule in self.rules().filter(|rule| rule.event_type == event.event_type) {
+        for rule in self.rules().filter(|rule| rule.applies_to(&event.event_type, event.key.as_str())) {
             let persons = rule.persons(event);
             fields.extend(rule.fields.iter().map(|field| (field.as_str(), persons.clone())));
         }

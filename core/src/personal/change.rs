@@ -1,5 +1,7 @@
 //! The events on the key `$personal`: declarations, forgettings, and their lifting.
 
+use std::hash::{Hash, Hasher};
+
 use serde::{Deserialize, Serialize};
 
 use super::{KEY, fields};
@@ -22,7 +24,9 @@ const LIFTED: &str = "$ForgettingLifted";
 ///
 /// let rule = Rule::new(EventType::of("OrderPlaced"), ["name", "address.street"]).about("user");
 /// ```
-#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+///
+/// Rules are compared and serialized by their public fields.
+#[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, expecting = "an object with type, fields and about")]
 #[non_exhaustive]
 pub struct Rule {
@@ -34,12 +38,30 @@ pub struct Rule {
     /// The field that names the person. Without it, and in events that lack it, the person is the event's key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub about: Option<String>,
+    /// It holds only for keys that begin so. In an event this stands beside the rule, where older releases ignore it.
+    /// Whoever lacks it applies the rule to all keys, so no value stays in clear.
+    #[serde(skip)]
+    pub(super) prefix: String,
+}
+
+impl PartialEq for Rule {
+    fn eq(&self, other: &Self) -> bool {
+        (&self.event_type, &self.fields, &self.about) == (&other.event_type, &other.fields, &other.about)
+    }
+}
+
+impl Eq for Rule {}
+
+impl Hash for Rule {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        (&self.event_type, &self.fields, &self.about).hash(state);
+    }
 }
 
 impl Rule {
     /// These fields are about the event's key.
     pub fn new(event_type: EventType, fields: impl IntoIterator<Item = impl Into<String>>) -> Self {
-        Self { event_type, fields: fields.into_iter().map(Into::into).collect(), about: None }
+        Self { event_type, fields: fields.into_iter().map(Into::into).collect(), about: None, prefix: String::new() }
     }
 
     /// They are about the person whom this field names: with `"user": 7` that is `user-7`, also known as `7`. The field
@@ -49,9 +71,22 @@ impl Rule {
         Self { about: Some(field.into()), ..self }
     }
 
+    /// Limits it to the keys that begin so.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn on_prefix(self, prefix: &str) -> Self {
+        Self { prefix: prefix.to_owned(), ..self }
+    }
+
+    /// Whether it holds for an event of this type on this key.
+    #[doc(hidden)]
+    pub fn applies_to(&self, event_type: &EventType, key: &str) -> bool {
+        self.event_type == *event_type && key.starts_with(&self.prefix)
+    }
+
     /// Says in a sentence why it cannot be declared.
     pub fn check(&self) -> Result<(), String> {
-        let Self { event_type, fields, about } = self;
+        let Self { event_type, fields, about, .. } = self;
         if event_type.is_reserved() || event_type.as_str() == REQUEST_ANSWERED {
             return Err(format!("Dacapo writes {event_type} for itself; name a type of your own"));
         }
@@ -165,14 +200,24 @@ impl Change {
         struct Said {
             #[serde(flatten)]
             change: Change,
+            #[serde(default)]
+            prefix: String,
         }
-        let Said { change } = (key.as_str() == KEY).then(|| data.to().ok())??;
+        let Said { mut change, prefix } = (key.as_str() == KEY).then(|| data.to().ok())??;
+        if let Self::Declared(rule) = &mut change {
+            rule.prefix = prefix;
+        }
         (change.event_type() == event_type.as_str()).then_some(change)
     }
 
     /// The event that says it, and who did it.
     pub fn event(&self, by: Option<&str>) -> SystemEvent {
         let mut data = serde_json::json!(self);
+        if let Self::Declared(Rule { prefix, .. }) = self
+            && !prefix.is_empty()
+        {
+            data["prefix"] = prefix.as_str().into();
+        }
         if let Some(by) = by {
             data["by"] = by.into();
         }

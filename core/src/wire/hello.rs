@@ -17,6 +17,8 @@ const PAUSES: &str = "$pauses";
 const COURIER: &str = "$courier";
 /// Stands there for `"retry_parked": true`.
 const RETRY_PARKED: &str = "$retry_parked";
+/// Stands there for `"list_types": true`.
+const LIST_TYPES: &str = "$list_types";
 
 /// Introduces an instance. The first frame of its connection; a connection that only publishes sends none.
 #[derive(Debug, Clone, PartialEq, Hash, Serialize, Deserialize)]
@@ -86,15 +88,31 @@ impl Hello {
         self.types.iter().any(|entry| entry.as_str() == RETRY_PARKED)
     }
 
+    /// Asks the bus for a `$TypesChanged` if the service has types that this `hello` lacks, and the log does not list them yet.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_list_types(self, list_types: bool) -> Self {
+        self.with_entry(LIST_TYPES, list_types)
+    }
+
+    pub(crate) fn has_list_types(&self) -> bool {
+        self.types.iter().any(|entry| entry.as_str() == LIST_TYPES)
+    }
+
     /// The same, asking for no option, such as early deliveries or pauses.
     #[must_use]
     pub fn without_options(self) -> Self {
-        self.with_early_deliveries(false).with_pauses(false).of_courier(false).with_retry_parked(false)
+        self.with_early_deliveries(false)
+            .with_pauses(false)
+            .of_courier(false)
+            .with_retry_parked(false)
+            .with_list_types(false)
     }
 
     /// Those entries of `types` that are types.
     pub fn event_types(&self) -> impl Iterator<Item = &EventType> {
-        let is_option = |entry: &EventType| matches!(entry.as_str(), EARLY | PAUSES | COURIER | RETRY_PARKED);
+        let is_option =
+            |entry: &EventType| matches!(entry.as_str(), EARLY | PAUSES | COURIER | RETRY_PARKED | LIST_TYPES);
         self.types.iter().filter(move |entry| !is_option(entry) && crate::streams::Instead::from_entry(entry).is_none())
     }
 
@@ -127,6 +145,8 @@ struct Written {
     courier: bool,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     retry_parked: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    list_types: bool,
 }
 
 impl From<Written> for Hello {
@@ -137,15 +157,29 @@ impl From<Written> for Hello {
             .with_pauses(written.pauses)
             .of_courier(written.courier)
             .with_retry_parked(written.retry_parked)
+            .with_list_types(written.list_types)
     }
 }
 
 impl From<Hello> for Written {
     fn from(hello: Hello) -> Self {
         let (early, pauses, courier) = (hello.has_early_deliveries(), hello.has_pauses(), hello.is_of_courier());
-        let retry_parked = hello.has_retry_parked();
+        let (retry_parked, list_types) = (hello.has_retry_parked(), hello.has_list_types());
         let Hello { service, instance, incarnation, types, start, credit, bearer } = hello.without_options();
-        Self { service, instance, incarnation, types, start, credit, bearer, early, pauses, courier, retry_parked }
+        Self {
+            service,
+            instance,
+            incarnation,
+            types,
+            start,
+            credit,
+            bearer,
+            early,
+            pauses,
+            courier,
+            retry_parked,
+            list_types,
+        }
     }
 }
 
