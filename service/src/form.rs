@@ -41,11 +41,15 @@ impl Unreadable {
         Self::advised(service, event, panic, "deploy a release that mends this")
     }
 
+    pub(crate) fn saying(event: &Event, sentence: String) -> Self {
+        Self { key: event.key.clone(), position: Some(event.position), sentence }
+    }
+
     fn advised(service: &ServiceName, event: &Event, why: &str, advice: &str) -> Self {
-        let Event { event_type, position, key, .. } = event;
+        let Event { event_type, position, .. } = event;
         let why: String = why.chars().take(WHY_CHARS_MAX).collect();
         let sentence = format!("{event_type} at {position} cannot be read by {service}: {why}; {advice}");
-        Self { key: key.clone(), position: Some(*position), sentence }
+        Self::saying(event, sentence)
     }
 
     /// Adds it to what stops one state.

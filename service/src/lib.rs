@@ -33,6 +33,7 @@ pub mod form;
 pub mod instance;
 mod intern;
 pub mod invariants;
+mod known_types;
 #[cfg(feature = "lua")]
 pub mod lua;
 pub mod outside;
@@ -58,6 +59,8 @@ pub use dacapo_core::{streams::Instead, wire::Start};
 #[doc(hidden)]
 pub use instance::CatchingUp;
 pub use instance::{Context, Input, Instance, InstanceConfig, Machine, Output, past};
+#[doc(hidden)]
+pub use known_types::KnownTypes;
 #[cfg(feature = "net")]
 pub use reach::{ReachError, TOKEN_VARIABLE};
 #[cfg(feature = "net")]

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize, de::DeserializeOwned};
 pub use crate::instance::Context;
 use crate::{
     form::Unreadable,
+    known_types::KnownTypes,
     timer::{Tick, Timer},
 };
 
@@ -158,6 +159,18 @@ pub trait Service: Clone + Send + Sync + 'static {
     /// old type's event of the same cause. The first instance that says so moves the service, and ends the former release.
     fn instead(&self) -> Vec<crate::Instead> {
         Vec::new()
+    }
+
+    /// The types that former releases took, and whose events its states lack on purpose. Of any other such type, the
+    /// service warns in its log, and so do a rehearsal and a simulated update.
+    fn retired(&self) -> Vec<EventType> {
+        Vec::new()
+    }
+
+    /// On which keys it knows and folds which types.
+    #[doc(hidden)]
+    fn known_types(&self) -> KnownTypes {
+        KnownTypes::of(self, self.types())
     }
 
     /// Where in the log the service begins when it registers for the first time.
@@ -394,7 +407,7 @@ pub enum Method {
 pub struct Route {
     /// The method.
     pub method: Method,
-    /// The path; `{name}` stands for one segment.
+    /// The path; `{name}` stands for one segment, and a last `{*name}` for all that follow.
     pub path: &'static str,
 }
 
@@ -436,7 +449,7 @@ pub struct Request {
     pub method: Method,
     /// The route's path, as in [`Route`].
     pub route: &'static str,
-    /// What stood in the `{…}` of the path, and the query's fields.
+    /// What stood in the `{…}` of the path, and the query's fields. Those of an axum `nest` keep the braces of their names.
     pub parameters: BTreeMap<String, String>,
     /// The `Idempotency-Key` header: the request may be repeated with it, and takes effect once.
     /// Required of a request that emits events; its scope is (service, route, caller).
@@ -455,9 +468,10 @@ impl Request {
         Route { method: self.method, path: self.route }
     }
 
-    /// A parameter of the path or query, or the empty text.
+    /// A parameter of the path or query, or the empty text. The path includes that of an axum `nest` around the route.
     pub fn parameter(&self, name: &str) -> &str {
-        self.parameters.get(name).map_or("", String::as_str)
+        let of_nest = || self.parameters.get(&crate::driver::routing::nested_name(name));
+        self.parameters.get(name).or_else(of_nest).map_or("", String::as_str)
     }
 }
 

@@ -4,6 +4,7 @@
 //! that was lost (a process that died) leaves the caller waiting, as a dead process would.
 
 use std::{
+    collections::BTreeMap,
     future::pending,
     sync::{
         Arc, Mutex, MutexGuard, PoisonError,
@@ -14,6 +15,7 @@ use std::{
 use axum::{
     Router,
     body::{Body, to_bytes},
+    extract::{FromRequestParts as _, RawPathParams},
     http::{HeaderMap, HeaderValue, StatusCode, header},
     response::Response as HttpResponse,
 };
@@ -26,7 +28,7 @@ use tokio::sync::{Semaphore, mpsc, oneshot};
 
 use super::{
     health::{Health, Probe},
-    routing::{Unrouted, find, list},
+    routing::{Unrouted, find, list, nested_name, placeholders},
 };
 use crate::service::{Caller, Request, Response, Route};
 
@@ -98,7 +100,14 @@ impl HttpState {
         if http.method() == axum::http::Method::HEAD {
             *http.method_mut() = axum::http::Method::GET;
         }
-        respond(self, &[route], http, async { ended() }).await
+        let (mut parts, body) = http.into_parts();
+        let Ok(of_path) = RawPathParams::from_request_parts(&mut parts, &()).await else {
+            return to_http(Response::error(400, "the path is not UTF-8 with valid percent-escapes; encode it"));
+        };
+        let mut outer: Vec<_> = of_path.iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
+        outer.truncate(outer.len().saturating_sub(placeholders(route.template()).count()));
+        parts.extensions.insert(NestParameters(outer));
+        respond(self, &[route], axum::http::Request::from_parts(parts, body), async { ended() }).await
     }
 
     pub(crate) fn respond_to_probe(&self, probe: Probe) -> HttpResponse {
@@ -107,6 +116,23 @@ impl HttpState {
 
     pub(super) fn health(&self) -> MutexGuard<'_, Health> {
         self.health.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// What stood in the `{…}` of the paths under which a route is nested.
+#[derive(Clone)]
+struct NestParameters(Vec<(String, String)>);
+
+impl NestParameters {
+    /// No field of the query stands in for one of them. A `{…}` of the route itself keeps its name.
+    fn add_to(&self, parameters: &mut BTreeMap<String, String>, route: &Route) {
+        for (name, value) in &self.0 {
+            let is_own = placeholders(route.template()).any(|own| own == name);
+            if let Some(field) = parameters.get_mut(name).filter(|_| !is_own) {
+                field.clone_from(value);
+            }
+            parameters.insert(nested_name(name), value.clone());
+        }
     }
 }
 
@@ -167,7 +193,10 @@ async fn translate(routes: &[Route], http: axum::http::Request<Body>) -> Result<
     let refuse = |status: u16, sentence: &str| Box::new(to_http(Response::error(status, sentence)));
     let (parts, body) = http.into_parts();
     let query = parts.uri.query().unwrap_or_default();
-    let (route, parameters) = find(routes, parts.method.as_str(), parts.uri.path(), query).map_err(unrouted)?;
+    let (route, mut parameters) = find(routes, parts.method.as_str(), parts.uri.path(), query).map_err(unrouted)?;
+    if let Some(of_nest) = parts.extensions.get::<NestParameters>() {
+        of_nest.add_to(&mut parameters, &route);
+    }
     let header = |name: &str| header_of(&parts.headers, name).map_err(|sentence| refuse(400, &sentence));
     let at_least = match header(POSITION_HEADER)?.map(|text| text.parse()) {
         None => None,

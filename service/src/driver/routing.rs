@@ -122,13 +122,41 @@ pub(crate) fn placeholders(template: &str) -> impl Iterator<Item = &str> {
     parts_of(template).filter_map(placeholder)
 }
 
-/// The segments of a route's path, with none for each `{…}`.
-pub(crate) fn shape(template: &str) -> Vec<Option<&str>> {
-    parts_of(template).map(|part| placeholder(part).is_none().then_some(part)).collect()
+/// The name under which a request has a parameter of an axum `nest`. The braces keep it apart from the query's fields.
+pub(crate) fn nested_name(name: &str) -> String {
+    format!("{{{name}}}")
+}
+
+/// A segment of a route's path, whatever the name in its `{…}`. They sort as axum prefers them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Segment<'a> {
+    Fixed(&'a str),
+    Any,
+    Rest,
+}
+
+pub(crate) fn shape(template: &str) -> Vec<Segment<'_>> {
+    parts_of(template).map(Segment::of).collect()
+}
+
+impl<'a> Segment<'a> {
+    fn of(part: &'a str) -> Self {
+        match placeholder(part) {
+            None => Self::Fixed(part),
+            Some(_) if part.starts_with("{*") => Self::Rest,
+            Some(_) => Self::Any,
+        }
+    }
+
+    /// The same without the text of a fixed one.
+    pub(crate) fn kind(self) -> Self {
+        if let Self::Fixed(_) = self { Self::Fixed("") } else { self }
+    }
 }
 
 fn placeholder(part: &str) -> Option<&str> {
-    part.strip_prefix('{')?.strip_suffix('}')
+    let name = part.strip_prefix('{')?.strip_suffix('}')?;
+    Some(name.strip_prefix('*').unwrap_or(name))
 }
 
 /// Finds the route; of two that match, the first wins.
@@ -136,7 +164,7 @@ fn route(routes: &[Route], method: &str, path: &str) -> Routed {
     let Some(segments) = segments_of(path) else { return Routed::Malformed };
     let mut methods = Vec::new();
     for route in routes {
-        let Some(parameters) = matched(route.template(), &segments) else { continue };
+        let Some(parameters) = matched(route.template(), path, &segments) else { continue };
         if route.method_name() == method {
             return Routed::To(route.clone(), parameters);
         }
@@ -155,11 +183,16 @@ fn segments_of(path: &str) -> Option<Vec<Cow<'_, str>>> {
         .collect()
 }
 
-fn matched(template: &str, segments: &[Cow<'_, str>]) -> Option<BTreeMap<String, String>> {
-    let (mut parts, mut parameters) = (parts_of(template), BTreeMap::new());
-    for segment in segments {
+fn matched(template: &str, path: &str, segments: &[Cow<'_, str>]) -> Option<BTreeMap<String, String>> {
+    let (mut parts, mut parameters) = (parts_of(template).peekable(), BTreeMap::new());
+    for (place, segment) in segments.iter().enumerate() {
         let part = parts.next()?;
         match placeholder(part) {
+            Some(name) if Segment::of(part) == Segment::Rest && parts.peek().is_none() => {
+                let rest = path.trim_start_matches('/').splitn(place + 1, '/').last().filter(|it| !it.is_empty())?;
+                parameters.insert(name.to_owned(), decoded(rest)?);
+                return Some(parameters);
+            }
             Some(name) if !segment.is_empty() => {
                 parameters.insert(name.to_owned(), segment.to_string());
             }
@@ -203,6 +236,18 @@ mod tests {
         assert_eq!(route(&routes(), "GET", "/accounts/%ff"), Routed::Malformed);
         assert_eq!(route(&routes(), "DELETE", "/accounts"), Routed::OtherMethods(routes()[..2].to_vec()));
         assert_eq!(route(&routes(), "HEAD", "/accounts/x/statement"), Routed::OtherMethods(routes()[2..].to_vec()));
+    }
+
+    #[test]
+    fn a_last_placeholder_with_a_star_takes_the_rest_of_the_path() {
+        let routes = [Route { method: Method::Get, path: "/files/{*rest}" }];
+        let parameters = |path: &str| find(&routes, "GET", path, "rest=query").ok().map(|(_, parameters)| parameters);
+        assert_eq!(parameters("/files/"), None);
+        for (path, rest) in [("/files/a", "a"), ("/files/a/b%20c/", "a/b c/")] {
+            let found = parameters(path).expect("is routed");
+            assert_eq!(found["rest"], rest);
+            assert_eq!(parameters(&dacapo_core::recorded::path_of(routes[0].path, &found)), Some(found));
+        }
     }
 
     #[test]

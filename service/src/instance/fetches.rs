@@ -141,7 +141,8 @@ impl<S: Service> Instance<S> {
             fetch.asked = Some((after, moment));
         }
         let request = self.questions.ask(Purpose::State(key.clone()), self.now.monotonic);
-        self.send(Read { request, what: ReadWhat::Key { key: key.clone(), after, types: self.types.clone() } });
+        let types = if self.dropped.needs_whole_keys() { Vec::new() } else { self.types.clone() };
+        self.send(Read { request, what: ReadWhat::Key { key: key.clone(), after, types } });
     }
 
     /// A page of a key's events. Those that came by another way meanwhile are in the state already.
@@ -156,7 +157,9 @@ impl<S: Service> Instance<S> {
         }
         let last = page.events.last().map(|event| event.version);
         for event in page.events.iter().filter(|event| event.key == *key) {
-            if event.version > self.states.version(key).unwrap_or_default() {
+            if self.is_passed_over(event) {
+                self.states.advance(key, event.version);
+            } else if event.version > self.states.version(key).unwrap_or_default() {
                 self.apply(event, How::Hydrated);
                 if self.states.version(key) < Some(event.version) {
                     // The fold has panicked, and begins again.

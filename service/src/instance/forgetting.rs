@@ -39,7 +39,7 @@ impl<S: Service> Instance<S> {
     pub(super) fn declare(&mut self, index: usize) {
         let rule = self.service.personal().into_iter().nth(index);
         self.personal.undeclared = rule.as_ref().map(|rule| self.waits_for(rule));
-        let Some(rule) = rule else { return self.identify() };
+        let Some(rule) = rule else { return self.read_taken_types() };
         let SystemEvent { key, event_type, data, .. } = Change::Declared(rule).event(None);
         let events = vec![NewEvent::new(ids::declared(&self.name, &data), event_type, key, data)];
         let request = self.questions.ask(Purpose::Declaration(index), self.now.monotonic);

@@ -95,6 +95,7 @@ impl<S: Service> Instance<S> {
     /// Whether the delivered event is in its key's state; if there is a gap before it, the key is fetched.
     fn bring_in(&mut self, event: &Event, previous: Version, waiter: Waiter) -> bool {
         let version = self.states.version(&event.key);
+        let previous = if self.dropped.needs_whole_keys() { Version(event.version.0 - 1) } else { previous };
         if version.is_some_and(|version| version >= event.version) {
             self.states.touch(&event.key);
         } else if version.unwrap_or_default() >= previous {

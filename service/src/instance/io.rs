@@ -125,6 +125,11 @@ pub trait Machine: Send {
     fn failing_timers(&self) -> Vec<(&'static str, String)> {
         Vec::new()
     }
+    /// On which keys its service knows and folds which types.
+    #[doc(hidden)]
+    fn known_types(&self) -> crate::KnownTypes {
+        crate::KnownTypes::default()
+    }
     /// Whether it runs [read models](crate::read_model).
     #[doc(hidden)]
     fn has_read_models(&self) -> bool {

@@ -15,6 +15,7 @@
 //! | `questions` | what was asked of the bus under a number |
 //! | `states`, `fetches` | the states in memory; bringing one up to its head |
 //! | `forms` | events in today's form; keys that an unreadable event stops |
+//! | `dropped` | keys that hold a type which their entity has dropped |
 //! | `panics` | what becomes of a panic in the service's code |
 //! | `queries`, `pages` | whole keys and single pages, read for a handler |
 //! | `context`, `decision`, `ids` | what a handler sees; what becomes of what it read and emitted; derived ids |
@@ -36,6 +37,7 @@ mod context;
 mod decision;
 mod deferred;
 mod deliveries;
+mod dropped;
 pub(crate) mod facts;
 mod fetches;
 mod forgetting;
@@ -150,6 +152,7 @@ pub struct Instance<S: Service> {
     states: States<S::State>,
     fetches: Fetches,
     forms: Forms,
+    dropped: dropped::Dropped,
     queries: Queries,
     deliveries: Deliveries,
     requests: Requests,
@@ -183,6 +186,7 @@ impl<S: Service> Instance<S> {
             timers: Timers::of(service.timers()),
             outsides: service.outsides(),
             read_models: ReadModels::of(service.read_models()),
+            dropped: dropped::Dropped::new(service.known_types()),
             service,
             config,
             narrows_guards: false,
@@ -262,7 +266,7 @@ impl<S: Service> Instance<S> {
 
     /// Folds one event into its key's state. After a panic, the state is back at version 0, and is fetched again.
     fn apply(&mut self, event: &Event, how: How) {
-        let formed = self.formed(event);
+        let formed = self.check_not_dropped(event).and_then(|()| self.formed(event));
         self.begin_invocation(Kind::Fold, Some(event));
         let Self { states, service, config, panics, .. } = self;
         let folded = underway::calling(
@@ -354,6 +358,9 @@ impl<S: Service> Instance<S> {
         if purpose == Purpose::Identity {
             return self.identified(&page);
         }
+        if purpose == Purpose::TakenTypes {
+            return self.taken_types_read(&page);
+        }
         // Every page is in the log's order.
         if let Some(last) = page.events.last() {
             self.identity.saw(last);
@@ -371,7 +378,11 @@ impl<S: Service> Instance<S> {
             Purpose::EndOfLog(asked_at) => self.end_of_log_read(asked_at, page.position),
             Purpose::Heads => self.heads_page(page),
             Purpose::Proof => self.proved(&page),
-            Purpose::Identity | Purpose::Publish(_) | Purpose::Declaration(_) | Purpose::TickReport(_) => {}
+            Purpose::Identity
+            | Purpose::TakenTypes
+            | Purpose::Publish(_)
+            | Purpose::Declaration(_)
+            | Purpose::TickReport(_) => {}
         }
     }
 
@@ -557,6 +568,10 @@ impl<S: Service> Machine for Instance<S> {
 
     fn catch_panics(&mut self) {
         self.panics = Panics::Caught;
+    }
+
+    fn known_types(&self) -> crate::KnownTypes {
+        self.dropped.known.clone()
     }
 
     fn has_read_models(&self) -> bool {

@@ -25,7 +25,7 @@ impl<S: Service> Instance<S> {
     pub(super) fn batch_of(&self, ran: &HandlerRun, ids: impl IntoIterator<Item = EventId>) -> Result<Batch, String> {
         let batch = Batch::of(ran, ids, self.config.planted).that_fits()?;
         let may_know_other_types = !ran.queried.is_empty() || (ran.viewed && ran.narrowing.folded.is_none());
-        if !self.narrows_guards || may_know_other_types {
+        if !self.narrows_guards || may_know_other_types || self.dropped.needs_whole_keys() {
             return Ok(batch);
         }
         let expected =

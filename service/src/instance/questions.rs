@@ -28,6 +28,8 @@ pub(super) enum Purpose {
     Skips(u64),
     /// The service's personal fields, by the place of their rule.
     Declaration(usize),
+    /// The types that the releases of the service have taken.
+    TakenTypes,
     /// The report of a failed tick, by the place of its timer.
     TickReport(usize),
     /// A page of `reconcile`.

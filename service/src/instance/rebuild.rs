@@ -49,7 +49,8 @@ impl Rebuild {
 impl<S: Service> Instance<S> {
     /// Whether a rebuild goes before `ready`.
     pub(super) fn rebuild_begins(&mut self) -> bool {
-        if !self.config.rebuild_at_start || self.rebuild.done || !self.connection.is_up() {
+        let is_wanted = self.config.rebuild_at_start && !self.dropped.needs_whole_keys();
+        if !is_wanted || self.rebuild.done || !self.connection.is_up() {
             return false;
         }
         let after = self.rebuild.position;

@@ -158,6 +158,7 @@ impl<S: Service> Instance<S> {
             bearer: self.config.bearer.clone(),
         };
         let hello = hello.with_early_deliveries(self.connection.is_early).with_pauses(self.connection.wants_pauses);
+        let hello = hello.with_list_types(self.dropped.known.has_enums && !self.is_of_0_6);
         self.send(hello.of_courier(self.connection.is_courier).with_retry_parked(self.service.retries_parked()));
     }
 

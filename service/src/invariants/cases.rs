@@ -92,7 +92,8 @@ impl Cases {
         if entry.position != event.position {
             return Vec::new();
         }
-        let begins_again = steps.repeats && steps.begins.contains(&event.event_type) && !entry.is_forgotten;
+        let step = steps.step_of(event);
+        let begins_again = steps.repeats && steps.begins.contains(&step) && !entry.is_forgotten;
         let is_new = begins_again || self.list.is_empty();
         let kept = if is_new { self.open } else { self.open.max(1) };
         let ended = self.list.drain(..self.list.len().saturating_sub(kept)).collect();
@@ -104,7 +105,7 @@ impl Cases {
             self.open = entry.cases.len();
         }
         let case = &mut self.list[self.touched];
-        case.path.push(event.event_type.clone());
+        case.path.push(step);
         case.time = entry.time;
         ended
     }

@@ -2,13 +2,20 @@
 
 use std::{collections::BTreeSet, fmt, sync::Arc, time::Duration};
 
-use dacapo_core::{EventType, WallTime, call::Called};
+use dacapo_core::{Event, EventType, WallTime, call::Called};
 use serde_json::Value;
 
-use super::{Objection, Observed, Reading, Steps, observed::line_of_caller};
+use super::{
+    Objection, Observed, Reading, Steps,
+    names::{Named, Names},
+    observed::line_of_caller,
+};
 
 /// Says which ids an event belongs to.
 pub(crate) type By = Arc<dyn Fn(&Observed<'_>) -> Result<Vec<String>, Objection> + Send + Sync>;
+
+/// Does so for the events of one enum, and returns none for others.
+pub(super) type ByEnum = Arc<dyn Fn(&Observed<'_>) -> Result<Option<Vec<String>>, Objection> + Send + Sync>;
 
 /// Says what the functions of a script have read, given the calls that reached its mocks.
 type Audit = Arc<dyn Fn(&[Called]) -> Reading + Send + Sync>;
@@ -61,13 +68,14 @@ pub struct Declaration {
     pub name: String,
     /// Where it was declared, as in `invariants.lua:12`.
     pub line: String,
-    /// The types that it names. It sees no others.
+    /// The types that it names. It sees no others, but for their [aliases](Self::aliases).
     pub types: BTreeSet<EventType>,
     /// For how long an id of a real log may be unsatisfied.
     pub within: Option<Duration>,
     /// Without it, the id is the key.
     pub(crate) by: Option<By>,
     pub(crate) rule: Rule,
+    pub(crate) names: Arc<Names>,
 }
 
 #[derive(Clone)]
@@ -92,6 +100,16 @@ impl Declaration {
         if let Rule::Steps(steps) = &self.rule { Some(steps) } else { None }
     }
 
+    /// Which of its types an event counts as, if it takes the event.
+    pub fn type_of(&self, event: &Event) -> Option<&EventType> {
+        if self.names.is_empty() { self.types.get(&event.event_type) } else { Some(&self.names.find(event)?.name) }
+    }
+
+    /// The former names of its variants.
+    pub fn aliases(&self) -> impl Iterator<Item = &EventType> {
+        self.names.aliases()
+    }
+
     /// Whether an id can be unsatisfied, and so get stuck.
     pub fn demands_rest(&self) -> bool {
         match &self.rule {
@@ -113,27 +131,45 @@ pub(super) struct Heading {
     pub(super) name: String,
     line: String,
     pub(super) within: Option<Duration>,
-    pub(super) by: Option<By>,
+    by: Option<By>,
+    /// Each has the prefix of its enum. The last one that knows an event decides, and else `by`.
+    pub(super) by_enum: Vec<(&'static str, ByEnum)>,
 }
 
 impl Heading {
     #[track_caller]
     pub(super) fn new(name: &str) -> Self {
-        Self { name: name.to_owned(), line: line_of_caller(), within: None, by: None }
+        Self { name: name.to_owned(), line: line_of_caller(), within: None, by: None, by_enum: Vec::new() }
     }
 
     pub(super) fn set_by<I: IntoIterator<Item: ToString>>(
         &mut self,
         by: impl Fn(&Observed<'_>) -> Result<I, Objection> + Send + Sync + 'static,
     ) {
+        self.by_enum.clear();
         self.by = Some(Arc::new(move |event| {
             let ids = Objection::catching(|| by(event))?;
             Ok(ids.into_iter().map(|id| id.to_string()).collect())
         }));
     }
 
-    pub(super) fn declare(self, types: BTreeSet<EventType>, rule: Rule) -> Declarations {
-        let Self { name, line, within, by } = self;
-        Declaration { name, line, types, within, by, rule }.into()
+    pub(super) fn names(&self, named: Vec<Named>) -> Arc<Names> {
+        Arc::new(Names::new(named, self.by_enum.iter().map(|(prefix, _)| *prefix)))
+    }
+
+    pub(super) fn declare(mut self, names: Arc<Names>, rule: Rule) -> Declarations {
+        if !self.by_enum.is_empty() {
+            let (by_enum, other, names) = (std::mem::take(&mut self.by_enum), self.by.take(), Arc::clone(&names));
+            self.set_by(move |event| {
+                for (_, by) in by_enum.iter().rev().filter(|(prefix, _)| names.owns(prefix, &event.key)) {
+                    if let Some(ids) = by(event)? {
+                        return Ok(ids);
+                    }
+                }
+                other.as_ref().map_or(Ok(Vec::new()), |by| by(event))
+            });
+        }
+        let Self { name, line, within, by, .. } = self;
+        Declaration { name, line, types: names.types(), within, by, rule, names }.into()
     }
 }

@@ -139,7 +139,7 @@ impl Evaluator {
     pub fn new(declarations: Declarations) -> Self {
         let mut by_type: BTreeMap<EventType, Vec<usize>> = BTreeMap::new();
         for (place, declaration) in declarations.list.iter().enumerate() {
-            for event_type in &declaration.types {
+            for event_type in declaration.types.iter().chain(declaration.aliases()).collect::<BTreeSet<_>>() {
                 by_type.entry(event_type.clone()).or_default().push(place);
             }
         }
@@ -163,10 +163,10 @@ impl Evaluator {
         observed.call = call.map(|call| call.answered_by(observed.parsed()));
 
         for &place in places {
-            if !memory.gives_turn(place) {
+            let declaration = &self.declarations.list[place];
+            if declaration.type_of(event).is_none() || !memory.gives_turn(place) {
                 continue;
             }
-            let declaration = &self.declarations.list[place];
             let ids = match ids_of(declaration, &observed) {
                 Ok(ids) => ids,
                 Err(_) if is_forgotten => [event.key.to_string()].into(),
@@ -217,7 +217,7 @@ impl Evaluator {
 impl Declaration {
     /// The ids that an event belongs to, as far as the event alone tells.
     pub fn ids_of(&self, event: &Event) -> BTreeSet<String> {
-        let ids = self.types.contains(&event.event_type).then(|| ids_of(self, &Observed::new(event)));
+        let ids = self.type_of(event).map(|_| ids_of(self, &Observed::new(event)));
         ids.and_then(Result::ok).unwrap_or_default()
     }
 }
@@ -260,7 +260,7 @@ fn fold(declaration: &Declaration, entry: &mut Entry, event: &Observed<'_>, id: 
     (entry.position, entry.time) = (event.position, event.happened);
     let verdict = match &declaration.rule {
         _ if entry.is_forgotten => Ok(()),
-        Rule::Steps(steps) => steps.take(entry, &event.event_type, event.happened),
+        Rule::Steps(steps) => steps.take(entry, &steps.step_of(event), event.happened),
         Rule::Fold(fold) => {
             if is_first {
                 entry.state = fold.start();

@@ -1,17 +1,18 @@
 //! An invariant in Rust: a fold for each id, made of closures.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
-use dacapo_core::{EventType, WallTime};
+use dacapo_core::WallTime;
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::Value;
 
 use super::{
     Declarations, Objection, Observed,
     declaration::{Fold, Heading, Rule},
+    names::{Named, Names},
 };
 
-type Step<S> = Arc<dyn Fn(&mut S, &Observed<'_>, &str) -> Result<(), Objection> + Send + Sync>;
+pub(super) type Step<S> = Arc<dyn Fn(&mut S, &Observed<'_>, &str) -> Result<(), Objection> + Send + Sync>;
 type AtRest<S> = Arc<dyn Fn(&S, &str) -> Result<(), Objection> + Send + Sync>;
 
 /// A fold over the events of each id. Only its state lasts between events, and is kept as JSON.
@@ -23,7 +24,9 @@ type AtRest<S> = Arc<dyn Fn(&S, &str) -> Result<(), Objection> + Send + Sync>;
 pub struct Invariant<S> {
     pub(super) heading: Heading,
     start: Value,
-    pub(super) on: BTreeMap<EventType, Step<S>>,
+    pub(super) on: Vec<(Named, Step<S>)>,
+    /// It is filled when the invariant is declared.
+    names: Arc<Names>,
     at_rest: Option<AtRest<S>>,
 }
 
@@ -35,7 +38,7 @@ impl<S: Serialize + DeserializeOwned + 'static> Invariant<S> {
     #[track_caller]
     pub fn new(name: &str, start: S) -> Self {
         let start = serde_json::to_value(start).expect("the state of an invariant can be written as JSON");
-        Self { heading: Heading::new(name), start, on: BTreeMap::new(), at_rest: None }
+        Self { heading: Heading::new(name), start, on: Vec::new(), names: Arc::default(), at_rest: None }
     }
 
     /// Says which ids an event belongs to: none, one or several, as an `Option` or a list. By default the id is the key.
@@ -67,8 +70,10 @@ impl<S: Serialize + DeserializeOwned + 'static> Invariant<S> {
         event_type: &str,
         step: impl Fn(&mut S, &Observed<'_>, &str) -> Result<(), Objection> + Send + Sync + 'static,
     ) -> Self {
-        let former = self.on.insert(EventType::of(event_type.to_owned()), Arc::new(step));
-        assert!(former.is_none(), "{} has two closures for {event_type}; combine them", self.heading.name);
+        let named = Named::of(event_type);
+        let is_first = !self.on.iter().any(|(other, _)| other.is_same(&named));
+        assert!(is_first, "{} has two closures for {event_type}; combine them", self.heading.name);
+        self.on.push((named, Arc::new(step)));
         self
     }
 
@@ -90,8 +95,9 @@ impl<S: Serialize + DeserializeOwned + 'static> From<Invariant<S>> for Declarati
         let Heading { name, within, .. } = &invariant.heading;
         assert!(!invariant.on.is_empty(), "{name} names no type; add `.on(…)`");
         assert!(within.is_none() || invariant.at_rest.is_some(), "{name} has `within`; add `.at_rest(…)`");
-        let (heading, types) = (invariant.heading.clone(), invariant.on.keys().cloned().collect());
-        heading.declare(types, Rule::Fold(Arc::new(invariant)))
+        let heading = invariant.heading.clone();
+        let names = heading.names(invariant.on.iter().map(|(named, _)| named.clone()).collect());
+        heading.declare(Arc::clone(&names), Rule::Fold(Arc::new(Invariant { names, ..invariant })))
     }
 }
 
@@ -102,7 +108,8 @@ impl<S: Serialize + DeserializeOwned> Fold for Invariant<S> {
 
     fn step(&self, state: &mut Value, event: &Observed<'_>, id: &str) -> Result<(), Objection> {
         let mut typed = S::deserialize(&*state)?;
-        let verdict = Objection::catching(|| self.on[&event.event_type](&mut typed, event, id));
+        let mut closures = self.on.iter().filter(|(named, _)| self.names.covers(named, event));
+        let verdict = Objection::catching(|| closures.try_for_each(|(_, step)| step(&mut typed, event, id)));
         *state = serde_json::to_value(typed)?;
         verdict
     }

@@ -25,6 +25,7 @@ mod cases;
 mod declaration;
 mod evaluator;
 mod invariant;
+mod names;
 mod observed;
 mod reading;
 #[cfg(test)]

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use serde::{Serialize, de::DeserializeOwned};
 
-use super::{Invariant, Objection, Observed, Workflow, declaration::Heading};
+use super::{Invariant, Objection, Observed, Workflow, declaration::Heading, invariant::Step, names::Named};
 use crate::typed::{Events, Id};
 
 impl Observed<'_> {
@@ -34,24 +34,16 @@ impl<S: Serialize + DeserializeOwned + 'static> Invariant<S> {
         mut self,
         step: impl Fn(&mut S, V) -> Result<(), Objection> + Send + Sync + 'static,
     ) -> Self {
-        let step = Arc::new(step);
-        for event_type in V::types() {
-            // Another enum may have a variant of the same name.
-            let (step, former) = (Arc::clone(&step), self.on.remove(&event_type));
-            self = self.on_with_id(event_type.as_str(), move |state, observed, id| {
-                if let Some(former) = &former {
-                    former(state, observed, id)?;
-                }
-                observed.read()?.map_or(Ok(()), |(_, event)| step(state, event))
-            });
-        }
+        let step: Step<S> =
+            Arc::new(move |state, observed, _| observed.read()?.map_or(Ok(()), |(_, event)| step(state, event)));
+        self.on.extend(Named::variants_of::<V>().map(|named| (named, Arc::clone(&step))));
         self
     }
 
     /// Leaves out types that [`on_events`](Self::on_events) has added. Otherwise a campaign warns of those that get no id.
     pub fn except<'a>(mut self, types: impl IntoIterator<Item = &'a str>) -> Self {
-        for event_type in types {
-            self.on.remove(event_type);
+        for left_out in types.into_iter().map(Named::of) {
+            self.on.retain_mut(|(named, _)| named.leave_out(&left_out));
         }
         self
     }
@@ -87,22 +79,20 @@ impl Workflow {
 
 impl Heading {
     fn add_by_id<V: Events>(&mut self) {
-        self.add_by(|observed| Ok(Id::<V>::from_key(&observed.key).map(|id| vec![id.to_string()])));
+        self.add_by::<V>(|observed| Ok(Id::<V>::from_key(&observed.key).map(|id| vec![id.to_string()])));
     }
 
     fn add_by_event<V: Events, I: IntoIterator<Item: ToString> + 'static>(&mut self, by: fn(V) -> I) {
-        self.add_by(move |observed| {
+        self.add_by::<V>(move |observed| {
             let Some((_, event)) = observed.read()? else { return Ok(None) };
             Ok(Some(by(event).into_iter().map(|id| id.to_string()).collect()))
         });
     }
 
-    /// Where `by` returns none, the former function decides.
-    fn add_by(&mut self, by: impl Fn(&Observed<'_>) -> Result<Option<Vec<String>>, Objection> + Send + Sync + 'static) {
-        let former = self.by.take();
-        self.set_by(move |observed| match (by(observed)?, &former) {
-            (None, Some(former)) => former(observed),
-            (ids, _) => Ok(ids.unwrap_or_default()),
-        });
+    fn add_by<V: Events>(
+        &mut self,
+        by: impl Fn(&Observed<'_>) -> Result<Option<Vec<String>>, Objection> + Send + Sync + 'static,
+    ) {
+        self.by_enum.push((V::PREFIX, Arc::new(by)));
     }
 }

@@ -7,14 +7,16 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    sync::Arc,
     time::Duration,
 };
 
-use dacapo_core::{EventType, WallTime};
+use dacapo_core::{Event, EventType, WallTime};
 
 use super::{
     Declarations, Entry, Objection, Observed,
     declaration::{Heading, Rule},
+    names::{Named, Names},
 };
 
 /// Says how a workflow begins and ends. An id that has begun and does not end is *stuck*.
@@ -32,7 +34,11 @@ use super::{
 #[must_use = "nothing is judged before it is declared"]
 pub struct Workflow {
     pub(super) heading: Heading,
-    steps: Steps,
+    begins: Vec<Named>,
+    ends: Vec<Named>,
+    waits_after: Vec<Named>,
+    next: Vec<(Named, Vec<Named>)>,
+    repeats: bool,
 }
 
 impl Workflow {
@@ -43,9 +49,9 @@ impl Workflow {
         begins: impl IntoIterator<Item = &'a str>,
         ends: impl IntoIterator<Item = &'a str>,
     ) -> Self {
-        let steps = Steps { begins: types(begins), ends: types(ends), ..Steps::default() };
-        assert!(!steps.begins.is_empty() && !steps.ends.is_empty(), "{name} needs a beginning and an ending");
-        Self { heading: Heading::new(name), steps }
+        let (begins, ends) = (named(begins), named(ends));
+        assert!(!begins.is_empty() && !ends.is_empty(), "{name} needs a beginning and an ending");
+        Self { heading: Heading::new(name), begins, ends, waits_after: Vec::new(), next: Vec::new(), repeats: false }
     }
 
     /// Says which ids an event belongs to: none, one or several, as an `Option` or a list. By default the id is the key.
@@ -59,19 +65,19 @@ impl Workflow {
 
     /// After these steps it may wait for ever, as for a customer. Name the step that ends the wait, too.
     pub fn waits_after<'a>(mut self, steps: impl IntoIterator<Item = &'a str>) -> Self {
-        self.steps.waits_after.extend(types(steps));
+        self.waits_after.extend(named(steps));
         self
     }
 
     /// Lists all steps that may follow this one.
     pub fn next<'a>(mut self, step: &str, followers: impl IntoIterator<Item = &'a str>) -> Self {
-        self.steps.next.entry(EventType::of(step.to_owned())).or_default().extend(types(followers));
+        self.next.push((Named::of(step), named(followers)));
         self
     }
 
     /// An id may begin again, and must end as often as it has begun.
     pub fn repeats(mut self) -> Self {
-        self.steps.repeats = true;
+        self.repeats = true;
         self
     }
 
@@ -83,13 +89,21 @@ impl Workflow {
 }
 
 impl From<Workflow> for Declarations {
-    fn from(Workflow { heading, steps }: Workflow) -> Self {
-        heading.declare(steps.types(), Rule::Steps(steps))
+    fn from(Workflow { heading, begins, ends, waits_after, next, repeats }: Workflow) -> Self {
+        let in_next = next.iter().flat_map(|(step, followers)| followers.iter().chain([step]));
+        let names = heading.names(begins.iter().chain(&ends).chain(&waits_after).chain(in_next).cloned().collect());
+        let steps_of = |list: &[Named]| list.iter().map(|named| names.step(named)).collect::<BTreeSet<_>>();
+        let (begins, ends, waits_after) = (steps_of(&begins), steps_of(&ends), steps_of(&waits_after));
+        let mut steps = Steps { begins, ends, waits_after, next: BTreeMap::new(), repeats, names: Arc::clone(&names) };
+        for (step, followers) in &next {
+            steps.next.entry(names.step(step)).or_default().extend(steps_of(followers));
+        }
+        heading.declare(names, Rule::Steps(steps))
     }
 }
 
-fn types<'a>(names: impl IntoIterator<Item = &'a str>) -> BTreeSet<EventType> {
-    names.into_iter().map(|name| EventType::of(name.to_owned())).collect()
+fn named<'a>(names: impl IntoIterator<Item = &'a str>) -> Vec<Named> {
+    names.into_iter().map(Named::of).collect()
 }
 
 /// The steps of a workflow, and their order.
@@ -102,12 +116,19 @@ pub struct Steps {
     pub waits_after: BTreeSet<EventType>,
     pub next: BTreeMap<EventType, BTreeSet<EventType>>,
     pub repeats: bool,
+    pub(crate) names: Arc<Names>,
 }
 
 impl Steps {
+    #[cfg(feature = "lua")]
     pub(crate) fn types(&self) -> BTreeSet<EventType> {
         let in_next = self.next.keys().chain(self.next.values().flatten());
         self.begins.iter().chain(&self.ends).chain(&self.waits_after).chain(in_next).cloned().collect()
+    }
+
+    /// The step that an event of this workflow is.
+    pub(super) fn step_of(&self, event: &Event) -> EventType {
+        self.names.find(event).map_or_else(|| event.event_type.clone(), |named| self.names.step(named))
     }
 
     /// Takes the next step of an id.

@@ -74,6 +74,10 @@ impl Machine for LuaMachine {
         self.instance.key_lifetime(outside)
     }
 
+    fn known_types(&self) -> crate::KnownTypes {
+        self.instance.known_types()
+    }
+
     fn routes(&self) -> Vec<Route> {
         self.instance.routes()
     }

@@ -65,6 +65,7 @@ pub(super) struct Registered {
     pub(super) timers: BTreeMap<String, (Duration, Handler)>,
     pub(super) invariants: BTreeMap<String, Handler>,
     pub(super) instead: Vec<crate::Instead>,
+    pub(super) retired: Vec<EventType>,
     pub(super) personal: Vec<dacapo_core::personal::Rule>,
     /// What a service calls; in a workload, with the function that stands in for it.
     pub(super) outsides: BTreeMap<ServiceName, Option<Handler>>,

@@ -520,6 +520,14 @@ impl Service for LuaService {
         self.vm.registered.retries_parked
     }
 
+    fn retired(&self) -> Vec<EventType> {
+        self.vm.registered.retired.clone()
+    }
+
+    fn known_types(&self) -> crate::KnownTypes {
+        crate::KnownTypes::of(self, self.vm.registered.rebuilds.keys().cloned().collect())
+    }
+
     fn instead(&self) -> Vec<crate::Instead> {
         self.vm.registered.instead.clone()
     }

@@ -24,7 +24,10 @@ use std::{
 use dacapo_core::{Event, Key, ServiceName};
 
 pub use self::directory::DataDirectory;
-use crate::typed::{Events, Id, Stop, Subscriptions};
+use crate::{
+    known_types::KnownTypes,
+    typed::{Events, Id, Stop, Subscriptions},
+};
 
 /// The database of a read model. All changes come between [`begin`](Self::begin) and [`commit`](Self::commit).
 /// If it is dropped between them, none of those changes may last.
@@ -63,7 +66,8 @@ pub struct AnyReadModel {
     pub(crate) storage: TypeId,
     pub(crate) taken: Subscriptions,
     pub(crate) open: Open,
-    pub(crate) handlers: Vec<Handler>,
+    /// Each has the prefix of its enum.
+    pub(crate) handlers: Vec<(&'static str, Handler)>,
 }
 
 impl<T: Storage> ReadModel<T> {
@@ -87,10 +91,27 @@ impl<T: Storage> ReadModel<T> {
         handler: impl Fn(&mut T, Id<V>, V, &Event) -> Result<(), Stop> + Send + Sync + 'static,
     ) -> Self {
         self.any.taken.add::<V>();
-        self.any.handlers.push(Arc::new(move |storage, stored| {
+        let handler: Handler = Arc::new(move |storage, stored| {
             let Some((id, event)) = V::read(stored)? else { return Ok(()) };
             handler(storage.downcast_mut().expect("`open` has made it"), id, event, stored)
-        }));
+        });
+        self.any.handlers.push((V::PREFIX, handler));
+        self
+    }
+}
+
+impl AnyReadModel {
+    /// The same, passing over the keys that its service knows as those of another enum.
+    pub(crate) fn on_own_keys(mut self, known: &Arc<KnownTypes>) -> Self {
+        for (prefix, handler) in &mut self.handlers {
+            let (known, prefix, on_any_key) = (Arc::clone(known), *prefix, Arc::clone(handler));
+            *handler =
+                Arc::new(
+                    move |storage, stored| {
+                        if known.owns(prefix, stored.key.as_str()) { on_any_key(storage, stored) } else { Ok(()) }
+                    },
+                );
+        }
         self
     }
 }

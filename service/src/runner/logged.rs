@@ -8,12 +8,13 @@ use dacapo_core::{
 };
 
 use super::{
+    dropped_types::DroppedTypes,
     notices::{Notices, REQUEST},
     old_events::OldEvents,
 };
 use crate::{
     instance::{CatchingUp, Input, Machine, Output},
-    service::Route,
+    service::{Response, Route},
 };
 
 /// Deliveries whose names are kept. Those behind a failed one end without a frame, so the oldest are dropped.
@@ -38,15 +39,25 @@ struct Seen {
     notices: Option<Notices>,
     /// If the service makes calls.
     old_events: Option<OldEvents>,
+    /// If the service has states.
+    dropped_types: Option<DroppedTypes>,
+    /// The routes of the open requests, if their failures are logged here.
+    routes: Option<BTreeMap<u64, Route>>,
     /// When to tell the progress next, while the instance reads the log.
     progress_due: Option<Timestamp>,
     has_told_progress: bool,
 }
 
 impl Logged {
-    pub(super) fn new(machine: Box<dyn Machine>) -> Self {
+    pub(super) fn new(machine: Box<dyn Machine>, logs_failures: bool) -> Self {
         let old_events = (!machine.outsides().is_empty()).then(OldEvents::default);
-        Self { machine, seen: Seen { old_events, ..Seen::default() } }
+        let known = machine.known_types();
+        for sentence in known.unforgettable() {
+            tracing::warn!("{sentence}");
+        }
+        let (dropped_types, routes) =
+            (known.folds().then(|| DroppedTypes::new(known)), logs_failures.then(BTreeMap::new));
+        Self { machine, seen: Seen { old_events, dropped_types, routes, ..Seen::default() } }
     }
 }
 
@@ -55,6 +66,11 @@ impl Seen {
     fn frame(&mut self, frame: &FromBus) -> bool {
         if let (Some(old_events), Some(service)) = (&mut self.old_events, &self.service)
             && old_events.hear(service, frame)
+        {
+            return false;
+        }
+        if let (Some(dropped_types), Some(service)) = (&mut self.dropped_types, &self.service)
+            && dropped_types.hear(service, frame)
         {
             return false;
         }
@@ -122,7 +138,20 @@ impl Seen {
     /// The next read that only the log needs, while there is a session.
     fn read_if_due(&mut self) -> Option<Read> {
         let of_notices = self.notices.as_mut()?.read_if_due(self.now);
-        of_notices.or_else(|| self.old_events.as_mut()?.read_if_due(self.service.as_ref()?))
+        of_notices
+            .or_else(|| self.old_events.as_mut()?.read_if_due(self.service.as_ref()?))
+            .or_else(|| self.dropped_types.as_mut()?.read_if_due(self.service.as_ref()?))
+    }
+
+    fn end_request(&mut self, id: u64) -> Option<Route> {
+        self.routes.as_mut()?.remove(&id)
+    }
+
+    /// The body of a 500 has the error, with all that caused it.
+    fn responded(&mut self, id: u64, response: &Response) {
+        if let Some(route) = self.end_request(id).filter(|_| response.status == 500) {
+            tracing::error!("{} {} fails with 500: {}", route.method_name(), route.template(), response.body);
+        }
     }
 
     fn nacked(&mut self, nack: &Nack) {
@@ -157,6 +186,12 @@ impl Machine for Logged {
         match &input {
             Input::Frame(frame) if !self.seen.frame(frame) => return,
             Input::Disconnected => self.seen.notices = None,
+            Input::Request { id, request } => {
+                if let Some(routes) = &mut self.seen.routes {
+                    routes.insert(*id, request.routed());
+                }
+            }
+            Input::RequestGone { id } => _ = self.seen.end_request(*id),
             _ => {}
         }
         self.machine.handle_input(now, input);
@@ -170,6 +205,7 @@ impl Machine for Logged {
         match &output {
             Output::Send(ToBus::Hello(hello)) => self.seen.service = Some(hello.service.clone()),
             Output::Send(ToBus::Nack(nack)) => self.seen.nacked(nack),
+            Output::Respond { id, response } => self.seen.responded(*id, response),
             Output::Close => self.seen.notices = None,
             _ => {}
         }

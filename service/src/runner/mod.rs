@@ -17,6 +17,7 @@
 //! ```
 
 mod couriers;
+mod dropped_types;
 mod logged;
 mod mount;
 #[doc(hidden)]
@@ -284,8 +285,11 @@ impl ServiceRunner {
         let (shutdown, told) = watch::channel(false);
         // The first one serves HTTP.
         let mut http = (listener, self.requests);
+        // A script logs its own failures.
+        let logs_failures = self.routes.is_some();
         let drivers = [(machine, Arc::default())].into_iter().chain(couriers).map(|(machine, wake)| {
-            let (machine, http, gives_up) = (Box::new(Logged::new(machine)), std::mem::take(&mut http), self.gives_up);
+            let machine = Box::new(Logged::new(machine, logs_failures));
+            let (http, gives_up) = (std::mem::take(&mut http), self.gives_up);
             let (world, told) = (world.clone(), told.clone());
             async move {
                 let refused = driver::run_woken(machine, buses, http, world, told, &wake, gives_up).await?;

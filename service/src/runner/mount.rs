@@ -20,6 +20,8 @@ impl ServiceRunner {
     /// Your middleware names the caller by putting a [`Caller`](crate::Caller) into the request's extensions. The header
     /// `Caller` is ignored here, since any client could send it.
     ///
+    /// Under `nest("/tenants/{tenant}", …)`, a route reads [`request.parameter("tenant")`](crate::Request::parameter).
+    ///
     /// ```no_run
     /// use axum::{Router, extract::Request, http::StatusCode, middleware::map_request};
     /// use dacapo_service::{Caller, ServiceRunner};

@@ -6,6 +6,7 @@ use dacapo_core::{Data, Event};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de, de::DeserializeOwned};
 
 use super::{Events, Seal, Subscriptions};
+use crate::known_types::KnownTypes;
 
 /// What a service makes of the events of one key. A key without events has the default value.
 ///
@@ -39,6 +40,7 @@ pub trait Folds<V, const AT: usize> {
 #[doc(hidden)]
 pub trait AnyEntity {
     fn name(&self) -> &'static str;
+    fn prefix(&self) -> &'static str;
     fn subscribe(&self, subscriptions: &mut Subscriptions);
     /// Returns whether the event was one of its own.
     fn fold(&mut self, stored: &Event) -> bool;
@@ -50,6 +52,10 @@ impl<E: Entity> AnyEntity for E {
     fn name(&self) -> &'static str {
         let path = std::any::type_name::<E>();
         if path.contains('<') { path } else { path.rsplit(':').next().unwrap_or(path) }
+    }
+
+    fn prefix(&self) -> &'static str {
+        E::Event::PREFIX
     }
 
     fn subscribe(&self, subscriptions: &mut Subscriptions) {
@@ -133,8 +139,12 @@ impl<E: Entities> Folded<E> {
         &self.entities
     }
 
-    pub(super) fn fold(&mut self, stored: &Event) {
-        self.entities.each(&mut |place, entity| self.used |= u8::from(entity.fold(stored)) << place);
+    pub(super) fn fold(&mut self, stored: &Event, known: &KnownTypes) {
+        self.entities.each(&mut |place, entity| {
+            if known.owns(entity.prefix(), stored.key.as_str()) && entity.fold(stored) {
+                self.used |= 1 << place;
+            }
+        });
     }
 }
 

@@ -2,10 +2,10 @@
 
 use std::{collections::BTreeMap, marker::PhantomData};
 
-use dacapo_core::{Data, Event, EventId, EventType, NewEvent};
+use dacapo_core::{Data, Event, EventId, EventType, NewEvent, personal::FORGOTTEN};
 use serde::{Serialize, de::DeserializeOwned};
 
-use super::{Id, Variant, probe};
+use super::{Id, Variant, flaw::Flaw, forgotten, probe};
 use crate::form::in_words;
 
 /// An enum of what happens on one kind of key.
@@ -18,6 +18,8 @@ use crate::form::in_words;
 ///
 /// `#[serde(rename)]` gives a variant another type, and `#[serde(alias)]` reads a former one too. The enum must have no
 /// `#[serde(tag)]` and no `untagged`. Several enums may share a prefix, such as one for public events and one for private ones.
+///
+/// A step that emits an event which the enum could not read back fails, and names the field.
 ///
 /// Give it [`PREFIX`](Self::PREFIX), and perhaps [`upgrade`](Self::upgrade). The other methods are there to be called.
 pub trait Events: Serialize + DeserializeOwned + 'static {
@@ -57,7 +59,7 @@ pub trait Events: Serialize + DeserializeOwned + 'static {
     /// Reads an event of the log. Returns `None` if it has another type or prefix, and an error if no form fits its data.
     fn read(stored: &Event) -> Result<Option<(Id<Self>, Self)>, String> {
         let Some(id) = id_of(stored) else { return Ok(None) };
-        let event = decode(stored).or_else(|why| upgraded(stored).ok_or(why))?;
+        let (Reading::AsStored(event) | Reading::Upgraded(event)) = read(Content::of(stored))?;
         Ok(Some((id, event)))
     }
 
@@ -71,54 +73,101 @@ pub trait Events: Serialize + DeserializeOwned + 'static {
 /// An event whose data does not fit today's variant; see [`Events::upgrade`].
 #[derive(Debug)]
 pub struct OldForm<'a, V> {
-    stored: &'a Event,
+    content: Content<'a>,
     events: PhantomData<fn(V)>,
 }
 
 impl<V: Events> OldForm<'_, V> {
     /// The data as a `T`, if the event has this variant's type or an alias of it, and its data fits.
     pub fn data<T: DeserializeOwned>(&self, variant: Variant<V>) -> Option<T> {
-        if variant.types().contains(&self.stored.event_type) { self.stored.data.to().ok() } else { None }
+        let Content { event_type, data, forgotten } = self.content;
+        if !variant.types().contains(event_type) {
+            return None;
+        }
+        data.to().ok().or_else(|| forgotten::read(data, forgotten?, Flaw::read))
     }
 }
 
-pub(crate) fn encode<V: Events>(event: &V) -> (EventType, Data) {
-    let tagged = Data::of(event);
-    let parts = if tagged.as_str().starts_with('"') {
-        tagged.to().ok().map(|event_type| (event_type, Data::null()))
-    } else {
-        tagged.to::<BTreeMap<EventType, Data>>().ok().and_then(|mut only| only.pop_first())
-    };
-    match parts {
-        Some((event_type, data)) if probe::names::<V>().contains(&event_type.as_str()) => (event_type, data),
-        _ => panic!("{} writes a variant that it cannot read; give it one name for both", std::any::type_name::<V>()),
+/// What an enum reads of an event.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Content<'a> {
+    pub(super) event_type: &'a EventType,
+    pub(super) data: &'a Data,
+    /// The fields that hold placeholders, with commas between them.
+    pub(super) forgotten: Option<&'a str>,
+}
+
+impl<'a> Content<'a> {
+    pub(super) fn of(stored: &'a Event) -> Self {
+        Self { event_type: &stored.event_type, data: &stored.data, forgotten: stored.attributes.get(FORGOTTEN) }
     }
+}
+
+#[track_caller]
+pub(crate) fn encode<V: Events>(event: &V) -> (EventType, Data) {
+    match try_encode(event) {
+        Ok(parts) => parts,
+        Err(why) => panic!("{why}"),
+    }
+}
+
+pub(super) fn try_encode<V: Events>(event: &V) -> Result<(EventType, Data), String> {
+    let tagged = serde_json::to_string(event).map_err(|error| why_no_json(event, &error))?;
+    let parts = if tagged.starts_with('"') {
+        serde_json::from_str(&tagged).ok().map(|event_type| (event_type, Data::null()))
+    } else {
+        serde_json::from_str::<BTreeMap<EventType, Data>>(&tagged).ok().and_then(|mut only| only.pop_first())
+    };
+    parts.filter(|(event_type, _)| probe::names::<V>().contains(&event_type.as_str())).ok_or_else(|| {
+        format!("{} writes a variant that it cannot read; give it one name for both", std::any::type_name::<V>())
+    })
+}
+
+/// The text that was written before the error ends in the field that has caused it.
+fn why_no_json(event: &impl Serialize, error: &serde_json::Error) -> String {
+    let mut written = Vec::new();
+    let _ = serde_json::to_writer(&mut written, event);
+    let written = String::from_utf8_lossy(&written);
+    let field = written.rsplit_once("\":").and_then(|(before, _)| before.rsplit('"').next()).unwrap_or_default();
+    format!("the payload cannot be JSON: in `{field}`, {error}; give that field another type")
 }
 
 /// Checks an event against an enum. It returns today's data if that differs from the stored data.
-pub(crate) type FormCheck = fn(&Event) -> Result<Option<Data>, String>;
-
-pub(crate) fn check_form<V: Events>(stored: &Event) -> Result<Option<Data>, String> {
-    if id_of::<V>(stored).is_none() {
-        return Ok(None);
-    }
-    let Err(why) = decode::<V>(stored) else { return Ok(None) };
-    let (event_type, data) = encode(&upgraded::<V>(stored).ok_or(why)?);
+pub(super) fn check_form<V: Events>(content: Content<'_>) -> Result<Option<Data>, String> {
+    let Reading::Upgraded(event) = read::<V>(content)? else { return Ok(None) };
+    let (event_type, data) = encode(&event);
     // A form cannot change the type. Such an event stays as it is, and is upgraded whenever it is read.
-    Ok((event_type == stored.event_type).then_some(data))
+    Ok((event_type == *content.event_type).then_some(data))
+}
+
+enum Reading<V> {
+    /// The stored data stands for it.
+    AsStored(V),
+    Upgraded(V),
+}
+
+/// `upgrade` may have its own way to read placeholders, so it sees them before they are changed.
+fn read<V: Events>(content: Content<'_>) -> Result<Reading<V>, String> {
+    let why = match decode(content) {
+        Ok(event) => return Ok(Reading::AsStored(event)),
+        Err(why) => why,
+    };
+    let upgraded = |content| V::upgrade(&OldForm { content, events: PhantomData });
+    if let Some(event) = upgraded(Content { forgotten: None, ..content }) {
+        return Ok(Reading::Upgraded(event));
+    }
+    let Some(fields) = content.forgotten else { return Err(why) };
+    let event = forgotten::read(content.data, fields, |data| Flaw::read_variant(content.event_type, data));
+    event.or_else(|| upgraded(content)).map(Reading::AsStored).ok_or(why)
 }
 
 fn id_of<V: Events>(stored: &Event) -> Option<Id<V>> {
     Id::from_key(&stored.key).filter(|_| probe::names::<V>().contains(&stored.event_type.as_str()))
 }
 
-fn upgraded<V: Events>(stored: &Event) -> Option<V> {
-    V::upgrade(&OldForm { stored, events: PhantomData })
-}
-
-fn decode<V: Events>(stored: &Event) -> Result<V, String> {
-    let name = Data::of(&stored.event_type);
-    let tagged = ["{", name.as_str(), ":", stored.data.as_str(), "}"].concat();
+fn decode<V: Events>(content: Content<'_>) -> Result<V, String> {
+    let name = Data::of(content.event_type);
+    let tagged = ["{", name.as_str(), ":", content.data.as_str(), "}"].concat();
     // The name alone is a variant without content.
     if let Ok(event) = serde_json::from_str(&tagged).or_else(|_| serde_json::from_str(name.as_str())) {
         return Ok(event);

@@ -16,6 +16,9 @@ use super::Events;
 /// A key that takes only the events `V`. It is shown and serialized without its [prefix](Events::PREFIX).
 ///
 /// As an argument of a route, it takes the next `{…}` of the path.
+///
+/// A [`Step`](super::Step) refuses an id whose key has the longer prefix of another enum of its service, such as the order
+/// `line-7` beside the prefix `order-line-`. A route then responds with 400.
 pub struct Id<V> {
     key: Key,
     events: PhantomData<fn(V)>,
@@ -24,7 +27,7 @@ pub struct Id<V> {
 /// A text that cannot be an [`Id`]. In a route, `?` makes a 400 of it.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("invalid id: {0}")]
-pub struct InvalidId(String);
+pub struct InvalidId(pub(super) String);
 
 impl<V: Events> Id<V> {
     /// The id of the key `PREFIX` + `id`. It fails if that is too long, or has a control character.

@@ -50,7 +50,8 @@
 //! | add handlers, routes, ticks, outsides and personal fields | [`Typed`] |
 //! | read entities, emit, set timers, and call | [`Step`] |
 //! | take parameters, a body and the caller | [`FromRequest`] |
-//! | refuse or fail | [`Stop`] |
+//! | refuse or fail | [`Stop`], [`Typed::error_status`] |
+//! | refuse what may be a mistake, such as a renamed variant | [`Typed::strict`] |
 //! | query many keys | [`View`], [`read_model`](crate::read_model) |
 //! | name a type where no value is at hand | [`variant!`](crate::variant), [`types!`](crate::types) |
 //!
@@ -58,7 +59,11 @@
 
 mod entity;
 pub(crate) mod events;
+mod flaw;
+mod forgotten;
 mod id;
+pub(crate) mod naming;
+pub(crate) mod origin;
 mod probe;
 mod route;
 mod seal;
@@ -68,6 +73,7 @@ mod stop;
 mod subscriptions;
 mod variant;
 mod view;
+mod writing;
 
 pub use self::{
     entity::{Entities, Entity, Folded, Folds},

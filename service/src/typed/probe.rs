@@ -1,13 +1,16 @@
 //! Asks a derived `Deserialize` what it knows: the names of variants and fields, and a sample of a variant.
 //!
-//! This takes the place of a derive macro. A sample cannot be made of a type that checks its content, such as a UUID.
+//! This takes the place of a derive macro. A type that checks its content has a sample only if it takes a usual text.
 
-use std::{cell::Cell, iter, mem};
+use std::{
+    cell::{Cell, RefCell},
+    iter, mem,
+};
 
 use dacapo_core::digest::digest_of;
 use serde::de::{
-    self, DeserializeOwned, DeserializeSeed, Deserializer, EnumAccess, IntoDeserializer, MapAccess, VariantAccess,
-    Visitor,
+    self, DeserializeOwned, DeserializeSeed, Deserializer, EnumAccess, Expected, IntoDeserializer, MapAccess,
+    VariantAccess, Visitor,
     value::{Error, MapDeserializer, SeqDeserializer},
 };
 
@@ -15,6 +18,21 @@ type Names = &'static [&'static str];
 
 /// Ends the sample of a recursive type.
 const DEPTH_MAX: usize = 16;
+
+/// What a sample tries where a text is wanted.
+const TEXTS: [&str; 11] = [
+    "1",
+    "00000000-0000-4000-8000-000000000000",
+    "2000-01-01T00:00:00Z",
+    "2000-01-01T00:00:00",
+    "2000-01-01",
+    "00:00:00",
+    "192.0.2.1",
+    "2001:db8::1",
+    "192.0.2.1:1",
+    "https://example.com/",
+    "a@example.com",
+];
 
 /// The types that an enum reads.
 pub(super) fn names<V: DeserializeOwned>() -> Names {
@@ -28,18 +46,42 @@ pub(super) fn names<V: DeserializeOwned>() -> Names {
 
 /// Any value of this variant.
 pub(super) fn sample<V: DeserializeOwned>(variant: &'static str) -> Option<V> {
-    V::deserialize(Probe { told: &Told::default(), variant: Some(variant), path: &[], depth: 0 }).ok()
+    let told = Told::default();
+    loop {
+        if let Ok(sample) = V::deserialize(Probe { told: &told, variant: Some(variant), path: &[], depth: 0 }) {
+            return Some(sample);
+        }
+        // Serde stops at the first value that it refuses.
+        let last_text = told.texts_given.take().checked_sub(1)?;
+        let choice = &mut told.text_choices.borrow_mut()[last_text];
+        *choice = Some(*choice + 1).filter(|next| *next < TEXTS.len())?;
+    }
+}
+
+/// The names of each variant: its type and its aliases, in any order.
+pub(super) fn variants<V: DeserializeOwned>() -> Vec<Vec<&'static str>> {
+    let identity = |name| offer::<V>(name, &[], "").variant_identity.get();
+    let mut variants: Vec<(u64, Vec<&str>)> = Vec::new();
+    for name in names::<V>() {
+        let own = identity(name);
+        match variants.iter_mut().find(|(other, _)| *other == own) {
+            Some((_, names)) => names.push(name),
+            None => variants.push((own, vec![name])),
+        }
+    }
+    variants.into_iter().map(|(_, names)| names).collect()
+}
+
+/// The name of a variant in Rust. Serde tells it, for its errors, of a variant with named fields or with several.
+pub(super) fn identifier<V: DeserializeOwned>(variant: &'static str) -> Option<String> {
+    let expected = offer::<V>(variant, &[], "").expected.take()?;
+    let path = expected.strip_prefix("struct variant ").or(expected.strip_prefix("tuple variant "))?;
+    path.rsplit(':').next().map(str::to_owned)
 }
 
 /// The fields of the value at a path into a variant's data, if only structs lead there and it is one too.
 pub(super) fn fields<V: DeserializeOwned>(variant: &'static str, outer: &[&str]) -> Option<Names> {
     offer::<V>(variant, outer, "").fields.get()
-}
-
-/// Whether serde reads two names as one variant.
-pub(super) fn is_same_variant<V: DeserializeOwned>(one: &'static str, other: &'static str) -> bool {
-    let identity = |variant| offer::<V>(variant, &[], "").variant_identity.get();
-    identity(one) == identity(other)
 }
 
 /// The other names under which serde reads the last field of a path into a variant's data.
@@ -65,6 +107,12 @@ struct Told {
     fields: Cell<Option<Names>>,
     /// Tells the path's last field from the others.
     field_identity: Cell<Option<u64>>,
+    /// How serde describes the data of the chosen variant.
+    expected: Cell<Option<String>>,
+    /// For each text of a sample, its place in [`TEXTS`].
+    text_choices: RefCell<Vec<usize>>,
+    /// How many texts the present attempt at a sample has got.
+    texts_given: Cell<usize>,
 }
 
 #[derive(Clone, Copy)]
@@ -80,6 +128,21 @@ struct Probe<'a> {
 impl Probe<'_> {
     fn deeper(self) -> Result<Self, Error> {
         if self.depth < DEPTH_MAX { Ok(Self { depth: self.depth + 1, ..self }) } else { Err(no_sample()) }
+    }
+
+    fn note_expected(self, visitor: &dyn Expected) {
+        if self.depth == 1 {
+            self.told.expected.set(Some(visitor.to_string()));
+        }
+    }
+
+    fn next_text(self) -> &'static str {
+        let place = self.told.texts_given.replace(self.told.texts_given.get() + 1);
+        let mut choices = self.told.text_choices.borrow_mut();
+        if choices.len() == place {
+            choices.push(0);
+        }
+        TEXTS[choices[place]]
     }
 }
 
@@ -104,14 +167,26 @@ impl<'de> Deserializer<'de> for Probe<'_> {
     samples! {
         deserialize_any => visit_u64(1);
         deserialize_bool => visit_bool(true);
-        deserialize_char deserialize_str deserialize_string => visit_str("1");
+        deserialize_char => visit_str("1");
         deserialize_unit => visit_unit();
         deserialize_seq => visit_seq(SeqDeserializer::new(iter::empty::<()>()));
-        deserialize_map => visit_map(MapDeserializer::new(iter::empty::<((), ())>()));
     }
 
     serde::forward_to_deserialize_any! {
         i8 i16 i32 i64 i128 u8 u16 u32 u64 u128 f32 f64 bytes byte_buf unit_struct tuple_struct identifier ignored_any
+    }
+
+    fn deserialize_str<T: Visitor<'de>>(self, visitor: T) -> Result<T::Value, Error> {
+        visitor.visit_str(self.next_text())
+    }
+
+    fn deserialize_string<T: Visitor<'de>>(self, visitor: T) -> Result<T::Value, Error> {
+        self.deserialize_str(visitor)
+    }
+
+    fn deserialize_map<T: Visitor<'de>>(self, visitor: T) -> Result<T::Value, Error> {
+        self.note_expected(&visitor);
+        visitor.visit_map(MapDeserializer::new(iter::empty::<((), ())>()))
     }
 
     fn deserialize_option<T: Visitor<'de>>(self, visitor: T) -> Result<T::Value, Error> {
@@ -123,6 +198,7 @@ impl<'de> Deserializer<'de> for Probe<'_> {
     }
 
     fn deserialize_tuple<T: Visitor<'de>>(self, length: usize, visitor: T) -> Result<T::Value, Error> {
+        self.note_expected(&visitor);
         if !self.path.is_empty() {
             return Err(no_sample());
         }
@@ -130,6 +206,7 @@ impl<'de> Deserializer<'de> for Probe<'_> {
     }
 
     fn deserialize_struct<T: Visitor<'de>>(self, _: &str, fields: Names, visitor: T) -> Result<T::Value, Error> {
+        self.note_expected(&visitor);
         let [name, path @ ..] = self.path else { return self.deserialize_tuple(fields.len(), visitor) };
         if path.is_empty() {
             self.told.fields.set(Some(fields));

@@ -27,7 +27,7 @@ pub trait FromRequest: Sized {
     fn from_request(request: &Request, path: &mut dyn Iterator<Item = &str>, _: Seal) -> Result<Self, Stop>;
 }
 
-/// The next `{…}` of the path, parsed by [`FromStr`].
+/// The next `{…}` of the path, parsed by [`FromStr`]. A last `{*rest}` is all that follows, with its slashes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Path<T>(pub T);
 
@@ -63,6 +63,8 @@ impl<T: DeserializeOwned> FromRequest for Query<T> {
         for name in placeholders(request.route) {
             fields.remove(name);
         }
+        // These are of the path of a `nest`.
+        fields.retain(|name, _| placeholders(name).next().is_none());
         let parsed = serde_urlencoded::from_str(&serde_urlencoded::to_string(fields)?);
         parsed.map(Self).map_err(|error| refuse(400, format!("the query cannot be read: {error}")))
     }

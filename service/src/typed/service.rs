@@ -1,15 +1,31 @@
 //! A service that is put together from functions. A mistake in that panics at once, before the service runs.
 
-use std::{any::TypeId, collections::BTreeMap, fmt, panic::Location, sync::Arc, time::Duration};
+use std::{
+    any::TypeId,
+    collections::{BTreeMap, BTreeSet},
+    error::Error,
+    fmt,
+    panic::Location,
+    sync::{Arc, Mutex},
+    time::Duration,
+};
 
 use dacapo_core::{
     Data, Event, EventType, Key, ServiceName, WallTime, finding::Source, invocation, personal::Rule, wire::Start,
 };
 
-use super::{Entities, Events, Folded, Id, RouteFn, Seal, Step, Stop, Subscriptions, Variant, View, step::Cause, view};
+use super::{
+    Entities, Events, Folded, Id, RouteFn, Seal, Step, Stop, Subscriptions, Variant, View,
+    events::Content,
+    step::Cause,
+    stop::StatusOf,
+    subscriptions::{AnyEnum, distinct},
+    view,
+};
 use crate::{
     Context, Contribution, Instead, Interrupt, Method, Request, Response, Route, Service, Tick, Timer,
-    driver::routing::{placeholders, shape},
+    driver::routing::{Segment, placeholders, shape},
+    known_types::KnownTypes,
     read_model::{AnyReadModel, ReadModel, Storage},
 };
 
@@ -30,7 +46,9 @@ pub(super) struct AnyView {
 pub struct Typed<E, C = ()> {
     pub(super) name: ServiceName,
     pub(super) settings: C,
-    taken: Subscriptions,
+    pub(super) taken: Subscriptions,
+    /// What all its enums say of their keys.
+    pub(super) known: KnownTypes,
     handlers: Vec<Function<E, C, Event, ()>>,
     routes: Vec<(Route, Function<E, C, Request, Response>)>,
     ticks: Vec<(Timer, Function<E, C, WallTime, ()>)>,
@@ -39,7 +57,10 @@ pub struct Typed<E, C = ()> {
     read_models: Vec<AnyReadModel>,
     /// Each has the lifetime of its idempotency keys.
     outsides: BTreeMap<ServiceName, Option<Duration>>,
-    personal: Vec<Rule>,
+    pub(super) personal: Vec<Rule>,
+    /// The types whose personal fields it has warned of.
+    pub(super) warned_of: Arc<Mutex<BTreeSet<EventType>>>,
+    statuses: Vec<StatusOf>,
     secrets: Vec<String>,
     instead: Vec<Instead>,
     start: Start,
@@ -61,10 +82,17 @@ impl<E: Entities, C: Clone + Send + Sync + 'static> Typed<E, C> {
     pub fn with_settings(name: &str, settings: C) -> Self {
         let mut taken = Subscriptions::default();
         E::default().each(&mut |_, entity| entity.subscribe(&mut taken));
+        let mut known = KnownTypes::default();
+        known.has_enums = true;
+        for folded in taken.enums() {
+            known.add(folded.prefix, (folded.types)());
+            known.add_folded(folded.prefix, (folded.types)());
+        }
         Self {
             name: ServiceName::of(name),
             settings,
             taken,
+            known,
             handlers: Vec::new(),
             routes: Vec::new(),
             ticks: Vec::new(),
@@ -73,6 +101,8 @@ impl<E: Entities, C: Clone + Send + Sync + 'static> Typed<E, C> {
             read_models: Vec::new(),
             outsides: BTreeMap::new(),
             personal: Vec::new(),
+            warned_of: Arc::default(),
+            statuses: Vec::new(),
             secrets: Vec::new(),
             instead: Vec::new(),
             start: Start::Beginning,
@@ -101,7 +131,8 @@ impl<E: Entities, C: Clone + Send + Sync + 'static> Typed<E, C> {
     }
 
     /// Adds a `GET` route, such as `/orders/{id}`. [`FromRequest`](super::FromRequest) lists the function's arguments.
-    /// Where two routes match, a fixed segment goes before a `{…}`.
+    /// A last `{*rest}` takes all that follows. Where two routes match, a fixed segment goes before a `{…}`, and that before
+    /// a `{*rest}`.
     ///
     /// # Panics
     /// If the service has the route already, or if the function takes some `{…}` of the path, but not exactly all.
@@ -132,6 +163,29 @@ impl<E: Entities, C: Clone + Send + Sync + 'static> Typed<E, C> {
     #[track_caller]
     pub fn delete<A>(self, path: &'static str, function: impl RouteFn<E, C, A>) -> Self {
         self.route(Route { method: Method::Delete, path }, function)
+    }
+
+    /// Lets an error of your domain choose the status of a route that returns it by `?`. The body is `{"error": why}`.
+    /// Within another error, also one of `anyhow`, it is not recognised.
+    ///
+    /// ```
+    /// # use dacapo_service::typed::prelude::*;
+    /// #[derive(Debug, thiserror::Error)]
+    /// enum OrderError {
+    ///     #[error("there is no such order")]
+    ///     Unknown,
+    ///     #[error("the order is paid already")]
+    ///     Paid,
+    /// }
+    ///
+    /// let orders = Typed::<()>::new("orders").error_status(|error: &OrderError| match error {
+    ///     OrderError::Unknown => 404,
+    ///     OrderError::Paid => 409,
+    /// });
+    /// ```
+    pub fn error_status<T: Error + 'static>(mut self, status: impl Fn(&T) -> u16 + Send + Sync + 'static) -> Self {
+        self.statuses.push(Arc::new(move |error| error.downcast_ref().map(&status)));
+        self
     }
 
     /// Runs a function once in each interval, however many instances there are. It gets the time at which the interval
@@ -165,13 +219,18 @@ impl<E: Entities, C: Clone + Send + Sync + 'static> Typed<E, C> {
         let is_first = self.views.iter().all(|view| view.prefix != prefix);
         assert!(is_first, "{} has a view of the keys `{prefix}…` already; use a read model for more", self.name);
         self.viewed.add::<W::Event>();
+        self.known.add(prefix, W::Event::types());
         self.views.push(AnyView { rows: TypeId::of::<W>(), prefix, contribute: view::contribute::<W> });
         self
     }
 
     /// Keeps a [read model](crate::read_model).
     pub fn read_model<T: Storage>(mut self, read_model: ReadModel<T>) -> Self {
-        self.read_models.push(read_model.into());
+        let read_model = AnyReadModel::from(read_model);
+        for read in read_model.taken.enums() {
+            self.known.add(read.prefix, (read.types)());
+        }
+        self.read_models.push(read_model);
         self
     }
 
@@ -189,7 +248,29 @@ impl<E: Entities, C: Clone + Send + Sync + 'static> Typed<E, C> {
 
     /// Takes the variant `new` [instead](Service::instead) of `old`, which a former release took.
     pub fn instead_of(mut self, new: impl Into<EventType>, old: impl Into<EventType>) -> Self {
-        self.instead.push(Instead::of(new.into().as_str(), old.into().as_str()));
+        let old = old.into();
+        self.instead.push(Instead::of(new.into().as_str(), old.as_str()));
+        self.known.retired.insert(old);
+        self
+    }
+
+    /// Refuses what may be a mistake. Otherwise the service only warns in its log, as do a rehearsal and a simulation.
+    ///
+    /// | what | then |
+    /// |---|---|
+    /// | a key holds a type that another release takes and its entity lacks, as after a variant was renamed | whatever reads that key fails, until the type is a `#[serde(alias)]` or [retired](Self::retired) |
+    /// | a personal field could not be read once it is forgotten | the service panics at its start. Where only a value shows it, the step that emits it fails |
+    pub fn strict(mut self) -> Self {
+        self.known.is_strict = true;
+        self
+    }
+
+    /// Names types that former releases took, and whose events its entities pass over on purpose.
+    #[track_caller]
+    pub fn retired<'a>(mut self, types: impl IntoIterator<Item = &'a str>) -> Self {
+        for event_type in types {
+            self.known.retired.insert(EventType::of(event_type));
+        }
         self
     }
 
@@ -216,8 +297,9 @@ impl<E: Entities, C: Clone + Send + Sync + 'static> Typed<E, C> {
     ) -> Self {
         let added_at = Location::caller();
         self.taken.add_some::<V>(types.clone());
+        self.known.add(V::PREFIX, V::types());
         self.handlers.push(Arc::new(move |step, stored| {
-            if !types.contains(&stored.event_type) {
+            if !types.contains(&stored.event_type) || !step.known().owns(V::PREFIX, stored.key.as_str()) {
                 return Ok(());
             }
             let Some((id, event)) = V::read(stored)? else { return Ok(()) };
@@ -248,8 +330,25 @@ impl<E: Entities, C: Clone + Send + Sync + 'static> Typed<E, C> {
             }),
         ));
         // The first route that matches is taken. In this order, that is the one which axum takes.
-        self.routes.sort_by_key(|(route, _)| shape(route.template()).iter().map(Option::is_none).collect::<Vec<_>>());
+        self.routes
+            .sort_by_key(|(route, _)| shape(route.template()).into_iter().map(Segment::kind).collect::<Vec<_>>());
         self
+    }
+}
+
+impl<E, C> Typed<E, C> {
+    /// The enums that have a type, each once.
+    pub(super) fn enums_with(&self, event_type: &EventType) -> Vec<AnyEnum> {
+        distinct(self.subscriptions().flat_map(|one| one.enums_with(event_type)).copied())
+    }
+
+    /// The enums that read the events of a type on a key.
+    pub(super) fn readers(&self, event_type: &EventType, key: &Key) -> impl Iterator<Item = AnyEnum> {
+        self.enums_with(event_type).into_iter().filter(|reader| self.known.owns(reader.prefix, key.as_str()))
+    }
+
+    fn subscriptions(&self) -> impl Iterator<Item = &Subscriptions> {
+        [&self.taken, &self.viewed].into_iter().chain(self.read_models.iter().map(|read_model| &read_model.taken))
     }
 }
 
@@ -270,17 +369,23 @@ impl<E: Entities, C: Clone + Send + Sync + 'static> Service for Typed<E, C> {
     }
 
     fn form(&self, event: &Event) -> Result<Data, String> {
-        let of_read_models = self.read_models.iter().map(|read_model| &read_model.taken);
-        Subscriptions::form([&self.taken, &self.viewed].into_iter().chain(of_read_models), event)
+        let (mut readers, mut upgraded) = (0, None);
+        for reader in self.readers(&event.event_type, &event.key) {
+            readers += 1;
+            upgraded = (reader.check)(Content::of(event))?;
+        }
+        // One enum's form may lack fields of another's. Then each upgrades the stored data for itself.
+        Ok(upgraded.filter(|_| readers == 1).unwrap_or_else(|| event.data.clone()))
     }
 
     fn apply(&self, _: &Key, state: &mut Folded<E>, event: &Event) {
-        state.fold(event);
+        state.fold(event, &self.known);
     }
 
     fn handle(&self, event: &Event, context: &mut Context<'_, Folded<E>>) -> Result<(), Interrupt> {
         let mut step = Step::new(self, context, Cause::Event(event));
-        Ok(self.handlers.iter().try_for_each(|handler| handler(&mut step, event))?)
+        self.handlers.iter().try_for_each(|handler| handler(&mut step, event))?;
+        Ok(step.finish()?)
     }
 
     fn routes(&self) -> Vec<Route> {
@@ -291,9 +396,14 @@ impl<E: Entities, C: Clone + Send + Sync + 'static> Service for Typed<E, C> {
         let Some((_, function)) = self.routes.iter().find(|(route, _)| *route == request.routed()) else {
             return Ok(Response::error(404, "there is no such route"));
         };
-        function(&mut Step::new(self, context, Cause::Request(request)), request).or_else(|stop| {
+        let mut step = Step::new(self, context, Cause::Request(request));
+        let result = match function(&mut step, request) {
+            Ok(response) if response.status < 400 => step.finish().map(|()| response),
+            refused => refused,
+        };
+        result.or_else(|stop| {
             context.drop_emitted();
-            stop.into_response()
+            stop.into_response(&self.statuses)
         })
     }
 
@@ -305,7 +415,9 @@ impl<E: Entities, C: Clone + Send + Sync + 'static> Service for Typed<E, C> {
         let Some((_, function)) = self.ticks.iter().find(|(timer, _)| timer.name() == tick.timer) else {
             return Err(Interrupt::Failed(format!("{} has no timer {}", self.name, tick.timer)));
         };
-        Ok(function(&mut Step::new(self, context, Cause::Request(tick.request)), &tick.time)?)
+        let mut step = Step::new(self, context, Cause::Tick(tick));
+        function(&mut step, &tick.time)?;
+        Ok(step.finish()?)
     }
 
     fn outsides(&self) -> Vec<ServiceName> {
@@ -321,11 +433,13 @@ impl<E: Entities, C: Clone + Send + Sync + 'static> Service for Typed<E, C> {
     }
 
     fn contribute(&self, event: &Event) -> Option<Contribution> {
-        self.views.iter().find_map(|view| (view.contribute)(event))
+        let mut views = self.views.iter().filter(|view| self.known.owns(view.prefix, event.key.as_str()));
+        views.find_map(|view| (view.contribute)(event))
     }
 
     fn read_models(&self) -> Vec<AnyReadModel> {
-        self.read_models.clone()
+        let known = Arc::new(self.known.clone());
+        self.read_models.iter().map(|read_model| read_model.clone().on_own_keys(&known)).collect()
     }
 
     fn personal(&self) -> Vec<Rule> {
@@ -338,6 +452,19 @@ impl<E: Entities, C: Clone + Send + Sync + 'static> Service for Typed<E, C> {
 
     fn instead(&self) -> Vec<Instead> {
         self.instead.clone()
+    }
+
+    fn retired(&self) -> Vec<EventType> {
+        self.known.retired.iter().cloned().collect()
+    }
+
+    /// Only here are all enums and rules known, so this is where a strict service refuses to start.
+    fn known_types(&self) -> KnownTypes {
+        let mut known = self.known.clone();
+        known.aliases = self.taken.enums().into_iter().map(|taken| taken.aliases).collect();
+        known.unforgettable = self.unforgettable_fields();
+        assert!(!known.is_strict || known.unforgettable.is_empty(), "{}", known.unforgettable.join("\n"));
+        known
     }
 
     fn start(&self) -> Start {

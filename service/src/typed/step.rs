@@ -5,22 +5,23 @@ use std::{
     collections::BTreeMap,
 };
 
-use dacapo_core::{Event, lineage};
+use dacapo_core::{Event, EventType, WallTime, lineage};
 
 use super::{Entities, Events, Folded, Folds, Id, Seal, Stop, Typed, Variant, View, events::encode, refuse, view};
 use crate::{
-    Context, Due, Request,
+    Context, Due, Request, Tick,
     instance::ids::{RequestIdentity, hex, wide},
     outside::{Call, Outcome},
     read_model::Storage,
     salt,
 };
 
-/// What a step runs for. A tick is a request.
+/// What a step runs for.
 #[derive(Clone, Copy)]
 pub(super) enum Cause<'s> {
     Event(&'s Event),
     Request(&'s Request),
+    Tick(&'s Tick<'s>),
 }
 
 /// One run of a handler, route or tick, in a service with the [entities](Entities) `E` and the settings `C`.
@@ -33,12 +34,23 @@ pub struct Step<'s, 'a, E, C = ()> {
     cause: Cause<'s>,
     /// How many ids it has made, by their prefix.
     new_ids: BTreeMap<&'static str, u64>,
+    /// Why the first event that [`emit`](Self::emit) has refused is not written.
+    refusal: Option<Stop>,
 }
 
 #[expect(clippy::needless_pass_by_value, reason = "events are made in the call")]
 impl<'s, 'a, E: Entities, C> Step<'s, 'a, E, C> {
     pub(super) fn new(service: &'s Typed<E, C>, context: &'s mut Context<'a, Folded<E>>, cause: Cause<'s>) -> Self {
-        Self { service, context, cause, new_ids: BTreeMap::new() }
+        Self { service, context, cause, new_ids: BTreeMap::new(), refusal: None }
+    }
+
+    /// Ends a step whose function has succeeded.
+    pub(super) fn finish(self) -> Result<(), Stop> {
+        self.refusal.map_or(Ok(()), Err)
+    }
+
+    pub(super) fn known(&self) -> &'s crate::KnownTypes {
+        &self.service.known
     }
 
     /// The entity of an id. It has the handled event and perhaps later ones, but not what this step has emitted.
@@ -47,7 +59,7 @@ impl<'s, 'a, E: Entities, C> Step<'s, 'a, E, C> {
     where
         E: Folds<V, AT>,
     {
-        Ok(self.context.state(id.key())?.entities().entity(Seal))
+        Ok(self.context.state(self.service.key_of(id)?)?.entities().entity(Seal))
     }
 
     /// The entities of many ids, in their order. Those that are not in memory are fetched together.
@@ -59,15 +71,18 @@ impl<'s, 'a, E: Entities, C> Step<'s, 'a, E, C> {
     where
         E: Folds<V, AT>,
     {
-        let states = self.context.states(ids.into_iter().map(Id::key))?;
+        let keys: Result<Vec<_>, _> = ids.into_iter().map(|id| self.service.key_of(id)).collect();
+        let states = self.context.states(keys?)?;
         Ok(states.into_iter().map(|state| state.entities().entity(Seal)).collect())
     }
 
-    /// Emits an event.
+    /// Emits an event. If the service could not read it back, the step fails when its function returns, and writes nothing.
     #[track_caller]
     pub fn emit<V: Events>(&mut self, id: &Id<V>, event: V) {
-        let (event_type, data) = encode(&event);
-        self.context.emit(event_type, id.key().clone(), &data);
+        match self.service.to_write(id, &event) {
+            Ok((event_type, data)) => self.context.emit(event_type, id.key().clone(), &data),
+            Err(refusal) => _ = self.refusal.get_or_insert(refusal),
+        }
     }
 
     /// A new id of 32 hexadecimal digits. It derives from the request's idempotency key, the event or the tick, so it is the
@@ -76,7 +91,8 @@ impl<'s, 'a, E: Entities, C> Step<'s, 'a, E, C> {
         let service = &self.service.name;
         let cause = match self.cause {
             Cause::Event(event) => lineage::of(event).unwrap_or(event.id.as_str()).to_owned(),
-            Cause::Request(request) => match RequestIdentity::of(service, request) {
+            Cause::Request(request) | Cause::Tick(&Tick { request, .. }) => match RequestIdentity::of(service, request)
+            {
                 Some(identity) => identity.correlation.to_string(),
                 None => return Err(refuse(400, crate::instance::NEEDS_IDEMPOTENCY_KEY)),
             },
@@ -95,7 +111,7 @@ impl<'s, 'a, E: Entities, C> Step<'s, 'a, E, C> {
     /// or of the same [name](Due::named).
     #[track_caller]
     pub fn schedule<V: Events>(&mut self, id: &Id<V>, event: V, due: Due) -> Result<(), Stop> {
-        let (event_type, data) = encode(&event);
+        let (event_type, data) = self.service.to_write(id, &event)?;
         Ok(self.context.schedule(event_type, id.key().clone(), &data, due)?)
     }
 
@@ -103,13 +119,13 @@ impl<'s, 'a, E: Entities, C> Step<'s, 'a, E, C> {
     /// look at the entity.
     #[track_caller]
     pub fn cancel<V: Events>(&mut self, id: &Id<V>, event: impl Into<Variant<V>>) -> Result<(), Stop> {
-        self.cancel_named(id, event.into().name())
+        self.cancel_named(id, EventType::from(event.into()).as_str())
     }
 
     /// Cancels a timer that has a [name](Due::named) of its own.
     #[track_caller]
     pub fn cancel_named<V: Events>(&mut self, id: &Id<V>, name: &str) -> Result<(), Stop> {
-        Ok(self.context.cancel(id.key().clone(), name)?)
+        Ok(self.context.cancel(self.service.key_of(id)?.clone(), name)?)
     }
 
     /// Asks for an HTTP call to an [outside](Typed::outside). Its outcome comes back as the event `answer` on this id, which
@@ -121,7 +137,7 @@ impl<'s, 'a, E: Entities, C> Step<'s, 'a, E, C> {
         if data != dacapo_core::Data::of(&sample) {
             return Err(format!("{event_type} cannot answer a call; let it hold an `Outcome` and nothing else").into());
         }
-        Ok(self.context.call(id.key().clone(), call, event_type)?)
+        Ok(self.context.call(self.service.key_of(id)?.clone(), call, event_type)?)
     }
 
     /// The rows of one group of a view. A view may be a moment behind, and is not guarded: decide on [`state`](Self::state).
@@ -151,7 +167,17 @@ impl<'s, 'a, E: Entities, C> Step<'s, 'a, E, C> {
     pub fn event(&self) -> Option<&'s Event> {
         match self.cause {
             Cause::Event(event) => Some(event),
-            Cause::Request(_) => None,
+            Cause::Request(_) | Cause::Tick(_) => None,
+        }
+    }
+
+    /// The time of the request, of the handled event, or at which the tick's interval began. That of a request is read from
+    /// the instance's clock whenever the route runs. A repeated request gets the response of the run that was written.
+    pub fn time(&self) -> WallTime {
+        match self.cause {
+            Cause::Event(event) => event.time,
+            Cause::Request(_) => self.context.now().wall,
+            Cause::Tick(tick) => tick.time,
         }
     }
 

@@ -2,17 +2,45 @@
 
 use std::{any::TypeId, collections::BTreeMap};
 
-use dacapo_core::{Data, Event, EventType};
+use dacapo_core::{Data, EventType};
 
 use super::{
     Events,
-    events::{FormCheck, check_form},
+    events::{Content, check_form},
+    flaw::Flaw,
+    naming,
 };
+
+/// An enum of events of any type.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct AnyEnum {
+    pub(super) id: TypeId,
+    pub(super) prefix: &'static str,
+    pub(super) types: fn() -> Vec<EventType>,
+    pub(super) aliases: fn() -> Vec<EventType>,
+    /// Reads an event in any form. Returns today's data if that differs from the stored data.
+    pub(super) check: fn(Content<'_>) -> Result<Option<Data>, String>,
+    /// Reads data as today's variant.
+    pub(super) attempt: fn(&EventType, &str) -> Result<(), Flaw>,
+}
+
+impl AnyEnum {
+    pub(super) fn of<V: Events>() -> Self {
+        Self {
+            id: TypeId::of::<V>(),
+            prefix: V::PREFIX,
+            types: V::types,
+            aliases: naming::aliases::<V>,
+            check: check_form::<V>,
+            attempt: |event_type, data| Flaw::read_variant::<V>(event_type, data).map(drop),
+        }
+    }
+}
 
 /// For each type, the enums that have it, in the order in which they were added.
 #[doc(hidden)]
 #[derive(Debug, Clone, Default)]
-pub struct Subscriptions(BTreeMap<EventType, Vec<(TypeId, FormCheck)>>);
+pub struct Subscriptions(BTreeMap<EventType, Vec<AnyEnum>>);
 
 impl Subscriptions {
     pub(crate) fn add<V: Events>(&mut self) {
@@ -22,8 +50,8 @@ impl Subscriptions {
     pub(super) fn add_some<V: Events>(&mut self, types: Vec<EventType>) {
         for event_type in types {
             let enums = self.0.entry(event_type).or_default();
-            if enums.iter().all(|(known, _)| *known != TypeId::of::<V>()) {
-                enums.push((TypeId::of::<V>(), check_form::<V>));
+            if enums.iter().all(|known| known.id != TypeId::of::<V>()) {
+                enums.push(AnyEnum::of::<V>());
             }
         }
     }
@@ -32,16 +60,26 @@ impl Subscriptions {
         self.0.keys().cloned().collect()
     }
 
-    /// The event's data in today's form, which all enums in these subscriptions can read.
-    pub(crate) fn form<'a>(all: impl IntoIterator<Item = &'a Self>, stored: &Event) -> Result<Data, String> {
-        let (mut asked, mut upgraded) = (Vec::new(), None);
-        for (events, check) in all.into_iter().filter_map(|one| one.0.get(&stored.event_type)).flatten() {
-            if !asked.contains(events) {
-                asked.push(*events);
-                upgraded = check(stored)?;
-            }
-        }
-        // One enum's form may lack fields of another's. Then each upgrades the stored data for itself.
-        Ok(upgraded.filter(|_| asked.len() == 1).unwrap_or_else(|| stored.data.clone()))
+    pub(super) fn has(&self, event_type: &EventType) -> bool {
+        self.0.contains_key(event_type)
     }
+
+    pub(super) fn enums_with(&self, event_type: &EventType) -> &[AnyEnum] {
+        self.0.get(event_type).map_or(&[], Vec::as_slice)
+    }
+
+    /// Each enum once.
+    pub(super) fn enums(&self) -> Vec<AnyEnum> {
+        distinct(self.0.values().flatten().copied())
+    }
+}
+
+pub(super) fn distinct(enums: impl Iterator<Item = AnyEnum>) -> Vec<AnyEnum> {
+    let mut distinct: Vec<AnyEnum> = Vec::new();
+    for one in enums {
+        if distinct.iter().all(|other| other.id != one.id) {
+            distinct.push(one);
+        }
+    }
+    distinct
 }

@@ -4,9 +4,13 @@ use std::{fmt, marker::PhantomData, sync::OnceLock};
 
 use dacapo_core::{EventType, details::AwaitedEvent, personal::Rule};
 
-use super::{Events, events::encode, probe};
+use super::{Events, events::encode, naming, origin, probe};
 
 /// Names a [`Variant`](crate::typed::Variant), whatever its content: `variant!(OrderEvent::Placed)`.
+///
+/// # Panics
+/// If serde does not tell which name is this variant's. That needs several variants which each hold one unnamed value of a
+/// type that checks its content in an unusual way, and a `rename` that is unlike the variant. Give that value a name.
 #[macro_export]
 macro_rules! variant {
     ($variant:path) => {{
@@ -18,6 +22,9 @@ macro_rules! variant {
 }
 
 /// The types of variants, of one enum or several, as an array of texts: `types![OrderEvent::Paid, TicketEvent::Expired]`.
+///
+/// A [workflow or invariant](crate::invariants) that is given these very texts takes each variant only on the keys of its enum,
+/// and also under its aliases. A copy, such as a `String`, names only the type.
 #[macro_export]
 macro_rules! types {
     ($($variant:path),+ $(,)?) => {
@@ -32,9 +39,9 @@ pub struct Variant<V> {
 }
 
 impl<V: Events> Variant<V> {
-    /// The type, as the log has it.
+    /// The type, as the log has it. For invariants it stands for this variant, as with [`types!`](crate::types).
     pub fn name(self) -> &'static str {
-        self.name
+        origin::marked::<V>(self.name)
     }
 
     /// This event on the key of an id, for a simulated request that waits for it: `variant!(Accepted).of("{order}")`.
@@ -48,8 +55,9 @@ impl<V: Events> Variant<V> {
     /// They cover the aliases of the fields too. Aliases and misspelt names are noticed only as far as plain structs lead:
     /// not in a struct with `flatten`, nor below a map or an inner enum.
     ///
-    /// Each field's type must read its placeholder, such as `"(forgotten)"`. Otherwise a forgetting makes the event
-    /// unreadable, unless [`Events::upgrade`] reads it.
+    /// They hold only on the keys of `V`. A forgotten field reads as its placeholder, such as `"(forgotten)"`. Where its type
+    /// cannot hold that, an `Option` reads as `None`, and a struct field by field. Any other such type, as a date or an enum,
+    /// makes the event unreadable; see [`Typed::strict`](super::Typed::strict).
     ///
     /// # Panics
     /// If the variant, or a struct in it, has no such field. For one that serde does not read, as in an old form, use [`Rule::new`].
@@ -64,7 +72,7 @@ impl<V: Events> Variant<V> {
                 }
             }
         }
-        self.types().into_iter().map(|event_type| Rule::new(event_type, &paths)).collect()
+        self.types().into_iter().map(|event_type| Rule::new(event_type, &paths).on_prefix(V::PREFIX)).collect()
     }
 
     /// Declares fields as personal values of the person whom the field `about` names. Otherwise the person is the key.
@@ -89,8 +97,7 @@ impl<V: Events> Variant<V> {
 
     /// Its type and its aliases.
     pub(super) fn types(self) -> Vec<EventType> {
-        let is_its = |name: &&&'static str| probe::is_same_variant::<V>(self.name, name);
-        probe::names::<V>().iter().filter(is_its).map(|name| EventType::of(*name)).collect()
+        origin::types_of::<V>(self.name)
     }
 
     #[track_caller]
@@ -107,28 +114,13 @@ impl<V: Events> Variant<V> {
     #[doc(hidden)]
     #[track_caller]
     pub fn find(found: &OnceLock<&'static str>, path: &str, matches: fn(V) -> bool) -> Self {
-        let Some(name) = found.get().copied().or_else(|| Self::search(path, matches)) else {
-            panic!("the type of {path} is not known, since serde renames it; use `Variant::from` with a value of it")
+        let search = || naming::type_of(path.rsplit(':').next()?.trim(), matches);
+        let Some(name) = found.get().copied().or_else(search) else {
+            panic!(
+                "the type of {path} is not known, since serde renames it; name its field, or use `Variant::from` with a value"
+            )
         };
         Self { name: found.get_or_init(|| name), events: PhantomData }
-    }
-
-    /// Serde may have renamed the variant, so a sample decides. Only variants without samples go by their names.
-    fn search(path: &str, matches: fn(V) -> bool) -> Option<&'static str> {
-        let mut without_sample = Vec::new();
-        for name in probe::names::<V>() {
-            match probe::sample(name).map(matches) {
-                // The name may be an alias.
-                Some(true) => return probe::sample::<V>(name).map(|sample| Self::from(sample).name),
-                Some(false) => {}
-                None => without_sample.push(*name),
-            }
-        }
-        let identifier = path.rsplit(':').next()?.trim();
-        match without_sample[..] {
-            [only] => Some(only),
-            _ => without_sample.into_iter().find(|name| *name == identifier),
-        }
     }
 }
 

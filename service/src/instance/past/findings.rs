@@ -39,6 +39,10 @@ pub struct Rehearsed {
     pub accepted: u64,
     /// Differences first, the most frequent at the top.
     pub findings: Vec<Finding>,
+    /// What may be a mistake, and changes no verdict: types that are no longer folded, and personal fields that could not be
+    /// read once they are forgotten.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// What a finding, or a whole rehearsal, comes to.
@@ -144,6 +148,7 @@ impl<'a> Tally<'a> {
             cannot_tell: 0,
             accepted: 0,
             findings: Vec::new(),
+            warnings: Vec::new(),
         };
         Self { sum, accepted, kinds: BTreeMap::new() }
     }
@@ -175,7 +180,7 @@ impl<'a> Tally<'a> {
         }
     }
 
-    fn note(&mut self, verdict: Verdict, Difference { kind, exact, position }: Difference) -> Verdict {
+    pub(super) fn note(&mut self, verdict: Verdict, Difference { kind, exact, position }: Difference) -> Verdict {
         let is_wanted = self.accepted.0.contains(&kind) || self.accepted.0.contains(&exact);
         let verdict = if is_wanted { Verdict::Same } else { verdict };
         let mut name = (verdict, kind);

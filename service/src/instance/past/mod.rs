@@ -8,6 +8,7 @@
 mod changes;
 mod comparison;
 mod decisions;
+mod dropped;
 mod findings;
 mod rehearsal;
 mod replay;

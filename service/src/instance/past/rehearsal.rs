@@ -15,9 +15,10 @@ use dacapo_core::{
 };
 
 use super::{
-    Accepted, PastError, Rehearsed,
+    Accepted, PastError, Rehearsed, Verdict,
     comparison::{self, Difference},
     decisions::{self, Decision},
+    dropped::DroppedEvents,
     findings::{Outcome, Tally},
     replay::{Replay, is_forgotten},
 };
@@ -48,11 +49,15 @@ pub(super) fn rehearse<S: Service>(
     let mut tally = Tally::new(service.name(), service.code(), end, accepted);
     let (has_routes, mut has_compared) = (!service.routes().is_empty(), false);
     let first = decisions.first().map(|decision| decision.event);
+    let mut dropped = DroppedEvents::find(service.known_types(), service.name(), log)?;
     let mut replay = Replay::new(service, log)?;
     for decision in decisions {
         replay.make_room();
         while replay.follow(decision.view)?.is_some() {}
         let event = replay.event(decision.event)?;
+        if !decision.is_request {
+            dropped.note_taken(&event);
+        }
         let written = (1..=decision.written).map(|nth| replay.event(Position(decision.latest.0 + nth)));
         let written = written.collect::<Result<Vec<_>, _>>()?;
         replay.instance.now.wall = written.first().unwrap_or(&event).time;
@@ -76,7 +81,10 @@ pub(super) fn rehearse<S: Service>(
     if !has_compared && let Some(first) = first {
         tally.doubt_all(Difference::plain("the log", "it has no request and no emitted event to compare", first));
     }
-    Ok(tally.finish())
+    for refusal in dropped.refusals() {
+        tally.note(Verdict::Different, refusal);
+    }
+    Ok(Rehearsed { warnings: dropped.warnings(), ..tally.finish() })
 }
 
 /// A decision with its events.

@@ -294,7 +294,7 @@ impl<S: Service> Instance<S> {
                 return Err(Ended::Failed(stored.position, unreadable.to_string()));
             }
         };
-        for handler in &self.read_models.all[place].model.handlers {
+        for (_, handler) in &self.read_models.all[place].model.handlers {
             self.in_storage(place, Some(stored), |storage| handler(storage, &event))?;
         }
         let struck_at = &mut self.read_models.all[place].struck_at;

@@ -87,6 +87,12 @@ pub(super) fn bus(lua: &Lua, host: &Host) -> mlua::Result<Table> {
         "bus:secret(field)",
         registering(|_, arguments, registered| arguments.text().map(|field| registered.secrets.push(field))),
     )?;
+    method(
+        lua,
+        &bus,
+        "bus:retired(type)",
+        registering(|_, arguments, registered| arguments.name(EventType::new).map(|it| registered.retired.push(it))),
+    )?;
     method(lua, &bus, "bus:add_route(path, method, function)", registering(add_route))?;
     method(lua, &bus, "bus:take_instead(new_type, old_type)", registering(take_instead))?;
     method(

@@ -50,7 +50,8 @@ fn declaration(shared: &Arc<Shared>, place: usize, declared: &Declared) -> Decla
         }
     };
     let (name, line) = (declared.name.clone(), declared.line.clone());
-    let mut declaration = Declaration { name, line, types, within: declared.within, by: None, rule };
+    let mut declaration =
+        Declaration { name, line, types, within: declared.within, by: None, rule, names: Arc::default() };
     if declared.by.is_some() {
         let shared = Arc::clone(shared);
         declaration.by = Some(Arc::new(move |event| shared.with(|interpreter| interpreter.ids(place, event))));

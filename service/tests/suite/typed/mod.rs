@@ -6,8 +6,13 @@
     reason = "handlers and routes have given signatures"
 )]
 
+mod entities;
 mod events;
 mod fixture;
 mod library;
+mod logged;
 mod on_a_bus;
+mod releases;
+mod routes;
+mod serde_table;
 mod slips;

@@ -25,30 +25,34 @@ use tokio::{
 use super::library::*;
 use crate::common::{Bus, PATIENCE};
 
-struct App {
+pub(super) struct App {
     router: Router,
     running: JoinHandle<Result<(), RunError>>,
     end: Option<oneshot::Sender<()>>,
 }
 
 impl App {
-    fn start(service: impl Service, bus: &Bus, data: &Scratch, instance: &str) -> Self {
+    pub(super) fn start(service: impl Service, bus: &Bus, data: &Scratch, instance: &str) -> Self {
         let (end, asked) = oneshot::channel();
-        let runner = ServiceRunner::new(service, &bus.url())
+        let outsides = service.outsides();
+        let mut runner = ServiceRunner::new(service, &bus.url())
             .instance(instance)
-            .outside("mail", Address::new(&bus.url()))
             .data_directory(data.path())
             .shutdown(async { drop(asked.await) });
+        for outside in outsides {
+            runner = runner.outside(outside.as_str(), Address::new(&bus.url()));
+        }
         let router = Router::new()
             .merge(runner.router())
             .nest("/ann", runner.router().route_layer(Extension(Caller("ann".into()))))
+            .nest("/tenants/{tenant}", runner.router())
             .merge(runner.health_router())
             .route("/ready", runner.health_route());
         Self { router, running: tokio::spawn(runner.run()), end: Some(end) }
     }
 
     /// Returns status and body. The body is also the idempotency key.
-    async fn ask(&self, method: &str, path: &str, body: &str) -> String {
+    pub(super) async fn ask(&self, method: &str, path: &str, body: &str) -> String {
         let request = axum::http::Request::builder().method(method).uri(path);
         let request = request.header("Caller", "eve").header("Idempotency-Key", format!("k{body}"));
         let request = request.body(Body::from(format!("{body:?}"))).expect("is a request");
@@ -67,7 +71,7 @@ impl App {
         timeout(PATIENCE, ready).await.expect("is ready in time");
     }
 
-    async fn stop(&mut self) {
+    pub(super) async fn stop(&mut self) {
         self.end = None;
         (&mut self.running).await.expect("does not panic").expect("ends well");
     }

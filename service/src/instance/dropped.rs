@@ -1,0 +1,87 @@
+//! Keys that hold a type which their entity has dropped. [`KnownTypes`] says which those are.
+//!
+//! * A strict instance reads once, before its first work, which types the releases of its service have taken. A type that
+//!   is added later is of a newer release.
+//! * If it lacks some of them, it reads whole keys, and its guards count every type. So no such event passes unseen.
+//! * Such an event counts as unreadable, and stops its key.
+//! * Any other instance sees only the types that it takes for another entity, and warns of those.
+
+use std::collections::BTreeSet;
+
+use dacapo_core::{Event, EventType, wire::Events};
+
+use super::{Instance, Purpose};
+use crate::{
+    form::Unreadable,
+    known_types::{DROPPED_ADVICE, KnownTypes, TakenTypes},
+    service::Service,
+};
+
+#[derive(Debug, Clone, Default)]
+pub(super) struct Dropped {
+    pub(super) known: KnownTypes,
+    taken: TakenTypes,
+    is_read: bool,
+    /// Those of the taken types that this release lacks.
+    lacking: BTreeSet<EventType>,
+    warned_of: BTreeSet<EventType>,
+}
+
+impl Dropped {
+    pub(super) fn new(known: KnownTypes) -> Self {
+        Self { known, ..Self::default() }
+    }
+
+    pub(super) fn needs_whole_keys(&self) -> bool {
+        !self.lacking.is_empty()
+    }
+}
+
+impl<S: Service> Instance<S> {
+    /// Learns what the service has taken, if that is needed, and then goes on with the session.
+    pub(super) fn read_taken_types(&mut self) {
+        let Dropped { known, is_read, .. } = &self.dropped;
+        if *is_read || !known.is_strict || !known.folds() || self.is_of_0_6 {
+            return self.identify();
+        }
+        let request = self.questions.ask(Purpose::TakenTypes, self.now.monotonic);
+        self.send(self.dropped.taken.read(&self.name, request));
+    }
+
+    pub(super) fn taken_types_read(&mut self, page: &Events) {
+        let Dropped { known, taken, is_read, lacking, .. } = &mut self.dropped;
+        for change in &page.events {
+            taken.add(change);
+        }
+        *lacking = taken.types.iter().filter(|event_type| known.lacks(event_type)).cloned().collect();
+        *is_read = !page.more || page.events.is_empty();
+        self.read_taken_types();
+    }
+
+    /// Whether an event was read only as a part of its whole key, and neither is folded nor stops it.
+    pub(super) fn is_passed_over(&self, event: &Event) -> bool {
+        let Dropped { known, lacking, .. } = &self.dropped;
+        if lacking.is_empty() || self.types.binary_search(&event.event_type).is_ok() {
+            return false;
+        }
+        !(lacking.contains(&event.event_type) && known.has_dropped(&event.event_type, event.key.as_str()))
+    }
+
+    /// Refuses an event that is about to be folded, or warns of it, if its entity has dropped its type.
+    pub(super) fn check_not_dropped(&mut self, event: &Event) -> Result<(), Unreadable> {
+        let Dropped { known, warned_of, .. } = &mut self.dropped;
+        let Event { event_type, key, position, .. } = event;
+        if !known.has_enums || !known.has_dropped(event_type, key.as_str()) {
+            return Ok(());
+        }
+        let name = &self.name;
+        let sentence = format!("{key} holds {event_type} at {position}, which {name} does not fold; {DROPPED_ADVICE}");
+        if known.is_strict {
+            return Err(Unreadable::saying(event, sentence));
+        }
+        if warned_of.insert(event_type.clone()) {
+            tracing::warn!("{sentence}");
+        }
+        Ok(())
+    }
+}

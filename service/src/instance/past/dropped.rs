@@ -1,0 +1,71 @@
+//! Finds the events in a recorded log whose types their keys' states have dropped.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use dacapo_core::{
+    Event, EventType, Position, ServiceName,
+    readable::readable,
+    store::{Query, Reader, StoreError, service_key},
+};
+
+use super::comparison::Difference;
+use crate::known_types::{DROPPED_ADVICE, KnownTypes, TakenTypes};
+
+/// The first such event of each type.
+pub(super) struct DroppedEvents {
+    known: KnownTypes,
+    service: ServiceName,
+    first: BTreeMap<EventType, Event>,
+}
+
+impl DroppedEvents {
+    /// Searches for the types that the log lists as taken by the service.
+    pub(super) fn find(known: KnownTypes, service: ServiceName, log: &mut dyn Reader) -> Result<Self, StoreError> {
+        let mut taken = TakenTypes::default();
+        let types = vec![EventType::of(TakenTypes::LISTED_BY)];
+        each_event(log, Query { key: Some(service_key(&service)), types, ..Query::default() }, |it| taken.add(it))?;
+        let lacking: BTreeSet<_> = taken.types.into_iter().filter(|event_type| known.lacks(event_type)).collect();
+        let mut dropped = Self { known, service, first: BTreeMap::new() };
+        for event_type in lacking {
+            each_event(log, Query { types: vec![event_type], ..Query::default() }, |event| dropped.note_taken(event))?;
+        }
+        Ok(dropped)
+    }
+
+    /// Looks at an event that the service has taken at some time.
+    pub(super) fn note_taken(&mut self, event: &Event) {
+        if !self.first.contains_key(&event.event_type) && self.known.has_dropped(&event.event_type, event.key.as_str())
+        {
+            self.first.insert(event.event_type.clone(), event.clone());
+        }
+    }
+
+    /// What a strict service would refuse.
+    pub(super) fn refusals(&self) -> impl Iterator<Item = Difference> {
+        let refused = self.first.values().filter(|_| self.known.is_strict);
+        refused.map(|event| Difference::plain(event.event_type.as_str(), "no longer folded", event.position))
+    }
+
+    /// Names these events, and the personal fields that could not be read once they are forgotten.
+    pub(super) fn warnings(&self) -> Vec<String> {
+        let mut warnings = self.known.unforgettable.clone();
+        for Event { key, event_type, position, .. } in self.first.values() {
+            let service = &self.service;
+            let fact = format!("{key} holds {event_type} at {position}, which {service} does not fold");
+            warnings.push(format!("{}; {DROPPED_ADVICE}", readable(&fact)));
+        }
+        warnings
+    }
+}
+
+fn each_event(log: &mut dyn Reader, mut query: Query, mut visit: impl FnMut(&Event)) -> Result<(), StoreError> {
+    query.cursor = Some(Position::ZERO);
+    while query.cursor.is_some() {
+        let page = log.query(&query)?;
+        for event in &page.events {
+            visit(event);
+        }
+        query.cursor = page.next;
+    }
+    Ok(())
+}

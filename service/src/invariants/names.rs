@@ -1,0 +1,114 @@
+//! Which events a declaration in Rust takes.
+//!
+//! * A plain text names its type on all keys.
+//! * A variant names its type and its aliases, and only on the keys of its enum. An alias that is also named as a plain text
+//!   counts as that text.
+//! * Among the enums of a declaration, a key belongs to those with the longest prefix. One without a prefix has all keys.
+//! * If a workflow names variants of several prefixes that share a type, each is a step of its own.
+
+use std::collections::BTreeSet;
+
+use dacapo_core::{Event, EventType, Key};
+
+use crate::typed::{Events, naming, origin::Origin};
+
+/// A type, as a declaration has named it.
+#[derive(Debug, Clone)]
+pub(super) struct Named {
+    pub(super) name: EventType,
+    /// Only a variant has one.
+    prefix: Option<&'static str>,
+    /// The stored types that count as this one.
+    types: Vec<EventType>,
+}
+
+impl Named {
+    #[track_caller]
+    pub(super) fn of(text: &str) -> Self {
+        let name = EventType::of(text.to_owned());
+        match Origin::of(text) {
+            Some(origin) => Self { name, prefix: Some(origin.prefix), types: origin.types() },
+            None => Self { types: vec![name.clone()], name, prefix: None },
+        }
+    }
+
+    pub(super) fn variants_of<V: Events>() -> impl Iterator<Item = Self> {
+        naming::variants::<V>().into_iter().map(|(name, types)| Self { name, prefix: Some(V::PREFIX), types })
+    }
+
+    pub(super) fn is_same(&self, other: &Self) -> bool {
+        self.name == other.name && self.shares_keys_with(other)
+    }
+
+    /// Leaves out what another names. Returns whether its own name is left.
+    pub(super) fn leave_out(&mut self, other: &Self) -> bool {
+        if self.shares_keys_with(other) {
+            self.types.retain(|event_type| !other.types.contains(event_type));
+        }
+        self.types.contains(&self.name)
+    }
+
+    fn shares_keys_with(&self, other: &Self) -> bool {
+        self.prefix.zip(other.prefix).is_none_or(|(own, other)| own == other)
+    }
+}
+
+/// All that a declaration has named. That of a script is empty.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Names {
+    named: Vec<Named>,
+    prefixes: BTreeSet<&'static str>,
+}
+
+impl Names {
+    /// `prefixes` are those of the further enums that the declaration knows.
+    pub(super) fn new(named: Vec<Named>, prefixes: impl Iterator<Item = &'static str>) -> Self {
+        Self { prefixes: named.iter().filter_map(|named| named.prefix).chain(prefixes).collect(), named }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.named.is_empty()
+    }
+
+    pub(super) fn types(&self) -> BTreeSet<EventType> {
+        self.named.iter().map(|named| named.name.clone()).collect()
+    }
+
+    pub(super) fn aliases(&self) -> impl Iterator<Item = &EventType> {
+        self.named.iter().flat_map(|named| named.types.iter().filter(|event_type| **event_type != named.name))
+    }
+
+    /// What an event counts as.
+    pub(super) fn find(&self, event: &Event) -> Option<&Named> {
+        self.named.iter().find(|named| self.covers(named, event))
+    }
+
+    pub(super) fn covers(&self, named: &Named, event: &Event) -> bool {
+        if !named.types.contains(&event.event_type) {
+            return false;
+        }
+        let Some(prefix) = named.prefix else { return true };
+        let is_own_name = named.name == event.event_type;
+        self.owns(prefix, &event.key) && (is_own_name || !self.has_as_text(&event.event_type))
+    }
+
+    pub(super) fn owns(&self, prefix: &str, key: &Key) -> bool {
+        let is_longer = |other: &&str| other.len() > prefix.len() && key.as_str().starts_with(other);
+        prefix.is_empty() || (key.as_str().starts_with(prefix) && !self.prefixes.iter().any(is_longer))
+    }
+
+    /// Its name as a step of a workflow, such as `Cancelled`, or `Cancelled (order-)` beside a namesake.
+    pub(super) fn step(&self, named: &Named) -> EventType {
+        let is_namesake = |other: &Named| other.name == named.name && other.prefix != named.prefix;
+        match named.prefix {
+            Some(prefix) if !self.has_as_text(&named.name) && self.named.iter().any(is_namesake) => {
+                EventType::new(format!("{} ({prefix})", named.name)).unwrap_or_else(|_| named.name.clone())
+            }
+            _ => named.name.clone(),
+        }
+    }
+
+    fn has_as_text(&self, event_type: &EventType) -> bool {
+        self.named.iter().any(|named| named.prefix.is_none() && named.name == *event_type)
+    }
+}

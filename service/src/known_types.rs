@@ -1,0 +1,199 @@
+//! What a release knows of the types on its keys, and so what it has dropped.
+//!
+//! * A key belongs to the longest prefix that it has. A service without enums has only the empty prefix.
+//! * A type is *dropped* on a key if the service folds such keys, and knows no such type there, unless it is retired.
+//! * That may be a mistake only if a release of the service has taken the type. Others may share the key on purpose.
+//! * A strict service refuses such a key. Any other only warns.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use dacapo_core::{
+    Event, EventType, ServiceName, Version,
+    bookkeeping::{CALL_REQUESTED, is_bookkeeping},
+    store::{EVERY_TYPE, service_key},
+    wire::{Read, ReadWhat},
+};
+use serde::Deserialize;
+
+use crate::Service;
+
+/// What to do about a dropped type.
+pub(crate) const DROPPED_ADVICE: &str =
+    "if it was renamed, fold its former name too, in an enum by `#[serde(alias)]`; otherwise declare it as `retired`";
+
+/// The types that one release of a service knows.
+#[doc(hidden)]
+#[derive(Debug, Clone, Default)]
+pub struct KnownTypes {
+    prefixes: BTreeMap<&'static str, OfPrefix>,
+    pub(crate) retired: BTreeSet<EventType>,
+    pub(crate) has_enums: bool,
+    pub(crate) is_strict: bool,
+    /// Each lists the aliases of an enum. Finding them takes time, and only simulations ask.
+    pub(crate) aliases: Vec<fn() -> Vec<EventType>>,
+    /// A sentence for each personal field that could not be read once it is forgotten.
+    pub(crate) unforgettable: Vec<String>,
+}
+
+#[derive(Debug, Clone, Default)]
+struct OfPrefix {
+    known: BTreeSet<EventType>,
+    /// Those that make the state of a key.
+    folded: BTreeSet<EventType>,
+}
+
+impl KnownTypes {
+    /// Those of a service without enums.
+    pub(crate) fn of(service: &impl Service, folded: Vec<EventType>) -> Self {
+        let replaced = service.instead().into_iter().map(|instead| instead.old);
+        let mut known = Self { retired: service.retired().into_iter().chain(replaced).collect(), ..Self::default() };
+        known.add("", service.types());
+        known.add_folded("", folded);
+        known
+    }
+
+    /// Names the types that a former release folds, and this one has dropped.
+    pub fn dropped_since(&self, former: &Self, service: &ServiceName) -> Vec<String> {
+        let mut dropped = BTreeSet::new();
+        for (prefix, OfPrefix { folded, .. }) in &former.prefixes {
+            // Without enums, the former release does not say on which keys a type stands.
+            let is_dropped = |event_type: &&EventType| {
+                if former.has_enums { self.has_dropped(event_type, prefix) } else { self.lacks(event_type) }
+            };
+            dropped.extend(folded.iter().filter(is_dropped));
+        }
+        dropped.into_iter().map(|event_type| dropped_in_words(service, event_type)).collect()
+    }
+
+    /// Whether it refuses what may be a mistake.
+    pub fn is_strict(&self) -> bool {
+        self.is_strict
+    }
+
+    /// The former names of variants, which this release never writes.
+    pub fn aliases(&self) -> Vec<EventType> {
+        self.aliases.iter().flat_map(|of_enum| of_enum()).collect()
+    }
+
+    /// Names the personal fields that could not be read once they are forgotten.
+    pub fn unforgettable(&self) -> &[String] {
+        &self.unforgettable
+    }
+
+    pub(crate) fn add(&mut self, prefix: &'static str, types: Vec<EventType>) {
+        self.prefixes.entry(prefix).or_default().known.extend(types);
+    }
+
+    pub(crate) fn add_folded(&mut self, prefix: &'static str, types: Vec<EventType>) {
+        self.prefixes.entry(prefix).or_default().folded.extend(types);
+    }
+
+    /// Whether the service has states at all.
+    pub(crate) fn folds(&self) -> bool {
+        self.prefixes.values().any(|of_prefix| !of_prefix.folded.is_empty())
+    }
+
+    /// The prefix that a key belongs to, if that is longer than this one. An enum without prefix and entity has all keys.
+    pub(crate) fn longer_prefix(&self, prefix: &str, key: &str) -> Option<&'static str> {
+        if prefix.is_empty() && self.prefixes.get("").is_none_or(|of_all| of_all.folded.is_empty()) {
+            return None;
+        }
+        self.owner(key).map(|(owner, _)| owner).filter(|owner| owner.len() > prefix.len())
+    }
+
+    /// Whether the events of an enum with this prefix stand on this key.
+    pub(crate) fn owns(&self, prefix: &str, key: &str) -> bool {
+        key.starts_with(prefix) && self.longer_prefix(prefix, key).is_none()
+    }
+
+    pub(crate) fn has_dropped(&self, event_type: &EventType, key: &str) -> bool {
+        let Some((_, owner)) = self.owner(key) else { return false };
+        if owner.folded.is_empty() || owner.known.contains(event_type) || self.is_exempt(event_type) {
+            return false;
+        }
+        !self.prefixes.iter().any(|(prefix, other)| other.known.contains(event_type) && self.owns(prefix, key))
+    }
+
+    /// Whether a type is dropped on all keys that the service folds.
+    pub(crate) fn lacks(&self, event_type: &EventType) -> bool {
+        self.folds() && !self.knows(event_type) && !self.is_exempt(event_type)
+    }
+
+    fn knows(&self, event_type: &EventType) -> bool {
+        self.prefixes.values().any(|of_prefix| of_prefix.known.contains(event_type))
+    }
+
+    fn is_exempt(&self, event_type: &EventType) -> bool {
+        let name = event_type.as_str();
+        let is_of_dacapo = is_bookkeeping(event_type) || name.starts_with(CALL_REQUESTED) || name == EVERY_TYPE;
+        is_of_dacapo || self.retired.contains(event_type) || self.knows(&EventType::of(EVERY_TYPE))
+    }
+
+    /// A longer prefix sorts after those that it begins with.
+    fn owner(&self, key: &str) -> Option<(&'static str, &OfPrefix)> {
+        self.prefixes.iter().rfind(|(prefix, _)| key.starts_with(**prefix)).map(|(prefix, owner)| (*prefix, owner))
+    }
+}
+
+pub(crate) fn dropped_in_words(service: &ServiceName, event_type: &EventType) -> String {
+    format!(
+        "{service} does not fold {event_type}, which another of its releases takes, so its states lack those events; \
+         {DROPPED_ADVICE}"
+    )
+}
+
+/// The types that any release of a service has taken, as the changes on its key list them.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct TakenTypes {
+    pub(crate) types: BTreeSet<EventType>,
+    /// How far the key was read.
+    read: Version,
+}
+
+impl TakenTypes {
+    pub(crate) const LISTED_BY: &str = "$TypesChanged";
+
+    /// Asks for the next changes.
+    pub(crate) fn read(&self, service: &ServiceName, request: u64) -> Read {
+        let types = vec![EventType::of(Self::LISTED_BY)];
+        Read { request, what: ReadWhat::Key { key: service_key(service), after: self.read, types } }
+    }
+
+    pub(crate) fn add(&mut self, change: &Event) {
+        #[derive(Default, Deserialize)]
+        #[serde(default)]
+        struct Listed {
+            types: Vec<EventType>,
+            given_up: Vec<EventType>,
+        }
+        let Listed { types, given_up } = change.data.to().unwrap_or_default();
+        self.types.extend(types.into_iter().chain(given_up));
+        self.read = change.version;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn release(entities: &[(&'static str, &[&str])]) -> KnownTypes {
+        let mut known = KnownTypes { has_enums: true, ..KnownTypes::default() };
+        for (prefix, names) in entities {
+            let types: Vec<EventType> = names.iter().map(|name| EventType::of(*name)).collect();
+            known.add(prefix, types.clone());
+            known.add_folded(prefix, types);
+        }
+        known
+    }
+
+    #[test]
+    fn a_type_is_dropped_by_its_own_entity_unless_it_is_retired() {
+        let former =
+            release(&[("order-", &["Placed", "Cancelled"]), ("payment-", &["Cancelled"]), ("cart-", &["Left"])]);
+        let mut today = release(&[("order-", &["Placed", "Canceled"]), ("payment-", &["Cancelled"])]);
+        let (shop, cancelled) = (ServiceName::of("shop"), EventType::of("Cancelled"));
+        assert_eq!(today.dropped_since(&former, &shop), [dropped_in_words(&shop, &cancelled)]);
+        today.retired.insert(cancelled);
+        assert_eq!(today.dropped_since(&former, &shop), [""; 0]);
+    }
+}

@@ -1,0 +1,212 @@
+//! Reading data in which personal values were replaced by placeholders that their types cannot hold.
+//!
+//! Only forgotten values change, and as little as possible. Each is tried in this order:
+//!
+//! 1. As its placeholder.
+//! 2. As `null`, which an `Option` reads.
+//! 3. If it was an object or a list, field by field. Each field that serde demands gets the first placeholder that it reads.
+//!
+//! Serde does not tell the type of a field, so its errors lead the search.
+
+use std::{
+    collections::{BTreeMap, BTreeSet, VecDeque},
+    fmt,
+};
+
+use dacapo_core::{Data, personal::STAND_IN};
+
+use super::flaw::Flaw;
+
+/// Ends a search that errors cannot lead. A plain struct needs about three attempts for each field.
+const ATTEMPTS_MAX: usize = 1_000;
+
+/// Reads data whose forgotten fields are listed with commas between them.
+pub(super) fn read<T>(data: &Data, fields: &str, attempt: impl Fn(&str) -> Result<T, Flaw>) -> Option<T> {
+    Draft::of(data, &fields.split(',').collect::<Vec<_>>()).search(attempt)
+}
+
+/// The data as it reads once these fields are forgotten.
+pub(super) fn with_placeholders(data: &Data, fields: &[&str]) -> Data {
+    Data::from_text(Draft::of(data, fields).to_string()).expect("a draft is JSON")
+}
+
+/// Whether the type of a field reads no placeholder at all. It needs no event, and says no where it cannot tell.
+pub(super) fn is_hopeless(field: &str, attempt: impl Fn(&str) -> Result<(), Flaw>) -> bool {
+    let path: Vec<String> = field.split('.').map(str::to_owned).collect();
+    let wrap = |inner, name: &String| Draft::Outer(vec![(name.clone(), inner)]);
+    let alone = path.iter().rev().fold(Draft::blank(OF_ANY_TYPE), wrap);
+    // Serde misses the other fields only after it has read this one.
+    let read = alone.search(|json| match attempt(json) {
+        Err(flaw) if flaw.path.starts_with(&path) && !flaw.is_unknown_field() => Err(flaw),
+        _ => Ok(()),
+    });
+    read.is_none()
+}
+
+#[derive(Debug, Clone, Copy)]
+enum Guess {
+    Text,
+    Json(&'static str),
+    Fields,
+    Items,
+}
+
+const NULL: Guess = Guess::Json("null");
+const OF_ANY_TYPE: &[Guess] = &[Guess::Text, Guess::Json("0"), Guess::Json("false"), NULL, Guess::Fields, Guess::Items];
+
+type Members = Vec<(String, Draft)>;
+
+/// Data that may be readable.
+#[derive(Debug, Clone)]
+enum Draft {
+    Intact(Data),
+    /// An object with a forgotten value in it.
+    Outer(Members),
+    /// A forgotten value: the guesses that are left, the present one first, and the members of that one.
+    Blank(&'static [Guess], Members),
+}
+
+impl Draft {
+    /// As in the bus, a path ends where it meets no object, and a member's own name may have a dot.
+    fn of(value: &Data, paths: &[&str]) -> Self {
+        if paths.is_empty() {
+            return Self::Intact(value.clone());
+        }
+        let members = match serde_json::from_str::<BTreeMap<String, Data>>(value.as_str()) {
+            Ok(members) if !paths.contains(&"") => members,
+            _ => return Self::forgotten(value),
+        };
+        let mut drafts = Vec::new();
+        for (name, member) in members {
+            let rests = paths.iter().filter_map(|path| path.strip_prefix(&name));
+            let within = rests.filter_map(|rest| if rest.is_empty() { Some(rest) } else { rest.strip_prefix('.') });
+            let draft = Self::of(&member, &within.collect::<Vec<_>>());
+            drafts.push((name, draft));
+        }
+        Self::Outer(drafts)
+    }
+
+    fn forgotten(value: &Data) -> Self {
+        Self::blank(match value.as_str().as_bytes().first() {
+            Some(b'n') => &[NULL],
+            Some(b'"') => &[Guess::Text, NULL],
+            Some(b't' | b'f') => &[Guess::Json("false"), NULL],
+            Some(b'{') => &[Guess::Json("{}"), NULL, Guess::Fields],
+            Some(b'[') => &[Guess::Json("[]"), NULL, Guess::Items],
+            _ => &[Guess::Json("0"), NULL],
+        })
+    }
+
+    fn blank(guesses: &'static [Guess]) -> Self {
+        Self::Blank(guesses, Vec::new())
+    }
+
+    /// Tries the drafts with the fewest changes first.
+    fn search<T>(self, attempt: impl Fn(&str) -> Result<T, Flaw>) -> Option<T> {
+        let (mut open, mut seen) = (VecDeque::from([self]), BTreeSet::new());
+        for _ in 0..ATTEMPTS_MAX {
+            let draft = open.pop_front()?;
+            let flaw = match attempt(&draft.to_string()) {
+                Ok(value) => return Some(value),
+                Err(flaw) => flaw,
+            };
+            for mended in draft.mendings(&flaw, &flaw.path) {
+                if seen.insert(mended.progress()) {
+                    open.push_back(mended);
+                }
+            }
+        }
+        None
+    }
+
+    /// Tells drafts of the same data apart. Two of them may be the same JSON, and have other guesses left.
+    fn progress(&self) -> String {
+        let (left, members) = match self {
+            Self::Intact(_) => return String::new(),
+            Self::Outer(members) => (0, members),
+            Self::Blank(guesses, members) => (guesses.len(), members),
+        };
+        let members: Vec<String> = members.iter().map(|(name, member)| name.clone() + &member.progress()).collect();
+        format!("({left} {})", members.join(" "))
+    }
+
+    /// The drafts with one change that may remove a flaw at this path.
+    fn mendings(&self, flaw: &Flaw, path: &[String]) -> Vec<Self> {
+        let (guesses, members) = match self {
+            Self::Intact(_) => return Vec::new(),
+            Self::Outer(members) => return mend_members(members, flaw, path).into_iter().map(Self::Outer).collect(),
+            Self::Blank(guesses, members) => (*guesses, members),
+        };
+        let has = |wanted: &String| members.iter().any(|(name, _)| name == wanted);
+        let is_within = path.first().is_some_and(has);
+        let lacking = match guesses[0] {
+            _ if is_within => None,
+            Guess::Fields => flaw.missing_field().filter(|field| !has(field)),
+            Guess::Items => flaw.lacks_items().then(|| members.len().to_string()),
+            Guess::Text | Guess::Json(_) => None,
+        };
+        if let Some(name) = lacking {
+            let mut members = members.clone();
+            members.push((name, Self::blank(OF_ANY_TYPE)));
+            return vec![Self::Blank(guesses, members)];
+        }
+        let mended = mend_members(members, flaw, path).into_iter().map(|members| Self::Blank(guesses, members));
+        let next_guess = (!is_within && guesses.len() > 1).then(|| Self::blank(&guesses[1..]));
+        mended.chain(next_guess).collect()
+    }
+}
+
+/// Where the path ends, any member may have the flaw.
+fn mend_members(members: &Members, flaw: &Flaw, path: &[String]) -> Vec<Members> {
+    let mut all = Vec::new();
+    for (place, (name, member)) in members.iter().enumerate() {
+        let rest = match path {
+            [first, rest @ ..] if first == name => rest,
+            [] => path,
+            _ => continue,
+        };
+        for mended in member.mendings(flaw, rest) {
+            let mut members = members.clone();
+            members[place].1 = mended;
+            all.push(members);
+        }
+    }
+    all
+}
+
+impl fmt::Display for Draft {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Intact(value) => f.write_str(value.as_str()),
+            Self::Blank([Guess::Text, ..], _) => write!(f, "\"{STAND_IN}\""),
+            Self::Blank([Guess::Json(json), ..], _) => f.write_str(json),
+            Self::Blank([Guess::Items, ..], items) => {
+                let items: Vec<String> = items.iter().map(|(_, item)| item.to_string()).collect();
+                write!(f, "[{}]", items.join(","))
+            }
+            Self::Outer(members) | Self::Blank(_, members) => {
+                let member = |(name, value): &(String, Self)| format!("{}:{value}", Data::of(name).as_str());
+                write!(f, "{{{}}}", members.iter().map(member).collect::<Vec<_>>().join(","))
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+
+    use super::*;
+
+    #[test]
+    fn a_search_that_errors_cannot_lead_ends_at_its_limit() {
+        let fields: Vec<String> = (0..12).map(|number| format!("field{number}")).collect();
+        let data = Data::of(&fields.iter().map(|field| (field, STAND_IN)).collect::<BTreeMap<_, _>>());
+        let attempts = Cell::new(0);
+        let found = read(&data, &fields.join(","), |json| {
+            attempts.set(attempts.get() + 1);
+            Flaw::read::<u8>(json)
+        });
+        assert_eq!((found, attempts.get()), (None, ATTEMPTS_MAX));
+    }
+}

@@ -1,0 +1,79 @@
+//! Which of the names that an enum reads belong to a variant, and which of them it writes.
+//!
+//! Serde may have renamed a variant, and tells that only of a value. So these decide, in this order:
+//!
+//! 1. A sample of the variant.
+//! 2. The identifier that serde gives a variant with named fields, or with several.
+//! 3. It is the only variant that is left.
+//! 4. One name is its identifier, or ends in that, whatever its case and punctuation.
+
+use dacapo_core::EventType;
+
+use super::{Events, events::try_encode, probe};
+
+/// The type of the variant that has this identifier in Rust, and that `matches` accepts.
+pub(super) fn type_of<V: Events>(identifier: &str, matches: fn(V) -> bool) -> Option<&'static str> {
+    let mut left = Vec::new();
+    for names in probe::variants::<V>() {
+        match probe::sample::<V>(names[0]).map(matches) {
+            Some(true) => return written::<V>(&names, identifier),
+            Some(false) => {}
+            None => left.push(names),
+        }
+    }
+    let identifier_of = |names: &[&'static str]| probe::identifier::<V>(names[0]);
+    if let Some(names) = left.iter().find(|names| identifier_of(names).as_deref() == Some(identifier)) {
+        return written::<V>(names, identifier);
+    }
+    if left.len() > 1 {
+        left.retain(|names| identifier_of(names).is_none());
+    }
+    match &left[..] {
+        [only] => written::<V>(only, identifier),
+        _ => nearest(&left.concat(), identifier),
+    }
+}
+
+/// Each variant's type, with all names that it reads.
+pub(crate) fn variants<V: Events>() -> Vec<(EventType, Vec<EventType>)> {
+    let mut variants = Vec::new();
+    for names in probe::variants::<V>() {
+        let identifier = probe::identifier::<V>(names[0]).unwrap_or_default();
+        let event_type = written::<V>(&names, &identifier).unwrap_or(names[0]);
+        variants.push((EventType::of(event_type), names.into_iter().map(EventType::of).collect()));
+    }
+    variants
+}
+
+/// The names that an enum reads and does not write.
+pub(super) fn aliases<V: Events>() -> Vec<EventType> {
+    let mut aliases = Vec::new();
+    for (event_type, names) in variants::<V>() {
+        aliases.extend(names.into_iter().filter(|name| *name != event_type));
+    }
+    aliases
+}
+
+/// Among the names of one variant, the one that is no alias.
+fn written<V: Events>(names: &[&'static str], identifier: &str) -> Option<&'static str> {
+    if let [only] = names {
+        return Some(only);
+    }
+    match probe::sample::<V>(names[0]).and_then(|sample| try_encode(&sample).ok()) {
+        Some((event_type, _)) => names.iter().copied().find(|name| *name == event_type.as_str()),
+        None => nearest(names, identifier),
+    }
+}
+
+/// The one name that is most like an identifier, as `order_placed` or `orders.v1.OrderPlaced` are like `OrderPlaced`.
+fn nearest(names: &[&'static str], identifier: &str) -> Option<&'static str> {
+    let letters = |name: &str| name.replace(|letter: char| !letter.is_alphanumeric(), "").to_lowercase();
+    let likenesses: [&dyn Fn(&str) -> bool; 3] =
+        [&|name| name == identifier, &|name| letters(name) == letters(identifier), &|name| {
+            name.rsplit(['.', '/', ':']).next().is_some_and(|last| letters(last) == letters(identifier))
+        }];
+    likenesses.into_iter().find_map(|is_like| {
+        let mut alike = names.iter().copied().filter(|name| is_like(name));
+        alike.next().filter(|_| alike.next().is_none())
+    })
+}

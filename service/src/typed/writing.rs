@@ -1,0 +1,110 @@
+//! What a step may write. A log is for ever, so these show before it is written:
+//!
+//! | an event that | fails the step |
+//! |---|---|
+//! | is no JSON, or that its enum or another of the service cannot read back | always |
+//! | stands on a key of another enum, whose prefix is longer | always |
+//! | would stop its key, as a type that the key's entity has dropped | if the service is strict |
+//! | could not be read once its personal fields are forgotten | if it is strict. Otherwise it warns, once for each type |
+
+use std::sync::PoisonError;
+
+use dacapo_core::{Data, EventType, Key};
+
+use super::{
+    Events, Id, InvalidId, Stop, Typed,
+    events::{Content, try_encode},
+    forgotten,
+    subscriptions::AnyEnum,
+};
+
+const UNFORGETTABLE_ADVICE: &str = "make it an `Option`, or give it a type that reads its placeholder";
+
+impl<E, C> Typed<E, C> {
+    /// The key of an id, unless it is that of another entity.
+    pub(super) fn key_of<'i, V: Events>(&self, id: &'i Id<V>) -> Result<&'i Key, InvalidId> {
+        match self.known.longer_prefix(V::PREFIX, id.key().as_str()) {
+            Some(longer) => Err(InvalidId(format!("{id:?} is one of the keys `{longer}…`; choose another id"))),
+            None => Ok(id.key()),
+        }
+    }
+
+    /// The type and the data of an event that may be written.
+    pub(super) fn to_write<V: Events>(&self, id: &Id<V>, event: &V) -> Result<(EventType, Data), Stop> {
+        let key = self.key_of(id)?;
+        let (event_type, data) = try_encode(event)?;
+        let content = Content { event_type: &event_type, data: &data, forgotten: None };
+        let own = AnyEnum::of::<V>();
+        if let Some(why) = self.why_unreadable(own, key, content) {
+            return Err(format!(
+                "{event_type} is not written, since it could not be read back: {why}; check the value, and serde's \
+                 attributes of its field"
+            )
+            .into());
+        }
+        if self.known.is_strict && self.taken.has(&event_type) && self.known.has_dropped(&event_type, key.as_str()) {
+            return Err(format!(
+                "{event_type} is not written, since the entity of {key} would count it as dropped; take its enum by \
+                 `Typed::on`"
+            )
+            .into());
+        }
+        self.check_forgetting(own, key, content)?;
+        Ok((event_type, data))
+    }
+
+    /// Names the personal fields whose types read no placeholder.
+    pub(super) fn unforgettable_fields(&self) -> Vec<String> {
+        let mut sentences = Vec::new();
+        for rule in &self.personal {
+            let event_type = &rule.event_type;
+            let enums = self.enums_with(event_type).into_iter().filter(|it| rule.applies_to(event_type, it.prefix));
+            for reader in enums {
+                let is_hopeless =
+                    |field: &&String| forgotten::is_hopeless(field, |it| (reader.attempt)(event_type, it));
+                sentences.extend(rule.fields.iter().filter(is_hopeless).map(|field| {
+                    format!(
+                        "the personal field `{field}` of {event_type} cannot be read once it is forgotten, which may \
+                         stop its key; {UNFORGETTABLE_ADVICE}"
+                    )
+                }));
+            }
+        }
+        sentences
+    }
+
+    fn check_forgetting(&self, own: AnyEnum, key: &Key, content: Content<'_>) -> Result<(), String> {
+        let event_type = content.event_type;
+        let rules = self.personal.iter().filter(|rule| rule.applies_to(event_type, key.as_str()));
+        let fields: Vec<&str> = rules.flat_map(|rule| &rule.fields).map(String::as_str).collect();
+        let warned_of = || self.warned_of.lock().unwrap_or_else(PoisonError::into_inner);
+        if fields.is_empty() || (!self.known.is_strict && warned_of().contains(event_type)) {
+            return Ok(());
+        }
+        let unreadable_without = |fields: &[&str]| {
+            let data = forgotten::with_placeholders(content.data, fields);
+            self.why_unreadable(own, key, Content { event_type, data: &data, forgotten: Some(&fields.join(",")) })
+        };
+        if unreadable_without(&fields).is_none() {
+            return Ok(());
+        }
+        let culprit = fields.iter().find(|field| unreadable_without(&[**field]).is_some());
+        let field = culprit.map_or_else(|| fields.join("`, `"), |field| (*field).to_owned());
+        let why = format!("its personal field `{field}` cannot be read once it is forgotten; {UNFORGETTABLE_ADVICE}");
+        if self.known.is_strict {
+            return Err(format!("{event_type} is not written, since {why}"));
+        }
+        tracing::warn!("{event_type} may stop its key, since {why}");
+        warned_of().insert(event_type.clone());
+        Ok(())
+    }
+
+    fn why_unreadable(&self, own: AnyEnum, key: &Key, content: Content<'_>) -> Option<String> {
+        let others = self.readers(content.event_type, key).filter(|other| other.id != own.id);
+        std::iter::once(own).chain(others).find_map(|reader| {
+            let why = (reader.check)(content).err()?;
+            let flaw = (reader.attempt)(content.event_type, content.data.as_str()).err();
+            Some(flaw.map_or(why, |flaw| flaw.to_string()))
+        })
+    }
+}
