@@ -105,7 +105,7 @@ impl<'a> Batch<'a> {
         }
         let rules = self.rules;
         for Notice { declaration, id, .. } in &notices {
-            self.head.tallies[*declaration].types.insert(event.event_type.clone());
+            self.head.tallies[*declaration].types.extend(rules.list()[*declaration].type_of(event).cloned());
             let record = self.record(*declaration, id);
             record.note_event(event.position);
             let Some(steps) = rules.list()[*declaration].steps() else { continue };

@@ -195,7 +195,8 @@ impl<'a> Snapshot<'a> {
 
     /// The types that no declaration names.
     pub(crate) fn unwatched(&self) -> Vec<String> {
-        let is_named = |name: &EventType| self.rules.list().iter().any(|it| it.types.contains(name));
+        let named: BTreeSet<_> = self.rules.list().iter().flat_map(|it| it.types.iter().chain(it.aliases())).collect();
+        let is_named = |name: &EventType| named.contains(name);
         self.types_of_services().filter(|name| !is_named(name)).map(EventType::to_string).collect()
     }
 

@@ -1,6 +1,10 @@
 //! New code on a recorded log, as a test.
 
-use std::{fmt::Write as _, path::PathBuf};
+use std::{
+    fmt::Write as _,
+    io::{self, Write as _},
+    path::PathBuf,
+};
 
 use dacapo_backends::StoreReader;
 use dacapo_core::{Position, moment::Moment};
@@ -55,7 +59,7 @@ impl Rehearsal {
         self.code.rehearse(&mut log, after, &self.accepted)
     }
 
-    /// The same for a test.
+    /// The same for a test. It prints the [warnings](Rehearsed::warnings) on stderr.
     ///
     /// # Panics
     /// When a decision differs, or nobody can tell, or the store has no decision or cannot be read.
@@ -65,6 +69,10 @@ impl Rehearsal {
             Ok(found) => found,
             Err(error) => panic!("{} cannot be rehearsed: {error}", self.code.name()),
         };
+        for warning in &found.warnings {
+            // A passing test shows nothing of `eprintln!`.
+            let _ = writeln!(io::stderr(), "WARNING in the rehearsal of {}: {warning}", found.service);
+        }
         let Rehearsed { service, decisions, different, cannot_tell, .. } = &found;
         let mut told =
             format!("{service} has {decisions} decisions on record: {different} different, {cannot_tell} cannot tell");

@@ -77,6 +77,9 @@ fn print(terminal: &Terminal, found: &Rehearsed) {
             terminal.line(format_args!("{:>9} {finding}", grouped(finding.count)));
         }
     }
+    for warning in &found.warnings {
+        terminal.line(format_args!("{}: {warning}", strong("warning")));
+    }
     if *decisions == 0 {
         terminal.line(format_args!(
             "{}: {service} has decided nothing there; check its name and the store",

@@ -4,6 +4,7 @@ mod clients;
 mod conflicts;
 mod exposure;
 mod keys;
+mod known_types;
 #[doc(hidden)]
 pub mod ledger;
 mod parked;
@@ -136,6 +137,9 @@ pub struct Tested {
     pub(crate) expired_session: Option<(u64, String)>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     runs: BTreeMap<Purpose, u64>,
+    /// What may be a mistake in the types of the services.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    doubted_types: BTreeSet<String>,
 }
 
 impl Tested {
@@ -165,6 +169,7 @@ impl Tested {
         self.workflows.add(&other.workflows);
         self.invariants.add(&other.invariants);
         self.warned.add(&other.warned);
+        self.doubted_types.extend(other.doubted_types.iter().cloned());
         self.seen_in_log.add(&other.seen_in_log);
         self.calls_differ = self.calls_differ.take().or_else(|| other.calls_differ.clone());
         self.expired_session = self.expired_session.take().into_iter().chain(other.expired_session.clone()).min();
@@ -292,6 +297,7 @@ impl Tested {
     /// What invariants and the requests of a workload on a bus have looked for in vain, in sentences.
     pub(crate) fn doubts(&self) -> Vec<String> {
         let mut sentences = self.invariants.doubts();
+        sentences.extend(self.doubted_types.iter().cloned());
         if self.invariants.has_log() && self.routes.is_empty() && self.in_vain().is_empty() {
             sentences.extend(self.traffic.never_succeeded(&self.invariants.untested));
         }
@@ -377,6 +383,7 @@ struct Watched {
     segments: BTreeSet<String>,
     /// See [`Scenario::untested`].
     exempt: Vec<String>,
+    doubted_types: BTreeSet<String>,
     /// The hosts that run programs on a bus.
     programs: BTreeSet<NodeName>,
     /// By host and connection: a program may run several services, such as one with its couriers.
@@ -417,7 +424,8 @@ impl Tester {
             segments: paths.iter().flat_map(|path| path.split(['/', '?'])).map(str::to_owned).collect(),
             clients: clients.instances().into_iter().collect(),
             routes,
-            exempt: scenario.untested(),
+            exempt: [scenario.untested(), known_types::aliases(scenario)].concat(),
+            doubted_types: known_types::doubts(scenario),
             judges: Judges::of(scenario),
             keys: (!scenario.calls().is_empty()).then(OneKeyPerIntent::with_own_keys),
             programs,
@@ -464,6 +472,7 @@ impl Tester {
             routes,
             segments,
             exempt,
+            doubted_types,
             judges,
             programs,
             types,
@@ -478,6 +487,7 @@ impl Tester {
         tested.uses_bus = tested.uses_bus.or((!programs.is_empty()).then_some(false));
         tested.parked = parked.as_mut().map(std::mem::take).unwrap_or_default().found;
         tested.invariants.untested.clone_from(&exempt);
+        tested.doubted_types.clone_from(&doubted_types);
         tested.exposure = Some(exposure.found);
         tested.traffic = counter.into_traffic();
         tested.traffic.segments.clone_from(&segments);
@@ -497,7 +507,18 @@ impl Tester {
                 tested.called.insert(format!("the route {method} {} of {service}", route.template()), called);
             }
         }
-        *watched = Watched { routes, segments, exempt, programs, clients, judges, parked, keys, ..Watched::default() };
+        *watched = Watched {
+            routes,
+            segments,
+            exempt,
+            doubted_types,
+            programs,
+            clients,
+            judges,
+            parked,
+            keys,
+            ..Watched::default()
+        };
         tested
     }
 }

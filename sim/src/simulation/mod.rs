@@ -141,13 +141,19 @@ impl Simulation {
     /// The release before the present one, of one of the services. Runs with the fault `rolling-update` begin with it,
     /// and replace its instances one by one. In the end, an administrator gives up the types that only it takes.
     ///
+    /// A type that it folds and the present release lacks is a warning, unless that is [retired](Service::retired).
+    ///
     /// # Panics
-    /// When no service has its name.
+    /// When no service has its name, and for such a type if the service is [strict](dacapo_service::typed::Typed::strict).
     #[track_caller]
     pub fn updated_from<S: Service>(mut self, former: S) -> Self {
         let name = former.name();
-        let is_known = self.services.iter().any(|spec| spec.name == name);
-        assert!(is_known, "`{name}` is none of the services; both releases need the same name");
+        let Some(present) = self.services.iter().find(|spec| spec.name == name) else {
+            panic!("`{name}` is none of the services; both releases need the same name")
+        };
+        let known = present.sample().known_types();
+        let dropped = known.dropped_since(&former.known_types(), &name);
+        assert!(!known.is_strict() || dropped.is_empty(), "{}", dropped.join("\n"));
         self.former.retain(|other| other.name != name);
         self.former.push(service(former, 1));
         self

@@ -113,3 +113,54 @@ fn mistakes_of_a_read_model_are_found() {
         assert_eq!(error.broken().expect("a property is violated").property, property, "{error}");
     }
 }
+
+/// A release of a lamp whose only event has this variant.
+macro_rules! lamps {
+    ($(#[$attribute:meta])? $variant:ident) => {{
+        #[derive(Serialize, Deserialize)]
+        enum LampEvent {
+            $(#[$attribute])?
+            $variant,
+        }
+
+        impl Events for LampEvent {
+            const PREFIX: &str = "lamp-";
+        }
+
+        #[derive(Debug, Clone, Default, Hash, Serialize, Deserialize)]
+        struct Lamp(bool);
+
+        impl Entity for Lamp {
+            type Event = LampEvent;
+
+            fn apply(&mut self, _: LampEvent) {
+                self.0 = !self.0;
+            }
+        }
+
+        Typed::new("lamps").strict().post("/lamps/{id}", |step: &mut Step<Lamp>, lamp: Id<LampEvent>| {
+            step.emit(&lamp, LampEvent::$variant);
+            Ok(Response::json(200, &()))
+        })
+    }};
+}
+
+#[test]
+#[should_panic(expected = "lamps does not fold Switched")]
+fn an_update_that_renames_a_variant_of_a_strict_service_is_refused() {
+    drop(Simulation::of([service(lamps!(Toggled), 2)]).updated_from(lamps!(Switched)));
+}
+
+#[test]
+fn an_alias_that_never_comes_is_no_gap() {
+    let lamps = lamps!(
+        #[serde(alias = "Switched")]
+        Toggled
+    );
+    Simulation::of([service(lamps, 2)])
+        .workload(|draw, shape| shape.operations(draw, |_, lamp| Operation::post("lamps", format!("/lamps/{lamp}"))))
+        .operations(20)
+        .lasting(Duration::from_secs(3))
+        .strict()
+        .check(seeds(10));
+}

@@ -154,7 +154,7 @@ fn updated_hosts(scenario: &dyn Scenario) -> Vec<NodeName> {
 
 /// What a release declares in its `hello`.
 fn types_of(release: &ServiceSpec) -> Vec<EventType> {
-    hello_of(release).map(|hello| hello.types).unwrap_or_default()
+    hello_of(release).map(|hello| hello.without_options().types).unwrap_or_default()
 }
 
 fn retries_parked(release: &ServiceSpec) -> bool {

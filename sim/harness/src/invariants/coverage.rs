@@ -47,13 +47,17 @@ pub struct Row {
     /// How often each of its types was folded into an id.
     types: BTreeMap<String, u64>,
     ends: BTreeSet<String>,
+    /// The former names of its types.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    aliases: BTreeSet<String>,
 }
 
 impl Row {
     pub(super) fn of(declaration: &Declaration) -> Self {
         let types = declaration.types.iter().map(|it| (it.to_string(), 0)).collect();
         let ends = declaration.steps().into_iter().flat_map(|steps| &steps.ends).map(EventType::to_string).collect();
-        Self { name: declaration.name.clone(), types, ends, ..Self::default() }
+        let aliases = declaration.aliases().map(EventType::to_string).collect();
+        Self { name: declaration.name.clone(), types, ends, aliases, ..Self::default() }
     }
 
     pub(super) fn note_type(&mut self, name: &str) {
@@ -99,7 +103,8 @@ impl Coverage {
     /// Adds the types and fields of another run, but not its ids.
     pub(crate) fn add_reach(&mut self, other: &Self) {
         for more in other.rows.iter().skip(self.rows.len()) {
-            self.rows.push(Row { name: more.name.clone(), ends: more.ends.clone(), ..Row::default() });
+            let (ends, aliases) = (more.ends.clone(), more.aliases.clone());
+            self.rows.push(Row { name: more.name.clone(), ends, aliases, ..Row::default() });
         }
         for (row, more) in self.rows.iter_mut().zip(&other.rows) {
             for (name, events) in &more.types {
@@ -126,7 +131,7 @@ impl Coverage {
     /// The types of the services that no invariant names. It is empty where nothing is declared.
     pub fn unwatched(&self) -> Vec<&str> {
         let is_watched = |name: &String| {
-            self.rows.iter().any(|row| row.types.contains_key(name))
+            self.rows.iter().any(|row| row.types.contains_key(name) || row.aliases.contains(name))
                 || self.reading.types.values().any(|types| types.contains(name))
                 || self.reading.mentioned.contains(name)
         };

@@ -193,7 +193,8 @@ impl RunJudge {
                 self.types.insert(name.to_owned());
             }
             for Notice { declaration, id, objection, .. } in notices {
-                self.rows[declaration].note_type(name);
+                let counts_as = self.evaluator.declarations().list()[declaration].type_of(event);
+                self.rows[declaration].note_type(counts_as.unwrap_or(&event.event_type).as_str());
                 self.trails.entry((declaration, id.clone())).or_default().push(event.position);
                 match (objection, step) {
                     (Some(it), _) if it.is_mistake && self.was_violated(declaration, &id) => {}
