@@ -20,6 +20,7 @@ use self::table::{OrderTable, order_table};
 /// The service.
 pub fn orders(settings: Settings) -> Typed<Order, Settings> {
     Typed::with_settings("orders", settings)
+        .strict()
         .on(on_order)
         .put("/orders/{id}", place)
         .patch("/orders/{id}", set_address)

@@ -9,7 +9,7 @@ use crate::seat::{Sale, Seat, SeatEvent};
 
 /// The payments service.
 pub fn payments() -> Typed<(Seat, Payment)> {
-    Typed::new("payments").on(on_seat)
+    Typed::new("payments").strict().on(on_seat)
 }
 
 /// What can happen to the payment of a booking.

@@ -22,6 +22,7 @@ pub fn seats_with_the_mistake() -> Typed<Seat> {
 
 fn without_booking() -> Typed<Seat> {
     Typed::new("seats")
+        .strict()
         .view::<Seat>()
         .get("/plan", show_plan)
         .get("/seats/{id}", show)

@@ -14,6 +14,7 @@ type Shop = (Shelf, Order);
 pub fn shop() -> Typed<Shop> {
     Typed::new("NAME")
         .retry_parked()
+        .strict()
         .on(on_order)
         .post("/shelves/{id}/add", add)
         .post("/orders/{id}", place)
@@ -79,16 +80,23 @@ fn on_order(step: &mut Step<Shop>, id: Id<OrderEvent>, event: OrderEvent) -> Res
 }
 
 fn add(step: &mut Step<Shop>, shelf: Id<ShelfEvent>, Json(count): Json<u32>) -> Result<Response, Stop> {
+    check_count(count)?;
     step.emit(&shelf, Added(count));
     Ok(Response::json(200, "added"))
 }
 
 fn place(step: &mut Step<Shop>, id: Id<OrderEvent>, Json(items): Json<Items>) -> Result<Response, Stop> {
+    check_count(items.count)?;
     if step.state(&id)?.items.is_some() {
         return Err(refuse(409, "the order exists already"));
     }
     step.emit(&id, Placed(items));
     Ok(Response::json(202, "placed"))
+}
+
+/// An event stays in the log for ever, so input is bounded before it is emitted.
+fn check_count(count: u32) -> Result<(), Stop> {
+    if (1..=1_000_000).contains(&count) { Ok(()) } else { Err(refuse(400, "send a count from 1 to 1000000")) }
 }
 
 fn collect(step: &mut Step<Shop>, id: Id<OrderEvent>) -> Result<Response, Stop> {
