@@ -26,6 +26,8 @@ pub(crate) const DROPPED_ADVICE: &str =
 #[derive(Debug, Clone, Default)]
 pub struct KnownTypes {
     prefixes: BTreeMap<&'static str, OfPrefix>,
+    /// Those that the service gets from the bus. It may know more, such as the other variants of an enum.
+    pub(crate) taken: BTreeSet<EventType>,
     pub(crate) retired: BTreeSet<EventType>,
     pub(crate) has_enums: bool,
     pub(crate) is_strict: bool,
@@ -47,6 +49,7 @@ impl KnownTypes {
     pub(crate) fn of(service: &impl Service, folded: Vec<EventType>) -> Self {
         let replaced = service.instead().into_iter().map(|instead| instead.old);
         let mut known = Self { retired: service.retired().into_iter().chain(replaced).collect(), ..Self::default() };
+        known.taken.extend(service.types());
         known.add("", service.types());
         known.add_folded("", folded);
         known
@@ -56,9 +59,11 @@ impl KnownTypes {
     pub fn dropped_since(&self, former: &Self, service: &ServiceName) -> Vec<String> {
         let mut dropped = BTreeSet::new();
         for (prefix, OfPrefix { folded, .. }) in &former.prefixes {
-            // Without enums, the former release does not say on which keys a type stands.
-            let is_dropped = |event_type: &&EventType| {
-                if former.has_enums { self.has_dropped(event_type, prefix) } else { self.lacks(event_type) }
+            let is_dropped = |event_type: &&EventType| match (former.has_enums, self.has_enums) {
+                (true, _) => self.has_dropped(event_type, prefix),
+                // The former release does not say on which keys a type stands.
+                (false, true) => self.lacks(event_type) && !self.knows(event_type),
+                (false, false) => self.folds() && !self.folds_type(event_type) && !self.is_exempt(event_type),
             };
             dropped.extend(folded.iter().filter(is_dropped));
         }
@@ -114,9 +119,13 @@ impl KnownTypes {
         !self.prefixes.iter().any(|(prefix, other)| other.known.contains(event_type) && self.owns(prefix, key))
     }
 
-    /// Whether a type is dropped on all keys that the service folds.
+    /// Whether a type is dropped on some keys, and the service does not get its events.
     pub(crate) fn lacks(&self, event_type: &EventType) -> bool {
-        self.folds() && !self.knows(event_type) && !self.is_exempt(event_type)
+        !self.taken.contains(event_type) && self.prefixes.keys().any(|prefix| self.has_dropped(event_type, prefix))
+    }
+
+    fn folds_type(&self, event_type: &EventType) -> bool {
+        self.prefixes.values().any(|of_prefix| of_prefix.folded.contains(event_type))
     }
 
     fn knows(&self, event_type: &EventType) -> bool {
@@ -184,6 +193,21 @@ mod tests {
             known.add_folded(prefix, types);
         }
         known
+    }
+
+    #[test]
+    fn a_namesake_that_is_not_taken_hides_no_dropped_type() {
+        let (mut today, withdrawn) = (release(&[("account-", &["PaidOut"])]), EventType::of("Withdrawn"));
+        today.add("application-", vec![withdrawn.clone()]);
+        assert!(today.lacks(&withdrawn));
+    }
+
+    #[test]
+    fn a_script_that_only_listens_to_a_type_has_dropped_its_fold() {
+        let script = |folded: &[&str]| KnownTypes { has_enums: false, ..release(&[("", folded)]) };
+        let (former, mut today) = (script(&["In", "Out"]), script(&["In"]));
+        today.add("", vec![EventType::of("Out")]);
+        assert_eq!(today.dropped_since(&former, &ServiceName::of("till")).len(), 1);
     }
 
     #[test]

@@ -88,6 +88,10 @@ impl Machine for Reporting {
         self.machine.trust_failures();
     }
 
+    fn known_types(&self) -> dacapo_service::KnownTypes {
+        self.machine.known_types()
+    }
+
     fn behave_as_0_6(&mut self) {
         self.machine.behave_as_0_6();
     }

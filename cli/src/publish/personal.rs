@@ -86,7 +86,8 @@ impl Personal {
         imported: Option<RangeInclusive<Position>>,
     ) -> Result<bool, ClientError> {
         self.read_on(bus).await?;
-        if !self.take_match(change) {
+        // Two declarations may look alike and hold on other keys, so only the book tells whether one is needed.
+        if matches!(change, Change::Declared(_)) || !self.take_match(change) {
             match change {
                 Change::Declared(rule) if self.book.covers(rule) => {}
                 Change::Declared(rule) => {

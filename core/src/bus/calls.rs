@@ -217,6 +217,7 @@ impl Bus {
         }
         self.cancel_backoff(name, key);
         self.spill(name, key);
+        self.leave_line(name, key);
         self.fence(sent, GIVEN_UP);
     }
 

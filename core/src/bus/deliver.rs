@@ -436,6 +436,23 @@ impl Bus {
         self.unload(name, key);
     }
 
+    /// Takes a lane out of whichever line it stands in.
+    pub(super) fn leave_line(&mut self, name: &ServiceName, key: &Key) {
+        let Some(Service { lanes, instances, unowned, suspects, wanted, .. }) = self.services.existing_mut(name) else {
+            return;
+        };
+        let Some(lane) = lanes.existing_mut(key) else { return };
+        lane.queued = false;
+        if let Some(line) = lane.wants.take().and_then(|event_type| wanted.existing_mut(&event_type)) {
+            line.remove(key);
+        }
+        if let Some(owner) = lane.owner.as_ref().and_then(|owner| instances.get_mut(owner)) {
+            owner.queue.retain(|queued| queued != key);
+        }
+        unowned.retain(|queued| queued != key);
+        suspects.remove(key);
+    }
+
     /// Lets go of the events of a lane that is listed.
     pub(super) fn unload(&mut self, name: &ServiceName, key: &Key) {
         let Some(service) = self.services.existing_mut(name) else { return };

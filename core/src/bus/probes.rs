@@ -60,7 +60,7 @@ impl Probe {
 
 impl Lane {
     fn may_be_probed(&self, limits: &Limits) -> bool {
-        self.parked.is_some() && self.failures >= limits.failures_max
+        self.parked.is_some() && self.failures >= limits.failures_max.max(1)
     }
 }
 
@@ -186,19 +186,10 @@ impl Bus {
         self.withdraw(name, key, Lost::Returned);
         self.cancel_backoff(name, key);
         self.unload(name, key);
-        let Some(Service { lanes, instances, unowned, suspects, wanted, .. }) = self.services.existing_mut(name) else {
-            return;
-        };
-        let Some(lane) = lanes.existing_mut(key) else { return };
-        (lane.probe.under_way, lane.paused, lane.queued) = (None, None, false);
-        if let Some(line) = lane.wants.take().and_then(|event_type| wanted.existing_mut(&event_type)) {
-            line.remove(key);
+        self.leave_line(name, key);
+        if let Some(lane) = self.lane_mut(name, key) {
+            (lane.probe.under_way, lane.paused) = (None, None);
         }
-        if let Some(owner) = lane.owner.as_ref().and_then(|owner| instances.get_mut(owner)) {
-            owner.queue.retain(|queued| queued != key);
-        }
-        unowned.retain(|queued| queued != key);
-        suspects.remove(key);
         self.fence(sent, "an operator retries or skips its parked key");
     }
 }

@@ -109,7 +109,9 @@ impl Rule {
 
     /// The name of a person stays in clear, so the field that it is taken from cannot be personal.
     pub(super) fn leaves_person_of(&self, other: &Self) -> Result<(), String> {
-        let Some(about) = other.about.as_ref().filter(|_| self.event_type == other.event_type) else { return Ok(()) };
+        let may_meet =
+            self.applies_to(&other.event_type, &other.prefix) || other.applies_to(&self.event_type, &self.prefix);
+        let Some(about) = other.about.as_ref().filter(|_| may_meet) else { return Ok(()) };
         if self.fields.iter().any(|field| format!("{about}.").starts_with(&format!("{field}."))) {
             return Err(format!(
                 "{about} names the person, so it cannot be forgotten itself; name the person by an id"

@@ -2,7 +2,8 @@
 //!
 //! * A strict instance reads once, before its first work, which types the releases of its service have taken. A type that
 //!   is added later is of a newer release.
-//! * If it lacks some of them, it reads whole keys, and its guards count every type. So no such event passes unseen.
+//! * If it lacks some of them, it reads those too, and its guards count every type. So no such event passes unseen. The
+//!   read names them, so a token that would hide them is refused.
 //! * Such an event counts as unreadable, and stops its key.
 //! * Any other instance sees only the types that it takes for another entity, and warns of those.
 
@@ -32,8 +33,13 @@ impl Dropped {
         Self { known, ..Self::default() }
     }
 
+    /// Whether every new version of a key may be such an event.
     pub(super) fn needs_whole_keys(&self) -> bool {
         !self.lacking.is_empty()
+    }
+
+    pub(super) fn lacking(&self) -> impl Iterator<Item = &EventType> {
+        self.lacking.iter()
     }
 }
 
@@ -58,7 +64,7 @@ impl<S: Service> Instance<S> {
         self.read_taken_types();
     }
 
-    /// Whether an event was read only as a part of its whole key, and neither is folded nor stops it.
+    /// Whether an event was read only for its type, and neither is folded nor stops it.
     pub(super) fn is_passed_over(&self, event: &Event) -> bool {
         let Dropped { known, lacking, .. } = &self.dropped;
         if lacking.is_empty() || self.types.binary_search(&event.event_type).is_ok() {

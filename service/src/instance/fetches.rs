@@ -141,7 +141,7 @@ impl<S: Service> Instance<S> {
             fetch.asked = Some((after, moment));
         }
         let request = self.questions.ask(Purpose::State(key.clone()), self.now.monotonic);
-        let types = if self.dropped.needs_whole_keys() { Vec::new() } else { self.types.clone() };
+        let types = self.types.iter().chain(self.dropped.lacking()).cloned().collect();
         self.send(Read { request, what: ReadWhat::Key { key: key.clone(), after, types } });
     }
 

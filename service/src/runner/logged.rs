@@ -199,8 +199,12 @@ impl Machine for Logged {
     }
 
     fn poll_output(&mut self) -> Option<Output> {
-        let Some(output) = self.machine.poll_output() else {
-            return Some(Output::Send(self.seen.read_if_due()?.into()));
+        let output = match self.machine.poll_output() {
+            None => return Some(Output::Send(self.seen.read_if_due()?.into())),
+            Some(Output::Send(ToBus::Hello(hello))) if self.seen.dropped_types.is_some() => {
+                Output::Send(hello.with_list_types(true).into())
+            }
+            Some(output) => output,
         };
         match &output {
             Output::Send(ToBus::Hello(hello)) => self.seen.service = Some(hello.service.clone()),

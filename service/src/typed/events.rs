@@ -19,7 +19,7 @@ use crate::form::in_words;
 /// `#[serde(rename)]` gives a variant another type, and `#[serde(alias)]` reads a former one too. The enum must have no
 /// `#[serde(tag)]` and no `untagged`. Several enums may share a prefix, such as one for public events and one for private ones.
 ///
-/// A step that emits an event which the enum could not read back fails, and names the field.
+/// A step that emits an event which its service could not read back fails, and names the field.
 ///
 /// Give it [`PREFIX`](Self::PREFIX), and perhaps [`upgrade`](Self::upgrade). The other methods are there to be called.
 pub trait Events: Serialize + DeserializeOwned + 'static {

@@ -58,7 +58,7 @@ pub struct Typed<E, C = ()> {
     /// Each has the lifetime of its idempotency keys.
     outsides: BTreeMap<ServiceName, Option<Duration>>,
     pub(super) personal: Vec<Rule>,
-    /// The types whose personal fields it has warned of.
+    /// The types of whose events it has warned.
     pub(super) warned_of: Arc<Mutex<BTreeSet<EventType>>>,
     statuses: Vec<StatusOf>,
     secrets: Vec<String>,
@@ -260,6 +260,7 @@ impl<E: Entities, C: Clone + Send + Sync + 'static> Typed<E, C> {
     /// |---|---|
     /// | a key holds a type that another release takes and its entity lacks, as after a variant was renamed | whatever reads that key fails, until the type is a `#[serde(alias)]` or [retired](Self::retired) |
     /// | a personal field could not be read once it is forgotten | the service panics at its start. Where only a value shows it, the step that emits it fails |
+    /// | an enum that it only emits could not read its own event | that step fails |
     pub fn strict(mut self) -> Self {
         self.known.is_strict = true;
         self
@@ -461,6 +462,7 @@ impl<E: Entities, C: Clone + Send + Sync + 'static> Service for Typed<E, C> {
     /// Only here are all enums and rules known, so this is where a strict service refuses to start.
     fn known_types(&self) -> KnownTypes {
         let mut known = self.known.clone();
+        known.taken.extend(self.types());
         known.aliases = self.taken.enums().into_iter().map(|taken| taken.aliases).collect();
         known.unforgettable = self.unforgettable_fields();
         assert!(!known.is_strict || known.unforgettable.is_empty(), "{}", known.unforgettable.join("\n"));

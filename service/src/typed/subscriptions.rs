@@ -6,9 +6,9 @@ use dacapo_core::{Data, EventType};
 
 use super::{
     Events,
-    events::{Content, check_form},
+    events::{Content, check_form, try_encode},
     flaw::Flaw,
-    naming,
+    naming, probe,
 };
 
 /// An enum of events of any type.
@@ -22,6 +22,8 @@ pub(super) struct AnyEnum {
     pub(super) check: fn(Content<'_>) -> Result<Option<Data>, String>,
     /// Reads data as today's variant.
     pub(super) attempt: fn(&EventType, &str) -> Result<(), Flaw>,
+    /// The data of any value of a variant, if one can be made.
+    pub(super) sample: fn(&EventType) -> Option<Data>,
 }
 
 impl AnyEnum {
@@ -33,6 +35,10 @@ impl AnyEnum {
             aliases: naming::aliases::<V>,
             check: check_form::<V>,
             attempt: |event_type, data| Flaw::read_variant::<V>(event_type, data).map(drop),
+            sample: |event_type| {
+                let name = probe::names::<V>().iter().find(|name| **name == event_type.as_str())?;
+                Some(try_encode(&probe::sample::<V>(name)?).ok()?.1)
+            },
         }
     }
 }

@@ -55,7 +55,7 @@ impl<V: Events> Variant<V> {
     /// They cover the aliases of the fields too. Aliases and misspelt names are noticed only as far as plain structs lead:
     /// not in a struct with `flatten`, nor below a map or an inner enum.
     ///
-    /// They hold only on the keys of `V`. A forgotten field reads as its placeholder, such as `"(forgotten)"`. Where its type
+    /// They hold only on keys that begin with the prefix of `V`. A forgotten field reads as its placeholder, such as `"(forgotten)"`. Where its type
     /// cannot hold that, an `Option` reads as `None`, and a struct field by field. Any other such type, as a date or an enum,
     /// makes the event unreadable; see [`Typed::strict`](super::Typed::strict).
     ///

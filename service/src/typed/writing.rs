@@ -2,14 +2,15 @@
 //!
 //! | an event that | fails the step |
 //! |---|---|
-//! | is no JSON, or that its enum or another of the service cannot read back | always |
+//! | is no JSON, or that an enum which the service reads cannot read back | always |
 //! | stands on a key of another enum, whose prefix is longer | always |
 //! | would stop its key, as a type that the key's entity has dropped | if the service is strict |
-//! | could not be read once its personal fields are forgotten | if it is strict. Otherwise it warns, once for each type |
+//! | is only emitted for others, and that its own enum cannot read back | if it is strict. Otherwise it warns, once for each type |
+//! | could not be read once its personal fields are forgotten | the same |
 
 use std::sync::PoisonError;
 
-use dacapo_core::{Data, EventType, Key};
+use dacapo_core::{Data, EventType, Key, personal::Rule};
 
 use super::{
     Events, Id, InvalidId, Stop, Typed,
@@ -36,11 +37,12 @@ impl<E, C> Typed<E, C> {
         let content = Content { event_type: &event_type, data: &data, forgotten: None };
         let own = AnyEnum::of::<V>();
         if let Some(why) = self.why_unreadable(own, key, content) {
-            return Err(format!(
-                "{event_type} is not written, since it could not be read back: {why}; check the value, and serde's \
-                 attributes of its field"
-            )
-            .into());
+            let why = format!("it could not be read back: {why}; check the value, and serde's attributes of its field");
+            if self.readers(&event_type, key).any(|reader| (reader.check)(content).is_err()) {
+                return Err(format!("{event_type} is not written, since {why}").into());
+            }
+            self.refuse_or_warn(&event_type, &why)?;
+            return Ok((event_type, data));
         }
         if self.known.is_strict && self.taken.has(&event_type) && self.known.has_dropped(&event_type, key.as_str()) {
             return Err(format!(
@@ -60,8 +62,10 @@ impl<E, C> Typed<E, C> {
             let event_type = &rule.event_type;
             let enums = self.enums_with(event_type).into_iter().filter(|it| rule.applies_to(event_type, it.prefix));
             for reader in enums {
-                let is_hopeless =
-                    |field: &&String| forgotten::is_hopeless(field, |it| (reader.attempt)(event_type, it));
+                let is_hopeless = |field: &&String| {
+                    forgotten::is_hopeless(field, |it| (reader.attempt)(event_type, it))
+                        && !is_upgraded_once_forgotten(reader, rule)
+                };
                 sentences.extend(rule.fields.iter().filter(is_hopeless).map(|field| {
                     format!(
                         "the personal field `{field}` of {event_type} cannot be read once it is forgotten, which may \
@@ -91,11 +95,16 @@ impl<E, C> Typed<E, C> {
         let culprit = fields.iter().find(|field| unreadable_without(&[**field]).is_some());
         let field = culprit.map_or_else(|| fields.join("`, `"), |field| (*field).to_owned());
         let why = format!("its personal field `{field}` cannot be read once it is forgotten; {UNFORGETTABLE_ADVICE}");
+        self.refuse_or_warn(event_type, &why)
+    }
+
+    fn refuse_or_warn(&self, event_type: &EventType, why: &str) -> Result<(), String> {
         if self.known.is_strict {
             return Err(format!("{event_type} is not written, since {why}"));
         }
-        tracing::warn!("{event_type} may stop its key, since {why}");
-        warned_of().insert(event_type.clone());
+        if self.warned_of.lock().unwrap_or_else(PoisonError::into_inner).insert(event_type.clone()) {
+            tracing::warn!("{event_type} may stop its key where it is read, since {why}");
+        }
         Ok(())
     }
 
@@ -107,4 +116,11 @@ impl<E, C> Typed<E, C> {
             Some(flaw.map_or(why, |flaw| flaw.to_string()))
         })
     }
+}
+
+/// Whether the enum's `upgrade` reads a sample of the variant without the rule's fields.
+fn is_upgraded_once_forgotten(reader: AnyEnum, Rule { event_type, fields, .. }: &Rule) -> bool {
+    let Some(sample) = (reader.sample)(event_type) else { return false };
+    let data = forgotten::with_placeholders(&sample, &fields.iter().map(String::as_str).collect::<Vec<_>>());
+    matches!((reader.check)(Content { event_type, data: &data, forgotten: None }), Ok(Some(_)))
 }

@@ -3,7 +3,7 @@
  *
  * - It waits while a read is open, and then for one turn of the loop, in which the callers emit or begin the next read.
  * - It waits for nothing else, since work may be meant to outlive it. What that emits later is not committed.
- * - If a read fails meanwhile, the step fails.
+ * - If a read fails meanwhile, the step fails. So it does at an unhandled rejection, since that may be the error of a caller.
  */
 
 import timers from "node:timers";
@@ -27,10 +27,19 @@ export class OpenReads {
 
   /** To be awaited when the function has returned. */
   async settled(): Promise<void> {
-    for (let awaited = 0; awaited < this.begun; ) {
-      awaited = this.begun;
-      await Promise.all(this.open);
-      await new Promise((resolve) => setImmediate(resolve));
+    const rejections: unknown[] = [];
+    const note = (reason: unknown) => rejections.push(reason);
+    // Without a listener of the program's own, Node ends the process, and nothing is committed.
+    if (this.open.size > 0 && process.listenerCount("unhandledRejection") > 0) process.on("unhandledRejection", note);
+    try {
+      for (let awaited = 0; awaited < this.begun; ) {
+        awaited = this.begun;
+        await Promise.all(this.open);
+        await new Promise((resolve) => setImmediate(resolve));
+      }
+    } finally {
+      process.off("unhandledRejection", note);
     }
+    if (rejections.length > 0) throw rejections[0];
   }
 }

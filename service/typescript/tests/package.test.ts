@@ -88,6 +88,19 @@ try {
     const files = ["typed.cts", "typed.mts"].map((name) => written(name, IMPORTS, typed));
     assert.equal(run(join(TOOLS, "tsc"), "--noEmit", "--strict", "--skipLibCheck", "--types", "node", "--module", "node16", ...files), "");
   });
+
+  await test("a callback that throws fails its step, also if the program swallows unhandled rejections", () => {
+    const swallowing = `
+      process.on("unhandledRejection", () => {});
+      const take = async (step, key) => {
+        await step.state(key);
+        if (key === "b") throw new Error("none left");
+        step.emit("Taken", key, null);
+      };
+      const fixture = new Fixture(new Service("shop", () => 0));
+      fixture.decide((step) => ["a", "b"].forEach((key) => take(step, key))).catch((error) => console.log(error.message, fixture.events.length));`;
+    assert.equal(run("node", written("swallowing.mjs", IMPORTS, swallowing)).trim(), "none left 0");
+  });
 } finally {
   bus.kill();
   await once(bus, "exit");

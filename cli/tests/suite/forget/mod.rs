@@ -6,6 +6,7 @@ mod customers;
 mod events;
 mod following;
 mod postgres;
+mod prefixes;
 mod simulated;
 
 use std::{fs, path::Path, thread, time::Duration};

@@ -41,6 +41,8 @@ fn a_pause_outlasts_a_kill_and_shows_in_why_the_viewer_and_the_metrics() {
     let viewer_host = link["viewer"].as_str().and_then(|link| link.split('/').nth(2)).expect("says where");
     assert!(http::request(viewer_host, "GET /waiting", &[], "").body.contains("Paused by an operator"));
 
+    let pending = stdout(&run(&scratch, &["events", "--db", "bus.db", "type:Ordered", "status:pending"]));
+    assert!(pending.contains("order-7"), "{pending}");
     assert_eq!(bus.events("order-7").len(), 1);
     assert_eq!(code(&run(&scratch, &["pause", "--resume", "mails", "--bus", &url])), 0);
     bus.until("order-7", |events| events.len() == 2);

@@ -3,8 +3,8 @@
 use std::{collections::VecDeque, time::Duration};
 
 use dacapo_core::{
-    Data, EventType, InstanceName, Key, NewEvent, ServiceName,
-    bus::{Admin, AdminAnswer, ConnId},
+    Data, EventType, InstanceName, Key, Limits, NewEvent, ServiceName,
+    bus::{Admin, AdminAnswer, ConnId, Input},
     limits::TYPES_PER_KEY_MAX,
     wire::{Bye, Deliver, FromBus, Hello, Nack, PAUSES_GRANTED, Ready, Start},
 };
@@ -123,6 +123,23 @@ fn more_paused_calls_than_the_window_holds_starve_no_new_one() {
 
 fn skip(world: &mut World, key: &str) -> AdminAnswer {
     world.admin(Admin::Skip { service: ServiceName::of(COURIER), key: Key::of(key) })
+}
+
+#[test]
+fn the_next_call_follows_after_a_skip_of_one_that_is_suspected_of_crashes() {
+    let mut world = World::new();
+    world.publish(vec![call("suspect", "ann"), call("next", "ann")]);
+    for _ in 0..4 {
+        let conn = courier(&mut world, 4);
+        only(&mut world, conn, "suspect");
+        world.input(Input::Disconnected { conn });
+        world.pass(Limits::default().grace);
+    }
+    world.admin(Admin::Pause { service: ServiceName::of(COURIER) });
+    let conn = courier(&mut world, 4);
+    assert!(matches!(skip(&mut world, "ann"), AdminAnswer::Done(_)));
+    world.admin(Admin::Resume { service: ServiceName::of(COURIER) });
+    only(&mut world, conn, "next");
 }
 
 #[test]

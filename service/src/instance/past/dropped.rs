@@ -32,6 +32,22 @@ impl DroppedEvents {
         Ok(dropped)
     }
 
+    /// Searches the part of a log whose decisions are not rehearsed. Of each type, its last event there tells.
+    pub(super) fn look_before(&mut self, first_rehearsed: Position, log: &mut dyn Reader) -> Result<(), StoreError> {
+        let mut last: BTreeMap<EventType, Event> = BTreeMap::new();
+        each_event(log, Query::default(), |event| {
+            if event.position < first_rehearsed && self.known.has_dropped(&event.event_type, event.key.as_str()) {
+                last.insert(event.event_type.clone(), event.clone());
+            }
+        })?;
+        for event in last.values() {
+            if log.completions(&[event.position])?.iter().any(|completion| completion.service == self.service) {
+                self.note_taken(event);
+            }
+        }
+        Ok(())
+    }
+
     /// Looks at an event that the service has taken at some time.
     pub(super) fn note_taken(&mut self, event: &Event) {
         if !self.first.contains_key(&event.event_type) && self.known.has_dropped(&event.event_type, event.key.as_str())

@@ -50,6 +50,9 @@ pub(super) fn rehearse<S: Service>(
     let (has_routes, mut has_compared) = (!service.routes().is_empty(), false);
     let first = decisions.first().map(|decision| decision.event);
     let mut dropped = DroppedEvents::find(service.known_types(), service.name(), log)?;
+    if after > Position::ZERO {
+        dropped.look_before(after.next(), log)?;
+    }
     let mut replay = Replay::new(service, log)?;
     for decision in decisions {
         replay.make_room();

@@ -67,7 +67,9 @@ fn a_personal_field_that_could_not_be_forgotten_is_written_with_a_warning_unless
     };
     let files = Typed::new("files").personal(variant!(FileEvent::Fetched).personal(["from"])).post("/{id}", fetch);
     Fixture::of(files).when_request("POST", "/1", "192.0.2.1").then_status(200);
-    assert!(log.has("Fetched may stop its key, since its personal field `from` cannot be read once it is forgotten"));
+    assert!(log.has(
+        "Fetched may stop its key where it is read, since its personal field `from` cannot be read once it is forgotten"
+    ));
 }
 
 #[tokio::test]

@@ -241,3 +241,19 @@ fn what_could_not_be_read_back_is_refused_by_the_name_of_its_field() {
     refused(|| One { field: BTreeMap::from([((1, 2), 3)]) }, "in `field`, key must be a string");
     row(|| Skipped { field: vec![1] }, "field", Unchanged, Reads(json!({})));
 }
+
+#[test]
+fn an_event_that_is_only_emitted_for_others_need_not_be_readable_unless_the_service_is_strict() {
+    #[derive(Serialize, Deserialize)]
+    struct Mail {
+        #[serde(skip_serializing_if = "Vec::is_empty")]
+        copies: Vec<String>,
+    }
+    let service = Typed::<()>::new("cards").post("/cards/{id}", |step: &mut Step<()>, card: Id<CardEvent<Mail>>| {
+        step.emit(&card, CardEvent::Filled(Mail { copies: Vec::new() }));
+        Ok(Response::json(200, &()))
+    });
+    for (service, status) in [(service.clone(), 200), (service.strict(), 500)] {
+        assert_eq!(Fixture::of(service).when_request("POST", "/cards/1", &()).response().status, status);
+    }
+}
