@@ -123,7 +123,7 @@ async fn the_manual_names_every_metric_and_the_dashboard_no_other() {
     let mut exist = families(&samples(&server).await);
     server.shut_down().await;
     // A store in memory has no size on disk, and other systems than Linux do not tell the memory.
-    exist.insert("dacapo_store_bytes".to_owned());
+    exist.extend(["dacapo_store_bytes", "dacapo_disk_free_bytes", "dacapo_disk_size_bytes"].map(str::to_owned));
     exist.insert("process_resident_memory_bytes".to_owned());
     // No backup follows.
     exist.insert("dacapo_backup_lag_seconds".to_owned());

@@ -158,8 +158,8 @@ impl<S: Service> Instance<S> {
             bearer: self.config.bearer.clone(),
         };
         let hello = hello.with_early_deliveries(self.connection.is_early).with_pauses(self.connection.wants_pauses);
-        let hello = hello.with_list_types(self.dropped.known.has_enums && !self.is_of_0_6);
-        self.send(hello.of_courier(self.connection.is_courier).with_retry_parked(self.service.retries_parked()));
+        let hello = hello.of_courier(self.connection.is_courier).with_retry_parked(self.service.retries_parked());
+        self.send(hello.with_list_types(self.dropped.known.has_enums && !self.is_of_0_6));
     }
 
     pub(super) fn disconnected(&mut self) {

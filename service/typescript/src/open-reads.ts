@@ -19,7 +19,10 @@ export class OpenReads {
     this.begun++;
     this.open.add(read);
     try {
-      return await read;
+      const value = await read;
+      // A read from memory must still be open when a function that has not awaited it is seen to return.
+      await Promise.resolve();
+      return value;
     } finally {
       this.open.delete(read);
     }

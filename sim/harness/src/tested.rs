@@ -12,52 +12,33 @@ mod races;
 mod reach;
 mod routes;
 mod seen_in_log;
+mod tester;
 mod traffic;
 mod waits;
 mod warned;
 mod warning;
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex, PoisonError},
-};
+use std::collections::{BTreeMap, BTreeSet};
 
-use dacapo_core::{
-    EventType, NodeName, ServiceName,
-    details::is_safe,
-    readable::readable,
-    trace::{
-        Frame, InProgram, Record, What,
-        history::{Entry, EntryType},
-    },
-    wire::{FromBus, ToBus},
-};
-use dacapo_properties::{Judged, Scenario, ServiceSpec, one_key_per_intent::OneKeyPerIntent};
-use dacapo_service::{Method, Route, driver::routing::find};
+use dacapo_core::ServiceName;
+use dacapo_properties::{Scenario, ServiceSpec};
+use dacapo_service::Route;
 use serde::{Deserialize, Serialize};
 
 use self::{
-    clients::{Clients, Judges},
-    conflicts::{Losers, OpenEvents},
-    exposure::ExposureFinder,
-    keys::ChangedKeys,
-    parked::{Finder, Parked},
-    seen_in_log::SeenInLog,
-    traffic::{Counter, Traffic},
+    clients::Clients, conflicts::Losers, keys::ChangedKeys, parked::Parked, seen_in_log::SeenInLog, traffic::Traffic,
     warned::Warned,
 };
 pub use self::{
     exposure::Exposure,
     routes::{RouteRow, Routes, TrialKind},
+    tester::Tester,
     warning::Warning,
 };
 use crate::{
     campaign::{new_faults, policy::Needs, seed::Purpose},
-    cast::Cast,
     invariants::Coverage,
     report::Printer,
-    run::RunOptions,
-    simulation::INSPECTIONS_FROM,
     workflows::WorkflowSummary,
 };
 
@@ -372,299 +353,8 @@ impl Tested {
     }
 }
 
-/// Finds out what runs test, by looking at their records. It follows one run at a time.
-#[derive(Debug, Clone)]
-pub struct Tester(Arc<Mutex<Watched>>);
-
-#[derive(Debug, Default)]
-struct Watched {
-    routes: BTreeMap<ServiceName, Vec<Route>>,
-    /// The segments of those routes, and of the paths of actions.
-    segments: BTreeSet<String>,
-    /// See [`Scenario::untested`].
-    exempt: Vec<String>,
-    doubted_types: BTreeSet<String>,
-    /// The hosts that run programs on a bus.
-    programs: BTreeSet<NodeName>,
-    /// By host and connection: a program may run several services, such as one with its couriers.
-    services: BTreeMap<(NodeName, Option<u64>), ServiceName>,
-    /// The types that each service takes: whether one was delivered.
-    types: BTreeMap<ServiceName, BTreeMap<EventType, bool>>,
-    asked: BTreeSet<(ServiceName, &'static str, &'static str)>,
-    /// Method and path by operation, and whether it changes something; until such an operation has succeeded.
-    open: BTreeMap<u64, (String, bool)>,
-    /// The hosts that run clients.
-    clients: BTreeSet<NodeName>,
-    exposure: ExposureFinder,
-    counter: Counter,
-    open_events: OpenEvents,
-    /// Only where there are clients.
-    judges: Option<Judges>,
-    /// Only where programs have a bus.
-    parked: Option<Finder>,
-    /// Only where services make calls.
-    keys: Option<OneKeyPerIntent>,
-    /// How many runs have begun. A plan that is verified runs twice, and counts once.
-    runs: u32,
-    tested: Tested,
-}
-
-impl Tester {
-    /// For runs of this scenario.
-    pub fn of(scenario: &dyn Scenario) -> Self {
-        let (routes, mut cast) = (routes(scenario), Cast::of(scenario, 0));
-        cast.services.retain(|(name, _)| scenario.has_programs_on_bus() && !routes.contains_key(name));
-        let programs = cast.instances().into_iter().collect();
-        let parked = scenario.has_programs_on_bus().then(Finder::default);
-        let mut clients = Cast::of(scenario, 0);
-        clients.services.retain(|(name, _)| scenario.clients().contains(name));
-        let mut paths = scenario.action_paths();
-        paths.extend(routes.values().flatten().map(|route| route.template().to_owned()));
-        let watched = Watched {
-            segments: paths.iter().flat_map(|path| path.split(['/', '?'])).map(str::to_owned).collect(),
-            clients: clients.instances().into_iter().collect(),
-            routes,
-            exempt: [scenario.untested(), known_types::aliases(scenario)].concat(),
-            doubted_types: known_types::doubts(scenario),
-            judges: Judges::of(scenario),
-            keys: (!scenario.calls().is_empty()).then(OneKeyPerIntent::with_own_keys),
-            programs,
-            parked,
-            ..Watched::default()
-        };
-        Self(Arc::new(Mutex::new(watched)))
-    }
-
-    /// Says which plan runs next. Records do not tell what its requests wait for, nor the routes of those that are not sent.
-    #[doc(hidden)]
-    pub fn prepare_for(&self, plan: &crate::Plan) {
-        let Watched { routes, counter, .. } = &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        counter.awaited = waits::awaited_types(plan);
-        counter.planned.clear();
-        for operation in &plan.operations {
-            let (method, path) = (operation.method_name(), operation.target().split('?').next().unwrap_or_default());
-            let found = routes.get(&operation.service).and_then(|routes| find(routes, &method, path, "").ok());
-            let route = found.map(|(route, _)| route.template());
-            counter.planned.insert(operation.id, traffic::row_of(&operation.service, &method, route, path));
-        }
-    }
-
-    /// The options of a run that it looks at.
-    pub fn watching(&self, options: RunOptions) -> RunOptions {
-        let watched = Arc::clone(&self.0);
-        let tap = move |record: &Record| watched.lock().unwrap_or_else(PoisonError::into_inner).observe(record);
-        RunOptions { tap: Some(Arc::new(tap)), ..options }
-    }
-
-    /// Takes what the properties say of the run that it has looked at, which has passed.
-    pub(crate) fn passed(&self, properties: &[Judged]) {
-        let mut watched = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Watched { judges: Some(judges), tested, .. } = &mut *watched {
-            tested.clients.finish(judges, properties);
-        }
-    }
-
-    /// What was tested since it was last asked.
-    pub fn take(&self) -> Tested {
-        let mut watched = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let keys = watched.keys.is_some().then(OneKeyPerIntent::with_own_keys);
-        let Watched {
-            routes,
-            segments,
-            exempt,
-            doubted_types,
-            judges,
-            programs,
-            types,
-            asked,
-            mut tested,
-            counter,
-            mut parked,
-            clients,
-            exposure,
-            ..
-        } = std::mem::take(&mut *watched);
-        tested.uses_bus = tested.uses_bus.or((!programs.is_empty()).then_some(false));
-        tested.parked = parked.as_mut().map(std::mem::take).unwrap_or_default().found;
-        tested.invariants.untested.clone_from(&exempt);
-        tested.doubted_types.clone_from(&doubted_types);
-        tested.exposure = Some(exposure.found);
-        tested.traffic = counter.into_traffic();
-        tested.traffic.segments.clone_from(&segments);
-        for (service, types) in types {
-            let types =
-                types.into_iter().filter(|(taken, _)| !taken.is_reserved() && !is_exempt(&exempt, taken.as_str()));
-            tested
-                .called
-                .extend(types.map(|(taken, called)| (format!("the handler of {service} for {taken}"), called)));
-        }
-        for (service, routes) in &routes {
-            for route in
-                routes.iter().filter(|route| route.method != Method::Get && !is_exempt(&exempt, route.template()))
-            {
-                let method = route.method_name();
-                let called = asked.contains(&(service.clone(), method, route.path));
-                tested.called.insert(format!("the route {method} {} of {service}", route.template()), called);
-            }
-        }
-        *watched = Watched {
-            routes,
-            segments,
-            exempt,
-            doubted_types,
-            programs,
-            clients,
-            judges,
-            parked,
-            keys,
-            ..Watched::default()
-        };
-        tested
-    }
-}
-
 pub(crate) fn is_exempt(exempt: &[String], name: &str) -> bool {
     exempt.iter().any(|it| it.strip_suffix('*').map_or(it == name, |begin| name.starts_with(begin)))
-}
-
-impl Watched {
-    fn observe(&mut self, record: &Record) {
-        self.runs += u32::from(record.step == 1);
-        if self.runs > 1 {
-            return;
-        }
-        self.counter.observe(record);
-        self.exposure.observe(record, &self.clients, self.counter.is_busy() || !self.open_events.is_empty());
-        self.tested.routes.observe(record);
-        if let Some(keys) = &mut self.keys {
-            if let Err(violation) = keys.follow(record) {
-                self.tested.changed_keys.note(violation.message);
-            }
-            self.tested.seen_in_log.note_risks(&keys.take_risks());
-        }
-        if let Some(judges) = &self.judges {
-            self.tested.clients.observe(judges, record);
-        }
-        match &record.what {
-            What::FrameSent { frame: Frame::ToBus(frame), connection } => {
-                let is_program = self.programs.contains(&record.node);
-                self.tested.uses_bus = self.tested.uses_bus.or(is_program.then_some(true));
-                // A hostile client names services, too.
-                let is_own = |service: &ServiceName| {
-                    self.routes.contains_key(service) && record.node.as_str().starts_with(service.as_str())
-                };
-                if let ToBus::Hello(hello) = &**frame
-                    && (is_program || is_own(&hello.service))
-                {
-                    self.note_instance(&record.node, false);
-                    self.services.insert(self.instance(record, *connection), hello.service.clone());
-                    let types = self.types.entry(hello.service.clone()).or_default();
-                    for taken in hello.event_types() {
-                        types.entry(taken.clone()).or_default();
-                    }
-                }
-            }
-            What::FrameReceived { frame: Frame::FromBus(frame), connection } => {
-                self.instance_hears(record, *connection, frame);
-            }
-            What::OperationSent { operation, attempt: 1, service, method, path, .. } => {
-                let path = path.split_once('?').map_or(path.as_str(), |(path, _)| path);
-                self.tested.inspected = self.tested.inspected.max((*operation >= INSPECTIONS_FROM).then_some(true));
-                let route = self.route(service, method, path);
-                self.counter.name(*operation, service, method, route, path);
-                if !self.tested.changed && *operation < INSPECTIONS_FROM {
-                    let changes = !is_safe(method) && !is_exempt(&self.exempt, path);
-                    self.open.insert(*operation, (format!("{method} {path}"), changes));
-                }
-            }
-            What::OperationAnswered { operation, status, .. } => match self.open.remove(operation) {
-                Some((_, changes)) if (200..400).contains(status) => {
-                    self.tested.succeeded = true;
-                    self.tested.changed |= changes;
-                }
-                Some((asked, changes)) => {
-                    let got = || format!("{asked} got {status}");
-                    self.tested.refused.get_or_insert_with(got);
-                    if changes {
-                        self.tested.change_refused.get_or_insert_with(got);
-                    }
-                }
-                None => {}
-            },
-            What::Program(InProgram::Warning { property, text }) => self.tested.warned.note(record, property, text),
-            What::OperationSkipped { operation: INSPECTIONS_FROM.., .. } => {
-                _ = self.tested.inspected.get_or_insert(false);
-            }
-            What::Forgotten { .. } => self.note_instance(&record.node, true),
-            What::CommitDurable { commit } => {
-                commit.events.iter().for_each(|event| self.tested.seen_in_log.observe(event));
-                if let Some(parked) = &mut self.parked {
-                    commit.events.iter().for_each(|event| parked.observe(event));
-                }
-            }
-            What::Program(InProgram::History(entry)) => self.client_says(&record.node, entry),
-            _ => {}
-        }
-    }
-
-    fn instance_hears(&mut self, record: &Record, connection: u64, frame: &FromBus) {
-        let Some(service) = self.services.get(&self.instance(record, connection)) else { return };
-        match frame {
-            FromBus::Deliver(deliver) => {
-                self.open_events.delivered(service, deliver);
-                if let Some(types) = self.types.get_mut(service)
-                    && let Some(called) = types.get_mut(&deliver.event.event_type)
-                {
-                    *called = true;
-                }
-            }
-            FromBus::Conflict(conflict) => self.open_events.lost(service, conflict, &mut self.tested.losers),
-            FromBus::Completed(completed) => self.open_events.completed(service, completed.position),
-            _ => {}
-        }
-    }
-
-    fn instance(&self, record: &Record, connection: u64) -> (NodeName, Option<u64>) {
-        (record.node.clone(), self.programs.contains(&record.node).then_some(connection))
-    }
-
-    fn note_instance(&mut self, host: &NodeName, reports_folds: bool) {
-        if self.programs.contains(host) {
-            let program = host.as_str().rsplit_once('-').map_or(host.as_str(), |(program, _)| program);
-            *self.tested.reports_folds.entry(program.to_owned()).or_default() |= reports_folds;
-        }
-    }
-
-    fn client_says(&mut self, client: &NodeName, entry: &Entry) {
-        let changes = entry.f != "read";
-        match entry.entry_type {
-            EntryType::Invoke => {}
-            EntryType::Ok => {
-                self.tested.succeeded = true;
-                self.tested.changed |= changes;
-            }
-            _ => {
-                let got = || readable(&format!("{client}, {entry}")).into_owned();
-                self.tested.refused.get_or_insert_with(got);
-                if changes {
-                    self.tested.change_refused.get_or_insert_with(got);
-                }
-            }
-        }
-    }
-
-    /// Notes that the route of a request was called, and returns it; none if it is not known.
-    fn route(&mut self, service: &ServiceName, method: &str, path: &str) -> Option<&'static str> {
-        let routes = self.routes.get(service)?;
-        if let Ok((route, _)) = find(routes, method, path, "") {
-            self.asked.insert((service.clone(), route.method_name(), route.path));
-            return Some(route.template());
-        }
-        if !is_exempt(&self.exempt, path) {
-            self.tested.nowhere.get_or_insert_with(|| format!("{service} has no route for {method} {path}"));
-        }
-        None
-    }
 }
 
 #[cfg(test)]

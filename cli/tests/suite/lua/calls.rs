@@ -92,7 +92,10 @@ fn a_call_outlives_errors_and_its_process_and_is_answered_once() {
         ("hal", 402, "x-folded: a\r\n b\r\nodd name : c\r\n", "", json!(402), "null"),
     ] {
         assert_eq!(second.ask("POST", &format!("/guests/{guest}"), "").0, 202);
-        mail.answer(status, headers, body);
+        // A body that breaks off is asked for again.
+        for _ in 0..if guest == "gus" { 3 } else { 1 } {
+            mail.answer(status, headers, body);
+        }
         let outcome = &bus.until(guest, |events| events.len() >= 2)[1]["data"];
         assert!(outcome["status"] == told && outcome["error"].to_string().contains(error), "{outcome}");
     }

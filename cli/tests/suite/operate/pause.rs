@@ -36,6 +36,7 @@ fn a_pause_outlasts_a_kill_and_shows_in_why_the_viewer_and_the_metrics() {
     }
     let metrics = http::request(host, "GET /metrics", &[], "").body;
     assert!(metrics.contains("dacapo_service_paused{service=\"mails\"} 1"), "{metrics}");
+    assert!(metrics.contains("\ndacapo_disk_free_bytes "), "{metrics}");
     let mut viewer = Running::start(&scratch, &["view", "bus.db", "--listen", "127.0.0.1:0"]);
     let link = viewer.line();
     let viewer_host = link["viewer"].as_str().and_then(|link| link.split('/').nth(2)).expect("says where");

@@ -1,4 +1,4 @@
-bus:register("welcome", { start = "now" })
+bus:register("welcome", { start = "now", retry_parked = true })
 bus:outside("mail", { key_lifetime = 86400 })
 
 bus:add_route("/guests/{name}", POST, function(method, route, args, data)
