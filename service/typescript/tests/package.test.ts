@@ -97,7 +97,7 @@ try {
         if (key === "b") throw new Error("none left");
         step.emit("Taken", key, null);
       };
-      const fixture = new Fixture(new Service("shop", () => 0));
+      const fixture = new Fixture(new Service("shop", () => 0).fold("Taken", (count) => count + 1));
       fixture.decide((step) => ["a", "b"].forEach((key) => take(step, key))).catch((error) => console.log(error.message, fixture.events.length));`;
     assert.equal(run("node", written("swallowing.mjs", IMPORTS, swallowing)).trim(), "none left 0");
   });
