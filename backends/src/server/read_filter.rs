@@ -176,6 +176,12 @@ impl FrameReader {
             _ => return Judgement::Pass,
         };
         let is_taken = |it: &EventType| self.service.as_ref().is_some_and(|service| bus.takes(service, it));
+        // Another release may take a type that this token hides. A state that silently lacked its events would be wrong.
+        if matches!(frame, ToBus::Read(_))
+            && let Err(denied) = filter.may_name(types.iter().filter(|it| !is_bookkeeping(it) && is_taken(it)))
+        {
+            return Judgement::Answer(denied.to_frame(Some(request)).into());
+        }
         let read: Vec<EventType> = types.iter().filter(|it| !is_bookkeeping(it) && !is_taken(it)).cloned().collect();
         if self.service.is_some() && read.is_empty() {
             return Judgement::Pass;

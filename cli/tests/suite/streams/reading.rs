@@ -91,6 +91,20 @@ fn a_limited_token_sees_its_types_alone_on_every_way_of_reading() {
 }
 
 #[test]
+fn an_instance_is_refused_a_type_that_only_another_release_takes_and_its_token_hides() {
+    let site = Site::new("read-taken");
+    site.says("token new admin --administer --db bus.db -o admin", 0, "");
+    site.says("token new former --service till --db bus.db -o partner", 0, "");
+    site.says("token new today --service till --read-types PaidOut --db bus.db -o today", 0, "");
+    let bus = site.bus("bus.db --auth");
+    let hello = |name: &str| json!({"kind": "hello", "service": "till", "instance": name, "incarnation": 1, "types": [name], "credit": 1});
+    heard(&site, &bus, "/v1/bus", &hello("Withdrawn"), "welcome");
+    std::fs::rename(site.file("today"), site.file("partner")).expect("is there");
+    let read = json!({"kind": "read", "request": 1, "what": {"key": {"key": "k", "after": 0, "types": ["Withdrawn"]}}});
+    heard(&site, &bus, "/v1/bus", &json!([hello("PaidOut"), read]), "does not allow reading Withdrawn");
+}
+
+#[test]
 fn readers_are_listed_and_retired_types_get_no_new_ones() {
     let site = Site::new("retire");
     let mut bus = guarded(&site);
