@@ -106,9 +106,9 @@ impl KnownTypes {
         self.owner(key).map(|(owner, _)| owner).filter(|owner| owner.len() > prefix.len())
     }
 
-    /// Whether the events of an enum with this prefix stand on this key.
+    /// Whether the events of an enum with this prefix stand on this key. Only a strict service leaves out longer prefixes.
     pub(crate) fn owns(&self, prefix: &str, key: &str) -> bool {
-        key.starts_with(prefix) && self.longer_prefix(prefix, key).is_none()
+        key.starts_with(prefix) && !(self.is_strict && self.longer_prefix(prefix, key).is_some())
     }
 
     pub(crate) fn has_dropped(&self, event_type: &EventType, key: &str) -> bool {

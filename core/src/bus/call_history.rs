@@ -2,7 +2,7 @@
 //!
 //! * **Time in which no attempt could be made is added to `deadline_ms`**: a stop, a pause of the service, a backlog. Only attempts
 //!   and the pauses after them use the deadline up. An attempt counts for at most its timeout, since a courier may hold a call
-//!   for its rate limit. The copy is changed, and no field added, so that couriers of all releases gain.
+//!   for its rate limit. The copy is changed, and no field added, so that couriers of 0.6.0 gain too.
 //! * **A courier may say that no attempt so far can have taken effect.** The next delivery says so too, whoever gets it. Any
 //!   delivery that ends without those words leaves the call in doubt.
 //!

@@ -233,7 +233,10 @@ impl Bus {
                 self.mark(marks::REDELIVERED);
             }
             let mut frame = self.presentable(frame.into());
-            if let FromBus::Deliver(deliver) = &mut frame {
+            // A courier up to 0.5.0 would take a changed copy for the sign of another log.
+            if let FromBus::Deliver(deliver) = &mut frame
+                && self.conns.get(&conn).is_some_and(|state| state.is_courier)
+            {
                 self.tell_history(name, deliver, index == 0);
             }
             let output = Output::Send { conn, frame };

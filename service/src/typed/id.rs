@@ -17,7 +17,7 @@ use super::Events;
 ///
 /// As an argument of a route, it takes the next `{…}` of the path.
 ///
-/// A [`Step`](super::Step) refuses an id whose key has the longer prefix of another enum of its service, such as the order
+/// A [strict](super::Typed::strict) service refuses an id whose key has the longer prefix of another of its enums, such as the order
 /// `line-7` beside the prefix `order-line-`. A route then responds with 400.
 pub struct Id<V> {
     key: Key,

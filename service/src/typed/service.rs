@@ -58,8 +58,8 @@ pub struct Typed<E, C = ()> {
     /// Each has the lifetime of its idempotency keys.
     outsides: BTreeMap<ServiceName, Option<Duration>>,
     pub(super) personal: Vec<Rule>,
-    /// The types of whose events it has warned.
-    pub(super) warned_of: Arc<Mutex<BTreeSet<EventType>>>,
+    /// The types and prefixes of which it has warned.
+    pub(super) warned_of: Arc<Mutex<BTreeSet<String>>>,
     statuses: Vec<StatusOf>,
     secrets: Vec<String>,
     instead: Vec<Instead>,
@@ -260,6 +260,7 @@ impl<E: Entities, C: Clone + Send + Sync + 'static> Typed<E, C> {
     /// |---|---|
     /// | a key holds a type that another release takes and its entity lacks, as after a variant was renamed | whatever reads that key fails, until the type is a `#[serde(alias)]` or [retired](Self::retired) |
     /// | a personal field could not be read once it is forgotten | the service panics at its start. Where only a value shows it, the step that emits it fails |
+    /// | an id's key has the longer prefix of another enum | a step refuses the id, and the shorter prefix passes over such keys |
     /// | an enum that it only emits could not read its own event | that step fails |
     pub fn strict(mut self) -> Self {
         self.known.is_strict = true;

@@ -3,7 +3,7 @@
 //! | an event that | fails the step |
 //! |---|---|
 //! | is no JSON, or that an enum which the service reads cannot read back | always |
-//! | stands on a key of another enum, whose prefix is longer | always |
+//! | stands on a key of another enum, whose prefix is longer | if the service is strict. Otherwise it warns, once for each prefix |
 //! | would stop its key, as a type that the key's entity has dropped | if the service is strict |
 //! | is only emitted for others, and that its own enum cannot read back | if it is strict. Otherwise it warns, once for each type |
 //! | could not be read once its personal fields are forgotten | the same |
@@ -22,12 +22,17 @@ use super::{
 const UNFORGETTABLE_ADVICE: &str = "make it an `Option`, or give it a type that reads its placeholder";
 
 impl<E, C> Typed<E, C> {
-    /// The key of an id, unless it is that of another entity.
+    /// The key of an id. A strict service refuses that of another entity.
     pub(super) fn key_of<'i, V: Events>(&self, id: &'i Id<V>) -> Result<&'i Key, InvalidId> {
-        match self.known.longer_prefix(V::PREFIX, id.key().as_str()) {
-            Some(longer) => Err(InvalidId(format!("{id:?} is one of the keys `{longer}…`; choose another id"))),
-            None => Ok(id.key()),
+        let Some(longer) = self.known.longer_prefix(V::PREFIX, id.key().as_str()) else { return Ok(id.key()) };
+        let why = format!("{id:?} is one of the keys `{longer}…`");
+        if self.known.is_strict {
+            return Err(InvalidId(format!("{why}; choose another id")));
         }
+        if self.warned_of.lock().unwrap_or_else(PoisonError::into_inner).insert(format!("{longer}…")) {
+            tracing::warn!("{why}, which are another enum's; `Typed::strict` refuses such an id");
+        }
+        Ok(id.key())
     }
 
     /// The type and the data of an event that may be written.
@@ -82,7 +87,7 @@ impl<E, C> Typed<E, C> {
         let rules = self.personal.iter().filter(|rule| rule.applies_to(event_type, key.as_str()));
         let fields: Vec<&str> = rules.flat_map(|rule| &rule.fields).map(String::as_str).collect();
         let warned_of = || self.warned_of.lock().unwrap_or_else(PoisonError::into_inner);
-        if fields.is_empty() || (!self.known.is_strict && warned_of().contains(event_type)) {
+        if fields.is_empty() || (!self.known.is_strict && warned_of().contains(event_type.as_str())) {
             return Ok(());
         }
         let unreadable_without = |fields: &[&str]| {
@@ -102,7 +107,7 @@ impl<E, C> Typed<E, C> {
         if self.known.is_strict {
             return Err(format!("{event_type} is not written, since {why}"));
         }
-        if self.warned_of.lock().unwrap_or_else(PoisonError::into_inner).insert(event_type.clone()) {
+        if self.warned_of.lock().unwrap_or_else(PoisonError::into_inner).insert(event_type.to_string()) {
             tracing::warn!("{event_type} may stop its key where it is read, since {why}");
         }
         Ok(())

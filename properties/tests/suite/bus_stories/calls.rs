@@ -69,6 +69,16 @@ fn a_paused_call_takes_no_place_keeps_its_order_and_is_never_parked() {
 }
 
 #[test]
+fn a_courier_that_does_not_say_so_gets_a_late_call_as_the_log_has_it() {
+    let mut world = World::new();
+    let data = Data::of(&json!({ "call": { "deadline_ms": 1_000 }, "answer": "Answered" }));
+    world.publish(vec![NewEvent { data, ..call("late", "ann") }]);
+    world.pass_seconds(60, &[]);
+    let conn = courier(&mut world, 1);
+    assert_eq!(only(&mut world, conn, "late").event, world.log.events()[0]);
+}
+
+#[test]
 fn orderly_restarts_of_a_courier_park_nothing() {
     let mut world = World::with(|limits| limits.disconnects_max = 2);
     world.publish(vec![call("slow", "ann")]);

@@ -131,7 +131,7 @@ fn an_id_is_judged_only_if_a_closure_has_run() {
 }
 
 #[test]
-fn an_id_never_reaches_a_key_with_a_longer_prefix() {
+fn an_id_of_a_strict_service_never_reaches_a_key_with_a_longer_prefix() {
     let service = Typed::new("shop")
         .on(|_, _, _: LineEvent| Ok(()))
         .on(|_, _, _: OrderEvent| Err("an order is handled".into()))
@@ -140,7 +140,8 @@ fn an_id_never_reaches_a_key_with_a_longer_prefix() {
             step.emit(&id, OrderEvent::Cancelled);
             Ok(Response::json(200, &()))
         });
-    let mut shop = Fixture::of(service);
+    Fixture::of(service.clone()).when_request("POST", "/orders/line-7", &()).then_status(200);
+    let mut shop = Fixture::of(service.strict());
     shop.when_request("POST", "/orders/line-7", &()).then_status(400).then([]);
     shop.when_request("GET", "/orders/line-7", &()).then_status(400);
     shop.when_request("POST", "/orders/line7", &()).then_status(200);
