@@ -2,7 +2,6 @@
 
 use std::{
     collections::BTreeMap,
-    fmt::Write as _,
     future::pending,
     net::SocketAddr,
     ops::Range,
@@ -13,7 +12,7 @@ use std::{
 
 use axum::{Json, Router, http::StatusCode, routing::get};
 use dacapo_core::{Now, Timestamp, hooks::Clock as _, system::SystemClock};
-use dacapo_http::Deadlines;
+use dacapo_http::{Deadlines, MetricsPage};
 use hyper_util::service::TowerToHyperService;
 use serde_json::{Value, json};
 
@@ -147,13 +146,12 @@ impl Status {
         let behind_since = figures.lags.values().filter_map(|lag| lag.since).min();
         let lag = behind_since.map_or(figures.oldest_delivery, |since| self.now().monotonic.since(since));
 
-        let mut text = String::new();
+        let mut page = MetricsPage::new();
         let way = if direction == Direction::In { "in" } else { "out" };
         let mut add = |name: &str, help: &str, value: u64| {
-            let kind = if name.ends_with("_total") { "counter" } else { "gauge" };
             let name = format!("dacapo_bridge_{name}");
-            let _ = writeln!(text, "# HELP {name} {help}\n# TYPE {name} {kind}");
-            let _ = writeln!(text, "{name}{{direction=\"{way}\",topic=\"{topic}\"}} {value}");
+            page.header_by_name(&name, help);
+            page.with_labels(&name, &[("direction", way), ("topic", topic)], value);
         };
         add("healthy", "1 if the health check passes.", problems.is_empty().into());
         add("lag_seconds", "For how long the bridge has been behind.", lag.as_secs());
@@ -172,7 +170,7 @@ impl Status {
         } else {
             add("reused_versions_total", "Versions in the topic that a restore took back.", figures.reused_versions);
         }
-        text
+        page.into_text()
     }
 }
 

@@ -5,6 +5,7 @@
 //! | [`accept`](accept()) | the accept loop, with deadlines for clients |
 //! | [`names`] | hosts and origins: as people write them, and as browsers send them |
 //! | `trust` | which certificates a client trusts; behind the feature `tls` |
+//! | [`MetricsPage`] | the text format of Prometheus |
 //! | [`FairWatch`] | a value that tasks wait on, and that wakes them in order |
 //!
 //! Everything here is deterministic on a paused single-threaded runtime, so that the simulator runs it, too.
@@ -13,6 +14,7 @@
 
 mod accept;
 mod fair_watch;
+mod metrics;
 pub mod names;
 #[cfg(feature = "tls")]
 pub mod trust;
@@ -20,3 +22,4 @@ mod write_timeout;
 
 pub use accept::{Deadlines, accept, accept_from, serve_connection};
 pub use fair_watch::FairWatch;
+pub use metrics::MetricsPage;

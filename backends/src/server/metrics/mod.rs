@@ -4,7 +4,6 @@
 //! is asked how services are doing only when somebody reads the page.
 
 mod histogram;
-mod page;
 mod text;
 mod waiting;
 

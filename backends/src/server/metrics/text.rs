@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use dacapo_core::bus::{Admin, AdminAnswer, ServiceStatus};
+use dacapo_http::MetricsPage;
 
-use super::{Metrics, SYSTEM_EVENTS, page::MetricsPage, waiting};
+use super::{Metrics, SYSTEM_EVENTS, histogram::Histogram, waiting};
 use crate::cluster::{Node, Role};
 use crate::port::Space;
 use crate::server::{
@@ -156,9 +157,9 @@ fn of_bus(metrics: &Metrics, page: &mut MetricsPage) {
     for (event_type, counter) in SYSTEM_EVENTS.iter().zip(&metrics.system_events) {
         page.labelled("dacapo_system_events_total", "type", event_type, counter.get());
     }
-    page.histogram("dacapo_commit_events", "Events in a commit.", &metrics.commit_events, 1);
+    histogram(page, "dacapo_commit_events", "Events in a commit.", &metrics.commit_events, 1);
     let help = "From handing a commit to the store until it is durable: the disk's sync, for the most part.";
-    page.histogram("dacapo_commit_duration_seconds", help, &metrics.commit_us, 1_000_000);
+    histogram(page, "dacapo_commit_duration_seconds", help, &metrics.commit_us, 1_000_000);
 }
 
 /// What is told of each service.
@@ -213,4 +214,17 @@ fn resident_bytes() -> Option<u64> {
     let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
     let kib: u64 = line.trim().strip_suffix("kB")?.trim().parse().ok()?;
     Some(kib << 10)
+}
+
+/// Writes a histogram of whole numbers, told in a unit of which `per` of them make one.
+fn histogram(page: &mut MetricsPage, name: &str, help: &str, histogram: &Histogram, per: u64) {
+    page.header(name, help, "histogram");
+    let ((buckets, count, sum), bucket) = (histogram.read(), format!("{name}_bucket"));
+    let in_unit = |size: u64| size as f64 / per as f64;
+    for (bound, count) in buckets {
+        page.labelled(&bucket, "le", &in_unit(bound).to_string(), count);
+    }
+    page.labelled(&bucket, "le", "+Inf", count);
+    page.line(&format!("{name}_sum"), in_unit(sum));
+    page.line(&format!("{name}_count"), count);
 }

@@ -5,11 +5,11 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use dacapo_core::bus::{Admin, AdminAnswer};
 use tokio::time::timeout;
 
-use super::page::MetricsPage;
 use crate::{
     overview::{FailedCalls, Log, Overview, ServiceOverview},
     server::{permit::Permit, shared::Shared},
 };
+use dacapo_http::MetricsPage;
 
 /// Half of Prometheus's default for a scrape: a store that hangs must not take the other metrics with it.
 const DEADLINE: Duration = Duration::from_secs(5);
