@@ -1,6 +1,6 @@
 //! Folds some events into the cache. Only the ids that they touch are in memory.
 //!
-//! The first mistake of a declaration stops it, since its states are wrong from there on. The others go on.
+//! A mistake ends the judging of one id. A whole declaration stops only if its functions keep running without end.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,16 +12,21 @@ use dacapo_core::{
     unordered::Unordered,
 };
 use dacapo_picture::words::clipped;
-use dacapo_service::invariants::{Case, Entry, Evaluator, Memory, Notice, Objection, OpenCall, happened};
+use dacapo_service::invariants::{
+    Case, Cause, Entry, Evaluator, LiveStates, Memory, NotJudged, Notice, Objection, OpenCall, happened,
+};
 use rusqlite::Connection;
+use serde_json::Value;
 
 use crate::{
     Dossier, Error, Record, Rules, State,
     cache::{self, Head, execute},
-    dossier::{Violation, standing_of_ended},
+    dossier::{MESSAGE_CHARS_MAX, Violation, reason, standing_of_ended},
+    kept,
 };
 
-const MESSAGE_CHARS_MAX: usize = 400;
+/// A closure may ask for fields by names that are values.
+const MISSED_MAX: usize = 200;
 
 /// So many types of the log are kept for hints, besides those that are declared.
 const TYPES_MAX: usize = 2_000;
@@ -36,6 +41,8 @@ pub(crate) struct Batch<'a> {
     /// None stands for a call that has had its response.
     calls: BTreeMap<EventId, Option<OpenCall>>,
     has_stored_calls: bool,
+    has_kept_violations: bool,
+    live: LiveStates,
     stored_paths: BTreeSet<i64>,
     /// The evaluator cannot take an error, so the first one waits here.
     failure: Option<Error>,
@@ -52,9 +59,21 @@ enum Change {
 
 impl<'a> Batch<'a> {
     pub(crate) fn new(cache: &'a Connection, rules: &'a Rules, head: Head) -> Result<Self, Error> {
-        let has_stored_calls = cache.prepare_cached("SELECT 1 FROM calls")?.exists([])?;
-        let (dossiers, places, calls, stored_paths, failure, clock, turn) = Default::default();
-        Ok(Self { head, cache, rules, dossiers, places, calls, has_stored_calls, stored_paths, failure, clock, turn })
+        Ok(Self {
+            head,
+            cache,
+            rules,
+            dossiers: Vec::new(),
+            places: Unordered::default(),
+            calls: BTreeMap::new(),
+            has_stored_calls: cache.prepare_cached("SELECT 1 FROM calls")?.exists([])?,
+            has_kept_violations: kept::has_any(cache)?,
+            live: LiveStates::default(),
+            stored_paths: BTreeSet::new(),
+            failure: None,
+            clock: SystemClock::new(),
+            turn: None,
+        })
     }
 
     /// Folds the events of one commit, or a part of them.
@@ -63,7 +82,8 @@ impl<'a> Batch<'a> {
             // An import brings the events of years in one commit.
             let times = (happened(event), event.time);
             if times != (self.head.happened, self.head.accepted_at) {
-                self.settle(evaluator);
+                let mistakes = evaluator.settle(self);
+                self.note_mistakes(mistakes);
             }
             (self.head.position, (self.head.happened, self.head.accepted_at)) = (event.position, times);
             self.head.latest = self.head.latest.max(self.head.happened);
@@ -76,7 +96,8 @@ impl<'a> Batch<'a> {
     }
 
     pub(crate) fn save(mut self, evaluator: &mut Evaluator) -> Result<Head, Error> {
-        self.settle(evaluator);
+        let mistakes = evaluator.put_away(&mut self);
+        self.note_mistakes(mistakes);
         self.failure.take().map_or(Ok(()), Err)?;
         for (id, dossier) in std::mem::take(&mut self.dossiers) {
             self.index(&id, &dossier, Change::Add)?;
@@ -100,8 +121,10 @@ impl<'a> Batch<'a> {
     fn observe(&mut self, evaluator: &mut Evaluator, event: &Event) -> Result<(), Error> {
         let notices = evaluator.observe(self, event);
         self.pass_turn(None);
-        if self.head.types.len() < TYPES_MAX {
-            self.head.types.insert(event.event_type.clone());
+        if let Some(latest) = self.head.types.get_mut(&event.event_type) {
+            *latest = self.head.happened.max(*latest);
+        } else if self.head.types.len() < TYPES_MAX || !notices.is_empty() {
+            self.head.types.insert(event.event_type.clone(), self.head.happened);
         }
         let rules = self.rules;
         for Notice { declaration, id, .. } in &notices {
@@ -115,30 +138,50 @@ impl<'a> Batch<'a> {
         }
         for Notice { declaration, id, objection, .. } in notices {
             match objection {
-                Some(mistake) if mistake.is_mistake => self.stop(declaration, &id, &mistake),
+                Some(mistake) if mistake.is_mistake => self.note_mistake(declaration, &id, &mistake),
                 Some(violation) => self.accuse(declaration, &id, violation, event),
+                None if self.has_kept_violations => self.accuse_as_before(declaration, &id, event)?,
                 None => {}
             }
         }
         Ok(())
     }
 
-    fn settle(&mut self, evaluator: &mut Evaluator) {
-        let mistakes = evaluator.settle(self);
+    fn note_mistakes(&mut self, mistakes: Vec<Notice>) {
         self.pass_turn(None);
         for Notice { declaration, id, objection, .. } in mistakes {
             if let Some(mistake) = objection {
-                self.stop(declaration, &id, &mistake);
+                self.note_mistake(declaration, &id, &mistake);
             }
         }
     }
 
-    fn stop(&mut self, declaration: usize, id: &str, mistake: &Objection) {
+    fn note_mistake(&mut self, declaration: usize, id: &str, mistake: &Objection) {
         let line = mistake.line.as_ref().unwrap_or(&self.rules.list()[declaration].line);
         let (message, position) = (clipped(&mistake.message, MESSAGE_CHARS_MAX), self.head.position);
-        self.head.tallies[declaration]
-            .mistake
-            .get_or_insert(format!("{line}: {message} (for {id}, at position {position})"));
+        let is_endless = self.entry(declaration, id).not_judged.as_ref().is_some_and(|it| it.cause == Cause::Endless);
+        let tally = &mut self.head.tallies[declaration];
+        tally.endless += u64::from(is_endless);
+        if tally.mistake.is_none() || tally.is_stopped() {
+            tally.mistake = Some(format!("{line}: {message} (for {id}, at position {position})"));
+        }
+    }
+
+    /// Takes a violation of the former fold over, if a forgotten value hides it from this one.
+    fn accuse_as_before(&mut self, declaration: usize, id: &str, event: &Event) -> Result<(), Error> {
+        let entry = self.entry(declaration, id);
+        if !entry.is_forgotten() {
+            return Ok(());
+        }
+        // Then `by` has read the value, and the event's key stands for the id.
+        let is_stand_in = entry.position != event.position;
+        let all = kept::of_event(self.cache, &event.id, &self.rules.list()[declaration].name)?;
+        if let Some(kept) = all.into_iter().find(|kept| is_stand_in || kept.is_of(id)) {
+            let mut violation = Objection::from(kept::MESSAGE);
+            violation.line = kept.line;
+            self.accuse(declaration, id, violation, event);
+        }
+        Ok(())
     }
 
     fn accuse(&mut self, declaration: usize, id: &str, Objection { message, line, .. }: Objection, event: &Event) {
@@ -150,7 +193,8 @@ impl<'a> Batch<'a> {
         }
         if record.violation.is_none() {
             let (message, trail) = (clipped(&message, MESSAGE_CHARS_MAX), record.trail.clone());
-            record.violation = Some(Violation { message, line, time, position: event.position, trail });
+            record.violation =
+                Some(Violation { message, line, time, position: event.position, event: event.id.clone(), trail });
         }
         for record in self.dossier(id).records.values_mut() {
             record.cases.mark_violated();
@@ -195,7 +239,8 @@ impl<'a> Batch<'a> {
             let tally = &mut self.head.tallies[declaration];
             for (sum, counts) in [
                 (&mut tally.ids, state != State::Forgotten),
-                (&mut tally.forgotten, state == State::Forgotten),
+                (&mut tally.not_judged, record.entry.not_judged.is_some()),
+                (&mut tally.forgotten, record.entry.is_forgotten()),
                 (&mut tally.accepted, state == State::Accepted),
                 (&mut tally.late, record.entry.is_late),
             ] {
@@ -211,6 +256,9 @@ impl<'a> Batch<'a> {
                 };
                 execute(self.cache, sql, (declaration as i64, state.stored(), since.0 as i64, position.0 as i64, id))?;
             }
+            if let Some(why) = &record.entry.not_judged {
+                self.index_not_judged(declaration, id, why, change)?;
+            }
             for (index, case) in record.cases.list().iter().enumerate() {
                 self.index_case(
                     declaration,
@@ -222,6 +270,15 @@ impl<'a> Batch<'a> {
             }
         }
         Ok(())
+    }
+
+    fn index_not_judged(&self, declaration: usize, id: &str, why: &NotJudged, change: Change) -> Result<(), Error> {
+        let (declaration, position) = (declaration as i64, why.position.0 as i64);
+        if change == Change::Remove {
+            let sql = "DELETE FROM not_judged WHERE (declaration, position, id) = (?, ?, ?)";
+            return execute(self.cache, sql, (declaration, position, id));
+        }
+        execute(self.cache, "INSERT INTO not_judged VALUES (?, ?, ?, ?)", (declaration, position, id, reason(why)))
     }
 
     fn index_case(
@@ -285,9 +342,25 @@ impl Memory for Batch<'_> {
     }
 
     fn gives_turn(&mut self, declaration: usize) -> bool {
-        let is_judging = self.head.tallies[declaration].mistake.is_none();
+        let is_judging = !self.head.tallies[declaration].is_stopped();
         self.head.tallies[declaration].turns += u64::from(is_judging);
         self.pass_turn(is_judging.then_some(declaration));
         is_judging
+    }
+
+    fn live_states(&mut self) -> Option<&mut LiveStates> {
+        Some(&mut self.live)
+    }
+
+    fn note_data(&mut self, event: &Event, data: &Value) {
+        let shape = self.head.shapes.entry(event.event_type.clone()).or_default();
+        shape.note(data, self.head.happened, &self.rules.text);
+    }
+
+    fn note_missed(&mut self, declaration: usize, field: &str) {
+        let missed = &mut self.head.tallies[declaration].missed;
+        if missed.len() < MISSED_MAX && !missed.contains(field) {
+            missed.insert(field.to_owned());
+        }
     }
 }

@@ -2,27 +2,32 @@
 //!
 //! * A batch is one transaction, and nothing lasts outside the file. So a kill loses one batch, and processes can share a cache.
 //! * States and messages may have personal values. Only the owner can read the file, and what is deleted is overwritten.
-//! * `problems` and `cases` are indexes of the dossiers. Only an ended case of a repeated workflow outlasts its place there.
+//! * `problems`, `not_judged` and `cases` are indexes of the dossiers. Only an ended case of a repeated workflow outlasts its place there.
 
 use std::{
-    collections::BTreeSet,
-    fs::{self, OpenOptions},
+    collections::{BTreeMap, BTreeSet},
+    fs::{self, File, OpenOptions},
     path::Path,
     time::Duration,
 };
 
 use dacapo_core::{EventType, Position, WallTime};
-use dacapo_service::invariants::Reading;
-use rusqlite::{Connection, ErrorCode, OptionalExtension as _, Params};
+use dacapo_service::invariants::{Outline, Reading};
+use rusqlite::{Connection, ErrorCode, MAIN_DB, OpenFlags, OptionalExtension as _, Params};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
-use crate::{Error, Rules};
+use crate::{Error, Rules, shapes::Shape};
 
 /// A file of another format is replaced. Raise it when the tables, their JSON or the rules of the evaluator change.
-const FORMAT: i64 = 1;
+const FORMAT: i64 = 2;
 
 /// How long one step waits for the batch of another process.
 const BUSY_WAIT: Duration = Duration::from_secs(2);
+/// The last process that closes a cache locks it whole, until its write-ahead log is written back.
+const OPENING_WAIT: Duration = Duration::from_secs(60);
+
+/// A declaration stops after so many calls that have not ended. Each of them holds all others up.
+const ENDLESS_MAX: u64 = 5;
 
 const SETTINGS: &str = "
     PRAGMA journal_mode = WAL; PRAGMA synchronous = NORMAL; PRAGMA secure_delete = ON;
@@ -36,6 +41,10 @@ const TABLES: &str = "
     CREATE TABLE IF NOT EXISTS problems (declaration INT, state INT, since INT, position INT, id TEXT,
         PRIMARY KEY (declaration, state, since, position, id)) WITHOUT ROWID;
     CREATE INDEX IF NOT EXISTS problems_by_position ON problems (position);
+    CREATE TABLE IF NOT EXISTS not_judged (declaration INT, position INT, id TEXT, reason TEXT,
+        PRIMARY KEY (declaration, position, id)) WITHOUT ROWID;
+    CREATE TABLE IF NOT EXISTS kept (event TEXT, invariant TEXT, id INT, line TEXT,
+        PRIMARY KEY (event, invariant, id)) WITHOUT ROWID;
     CREATE TABLE IF NOT EXISTS cases (declaration INT, state INT, path INT, first INT, id TEXT, began INT, duration INT,
         since INT, PRIMARY KEY (declaration, state, path, first, id)) WITHOUT ROWID;";
 
@@ -43,6 +52,9 @@ const TABLES: &str = "
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Head {
     pub(crate) rules: u64,
+    /// With these two, a program that lacks the rules can show their verdicts.
+    pub(crate) outlines: Vec<Outline>,
+    pub(crate) acceptances: String,
     pub(crate) position: Position,
     /// The checksum of the event at that position. A restored log has another.
     pub(crate) checksum: u64,
@@ -53,7 +65,9 @@ pub(crate) struct Head {
     pub(crate) latest: WallTime,
     /// Where the log ended when the fold began. What was forgotten up to there has never been read.
     pub(crate) first_end: Position,
-    pub(crate) types: BTreeSet<EventType>,
+    /// When the latest event of each type happened.
+    pub(crate) types: BTreeMap<EventType, WallTime>,
+    pub(crate) shapes: BTreeMap<EventType, Shape>,
     pub(crate) reading: Reading,
     pub(crate) tallies: Vec<Tally>,
 }
@@ -63,19 +77,36 @@ pub(crate) struct Head {
 pub(crate) struct Tally {
     pub(crate) ids: u64,
     pub(crate) late: u64,
+    pub(crate) not_judged: u64,
     pub(crate) forgotten: u64,
     pub(crate) accepted: u64,
     /// The types that it has folded into an id.
     pub(crate) types: BTreeSet<EventType>,
     pub(crate) turns: u64,
     pub(crate) spent_us: u64,
-    /// Why it has stopped judging.
+    /// The absent fields that its closures have asked for.
+    pub(crate) missed: BTreeSet<String>,
+    /// Its first mistake.
     pub(crate) mistake: Option<String>,
+    /// Its calls that have not ended.
+    pub(crate) endless: u64,
+}
+
+impl Tally {
+    pub(crate) fn is_stopped(&self) -> bool {
+        self.endless >= ENDLESS_MAX
+    }
 }
 
 impl Head {
     pub(crate) fn new(rules: &Rules) -> Self {
-        Self { rules: rules.digest, tallies: vec![Tally::default(); rules.list().len()], ..Self::default() }
+        Self {
+            rules: rules.digest,
+            outlines: rules.list().iter().map(Outline::from).collect(),
+            acceptances: rules.acceptances.clone(),
+            tallies: vec![Tally::default(); rules.list().len()],
+            ..Self::default()
+        }
     }
 
     pub(crate) fn read(cache: &Connection) -> Result<Option<Self>, Error> {
@@ -90,6 +121,35 @@ impl Head {
 /// Opens or creates the file. Without one, the cache is temporary.
 pub(crate) fn open(file: Option<&Path>) -> Result<Connection, Error> {
     let Some(file) = file else { return with_tables(Connection::open("")?) };
+    // Processes that start together take turns. SQLite does not wait when two of them set a new file up.
+    let _turn = file.parent().and_then(|folder| File::open(folder).ok()).filter(|folder| folder.lock().is_ok());
+    let cache = open_or_replace(file)?;
+    cache.busy_timeout(BUSY_WAIT)?;
+    Ok(cache)
+}
+
+/// Opens a temporary cache twice. Its files lose their names at once, so not even a kill leaves them behind.
+pub(crate) fn open_temporary_pair() -> Result<(Connection, Connection), Error> {
+    let folder = tempfile::tempdir().map_err(|error| Error::Cache(error.to_string()))?;
+    let file = folder.path().join("cache.db");
+    Ok((open(Some(&file))?, open(Some(&file))?))
+}
+
+/// Opens the cache of another program, which is never changed or replaced.
+pub(crate) fn open_foreign(file: &Path) -> Result<Connection, Error> {
+    let unusable = |why: &str| Error::Monitor(format!("cannot use its cache {}: {why}", file.display()));
+    let opened = Connection::open_with_flags(file, OpenFlags::SQLITE_OPEN_READ_ONLY).and_then(|cache| {
+        cache.busy_timeout(OPENING_WAIT)?;
+        Ok((cache.pragma_query_value(None, "user_version", |row| row.get::<_, i64>(0))?, cache))
+    });
+    match opened {
+        Ok((FORMAT, cache)) => Ok(cache),
+        Ok(_) => Err(unusable("it is no cache of this version of Dacapo; build the monitor with that")),
+        Err(error) => Err(unusable(&error.to_string())),
+    }
+}
+
+fn open_or_replace(file: &Path) -> Result<Connection, Error> {
     let cache = connect(file)?;
     let is_usable = match cache.pragma_query_value(None, "user_version", |row| row.get::<_, i64>(0)) {
         Ok(0) => return with_tables(cache),
@@ -116,7 +176,10 @@ fn connect(file: &Path) -> Result<Connection, Error> {
     // An existing file is not touched, since closing it would drop SQLite's locks.
     drop(options.write(true).create_new(true).open(file));
     let cache = Connection::open(file)?;
-    cache.busy_timeout(BUSY_WAIT)?;
+    if cache.is_readonly(MAIN_DB)? {
+        return Err(Error::Cache(format!("{} is read-only", file.display())));
+    }
+    cache.busy_timeout(OPENING_WAIT)?;
     Ok(cache)
 }
 
@@ -129,8 +192,9 @@ pub(crate) fn is_busy(error: &rusqlite::Error) -> bool {
     error.sqlite_error_code() == Some(ErrorCode::DatabaseBusy)
 }
 
+/// Only the kept violations stay.
 pub(crate) fn clear(cache: &Connection) -> Result<(), Error> {
-    for table in ["head", "dossiers", "calls", "paths", "problems", "cases"] {
+    for table in ["head", "dossiers", "calls", "paths", "problems", "not_judged", "cases"] {
         cache.execute(&format!("DELETE FROM {table}"), [])?;
     }
     Ok(())

@@ -2,6 +2,7 @@
 //!
 //! * The fold begins again if the rules have changed, if the log no longer has the last folded event, or after a forgetting.
 //! * A batch ends between two commits, unless one of them alone is too long. The events of a commit have the same time.
+//! * A checker of another program's cache folds nothing. It only finds out how far that has come.
 //! * Nothing is known of the time after the last read. So an id gets stuck only as of that moment, however long the log is away.
 
 use std::{
@@ -16,15 +17,20 @@ use std::{
 
 use dacapo_backends::clock::SystemClock;
 use dacapo_core::{
-    Event, Position, WallTime, digest::checksum, hooks::Clock as _, limits::PAGE_EVENTS_MAX, store::QueryPage,
+    Event, EventType, Position, WallTime,
+    digest::checksum,
+    hooks::Clock as _,
+    limits::PAGE_EVENTS_MAX,
+    store::{Query, QueryPage},
 };
-use dacapo_service::invariants::Evaluator;
+use dacapo_service::invariants::{Declarations, Evaluator};
 use rusqlite::{Connection, Transaction, TransactionBehavior};
 
 use crate::{
     Error, Report, Rules, Snapshot, Source,
     batch::Batch,
     cache::{self, Head},
+    kept,
 };
 
 /// These bound the memory of a batch, and what a kill loses. A busy id is read and written once in each, so short ones are slow.
@@ -36,7 +42,8 @@ const FORGOTTEN: &str = "$Forgotten";
 #[doc(hidden)]
 pub struct Checker {
     pub(crate) rules: Arc<Rules>,
-    pub(crate) file: Option<PathBuf>,
+    file: Option<PathBuf>,
+    pub(crate) is_foreign: bool,
     source: Source,
     cache: Connection,
     clock: SystemClock,
@@ -79,8 +86,38 @@ enum Read {
 impl Checker {
     /// `file` is that of the cache, and ends in `.db`.
     pub fn open(rules: Rules, source: Source, file: Option<&Path>) -> Result<Self, Error> {
-        let (rules, cache, file) = (Arc::new(rules), cache::open(file)?, file.map(Path::to_owned));
-        Ok(Self { rules, file, source, cache, clock: SystemClock::new(), last: Step::default(), is_scrubbed: false })
+        Ok(Self::with_cache(rules, source, cache::open(file)?, file))
+    }
+
+    /// Reads the cache of [a monitor in Rust](crate::follow()), which must have judged this log.
+    pub fn of_monitor(file: &Path, source: Source) -> Result<Self, Error> {
+        let rules = Rules::new(&file.display().to_string(), Declarations::default());
+        let mut checker =
+            Self { is_foreign: true, ..Self::with_cache(rules, source, cache::open_foreign(file)?, Some(file)) };
+        if checker.step()?.is_current {
+            return Ok(checker);
+        }
+        Err(Error::Monitor(format!(
+            "{} has no verdicts on this log yet; let it run until it is current",
+            file.display()
+        )))
+    }
+
+    fn with_cache(rules: Rules, source: Source, cache: Connection, file: Option<&Path>) -> Self {
+        let (rules, file, clock) = (Arc::new(rules), file.map(Path::to_owned), SystemClock::new());
+        Self { rules, file, is_foreign: false, source, cache, clock, last: Step::default(), is_scrubbed: false }
+    }
+
+    /// Opens its cache for another thread. A temporary one begins anew.
+    pub(crate) fn share_cache(&mut self) -> Result<Connection, Error> {
+        match self.file.as_deref() {
+            Some(file) if self.is_foreign => cache::open_foreign(file),
+            Some(file) => cache::open(Some(file)),
+            None => cache::open_temporary_pair().map(|(own, other)| {
+                (self.cache, self.last) = (own, Step::default());
+                other
+            }),
+        }
     }
 
     pub fn set_rules(&mut self, rules: Rules) {
@@ -93,10 +130,10 @@ impl Checker {
 
     /// Folds at most so many events.
     pub fn step_by(&mut self, events_max: usize) -> Result<Step, Error> {
-        let step = self.try_step(events_max);
+        let step = if self.is_foreign { self.look_at_foreign() } else { self.try_step(events_max) };
         self.source.release();
         self.last = step?;
-        if !self.is_scrubbed || self.last.restart.is_some() {
+        if !self.is_scrubbed && !self.is_foreign {
             self.is_scrubbed = cache::scrub(&self.cache)?;
         }
         Ok(self.last)
@@ -134,19 +171,44 @@ impl Checker {
         };
         let step = match read {
             Read::Outdated(why) => {
+                kept::keep_all(&transaction)?;
                 cache::clear(&transaction)?;
+                self.is_scrubbed = false;
                 Step { end: self.last.end, restart: Some(why), ..Step::default() }
             }
             Read::Until(end) => {
                 let folded = batch.head.position.0 - from.0;
                 let Head { position, accepted_at, .. } =
                     if folded > 0 { batch.save(&mut evaluator)? } else { batch.head };
+                if position >= end && kept::drop_all(&transaction)? {
+                    self.is_scrubbed = false;
+                }
                 let as_of = if position >= end { asked } else { accepted_at };
                 Step { position, end, is_current: position >= end, as_of, restart: None, folded }
             }
         };
         transaction.commit()?;
         Ok(step)
+    }
+
+    /// Verdicts are not shown while they are of a part of the log, of another log, or may hold forgotten values.
+    fn look_at_foreign(&mut self) -> Result<Step, Error> {
+        let (asked, head) = (self.clock.now().wall, Head::read(&self.cache)?);
+        let cursor = head.as_ref().map(|head| head.position.max(head.first_end));
+        let types = vec![EventType::of(FORGOTTEN)];
+        let later = self.source.query(&Query { cursor, types, limit: 1, ..Query::default() })?;
+        let end = later.read_at;
+        let Some(head) = head.filter(|head| head.position >= head.first_end && later.events.is_empty()) else {
+            return Ok(Step { end, ..Step::default() });
+        };
+        if self.source.at(head.position)?.map(|event| checksum(&event)) != Some(head.checksum) {
+            return Ok(Step { end, ..Step::default() });
+        }
+        if head.rules != self.rules.digest {
+            self.rules = Arc::new(Rules::of_head(&self.rules.name, &head).map_err(Error::Monitor)?);
+        }
+        let as_of = if head.position >= end { asked } else { head.accepted_at };
+        Ok(Step { position: head.position, end, is_current: true, as_of, restart: None, folded: 0 })
     }
 }
 

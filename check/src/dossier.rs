@@ -1,17 +1,21 @@
 //! All that is known of one id.
 //!
 //! * An id keeps its first violation that is not accepted. It stays violated, and is not counted as stuck besides.
+//! * An id that is not judged keeps an earlier violation. Without one, it has no other state.
 //! * A case is violated if any declaration objects to its id during that case.
 //! * *Stuck* is never stored. It is *open* for longer than `within`, and so depends on when one asks.
 
 use std::collections::BTreeMap;
 
-use dacapo_core::{Position, WallTime};
-use dacapo_service::invariants::{Case, Cases, Entry};
+use dacapo_core::{EventId, Position, WallTime};
+use dacapo_picture::words::clipped;
+use dacapo_service::invariants::{Case, Cases, Entry, NotJudged};
 use rusqlite::Connection;
 use serde::{Deserialize, Serialize};
 
 use crate::{Error, Rules, cache};
+
+pub(crate) const MESSAGE_CHARS_MAX: usize = 400;
 
 /// An id keeps the positions of its first event and of its newest ones, so many in all.
 const TRAIL_MAX: usize = 100;
@@ -74,6 +78,7 @@ pub(crate) struct Violation {
     pub(crate) line: Option<String>,
     pub(crate) time: WallTime,
     pub(crate) position: Position,
+    pub(crate) event: EventId,
     /// The id's events up to that one.
     pub(crate) trail: Vec<Position>,
 }
@@ -85,6 +90,11 @@ impl Dossier {
 }
 
 impl Record {
+    /// The first event that is not judged, and why.
+    pub fn not_judged(&self) -> Option<(Position, String)> {
+        self.entry.not_judged.as_ref().map(|why| (why.position, reason(why)))
+    }
+
     pub(crate) fn note_event(&mut self, position: Position) {
         if self.trail.len() == TRAIL_MAX {
             self.trail.remove(1);
@@ -115,7 +125,7 @@ impl Record {
     fn at_rest(&self, rules: &Rules, declaration: usize) -> (State, WallTime) {
         let entry = &self.entry;
         let state = match &entry.unsatisfied {
-            _ if entry.is_forgotten => State::Forgotten,
+            _ if entry.not_judged.is_some() => State::Forgotten,
             Some(_) if rules.accepts_stuck(declaration, entry) => State::Accepted,
             Some(unsatisfied) => return (State::Open, unsatisfied.since),
             None if self.has_accepted_violation => State::Accepted,
@@ -128,4 +138,9 @@ impl Record {
 
 pub(crate) fn standing_of_ended(case: &Case) -> (State, WallTime) {
     (if case.is_violated { State::Violated } else { State::Satisfied }, case.time)
+}
+
+pub(crate) fn reason(why: &NotJudged) -> String {
+    let message = clipped(&why.message, MESSAGE_CHARS_MAX);
+    why.line.as_ref().map_or_else(|| message.clone(), |line| format!("{line}: {message}"))
 }

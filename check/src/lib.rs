@@ -12,29 +12,36 @@
 //! # Ok::<(), dacapo_check::Error>(())
 //! ```
 //!
-//! `dacapo check` and the viewer use the same parts:
+//! [`follow`](follow()) keeps doing that, as a monitor with metrics. `dacapo check` and the viewer use the same parts:
 //!
 //! | module | its job |
 //! |---|---|
 //! | `rules` | what is judged, and what is accepted |
 //! | `source` | reads a store or a bus, and notices a gap |
 //! | `checker`, `batch` | bring the cache up to date, a batch of events at a time |
-//! | `cache`, `dossier` | the file; what it keeps of one id |
+//! | `cache`, `dossier`, `kept` | the file; what it keeps of one id; the violations that outlast a forgetting |
 //! | `snapshot`, `variants` | questions to the cache |
+//! | `warnings`, `shapes` | what judges less than it seems to; the fields that have stopped coming |
 //! | `report` | the verdict, in words |
-//! | `monitor`, `metrics` | follow a log in a thread; tell Prometheus |
+//! | `monitor`, `news`, `metrics` | follow a log in a thread; tell people; tell Prometheus |
+//! | `follow` | a monitor of closures |
 
 mod batch;
 mod cache;
 mod checker;
 mod dossier;
+mod follow;
+mod kept;
 mod metrics;
 mod monitor;
+mod news;
 mod report;
 mod rules;
+mod shapes;
 mod snapshot;
 mod source;
 mod variants;
+mod warnings;
 
 use std::{panic, thread};
 
@@ -46,12 +53,14 @@ pub use self::{
     checker::{Checker, Step},
     dossier::{Dossier, Record, State},
     monitor::{Monitor, Status},
+    news::News,
     rules::Rules,
     snapshot::Snapshot,
     variants::{Example, Selection, Variant},
 };
 pub use self::{
-    report::{Problem, Report, Row, Verdict},
+    follow::{Follow, follow},
+    report::{ListedId, Problem, Report, Row, Verdict},
     source::Source,
 };
 
@@ -91,6 +100,23 @@ pub enum Error {
         "the cache of the check cannot be used: {0}; make room on its disk, or delete .dacapo/check and start again"
     )]
     Cache(String),
+    /// A monitor cannot start or go on, or its verdicts cannot be read.
+    #[error("the monitor: {0}")]
+    Monitor(String),
+}
+
+impl Error {
+    /// Whether the token is refused, or sees only a part of the log.
+    pub fn is_of_token(&self) -> bool {
+        match self {
+            Self::Bus(error) => matches!(**error, ClientError::Answered { status: 401 | 403, .. }),
+            error => matches!(error, Self::Partial(_) | Self::LimitedToken),
+        }
+    }
+
+    fn is_no_store(&self) -> bool {
+        matches!(self, Self::Store(StoreError::NotAStore(_)))
+    }
 }
 
 /// The sentence of a failed medium goes on to say what a bus does then.

@@ -17,7 +17,7 @@ use dacapo_backends::clock::SystemClock;
 use dacapo_core::{Timestamp, hooks::Clock as _};
 use rusqlite::Connection;
 
-use crate::{Checker, Error, Row, Rules, Snapshot, Step, cache};
+use crate::{Checker, Error, Rules, Snapshot, Step, metrics::WholeLog};
 
 const POLL_EVERY: Duration = Duration::from_millis(500);
 
@@ -26,8 +26,7 @@ const POLL_EVERY: Duration = Duration::from_millis(500);
 pub struct Monitor {
     shared: Arc<Shared>,
     cache: Mutex<Connection>,
-    /// What the metrics last said of the whole log.
-    pub(crate) whole_rows: Mutex<Vec<Row>>,
+    pub(crate) whole: Mutex<Option<WholeLog>>,
     wake: SyncSender<()>,
     thread: JoinHandle<()>,
 }
@@ -58,12 +57,12 @@ pub struct Status {
 }
 
 impl Monitor {
-    /// The checker must have a file. `edited` returns new rules if there are any.
+    /// `edited` returns new rules if there are any.
     pub fn start(
-        checker: Checker,
+        mut checker: Checker,
         edited: impl FnMut() -> Result<Option<Rules>, String> + Send + 'static,
     ) -> Result<Self, Error> {
-        let (cache, clock) = (Mutex::new(cache::open(checker.file.as_deref())?), SystemClock::new());
+        let (cache, clock) = (Mutex::new(checker.share_cache()?), SystemClock::new());
         let status = Mutex::new(Status {
             rules: Arc::clone(&checker.rules),
             step: Step::default(),
@@ -77,7 +76,7 @@ impl Monitor {
         let shared = Arc::new(Shared { status, changed: Condvar::new(), clock });
         let ((wake, woken), of_thread) = (mpsc::sync_channel(1), Arc::clone(&shared));
         let thread = thread::spawn(move || of_thread.follow(checker, edited, &woken));
-        Ok(Self { shared, cache, whole_rows: Mutex::default(), wake, thread })
+        Ok(Self { shared, cache, whole: Mutex::default(), wake, thread })
     }
 
     pub fn status(&self) -> Status {
@@ -129,7 +128,8 @@ impl Shared {
             let began = self.clock.now().monotonic;
             let bad_edit = edited().map(|rules| rules.map(|rules| checker.set_rules(rules))).err();
             let step = checker.step();
-            let pause = if step.as_ref().is_ok_and(|step| !step.is_current) { Duration::ZERO } else { POLL_EVERY };
+            let has_work = !checker.is_foreign && step.as_ref().is_ok_and(|step| !step.is_current);
+            let pause = if has_work { Duration::ZERO } else { POLL_EVERY };
 
             let mut status = self.status.lock().unwrap_or_else(PoisonError::into_inner);
             (status.rules, status.bad_edit) = (Arc::clone(&checker.rules), bad_edit);

@@ -1,27 +1,30 @@
 //! The verdict on a log, for programs and in words.
 
-use std::{fmt, sync::Arc};
+use std::{collections::BTreeMap, fmt, sync::Arc};
 
 use dacapo_core::{
-    Event, Key, Position, WallTime,
+    Event, EventType, Key, Position, WallTime,
     bookkeeping::is_bookkeeping,
     calendar::rfc3339_millis,
     readable::readable,
     store::{Query, QueryPage},
 };
-use dacapo_picture::words::{clipped, count, grouped};
+use dacapo_picture::words::{clipped, count, grouped, span};
 use dacapo_service::invariants::happened;
 use serde::Serialize;
 
-use crate::{Error, Snapshot, Source, State, rules::accepting};
+use crate::{Error, Snapshot, Source, State};
 
 /// So many violated ids of each declaration are told, and as many stuck ones.
 const IDS_MAX: usize = 10;
+/// So many ids of each declaration are told that are not judged.
+const NOT_JUDGED_MAX: usize = 3;
 const EVENTS_MAX: usize = 12;
 /// So many of a key's newest events are searched for those that came after a stuck id's last one.
 const LATER_EVENTS_MAX: usize = 6;
 const DATA_CHARS_MAX: usize = 100;
 const UNWATCHED_CHARS_MAX: usize = 400;
+const LINE_CHARS_MAX: usize = 100;
 
 /// What a check has found. It is displayed as `dacapo check` prints it.
 #[derive(Debug, Clone, Serialize)]
@@ -37,6 +40,14 @@ pub struct Report {
     pub rows: Vec<Row>,
     /// The ten oldest violated ids of each row, and its ten oldest stuck ones.
     pub problems: Vec<Problem>,
+    /// All violated ids, by row, the oldest first.
+    pub violated: Vec<ListedId>,
+    /// All stuck ids, in that order.
+    pub stuck: Vec<ListedId>,
+    /// All ids that are not judged, in that order.
+    pub not_judged: Vec<ListedId>,
+    /// When the latest event of each type happened, if a workflow or an invariant names it.
+    pub last_events: BTreeMap<EventType, WallTime>,
     /// What has judged less than it seems to, such as a type that is not in the log.
     pub warnings: Vec<String>,
     /// The types that nothing looks at.
@@ -44,7 +55,22 @@ pub struct Report {
     #[serde(skip)]
     mistakes: Vec<String>,
     #[serde(skip)]
-    last_accepted_at: WallTime,
+    acceptances: Vec<String>,
+}
+
+/// An id in a list of all.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct ListedId {
+    /// The name of the workflow or invariant.
+    pub invariant: String,
+    /// The id.
+    pub id: String,
+    /// The event that has violated it, after which it is stuck, or from which it is not judged.
+    pub position: Position,
+    /// Why it is not judged.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
 }
 
 /// The result of a check. The first that applies counts.
@@ -80,11 +106,13 @@ pub struct Row {
     pub late: u64,
     /// Those that would be violated or stuck, but are accepted.
     pub accepted: u64,
-    /// Those that are not judged, since one of their values is forgotten.
+    /// Those that are not judged from one of their events on. One that was violated before that counts there too.
+    pub not_judged: u64,
+    /// Those of them for which a function has read a forgotten value. For the others, one has failed.
     pub forgotten: u64,
     /// The reasons of its acceptances.
     pub reasons: Vec<String>,
-    /// Why it has stopped judging.
+    /// The first failure of its functions.
     pub mistake: Option<String>,
 }
 
@@ -136,8 +164,7 @@ impl Report {
     /// The comments that would accept all violated and stuck ids.
     #[doc(hidden)]
     pub fn acceptances(&self) -> Vec<String> {
-        let broken = self.rows.iter().filter(|row| row.violated + row.stuck > 0);
-        broken.map(|row| accepting(&row.name, self.position, self.now.max(self.last_accepted_at))).collect()
+        self.acceptances.clone()
     }
 
     pub(crate) fn of(snapshot: &Snapshot<'_>, source: &mut Source) -> Result<Self, Error> {
@@ -164,10 +191,67 @@ impl Report {
         } else {
             Verdict::Passed
         };
-        let (position, now, last_accepted_at) = (snapshot.position(), snapshot.now, snapshot.head.accepted_at);
-        let (warnings, unwatched) = (snapshot.warnings(), snapshot.unwatched());
-        Ok(Self { verdict, position, now, rows, problems, warnings, unwatched, mistakes, last_accepted_at })
+        let (mut violated, mut stuck, mut not_judged) = (Vec::new(), Vec::new(), Vec::new());
+        for declaration in 0..rows.len() {
+            violated.extend(snapshot.list(declaration, State::Violated)?);
+            stuck.extend(snapshot.list(declaration, State::Stuck)?);
+            not_judged.extend(snapshot.not_judged(declaration, 0, usize::MAX)?);
+        }
+        Ok(Self {
+            verdict,
+            position: snapshot.position(),
+            now: snapshot.now,
+            rows,
+            problems,
+            violated,
+            stuck,
+            not_judged,
+            last_events: snapshot.last_events(),
+            warnings: snapshot.warnings(),
+            unwatched: snapshot.unwatched(),
+            mistakes,
+            acceptances: snapshot.acceptances()?.1,
+        })
     }
+
+    fn write_not_judged(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for of_row in self.not_judged.chunk_by(|one, next| one.invariant == next.invariant) {
+            for ListedId { invariant, id, position, reason } in of_row.iter().take(NOT_JUDGED_MAX) {
+                let reason = reason.as_deref().unwrap_or_default();
+                writeln!(
+                    f,
+                    "NOT JUDGED {}",
+                    one_line(&format!("{invariant}: {id}, from position {position}: {reason}"))
+                )?;
+            }
+            if let more @ 1.. = of_row.len().saturating_sub(NOT_JUDGED_MAX) {
+                writeln!(f, "… and {}", count(more as u64, "newer id", "newer ids"))?;
+            }
+            writeln!(f)?;
+        }
+        Ok(())
+    }
+
+    /// The oldest comes first, since that may have been renamed.
+    fn write_last_events(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut types = Vec::from_iter(&self.last_events);
+        types.sort_by_key(|(_, time)| **time);
+        let mut line = "last came:".to_owned();
+        for (place, (name, time)) in types.iter().enumerate() {
+            let comma = if place + 1 < types.len() { "," } else { "" };
+            let part = format!(" {} {} ago{comma}", readable(name.as_str()), age(self.now.0.saturating_sub(time.0)));
+            if place > 0 && line.len() + part.len() > LINE_CHARS_MAX {
+                writeln!(f, "{}", std::mem::replace(&mut line, " ".to_owned()))?;
+            }
+            line += &part;
+        }
+        if types.is_empty() { Ok(()) } else { writeln!(f, "{line}") }
+    }
+}
+
+fn age(us: u64) -> String {
+    const DAY_US: u64 = 86_400_000_000;
+    if us >= 2 * DAY_US { format!("{} days", grouped(us / DAY_US)) } else { span(us) }
 }
 
 impl fmt::Display for Report {
@@ -181,10 +265,12 @@ impl fmt::Display for Report {
         if untold > 0 {
             writeln!(f, "… and {}\n", count(untold, "newer id", "newer ids"))?;
         }
+        self.write_not_judged(f)?;
         let width = self.rows.iter().map(|row| row.name.chars().count()).max().unwrap_or(0);
         for row in &self.rows {
             writeln!(f, "{:<width$}  {row}", readable(&row.name))?;
         }
+        self.write_last_events(f)?;
         for (label, sentences) in [("warning", &self.warnings), ("error", &self.mistakes)] {
             for sentence in sentences {
                 writeln!(f, "{label}: {}", one_line(sentence))?;
@@ -211,6 +297,9 @@ impl fmt::Display for Report {
             Verdict::Inconclusive => f.write_str("INCONCLUSIVE: an invariant has judged no id")?,
             Verdict::Passed => f.write_str("passed: no id is violated or stuck")?,
         }
+        if !self.not_judged.is_empty() {
+            write!(f, "; {} not judged", count(self.not_judged.len() as u64, "id is", "ids are"))?;
+        }
         write!(f, " ({}, as of {})", count(self.position.0, "event", "events"), rfc3339_millis(self.now))
     }
 }
@@ -224,6 +313,7 @@ impl fmt::Display for Row {
             (self.open, "open"),
             (self.late, "late"),
             (self.forgotten, "forgotten and not judged"),
+            (self.not_judged - self.forgotten, "not judged for a mistake"),
             (self.accepted, "accepted"),
         ];
         for (number, words) in figures.into_iter().filter(|(number, _)| *number > 0) {
@@ -232,7 +322,7 @@ impl fmt::Display for Row {
         if self.accepted > 0 {
             write!(f, " ({})", one_line(&self.reasons.join("; ")))?;
         }
-        if self.mistake.is_some() { f.write_str(", then stopped") } else { Ok(()) }
+        Ok(())
     }
 }
 

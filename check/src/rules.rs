@@ -1,12 +1,14 @@
 //! What a log is judged by.
 //!
 //! An acceptance has a position and a time, and covers only what lies before both. So it hides nothing new after a restore,
-//! which uses positions again, or in a shorter log.
+//! which uses positions again, or in a shorter log. A comment that only resembles one accepts nothing, and gets a warning.
 
 use dacapo_core::{Event, Position, WallTime, calendar, digest::digest_of};
 use dacapo_service::invariants::{Declaration, Declarations, Entry, Fields, Reading};
 use serde::Deserialize;
 use serde_json::json;
+
+use crate::cache::Head;
 
 /// Begins the comment of an acceptance. Campaigns pass over it.
 const COMMENT: &str = "-- accept-old:";
@@ -21,9 +23,15 @@ pub struct Rules {
     pub digest: u64,
     /// The invariants that only a simulation can judge.
     pub not_run: Vec<String>,
+    /// The fields that are absent on purpose. A `*` at the end stands for any rest.
+    pub untested: Vec<String>,
     accepted: Vec<Accepted>,
+    /// Their lines.
+    pub(crate) acceptances: String,
+    /// A warning for each comment that resembles an acceptance.
+    pub(crate) unread_acceptances: Vec<String>,
     /// The texts of all its scripts.
-    text: String,
+    pub(crate) text: String,
 }
 
 /// The old violations and stuck ids of one declaration.
@@ -52,8 +60,18 @@ impl Rules {
             digest: 0,
             text: String::new(),
             accepted: Vec::new(),
+            acceptances: String::new(),
+            unread_acceptances: Vec::new(),
             not_run: Vec::new(),
+            untested: Vec::new(),
         }
+    }
+
+    /// The rules of a cache, without their functions.
+    pub(crate) fn of_head(name: &str, head: &Head) -> Result<Self, String> {
+        let declarations = head.outlines.iter().cloned().fold(Declarations::default(), Declarations::and);
+        let mut rules = Self { digest: head.rules, ..Self::new(name, declarations) };
+        rules.add_acceptances(name, &head.acceptances).map(|()| rules)
     }
 
     pub fn list(&self) -> &[Declaration] {
@@ -68,12 +86,25 @@ impl Rules {
     pub fn add_source(&mut self, file: &str, text: &str) -> Result<(), String> {
         self.digest = digest_of(self.digest, text);
         self.text.push_str(text);
-        for (number, line) in (1..).zip(text.lines()) {
-            let Some(json) = line.trim().strip_prefix(COMMENT) else { continue };
-            let accepted = self.read(json).map_err(|why| format!("{file}:{number}: cannot accept this: {why}"))?;
-            self.accepted.push(accepted);
+        self.add_acceptances(file, text)
+    }
+
+    pub(crate) fn add_acceptances(&mut self, file: &str, text: &str) -> Result<(), String> {
+        for (number, line) in (1..).zip(text.lines().flat_map(|line| line.split('\r'))) {
+            if let Some(json) = line.trim().strip_prefix(COMMENT) {
+                let accepted = self.read(json).map_err(|why| format!("{file}:{number}: cannot accept this: {why}"))?;
+                self.accepted.push(accepted);
+                self.acceptances.extend([line, "\n"]);
+            } else if resembles_acceptance(line) {
+                self.unread_acceptances
+                    .push(format!("{file}:{number} accepts nothing; begin the line with `{COMMENT}`"));
+            }
         }
         Ok(())
+    }
+
+    pub(crate) fn is_untested(&self, path: &str) -> bool {
+        self.untested.iter().any(|it| it.strip_suffix('*').map_or(it == path, |begin| path.starts_with(begin)))
     }
 
     fn read(&self, json: &str) -> Result<Accepted, String> {
@@ -121,6 +152,14 @@ impl Rules {
     fn accepted_of(&self, declaration: usize) -> impl Iterator<Item = &Accepted> {
         self.accepted.iter().filter(move |it| it.declaration == declaration)
     }
+}
+
+/// One that is commented out once more is meant not to count.
+fn resembles_acceptance(line: &str) -> bool {
+    let Some((before, json)) = line.rsplit_once('{') else { return false };
+    let letters: String = before.to_lowercase().matches(char::is_alphabetic).collect();
+    let has_its_fields = json.contains(r#""invariant""#) && json.contains(r#""position""#);
+    (has_its_fields || letters.ends_with("acceptold")) && !before.contains("-- --")
 }
 
 /// The comment that accepts all that is wrong so far. Its reason is empty.

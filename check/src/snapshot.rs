@@ -1,20 +1,22 @@
-//! One moment of a cache: its sums, its violated and stuck ids, and what has judged nothing.
+//! One moment of a cache: its sums, its violated and stuck ids, and those that are not judged.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use dacapo_core::{
     EventType, Position, WallTime,
     bookkeeping::{CALL_REQUESTED, is_bookkeeping},
 };
-use dacapo_picture::words::span;
-use dacapo_service::invariants::{Path, Reading};
+use dacapo_service::invariants::{Declaration, Path};
 use rusqlite::{Connection, Transaction};
 
-use crate::{Dossier, Error, Problem, Record, Row, Rules, State, Step, cache::Head};
-
-/// A declaration is slow if its turns take so long on average, and so long together.
-const SLOW_TURN_US: u64 = 1_000;
-const SLOW_TOTAL_US: u64 = 1_000_000;
+use crate::{
+    Dossier, Error, ListedId, Problem, Record, Row, Rules, State, Step,
+    cache::{Head, Tally},
+    rules::accepting,
+};
 
 const OF_STATE: &str = "FROM problems WHERE declaration = ? AND state = ? AND since >= ? AND since < ?";
 
@@ -47,7 +49,7 @@ impl<'a> Snapshot<'a> {
 
     pub fn rows(&self) -> Result<Vec<Row>, Error> {
         let mut rows = Vec::new();
-        for (place, (declaration, tally)) in self.rules.list().iter().zip(&self.head.tallies).enumerate() {
+        for (place, (declaration, tally)) in self.declarations().enumerate() {
             rows.push(Row {
                 name: declaration.name.clone(),
                 ids: tally.ids,
@@ -56,6 +58,7 @@ impl<'a> Snapshot<'a> {
                 violated: self.count(place, State::Violated)?,
                 late: tally.late,
                 accepted: tally.accepted,
+                not_judged: tally.not_judged,
                 forgotten: tally.forgotten,
                 reasons: self.rules.reasons(place),
                 mistake: tally.mistake.clone(),
@@ -124,80 +127,49 @@ impl<'a> Snapshot<'a> {
         Some((&record.cases.list()[index].path, state))
     }
 
-    /// Names the declarations that a mistake has stopped.
-    pub fn mistakes(&self) -> Vec<String> {
-        let mut sentences = Vec::new();
-        for (declaration, tally) in self.rules.list().iter().zip(&self.head.tallies) {
-            if let Some(mistake) = &tally.mistake {
-                sentences.push(format!("`{}` has a mistake, and judges no further event: {mistake}", declaration.name));
-            }
-        }
-        sentences
+    /// All violated or all stuck ids of a declaration, the oldest first.
+    pub(crate) fn list(&self, declaration: usize, state: State) -> Result<Vec<ListedId>, Error> {
+        let mut ids =
+            self.cache.prepare(&format!("SELECT id, position, NULL {OF_STATE} ORDER BY since, position, id"))?;
+        let listed = ids.query_map(self.bounds(declaration, state), |row| self.listed(declaration, row))?;
+        Ok(listed.collect::<Result<_, _>>()?)
     }
 
-    /// Names what has judged less than it seems to, and what is slow.
-    pub fn warnings(&self) -> Vec<String> {
-        let real: BTreeSet<String> = self.types_of_services().map(EventType::to_string).collect();
-        let mut sentences = Vec::new();
-        if real.is_empty() {
-            sentences.push("the log has no event of a service or a publisher yet".to_owned());
-        }
-        for (declaration, tally) in self.rules.list().iter().zip(&self.head.tallies) {
-            let name = &declaration.name;
-            if tally.mistake.is_some() || real.is_empty() {
-                continue;
-            }
-            if tally.ids == 0 {
-                sentences.push(format!("`{name}` has judged no id"));
-            }
-            for missing in declaration.types.difference(&tally.types) {
-                sentences.push(if self.head.types.contains(missing) {
-                    format!("`{name}` has seen no {missing}, since `by` gave none of them an id")
-                } else {
-                    format!(
-                        "`{name}` names {missing}, which is not in the log{}",
-                        Reading::hint(missing.as_str(), &real)
-                    )
-                });
-            }
-            if declaration.demands_rest() && declaration.within.is_none() {
-                sentences.push(format!("`{name}` has no `within`, so none of its ids is ever stuck"));
-            }
-        }
-        sentences.extend(self.slow());
-        sentences.extend(self.head.reading.slips());
-        sentences.extend(self.lost_variables());
-        for name in &self.rules.not_run {
-            sentences.push(format!("`{name}` is judged only in simulations; write it as a workflow, or with a table"));
-        }
-        sentences
+    /// The ids that a declaration does not judge, the oldest first.
+    pub fn not_judged(&self, declaration: usize, skipped: u64, limit: usize) -> Result<Vec<ListedId>, Error> {
+        let sql =
+            "SELECT id, position, reason FROM not_judged WHERE declaration = ? ORDER BY position, id LIMIT ? OFFSET ?";
+        let limit = if self.is_empty() { 0 } else { i64::try_from(limit).unwrap_or(i64::MAX) };
+        let mut ids = self.cache.prepare(sql)?;
+        let listed = ids.query_map([declaration as i64, limit, skipped as i64], |row| self.listed(declaration, row))?;
+        Ok(listed.collect::<Result<_, _>>()?)
     }
 
-    /// Names the variables that declarations change. The cache does not have them, so no verdict can be trusted.
-    pub fn lost_variables(&self) -> Vec<String> {
-        self.head.reading.copies()
-    }
-
-    /// Names the slow declarations.
-    pub fn slow(&self) -> Vec<String> {
-        let mut sentences = Vec::new();
-        for (declaration, tally) in self.rules.list().iter().zip(&self.head.tallies) {
-            if tally.spent_us >= SLOW_TOTAL_US.max(tally.turns * SLOW_TURN_US) && tally.mistake.is_none() {
-                sentences.push(format!(
-                    "`{}` is slow: a call takes more than {}",
-                    declaration.name,
-                    span(SLOW_TURN_US)
-                ));
-            }
-        }
-        sentences
+    /// When the latest event of each declared type happened.
+    pub fn last_events(&self) -> BTreeMap<EventType, WallTime> {
+        let named = self.named_types();
+        let declared = self.head.types.iter().filter(|(name, _)| named.contains(name));
+        declared.map(|(name, time)| (name.clone(), *time)).collect()
     }
 
     /// The types that no declaration names.
     pub(crate) fn unwatched(&self) -> Vec<String> {
-        let named: BTreeSet<_> = self.rules.list().iter().flat_map(|it| it.types.iter().chain(it.aliases())).collect();
-        let is_named = |name: &EventType| named.contains(name);
-        self.types_of_services().filter(|name| !is_named(name)).map(EventType::to_string).collect()
+        let named = self.named_types();
+        self.types_of_services().filter(|(name, _)| !named.contains(name)).map(|(name, _)| name.to_string()).collect()
+    }
+
+    /// How many ids are violated or stuck, and the comments that would accept them.
+    pub(crate) fn acceptances(&self) -> Result<(u64, Vec<String>), Error> {
+        let (mut ids, mut lines) = (0, Vec::new());
+        for row in self.rows()?.iter().filter(|row| row.violated + row.stuck > 0) {
+            ids += row.violated + row.stuck;
+            lines.push(accepting(&row.name, self.position(), self.now.max(self.head.accepted_at)));
+        }
+        Ok((ids, lines))
+    }
+
+    pub(crate) fn declarations(&self) -> impl Iterator<Item = (&Declaration, &Tally)> {
+        self.rules.list().iter().zip(&self.head.tallies)
     }
 
     /// The parameters that select a state: declaration, stored state, and the range of `since`.
@@ -218,7 +190,7 @@ impl<'a> Snapshot<'a> {
 
     /// A stopped declaration has missed the events that ended its ids, so none is stuck.
     fn stuck_before(&self, declaration: usize) -> WallTime {
-        let within = self.rules.list()[declaration].within.filter(|_| self.head.tallies[declaration].mistake.is_none());
+        let within = self.rules.list()[declaration].within.filter(|_| !self.head.tallies[declaration].is_stopped());
         let within_us = within.and_then(|within| within.as_micros().try_into().ok()).unwrap_or(u64::MAX);
         WallTime(self.now.0.saturating_sub(within_us))
     }
@@ -233,7 +205,17 @@ impl<'a> Snapshot<'a> {
         Ok(count.query_row(self.bounds(declaration, state), |row| row.get::<_, i64>(0))? as u64)
     }
 
-    fn types_of_services(&self) -> impl Iterator<Item = &EventType> {
-        self.head.types.iter().filter(|name| !is_bookkeeping(name) && !name.as_str().starts_with(CALL_REQUESTED))
+    fn listed(&self, declaration: usize, row: &rusqlite::Row<'_>) -> rusqlite::Result<ListedId> {
+        let (invariant, position) =
+            (self.rules.list()[declaration].name.clone(), Position(row.get::<_, i64>(1)? as u64));
+        Ok(ListedId { invariant, id: row.get(0)?, position, reason: row.get(2)? })
+    }
+
+    fn named_types(&self) -> BTreeSet<&EventType> {
+        self.rules.list().iter().flat_map(|it| it.types.iter().chain(it.aliases())).collect()
+    }
+
+    pub(crate) fn types_of_services(&self) -> impl Iterator<Item = (&EventType, &WallTime)> {
+        self.head.types.iter().filter(|(name, _)| !is_bookkeeping(name) && !name.as_str().starts_with(CALL_REQUESTED))
     }
 }

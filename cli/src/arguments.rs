@@ -427,7 +427,7 @@ pub(crate) struct ViewArguments {
     /// Which events move money, as JSON [default: those of the demonstration bank]
     #[arg(long, value_name = "FILE")]
     pub(crate) money: Option<PathBuf>,
-    /// Show the workflows that this Lua file declares, and what breaks its invariants [default: invariants.lua, if it exists]
+    /// Show the workflows that this Lua file declares, and what breaks its invariants; or the verdicts in the cache of a monitor in Rust [default: invariants.lua, or else .dacapo/check/rust.db, if it exists]
     #[arg(long, value_name = "FILE")]
     pub(crate) invariants: Option<PathBuf>,
     /// Mark the variants of workflows that this campaign has reached; repeatable [default: .dacapo/variants.json, if it exists]

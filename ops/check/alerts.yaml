@@ -16,7 +16,25 @@ groups:
         expr: dacapo_check_stopped == 1
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.job }}: {{ $labels.invariant }} has a mistake, and judges nothing. The monitor's log has the line."
+          summary: "{{ $labels.job }}: {{ $labels.invariant }} has a mistake, and does not judge the ids that meet it. The monitor's log has the line."
+      - alert: DacapoIdsNotJudged
+        # A forgotten value never comes back, so this ends a day after the count has last grown.
+        expr: dacapo_check_not_judged > 0 unless dacapo_check_not_judged <= last_over_time(dacapo_check_not_judged[1d] offset 1d)
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }}: {{ $labels.invariant }} does not judge {{ $value }} ids. `dacapo check` and the viewer say why."
+      - alert: DacapoCheckWarns
+        expr: dacapo_check_warnings > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }}: A rule may judge less than it seems to, as after a field was renamed. The monitor's log has {{ $value }} warnings."
+      - alert: DacapoLogSilent
+        # Raise the limit for a log that is quiet at night.
+        expr: dacapo_check_newest_event_age_seconds > 3600
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.job }}: The monitor has seen no event for {{ $value | humanizeDuration }}. It may read a copy that no longer follows."
       - alert: DacapoInvariantLosesValues
         expr: dacapo_check_lost_variables > 0
         labels: { severity: warning }

@@ -6,12 +6,12 @@ use std::{
 };
 
 use dacapo_backends::location;
-use dacapo_check::{Checker, Monitor, Rules, Source};
+use dacapo_check::{Checker, Error, Monitor, Rules, Source};
 use dacapo_core::{digest::digest_of, text_file};
 use dacapo_service::lua::{LuaSettings, LuaWorkload, Script};
 
 use super::told;
-use crate::exit::Usage;
+use crate::{exit::Usage, terminal::Terminal};
 
 const CACHES: &str = ".dacapo/check";
 
@@ -23,25 +23,39 @@ pub(crate) struct Check {
 
 pub(super) struct RulesFile {
     path: PathBuf,
-    /// The script and its modules, as they were loaded.
+    /// The script and its modules, as they were loaded. The cache of a monitor in Rust has none.
     contents: Vec<(PathBuf, String)>,
 }
 
 impl Check {
-    pub(crate) fn of_store(file: &Path, store: &Path) -> anyhow::Result<Self> {
+    pub(crate) fn of_store(terminal: &Terminal, file: &Path, store: &Path) -> anyhow::Result<Self> {
         let whole = if location::is_address(store) { store.to_owned() } else { path::absolute(store)? };
-        Self::open(file, Source::store(store), &location::shown(&whole))
+        Self::open(terminal, file, || Ok(Source::store(store)), &location::shown(&whole))
     }
 
-    /// Each file has a cache for each log.
-    pub(super) fn open(path: &Path, source: Source, log: &str) -> anyhow::Result<Self> {
+    /// Each file has a cache for each log. Where that cannot be written, a temporary one does.
+    pub(super) fn open(
+        terminal: &Terminal,
+        path: &Path,
+        source: impl Fn() -> anyhow::Result<Source>,
+        log: &str,
+    ) -> anyhow::Result<Self> {
         let mut file = RulesFile { path: path.to_owned(), contents: Vec::new() };
-        let rules = file.read().map_err(Usage::error)?;
-        dacapo_harness::secrets::create_directory(Path::new(CACHES)).map_err(|error| {
-            Usage::error(format!("cannot make {CACHES}: {error}; use a working directory that you may write to"))
-        })?;
+        if path.extension().is_some_and(|it| it == "db") {
+            return Ok(Self { checker: Checker::of_monitor(path, source()?).map_err(told)?, file });
+        }
+        let (rules, first_source) = (file.read().map_err(Usage::error)?, source()?);
         let cache = Path::new(CACHES).join(format!("{:016x}.db", digest_of(0, &(path::absolute(path)?, log))));
-        Ok(Self { checker: Checker::open(rules, source, Some(&cache)).map_err(told)?, file })
+        let why = match dacapo_harness::secrets::create_directory(CACHES) {
+            Err(error) => error.to_string(),
+            Ok(()) => match Checker::open(rules, first_source, Some(&cache)) {
+                Err(Error::Cache(why)) => why,
+                checker => return Ok(Self { checker: checker.map_err(told)?, file }),
+            },
+        };
+        terminal.note(format_args!("cannot write to {CACHES}: {why}; the whole log is judged, with a temporary cache"));
+        let checker = Checker::open(file.read().map_err(Usage::error)?, source()?, None).map_err(told)?;
+        Ok(Self { checker, file })
     }
 
     pub(crate) fn follow(self) -> anyhow::Result<Monitor> {
@@ -70,6 +84,7 @@ impl RulesFile {
         }
         let mut rules = Rules::new(&name, declarations);
         (rules.not_run, rules.digest) = (not_run, digest_of(0, env!("CARGO_PKG_VERSION")));
+        rules.untested = workload.untested();
         let mut contents = Vec::new();
         for (file, text) in workload.sources() {
             rules.add_source(&file, text)?;
@@ -80,6 +95,8 @@ impl RulesFile {
     }
 }
 
+/// The text as a script has it.
 fn text_of(path: &Path) -> Option<String> {
-    text_file::decode(&fs::read(path).ok()?).ok()
+    let text = text_file::decode(&fs::read(path).ok()?).ok()?;
+    Some(text.replace('\r', "\n"))
 }

@@ -11,7 +11,6 @@ use dacapo_backends::overview::Overview;
 use dacapo_check::{Error, Source, Verdict};
 use dacapo_core::WallTime;
 use dacapo_reporting::{calendar, words::grouped};
-use dacapo_service::ClientError;
 use tracing::subscriber::{NoSubscriber, with_default};
 
 pub(crate) use self::file::Check;
@@ -62,8 +61,10 @@ enum Moment {
 
 pub(crate) fn run(terminal: &Terminal, arguments: &CheckArguments) -> anyhow::Result<Exit> {
     let mut check = match &arguments.bus {
-        Some(url) => Check::open(&arguments.file, Source::bus(arguments.client.bus(url)?), url)?,
-        None => Check::of_store(&arguments.file, arguments.db.as_deref().context("clap demands --db or --bus")?)?,
+        Some(url) => Check::open(terminal, &arguments.file, || Ok(Source::bus(arguments.client.bus(url)?)), url)?,
+        None => {
+            Check::of_store(terminal, &arguments.file, arguments.db.as_deref().context("clap demands --db or --bus")?)?
+        }
     };
     if arguments.follow {
         return follow::run(terminal, check.follow()?, arguments.listen);
@@ -147,16 +148,10 @@ impl Check {
 
 pub(crate) fn told(error: Error) -> anyhow::Error {
     match error {
-        _ if is_of_token(&error) => Usage::error(error.to_string()),
+        _ if error.is_of_token() => Usage::error(error.to_string()),
         Error::Store(error) => store::told(error),
+        Error::Monitor(_) => Usage::error(error.to_string()),
         error => anyhow::anyhow!("{error}"),
-    }
-}
-
-fn is_of_token(error: &Error) -> bool {
-    match error {
-        Error::Bus(error) => matches!(**error, ClientError::Answered { status: 401 | 403, .. }),
-        error => matches!(error, Error::Partial(_) | Error::LimitedToken),
     }
 }
 

@@ -14,7 +14,7 @@ use std::{
 
 use anyhow::Context as _;
 use dacapo_backends::location;
-use dacapo_check::Monitor;
+use dacapo_check::{Follow, Monitor};
 use dacapo_core::workflow::ReachedVariants;
 use dacapo_reporting::{
     code::Services,
@@ -192,16 +192,17 @@ fn told(error: ViewError) -> anyhow::Error {
     }
 }
 
-/// The file of `--invariants`, or else that of this directory, at work on a store.
+/// The file of `--invariants` at work on a store; or else the file of this directory, or the verdicts of its monitor in Rust.
 fn invariants(terminal: &Terminal, named: Option<&Path>, store: Option<&Path>) -> anyhow::Result<Option<Check>> {
-    match (named, store) {
-        (Some(file), Some(store)) => Check::of_store(file, store).map(Some),
-        (Some(_), None) => Err(Usage::error("--invariants needs a store to judge; name its file or address")),
-        (None, Some(store)) if Path::new(INVARIANTS).exists() => {
+    let found = [INVARIANTS, Follow::CACHE].map(Path::new).into_iter().find(|file| file.exists());
+    match (named, found, store) {
+        (Some(file), _, Some(store)) => Check::of_store(terminal, file, store).map(Some),
+        (Some(_), _, None) => Err(Usage::error("--invariants needs a store to judge; name its file or address")),
+        (None, Some(file), Some(store)) => {
             let note = |error| terminal.note(format_args!("workflows are only guessed: {error}"));
-            Ok(Check::of_store(Path::new(INVARIANTS), store).map_err(note).ok())
+            Ok(Check::of_store(terminal, file, store).map_err(note).ok())
         }
-        (None, _) => Ok(None),
+        (None, ..) => Ok(None),
     }
 }
 

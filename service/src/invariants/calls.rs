@@ -1,9 +1,10 @@
 //! Joins the response of a call with its request. In the log they are two events.
 
-use dacapo_core::{Event, EventType, bookkeeping::CALL_REQUESTED, call::FACT, personal::FORGOTTEN};
+use dacapo_core::{Event, EventType, bookkeeping::CALL_REQUESTED, call::FACT};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::forgotten;
 use crate::outside::Effect;
 
 /// A call to an external service, with what the caller was told.
@@ -33,7 +34,8 @@ pub struct Answered {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OpenCall {
     pub(super) answer: EventType,
-    pub(super) is_forgotten: bool,
+    /// The forgotten fields of its event.
+    pub(super) forgotten: Vec<String>,
     to: String,
     method: String,
     path: String,
@@ -51,7 +53,7 @@ impl OpenCall {
         let key = request["idempotency_key"].as_str().or(event.attributes.get(FACT));
         Some(Self {
             answer: EventType::new(text(&data["answer"])).ok()?,
-            is_forgotten: event.attributes.get(FORGOTTEN).is_some(),
+            forgotten: forgotten::fields_of(event),
             to: text(&data["call"]["to"]),
             method: text(&request["method"]),
             path: text(&request["path"]),

@@ -93,7 +93,7 @@ impl Cases {
             return Vec::new();
         }
         let step = steps.step_of(event);
-        let begins_again = steps.repeats && steps.begins.contains(&step) && !entry.is_forgotten;
+        let begins_again = steps.repeats && steps.begins.contains(&step) && entry.not_judged.is_none();
         let is_new = begins_again || self.list.is_empty();
         let kept = if is_new { self.open } else { self.open.max(1) };
         let ended = self.list.drain(..self.list.len().saturating_sub(kept)).collect();
@@ -101,7 +101,7 @@ impl Cases {
             self.list.push_back(Case { first: event.position, began: entry.time, ..Case::default() });
         }
         self.touched = if is_new { self.list.len() - 1 } else { 0 };
-        if !entry.is_forgotten {
+        if entry.not_judged.is_none() {
             self.open = entry.cases.len();
         }
         let case = &mut self.list[self.touched];

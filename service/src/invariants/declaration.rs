@@ -9,6 +9,7 @@ use super::{
     Objection, Observed, Reading, Steps,
     names::{Named, Names},
     observed::line_of_caller,
+    state::Live,
 };
 
 /// Says which ids an event belongs to.
@@ -16,6 +17,9 @@ pub(crate) type By = Arc<dyn Fn(&Observed<'_>) -> Result<Vec<String>, Objection>
 
 /// Does so for the events of one enum, and returns none for others.
 pub(super) type ByEnum = Arc<dyn Fn(&Observed<'_>) -> Result<Option<Vec<String>>, Objection> + Send + Sync>;
+
+/// Turns the data of an event into today's form.
+pub(crate) type Form = Arc<dyn Fn(&Observed<'_>, &Value) -> Result<Value, Objection> + Send + Sync>;
 
 /// Says what the functions of a script have read, given the calls that reached its mocks.
 type Audit = Arc<dyn Fn(&[Called]) -> Reading + Send + Sync>;
@@ -76,6 +80,10 @@ pub struct Declaration {
     pub(crate) by: Option<By>,
     pub(crate) rule: Rule,
     pub(crate) names: Arc<Names>,
+    /// The form of its script, with the types that have one. All declarations of a script share it.
+    pub(crate) form: Option<(Form, Arc<BTreeSet<EventType>>)>,
+    /// The personal fields that its closures get, and do not use.
+    pub(crate) ignored: Vec<String>,
 }
 
 #[derive(Clone)]
@@ -87,14 +95,24 @@ pub(crate) enum Rule {
 /// The functions of an invariant.
 pub(crate) trait Fold: Send + Sync {
     fn start(&self) -> Value;
-    /// What the function has changed before it objects stays changed.
-    fn step(&self, state: &mut Value, event: &Observed<'_>, id: &str) -> Result<(), Objection>;
+    /// What the function has changed before it objects stays changed. If `live` has the state, `state` is older.
+    fn step(
+        &self,
+        state: &mut Value,
+        live: &mut Option<Box<dyn Live>>,
+        event: &Observed<'_>,
+        id: &str,
+    ) -> Result<(), Objection>;
     fn has_at_rest(&self) -> bool;
-    /// `time` is that of the id's last event.
-    fn at_rest(&self, state: &Value, id: &str, time: WallTime) -> Result<(), Objection>;
+    /// It leaves the state as it was. `time` is that of the id's last event.
+    fn at_rest(&self, state: &mut Value, live: Option<&dyn Live>, id: &str, time: WallTime) -> Result<(), Objection>;
 }
 
 impl Declaration {
+    pub(crate) fn new(name: String, line: String, types: BTreeSet<EventType>, rule: Rule) -> Self {
+        Self { name, line, types, within: None, by: None, rule, names: Arc::default(), form: None, ignored: Vec::new() }
+    }
+
     /// Its steps, if it is a workflow.
     pub fn steps(&self) -> Option<&Steps> {
         if let Rule::Steps(steps) = &self.rule { Some(steps) } else { None }
@@ -134,12 +152,14 @@ pub(super) struct Heading {
     by: Option<By>,
     /// Each has the prefix of its enum. The last one that knows an event decides, and else `by`.
     pub(super) by_enum: Vec<(&'static str, ByEnum)>,
+    pub(super) ignored: Vec<String>,
 }
 
 impl Heading {
     #[track_caller]
     pub(super) fn new(name: &str) -> Self {
-        Self { name: name.to_owned(), line: line_of_caller(), within: None, by: None, by_enum: Vec::new() }
+        let (name, line) = (name.to_owned(), line_of_caller());
+        Self { name, line, within: None, by: None, by_enum: Vec::new(), ignored: Vec::new() }
     }
 
     pub(super) fn set_by<I: IntoIterator<Item: ToString>>(
@@ -148,6 +168,7 @@ impl Heading {
     ) {
         self.by_enum.clear();
         self.by = Some(Arc::new(move |event| {
+            event.note_call_given();
             let ids = Objection::catching(|| by(event))?;
             Ok(ids.into_iter().map(|id| id.to_string()).collect())
         }));
@@ -160,16 +181,18 @@ impl Heading {
     pub(super) fn declare(mut self, names: Arc<Names>, rule: Rule) -> Declarations {
         if !self.by_enum.is_empty() {
             let (by_enum, other, names) = (std::mem::take(&mut self.by_enum), self.by.take(), Arc::clone(&names));
-            self.set_by(move |event| {
+            let by_enums = move |event: &Observed<'_>| {
                 for (_, by) in by_enum.iter().rev().filter(|(prefix, _)| names.owns(prefix, &event.key)) {
                     if let Some(ids) = by(event)? {
                         return Ok(ids);
                     }
                 }
                 other.as_ref().map_or(Ok(Vec::new()), |by| by(event))
-            });
+            };
+            self.by = Some(Arc::new(move |event| Objection::catching(|| by_enums(event))));
         }
-        let Self { name, line, within, by, .. } = self;
-        Declaration { name, line, types: names.types(), within, by, rule, names }.into()
+        let Self { name, line, within, by, ignored, .. } = self;
+        let types = names.types();
+        Declaration { within, by, names, ignored, ..Declaration::new(name, line, types, rule) }.into()
     }
 }

@@ -1,27 +1,26 @@
 //! Judges a log by its declarations. It does no IO and reads no clock, so simulations and real logs get the same verdicts.
 //!
-//! * Events come in the order of the log, as they are stored. A declaration sees only the types that it names.
+//! * Events come in the order of the log, as they are stored, or in the form that their script gives them. A declaration sees only the types that it names.
 //! * A violation belongs to one id, whose fold goes on. No declaration affects another.
 //! * An imported event counts by its own time.
-//! * An id with a forgotten value is not judged from then on.
+//! * An id is *not judged* from the event on at which a function reads a forgotten value, or fails. The other ids go on.
+//! * If `by` does that, nobody knows the id. The event's key stands for it.
 //! * An id is *unsatisfied* while it fails at rest. The caller says when to look, and decides whether that id is stuck.
-//! * All that lasts is in the caller's [`Memory`]. After [`settle`](Evaluator::settle), a new evaluator can go on with that.
+//! * All that lasts is in the caller's [`Memory`]. After [`put_away`](Evaluator::put_away), a new evaluator can go on with that.
 
 use std::{
-    collections::{BTreeMap, BTreeSet, VecDeque},
-    time::Duration,
+    cell::OnceCell,
+    collections::{BTreeMap, BTreeSet},
 };
 
 use dacapo_core::{Event, EventId, EventType, Position, WallTime, calendar, personal::FORGOTTEN};
-use serde::{Deserialize, Deserializer, Serialize, de::Error as _};
-use serde_json::{Value, value::RawValue};
+use serde_json::Value;
 
-use super::{Declaration, Declarations, Objection, Observed, OpenCall, declaration::Rule};
+use super::{
+    Cause, Declaration, Declarations, Entry, LiveStates, NotJudged, Objection, Observed, OpenCall, declaration::Rule,
+    state::Live,
+};
 
-/// A state is converted at each event, so a large one makes its fold quadratic. The same limit holds for the open cases of an id.
-const STATE_VALUES_MAX: usize = 10_000;
-/// A text counts as one further value for so many bytes.
-const VALUE_BYTES: usize = 100;
 const ID_BYTES_MAX: usize = 1_024;
 
 /// When an event happened: its attribute `time`, which imports and CloudEvents have, or else when the bus accepted it.
@@ -29,53 +28,6 @@ const ID_BYTES_MAX: usize = 1_024;
 #[doc(hidden)]
 pub fn happened(event: &Event) -> WallTime {
     event.attributes.get("time").and_then(calendar::parse).map_or(event.time, |own| own.time.min(event.time))
-}
-
-/// What is known of one id of one declaration.
-#[doc(hidden)]
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-#[non_exhaustive]
-pub struct Entry {
-    /// The state of an invariant. It is null for a workflow.
-    #[serde(skip_serializing_if = "Value::is_null", deserialize_with = "stored_state")]
-    pub state: Value,
-    /// The last step of a workflow.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub step: Option<EventType>,
-    /// When each open case of a workflow began, the oldest first.
-    #[serde(skip_serializing_if = "VecDeque::is_empty")]
-    pub cases: VecDeque<WallTime>,
-    /// The position of its last event; zero before the first.
-    pub position: Position,
-    /// The time of its last event.
-    pub time: WallTime,
-    /// This is as of the last [`settle`](Evaluator::settle).
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub unsatisfied: Option<Unsatisfied>,
-    /// It was unsatisfied for longer than `within`, and has recovered.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub is_late: bool,
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub is_forgotten: bool,
-}
-
-/// Why an id may not stay as it is.
-#[doc(hidden)]
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct Unsatisfied {
-    /// When it became so, or when its oldest open case began, if that is later.
-    pub since: WallTime,
-    pub message: String,
-    pub line: Option<String>,
-}
-
-impl Unsatisfied {
-    /// Whether it has lasted too long by now. Without a limit, it never has.
-    pub fn is_overdue(&self, within: Option<Duration>, now: WallTime) -> bool {
-        within.is_some_and(|within| now.since(self.since) > within)
-    }
 }
 
 /// Keeps the entries and the open calls. A declaration is known by its place in the list.
@@ -90,6 +42,17 @@ pub trait Memory {
     fn gives_turn(&mut self, _declaration: usize) -> bool {
         true
     }
+
+    /// Where large states may stay in their own types. Without that, each is JSON after each event.
+    fn live_states(&mut self) -> Option<&mut LiveStates> {
+        None
+    }
+
+    /// Gets the data of each event that a function has needed.
+    fn note_data(&mut self, _event: &Event, _data: &Value) {}
+
+    /// Gets each absent field that a closure has asked for.
+    fn note_missed(&mut self, _declaration: usize, _field: &str) {}
 }
 
 /// The memory for a short log.
@@ -126,6 +89,22 @@ pub struct Notice {
     pub objection: Option<Objection>,
 }
 
+/// Why the functions of a declaration have not agreed with an event.
+enum Failure {
+    Objection(Objection),
+    /// One has read a forgotten value, so its result means nothing.
+    Forgotten(String),
+}
+
+/// One declaration with one event.
+struct Turn<'a, 'e> {
+    place: usize,
+    declaration: &'a Declaration,
+    event: &'a Observed<'e>,
+    /// The event has a forgotten value, and that alone keeps its ids from being judged.
+    is_spared: bool,
+}
+
 #[doc(hidden)]
 #[derive(Debug)]
 pub struct Evaluator {
@@ -133,6 +112,7 @@ pub struct Evaluator {
     /// The declarations that name each type.
     by_type: BTreeMap<EventType, Vec<usize>>,
     unsettled: BTreeSet<(usize, String)>,
+    spares_forgotten: bool,
 }
 
 impl Evaluator {
@@ -143,7 +123,13 @@ impl Evaluator {
                 by_type.entry(event_type.clone()).or_default().push(place);
             }
         }
-        Self { declarations, by_type, unsettled: BTreeSet::new() }
+        Self { declarations, by_type, unsettled: BTreeSet::new(), spares_forgotten: false }
+    }
+
+    /// An evaluator that judges no id from an event with a forgotten value on, whatever its functions read. Runs need that,
+    /// since forgetting is one of their faults: a service need not end an order whose address is gone.
+    pub fn of_run(declarations: Declarations) -> Self {
+        Self { spares_forgotten: true, ..Self::new(declarations) }
     }
 
     pub fn declarations(&self) -> &Declarations {
@@ -158,34 +144,32 @@ impl Evaluator {
         let mut notices = Vec::new();
         let Some(places) = self.by_type.get(&event.event_type) else { return notices };
         let call = call_answered_by(memory, event);
-        let is_forgotten = event.attributes.get(FORGOTTEN).is_some() || call.as_ref().is_some_and(|it| it.is_forgotten);
-        let mut observed = Observed::new(event);
-        observed.call = call.map(|call| call.answered_by(observed.parsed()));
+        let has_forgotten =
+            event.attributes.get(FORGOTTEN).is_some() || call.as_ref().is_some_and(|it| !it.forgotten.is_empty());
+        let is_spared = self.spares_forgotten && has_forgotten;
+        let (mut stored, formed) = (Observed::whole(event, call), OnceCell::new());
+        if is_spared {
+            stored.forgotten.clear();
+        }
 
         for &place in places {
             let declaration = &self.declarations.list[place];
             if declaration.type_of(event).is_none() || !memory.gives_turn(place) {
                 continue;
             }
-            let ids = match ids_of(declaration, &observed) {
-                Ok(ids) => ids,
-                Err(_) if is_forgotten => [event.key.to_string()].into(),
-                Err(objection) => {
-                    notices.push(Notice { declaration: place, id: event.key.to_string(), objection: Some(objection) });
-                    continue;
-                }
+            let (observed, ids) = match declaration.formed(&stored, &formed) {
+                Ok(observed) => (observed, ids_of(declaration, observed)),
+                Err(mistake) => (&stored, Err(mistake)),
             };
-            for id in ids {
-                let entry = memory.entry(place, &id);
-                if is_forgotten {
-                    *entry = Entry { is_forgotten, ..Entry::default() };
-                }
-                let objection = fold(declaration, entry, &observed, &id).err();
-                if declaration.demands_rest() {
-                    self.unsettled.insert((place, id.clone()));
-                }
-                notices.push(Notice { declaration: place, id, objection });
+            let (first, turn) = (notices.len(), Turn { place, declaration, event: observed, is_spared });
+            turn.take(memory, ids, &mut notices);
+            if declaration.demands_rest() {
+                self.unsettled.extend(notices[first..].iter().map(|notice| (place, notice.id.clone())));
             }
+        }
+        let seen = formed.get().and_then(|formed| formed.as_ref().ok()).unwrap_or(&stored);
+        if let Some(data) = seen.parsed_so_far() {
+            memory.note_data(event, data);
         }
         notices
     }
@@ -193,21 +177,43 @@ impl Evaluator {
     /// Finds out which of the ids that have changed are unsatisfied. Call it between commits. Returns the mistakes of `at_rest`.
     pub fn settle(&mut self, memory: &mut dyn Memory) -> Vec<Notice> {
         let mut mistakes = Vec::new();
-        for (place, id) in std::mem::take(&mut self.unsettled) {
+        for whose in std::mem::take(&mut self.unsettled) {
+            let (place, id) = (whose.0, whose.1.as_str());
             if !memory.gives_turn(place) {
                 continue;
             }
-            let (declaration, entry) = (&self.declarations.list[place], memory.entry(place, &id));
+            let live = memory.live_states().and_then(|all| all.0.remove(&whose));
+            let (declaration, entry) = (&self.declarations.list[place], memory.entry(place, id));
             let verdict = match &declaration.rule {
-                _ if entry.is_forgotten => continue,
+                _ if entry.not_judged.is_some() || entry.position == Position::ZERO => continue,
                 Rule::Steps(steps) => steps.at_rest(entry),
-                Rule::Fold(fold) => fold.at_rest(&entry.state, &id, entry.time),
+                Rule::Fold(fold) => fold.at_rest(&mut entry.state, live.as_deref(), id, entry.time),
             };
             match verdict {
                 Err(mistake) if mistake.is_mistake => {
-                    mistakes.push(Notice { declaration: place, id, objection: Some(mistake) });
+                    let objection = Failure::Objection(mistake).apply_to(entry, entry.position);
+                    mistakes.push(Notice { declaration: place, id: id.to_owned(), objection });
                 }
                 verdict => entry.note_rest(verdict.err(), declaration.within),
+            }
+            if let (Some(live), Some(all)) = (live, memory.live_states()) {
+                all.0.insert(whose, live);
+            }
+        }
+        mistakes
+    }
+
+    /// Settles, and writes the live states into their entries. Returns the mistakes of both.
+    pub fn put_away(&mut self, memory: &mut dyn Memory) -> Vec<Notice> {
+        let mut mistakes = self.settle(memory);
+        for ((declaration, id), live) in memory.live_states().map(std::mem::take).unwrap_or_default().0 {
+            let entry = memory.entry(declaration, &id);
+            match (*live).to_json() {
+                Ok(state) => entry.state = state,
+                Err(error) => {
+                    let objection = Failure::Objection(error.into()).apply_to(entry, entry.position);
+                    mistakes.push(Notice { declaration, id, objection });
+                }
             }
         }
         mistakes
@@ -217,21 +223,119 @@ impl Evaluator {
 impl Declaration {
     /// The ids that an event belongs to, as far as the event alone tells.
     pub fn ids_of(&self, event: &Event) -> BTreeSet<String> {
-        let ids = self.type_of(event).map(|_| ids_of(self, &Observed::new(event)));
-        ids.and_then(Result::ok).unwrap_or_default()
+        if self.type_of(event).is_none() {
+            return BTreeSet::new();
+        }
+        let (stored, formed) = (Observed::new(event), OnceCell::new());
+        self.formed(&stored, &formed).and_then(|observed| ids_of(self, observed)).unwrap_or_default()
+    }
+
+    /// The event as its functions get it. `formed` keeps the result of a form for the other declarations.
+    fn formed<'a, 'e>(
+        &self,
+        stored: &'a Observed<'e>,
+        formed: &'a OnceCell<Result<Observed<'e>, Objection>>,
+    ) -> Result<&'a Observed<'e>, Objection> {
+        let Some((form, _)) = self.form.as_ref().filter(|(_, types)| types.contains(&stored.event_type)) else {
+            return Ok(stored);
+        };
+        formed.get_or_init(|| stored.formed(|data| form(stored, data))).as_ref().map_err(Objection::clone)
     }
 }
 
-impl Entry {
-    fn note_rest(&mut self, objection: Option<Objection>, within: Option<Duration>) {
-        let former = self.unsatisfied.take();
-        let since = former.as_ref().map_or(self.time, |former| former.since);
-        let since = since.max(self.cases.front().copied().unwrap_or(since));
-        if let Some(former) = former {
-            let has_recovered = objection.is_none() || since > former.since;
-            self.is_late |= has_recovered && former.is_overdue(within, self.time);
+impl Turn<'_, '_> {
+    /// Folds the event into the ids that `by` has just returned.
+    fn take(&self, memory: &mut dyn Memory, ids: Result<BTreeSet<String>, Objection>, notices: &mut Vec<Notice>) {
+        let (declaration, key) = (self.place, self.event.key.as_str());
+        let ids = match self.unless_forgotten(memory, ids) {
+            Ok(ids) => ids,
+            Err(_) if self.is_spared => [key.to_owned()].into(),
+            Err(Failure::Objection(violation)) if !violation.is_mistake => {
+                return notices.push(Notice { declaration, id: key.to_owned(), objection: Some(violation) });
+            }
+            Err(failure) => {
+                let objection = failure.apply_to(memory.entry(declaration, key), self.event.position);
+                return notices.push(Notice { declaration, id: key.to_owned(), objection });
+            }
+        };
+        for id in ids {
+            let whose = (declaration, id);
+            let mut live = memory.live_states().and_then(|all| all.0.remove(&whose));
+            let may_stay = memory.live_states().is_some();
+            let verdict = self.fold(memory.entry(declaration, &whose.1), &mut live, may_stay, &whose.1);
+            let mut objection = None;
+            if let Err(failure) = self.unless_forgotten(memory, verdict) {
+                let entry = memory.entry(declaration, &whose.1);
+                objection = failure.apply_to(entry, self.event.position);
+                live = live.filter(|_| entry.not_judged.is_none());
+            }
+            if let (Some(live), Some(all)) = (live, memory.live_states()) {
+                all.0.insert(whose.clone(), live);
+            }
+            notices.push(Notice { declaration, id: whose.1, objection });
         }
-        self.unsatisfied = objection.map(|Objection { message, line, .. }| Unsatisfied { since, message, line });
+    }
+
+    fn fold(
+        &self,
+        entry: &mut Entry,
+        live: &mut Option<Box<dyn Live>>,
+        may_stay: bool,
+        id: &str,
+    ) -> Result<(), Objection> {
+        let (event, is_first) = (self.event, entry.position == Position::ZERO);
+        (entry.position, entry.time) = (event.position, event.happened);
+        if self.is_spared {
+            Failure::Forgotten("one of its events has a forgotten value".to_owned()).apply_to(entry, event.position);
+        }
+        match &self.declaration.rule {
+            _ if entry.not_judged.is_some() => Ok(()),
+            Rule::Steps(steps) => steps.take(entry, &steps.step_of(event.event), event.happened),
+            Rule::Fold(fold) => {
+                if is_first {
+                    entry.state = fold.start();
+                }
+                let verdict = fold.step(&mut entry.state, live, event, id);
+                entry.keep_state(live, may_stay).and(verdict)
+            }
+        }
+    }
+
+    /// Takes what a function has just returned. An ignored value counts too if the function has failed, as decoding may.
+    fn unless_forgotten<T>(&self, memory: &mut dyn Memory, result: Result<T, Objection>) -> Result<T, Failure> {
+        let reads = self.event.take_reads();
+        for field in &reads.missed {
+            memory.note_missed(self.place, field);
+        }
+        if let Some(why) = self.event.forgotten_among(&reads, &self.declaration.ignored) {
+            return Err(Failure::Forgotten(why));
+        }
+        match result {
+            Err(mistake) if mistake.is_mistake && self.event.forgotten_among(&reads, &[]).is_some() => {
+                Err(Failure::Forgotten(format!("it fails on a forgotten value of {}", self.event.event_type)))
+            }
+            result => result.map_err(Failure::Objection),
+        }
+    }
+}
+
+impl Failure {
+    /// Ends the judging of the id, unless this is a violation. Returns what the caller is told.
+    fn apply_to(self, entry: &mut Entry, position: Position) -> Option<Objection> {
+        match self {
+            Self::Forgotten(message) => {
+                entry.give_up(NotJudged { cause: Cause::Forgotten, message, line: None, position });
+                None
+            }
+            Self::Objection(objection) => {
+                if objection.is_mistake {
+                    let Objection { message, line, is_endless, .. } = objection.clone();
+                    let cause = if is_endless { Cause::Endless } else { Cause::Mistake };
+                    entry.give_up(NotJudged { cause, message, line, position });
+                }
+                Some(objection)
+            }
+        }
     }
 }
 
@@ -253,55 +357,4 @@ fn ids_of(declaration: &Declaration, event: &Observed<'_>) -> Result<BTreeSet<St
         return Err(Objection::mistake(format!("`by` returns an id of more than {ID_BYTES_MAX} bytes; shorten it")));
     }
     Ok(ids.into_iter().collect())
-}
-
-fn fold(declaration: &Declaration, entry: &mut Entry, event: &Observed<'_>, id: &str) -> Result<(), Objection> {
-    let is_first = entry.position == Position::ZERO;
-    (entry.position, entry.time) = (event.position, event.happened);
-    let verdict = match &declaration.rule {
-        _ if entry.is_forgotten => Ok(()),
-        Rule::Steps(steps) => steps.take(entry, &steps.step_of(event), event.happened),
-        Rule::Fold(fold) => {
-            if is_first {
-                entry.state = fold.start();
-            }
-            fold.step(&mut entry.state, event, id)
-        }
-    };
-    if values_in(&entry.state).max(entry.cases.len()) > STATE_VALUES_MAX {
-        entry.state = Value::Null;
-        return Err(Objection::mistake(format!(
-            "one id has more than {STATE_VALUES_MAX} values or open cases; keep less in its state, or let `by` return finer ids"
-        )));
-    }
-    verdict
-}
-
-fn stored_state<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Value, D::Error> {
-    let json = Box::<RawValue>::deserialize(deserializer)?;
-    with_exact_floats(&json).map_err(D::Error::custom)
-}
-
-/// The parser of JSON may miss the last bit of a float. A verdict must not depend on whether its state was stored.
-fn with_exact_floats(json: &RawValue) -> serde_json::Result<Value> {
-    let text = json.get();
-    if text.starts_with('{') {
-        let fields: BTreeMap<String, &RawValue> = serde_json::from_str(text)?;
-        fields.into_iter().map(|(name, field)| with_exact_floats(field).map(|field| (name, field))).collect()
-    } else if text.starts_with('[') {
-        let items: Vec<&RawValue> = serde_json::from_str(text)?;
-        items.into_iter().map(with_exact_floats).collect()
-    } else {
-        let value: Value = serde_json::from_str(text)?;
-        Ok(if value.is_f64() { text.parse::<f64>().map_or(value, Value::from) } else { value })
-    }
-}
-
-fn values_in(state: &Value) -> usize {
-    1 + match state {
-        Value::Array(items) => items.iter().map(values_in).sum(),
-        Value::Object(fields) => fields.iter().map(|(name, field)| name.len() / VALUE_BYTES + values_in(field)).sum(),
-        Value::String(text) => text.len() / VALUE_BYTES,
-        _ => 0,
-    }
 }

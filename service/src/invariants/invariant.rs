@@ -1,6 +1,6 @@
 //! An invariant in Rust: a fold for each id, made of closures.
 
-use std::{sync::Arc, time::Duration};
+use std::{any::Any, sync::Arc, time::Duration};
 
 use dacapo_core::WallTime;
 use serde::{Serialize, de::DeserializeOwned};
@@ -10,6 +10,7 @@ use super::{
     Declarations, Objection, Observed,
     declaration::{Fold, Heading, Rule},
     names::{Named, Names},
+    state::Live,
 };
 
 pub(super) type Step<S> = Arc<dyn Fn(&mut S, &Observed<'_>, &str) -> Result<(), Objection> + Send + Sync>;
@@ -66,6 +67,19 @@ impl<S: Serialize + DeserializeOwned + 'static> Invariant<S> {
     /// Like [`on`](Self::on), for an event that belongs to several ids. The closure also gets the id of the state.
     #[track_caller]
     pub fn on_with_id(
+        self,
+        event_type: &str,
+        step: impl Fn(&mut S, &Observed<'_>, &str) -> Result<(), Objection> + Send + Sync + 'static,
+    ) -> Self {
+        self.on_without_call(event_type, move |state, event, id| {
+            event.note_call_given();
+            step(state, event, id)
+        })
+    }
+
+    /// Adds a closure that is known not to read `event.call`.
+    #[track_caller]
+    pub(crate) fn on_without_call(
         mut self,
         event_type: &str,
         step: impl Fn(&mut S, &Observed<'_>, &str) -> Result<(), Objection> + Send + Sync + 'static,
@@ -74,6 +88,15 @@ impl<S: Serialize + DeserializeOwned + 'static> Invariant<S> {
         let is_first = !self.on.iter().any(|(other, _)| other.is_same(&named));
         assert!(is_first, "{} has two closures for {event_type}; combine them", self.heading.name);
         self.on.push((named, Arc::new(step)));
+        self
+    }
+
+    /// Says that its closures use none of these personal fields, so an id is still judged when their values are forgotten.
+    ///
+    /// Closures that read by [`field`](Observed::field) need not say so. But nobody sees what a closure uses of
+    /// [an enum](Self::on_events), of `event.data` or of `event.call`. The reason of an id that is not judged names the field.
+    pub fn ignoring<'a>(mut self, fields: impl IntoIterator<Item = &'a str>) -> Self {
+        self.heading.ignored.extend(fields.into_iter().map(str::to_owned));
         self
     }
 
@@ -101,25 +124,37 @@ impl<S: Serialize + DeserializeOwned + 'static> From<Invariant<S>> for Declarati
     }
 }
 
-impl<S: Serialize + DeserializeOwned> Fold for Invariant<S> {
+impl<S: Serialize + DeserializeOwned + 'static> Fold for Invariant<S> {
     fn start(&self) -> Value {
         self.start.clone()
     }
 
-    fn step(&self, state: &mut Value, event: &Observed<'_>, id: &str) -> Result<(), Objection> {
-        let mut typed = S::deserialize(&*state)?;
-        let mut closures = self.on.iter().filter(|(named, _)| self.names.covers(named, event));
-        let verdict = Objection::catching(|| closures.try_for_each(|(_, step)| step(&mut typed, event, id)));
-        *state = serde_json::to_value(typed)?;
-        verdict
+    fn step(
+        &self,
+        state: &mut Value,
+        live: &mut Option<Box<dyn Live>>,
+        event: &Observed<'_>,
+        id: &str,
+    ) -> Result<(), Objection> {
+        let typed: &mut dyn Any = match live {
+            Some(typed) => &mut **typed,
+            None => &mut **live.insert(Box::new(S::deserialize(&*state)?)),
+        };
+        let typed = typed.downcast_mut::<S>().expect("this invariant has made it");
+        let mut closures = self.on.iter().filter(|(named, _)| self.names.covers(named, event.event));
+        Objection::catching(|| closures.try_for_each(|(_, step)| step(typed, event, id)))
     }
 
     fn has_at_rest(&self) -> bool {
         self.at_rest.is_some()
     }
 
-    fn at_rest(&self, state: &Value, id: &str, _: WallTime) -> Result<(), Objection> {
+    fn at_rest(&self, state: &mut Value, live: Option<&dyn Live>, id: &str, _: WallTime) -> Result<(), Objection> {
         let Some(check) = &self.at_rest else { return Ok(()) };
-        Objection::catching(|| check(&S::deserialize(state)?, id))
+        let typed = live.and_then(|typed| (typed as &dyn Any).downcast_ref::<S>());
+        Objection::catching(|| match typed {
+            Some(typed) => check(typed, id),
+            None => check(&S::deserialize(&*state)?, id),
+        })
     }
 }

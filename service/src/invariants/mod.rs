@@ -23,18 +23,20 @@
 mod calls;
 mod cases;
 mod declaration;
+mod entry;
 mod evaluator;
+mod forgotten;
 mod invariant;
 mod names;
 mod observed;
+mod outline;
 mod reading;
+mod state;
 #[cfg(test)]
 pub(crate) mod tests;
 mod typed;
 mod workflow;
 
-#[cfg(feature = "lua")]
-pub(crate) use self::declaration::{Fold, Rule};
 pub use self::{
     calls::Answered,
     declaration::Declarations,
@@ -47,7 +49,15 @@ pub use self::{
     calls::{OpenCall, body_value},
     cases::{Case, Cases, Path, SimulatedPath},
     declaration::Declaration,
-    evaluator::{Entry, Evaluator, InMemory, Memory, Notice, Unsatisfied, happened},
+    entry::{Cause, Entry, NotJudged, Unsatisfied},
+    evaluator::{Evaluator, InMemory, Memory, Notice, happened},
+    outline::Outline,
     reading::{Fields, Reading, SharedVariable},
+    state::LiveStates,
     workflow::Steps,
+};
+#[cfg(feature = "lua")]
+pub(crate) use self::{
+    declaration::{Fold, Form, Rule},
+    state::Live,
 };

@@ -12,12 +12,16 @@ use std::{
 };
 
 use dacapo_core::{Event, EventType, WallTime};
+use serde::{Deserialize, Serialize};
 
 use super::{
     Declarations, Entry, Objection, Observed,
     declaration::{Heading, Rule},
     names::{Named, Names},
 };
+
+/// A check indexes all open cases of an id anew in each batch.
+const OPEN_CASES_MAX: usize = 10_000;
 
 /// Says how a workflow begins and ends. An id that has begun and does not end is *stuck*.
 ///
@@ -60,6 +64,12 @@ impl Workflow {
         by: impl Fn(&Observed<'_>) -> Result<I, Objection> + Send + Sync + 'static,
     ) -> Self {
         self.heading.set_by(by);
+        self
+    }
+
+    /// Says that its closures use none of these personal fields, as [`Invariant::ignoring`](super::Invariant::ignoring) does.
+    pub fn ignoring<'a>(mut self, fields: impl IntoIterator<Item = &'a str>) -> Self {
+        self.heading.ignored.extend(fields.into_iter().map(str::to_owned));
         self
     }
 
@@ -108,7 +118,7 @@ fn named<'a>(names: impl IntoIterator<Item = &'a str>) -> Vec<Named> {
 
 /// The steps of a workflow, and their order.
 #[doc(hidden)]
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Steps {
     pub begins: BTreeSet<EventType>,
@@ -116,6 +126,7 @@ pub struct Steps {
     pub waits_after: BTreeSet<EventType>,
     pub next: BTreeMap<EventType, BTreeSet<EventType>>,
     pub repeats: bool,
+    #[serde(skip)]
     pub(crate) names: Arc<Names>,
 }
 
@@ -145,6 +156,10 @@ impl Steps {
                 entry.cases.pop_front();
             }
             entry.step = Some(step.clone());
+        }
+        if entry.cases.len() > OPEN_CASES_MAX {
+            let why = format!("one id has more than {OPEN_CASES_MAX} open cases; let `by` return finer ids");
+            return Err(Objection::mistake(why));
         }
         wrong.map_or(Ok(()), |why| Err(why.into()))
     }

@@ -25,6 +25,8 @@ pub struct Objection {
     /// The function has failed, and so says nothing about the run. Otherwise it has returned `false`, or called `error`
     /// or `assert`.
     pub is_mistake: bool,
+    /// It has reached the limit of instructions.
+    pub(super) is_endless: bool,
 }
 
 impl From<Objection> for String {
@@ -42,12 +44,13 @@ pub(super) fn call(
 ) -> Result<MultiValue, Objection> {
     let (run, mut is_mistake) = (Run::new(Doing::Judging, digest_of(0, &handler.line), time), true);
     let called = vm.invoke_noting(run, None, &handler.function, arguments, |it| is_mistake = !is_raised(it));
+    let is_endless = called.run.instructions > vm.limits.instructions;
     called.result.map_err(|error| {
         let sentence = match error {
             CallError::Failed(sentence) => sentence,
             CallError::Interrupt(interrupt) => format!("{}: it was stopped: {interrupt:?}", handler.line),
         };
-        Objection { sentence, is_mistake }
+        Objection { sentence, is_mistake, is_endless }
     })
 }
 
@@ -66,7 +69,7 @@ pub(super) fn ask(
         (Some(LuaValue::Boolean(false)), _) => format!("the invariant at {} returned false", handler.line),
         _ => return Ok(()),
     };
-    Err(Objection { sentence, is_mistake: false })
+    Err(Objection { sentence, is_mistake: false, is_endless: false })
 }
 
 /// Calls a function with one table for each of these types, which has nothing but its `type`. Returns the other fields

@@ -79,8 +79,16 @@ local function expect_table(t, level)
   end
 end
 
-function pairs(t)
+-- A table that an invariant gets may lack fields until they are asked for. Returns its metatable.
+local function complete(t)
   local metatable = getmetatable(t)
+  local completing = type(metatable) == "table" and rawget(metatable, "__complete")
+  if completing then completing(t) end
+  return metatable
+end
+
+function pairs(t)
+  local metatable = complete(t)
   if type(metatable) == "table" and metatable.__pairs then return metatable.__pairs(t) end
   expect_table(t, 2)
   local keys, at = ordered_keys(t), 0
@@ -132,6 +140,7 @@ end
 
 function next(t, after)
   expect_table(t, 2)
+  complete(t)
   local walk = walks[t]
   if after == nil then
     if walk and #walk.keys > LARGE then

@@ -129,7 +129,7 @@ impl Registered {
             (!self.listeners.is_empty(), "bus:add_event_listener"),
             (!self.rebuilds.is_empty(), "bus:add_rebuild_handler"),
             (!self.receipts.is_empty(), "bus:add_receipt_listener"),
-            (!self.forms.is_empty(), "bus:add_form"),
+            (!self.forms.is_empty() && self.declared.is_empty(), "bus:add_form"),
             (!self.routes.is_empty(), "bus:add_route"),
             (!self.timers.is_empty(), "bus:every"),
             (!self.personal.is_empty(), "bus:personal"),

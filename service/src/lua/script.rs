@@ -198,7 +198,8 @@ fn read(path: &Path) -> Result<String, ScriptError> {
         return Err(ScriptError::TooLarge { path: path.to_owned(), what });
     }
     let text = fs::read(path).and_then(|bytes| Ok(text_file::decode(&bytes)?));
-    text.map_err(unreadable)
+    // Lua ends a line at a lone CR, too. All that reads comments must agree with it.
+    text.map(|text| text.replace('\r', "\n")).map_err(unreadable)
 }
 
 /// Links are not followed, so that the walk ends.

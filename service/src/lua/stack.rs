@@ -238,3 +238,17 @@ pub(super) fn upvalue(lua: &Lua, function: &mlua::Function, index: u8) -> Option
     let (name, address) = found?;
     Some((name, address, value.ok()?))
 }
+
+/// The name of a function's parameter, counted from 1.
+pub(super) fn parameter(lua: &Lua, function: &mlua::Function, index: u8) -> Option<String> {
+    let mut found = None;
+    // SAFETY: the function is on the top. Without a frame, this call pushes nothing and raises no error, and the name lives
+    // as long as the function.
+    let called = unsafe {
+        lua.exec_raw::<()>(function, |state| {
+            let name = ffi::lua_getlocal(state, std::ptr::null(), index.into());
+            found = (!name.is_null()).then(|| CStr::from_ptr(name).to_string_lossy().into_owned());
+        })
+    };
+    called.ok().and(found)
+}

@@ -4,10 +4,10 @@
 //! them would be lost. A list that was read from JSON stays one when it is empty: it has a mark. One with nulls keeps its
 //! length and them.
 
-use std::ffi::c_void;
+use std::{cell::RefCell, ffi::c_void};
 
 use dacapo_core::limits::DATA_DEPTH_MAX;
-use mlua::{AppDataRef, Error, Function, Lua, Table, Value as LuaValue};
+use mlua::{AppDataRef, Error, Function, LightUserData, Lua, Table, Value as LuaValue};
 use serde_json::{Map, Number, Value};
 
 use super::{
@@ -29,11 +29,15 @@ const LENGTH_MAX: usize = 1 << 20;
 
 const HOLES: &str = "is a list with holes; fill them, or use texts as keys";
 
-/// The metatables of lists.
+/// The function in the metatable of partial tables that gives one all its fields. The prelude calls it too.
+pub(super) const COMPLETE: &str = "__complete";
+
+/// The metatables of lists, and that of tables which lack fields until they are asked for.
 struct Lists {
     mark: Table,
     /// Makes that of a list with nulls: a table does not tell nil from nothing, so the length stands beside it.
     beside: Function,
+    partial: Table,
 }
 
 /// Makes the mark of lists, once for a state of Lua.
@@ -44,7 +48,7 @@ pub(super) fn install(lua: &Lua) -> mlua::Result<()> {
         beside.raw_set("__name", "list")?;
         mark_as_list(lua, &beside).map(|()| beside)
     })?;
-    lua.set_app_data(Lists { mark, beside });
+    lua.set_app_data(Lists { mark, beside, partial: lua.create_table()? });
     Ok(())
 }
 
@@ -55,6 +59,15 @@ fn lists(lua: &Lua) -> AppDataRef<'_, Lists> {
 /// Makes a table a list also while it is empty.
 pub(super) fn mark_as_list(lua: &Lua, table: &Table) -> mlua::Result<()> {
     table.set_metatable(Some(lists(lua).mark.clone()))
+}
+
+/// It is empty, unless the interpreter runs invariants.
+pub(super) fn metatable_of_partial(lua: &Lua) -> Table {
+    lists(lua).partial.clone()
+}
+
+fn complete(lua: &Lua, table: *const c_void) -> mlua::Result<()> {
+    metatable_of_partial(lua).raw_get::<Function>(COMPLETE)?.call(LightUserData(table.cast_mut()))
 }
 
 /// A float as the old platform wrote it: with 14 digits, and without a fraction of zero.
@@ -86,8 +99,20 @@ impl From<Borrowed<'_>> for Value {
 
 /// As JSON has it; why not, in a sentence that names the place.
 pub(super) fn of_lua(lua: &Lua, value: &LuaValue) -> mlua::Result<Value> {
-    let reading = Reading { mark: lists(lua).mark.to_pointer(), is_old: is_old(lua) };
-    stack::read(lua, value, |item| reading.value(item, 0))?.map_err(|unfit| Error::RuntimeError(unfit.sentence()))
+    let (mark, partial) = {
+        let lists = lists(lua);
+        (lists.mark.to_pointer(), lists.partial.to_pointer())
+    };
+    let reading = Reading { mark, partial, incomplete: RefCell::default(), is_old: is_old(lua) };
+    loop {
+        let read = stack::read(lua, value, |item| reading.value(item, 0))?;
+        let incomplete = reading.incomplete.take();
+        if incomplete.is_empty() {
+            return read.map_err(|unfit| Error::RuntimeError(unfit.sentence()));
+        }
+        // A completed table has lost that metatable, so this ends.
+        incomplete.into_iter().try_for_each(|table| complete(lua, table))?;
+    }
 }
 
 /// Why a value cannot be said in JSON, and where in it.
@@ -127,6 +152,7 @@ impl From<NoRoom> for Unfit {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Marked {
     Not,
+    Partial,
     List,
     /// A list that was read from JSON with nulls in it, and how many other items it had.
     WithNulls {
@@ -139,6 +165,9 @@ enum Marked {
 struct Reading {
     /// The address of the mark of lists.
     mark: *const c_void,
+    /// The address of the metatable of partial tables, and those of them that were met.
+    partial: *const c_void,
+    incomplete: RefCell<Vec<*const c_void>>,
     is_old: bool,
 }
 
@@ -168,6 +197,8 @@ impl Reading {
     fn marked_by(&self, meta: stack::Table<'_>) -> Result<Marked, NoRoom> {
         if meta.address() == self.mark {
             return Ok(Marked::List);
+        } else if meta.address() == self.partial {
+            return Ok(Marked::Partial);
         }
         let (mut length, mut values) = (None, None);
         if meta.meta(|its| its.address() == self.mark)? == Some(true) {
@@ -187,6 +218,10 @@ impl Reading {
     fn table(&self, table: stack::Table<'_>, depth: usize) -> Result<Value, Unfit> {
         let marked = table.meta(|meta| self.marked_by(meta))?.unwrap_or(Ok(Marked::Not))?;
         let length = match (table.length(), marked) {
+            (_, Marked::Partial) => {
+                self.incomplete.borrow_mut().push(table.address());
+                return Ok(Value::Null);
+            }
             (own, _) if own > LENGTH_MAX && entries(table)? < own => return Err(Unfit::here(HOLES)),
             (own, Marked::WithNulls { length, .. }) => own.max(length),
             (own, _) => own,

@@ -145,25 +145,24 @@ impl Vm {
             run.until_us = Some((clock.now().monotonic + *most).0);
         }
         *self.shared.lock() = run;
-        let result = self.lua.scope(|scope| {
-            let Some(look) = look else {
-                self.look.raw_set(1, &self.finds_nothing)?;
-                return body(&self.lua);
-            };
-            let shared = self.shared.clone();
-            let looking = scope.create_function_mut(move |_, key: mlua::LuaString| match look(&key.to_str()?) {
-                Ok(value) => {
-                    shared.lock().looked = value;
-                    Ok(true)
-                }
-                Err(interrupt) => {
-                    shared.lock().stop = Some(Stop::Interrupt(interrupt));
-                    Ok(false)
-                }
-            })?;
-            self.look.raw_set(1, looking)?;
-            body(&self.lua)
-        });
+        let result = match look {
+            None => self.look.raw_set(1, &self.finds_nothing).and_then(|()| body(&self.lua)),
+            Some(look) => self.lua.scope(|scope| {
+                let shared = self.shared.clone();
+                let looking = scope.create_function_mut(move |_, key: mlua::LuaString| match look(&key.to_str()?) {
+                    Ok(value) => {
+                        shared.lock().looked = value;
+                        Ok(true)
+                    }
+                    Err(interrupt) => {
+                        shared.lock().stop = Some(Stop::Interrupt(interrupt));
+                        Ok(false)
+                    }
+                })?;
+                self.look.raw_set(1, looking)?;
+                body(&self.lua)
+            }),
+        };
         let mut run = std::mem::replace(&mut *self.shared.lock(), Run::idle());
         let result = match (run.stop.take(), result) {
             (Some(Stop::Interrupt(interrupt)), _) => Err(CallError::Interrupt(interrupt)),

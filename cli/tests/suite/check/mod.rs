@@ -1,19 +1,21 @@
 //! `dacapo check`: once, as a monitor, and beside the simulator.
 
 mod as_simulated;
+mod blind;
+mod closures;
 mod monitor;
 
 use std::{fs, path::Path, time::Duration};
 
 use dacapo_check::{Source, check};
 use dacapo_service::{Client, invariants::Workflow};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::support::{
     Running, Scratch, code,
     http::request,
     postgres::until,
-    process::{Bus, bus, bus_at, impatient_bus, service},
+    process::{Bus, at_once, bus, bus_at, impatient_bus, service},
     run, stderr, stdout,
 };
 
@@ -34,6 +36,16 @@ fn says(here: &Path, command: &str, exit: i32, parts: &[&str]) -> String {
         assert!(text.contains(part), "{part} is not in {text}");
     }
     text
+}
+
+/// What a check prints with `--json`.
+fn report(here: &Path, command: &str) -> Value {
+    let output = run(here, &command.split(' ').chain(["--json"]).collect::<Vec<_>>());
+    serde_json::from_str(&stdout(&output)).unwrap_or_else(|error| panic!("{error}: {}", stderr(&output)))
+}
+
+fn ids(list: &Value) -> Vec<&str> {
+    list.as_array().expect("is a list").iter().filter_map(|it| it["id"].as_str()).collect()
 }
 
 /// A page of the viewer, once it has this text.
@@ -138,7 +150,11 @@ fn what_judges_nothing_or_fails_gets_no_pass_and_stops_no_other() {
         ("Plased = function() end", 3, "the nearest is Placed"),
         ("Placed = function(_, event) assert(not event.data.amuont) end", 0, "event.data.amuont"),
         ("Placed = function() while true do end end", 2, "endless loop"),
-        ("Placed = function(state) state.all = {} for n = 1, 10000 do state.all[n] = n end end", 2, "keep less"),
+        (
+            "Placed = function(state) state.all = { string.rep('x', 50000):byte(1, -1) } for n = 1, 20 do state['n' .. n] = state.all end end",
+            2,
+            "keep less",
+        ),
     ] {
         write(
             here,
@@ -206,6 +222,78 @@ fn a_token_that_sees_a_part_gets_no_pass() {
     says(here, &format!("publish --bus {} --token-file all placed.json", bus.url), 0, &[]);
     says(here, &command.replace("-file token", "-file ops"), 1, &["1 violated"]);
     says(here, &command, 2, &["limited to types"]);
+}
+
+#[test]
+fn json_names_every_violated_and_stuck_id() {
+    let scratch = Scratch::new("check-all-ids");
+    let (here, bus) = (scratch.path(), shop(scratch.path()));
+    let keys: Vec<String> = (0..30).map(|number| format!("order-{number}")).collect();
+    bus.publish("Placed", &keys, &json!({}));
+    let report = report(here, &format!("{OF_STORE} --now 2099-01-01"));
+    assert_eq!(ids(&report["violated"]), ["twice"]);
+    assert_eq!((ids(&report["stuck"]).len(), ids(&report["stuck"])[0]), (32, "old"));
+}
+
+#[test]
+fn checks_start_together_and_where_no_cache_can_be_written() {
+    let scratch = Scratch::new("check-together");
+    let (here, _bus) = (scratch.path(), shop(scratch.path()));
+    for _ in 0..3 {
+        at_once(8, |_| assert!(!says(here, OF_STORE, 1, &["1 violated and 1 stuck"]).contains("temporary")));
+        fs::remove_dir_all(here.join(".dacapo/check")).unwrap();
+    }
+    // Rights would not stop root.
+    write(here, ".dacapo/check", "");
+    says(here, OF_STORE, 1, &["1 violated and 1 stuck", "a temporary cache"]);
+    viewed(here, "/", "1 violated");
+}
+
+#[test]
+fn an_acceptance_is_read_with_any_line_ends_and_a_misspelt_one_is_named() {
+    let scratch = Scratch::new("check-misspelt");
+    let (here, _bus) = (scratch.path(), shop(scratch.path()));
+    let told = says(here, OF_STORE, 1, &[]);
+    let line = told.lines().find(|line| line.starts_with("-- accept-old:")).expect("is printed");
+    let text = format!("-- The rules.\n{ORDER}{}\n", line.replace("\"\"", "\"by hand\""));
+    for end in ["\r", "\r\n"] {
+        write(here, "invariants.lua", &text.replace('\n', end));
+        says(here, OF_STORE, 0, &["2 accepted"]);
+    }
+    for wrong in ["--accept-old:", "-- accept_old:", "-- Accept-old", "-- acept-old:", "local _ -- accept-old:"] {
+        write(here, "invariants.lua", &text.replace("-- accept-old:", wrong));
+        says(here, OF_STORE, 1, &["invariants.lua:3 accepts nothing"]);
+    }
+}
+
+#[test]
+fn the_rule_of_the_guide_tells_a_busy_copy_from_a_late_or_wrong_one() {
+    let scratch = Scratch::new("check-copies");
+    let (here, bus) = (scratch.path(), bus(scratch.path()));
+    let mut blocks = include_str!("../../../../docs/guides/invariants.md").split("```");
+    write(
+        here,
+        "invariants.lua",
+        &blocks.find(|it| it.contains("index_has_the_price")).expect("is there")["lua".len()..],
+    );
+    let mut events = Vec::new();
+    let mut add = |event_type: &str, product: &str, second: u64, price: u64| {
+        let time = format!("2021-03-01T12:{:02}:{:02}Z", second / 60, second % 60);
+        let (id, data) = (format!("{event_type}-{product}-{second}"), json!({ "product": product, "price": price }));
+        events.push(json!({ "id": id, "type": event_type, "key": product, "source": "old", "data": data, "attributes": { "time": time } }));
+    };
+    add("Priced", "late", 0, 5);
+    add("Priced", "wrong", 0, 5);
+    add("Indexed", "wrong", 1, 7);
+    // This index is always one price behind.
+    add("Priced", "busy", 1, 0);
+    for price in 1..20 {
+        add("Priced", "busy", price * 10, price);
+        add("Indexed", "busy", price * 10 + 1, price - 1);
+    }
+    assert_eq!(bus.ask("POST", "/v1/events", &json!(events).to_string()).0, 200);
+    let report = report(here, &format!("{OF_STORE} --now last"));
+    assert_eq!((ids(&report["violated"]), ids(&report["stuck"])), (vec!["wrong"], vec!["late"]));
 }
 
 #[test]

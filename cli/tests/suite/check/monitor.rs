@@ -4,7 +4,7 @@ use std::{fs, path::Path};
 
 use serde_json::json;
 
-use super::{ORDER, place_old, says, shop, write};
+use super::{OF_STORE, ORDER, place_old, says, shop, write};
 use crate::support::{Running, Scratch, http::request, postgres::until, process::bus};
 
 struct Monitor {
@@ -50,7 +50,9 @@ fn it_goes_on_after_a_kill_and_follows_edits() {
     monitor.shows(&["file_broken 0", "violated 0", "stuck 1", "lost_variables 0"]);
     let counting = "local placed = 0 bus:invariant('order', { on = { Placed = function() placed = placed + 1 end } })";
     write(here, "invariants.lua", counting);
-    monitor.shows(&["lost_variables 1"]);
+    monitor.shows(&["lost_variables 1", "warnings 1"]);
+    assert!(monitor.page().contains("\ndacapo_check_newest_event_age_seconds "));
+    assert!(monitor.page().contains("\ndacapo_check_type_age_seconds{type=\"Placed\"} "));
 
     let names = |text: &str| -> std::collections::BTreeSet<String> {
         let words = text.split(|letter: char| !letter.is_alphanumeric() && letter != '_');
@@ -94,6 +96,10 @@ fn a_forgotten_value_leaves_the_cache() {
     monitor.shows(&["violated 2"]);
     assert!(is_cached());
     says(here, &format!("forget ann --bus {}", bus.url), 0, &[]);
-    monitor.shows(&["violated 1", "forgotten 1"]);
+    monitor.shows(&["violated 2", "forgotten 1", "not_judged 1"]);
     assert!(!is_cached());
+    // The violation outlasts further folds, too.
+    says(here, &format!("forget bob --bus {}", bus.url), 0, &[]);
+    monitor.shows(&["violated 2", "forgotten 2"]);
+    says(here, OF_STORE, 1, &["VIOLATED order: ann: was violated by this event", "; 2 ids are not judged"]);
 }

@@ -50,7 +50,8 @@ pub(super) fn invariant(lua: &Lua, arguments: &mut Arguments<'_>, registered: &m
         let LuaValue::Function(function) = function else {
             return options.fail(format!("on.{event_type} is no function; write function(state, event)"));
         };
-        on.insert(event_type, handler(function));
+        let signature = function.info();
+        on.insert(event_type, (handler(function), signature.num_params > 1 || signature.is_vararg));
     }
     if on.is_empty() {
         return options.fail("it needs `on`, such as on = { Paid = function(state, event) ... end }");

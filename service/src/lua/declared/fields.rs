@@ -82,18 +82,31 @@ impl Root {
     }
 
     /// Makes the watched table of an event whose fields are the same at each call, but for those that hold JSON.
-    pub(super) fn fixed_fields(&mut self, lua: &Lua, fields: &[(&str, Borrowed<'_>)]) -> mlua::Result<LuaValue> {
-        let made = value::borrowed_to_lua(lua, Borrowed::Object(fields))?;
-        let table = made.as_table().expect("an object makes a table");
-        let is_first = self.place.present.is_empty();
-        for (name, field) in fields {
-            match field {
-                Borrowed::Json(json) => self.place.watch_field(lua, &self.survey, table, name, json)?,
-                _ if is_first => self.place.note(&self.survey, name),
-                _ => {}
+    /// It has only the `wanted` ones, if those are known.
+    pub(super) fn fixed_fields(
+        &mut self,
+        lua: &Lua,
+        all: &[(&str, Borrowed<'_>)],
+        wanted: Option<&BTreeSet<String>>,
+    ) -> mlua::Result<LuaValue> {
+        if self.place.present.is_empty() {
+            for (name, _) in all {
+                self.place.note(&self.survey, name);
             }
         }
-        self.place.watch_absent(lua, &self.survey, table)?;
+        let fields: Vec<_> =
+            all.iter().copied().filter(|(name, _)| wanted.is_none_or(|it| it.contains(*name))).collect();
+        let made = value::borrowed_to_lua(lua, Borrowed::Object(&fields))?;
+        let table = made.as_table().expect("an object makes a table");
+        for (name, field) in &fields {
+            if let Borrowed::Json(json) = field {
+                self.place.watch_field(lua, &self.survey, table, name, json)?;
+            }
+        }
+        // A function that wants only what is there reads nothing in vain.
+        if wanted.is_none_or(|wanted| wanted.len() > fields.len()) {
+            self.place.watch_absent(lua, &self.survey, table)?;
+        }
         Ok(made)
     }
 
@@ -122,7 +135,20 @@ impl Root {
         Ok(table)
     }
 
+    /// Notes the fields that a function has touched at the top of a large state.
+    pub(super) fn note_touched(&mut self, state: &Value, names: Vec<String>) {
+        self.name = "state";
+        for name in names.into_iter().filter(|name| self.survey.words.has(name)) {
+            if state.get(&name).is_some() {
+                self.place.note(&self.survey, &name);
+            } else {
+                self.place.missed.lock().unwrap_or_else(PoisonError::into_inner).insert(name);
+            }
+        }
+    }
+
     pub(super) fn note_state(&mut self, state: &Value) {
+        self.name = "state";
         for name in state.as_object().into_iter().flat_map(serde_json::Map::keys) {
             self.place.note(&self.survey, name);
         }

@@ -1,25 +1,30 @@
 //! Calls the functions that a script has declared. They share one interpreter, since only their states may last.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{Arc, Mutex, PoisonError},
+};
 
-use dacapo_core::{WallTime, call::Called};
+use dacapo_core::{EventType, WallTime, call::Called};
 use mlua::{IntoLuaMulti as _, Lua, MultiValue, Value as LuaValue};
 use serde_json::{Value, json};
 
 use super::{
     Body, Declared,
     audit::{DECLARED, Survey},
+    digits::with_large_numbers_as_texts,
     fields::{FieldWatch, Root},
+    partial::{self, PartialTables},
     variables::Variables,
 };
 use crate::{
-    invariants::{Declaration, Declarations, Fold, Objection, Observed, Reading, Rule},
+    invariants::{Declaration, Declarations, Fold, Form, Live, Objection, Observed, Reading, Rule},
     lua::{
         LuaLimits, LuaWorkload, Script,
         calls::fields_of,
         judging,
         registered::Handler,
-        stack::Borrowed,
+        stack::{self, Borrowed},
         value,
         vm::{Vm, sentence, split_place},
     },
@@ -34,13 +39,21 @@ impl LuaWorkload {
     pub fn declarations(&self) -> Declarations {
         let (script, limits) = (self.script.clone(), self.settings.limits.clone());
         let shared = Arc::new(Shared { script, limits, survey: self.survey(), loaded: Mutex::default() });
+        let (of_form, formed) = (Arc::clone(&shared), self.vm.registered.forms.keys().cloned().collect());
+        let form: Form = Arc::new(move |event, data| of_form.with(|interpreter| interpreter.form(event, data)));
+        let form = (form, Arc::new(formed));
         let declared = self.vm.registered.declared.iter().enumerate();
-        let list = declared.map(|(place, declared)| declaration(&shared, place, declared)).collect();
+        let list = declared.map(|(place, declared)| declaration(&shared, place, declared, &form)).collect();
         Declarations { list, audit: Some(Arc::new(move |calls| shared.reading(calls))) }
     }
 }
 
-fn declaration(shared: &Arc<Shared>, place: usize, declared: &Declared) -> Declaration {
+fn declaration(
+    shared: &Arc<Shared>,
+    place: usize,
+    declared: &Declared,
+    form: &(Form, Arc<BTreeSet<EventType>>),
+) -> Declaration {
     let (types, rule) = match &declared.body {
         Body::Steps(steps) => (steps.types(), Rule::Steps(steps.clone())),
         Body::Fold(functions) => {
@@ -49,9 +62,9 @@ fn declaration(shared: &Arc<Shared>, place: usize, declared: &Declared) -> Decla
             (functions.on.keys().cloned().collect(), Rule::Fold(Arc::new(fold)))
         }
     };
-    let (name, line) = (declared.name.clone(), declared.line.clone());
-    let mut declaration =
-        Declaration { name, line, types, within: declared.within, by: None, rule, names: Arc::default() };
+    let mut declaration = Declaration::new(declared.name.clone(), declared.line.clone(), types, rule);
+    declaration.within = declared.within;
+    declaration.form = declared.handlers().next().map(|_| form.clone());
     if declared.by.is_some() {
         let shared = Arc::clone(shared);
         declaration.by = Some(Arc::new(move |event| shared.with(|interpreter| interpreter.ids(place, event))));
@@ -75,12 +88,16 @@ impl Shared {
         }
         let vm = Vm::load(&self.script, &self.limits).map_err(|error| Objection::mistake(error.to_string()))?;
         let variables = self.survey.watch_variables(DECLARED, &vm);
-        call(loaded.insert(Interpreter { vm, fields: FieldWatch::new(Arc::clone(&self.survey)), variables }))
+        let partial = partial::is_possible(&self.survey.words).then(|| PartialTables::install(vm.lua())).transpose();
+        let partial = partial.map_err(|error| Objection::mistake(sentence(&error)))?;
+        let wanted = Wanted { survey: Arc::clone(&self.survey), known: BTreeMap::new() };
+        let fields = FieldWatch::new(Arc::clone(&self.survey));
+        call(loaded.insert(Interpreter { vm, fields, variables, partial, wanted }))
     }
 
     fn reading(&self, calls: &[Called]) -> Reading {
         let mut reading = self.survey.reading_with_mocks(&self.script, &self.limits, calls);
-        if let Some(Interpreter { vm, fields, variables }) =
+        if let Some(Interpreter { vm, fields, variables, .. }) =
             &*self.loaded.lock().unwrap_or_else(PoisonError::into_inner)
         {
             fields.add_to(&mut reading);
@@ -102,7 +119,13 @@ impl Fold for ScriptFold {
         self.start.clone()
     }
 
-    fn step(&self, state: &mut Value, event: &Observed<'_>, id: &str) -> Result<(), Objection> {
+    fn step(
+        &self,
+        state: &mut Value,
+        _: &mut Option<Box<dyn Live>>,
+        event: &Observed<'_>,
+        id: &str,
+    ) -> Result<(), Objection> {
         self.shared.with(|interpreter| interpreter.step(self.place, state, event, id))
     }
 
@@ -110,7 +133,7 @@ impl Fold for ScriptFold {
         self.has_at_rest
     }
 
-    fn at_rest(&self, state: &Value, id: &str, time: WallTime) -> Result<(), Objection> {
+    fn at_rest(&self, state: &mut Value, _: Option<&dyn Live>, id: &str, time: WallTime) -> Result<(), Objection> {
         self.shared.with(|interpreter| interpreter.at_rest(self.place, state, id, time))
     }
 }
@@ -119,16 +142,71 @@ struct Interpreter {
     vm: Vm,
     fields: FieldWatch,
     variables: Variables,
+    /// None if the script would notice such tables.
+    partial: Option<PartialTables>,
+    wanted: Wanted,
+}
+
+/// The fields that each function takes of its event. The others are not made, which would cost most of a short call.
+struct Wanted {
+    survey: Arc<Survey>,
+    /// By the address of the function and the number of the parameter. None stands for all fields.
+    known: BTreeMap<(usize, u8), Option<BTreeSet<String>>>,
+}
+
+impl Wanted {
+    fn by(&mut self, lua: &Lua, handler: &Handler, parameter: u8) -> Option<&BTreeSet<String>> {
+        let (function, words) = (&handler.function, &self.survey.words);
+        let find = || words.fields_of_parameter(function, &stack::parameter(lua, function, parameter)?);
+        self.known.entry((function.to_pointer() as usize, parameter)).or_insert_with(find).as_ref()
+    }
+}
+
+/// The state of one call.
+struct StateTable<'a> {
+    state: &'a mut Value,
+    table: LuaValue,
+    /// These hold the state, if it is large.
+    lent_to: Option<&'a PartialTables>,
 }
 
 impl Interpreter {
+    fn form(&self, event: &Observed<'_>, stored: &Value) -> Result<Value, Objection> {
+        let (vm, time) = (&self.vm, event.time);
+        let form = &vm.registered.forms[&event.event_type];
+        let arguments = |lua: &Lua| (value::to_lua(lua, stored)?, (time.0 / 1_000) as i64).into_lua_multi(lua);
+        let mut returned = call(vm, form, time, arguments).map_err(|it| Objection { is_mistake: true, ..it })?;
+        match (returned.pop_front().unwrap_or(LuaValue::Nil), returned.pop_front()) {
+            (LuaValue::Nil | LuaValue::Boolean(false), Some(LuaValue::String(why))) => {
+                Err(mistake(form, why.to_string_lossy()))
+            }
+            (LuaValue::Nil | LuaValue::Boolean(false), _) if !stored.is_null() => {
+                Err(mistake(form, "the form returns no data".to_owned()))
+            }
+            (data, _) => value::of_lua(vm.lua(), &data).map_err(|error| mistake(form, sentence(&error))),
+        }
+    }
+
+    /// Large numbers are tried as texts first. A function that needs them as numbers fails on that.
     fn ids(&mut self, place: usize, event: &Observed<'_>) -> Result<Vec<String>, Objection> {
-        let Self { vm, fields, .. } = self;
+        let exact = with_large_numbers_as_texts(event.event.data.as_str()).and_then(|data| {
+            let has_form = self.vm.registered.forms.contains_key(&event.event_type);
+            let data = if has_form { self.form(event, &data).ok()? } else { data };
+            self.ids_by(place, event, &data).ok()
+        });
+        exact.map_or_else(|| self.ids_by(place, event, event.parsed()), Ok)
+    }
+
+    fn ids_by(&mut self, place: usize, event: &Observed<'_>, data: &Value) -> Result<Vec<String>, Objection> {
+        let Self { vm, fields, partial, wanted, .. } = self;
         let Declared { name, by, .. } = &vm.registered.declared[place];
         let by = by.as_ref().expect("it is asked only if it has `by`");
-        let returned =
-            call(vm, by, event.happened, |lua| table_of(lua, fields.of(name, &by.line), event)?.into_lua_multi(lua))?;
-        let ids = match returned.into_iter().next() {
+        let returned = call(vm, by, event.happened, |lua| {
+            table_of(lua, fields.of(name, &by.line), partial.as_ref(), event, data, wanted.by(lua, by, 1))?
+                .into_lua_multi(lua)
+        });
+        end_call(partial.as_ref(), event);
+        let ids = match returned?.into_iter().next() {
             None | Some(LuaValue::Nil | LuaValue::Boolean(false)) => Some(Vec::new()),
             Some(LuaValue::Table(list)) => ids_in(&list),
             Some(one) => id_of(&one).map(|id| vec![id]),
@@ -137,47 +215,116 @@ impl Interpreter {
     }
 
     fn step(&mut self, place: usize, state: &mut Value, event: &Observed<'_>, id: &str) -> Result<(), Objection> {
-        let Self { vm, fields, .. } = self;
+        let Self { vm, fields, partial, wanted, .. } = self;
         let declared = &vm.registered.declared[place];
-        let handler = &declared.functions().expect("it is a fold").on[&event.event_type];
-        let mut table = LuaValue::Nil;
+        let (handler, takes_event) = &declared.functions().expect("it is a fold").on[&event.event_type];
+        let mut state = StateTable { state, table: LuaValue::Nil, lent_to: None };
         let returned = call(vm, handler, event.happened, |lua| {
-            table = fields.of(&declared.name, STATE).state(lua, state)?;
-            // The table of the event costs most of a short call.
-            let signature = handler.function.info();
-            if signature.num_params < 2 && !signature.is_vararg {
-                return (&table).into_lua_multi(lua);
+            state.make(lua, fields.of(&declared.name, STATE), partial.as_ref())?;
+            if !takes_event {
+                return (&state.table).into_lua_multi(lua);
             }
-            let event = table_of(lua, fields.of(&declared.name, &handler.line), event)?;
-            (&table, event, id).into_lua_multi(lua)
+            let root = fields.of(&declared.name, &handler.line);
+            let event = table_of(lua, root, partial.as_ref(), event, event.parsed(), wanted.by(lua, handler, 2))?;
+            (&state.table, event, id).into_lua_multi(lua)
         });
-        let verdict = returned.and_then(|returned| verdict_of(handler, returned, Some(&table)));
-        if !verdict.as_ref().is_err_and(|objection| objection.is_mistake) {
-            let unfit = |error| mistake(handler, format!("the state must be JSON, but {}", sentence(&error)));
-            *state = value::of_lua(vm.lua(), &table).map_err(unfit)?;
-            fields.of(&declared.name, STATE).note_state(state);
+        let mut verdict = returned.and_then(|returned| verdict_of(handler, returned, Some(&state.table)));
+        if verdict.as_ref().is_err_and(|objection| objection.is_mistake) {
+            state.drop_changes();
+        } else if let Err(error) = state.keep_changes(vm.lua(), fields.of(&declared.name, STATE)) {
+            verdict = Err(mistake(handler, format!("the state must be JSON, but {}", sentence(&error))));
         }
+        end_call(partial.as_ref(), event);
         verdict
     }
 
-    fn at_rest(&mut self, place: usize, state: &Value, id: &str, time: WallTime) -> Result<(), Objection> {
-        let Self { vm, fields, .. } = self;
+    fn at_rest(&mut self, place: usize, state: &mut Value, id: &str, time: WallTime) -> Result<(), Objection> {
+        let Self { vm, fields, partial, .. } = self;
         let declared = &vm.registered.declared[place];
         let Some(handler) = declared.functions().and_then(|it| it.at_rest.as_ref()) else { return Ok(()) };
-        let arguments = |lua: &Lua| (fields.of(&declared.name, STATE).state(lua, state)?, id).into_lua_multi(lua);
-        verdict_of(handler, call(vm, handler, time, arguments)?, None)
+        let mut state = StateTable { state, table: LuaValue::Nil, lent_to: None };
+        let returned = call(vm, handler, time, |lua| {
+            state.make(lua, fields.of(&declared.name, STATE), partial.as_ref())?;
+            (&state.table, id).into_lua_multi(lua)
+        });
+        if let Some(partial) = state.lent_to {
+            state.drop_changes();
+            partial.end();
+        }
+        verdict_of(handler, returned?, None)
     }
 }
 
-/// Makes the watched table of an event.
-fn table_of(lua: &Lua, root: &mut Root, event: &Observed<'_>) -> mlua::Result<LuaValue> {
-    let fields = fields_of(event, event.parsed(), event.happened);
-    let Some(call) = &event.call else { return root.fixed_fields(lua, &fields) };
-    let call = json!({
-        "to": call.to, "method": call.method, "path": call.path, "idempotency_key": call.idempotency_key,
-        "sent": call.sent, "status": call.status, "body": call.body, "effect": call.effect.as_str(),
-    });
-    root.fixed_fields(lua, &[&[("call", Borrowed::Json(&call))], &fields[..]].concat())
+impl<'a> StateTable<'a> {
+    fn make(&mut self, lua: &Lua, watch: &mut Root, partial: Option<&'a PartialTables>) -> mlua::Result<()> {
+        self.lent_to = partial.filter(|_| partial::is_large(self.state));
+        self.table = match self.lent_to {
+            Some(partial) => partial.lend(lua, self.state)?,
+            None => watch.state(lua, self.state)?,
+        };
+        Ok(())
+    }
+
+    fn drop_changes(self) {
+        if let Some(partial) = self.lent_to {
+            *self.state = partial.take_state(Vec::new());
+        }
+    }
+
+    /// If the table is no JSON, the state stays as it was.
+    fn keep_changes(self, lua: &Lua, watch: &mut Root) -> mlua::Result<()> {
+        let Some(partial) = self.lent_to else {
+            *self.state = value::of_lua(lua, &self.table)?;
+            watch.note_state(self.state);
+            return Ok(());
+        };
+        match partial.changes(lua, &self.table) {
+            Ok(changes) => *self.state = partial.take_state(changes),
+            Err(error) => {
+                self.drop_changes();
+                return Err(error);
+            }
+        }
+        match partial.touched_names() {
+            Some(names) => watch.note_touched(self.state, names),
+            None => watch.note_state(self.state),
+        }
+        Ok(())
+    }
+}
+
+/// Makes the watched table of an event. Where no read of a forgotten value can be seen, each counts as read.
+fn table_of(
+    lua: &Lua,
+    root: &mut Root,
+    partial: Option<&PartialTables>,
+    event: &Observed<'_>,
+    data: &Value,
+    wanted: Option<&BTreeSet<String>>,
+) -> mlua::Result<LuaValue> {
+    let fields = fields_of(event.event, data, event.happened);
+    let table = if let Some(call) = &event.call {
+        let call = json!({
+            "to": call.to, "method": call.method, "path": call.path, "idempotency_key": call.idempotency_key,
+            "sent": call.sent, "status": call.status, "body": call.body, "effect": call.effect.as_str(),
+        });
+        root.fixed_fields(lua, &[&[("call", Borrowed::Json(&call))], &fields[..]].concat(), wanted)?
+    } else {
+        root.fixed_fields(lua, &fields, wanted)?
+    };
+    for (index, forgotten) in event.forgotten.iter().enumerate() {
+        match partial {
+            Some(partial) => partial.guard(lua, &table, &forgotten.path, index)?,
+            None => event.note_read(index),
+        }
+    }
+    Ok(table)
+}
+
+fn end_call(partial: Option<&PartialTables>, event: &Observed<'_>) {
+    for index in partial.map(PartialTables::end).unwrap_or_default() {
+        event.note_read(index);
+    }
 }
 
 fn call(
@@ -186,13 +333,13 @@ fn call(
     time: WallTime,
     arguments: impl FnOnce(&Lua) -> mlua::Result<MultiValue>,
 ) -> Result<MultiValue, Objection> {
-    judging::call(vm, handler, time, arguments).map_err(|judging::Objection { sentence, is_mistake }| {
+    judging::call(vm, handler, time, arguments).map_err(|judging::Objection { sentence, is_mistake, is_endless }| {
         // A message may begin like a place, as with a time of day.
         let place = split_place(&sentence, ": ").filter(|(place, _)| place.contains(".lua:"));
         let (line, said) = place.unwrap_or((&handler.line, &sentence));
         let message =
             if said == "assertion failed!" { format!("the assertion at {line} fails") } else { said.to_owned() };
-        Objection { message, is_mistake, line: Some(line.to_owned()) }
+        Objection { message, is_mistake, line: Some(line.to_owned()), is_endless }
     })
 }
 
@@ -208,7 +355,7 @@ fn verdict_of(handler: &Handler, mut returned: MultiValue, state: Option<&LuaVal
         }
         _ => return Ok(()),
     };
-    Err(Objection { message, is_mistake: false, line: Some(handler.line.clone()) })
+    Err(Objection { line: Some(handler.line.clone()), ..message.into() })
 }
 
 fn mistake(handler: &Handler, message: String) -> Objection {

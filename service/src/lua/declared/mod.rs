@@ -3,6 +3,8 @@
 //! | module | content |
 //! |---|---|
 //! | `interpreter` | calls the declared functions |
+//! | `partial` | large states and forgotten values, which a function gets only when it asks |
+//! | `digits` | ids that are too large for Lua's numbers |
 //! | `real_log` | what `dacapo check` takes of a script |
 //! | `audit` | what is known of a script before any run; watches the functions that are no tables |
 //! | `fields` | the fields that were read and absent |
@@ -10,8 +12,10 @@
 //! | `words` | the names in the text of a script |
 
 mod audit;
+mod digits;
 mod fields;
 mod interpreter;
+mod partial;
 mod real_log;
 #[cfg(test)]
 mod tests;
@@ -47,7 +51,8 @@ pub(super) enum Body {
 #[derive(Debug)]
 pub(super) struct Functions {
     pub(super) start: Value,
-    pub(super) on: BTreeMap<EventType, Handler>,
+    /// Each function, and whether it has a parameter for the event.
+    pub(super) on: BTreeMap<EventType, (Handler, bool)>,
     pub(super) at_rest: Option<Handler>,
 }
 
@@ -57,7 +62,10 @@ impl Declared {
     }
 
     fn handlers(&self) -> impl Iterator<Item = &Handler> {
-        self.functions().into_iter().flat_map(|it| it.on.values().chain(&it.at_rest)).chain(&self.by)
+        self.functions()
+            .into_iter()
+            .flat_map(|it| it.on.values().map(|(handler, _)| handler).chain(&it.at_rest))
+            .chain(&self.by)
     }
 }
 

@@ -45,11 +45,12 @@ impl LuaWorkload {
     fn at_most_one(&self, name: &str, types: &[EventType]) -> Declarations {
         let mut invariant = Invariant::new(name, None::<EventType>);
         for event_type in types.iter().collect::<std::collections::BTreeSet<_>>() {
-            invariant =
-                invariant.on(event_type.as_str(), |earlier, event| match earlier.replace(event.event_type.clone()) {
+            invariant = invariant.on_without_call(event_type.as_str(), |earlier, event, _| {
+                match earlier.replace(event.event_type.clone()) {
                     Some(earlier) => Err(format!("{} comes after {earlier}", event.event_type).into()),
                     None => Ok(()),
-                });
+                }
+            });
         }
         let mut declarations = Declarations::from(invariant);
         self.script.file().clone_into(&mut declarations.list[0].line);

@@ -111,6 +111,23 @@ impl Words {
         Some(fields).filter(|fields| !fields.is_empty())
     }
 
+    /// The fields that a function takes of a parameter, if it uses that in no other way than `parameter.field`.
+    pub(super) fn fields_of_parameter(&self, function: &Function, parameter: &str) -> Option<BTreeSet<String>> {
+        let (tokens, mut fields, mut is_declared) = (self.tokens_of(function), BTreeSet::new(), false);
+        for (place, (_, token)) in tokens.iter().enumerate() {
+            match (token, &tokens[place + 1..]) {
+                (Token::Name(name), _) if name != parameter => {}
+                (Token::Name(_), [(_, Token::Sign(".")), (_, Token::Name(field)), ..]) => {
+                    _ = fields.insert(field.clone())
+                }
+                (Token::Name(_), _) if ends_among_parameters(&tokens[..place]) => is_declared = true,
+                (Token::Name(_), _) => return None,
+                _ => {}
+            }
+        }
+        is_declared.then_some(fields)
+    }
+
     /// The texts that a function compares as in `event.type == "Paid"`.
     pub(super) fn types_in(&self, function: &Function) -> BTreeSet<String> {
         use Token::{Name, Sign, Text};
@@ -134,6 +151,19 @@ impl Words {
         let first = tokens.partition_point(|(line, _)| Some(*line) < info.line_defined);
         let end = tokens.partition_point(|(line, _)| Some(*line) <= info.last_line_defined);
         tokens.get(first..end).unwrap_or_default()
+    }
+}
+
+/// Whether a name after these tokens is a parameter, as after `function(state,` or `function add(`.
+fn ends_among_parameters(mut tokens: &[(usize, Token)]) -> bool {
+    while let [before @ .., (_, Token::Name(_)), (_, Token::Sign(","))] = tokens {
+        tokens = before;
+    }
+    let is_keyword = |token: &Token| matches!(token, Token::Name(word) if word == "function");
+    match tokens {
+        [.., (_, last), (_, Token::Sign(""))] if is_keyword(last) => true,
+        [.., (_, before), (_, Token::Name(_)), (_, Token::Sign(""))] => is_keyword(before),
+        _ => false,
     }
 }
 

@@ -110,7 +110,7 @@ impl RunJudge {
     pub(crate) fn new(declarations: Declarations, passed_over: Vec<PassedOver>) -> Self {
         Self {
             rows: declarations.list().iter().map(Row::of).collect(),
-            evaluator: Evaluator::new(declarations),
+            evaluator: Evaluator::of_run(declarations),
             memory: InMemory::default(),
             passed_over,
             trails: BTreeMap::new(),
@@ -135,7 +135,7 @@ impl RunJudge {
                 Ok(())
             }
             What::LogReplaced { .. } => {
-                self.evaluator = Evaluator::new(self.evaluator.declarations().clone());
+                self.evaluator = Evaluator::of_run(self.evaluator.declarations().clone());
                 (self.memory, self.trails, self.paths, self.folded) = Default::default();
                 underway::repeating(|| self.fold(log, None))
             }
@@ -269,7 +269,7 @@ impl RunJudge {
         for ((place, _), entry) in &self.memory.entries {
             let row = &mut self.rows[*place];
             row.undecided += u64::from(!self.is_finished && entry.unsatisfied.is_some());
-            if entry.is_forgotten { row.forgotten += 1 } else { row.ids += 1 }
+            if entry.is_forgotten() { row.forgotten += 1 } else { row.ids += 1 }
         }
         let declarations = self.evaluator.declarations();
         for (declaration, row) in declarations.list().iter().zip(&self.rows) {

@@ -40,7 +40,7 @@ impl Retelling {
 }
 
 fn states_of(declaration: &Declaration, breach: &Breach, known: &Known) -> BTreeMap<Position, String> {
-    let mut evaluator = Evaluator::new(Declarations::from(declaration.clone()));
+    let mut evaluator = Evaluator::of_run(Declarations::from(declaration.clone()));
     let (mut memory, mut states) = (InMemory::default(), BTreeMap::new());
     for event in known.log().entries().iter().map(|entry| &*entry.event) {
         evaluator.observe(&mut memory, event);

@@ -25,7 +25,7 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
     ("reporting/picture", &["core"]),
     ("sim/harness", &["core", "sim/disk", "reporting/picture", "service", "properties"]),
     ("sim", &["core", "sim/disk", "service", "backends", "properties", "sim/harness"]),
-    ("check", &["core", "reporting/picture", "service", "backends"]),
+    ("check", &["core", "reporting/picture", "service", "backends", "backends/http"]),
     ("reporting", &["core", "reporting/picture", "service", "backends", "check"]),
     ("bank/web", &["core", "service", "backends", "properties", "bank", "reporting"]),
     (

@@ -1,0 +1,62 @@
+//! Violations that outlast a new fold. After a forgetting, a rule that reads the value cannot find them again.
+//!
+//! * Messages and ids may hold personal values. So the message is dropped, and the id is kept as a digest until the fold is done.
+//! * A kept violation counts only if its event is in the log, and a forgotten value keeps its id from being judged there.
+
+use dacapo_core::{EventId, digest::digest_of};
+use rusqlite::Connection;
+
+use crate::{
+    Dossier, Error,
+    cache::{Head, execute},
+};
+
+pub(crate) const MESSAGE: &str = "was violated by this event; the message is dropped, since a value is forgotten";
+
+pub(crate) struct Kept {
+    id_digest: i64,
+    pub(crate) line: Option<String>,
+}
+
+impl Kept {
+    pub(crate) fn is_of(&self, id: &str) -> bool {
+        self.id_digest == digest(id)
+    }
+}
+
+/// Keeps the violations of a cache that is about to be cleared.
+pub(crate) fn keep_all(cache: &Connection) -> Result<(), Error> {
+    let Some(head) = Head::read(cache)? else { return Ok(()) };
+    // The indexes lack the ids of an unfinished batch.
+    let mut violated = cache.prepare(r#"SELECT id, json FROM dossiers WHERE instr(json, '"violation":')"#)?;
+    let mut rows = violated.query([])?;
+    while let Some(row) = rows.next()? {
+        let (id, json): (String, String) = (row.get(0)?, row.get(1)?);
+        for (declaration, record) in serde_json::from_str::<Dossier>(&json)?.records {
+            let (Some(violation), Some(outline)) = (record.violation, head.outlines.get(declaration)) else { continue };
+            let row = (violation.event.as_str(), &outline.name, digest(&id), &violation.line);
+            execute(cache, "INSERT OR IGNORE INTO kept VALUES (?, ?, ?, ?)", row)?;
+        }
+    }
+    Ok(())
+}
+
+pub(crate) fn of_event(cache: &Connection, event: &EventId, invariant: &str) -> Result<Vec<Kept>, Error> {
+    let mut kept = cache.prepare_cached("SELECT id, line FROM kept WHERE event = ? AND invariant = ?")?;
+    let rows =
+        kept.query_map([event.as_str(), invariant], |row| Ok(Kept { id_digest: row.get(0)?, line: row.get(1)? }))?;
+    Ok(rows.collect::<Result<_, _>>()?)
+}
+
+pub(crate) fn has_any(cache: &Connection) -> Result<bool, Error> {
+    Ok(cache.prepare_cached("SELECT 1 FROM kept")?.exists([])?)
+}
+
+/// Returns whether there were any.
+pub(crate) fn drop_all(cache: &Connection) -> Result<bool, Error> {
+    Ok(has_any(cache)? && cache.execute("DELETE FROM kept", [])? > 0)
+}
+
+fn digest(id: &str) -> i64 {
+    digest_of(0, id) as i64
+}

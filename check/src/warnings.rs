@@ -1,0 +1,107 @@
+//! Names what judges less than it seems to. No warning changes an exit code, but those of lost variables.
+//!
+//! A monitor prints a sentence whenever it is new. So none has a count.
+
+use std::collections::BTreeSet;
+
+use dacapo_core::{EventType, calendar::rfc3339_millis};
+use dacapo_picture::words::span;
+use dacapo_service::invariants::{Declaration, Reading};
+
+use crate::{Snapshot, cache::Tally, shapes::Lost};
+
+/// A declaration is slow if its turns take so long on average, and so long together.
+const SLOW_TURN_US: u64 = 1_000;
+const SLOW_TOTAL_US: u64 = 1_000_000;
+
+impl Snapshot<'_> {
+    /// Names the first mistake of each declaration.
+    pub fn mistakes(&self) -> Vec<String> {
+        let mut sentences = Vec::new();
+        for (declaration, tally) in self.declarations() {
+            let Some(mistake) = &tally.mistake else { continue };
+            let effect = if tally.is_stopped() { "judges no further event" } else { "judges no id that meets it" };
+            sentences.push(format!("`{}` has a mistake, and {effect}: {mistake}", declaration.name));
+        }
+        sentences
+    }
+
+    /// All warnings.
+    pub fn warnings(&self) -> Vec<String> {
+        let real: BTreeSet<String> = self.types_of_services().map(|(name, _)| name.to_string()).collect();
+        let mut sentences = self.rules.unread_acceptances.clone();
+        if real.is_empty() {
+            sentences.push("the log has no event of a service or a publisher yet".to_owned());
+        }
+        for (declaration, tally) in self.declarations().filter(|(_, tally)| !tally.is_stopped() && !real.is_empty()) {
+            let name = &declaration.name;
+            if tally.ids == 0 {
+                sentences.push(format!("`{name}` has judged no id"));
+            }
+            for missing in declaration.types.difference(&tally.types) {
+                sentences.push(self.missing_type(name, missing, &real));
+            }
+            if declaration.demands_rest() && declaration.within.is_none() {
+                sentences.push(format!("`{name}` has no `within`, so none of its ids is ever stuck"));
+            }
+            sentences.extend(self.lost_fields(declaration, tally));
+        }
+        sentences.extend(self.slow());
+        let mut reading = self.head.reading.clone();
+        reading.excuse(|path| self.rules.is_untested(path));
+        sentences.extend(reading.slips());
+        sentences.extend(self.lost_variables());
+        for name in &self.rules.not_run {
+            sentences.push(format!("`{name}` is judged only in simulations; write it as a workflow, or with a table"));
+        }
+        sentences
+    }
+
+    /// Names the variables that declarations change. The cache does not have them, so no verdict can be trusted.
+    pub fn lost_variables(&self) -> Vec<String> {
+        self.head.reading.copies()
+    }
+
+    /// Names the slow declarations.
+    pub(crate) fn slow(&self) -> Vec<String> {
+        let mut sentences = Vec::new();
+        for (declaration, tally) in self.declarations() {
+            if tally.spent_us >= SLOW_TOTAL_US.max(tally.turns * SLOW_TURN_US) && tally.mistake.is_none() {
+                let (name, limit) = (&declaration.name, span(SLOW_TURN_US));
+                sentences.push(format!("`{name}` is slow: a call takes more than {limit}"));
+            }
+        }
+        sentences
+    }
+
+    fn missing_type(&self, name: &str, missing: &EventType, real: &BTreeSet<String>) -> String {
+        if self.head.types.contains_key(missing) {
+            format!("`{name}` has seen no {missing}, since `by` gave none of them an id")
+        } else {
+            format!("`{name}` names {missing}, which is not in the log{}", Reading::hint(missing.as_str(), real))
+        }
+    }
+
+    /// Names the fields that it has read in vain, and that its types have stopped having.
+    fn lost_fields(&self, declaration: &Declaration, tally: &Tally) -> Vec<String> {
+        let name = &declaration.name;
+        let is_missed = |path: &str| {
+            let mut of_script = self.head.reading.fields.get(name).into_iter().flat_map(|groups| groups.values());
+            let is_of_closure = path.strip_prefix("event.data.").is_some_and(|field| tally.missed.contains(field));
+            is_of_closure || of_script.any(|fields| fields.missed.contains(path))
+        };
+        let mut sentences = Vec::new();
+        for (event_type, shape) in self.head.shapes.iter().filter(|(it, _)| declaration.types.contains(*it)) {
+            for Lost { path, last_time, successor } in shape.lost() {
+                if !is_missed(&path) || self.rules.is_untested(&path) {
+                    continue;
+                }
+                let advice =
+                    successor.map(|new| format!("; if it is `{new}` now, read that first")).unwrap_or_default();
+                let since = rfc3339_millis(last_time);
+                sentences.push(format!("`{name}` reads {path}, which no {event_type} has had since {since}{advice}"));
+            }
+        }
+        sentences
+    }
+}

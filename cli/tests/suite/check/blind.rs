@@ -1,0 +1,131 @@
+//! What a check cannot judge is counted and told, and keeps it from judging nothing else.
+
+use std::{fs, path::Path};
+
+use dacapo_core::digest::digest_of;
+use serde_json::{Value, json};
+
+use super::{OF_STORE, ids, report, says, viewed, write};
+use crate::support::{Scratch, process::bus};
+
+const SHOP: &str = "
+    bus:workflow('order', { begins = 'Placed', ends = 'Shipped', within = 0, by = function(event) return event.data.order end })
+    bus:invariant('stock', { by = function(event) return event.data.shelf end, start = { left = 3, zones = {} }, on = {
+      Placed = function(state, event)
+        state.left, state.zones[event.data.to.zone] = state.left - event.data.count, true
+        assert(state.left >= 0, 'is oversold by ' .. -state.left)
+      end } })
+    bus:at_most_one('shipped_once', 'Shipped')";
+
+const PERSONS: u64 = 5;
+
+fn drawn_event(seed: u64, number: u64) -> Value {
+    let draw = |what: &str, choices: u64| digest_of(seed, &(number, what)) % choices;
+    let (user, order) = (draw("user", PERSONS), format!("order-{}", draw("order", 20)));
+    let data = json!({
+        "order": order, "shelf": draw("shelf", 8), "count": draw("count", 3), "user": user, "name": format!("Name-of-{user}"),
+        "to": { "street": format!("Street-of-{user}"), "zone": format!("zone-{}", draw("zone", 2)) },
+        "cards": { format!("Card-of-{user}"): 1 },
+    });
+    let event_type = if draw("type", 2) == 0 { "Placed" } else { "Shipped" };
+    json!({ "id": format!("e{number}"), "type": event_type, "key": order, "source": "test", "data": data })
+}
+
+/// All of a report that does not show data, or depend on the log's end.
+fn verdicts(report: &Value) -> Value {
+    let problems = report["problems"].as_array().expect("is a list").iter();
+    let messages: Vec<&Value> = problems.map(|problem| &problem["message"]).collect();
+    json!([report["verdict"], report["rows"], report["violated"], report["stuck"], report["warnings"], messages])
+}
+
+fn cached(here: &Path) -> String {
+    let files = fs::read_dir(here.join(".dacapo/check")).expect("is there");
+    files.map(|file| String::from_utf8_lossy(&fs::read(file.unwrap().path()).unwrap()).into_owned()).collect()
+}
+
+#[test]
+fn forgetting_values_that_no_rule_reads_changes_no_verdict_and_leaves_none_in_the_cache() {
+    for seed in 1..=dacapo_testkit::repeats(4, 40) {
+        let scratch = Scratch::new("check-unread");
+        let (here, bus) = (scratch.path(), bus(scratch.path()));
+        write(here, "invariants.lua", SHOP);
+        for event_type in ["Placed", "Shipped"] {
+            says(here, &format!("personal {event_type} name to.street cards --about user --bus {}", bus.url), 0, &[]);
+        }
+        let events: Value = (0..40).map(|number| drawn_event(seed, number)).collect();
+        assert_eq!(bus.ask("POST", "/v1/events", &events.to_string()).0, 200);
+        let before = report(here, OF_STORE);
+        assert!(!ids(&before["violated"]).is_empty() && ids(&before["not_judged"]).is_empty(), "{before}");
+
+        says(here, &format!("backup --bus {} -o backup.db", bus.url), 0, &[]);
+        assert_eq!(verdicts(&report(here, "check invariants.lua --db backup.db")), verdicts(&before), "seed {seed}");
+        for user in [seed % PERSONS, (seed + 2) % PERSONS] {
+            says(here, &format!("forget user-{user} --bus {}", bus.url), 0, &[]);
+            assert_eq!(verdicts(&report(here, OF_STORE)), verdicts(&before), "seed {seed}");
+            assert!(!cached(here).contains(&format!("-of-{user}")), "seed {seed}");
+        }
+    }
+}
+
+#[test]
+fn an_event_without_data_keeps_one_id_from_being_judged() {
+    let scratch = Scratch::new("check-one-id");
+    let (here, bus) = (scratch.path(), bus(scratch.path()));
+    let paid = "function(state, event) state.paid = true assert(event.data.cents > 0, 'is free') end";
+    let at_rest = "function(state) assert(state.paid) end";
+    let on = format!("Placed = function() end, Paid = {paid}");
+    write(
+        here,
+        "invariants.lua",
+        &format!("bus:invariant('paid', {{ on = {{ {on} }}, at_rest = {at_rest}, within = 0 }})"),
+    );
+    bus.publish("Placed", &["empty", "right"], &json!({}));
+    bus.publish("Paid", &["empty"], &Value::Null);
+    bus.publish("Paid", &["right"], &json!({ "cents": 5 }));
+    let told = ["NOT JUDGED paid: empty, from position", "1 id judged, 1 not judged", "; 1 id is not judged ("];
+    says(here, OF_STORE, 2, &told);
+    viewed(here, "/", "paid: 1 not judged");
+    viewed(here, "/workflows?show=not-judged", "attempt to index");
+    viewed(here, "/workflow?key=empty", "attempt to index");
+
+    bus.publish("Paid", &["free", "empty"], &json!({ "cents": 0 }));
+    bus.publish("Placed", &["unpaid"], &json!({}));
+    let report = report(here, OF_STORE);
+    assert_eq!(["violated", "stuck", "not_judged"].map(|list| ids(&report[list])), [["free"], ["unpaid"], ["empty"]]);
+}
+
+#[test]
+fn a_function_that_never_ends_stops_its_invariant_after_a_few_ids() {
+    let scratch = Scratch::new("check-endless");
+    let (here, bus) = (scratch.path(), bus(scratch.path()));
+    write(here, "invariants.lua", "bus:invariant('slow', { on = { Placed = function() while true do end end } })");
+    bus.publish("Placed", &(0..200).map(|number| format!("order-{number}")).collect::<Vec<_>>(), &json!({}));
+    says(here, OF_STORE, 2, &["judges no further event", "5 not judged"]);
+}
+
+#[test]
+fn a_field_that_stops_coming_is_a_warning_until_a_form_brings_it_back() {
+    const RULE: &str = "bus:invariant('priced', { on = { Priced = function(_, event)
+        assert(event.data.items[1].price ~= 7 and event.data.coupon ~= 'free', 'is wrong') end } })\n";
+    let scratch = Scratch::new("check-renamed");
+    let (here, bus) = (scratch.path(), bus(scratch.path()));
+    write(here, "invariants.lua", RULE);
+    let publish = |count: usize, data: Value| bus.publish("Priced", &vec!["lamp"; count], &data);
+    // The coupon is rare, so it may stay away for long.
+    for _ in 0..3 {
+        publish(1, json!({ "items": [{ "price": 5 }], "coupon": "half" }));
+        publish(19, json!({ "items": [{ "price": 5 }] }));
+    }
+    assert!(!says(here, OF_STORE, 0, &["last came: Priced"]).contains("warning"));
+
+    publish(10, json!({ "items": [{ "cents": 7 }] }));
+    let warning = ["`priced` reads event.data.items[].price, which no Priced has had since", "if it is `cents` now"];
+    assert_eq!(says(here, OF_STORE, 0, &warning).matches("warning").count(), 1);
+    viewed(here, "/", "which no Priced has had since");
+    write(here, "invariants.lua", &format!("{RULE}bus:untested('event.data.items[].price')"));
+    assert!(!says(here, OF_STORE, 0, &[]).contains("warning"));
+
+    let form = "local item = data.items[1] item.price = item.cents or item.price return data";
+    write(here, "invariants.lua", &format!("{RULE}bus:add_form('Priced', function(data) {form} end)"));
+    assert!(!says(here, OF_STORE, 1, &["lamp: is wrong"]).contains("warning"));
+}

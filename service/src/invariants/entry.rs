@@ -1,0 +1,119 @@
+//! What the evaluator keeps of one id.
+
+use std::{collections::VecDeque, time::Duration};
+
+use dacapo_core::{EventType, Position, WallTime};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::Objection;
+
+/// What is known of one id of one declaration.
+#[doc(hidden)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Entry {
+    /// The state of an invariant. It is null for a workflow.
+    #[serde(skip_serializing_if = "Value::is_null")]
+    pub state: Value,
+    /// The last step of a workflow.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub step: Option<EventType>,
+    /// When each open case of a workflow began, the oldest first.
+    #[serde(skip_serializing_if = "VecDeque::is_empty")]
+    pub cases: VecDeque<WallTime>,
+    /// The position of its last event; zero before the first.
+    pub position: Position,
+    /// The time of its last event.
+    pub time: WallTime,
+    /// This is as of the last [`settle`](super::Evaluator::settle).
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unsatisfied: Option<Unsatisfied>,
+    /// It was unsatisfied for longer than `within`, and has recovered.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_late: bool,
+    /// It is this from one of its events on, for ever.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub not_judged: Option<Box<NotJudged>>,
+    /// So many events may come before its state is measured again.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub(super) measure_in: usize,
+}
+
+/// Why an id is not judged.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct NotJudged {
+    /// The kind of the reason.
+    pub cause: Cause,
+    /// The reason, in words.
+    pub message: String,
+    /// The line that has failed.
+    pub line: Option<String>,
+    /// The first event that is not judged.
+    pub position: Position,
+}
+
+/// What a function has done with an event of an id that is not judged.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Cause {
+    /// It has read a forgotten value.
+    Forgotten,
+    /// It has failed.
+    Mistake,
+    /// It has not ended.
+    Endless,
+}
+
+/// Why an id may not stay as it is.
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Unsatisfied {
+    /// When it became so, or when its oldest open case began, if that is later.
+    pub since: WallTime,
+    pub message: String,
+    pub line: Option<String>,
+}
+
+impl Unsatisfied {
+    /// Whether it has lasted too long by now. Without a limit, it never has.
+    pub fn is_overdue(&self, within: Option<Duration>, now: WallTime) -> bool {
+        within.is_some_and(|within| now.since(self.since) > within)
+    }
+}
+
+impl Entry {
+    /// Whether a forgotten value keeps it from being judged.
+    pub fn is_forgotten(&self) -> bool {
+        self.not_judged.as_ref().is_some_and(|it| it.cause == Cause::Forgotten)
+    }
+
+    /// Ends the judging. The first reason stays. After a mistake the state stays too, since messages show it.
+    pub(super) fn give_up(&mut self, why: NotJudged) {
+        if why.cause == Cause::Forgotten {
+            self.state = Value::Null;
+        }
+        self.unsatisfied = None;
+        self.cases.clear();
+        self.not_judged.get_or_insert_with(|| Box::new(why));
+    }
+
+    pub(super) fn note_rest(&mut self, objection: Option<Objection>, within: Option<Duration>) {
+        let former = self.unsatisfied.take();
+        let since = former.as_ref().map_or(self.time, |former| former.since);
+        let since = since.max(self.cases.front().copied().unwrap_or(since));
+        if let Some(former) = former {
+            let has_recovered = objection.is_none() || since > former.since;
+            self.is_late |= has_recovered && former.is_overdue(within, self.time);
+        }
+        self.unsatisfied = objection.map(|Objection { message, line, .. }| Unsatisfied { since, message, line });
+    }
+}
+
+#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
+fn is_zero(number: &usize) -> bool {
+    *number == 0
+}

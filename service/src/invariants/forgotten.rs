@@ -1,0 +1,100 @@
+//! Where the forgotten values of an event stand, as its functions see it.
+//!
+//! A path begins at the event, as in `data.customer.name` or `call.sent`. All below its end is forgotten.
+
+use dacapo_core::{
+    Event,
+    personal::{FORGOTTEN, STAND_IN},
+};
+use serde_json::Value;
+
+pub(super) const DATA: &str = "data";
+pub(super) const CALL: &str = "call";
+
+/// Each field of a call, and where the event of its request has that.
+const OF_REQUEST: [(&str, &str); 5] = [
+    ("to", "call.to"),
+    ("method", "call.request.method"),
+    ("path", "call.request.path"),
+    ("idempotency_key", "call.request.idempotency_key"),
+    ("sent", "call.request.body"),
+];
+
+/// Each field of a call, and where the event of its response has that.
+const OF_RESPONSE: [(&str, &str); 4] =
+    [("status", "status"), ("body", "body"), ("effect", "status"), ("effect", "in_doubt")];
+
+/// One forgotten value.
+#[derive(Debug, Clone)]
+pub(crate) struct Forgotten {
+    /// The name under which it was declared personal.
+    pub(super) field: String,
+    pub(crate) path: Vec<String>,
+}
+
+/// The names of an event's forgotten fields.
+pub(super) fn fields_of(event: &Event) -> Vec<String> {
+    let listed = event.attributes.get(FORGOTTEN).into_iter().flat_map(|fields| fields.split(','));
+    listed.map(str::to_owned).collect()
+}
+
+impl Forgotten {
+    /// Follows a declared field as far as objects lead.
+    pub(super) fn in_data(field: &str, mut data: &Value) -> Self {
+        let (mut path, mut rest) = (vec![DATA.to_owned()], field);
+        while let Value::Object(members) = data {
+            // A member's own name may have a dot.
+            let split = rest.split_once('.').filter(|_| !members.contains_key(rest));
+            let name = split.map_or(rest, |(first, _)| first);
+            path.push(name.to_owned());
+            let Some(((_, below), member)) = split.zip(members.get(name)) else { break };
+            (rest, data) = (below, member);
+        }
+        Self { field: field.to_owned(), path }
+    }
+
+    /// The fields of a call that rest on the forgotten fields of its two events.
+    pub(super) fn in_call(of_request: &[String], of_response: &[String]) -> Vec<Self> {
+        let mut found = Vec::new();
+        for (fields, places) in [(of_request, &OF_REQUEST[..]), (of_response, &OF_RESPONSE[..])] {
+            for field in fields {
+                for (name, _) in places.iter().filter(|(_, place)| overlap(field, place)) {
+                    found.push(Self { field: field.clone(), path: vec![CALL.to_owned(), (*name).to_owned()] });
+                }
+            }
+        }
+        found
+    }
+
+    /// Finds the placeholders in the data that a form has returned. A list with one counts whole.
+    pub(super) fn in_formed(data: &Value) -> Vec<Self> {
+        let (mut found, mut open) = (Vec::new(), vec![(vec![DATA.to_owned()], data)]);
+        while let Some((path, value)) = open.pop() {
+            if let Value::Object(members) = value {
+                open.extend(
+                    members.iter().map(|(name, member)| ([&path[..], std::slice::from_ref(name)].concat(), member)),
+                );
+            } else if value.to_string().to_lowercase().contains(STAND_IN) {
+                found.push(Self { field: path[1..].join("."), path });
+            }
+        }
+        found
+    }
+
+    /// Puts the placeholder of texts in its place, whatever its type was. So it can be found after a form has moved it.
+    pub(super) fn mark_in(&self, data: &mut Value) {
+        if let Some(value) = self.path[1..].iter().try_fold(data, |value, name| value.get_mut(name)) {
+            *value = STAND_IN.into();
+        }
+    }
+
+    /// Whether one gets it, or a part of it, by taking this path.
+    pub(super) fn is_reached_by(&self, path: &[&str]) -> bool {
+        self.path.iter().zip(path).all(|(own, other)| own == other)
+    }
+}
+
+/// Whether one of two dotted paths lies within the other.
+fn overlap(one: &str, other: &str) -> bool {
+    one.split('.').zip(other.split('.')).all(|(one, other)| one == other)
+}

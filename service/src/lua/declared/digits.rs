@@ -1,0 +1,44 @@
+//! Whole numbers that Lua cannot hold exactly. As ids, two of them would become one.
+
+use serde_json::Value;
+
+/// Lua writes a float with fewer digits than this.
+const DIGITS_MIN: usize = 15;
+
+/// The data with each such number as the text of its digits; none if it has no such number.
+pub(super) fn with_large_numbers_as_texts(json: &str) -> Option<Value> {
+    if json.as_bytes().split(|byte| !byte.is_ascii_digit()).all(|digits| digits.len() < DIGITS_MIN) {
+        return None;
+    }
+    let (mut quoted, mut copied, mut at) = (String::new(), 0, 0);
+    while let Some(first) = json.as_bytes().get(at) {
+        let rest = &json.as_bytes()[at..];
+        let length = match first {
+            b'"' => length_of_text(rest),
+            b'-' | b'0'..=b'9' => rest.iter().take_while(|it| it.is_ascii_digit() || b"-+.eE".contains(it)).count(),
+            _ => 1,
+        };
+        if let Some(digits) = json.get(at..at + length).and_then(inexact_digits) {
+            quoted.extend([&json[copied..at], "\"", digits, "\""]);
+            copied = at + length;
+        }
+        at += length;
+    }
+    if copied == 0 { None } else { serde_json::from_str(&(quoted + &json[copied..])).ok() }
+}
+
+fn inexact_digits(token: &str) -> Option<&str> {
+    let whole = token.strip_suffix(".0").unwrap_or(token);
+    let digits = whole.strip_prefix('-').unwrap_or(whole);
+    let is_large = digits.len() >= DIGITS_MIN && digits.bytes().all(|byte| byte.is_ascii_digit());
+    (is_large && token.parse::<i64>().is_err()).then_some(whole)
+}
+
+/// The bytes of the JSON text at the beginning, with its quotes.
+fn length_of_text(json: &[u8]) -> usize {
+    let mut at = 1;
+    while let Some(byte) = json.get(at).filter(|byte| **byte != b'"') {
+        at += if *byte == b'\\' { 2 } else { 1 };
+    }
+    at + 1
+}

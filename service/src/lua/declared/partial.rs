@@ -1,0 +1,329 @@
+//! Tables that lack fields until a function asks for them. A function cannot tell them from whole ones.
+//!
+//! * A large table of a state is *lazy*: a field is converted when it is read, and only such fields are converted back.
+//! * A table with a forgotten value is *guarded*: the value is left out, so that a read of it is seen.
+//! * Whatever takes a table whole, such as `pairs` or `json.encode`, *completes* it first. For a guarded one, that is a read.
+//! * A script that goes around metatables gets no such table; see [`is_possible`].
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+};
+
+use mlua::{Function, IntoLua, Lua, Table, Value as LuaValue};
+use serde_json::Value;
+
+use super::words::Words;
+use crate::lua::value;
+
+/// A table with more values, at any depth, is lazy.
+const WHOLE_VALUES_MAX: usize = 64;
+/// Tables below this depth are converted whole.
+const DEPTH_MAX: usize = 6;
+/// Single fields cost more than a whole table. So a table is completed after so many, and one of so many of its fields.
+const SINGLE_FIELDS_MIN: usize = 32;
+const FIELDS_PER_SINGLE: usize = 16;
+
+/// Whether all that the script does with a table goes through its metatable.
+pub(super) fn is_possible(words: &Words) -> bool {
+    !["rawget", "rawset", "rawlen", "getmetatable", "setmetatable"].iter().any(|word| words.has(word))
+}
+
+pub(super) fn is_large(state: &Value) -> bool {
+    fn fits(value: &Value, room: &mut usize) -> bool {
+        let Some(left) = room.checked_sub(1) else { return false };
+        *room = left;
+        match value {
+            Value::Array(items) => items.iter().all(|item| fits(item, room)),
+            Value::Object(fields) => fields.values().all(|field| fits(field, room)),
+            _ => true,
+        }
+    }
+    !fits(state, &mut { WHOLE_VALUES_MAX })
+}
+
+/// The partial tables of the call that is being made.
+#[derive(Clone)]
+pub(super) struct PartialTables(Arc<Mutex<Tables>>);
+
+/// Each table is known by its address.
+#[derive(Default)]
+struct Tables {
+    /// The state as it was before the call.
+    state: Value,
+    lazy: BTreeMap<usize, Lazy>,
+    guarded: BTreeMap<usize, Guarded>,
+    /// The indexes of the forgotten values that were read.
+    read: Vec<usize>,
+}
+
+struct Lazy {
+    table: Table,
+    /// Where it stands in the state.
+    path: Vec<Key>,
+    /// The keys that were read or written. For those, the table itself counts.
+    touched: BTreeSet<Key>,
+}
+
+struct Guarded {
+    table: Table,
+    /// Its forgotten fields, each with its index in the event.
+    fields: Vec<(String, usize)>,
+    /// What its former metatable did for an absent field.
+    absent: Option<Function>,
+}
+
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+enum Key {
+    /// It is counted from 1.
+    Index(usize),
+    Name(String),
+}
+
+/// What a call has done at one path of a state.
+pub(super) struct Change(Vec<Key>, Edit);
+
+enum Edit {
+    Set(Value),
+    Remove,
+    Resize(usize),
+}
+
+impl PartialTables {
+    pub(super) fn install(lua: &Lua) -> mlua::Result<Self> {
+        let (tables, metatable) = (Self(Arc::default()), value::metatable_of_partial(lua));
+        let own = tables.clone();
+        let index = move |lua: &Lua, (table, key): (Table, LuaValue)| own.lock().get(lua, &table, &key);
+        metatable.raw_set("__index", lua.create_function(index)?)?;
+        let own = tables.clone();
+        let set = move |lua: &Lua, (table, key, value): (Table, LuaValue, LuaValue)| {
+            own.lock().touch(lua, &table, &key)?;
+            table.raw_set(key, value)
+        };
+        metatable.raw_set("__newindex", lua.create_function(set)?)?;
+        let own = tables.clone();
+        metatable.raw_set("__len", lua.create_function(move |_, table: Table| own.lock().length(&table))?)?;
+        let own = tables.clone();
+        let complete = move |lua: &Lua, table: LuaValue| own.lock().complete(lua, table.to_pointer() as usize);
+        metatable.raw_set(value::COMPLETE, lua.create_function(complete)?)?;
+        Ok(tables)
+    }
+
+    /// Makes the table of a large state, and holds the state until [`take_state`](Self::take_state).
+    pub(super) fn lend(&self, lua: &Lua, state: &mut Value) -> mlua::Result<LuaValue> {
+        let mut tables = self.lock();
+        tables.state = state.take();
+        tables.make(lua, Vec::new())
+    }
+
+    /// Takes the value at a path out of the table of an event.
+    pub(super) fn guard(&self, lua: &Lua, event: &LuaValue, path: &[String], index: usize) -> mlua::Result<()> {
+        let Some((name, above)) = path.split_last() else { return Ok(()) };
+        let mut parent = event.clone();
+        for name in above {
+            parent = parent.as_table().map_or(Ok(LuaValue::Nil), |table| table.raw_get(name.as_str()))?;
+        }
+        // Otherwise a value above it is guarded already.
+        let LuaValue::Table(table) = parent else { return Ok(()) };
+        let absent = table.metatable().and_then(|former| former.raw_get("__index").ok());
+        table.raw_set(name.as_str(), LuaValue::Nil)?;
+        table.set_metatable(Some(value::metatable_of_partial(lua)))?;
+        let mut tables = self.lock();
+        let guarded = tables.guarded.entry(address(&table)).or_insert(Guarded { table, fields: Vec::new(), absent });
+        guarded.fields.push((name.clone(), index));
+        Ok(())
+    }
+
+    /// What the call has done to the lent state, whose table this is.
+    pub(super) fn changes(&self, lua: &Lua, table: &LuaValue) -> mlua::Result<Vec<Change>> {
+        let mut changes = Vec::new();
+        if self.collect(lua, table, Vec::new(), &mut changes).is_ok() {
+            return Ok(changes);
+        }
+        // Only the whole state tells the place of an error.
+        Ok(vec![Change(Vec::new(), Edit::Set(value::of_lua(lua, table)?))])
+    }
+
+    /// The fields at the top of the lent state that the call has touched, unless it has taken all.
+    pub(super) fn touched_names(&self) -> Option<Vec<String>> {
+        let tables = self.lock();
+        let top = tables.lazy.values().find(|lazy| lazy.path.is_empty())?;
+        let name = |key: &Key| if let Key::Name(name) = key { Some(name.clone()) } else { None };
+        Some(top.touched.iter().filter_map(name).collect())
+    }
+
+    /// Gives the lent state back, with these changes.
+    pub(super) fn take_state(&self, changes: Vec<Change>) -> Value {
+        let mut state = self.lock().state.take();
+        for change in changes {
+            change.apply_to(&mut state);
+        }
+        state
+    }
+
+    /// Ends the call. Returns the indexes of the forgotten values that it has read.
+    pub(super) fn end(&self) -> Vec<usize> {
+        let Tables { lazy, guarded, read, .. } = std::mem::take(&mut *self.lock());
+        for table in lazy.into_values().map(|it| it.table).chain(guarded.into_values().map(|it| it.table)) {
+            // Only a table that is made read-only refuses that.
+            drop(table.set_metatable(None));
+        }
+        read
+    }
+
+    /// The lock is not held while a value is converted, since that may complete tables.
+    fn collect(&self, lua: &Lua, value: &LuaValue, path: Vec<Key>, changes: &mut Vec<Change>) -> mlua::Result<()> {
+        let touched = value.as_table().map(|table| self.lock().touched_in_place(table, &path)).transpose()?;
+        let Some(Touched { fields, length }) = touched.flatten() else {
+            changes.push(Change(path, Edit::Set(value::of_lua(lua, value)?)));
+            return Ok(());
+        };
+        changes.extend(length.map(|length| Change(path.clone(), Edit::Resize(length))));
+        for (key, field) in fields {
+            let below = [&path[..], &[key]].concat();
+            if field.is_nil() {
+                changes.push(Change(below, Edit::Remove));
+            } else {
+                self.collect(lua, &field, below, changes)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Tables> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The touched fields of a lazy table, and its length if it is a list.
+struct Touched {
+    fields: Vec<(Key, LuaValue)>,
+    length: Option<usize>,
+}
+
+impl Tables {
+    /// Makes the value at a path of the state.
+    fn make(&mut self, lua: &Lua, path: Vec<Key>) -> mlua::Result<LuaValue> {
+        let stored = at(&self.state, &path);
+        if path.len() > DEPTH_MAX || !is_large(stored) {
+            return value::to_lua(lua, stored);
+        }
+        let table = lua.create_table()?;
+        table.set_metatable(Some(value::metatable_of_partial(lua)))?;
+        self.lazy.insert(address(&table), Lazy { table: table.clone(), path, touched: BTreeSet::new() });
+        Ok(LuaValue::Table(table))
+    }
+
+    /// Reads a field that the table itself does not have.
+    fn get(&mut self, lua: &Lua, table: &Table, key: &LuaValue) -> mlua::Result<LuaValue> {
+        if let Some(Guarded { fields, absent, .. }) = self.guarded.get(&address(table)) {
+            let is_asked = |name: &str| key.as_string().is_some_and(|key| *key == name);
+            match (fields.iter().find(|(name, _)| is_asked(name)), absent) {
+                (Some((_, index)), _) => self.read.push(*index),
+                (None, Some(absent)) => absent.call::<()>((table, key))?,
+                (None, None) => {}
+            }
+        } else if let Some(path) = self.touch(lua, table, key)? {
+            table.raw_set(key, self.make(lua, path)?)?;
+        }
+        table.raw_get(key)
+    }
+
+    /// Notes a key of a lazy table, or completes the table. Returns the path of the field if the key is new.
+    fn touch(&mut self, lua: &Lua, table: &Table, key: &LuaValue) -> mlua::Result<Option<Vec<Key>>> {
+        let Some(lazy) = self.lazy.get_mut(&address(table)) else { return Ok(None) };
+        let (key, size) = match (at(&self.state, &lazy.path), key) {
+            (Value::Object(fields), LuaValue::String(name)) => {
+                (name.to_str().ok().map(|name| Key::Name(name.to_owned())), fields.len())
+            }
+            (Value::Array(items), LuaValue::Integer(index @ 1..)) => (Some(Key::Index(*index as usize)), items.len()),
+            _ => (None, 0),
+        };
+        match key.filter(|_| lazy.touched.len() < SINGLE_FIELDS_MIN + size / FIELDS_PER_SINGLE) {
+            Some(key) => Ok(lazy.touched.insert(key.clone()).then(|| [&lazy.path[..], &[key]].concat())),
+            None => self.complete(lua, address(table)).map(|()| None),
+        }
+    }
+
+    fn length(&self, table: &Table) -> mlua::Result<usize> {
+        let Some(Lazy { path, touched, .. }) = self.lazy.get(&address(table)) else { return Ok(table.raw_len()) };
+        let mut length = at(&self.state, path).as_array().map_or(0, Vec::len);
+        let has = |index: usize| table.raw_get(index).map(|item: LuaValue| !item.is_nil());
+        while has(length + 1)? {
+            length += 1;
+        }
+        while touched.contains(&Key::Index(length)) && !has(length)? {
+            length -= 1;
+        }
+        Ok(length)
+    }
+
+    fn complete(&mut self, lua: &Lua, address: usize) -> mlua::Result<()> {
+        if let Some(Guarded { table, fields, .. }) = self.guarded.remove(&address) {
+            self.read.extend(fields.into_iter().map(|(_, index)| index));
+            return table.set_metatable(None);
+        }
+        let Some(Lazy { table, path, touched }) = self.lazy.remove(&address) else { return Ok(()) };
+        let LuaValue::Table(whole) = value::to_lua(lua, at(&self.state, &path))? else { return Ok(()) };
+        for key in &touched {
+            whole.raw_set(key, LuaValue::Nil)?;
+        }
+        whole.for_each(|key: LuaValue, field: LuaValue| table.raw_set(key, field))?;
+        table.set_metatable(whole.metatable())
+    }
+
+    /// None unless the table is lazy, has this path, and is still an object or a list without holes.
+    fn touched_in_place(&self, table: &Table, path: &[Key]) -> mlua::Result<Option<Touched>> {
+        let Some(lazy) = self.lazy.get(&address(table)).filter(|lazy| lazy.path == path) else { return Ok(None) };
+        let length = at(&self.state, path).is_array().then(|| self.length(table)).transpose()?;
+        let mut fields = Vec::new();
+        for key in &lazy.touched {
+            let field: LuaValue = table.raw_get(key)?;
+            match (key, length) {
+                (Key::Index(index), Some(length)) if (*index <= length) == field.is_nil() => return Ok(None),
+                (Key::Index(_), _) if field.is_nil() => {}
+                _ => fields.push((key.clone(), field)),
+            }
+        }
+        Ok(Some(Touched { fields, length }))
+    }
+}
+
+impl Change {
+    /// The changes above this one come first, so its parent is there.
+    fn apply_to(self, state: &mut Value) {
+        let Self(mut path, edit) = self;
+        let removed = if matches!(edit, Edit::Remove) { path.pop() } else { None };
+        let place = path.iter().fold(state, |value, key| match key {
+            Key::Index(index) => &mut value[index - 1],
+            Key::Name(name) => &mut value[name],
+        });
+        match (edit, place, removed) {
+            (Edit::Set(value), place, _) => *place = value,
+            (Edit::Resize(length), Value::Array(items), _) => items.resize(length, Value::Null),
+            (Edit::Remove, Value::Object(fields), Some(Key::Name(name))) => drop(fields.remove(&name)),
+            _ => debug_assert!(false, "only a list is resized, and only an object loses a field"),
+        }
+    }
+}
+
+impl IntoLua for &Key {
+    fn into_lua(self, lua: &Lua) -> mlua::Result<LuaValue> {
+        match self {
+            Key::Index(index) => index.into_lua(lua),
+            Key::Name(name) => name.as_str().into_lua(lua),
+        }
+    }
+}
+
+/// The value at a path; null if there is none.
+fn at<'a>(state: &'a Value, path: &[Key]) -> &'a Value {
+    path.iter().fold(state, |value, key| match key {
+        Key::Index(index) => &value[index - 1],
+        Key::Name(name) => &value[name],
+    })
+}
+
+fn address(table: &Table) -> usize {
+    table.to_pointer() as usize
+}
