@@ -3,13 +3,13 @@
 //! A read that fails finds nothing, and is noted. From then on nothing is saved or sent, and the instance ends.
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeSet,
     sync::{Arc, Mutex, OnceLock, PoisonError},
 };
 
 use dacapo_core::{Key, Version};
 use rusqlite::{Connection, OptionalExtension as _, types::FromSql};
-use serde_json::{Value, value::RawValue};
+use serde_json::Value;
 
 use super::{StoreError, writer::Writer};
 
@@ -33,7 +33,7 @@ impl Saved {
 
     pub(in crate::lua) fn value(&self, name: &str) -> Option<Arc<Value>> {
         let text: String = self.cell("SELECT value FROM state WHERE key = ?1", name)?;
-        self.unless_failed(parse(&text).map_err(StoreError::from)).map(Arc::new)
+        self.unless_failed(serde_json::from_str(&text).map_err(StoreError::from)).map(Arc::new)
     }
 
     pub(in crate::lua) fn version(&self, key: &Key) -> Option<Version> {
@@ -69,40 +69,5 @@ impl Saved {
 
     fn unless_failed<T>(&self, result: Result<T, StoreError>) -> Option<T> {
         result.map_err(|error| self.failure.get_or_init(|| error)).ok()
-    }
-}
-
-/// The very value that was saved. `serde_json` alone may change the last digit of a float.
-pub(super) fn parse(text: &str) -> serde_json::Result<Value> {
-    let mut value = serde_json::from_str(text)?;
-    mend_floats(&mut value, text)?;
-    Ok(value)
-}
-
-fn mend_floats(value: &mut Value, text: &str) -> serde_json::Result<()> {
-    if !has_float(value) {
-        return Ok(());
-    }
-    match value {
-        Value::Array(items) => {
-            for (item, raw) in items.iter_mut().zip(serde_json::from_str::<Vec<&RawValue>>(text)?) {
-                mend_floats(item, raw.get())?;
-            }
-        }
-        Value::Object(fields) => {
-            for (name, raw) in serde_json::from_str::<BTreeMap<String, &RawValue>>(text)? {
-                mend_floats(&mut fields[&name], raw.get())?;
-            }
-        }
-        float => *float = text.trim().parse::<f64>().map_err(serde::de::Error::custom)?.into(),
-    }
-    Ok(())
-}
-
-fn has_float(value: &Value) -> bool {
-    match value {
-        Value::Array(items) => items.iter().any(has_float),
-        Value::Object(fields) => fields.values().any(has_float),
-        other => other.is_f64(),
     }
 }

@@ -17,7 +17,7 @@ use serde_json::Value;
 
 use super::{
     Change, Opened, Snapshot, StoreError,
-    saved::{ROWS_IN_MEMORY_MAX, ReadFailure, Saved, parse},
+    saved::{ROWS_IN_MEMORY_MAX, ReadFailure, Saved},
     writer::{Keeper, Writer},
 };
 use crate::service::Checkpoint;
@@ -157,7 +157,7 @@ fn load_rebuilt(connection: &Connection, snapshot: &mut Snapshot) -> Result<(), 
     let mut values = connection.prepare("SELECT key, value FROM state")?;
     for row in values.query_map([], |row| Ok((row.get::<_, String>(0)?, row.get::<_, String>(1)?)))? {
         let (key, text) = row?;
-        snapshot.values.insert(key, Arc::new(parse(&text)?));
+        snapshot.values.insert(key, Arc::new(serde_json::from_str(&text)?));
     }
     let mut gathered = connection.prepare("SELECT key FROM gathered")?;
     snapshot.foreign = gathered.query_map([], |row| row.get(0))?.collect::<Result<_, _>>()?;
