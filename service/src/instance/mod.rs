@@ -21,7 +21,7 @@
 //! | `context`, `decision`, `ids` | what a handler sees; what becomes of what it read and emitted; derived ids |
 //! | `narrowing` | which expectations and guards count only the types that are folded |
 //! | `deliveries`, `handling` | what is open; handling it and taking the bus's answer |
-//! | `requests`, `record` | routes: idempotent publishing, answers; what is kept of a request |
+//! | `requests`, `record`, `former_numbers` | routes: idempotent publishing, answers; what is kept of a request, and how its digest reads numbers |
 //! | [`past`] | the same folds and handlers on a recorded log, without a bus |
 //! | `torn` | runs that fail on states of different times |
 //! | `turns`, `queues` | runs that write the same key, one after the other; who waits for which key |
@@ -41,6 +41,7 @@ mod dropped;
 pub(crate) mod facts;
 mod fetches;
 mod forgetting;
+mod former_numbers;
 mod forms;
 mod handling;
 mod identity;

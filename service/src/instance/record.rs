@@ -7,7 +7,7 @@ use dacapo_core::{
 };
 use serde_json::Value;
 
-use super::{Instance, context::HandlerRun, ids};
+use super::{Instance, context::HandlerRun, former_numbers, ids};
 use crate::service::{Request, Response, Service};
 
 /// A larger body is left out: the log keeps it for ever, also of a request that was refused.
@@ -39,6 +39,16 @@ const STAND_IN: &str = "(secret)";
 impl<S: Service> Instance<S> {
     /// The digest of what a request asks, without its secrets: who reads the log could try them against it.
     pub(super) fn digest_without_secrets(&self, request: &Request) -> String {
+        self.digest_with(request, former_numbers::parse)
+    }
+
+    /// Whether a kept digest is of this request. A program that has enabled `float_roundtrip` by itself has always read numbers exactly.
+    pub(super) fn is_digest_of(&self, request: &Request, digest: &str) -> bool {
+        digest == self.digest_without_secrets(request) || digest == self.digest_with(request, |_| None)
+    }
+
+    /// A body with secrets is read again by `reread`. If that returns none, its numbers are exact.
+    fn digest_with(&self, request: &Request, reread: fn(&str) -> Option<Value>) -> String {
         let (mut secrets, mut request) =
             (Secrets { declared: self.service.secrets(), found: Vec::new() }, request.clone());
         secrets.remove_from_parameters(&mut request.parameters);
@@ -47,6 +57,8 @@ impl<S: Service> Instance<S> {
             Ok(mut body) => {
                 secrets.remove_from(&mut body);
                 if !secrets.found.is_empty() {
+                    let mut body = reread(&request.body).unwrap_or(body);
+                    secrets.remove_from(&mut body);
                     request.body = body.to_string();
                 }
             }

@@ -522,7 +522,7 @@ impl<S: Service> Instance<S> {
         if let Some(response) = super::forgetting::forgotten_answer(event) {
             return self.respond(id, response);
         }
-        let is_same = |hash: &str| hash == identity.hash || hash == self.digest_without_secrets(&open.request);
+        let is_same = |hash: &str| hash == identity.hash || self.is_digest_of(&open.request, hash);
         let response = match event.data.to::<RequestAnswered>() {
             Ok(answered) if event.event_type.as_str() == REQUEST_ANSWERED && is_same(&answered.hash) => {
                 self.mark(marks::REQUEST_FROM_LOG);

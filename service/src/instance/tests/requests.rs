@@ -6,6 +6,7 @@ use dacapo_core::{
 };
 
 use super::*;
+use crate::instance::ids;
 
 /// Asks and answers all reads until the batch is out.
 fn published(rig: &mut Rig, id: u64, request: Request) -> Publish {
@@ -64,6 +65,28 @@ fn a_repeated_request_is_answered_from_the_log_at_any_instance() {
     assert_eq!(status(&other, 1), (201, "5"));
     assert_eq!(other.answers[&1].position, Some(Position(2)));
     assert!(other.take_sent().is_empty());
+}
+
+#[test]
+fn a_request_with_a_secret_and_long_numbers_has_the_digest_that_released_versions_kept() {
+    let with_numbers = |numbers: &str, pin: &str| Request {
+        body: format!(r#"{{"amounts":[{numbers}],"note":"\"99.49589999999999\\","pin":"{pin}"}}"#),
+        ..post("a", 0, "op-1")
+    };
+    let digest = |numbers| ids::content(&with_numbers(numbers, "(secret)"));
+    let request = with_numbers("99.49589999999999, 123456789012345678901234.5, -2.2250738585072011e-308, 7", "1234");
+    let as_released = digest("99.4959,1.2345678901234567e+23,-2.2250738585072014e-308,7");
+    let exact = digest("99.49589999999999,1.2345678901234569e+23,-2.225073858507201e-308,7");
+    assert_eq!(Rig::ready().instance.digest_without_secrets(&request), as_released);
+
+    let identity = ids::RequestIdentity::of(&Ledger::Plain.name(), &request).expect("has a key");
+    for (kept, expected) in [(as_released, 201), (exact, 201), (digest("99.5,7"), 422)] {
+        let mut rig = Rig::ready();
+        rig.log(identity.key.as_str(), "RequestAnswered", &json!({ "hash": kept, "status": 201, "body": "" }));
+        rig.ask(1, request.clone());
+        rig.answer_reads();
+        assert_eq!(status(&rig, 1).0, expected);
+    }
 }
 
 #[test]
