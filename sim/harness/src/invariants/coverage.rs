@@ -4,7 +4,7 @@
 //! |---|---|
 //! | a declaration has had no id | inconclusive |
 //! | a type of a declaration never came; most of its ids were undecided; an invariant reads a copy of a variable | a gap: inconclusive if strict |
-//! | a type of another invariant never came; a type never had an id; a field was never there | a doubt: a warning |
+//! | a type of another invariant never came; a type never had an id; a field was never there; a timer outlasts `within` | a doubt: a warning |
 //!
 //! A type or a field that is named as untested is no finding.
 
@@ -19,6 +19,7 @@ use dacapo_picture::words::{count, grouped};
 use dacapo_service::invariants::{Declaration, Reading};
 use serde::{Deserialize, Serialize};
 
+use super::long_timers::LongTimer;
 use crate::tested::is_exempt;
 
 /// The sums over one run or many.
@@ -50,6 +51,9 @@ pub struct Row {
     /// The former names of its types.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     aliases: BTreeSet<String>,
+    /// The longest timer that outlasts its `within`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) long_timer: Option<LongTimer>,
 }
 
 impl Row {
@@ -100,7 +104,7 @@ impl Coverage {
         }
     }
 
-    /// Adds the types and fields of another run, but not its ids.
+    /// Adds the types, fields and timers of another run, but not its ids.
     pub(crate) fn add_reach(&mut self, other: &Self) {
         for more in other.rows.iter().skip(self.rows.len()) {
             let (ends, aliases) = (more.ends.clone(), more.aliases.clone());
@@ -110,6 +114,7 @@ impl Coverage {
             for (name, events) in &more.types {
                 *row.types.entry(name.clone()).or_default() += events;
             }
+            row.long_timer = row.long_timer.take().max(more.long_timer.clone());
         }
         self.types.extend(other.types.iter().cloned());
         self.reading.add(&other.reading);
@@ -176,6 +181,7 @@ impl Coverage {
             for name in self.missing_types(row).filter(|name| self.types.contains(*name)) {
                 sentences.push(format!("`{}` has seen no {name}, since `by` gave none of them an id", row.name));
             }
+            sentences.extend(row.long_timer.as_ref().map(|timer| timer.warning(&row.name)));
         }
         for (invariant, types) in self.reading.types.iter().filter(|_| self.has_log()) {
             for name in types.difference(&self.types).filter(|name| self.may_be_missing(name)) {

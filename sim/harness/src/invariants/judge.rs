@@ -14,7 +14,7 @@ use dacapo_properties::{Judged, Known, Verdict, Violation, log::Log};
 use dacapo_service::invariants::{Declaration, Declarations, Evaluator, InMemory, Notice, Objection, Reading};
 use serde::{Deserialize, Serialize};
 
-use super::{Coverage, Row, pending::Pending};
+use super::{Coverage, Row, long_timers::RunTimers, pending::Pending};
 use crate::{
     Plan,
     acceptance::{Acceptance, pattern},
@@ -94,6 +94,7 @@ pub(crate) struct RunJudge {
     /// The events of each declaration and id.
     trails: BTreeMap<(usize, String), Vec<Position>>,
     paths: RunPaths,
+    timers: RunTimers,
     folded: usize,
     is_finished: bool,
     /// The store held the log up to here when the run began.
@@ -115,6 +116,7 @@ impl RunJudge {
             passed_over,
             trails: BTreeMap::new(),
             paths: RunPaths::default(),
+            timers: RunTimers::default(),
             folded: 0,
             is_finished: false,
             past: Position::ZERO,
@@ -132,6 +134,10 @@ impl RunJudge {
             _ if known.has_lost_writes() => Ok(()),
             What::Called { called } => {
                 self.calls.push(Called::clone(called));
+                Ok(())
+            }
+            What::FaultBegun { .. } => {
+                self.timers.note_fault(record.step);
                 Ok(())
             }
             What::LogReplaced { .. } => {
@@ -154,6 +160,7 @@ impl RunJudge {
             return Ok(());
         }
         self.is_finished = true;
+        self.timers.read(known.log(), self.evaluator.declarations().list());
         let mistakes = panics::unwatched(|| self.evaluator.settle(&mut self.memory));
         if let Some(Notice { declaration, id, objection: Some(mistake), .. }) =
             mistakes.iter().find(|it| !self.was_violated(it.declaration, &it.id))
@@ -283,6 +290,10 @@ impl RunJudge {
             });
         }
         reading.add(&declarations.reading(&self.calls));
+        // This calls functions again, and what they read then must not be in the reading.
+        for (declaration, row) in declarations.list().iter().zip(&mut self.rows) {
+            row.long_timer = self.timers.longest_for(declaration);
+        }
         let variants = self.paths.count(declarations.list(), violation.as_deref());
 
         let is_stuck = |it: &&Breach| it.violation.step == 0 && declarations.list()[it.declaration].steps().is_some();

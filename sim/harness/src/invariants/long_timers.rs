@@ -1,0 +1,277 @@
+//! Finds the timers that an id waits for, and that are longer than its `within`. On a real log each such id would be stuck.
+//!
+//! * The id must be unsatisfied from the commit that sets the timer, without a break.
+//! * A timer that fires counts if the id's next step is its event, or follows from it. It does not if other work for its key or
+//!   correlation was open, since only a fault may have let it come first.
+//! * A timer that is cancelled counts if a step of the id has cancelled it, on a key that no other id has. It does not if that key had
+//!   a shorter timer too, or if a step of `waits_after` may have been ahead.
+//! * Only a timer's own delay counts. That of a timer with a fixed time is known only before the first fault, which may move a clock.
+//!
+//! A run is judged at rest only once. So a run with a long timer is folded again here, commit by commit.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
+
+use dacapo_core::{
+    Event, EventType, Key, Position, WallTime,
+    timer::{CANCELLED, Change, ID_PREFIX, SetTimer, TimerId},
+    underway,
+};
+use dacapo_properties::log::{Entry, Log};
+use dacapo_service::invariants::{Declaration, Evaluator, InMemory};
+use serde::{Deserialize, Serialize};
+
+use crate::engine::panics;
+
+/// A timer that an id has waited for. The greatest is the longest.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(super) struct LongTimer {
+    delay: Duration,
+    event_type: EventType,
+    within: Duration,
+}
+
+impl LongTimer {
+    /// The durations are in seconds, as `within` is written.
+    pub(super) fn warning(&self, declaration: &str) -> String {
+        let (delay, within, event_type) = (self.delay.as_secs_f64(), self.within.as_secs_f64(), &self.event_type);
+        format!(
+            "`{declaration}` has a `within` of {within} s, but its ids may wait {delay} s for the timer {event_type}, so \
+             `dacapo check` would call them stuck; raise `within` above {delay} s, or shorten the timer"
+        )
+    }
+}
+
+/// The timers of one run.
+#[derive(Default)]
+pub(super) struct RunTimers {
+    /// The step of the run in which its first fault began.
+    first_fault: Option<u64>,
+    /// Those that may count, by the rules that need no id.
+    candidates: Vec<Timer>,
+    /// It is empty if there is no candidate.
+    log: Vec<Logged>,
+}
+
+/// One timer, from the event that sets it.
+#[derive(Clone)]
+struct Timer {
+    key: Key,
+    event_type: EventType,
+    delay: Option<Duration>,
+    set_at: Position,
+    ended: Option<(Position, Ending)>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Ending {
+    Fired,
+    Cancelled,
+    Replaced,
+}
+
+struct Logged {
+    event: Arc<Event>,
+    /// The step of the run in which it became durable.
+    commit: u64,
+    cause: Option<Position>,
+}
+
+/// What one declaration has made of the log.
+#[derive(Default)]
+struct Histories {
+    steps: BTreeMap<String, Vec<Step>>,
+    ids_of_key: BTreeMap<Key, BTreeSet<String>>,
+}
+
+/// An event of an id.
+struct Step {
+    position: Position,
+    commit: u64,
+    /// If the id was unsatisfied before this commit, the commit since which it had been so.
+    unsatisfied_from: Option<u64>,
+}
+
+impl RunTimers {
+    pub(super) fn note_fault(&mut self, step: u64) {
+        self.first_fault.get_or_insert(step);
+    }
+
+    /// Takes the log at the end of the run.
+    pub(super) fn read(&mut self, log: &Log, declarations: &[Declaration]) {
+        let Some(shortest_within) = declarations.iter().filter_map(|it| it.within).min() else { return };
+        let timers = self.timers_in(log);
+        for timer in timers.iter().filter(|timer| timer.delay > Some(shortest_within)) {
+            let may_count = match timer.ended {
+                Some((position, Ending::Fired)) => log.at(position).is_some_and(|fired| !overtakes_work(log, fired)),
+                Some((_, Ending::Cancelled)) => !timers.iter().any(|other| other.is_shorter_beside(timer)),
+                Some((_, Ending::Replaced)) | None => false,
+            };
+            if may_count {
+                self.candidates.push(timer.clone());
+            }
+        }
+        if self.candidates.is_empty() {
+            return;
+        }
+        for Entry { event, durable } in log.entries() {
+            let cause = event.causation.as_ref().and_then(|id| log.position_of(id));
+            self.log.push(Logged { event: Arc::clone(event), commit: durable.step, cause });
+        }
+    }
+
+    /// The longest timer that counts for a declaration. This calls the declaration's functions again.
+    pub(super) fn longest_for(&self, declaration: &Declaration) -> Option<LongTimer> {
+        let within = declaration.within?;
+        let (mut histories, mut longest) = (None, None);
+        for timer in &self.candidates {
+            let (Some(delay), Some((end, ending))) = (timer.delay.filter(|it| *it > within), timer.ended) else {
+                continue;
+            };
+            let histories = histories.get_or_insert_with(|| self.histories(declaration));
+            let counts = if ending == Ending::Fired {
+                histories.steps.values().any(|steps| self.firing_takes_next_step(timer, end, steps))
+            } else {
+                histories.only_id_of(&timer.key).is_some_and(|steps| self.step_cancels(declaration, timer, end, steps))
+            };
+            if counts {
+                longest = longest.max(Some(LongTimer { delay, event_type: timer.event_type.clone(), within }));
+            }
+        }
+        longest
+    }
+
+    fn timers_in(&self, log: &Log) -> Vec<Timer> {
+        let (mut timers, mut waiting) = (Vec::<Timer>::new(), BTreeMap::<TimerId, usize>::new());
+        for Entry { event, durable } in log.entries() {
+            let Some(change) = Change::of(event) else { continue };
+            if let Some(index) = waiting.remove(&change.timer) {
+                timers[index].ended = Some((event.position, Ending::by(event)));
+            }
+            if let Some(set) = change.due.and_then(|_| SetTimer::read(&event.event_type, &event.data)) {
+                let are_clocks_right = self.first_fault.is_none_or(|fault| durable.step < fault);
+                let delay = delay_of(&set, event.time, are_clocks_right);
+                waiting.insert(change.timer, timers.len());
+                let (key, set_at) = (event.key.clone(), event.position);
+                timers.push(Timer { key, event_type: set.event_type, delay, set_at, ended: None });
+            }
+        }
+        timers
+    }
+
+    fn histories(&self, declaration: &Declaration) -> Histories {
+        let (mut evaluator, mut memory) = (Evaluator::new(declaration.clone().into()), InMemory::default());
+        let mut histories = Histories::default();
+        // For each unsatisfied id, the moment from which `within` counts, and the commit of that moment.
+        let mut unsatisfied = BTreeMap::<String, (WallTime, u64)>::new();
+        for events in self.log.chunk_by(|one, next| one.commit == next.commit) {
+            let (commit, mut changed) = (events[0].commit, BTreeSet::new());
+            for Logged { event, .. } in events {
+                for notice in quietly(|| evaluator.observe(&mut memory, event)) {
+                    let unsatisfied_from = unsatisfied.get(&notice.id).map(|(_, from)| *from);
+                    let step = Step { position: event.position, commit, unsatisfied_from };
+                    histories.steps.entry(notice.id.clone()).or_default().push(step);
+                    histories.ids_of_key.entry(event.key.clone()).or_default().insert(notice.id.clone());
+                    changed.insert(notice.id);
+                }
+            }
+            quietly(|| evaluator.settle(&mut memory));
+            for id in changed {
+                let former = unsatisfied.remove(&id);
+                let Some(entry) = memory.entries.get(&(0, id.clone())) else { continue };
+                let Some(since) = entry.unsatisfied.as_ref().map(|it| it.since) else { continue };
+                unsatisfied.insert(id, former.filter(|(former, _)| *former == since).unwrap_or((since, commit)));
+            }
+        }
+        histories
+    }
+
+    fn firing_takes_next_step(&self, timer: &Timer, fired: Position, steps: &[Step]) -> bool {
+        let Some(next) = steps.iter().find(|step| step.position >= fired) else { return false };
+        let mut causes = std::iter::successors(Some(next.position), |at| self.at(*at).cause.filter(|it| it < at));
+        self.has_waited_for(timer, next) && causes.any(|cause| cause == fired)
+    }
+
+    fn step_cancels(&self, declaration: &Declaration, timer: &Timer, cancelled: Position, steps: &[Step]) -> bool {
+        let Logged { commit, cause, .. } = self.at(cancelled);
+        let can_rest_midway = declaration.steps().is_some_and(|it| !it.waits_after.is_empty());
+        for step in steps.iter().filter(|step| step.commit == *commit || Some(step.position) == *cause) {
+            let has_rested = step.unsatisfied_from > Some(steps[0].commit);
+            if self.has_waited_for(timer, step) && (has_rested || !can_rest_midway) {
+                return true;
+            }
+        }
+        false
+    }
+
+    /// Whether the id was unsatisfied from the setting of the timer until this step.
+    fn has_waited_for(&self, timer: &Timer, step: &Step) -> bool {
+        let set_in = self.at(timer.set_at).commit;
+        step.unsatisfied_from.is_some_and(|from| (from..step.commit).contains(&set_in))
+    }
+
+    fn at(&self, position: Position) -> &Logged {
+        &self.log[position.0 as usize - 1]
+    }
+}
+
+impl Timer {
+    /// Whether it is shorter than another timer of its key, and has waited at the same time. An unknown delay may be shorter.
+    fn is_shorter_beside(&self, other: &Self) -> bool {
+        let ends_before = |one: &Self, next: &Self| one.ended.is_some_and(|(end, _)| end <= next.set_at);
+        let overlaps = !ends_before(self, other) && !ends_before(other, self);
+        self.key == other.key && self.delay < other.delay && overlaps
+    }
+}
+
+impl Ending {
+    fn by(event: &Event) -> Self {
+        if event.id.as_str().starts_with(ID_PREFIX) {
+            Self::Fired
+        } else if event.event_type.as_str() == CANCELLED {
+            Self::Cancelled
+        } else {
+            Self::Replaced
+        }
+    }
+}
+
+impl Histories {
+    /// The steps of the id that has this key for itself.
+    fn only_id_of(&self, key: &Key) -> Option<&[Step]> {
+        let ids = self.ids_of_key.get(key).filter(|ids| ids.len() == 1)?;
+        Some(&self.steps[ids.first()?])
+    }
+}
+
+/// A fixed time was computed a moment before its commit, so its delay is rounded to seconds.
+fn delay_of(set: &SetTimer, committed: WallTime, are_clocks_right: bool) -> Option<Duration> {
+    let delay = set.due(committed).since(committed);
+    let has_fixed_time = set.due(WallTime(0)) == set.due(WallTime(1));
+    if !has_fixed_time {
+        return Some(delay);
+    }
+    are_clocks_right.then(|| Duration::from_secs((delay + Duration::from_millis(500)).as_secs()))
+}
+
+/// Whether a delivery or a call of its key or correlation was open when a timer fired.
+fn overtakes_work(log: &Log, fired: &Entry) -> bool {
+    let is_related = |event: &Event| event.key == fired.event.key || event.correlation == fired.event.correlation;
+    let earlier = log.entries().iter().map(|entry| &*entry.event).take_while(|it| it.position < fired.event.position);
+    for event in earlier.filter(|event| is_related(event)) {
+        for (_, service) in log.services().filter(|(_, service)| service.takes(event)) {
+            if service.done(event.position).is_none_or(|done| done.durable.step >= fired.durable.step) {
+                return true;
+            }
+        }
+    }
+    false
+}
+
+/// What these functions print or panic with was told when they first ran.
+fn quietly<T>(call: impl FnOnce() -> T) -> T {
+    underway::repeating(|| panics::unwatched(call))
+}
