@@ -32,6 +32,7 @@ const ACCOUNTS: &str = include_str!("../lua/accounts.lua");
 const USERS: &str = include_str!("../lua/users.lua");
 const TRANSACTIONS: &str = include_str!("../lua/transactions.lua");
 const POINTS: &str = include_str!("../lua/nectar.lua");
+const INVARIANTS: &str = include_str!("../invariants.lua");
 
 /// Instances of each service in a standard run.
 const INSTANCES: [(&str, usize); 4] = [(accounts::NAME, 3), (users::NAME, 2), (transactions::NAME, 2), (NECTAR, 2)];
@@ -113,6 +114,11 @@ pub fn script(service: &str) -> Option<Script> {
         _ => return None,
     };
     Some(Script::of(file, text).with_module("lib.check", CHECK))
+}
+
+/// The workflow and the invariants by which a real log of the bank is judged.
+pub fn invariants() -> Script {
+    Script::of("bank/invariants.lua", INVARIANTS)
 }
 
 impl Scenario for LuaBank {

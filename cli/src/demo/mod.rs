@@ -62,7 +62,10 @@ pub(crate) fn run(terminal: &Terminal, arguments: &DemoArguments) -> anyhow::Res
         let ledger = SharedLedger::new();
         let mut instances = Instances::start(&ledger, &bus, arguments)?;
         let viewer = match &bus.store {
-            Some(store) => Some(view::spawn_beside(store, arguments.viewer).await?),
+            Some(store) => {
+                let monitor = view::bank_invariants::of_demo(terminal, store, &arguments.files_beside()?);
+                Some(view::spawn_beside(store, arguments.viewer, monitor).await?)
+            }
             None => None,
         };
         let seen = viewer.as_ref().map(|(_, at)| format!("http://{at}"));

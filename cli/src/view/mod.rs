@@ -1,5 +1,6 @@
 //! `dacapo view`: the viewer in a browser.
 
+pub(crate) mod bank_invariants;
 mod bus;
 pub(crate) mod diff;
 pub(crate) mod export;
@@ -95,6 +96,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ViewArguments) -> anyhow::Res
     let campaigns = campaigns(terminal, &arguments.variants)?;
     let check = invariants(terminal, arguments.invariants.as_deref(), shown.store.as_deref())?;
     let monitor = check.map(Check::follow).transpose()?.map(Arc::new);
+    let monitor = monitor.or_else(|| bank_invariants::after_demo(terminal, shown.store.as_deref()?));
     serve(terminal, shown, Extras { services, bus, campaigns, monitor }, &of, arguments.listen, arguments.host.clone())
 }
 
@@ -137,6 +139,7 @@ fn serve(
 pub(crate) async fn spawn_beside(
     store: &Path,
     listen: SocketAddr,
+    monitor: Option<Arc<Monitor>>,
 ) -> anyhow::Result<(tokio::task::JoinHandle<Result<(), ViewError>>, SocketAddr)> {
     let listener = match tokio::net::TcpListener::bind(listen).await {
         Ok(listener) => listener,
@@ -145,7 +148,9 @@ pub(crate) async fn spawn_beside(
     let address = listener.local_addr()?;
     let runs = Some(PathBuf::from(record::DIRECTORY)).filter(|path| path.is_dir());
     let shown = Shown { store: Some(store.to_owned()), runs, declared: Some(bank()), ..Shown::default() };
-    let routes = server::router_with(shown, &viewed::bank(), Vec::new()).map_err(told)?;
+    let routes =
+        server::router_with_monitor(shown, &viewed::bank(), None, Campaigns::default(), monitor.as_ref(), Vec::new())
+            .map_err(told)?;
     Ok((tokio::spawn(server::serve(listener, routes)), address))
 }
 
