@@ -1,5 +1,6 @@
 //! The binary as its users run it, and what needs several packages.
 
+mod bank_invariants;
 mod bank_plans;
 mod bench;
 mod bugs;
@@ -27,6 +28,7 @@ mod judging;
 mod kill9;
 mod languages;
 mod ledger;
+mod long_timers;
 mod lua;
 mod lua_bank;
 mod lua_table;
