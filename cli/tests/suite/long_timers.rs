@@ -16,7 +16,7 @@ bus:add_route("/pay/{id}", POST, function(_, _, args) send("Paid", args.id) paid
 "#;
 
 const EXPIRES: &str = "placed = function(key) set('Due', key, 900) end
-    listeners.Due = function(key) if key == 'unpaid' then send('Expired', key) end end";
+    listeners.Due = function(key) if key:find('unpaid') then send('Expired', key) end end";
 const IS_CANCELLED: &str = "placed = function(key) set('Due', key, 900) end
     paid = function(key) bus:cancel(key, 'Due') end";
 
@@ -27,16 +27,22 @@ const FOLD: &str = "local function ends(state) state.has_ended = true end
 
 const WARNING: &str = "`order` has a `within` of 600 s, but its ids may wait 900 s for the timer Due";
 
-/// What a strict campaign prints, which must pass. The order `paid` is paid after a second, and `unpaid` never.
-fn campaign(case: &str, declaration: &str, orders: &[&str]) -> String {
+/// Two customers place an order each. If `kind` is `paid`, they pay after a second.
+const WORKLOAD: &str = "bus:untested('Paid', 'Expired', 'Due', '/pay/*')
+bus:workload(function()
+  local list = {}
+  for customer = 0, 1 do
+    local order = kind .. '-' .. customer
+    table.insert(list, { customer = customer, at = 0, service = 'shop', path = '/place/' .. order })
+    if kind == 'paid' then table.insert(list, { customer = customer, at = 1, service = 'shop', path = '/pay/' .. order }) end
+  end
+  return list
+end)";
+
+/// What a strict campaign prints, which must pass.
+fn campaign(case: &str, declaration: &str, kind: &str) -> String {
     let scratch = Scratch::new("long-timers");
-    let request = |path: &str, at: u8| format!("{{ customer = 0, at = {at}, service = 'shop', path = '{path}' }},");
-    let mut requests: Vec<String> = orders.iter().map(|order| request(&format!("/place/{order}"), 0)).collect();
-    requests.extend(orders.contains(&"paid").then(|| request("/pay/paid", 1)));
-    let workload = format!(
-        "bus:workload(function() return {{ {} }} end) bus:untested('Paid', 'Expired', 'Due') {declaration}",
-        requests.concat()
-    );
+    let workload = format!("local kind = '{kind}'\n{WORKLOAD}\n{declaration}");
     fs::create_dir(scratch.join("services")).expect("is made");
     fs::write(scratch.join("services/shop.lua"), SHOP.replace("CASE", case)).expect("is written");
     fs::write(scratch.join("workload.lua"), workload).expect("is written");
@@ -52,17 +58,17 @@ fn a_timer_that_an_id_waits_for_beyond_within_is_a_warning() {
     let is_the_ending = "placed = function(key) set('Due', key, 900) end";
     let has_fixed_time = "listeners.Due = function(key) send('Expired', key) end
         placed = function(key) bus:schedule('Due', key, {}, { at = os.time() + 900 }) end";
-    for (case, declaration, order) in [
+    for (case, declaration, kind) in [
         (EXPIRES, ORDER, "unpaid"),
         (EXPIRES, FOLD, "unpaid"),
         (is_the_ending, &ORDER.replace("Expired", "Due"), "unpaid"),
         (IS_CANCELLED, ORDER, "paid"),
         (IS_CANCELLED, FOLD, "paid"),
     ] {
-        let text = campaign(case, declaration, &[order]);
+        let text = campaign(case, declaration, kind);
         assert!(text.contains(WARNING), "{case} {declaration}: {text}");
     }
-    let text = campaign(has_fixed_time, ORDER, &["unpaid"]);
+    let text = campaign(has_fixed_time, ORDER, "unpaid");
     assert!(text.contains("`within` of 600 s"), "{text}");
 }
 
@@ -73,7 +79,7 @@ fn a_timer_that_holds_no_id_up_beyond_within_is_no_warning() {
     let beside_a_shorter = "placed = function(key) set('Due', key, 900) set('Soon', key, 300) end
         paid = function(key) bus:cancel(key, 'Due') bus:cancel(key, 'Soon') end";
     let waits = ORDER.replace("within", "waits_after = 'Offered', within");
-    for (case, declaration, order) in [
+    for (case, declaration, kind) in [
         (EXPIRES, ORDER.replace("600", "1200").as_str(), "unpaid"),
         (EXPIRES, ORDER, "paid"),
         (with_the_ending, ORDER, "paid"),
@@ -81,7 +87,7 @@ fn a_timer_that_holds_no_id_up_beyond_within_is_no_warning() {
         (&format!("{EXPIRES} {is_offered}"), &waits, "unpaid"),
         (&format!("{IS_CANCELLED} {is_offered}"), &waits, "paid"),
     ] {
-        let text = campaign(case, declaration, &[order]);
+        let text = campaign(case, declaration, kind);
         assert!(!text.contains("`within`"), "{case} {declaration}: {text}");
     }
 }
