@@ -20,7 +20,7 @@
 //! | `source` | reads a store or a bus, and notices a gap |
 //! | `checker`, `batch` | bring the cache up to date, a batch of events at a time |
 //! | `cache`, `dossier`, `kept` | the file; what it keeps of one id; the violations that outlast a forgetting |
-//! | `snapshot`, `variants` | questions to the cache |
+//! | `snapshot`, `variants`, `grouping` | questions to the cache |
 //! | `warnings`, `shapes` | what judges less than it seems to; the fields that have stopped coming |
 //! | `report` | the verdict, in words |
 //! | `monitor`, `news`, `metrics` | follow a log in a thread; tell people; tell Prometheus |
@@ -32,6 +32,7 @@ mod checker;
 mod dossier;
 mod follow;
 mod kept;
+mod grouping;
 mod metrics;
 mod monitor;
 mod news;
@@ -52,6 +53,7 @@ use dacapo_service::{ClientError, invariants::Declarations};
 pub use self::{
     checker::{Checker, Step},
     dossier::{Dossier, Record, State},
+    grouping::Group,
     monitor::{Monitor, Status},
     news::News,
     rules::Rules,

@@ -14,6 +14,7 @@
 //! | [`graph`], [`tree`] | the causation graph and its problems; the same as text |
 //! | [`forms`], [`code`] | the sets of fields of a type; what is asked of the code of services |
 //! | [`workflows`], `progress`, `flow` | workflows by their variants; what they wait for; their types as a graph |
+//! | `history` | the events of one id from all its correlations, and what it waits for |
 //! | [`layout`] | the positions of nodes in a drawing |
 //! | [`survey`] | totals and durations over the newest events |
 //! | [`declared`], [`money`], `forgery` | which events move money; tracing it; payments without a request |
@@ -36,6 +37,7 @@ mod flow;
 mod forgery;
 pub mod forms;
 pub mod graph;
+mod history;
 pub mod layout;
 pub mod log;
 pub mod money;

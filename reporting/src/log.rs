@@ -10,6 +10,7 @@ use std::{
 };
 
 use dacapo_backends::{Standing, StoreReader};
+use dacapo_check::Monitor;
 use dacapo_core::{
     CorrelationId, Event, EventId, EventType, Key, Position, Version, WallTime,
     bookkeeping::REQUEST_ANSWERED,
@@ -125,6 +126,7 @@ pub struct Log {
     reader: StoreReader,
     path: PathBuf,
     scan: Scan,
+    monitor: Option<Arc<Monitor>>,
     first: Option<WallTime>,
     /// What met a conflict, by position; none without a trace.
     conflicts: Option<BTreeMap<Position, u64>>,
@@ -135,12 +137,22 @@ impl Log {
     /// address.
     pub fn open(path: &Path) -> Result<Self, StoreError> {
         let reader = StoreReader::open(path)?;
-        Ok(Self { reader, path: path.to_owned(), scan: Scan::default(), first: None, conflicts: None })
+        Ok(Self { reader, path: path.to_owned(), scan: Scan::default(), monitor: None, first: None, conflicts: None })
     }
 
     /// The same, with the search of another reader of this store.
     pub(crate) fn sharing(self, scan: Scan) -> Self {
         Self { scan, ..self }
+    }
+
+    /// Names the monitor that judges this store.
+    pub(crate) fn judged_by(self, monitor: Option<Arc<Monitor>>) -> Self {
+        Self { monitor, ..self }
+    }
+
+    /// It answers one question at a time, so nothing may ask it from within [`Monitor::look`].
+    pub(crate) fn monitor(&self) -> Option<Arc<Monitor>> {
+        self.monitor.clone()
     }
 
     /// Its search for forged payments.

@@ -222,7 +222,7 @@ fn may_be_open(standing: &Standing, event: &Event) -> bool {
     })
 }
 
-fn lane_behind<'a>(standing: &'a Standing, service: &ServiceName, key: &Key) -> Option<&'a LaneRecord> {
+pub(crate) fn lane_behind<'a>(standing: &'a Standing, service: &ServiceName, key: &Key) -> Option<&'a LaneRecord> {
     let place = standing.lanes.binary_search_by(|lane| (&lane.service, &lane.key).cmp(&(service, key))).ok()?;
     Some(&standing.lanes[place])
 }

@@ -25,6 +25,7 @@ use crate::{
     page::{
         self, PageContext, PageError, event_table,
         frame::{self, Head, Here},
+        workflows::one::{self, Sources},
     },
     run::{self, Manifest, Run, RunError},
     workflows::Campaigns,
@@ -157,7 +158,6 @@ pub struct Site {
     services: Services,
     bus: Option<Arc<dyn RunningBus>>,
     campaigns: Arc<Campaigns>,
-    monitor: Option<Arc<Monitor>>,
 }
 
 impl Site {
@@ -167,15 +167,7 @@ impl Site {
             Some(path) => Some(Log::open(path)?),
             None => None,
         };
-        Ok(Self {
-            shown,
-            log,
-            runs: BTreeMap::new(),
-            services: Services::new(),
-            bus: None,
-            campaigns: Arc::default(),
-            monitor: None,
-        })
+        Ok(Self { shown, log, runs: BTreeMap::new(), services: Services::new(), bus: None, campaigns: Arc::default() })
     }
 
     /// The same, showing what keys held in these services.
@@ -193,7 +185,7 @@ impl Site {
     /// Lets it show the workflows and invariants that a monitor of the store judges.
     #[must_use]
     pub fn with_monitor(self, monitor: Option<Arc<Monitor>>) -> Self {
-        Self { monitor, ..self }
+        Self { log: self.log.map(|log| log.judged_by(monitor)), ..self }
     }
 
     /// Lets it ask this bus what waits.
@@ -261,16 +253,17 @@ impl Site {
                 let mut context = PageContext::new(log, declared.as_ref(), &base, &name)?;
                 context.has_runs = has_runs;
                 context.run = Some(Arc::clone(&opened.run));
-                of_log(&mut context, &services, &Campaigns::default(), rest, ask)
+                of_log(&mut context, &services, Sources::new(ask, &Campaigns::default(), None), rest)
             }
             _ => {
-                let (bus, monitor) = (self.bus.clone(), self.monitor.clone());
+                let bus = self.bus.clone();
                 let (context, bus) = (&mut self.context()?, bus.as_deref());
+                let monitor = context.log.monitor();
                 let declared = monitor.map(|it| page::workflows::declared::route(context, &it, &campaigns, bus, ask));
                 match declared.transpose()?.flatten() {
                     Some(reply) => Ok(reply),
                     None if path == ["map"] => page::flow::show(context, ask, bus, None),
-                    None => of_log(context, &services, &campaigns, &path, ask),
+                    None => of_log(context, &services, Sources::new(ask, &campaigns, bus), &path),
                 }
             }
         }
@@ -363,13 +356,16 @@ impl Site {
 fn of_log(
     context: &mut PageContext<'_>,
     services: &Services,
-    campaigns: &Campaigns,
+    sources: Sources<'_>,
     path: &[&str],
-    ask: &Ask,
 ) -> Result<Reply, PageError> {
+    let Sources { ask, campaigns, .. } = sources;
     let page = match path {
         [] | ["overview"] => page::overview::show(context)?,
-        ["events"] => page::events::show(context, ask)?,
+        ["events"] => match one::searched(context, ask)? {
+            Some(id) => return Ok(Reply::to(id)),
+            None => page::events::show(context, ask)?,
+        },
         ["event", id] => page::event::show(context, id)?,
         ["at", position] => {
             let at = position.parse().ok().map(Position);
@@ -388,8 +384,8 @@ fn of_log(
         ["waiting"] => page::waiting::show(context, None)?,
         ["workflows"] => return page::workflows::list::show(context, campaigns, ask),
         ["variant", id] => page::workflows::variant::show(context, campaigns, id, ask)?,
-        ["workflow"] => return Ok(Reply::to(page::workflows::one::find(context, ask)?)),
-        ["workflow", id] => page::workflows::one::show(context, campaigns, id, ask)?,
+        ["workflow"] => return one::of_id(context, sources),
+        ["workflow", id] => return one::of_event(context, sources, id),
         ["map"] => return page::flow::show(context, ask, None, None),
         ["map", "services"] => page::map::show(context)?,
         ["forged"] => page::forged::card(context),
@@ -412,7 +408,7 @@ fn saved(context: &mut PageContext<'_>, id: &str, ask: &Ask) -> Result<Reply, Pa
     let mut events: Vec<Arc<Event>> = context.log.correlation(&correlation)?.events;
     let outcomes = context.log.outcomes(&events, &standing)?;
     events.retain(|event| filter.matches(event, &outcomes.for_filter(event.position)));
-    let graph = page::correlation::graph_of(context, &events)?;
+    let graph = page::correlation::judged_graph_of(context, &events)?;
     Ok(match (ask.get("as"), ask.get("view")) {
         (Some("jsonl"), _) => Reply::of(Kind::JsonLines, export::lines::events(&events)),
         (Some("dot"), _) => Reply::of(Kind::Dot, export::dot::graph(&graph)),

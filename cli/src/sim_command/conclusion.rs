@@ -72,7 +72,7 @@ pub(super) struct Files<'a> {
 /// Saves the failures and prints the result. A plan that cannot be carried out is an error of the user.
 pub(super) fn report(
     terminal: &Terminal,
-    saver: Option<&mut FailureSaver>,
+    mut saver: Option<&mut FailureSaver>,
     tally: &Tally,
     info: &CampaignInfo<'_>,
     Files { directory, junit }: Files<'_>,
@@ -91,8 +91,8 @@ pub(super) fn report(
     if !info.is_replay {
         failed_seeds::note(&tally.failed, info);
     }
-    let endings = workflows::conclude(terminal, saver.as_deref(), tally, info, directory);
-    let found = by_bug(terminal, saver, tally, info);
+    let found = by_bug(terminal, saver.as_deref_mut(), tally, info);
+    let endings = workflows::conclude(terminal, saver.as_deref(), tally, &found, info, directory);
     let learned = terminal.learned_lines();
     let sources = Sources {
         tally,

@@ -12,6 +12,7 @@ use dacapo_harness::{
 use super::{
     CampaignInfo, accepted,
     commands::{engine_flag, program, word},
+    conclusion::Found,
     failed_seeds::SeedRun,
 };
 use crate::terminal::Terminal;
@@ -23,6 +24,7 @@ pub(super) fn conclude(
     terminal: &Terminal,
     saver: Option<&FailureSaver>,
     tally: &Tally,
+    found: &[Found<'_>],
     info: &CampaignInfo<'_>,
     report: Option<&Path>,
 ) -> Vec<(Warning, Option<String>)> {
@@ -55,7 +57,7 @@ pub(super) fn conclude(
         },
         jobs: saver.map_or(1, FailureSaver::jobs),
     };
-    if let Err(error) = save_variants(&teller, tally, report) {
+    if let Err(error) = save_variants(&teller, tally, found, report) {
         terminal.error(&error);
     }
     if !summary.has_findings() {
@@ -68,21 +70,31 @@ pub(super) fn conclude(
     }
 }
 
-fn save_variants(teller: &Teller<'_>, tally: &Tally, report: Option<&Path>) -> anyhow::Result<()> {
+fn save_variants(teller: &Teller<'_>, tally: &Tally, found: &[Found<'_>], report: Option<&Path>) -> anyhow::Result<()> {
     // A campaign that keeps its bugs elsewhere has no such directory.
     let home = Path::new(HOME);
-    if !home.is_dir() && report.is_none() {
-        return Ok(());
-    }
-    let variants = teller.variants_file(&tally.tested.workflows, tally.seeds);
-    let Some(variants) = variants.with_context(|| format!("cannot save a plan in {}", teller.directory.display()))?
-    else {
-        return Ok(());
-    };
     for directory in home.is_dir().then_some(home).into_iter().chain(report) {
+        // A report is read on other machines, which do not have the saved bugs.
+        let bugs = if directory == home { found } else { &[] };
+        let replay_bug = |seed: u64, invariant: &str| replay_of_bug(bugs, seed, invariant);
+        let variants = teller.variants_file_with(&tally.tested.workflows, tally.seeds, &replay_bug);
+        let variants = variants.with_context(|| format!("cannot save a plan in {}", teller.directory.display()))?;
+        let Some(variants) = variants else { return Ok(()) };
         let file = directory.join(ReachedVariants::FILE);
         let written = fs::create_dir_all(directory).and_then(|()| fs::write(&file, &variants));
         written.with_context(|| format!("cannot write {}", file.display()))?;
     }
     Ok(())
+}
+
+/// The command that runs the smallest plan of the bug that a seed has found.
+fn replay_of_bug(found: &[Found<'_>], seed: u64, invariant: &str) -> Option<String> {
+    for (result, saved) in found {
+        let Some(saved) = saved else { continue };
+        let is_of_seed = result.seed == seed || saved.again.contains(&seed);
+        if is_of_seed && saved.added.bug.property == invariant {
+            return Some(format!("{} replay {}{}", program(), saved.added.bug.id, saved.bugs));
+        }
+    }
+    None
 }

@@ -103,7 +103,7 @@ document.addEventListener("submit", ({ target: { elements: { q } } }) => {
 });
 
 // Rows and nodes: one of them is on.
-const rows = () => all("tr[data-p], .node[data-p]").filter((row) => row.getClientRects().length);
+const rows = () => all("tr[data-p], li[data-p], .node[data-p]").filter((row) => row.getClientRects().length);
 let on = null;
 function turnOn(row, scroll = true) {
   on?.classList.remove("on");

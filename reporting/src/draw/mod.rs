@@ -1,4 +1,4 @@
-//! Drawings in SVG: the causation graph, lanes, the timeline, the maps, the space-time diagram.
+//! Drawings in SVG: the causation graph, lanes, the timeline, the rails of a history, the maps, the space-time diagram.
 //!
 //! They are made on the server, and are always the same for the same data, so that they can be compared. They contain
 //! classes, not styles; the stylesheet defines the look.
@@ -8,6 +8,7 @@ pub mod graph;
 mod grid;
 pub mod lanes;
 pub mod map;
+pub(crate) mod rails;
 mod routes;
 pub mod timeline;
 

@@ -81,6 +81,8 @@ pub struct Graph {
     by_id: BTreeMap<EventId, usize>,
     /// Payments without a request, and their causes.
     forged: BTreeSet<Position>,
+    /// The events that have broken a declared rule.
+    breaking: BTreeSet<Position>,
 }
 
 impl Graph {
@@ -118,7 +120,7 @@ impl Graph {
                 critical: false,
             });
         }
-        let mut graph = Self { nodes, causes, by_id, forged: BTreeSet::new() };
+        let mut graph = Self { nodes, causes, by_id, forged: BTreeSet::new(), breaking: BTreeSet::new() };
         problems::find(&mut graph, elsewhere);
         for index in graph.critical_path() {
             graph.nodes[index].critical = true;
@@ -141,15 +143,29 @@ impl Graph {
 
     /// The same with the marks of the graph that it is a part of.
     pub(crate) fn marked_as(self, whole: &Self) -> Self {
-        Self { forged: whole.forged.clone(), ..self }
+        Self { forged: whole.forged.clone(), breaking: whole.breaking.clone(), ..self }
     }
 
-    /// The words for a payment without a request, and for its causes.
+    /// Marks the events that have broken a declared rule.
+    pub(crate) fn with_breaking(self, positions: impl Iterator<Item = Position>) -> Self {
+        Self { breaking: positions.collect(), ..self }
+    }
+
+    /// Whether an event is a payment without a request, or a cause of one.
+    pub(crate) fn is_forged(&self, node: &Node) -> bool {
+        self.forged.contains(&node.event.position)
+    }
+
+    /// The words for an event that is forged or has broken a rule.
     pub(crate) fn mark(&self, node: &Node) -> Option<&'static str> {
-        self.forged.contains(&node.event.position).then_some(forgery::MARK)
+        if self.is_forged(node) {
+            Some(forgery::MARK)
+        } else {
+            self.breaking.contains(&node.event.position).then_some("breaks a rule")
+        }
     }
 
-    /// Whether an event is forged or has a problem.
+    /// Whether an event has a mark or a problem.
     pub(crate) fn is_wrong(&self, node: &Node) -> bool {
         !node.problems.is_empty() || self.mark(node).is_some()
     }

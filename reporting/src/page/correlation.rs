@@ -12,6 +12,7 @@ use super::{
     PageContext, PageError, event_table,
     frame::{Head, page},
     parts,
+    violations::Violations,
 };
 use crate::{
     ask::Ask,
@@ -140,7 +141,8 @@ pub fn selected(
         .filter(|event| filter.matches(event, &outcomes.for_filter(event.position)))
         .cloned()
         .collect();
-    let graph = graph_of(context, &events)?;
+    let violations = Violations::of(context, &selection.events, None)?;
+    let graph = graph_of(context, &events)?.with_breaking(violations.positions());
     let obstacles = Obstacles::among(context.log, &standing, &events)?;
     let progress = obstacles.worst_of(&events).map(|obstacle| obstacle.progress);
     let hidden = selection.events.len() - events.len();
@@ -149,10 +151,11 @@ pub fn selected(
     };
     Ok(html! {
         (above)
-        @if let Some(node) = graph.nodes().iter().find(|node| graph.mark(node).is_some()) {
+        (violations.banner(context))
+        @if let Some(node) = graph.nodes().iter().find(|node| graph.is_forged(node)) {
             p.alert { "Money was paid here without a request. It began with " a href=(context.event(&node.event)) { (node.event.event_type) " of " bdi { (node.event.source) } } "." }
         }
-        (summary(&graph, &outcomes, progress))
+        (summary(&graph, &outcomes, progress, violations.word()))
         form.within method="get" action=(selection.link) role="search" {
             input type="hidden" name="view" value=(view.name());
             @for (name, value) in ask.parameters.iter().filter(|(name, _)| !["view", "q", "open", "on", "page", "as"].contains(&name.as_str())) {
@@ -191,13 +194,19 @@ pub fn graph_of(context: &mut PageContext<'_>, events: &[Arc<Event>]) -> Result<
     Ok(Graph::in_log(context.log, context.declared, events)?)
 }
 
-fn summary(graph: &Graph, outcomes: &Outcomes, progress: Option<Progress>) -> Markup {
+/// The graph of some events, in which those are marked that have broken a rule.
+pub(crate) fn judged_graph_of(context: &mut PageContext<'_>, events: &[Arc<Event>]) -> Result<Graph, PageError> {
+    let violations = Violations::of(context, events, None)?;
+    Ok(graph_of(context, events)?.with_breaking(violations.positions()))
+}
+
+fn summary(graph: &Graph, outcomes: &Outcomes, progress: Option<Progress>, verdict: Option<&str>) -> Markup {
     let states =
         || graph.nodes().iter().flat_map(|node| outcomes.of(node.event.position)).map(|handling| &handling.state);
     let parked = states().filter(|state| matches!(state, State::Parked { .. } | State::Behind { .. })).count();
     let pending = states().filter(|state| matches!(state, State::Pending { .. })).count();
     let end = match (parked, pending) {
-        (0, 0) => progress.map_or("all completed", Progress::name).to_owned(),
+        (0, 0) => verdict.or(progress.map(Progress::name)).unwrap_or("all completed").to_owned(),
         (0, _) if progress == Some(Progress::Call) => Progress::Call.name().to_owned(),
         (0, pending) => format!("{pending} pending"),
         (parked, _) => format!("{parked} parked"),

@@ -9,6 +9,7 @@ use super::{
     PageContext, PageError,
     frame::{Head, page},
     parts,
+    violations::Violations,
 };
 use crate::{
     outcomes::{Handling, State},
@@ -44,11 +45,13 @@ fn of(context: &mut PageContext<'_>, event: &Arc<Event>) -> Result<Markup, PageE
     let correlation = context.link(&["correlation", event.correlation.as_str()]);
     let mentions = mentions(context, event)?;
     let banner = super::forged::banner(context, event)?;
+    let violations = Violations::of(context, std::slice::from_ref(event), None)?;
     let money = banner.is_none() && context.declared.and_then(|declared| declared.flow(event)).is_some();
     let body = html! {
         p.crumbs { (parts::correlation(context, &event.correlation)) " › " (event.event_type) }
         h1 { (event.event_type) " " span.faint.mono { (event.key) "@" (event.version) } }
         @if let Some(banner) = banner { (banner) }
+        (violations.banner(context))
         dl.facts {
             dt { "Position" } dd.mono { (event.position) }
             dt { (parts::time_heading()) } dd.mono { (parts::time(event.time)) }

@@ -6,6 +6,7 @@ use maud::{Markup, html};
 use super::{
     PageContext, PageError, event_table,
     frame::{Head, Here, page},
+    violations::Violations,
 };
 use crate::{
     ask::Ask,
@@ -41,9 +42,12 @@ pub fn show(context: &mut PageContext<'_>, ask: &Ask) -> Result<Markup, PageErro
             @if anchor != Anchor::Oldest { a href=(link("&at=oldest")) rel="last" { "Oldest" } } @else { span { "Oldest" } }
         }
     };
+    let violations =
+        if text.is_empty() { Violations::default() } else { Violations::of(context, &found.events, None)? };
     let is_live = context.live && anchor == Anchor::Newest;
     let body = html! {
         h1 { "Events" @if is_live { " " span.live data-live data-after=(found.end) data-q=(text) hidden { "live" } } }
+        (violations.banner(context))
         (said(&found, text, anchor))
         // On another day it would be another filter.
         @if Filter::parse_at(&[text], WallTime(0)).is_ok_and(|other| other != filter) { p.faint { "Read as " code { (filter) } } }

@@ -17,7 +17,8 @@ pub fn page() -> Markup {
             section {
                 h2 { "Common questions" }
                 ul {
-                    li { "What became of an order, which are stuck, and which endings were never simulated? Open " em { "Workflows" } "." }
+                    li { "What became of an order? Search for its id or its key. For the events that only mention it, put it in quotation marks." }
+                    li { "Which orders are violated or stuck, and which endings were never simulated? Open " em { "Workflows" } "." }
                     li { "Why was a transfer rejected? Filter " code { "type:Rejected*" } " and open the event. Its payload contains the reason; "
                         em { "All causes and effects" } " shows the events that the decision depended on." }
                     li { "Where did the money of a deposit go? Open the event, then " em { "Trace the money" } "." }

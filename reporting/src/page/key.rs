@@ -10,8 +10,10 @@ use super::{
     frame::{Head, page},
     held::States,
     parts,
+    violations::Violations,
+    workflows::one::id_link,
 };
-use crate::{ask::Ask, code::Services, outcomes::State, progress::beginning, words::grouped};
+use crate::{ask::Ask, code::Services, outcomes::State, words::grouped};
 
 /// Rows of a page.
 const ROWS: usize = 200;
@@ -39,6 +41,7 @@ pub(crate) fn with_states(
     }
     let standing = context.standing.clone();
     let outcomes = context.log.outcomes(&events, &standing)?;
+    let violations = Violations::of(context, &events, Some(&key))?;
     let balances = balances(context, &key, head, after, events.len())?;
     let positions: Vec<_> = events.iter().map(|event| event.position).collect();
     let states = States::of(context, code, &key, &positions, ask)?;
@@ -56,6 +59,7 @@ pub(crate) fn with_states(
     let body = html! {
         p.crumbs { "Key" }
         h1.mono { (key) }
+        (violations.banner(context))
         dl.figures {
             (parts::figure("Versions", &grouped(head.0)))
             @if let Some(balance) = balances.as_ref().and_then(|balances| balances.get(&head)) {
@@ -66,7 +70,7 @@ pub(crate) fn with_states(
             }
         }
         p.actions {
-            @if !events.is_empty() { (parts::workflow_button(context, beginning(&events))) }
+            a.button href=(id_link(context, name)) { "What became of it" }
             a.button href=(context.table(&format!("key:\"{key}\""))) { "Show in the table" }
             @if let Some(account) = context.money().and_then(|declared| declared.account(&key)) {
                 a.button href=(context.trace("account", account)) { "Trace the money" }
@@ -84,7 +88,7 @@ pub(crate) fn with_states(
                 @for service in &services { th scope="col" { (parts::service(context, service)) } }
             } }
             tbody { @for event in &events { tr data-p=(event.position) {
-                td.what { (parts::happened(context, event)) (parts::conflicts(outcomes.conflicts(event.position))) }
+                td.what { (parts::happened(context, event)) (violations.chips(event)) (parts::conflicts(outcomes.conflicts(event.position))) }
                 (states.cells(event.position))
                 td.number.mono { (event.version) }
                 td.number.mono { (event.position) }

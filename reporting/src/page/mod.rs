@@ -35,6 +35,7 @@ mod streams;
 mod summary;
 mod timer_warnings;
 mod trail;
+mod violations;
 pub(crate) mod waiting;
 pub(crate) mod workflows;
 

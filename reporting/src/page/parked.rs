@@ -33,7 +33,7 @@ pub(super) fn section(
 }
 
 /// None if a shell cannot be given these words.
-fn retry(service: &ServiceName, key: &Key, bus: Option<&str>) -> Option<String> {
+pub(super) fn retry(service: &ServiceName, key: &Key, bus: Option<&str>) -> Option<String> {
     let (mut words, names) = (vec!["dacapo", "retry"], [service.as_str(), key.as_str()]);
     words.extend(bus.into_iter().flat_map(|address| ["--bus", address]));
     words.extend(names.iter().any(|name| name.starts_with('-')).then_some("--"));

@@ -95,6 +95,11 @@ impl Campaigns {
         }
     }
 
+    /// The runs that have broken an invariant.
+    pub(crate) fn failures<'a>(&'a self, invariant: &str) -> impl Iterator<Item = &'a SimulatedPath> {
+        self.paths.values().flatten().filter(move |run| run.broken.as_deref() == Some(invariant))
+    }
+
     pub(crate) fn judge(&self, workflow: &Workflow) -> Simulated<'_> {
         if self.files.is_empty() {
             return Simulated::Unknown;

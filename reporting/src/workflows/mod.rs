@@ -8,10 +8,12 @@
 //! | `part` | which events are read |
 //! | `beyond` | the rest of workflows that leave the part |
 //! | `workflow` | one workflow, and what it waits for |
+//! | `draft` | a declaration that holds for them |
 //! | `campaigns` | which a simulation has reached |
 
 mod beyond;
 mod campaigns;
+mod draft;
 mod part;
 mod workflow;
 
@@ -24,6 +26,7 @@ use self::beyond::Beyond;
 pub use self::campaigns::Campaigns;
 pub(crate) use self::{
     campaigns::{InCampaign, Simulated},
+    draft::Draft,
     part::{Part, Span},
     workflow::Workflow,
 };

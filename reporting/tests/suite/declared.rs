@@ -10,7 +10,7 @@ use dacapo_reporting::{site::Site, workflows::Campaigns};
 use dacapo_service::invariants::{Declarations, Invariant, Workflow};
 use serde_json::{Value, json};
 
-use crate::support::{Book, Scratch, get, links, page, site};
+use crate::support::{Book, Scratch, get, links, monitored_site, page};
 
 fn order() -> Workflow {
     let order = Workflow::new("order", ["Placed"], ["Shipped"]).waits_after(["Paid", "Packed"]);
@@ -19,8 +19,7 @@ fn order() -> Workflow {
 
 /// Each event has a key of its own, and comes a microsecond after the last.
 fn start(scratch: &Scratch, declarations: Declarations, orders: &[(&str, &str)]) -> (Site, Arc<Monitor>) {
-    let store = scratch.path("shop.db");
-    let mut book = Book::new(&store);
+    let mut book = Book::new(&scratch.path("shop.db"));
     for (id, steps) in orders {
         for step in steps.split(' ') {
             let number = book.position() + 1;
@@ -28,10 +27,7 @@ fn start(scratch: &Scratch, declarations: Declarations, orders: &[(&str, &str)])
         }
     }
     book.commit();
-    let checker =
-        Checker::open(Rules::new("rules", declarations), Source::store(&store), Some(&scratch.path("cache.db")));
-    let monitor = Arc::new(Monitor::start(checker.expect("opens"), || Ok(None)).expect("starts"));
-    (site(&store).with_monitor(Some(Arc::clone(&monitor))), monitor)
+    monitored_site(scratch, "shop.db", declarations)
 }
 
 fn judged(scratch: &Scratch, declarations: impl Into<Declarations>, orders: &[(&str, &str)]) -> Site {
@@ -122,6 +118,8 @@ fn a_cold_cache_shows_its_progress_and_no_count() {
     let (mut site, monitor) = start(&scratch, Declarations::from(order()).and(slow), &[("a", "Placed")]);
     assert!(page(&mut site, "/").contains("0 of 1 events"));
     assert_eq!(get(&mut site, "/workflows?as=json").status, 503);
+    let of_key = page(&mut site, "/workflow?key=key-1");
+    assert!(of_key.contains("0 of 1 events") && of_key.contains("/event/e-1"), "{of_key}");
     assert!(!monitor.metrics().unwrap().contains("dacapo_check_stuck{"));
     drop(hold);
     monitor.refresh(Duration::from_secs(99));

@@ -3,9 +3,11 @@
 mod contrast;
 mod correlations;
 mod declared;
+mod drafts;
 mod forged;
 mod golden;
 mod large;
+mod one_id;
 mod pages;
 mod programs;
 mod runs;

@@ -16,6 +16,9 @@ const TEXTS: &[(&str, &str)] = &[
     ("faint", "card"),
     ("faint", "sunk"),
     ("faint", "warn-back"),
+    ("faint", "bad-back"),
+    ("link", "bad-back"),
+    ("warn", "card"),
     ("link", "paper"),
     ("link", "card"),
     ("link", "sunk"),
@@ -29,8 +32,17 @@ const TEXTS: &[(&str, &str)] = &[
     ("paper", "ink"),
 ];
 /// Lines and borders that carry meaning.
-const LINES: &[(&str, &str)] =
-    &[("edge", "card"), ("critical", "card"), ("lit", "card"), ("focus", "paper"), ("bad", "card")];
+const LINES: &[(&str, &str)] = &[
+    ("edge", "card"),
+    ("critical", "card"),
+    ("lit", "card"),
+    ("focus", "paper"),
+    ("bad", "card"),
+    ("rail0", "card"),
+    ("rail1", "card"),
+    ("rail2", "card"),
+    ("rail3", "card"),
+];
 
 #[test]
 fn text_can_be_read_in_both_themes() {

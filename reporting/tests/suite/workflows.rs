@@ -61,8 +61,7 @@ fn variant_of<'a>(census: &'a Value, key: &str) -> &'a Value {
 }
 
 fn workflow_of(site: &mut Site, key: &str, parameters: &str) -> String {
-    let link = get(site, &format!("/workflow?key={key}")).location.expect("leads on");
-    page(site, &format!("{link}?{parameters}"))
+    page(site, &format!("/workflow?key={key}&{parameters}"))
 }
 
 #[test]

@@ -136,7 +136,7 @@ fn the_service_fails_is_replayed_and_fails_the_same_invariant_for_real() {
     let list = page("/workflows");
     let (before, _) = list.split_once("failed: seed").expect("is there");
     let link = before.rsplit("href=\"").next().and_then(|rest| rest.split('"').next()).expect("is a link");
-    assert!(page(link).contains("dacapo replay 1 "), "{}", page(link));
+    assert!(page(link).contains("dacapo replay bug-"), "{}", page(link));
 }
 
 #[test]

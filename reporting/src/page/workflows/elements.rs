@@ -80,8 +80,8 @@ impl Pages<'_> {
         let last = all.saturating_sub(1) / ROWS;
         let number = self.ask.get("page").and_then(|text| text.parse().ok()).unwrap_or(0_usize).min(last);
         let (from, to) = (number * ROWS, all.min((number + 1) * ROWS));
-        let show = self.ask.get("show").unwrap_or_default();
-        let link = |number: usize| self.link(path, &[("show", show), ("page", &number.to_string())]);
+        let [show, group] = ["show", "group"].map(|name| self.ask.get(name).unwrap_or_default());
+        let link = |number: usize| self.link(path, &[("show", show), ("group", group), ("page", &number.to_string())]);
         let others = html! { @if last > 0 { nav.pages aria-label="Pages of the list" {
             @if number > 0 { a rel="prev" href=(link(number - 1)) { "Previous" } }
             span { (from + 1) " to " (to) " of " (grouped(all as u64)) }
@@ -172,9 +172,14 @@ pub(super) fn percent(part: u64, all: u64) -> String {
 }
 
 pub(super) fn command(replay: &str) -> Markup {
+    copyable(replay, "Replay command")
+}
+
+/// A command with a button that copies it.
+pub(super) fn copyable(command: &str, what: &str) -> Markup {
     html! { div.command-line {
-        code { (replay) }
-        button type="button" data-copy=(replay) data-what="Replay command" hidden { "Copy" }
+        code { (command) }
+        button type="button" data-copy=(command) data-what=(what) hidden { "Copy" }
     } }
 }
 

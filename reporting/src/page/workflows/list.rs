@@ -10,7 +10,7 @@ use crate::{
     progress::step_name,
     site::{Kind, Reply},
     words::{count, grouped},
-    workflows::{Beginning, Campaigns, Census, Row, Simulated},
+    workflows::{Beginning, Campaigns, Census, Draft, Row, Simulated},
 };
 
 /// Cards of stuck workflows above the list of all.
@@ -100,21 +100,24 @@ pub(crate) fn show(context: &mut PageContext<'_>, campaigns: &Campaigns, ask: &A
     Ok(Reply::page(frame::of_list(context, frame::WORKFLOWS, "Workflows", &body)))
 }
 
-/// Says that the grouping is a guess, and drafts a declaration from the commonest variant.
+/// Says that the grouping is a guess, and offers a declaration if one holds for these workflows.
 fn guess(census: &Census) -> Markup {
-    let usual = census.beginnings.first().map(|beginning| beginning.usual().example());
-    let [begins, ends] =
-        usual.map_or(["Placed", "Shipped"], |it| [it.first(), it.last()].map(|event| event.event_type.as_str()));
-    let lines = format!(
-        "bus:workflow(\"order\", {{\n  begins = {begins:?},\n  ends = {{ {ends:?} }},\n  within = 3600, -- seconds\n}})"
-    );
+    let file = html! { code { "invariants.lua" } ", and start the viewer in that directory, or with " code { "--invariants FILE" } };
     html! { div.card #guess {
         h3 { "This grouping is a guess" }
-        p {
-            "It goes by causes, correlations and keys, so counts may be wrong, and a workflow that stops is not noticed. Write lines like these into "
-            code { "invariants.lua" } ", and start the viewer in that directory, or with " code { "--invariants FILE" } ":"
+        p { "It goes by causes, correlations and keys, so counts may be wrong, and a workflow that stops is not noticed." }
+        @if let Some(draft) = Draft::of(census) {
+            p {
+                "This declaration holds for the " (count(draft.completed as u64, "completed workflow", "completed workflows"))
+                " that it describes. Write it into " (file) ":"
+            }
+            pre { (draft) }
+            @if !draft.waits_after.is_empty() {
+                p { "Some have stopped at a step in " code { "waits_after" } ", where others went on. Remove the step, and those count as stuck." }
+            }
+        } @else {
+            p { "No simple declaration fits these workflows. " code { "docs/guides/invariants.md" } " shows how to write one. Put it into " (file) "." }
         }
-        pre { (lines) }
     } }
 }
 

@@ -1,4 +1,4 @@
-//! The pages of workflows: all variants, one variant, and one workflow. Only those in `declared` do not guess.
+//! The pages of workflows: all variants, one variant, and one id. The lists in `declared` do not guess.
 
 mod beside;
 pub(crate) mod declared;

@@ -4,22 +4,26 @@ use std::{
     collections::BTreeMap,
     path::{Path, PathBuf},
     sync::Arc,
+    time::Duration,
 };
 
 use dacapo_backends::{
     SqliteStore,
     sqlite::{Options, Synchronous},
 };
+use dacapo_check::{Checker, Monitor, Rules};
 use dacapo_core::{
     CorrelationId, Event, EventId, EventType, InstanceName, Key, NewEvent, Position, ServiceName, Source, Version,
     WallTime,
     store::{Commit, Completion, Ended, LaneChange, LaneRecord, ServiceRecord, Store as _, Taken},
+    timer,
 };
 use dacapo_reporting::{
     ask::Ask,
     declared::{Change, Declared, Transfer},
     site::{Reply, Shown, Site},
 };
+use dacapo_service::invariants::Declarations;
 use serde_json::{Value, json};
 
 /// A directory that goes with its test.
@@ -41,6 +45,11 @@ impl Scratch {
 /// 2026-01-01T00:00:00Z.
 const BEGIN_US: u64 = 1_767_225_600_000_000;
 
+fn service(name: &str, types: &[&str]) -> ServiceRecord {
+    let taken = |event_type: &&str| Taken { event_type: EventType::of(*event_type), since: Position::ZERO };
+    ServiceRecord { name: ServiceName::of(name), types: types.iter().map(taken).collect(), frontier: Position::ZERO }
+}
+
 /// A log that is being written.
 pub(crate) struct Book {
     store: SqliteStore,
@@ -48,6 +57,8 @@ pub(crate) struct Book {
     position: u64,
     versions: BTreeMap<String, u64>,
     correlations: BTreeMap<String, String>,
+    /// The ids of the events of timers, by position.
+    fired: BTreeMap<u64, EventId>,
 }
 
 impl Book {
@@ -56,20 +67,19 @@ impl Book {
         let options = Options { synchronous: Synchronous::Off, ..Options::default() };
         let mut store = SqliteStore::open_with(path, options).expect("a new store");
         let term = store.recover().expect("recovers").term;
-        let service = |name: &str, types: &[&str]| ServiceRecord {
-            name: ServiceName::of(name),
-            types: types
-                .iter()
-                .map(|event_type| Taken { event_type: EventType::of(*event_type), since: Position::ZERO })
-                .collect(),
-            frontier: Position::ZERO,
-        };
         let services = vec![
             service("accounts", &["ConfirmedCredit", "ConfirmedDebit", "PendingTransaction"]),
             service("transactions", &["AcceptedTransaction", "RejectedTransaction"]),
         ];
         let commit = Commit { sequence: 1, term, services, ..Commit::default() };
-        Self { store, commit, position: 0, versions: BTreeMap::new(), correlations: BTreeMap::new() }
+        Self {
+            store,
+            commit,
+            position: 0,
+            versions: BTreeMap::new(),
+            correlations: BTreeMap::new(),
+            fired: BTreeMap::new(),
+        }
     }
 
     /// Appends an event, `after_us` after the log's beginning; its id is `e-<position>`.
@@ -92,13 +102,43 @@ impl Book {
         };
         self.correlations.insert(id.clone(), correlation.clone());
         self.commit.events.push(Arc::new(Event {
-            causation: cause.map(|cause| EventId::of(format!("e-{cause}"))),
+            causation: cause
+                .map(|cause| self.fired.get(&cause).cloned().unwrap_or_else(|| EventId::of(format!("e-{cause}")))),
             ..NewEvent::new(EventId::of(id), EventType::of(event_type), Key::of(key), data)
                 .with_correlation(CorrelationId::of(correlation))
                 .with_source(Source::of(source))
                 .accepted(Position(self.position), Version(*version), WallTime(BEGIN_US + after_us))
         }));
         self.position
+    }
+
+    /// Moves the last event into the correlation of another, as in one batch.
+    pub(crate) fn correlate_with(&mut self, position: u64) {
+        let correlation = self.correlations[&format!("e-{position}")].clone();
+        self.last_event().correlation = CorrelationId::of(&*correlation);
+        self.correlations.insert(format!("e-{}", self.position), correlation);
+    }
+
+    /// Appends the event of the timer that was set at a position.
+    pub(crate) fn fire(&mut self, set: u64) -> u64 {
+        let request = self.commit.events.iter().find(|event| event.position.0 == set).expect("of this commit");
+        let due = timer::event_of(request).expect("sets a timer");
+        let (source, after_us) = (request.source.clone(), request.time.0 - BEGIN_US);
+        let position =
+            self.event(after_us, due.event_type.as_str(), due.key.as_str(), source.as_str(), Some(set), &Value::Null);
+        self.fired.insert(position, due.id.clone());
+        let event = self.last_event();
+        (event.id, event.attributes) = (due.id, due.attributes);
+        position
+    }
+
+    fn last_event(&mut self) -> &mut Event {
+        Arc::make_mut(self.commit.events.last_mut().expect("of this commit"))
+    }
+
+    /// Adds a service that takes these types.
+    pub(crate) fn register(&mut self, name: &str, types: &[&str]) {
+        self.commit.services.push(service(name, types));
     }
 
     /// A service has handled an event.
@@ -274,6 +314,21 @@ pub(crate) fn declared() -> Declared {
 pub(crate) fn site(path: &Path) -> Site {
     let shown = Shown { store: Some(path.to_owned()), declared: Some(declared()), ..Shown::default() };
     Site::open(Arc::new(shown)).expect("the store can be read")
+}
+
+/// A site over a store of this directory, with a monitor that may still be judging it.
+pub(crate) fn monitored_site(scratch: &Scratch, store: &str, declarations: Declarations) -> (Site, Arc<Monitor>) {
+    let (store, cache) = (scratch.path(store), scratch.path("cache.db"));
+    let checker = Checker::open(Rules::new("rules", declarations), dacapo_check::Source::store(&store), Some(&cache));
+    let monitor = Arc::new(Monitor::start(checker.expect("opens"), || Ok(None)).expect("starts"));
+    (site(&store).with_monitor(Some(Arc::clone(&monitor))), monitor)
+}
+
+/// A site over a store that is judged to its end.
+pub(crate) fn judged_site(scratch: &Scratch, store: &str, declarations: impl Into<Declarations>) -> Site {
+    let (site, monitor) = monitored_site(scratch, store, declarations.into());
+    monitor.refresh(Duration::from_secs(99));
+    site
 }
 
 /// What a site answers.

@@ -51,9 +51,21 @@ struct VariantsFile {
 impl Teller<'_> {
     /// The text of `variants.json`; none if there are no variants.
     pub fn variants_file(&self, summary: &WorkflowSummary, seeds: u64) -> io::Result<Option<String>> {
+        self.variants_file_with(summary, seeds, &|_, _| None)
+    }
+
+    /// The text of `variants.json`, where a failed variant has the command of its saved bug. `replay_bug` returns that for a
+    /// seed and the invariant that it broke. Without one, the command is that of the seed.
+    pub fn variants_file_with(
+        &self,
+        summary: &WorkflowSummary,
+        seeds: u64,
+        replay_bug: &dyn Fn(u64, &str) -> Option<String>,
+    ) -> io::Result<Option<String>> {
         let mut declared = Vec::new();
         for (DeclaredVariant { workflow, path, broken }, count, origin) in summary.declared.iter().cloned() {
-            let (seed, replay) = (origin.seed, (self.replay_seed)(&origin));
+            let of_bug = broken.as_deref().and_then(|invariant| replay_bug(origin.seed, invariant));
+            let (seed, replay) = (origin.seed, of_bug.unwrap_or_else(|| (self.replay_seed)(&origin)));
             declared.push(SimulatedPath { workflow, path, broken, count, seed, replay });
         }
         let guessed = match self.variants(summary, seeds)? {

@@ -9,15 +9,18 @@ use crate::{
     ask::Ask,
     page::{
         PageContext, PageError, parts, span,
-        workflows::elements::{Pages, command, lasting},
+        workflows::{
+            elements::{Pages, command, lasting},
+            one::id_link,
+        },
     },
-    words::{count, encoded, grouped, shortened},
+    words::{count, grouped, shortened},
     workflows::{Campaigns, InCampaign},
 };
 
 /// What these pages work with.
-pub(super) struct Judged<'a> {
-    pub(super) snapshot: &'a Snapshot<'a>,
+pub(crate) struct Judged<'a> {
+    pub(crate) snapshot: &'a Snapshot<'a>,
     pub(super) status: &'a Status,
     pub(super) campaigns: &'a Campaigns,
     pub(super) ask: &'a Ask,
@@ -40,7 +43,7 @@ impl Judged<'_> {
         self.snapshot.variant_id(variant.declaration, variant.state, variant.digest)
     }
 
-    pub(super) fn since(&self, time: WallTime) -> Markup {
+    pub(crate) fn since(&self, time: WallTime) -> Markup {
         html! { span.dated.nowrap { (parts::time(time)) } " " span.nowrap { "(" (self.age(time)) ")" } }
     }
 
@@ -49,7 +52,7 @@ impl Judged<'_> {
     }
 
     /// Says why the figures may be wrong or old.
-    pub(super) fn alerts(&self) -> Markup {
+    pub(crate) fn alerts(&self) -> Markup {
         let (status, behind) = (self.status, self.status.step.end.0.saturating_sub(self.snapshot.position().0));
         html! {
             @if let Some(why) = &status.bad_edit { p.alert { "The edited file cannot be used, so the former one judges: " (why) } }
@@ -60,7 +63,27 @@ impl Judged<'_> {
         }
     }
 
-    pub(super) fn simulation_card(&self, declaration: usize, path: &Path, state: State) -> Markup {
+    /// Offers the replay of a campaign that has broken an invariant: by the same steps as this id, or else by others.
+    pub(crate) fn replay(&self, invariant: &str, id: &str) -> Result<Markup, PageError> {
+        let Some(any) = self.campaigns.failures(invariant).next() else { return Ok(html! {}) };
+        let dossier = self.snapshot.dossier(id)?.unwrap_or_default();
+        let mut cases = Vec::new();
+        for (declaration, record) in &dossier.records {
+            cases.extend(record.cases.list().iter().map(|case| (self.name(*declaration), &case.path)));
+        }
+        let same = self.campaigns.failures(invariant).find(|run| cases.contains(&(run.workflow.as_str(), &run.path)));
+        Ok(html! { div.remedy {
+            span { @if same.is_some() { "A simulation has failed in the same way:" } @else { "A simulation has broken this rule by other steps:" } }
+            (command(&same.unwrap_or(any).replay))
+        } })
+    }
+
+    /// Whether a campaign has failed with these steps of a workflow.
+    pub(crate) fn has_failed(&self, declaration: usize, path: &Path) -> bool {
+        matches!(self.campaigns.judge_path(self.name(declaration), path, State::Violated), InCampaign::Failed(_))
+    }
+
+    pub(crate) fn simulation_card(&self, declaration: usize, path: &Path, state: State) -> Markup {
         let workflow = self.name(declaration);
         html! { @match self.campaigns.judge_path(workflow, path, state) {
             InCampaign::Unknown | InCampaign::NotEnded => {}
@@ -82,11 +105,7 @@ impl Judged<'_> {
     }
 }
 
-pub(super) fn id_link(context: &PageContext<'_>, id: &str) -> String {
-    format!("{}?key={}", context.link(&["workflow"]), encoded(id))
-}
-
-pub(super) fn id(context: &PageContext<'_>, id: &str) -> Markup {
+pub(crate) fn id(context: &PageContext<'_>, id: &str) -> Markup {
     html! { a.mono href=(id_link(context, id)) title=(id) { bdi { (shortened(id, 30)) } } }
 }
 
@@ -101,7 +120,7 @@ pub(super) fn title(path: &Path, state: State) -> String {
     format!("{words} {}", path.last())
 }
 
-pub(super) fn chip(state: State) -> Markup {
+pub(crate) fn chip(state: State) -> Markup {
     let (class, words) = match state {
         State::Violated => ("bad", "violated"),
         State::Stuck => ("bad", "stuck"),
@@ -114,7 +133,7 @@ pub(super) fn chip(state: State) -> Markup {
     html! { span .chip .(class) { (words) } }
 }
 
-pub(super) fn steps(path: &Path) -> Markup {
+pub(crate) fn steps(path: &Path) -> Markup {
     let whole = &path.steps[..path.steps.len() - usize::from(path.is_cut)];
     html! { ol.path {
         @for run in whole.chunk_by(PartialEq::eq) { li { (run[0]) @if run.len() > 1 { strong { " ×" (run.len()) } } } }

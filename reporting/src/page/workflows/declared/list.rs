@@ -47,7 +47,7 @@ const TABS: [Tab; 6] = [
     Tab {
         parameter: "violated",
         name: "Violated",
-        explanation: "These ids of the whole log have broken an invariant. The oldest come first. An id counts once for each invariant.",
+        explanation: "These ids of the whole log have broken an invariant, grouped by what broke. In the list, the oldest come first. An id counts once for each invariant.",
         lists: Lists::Ids(State::Violated),
     },
     Tab {

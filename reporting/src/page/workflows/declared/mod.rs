@@ -2,9 +2,8 @@
 //!
 //! No count is shown before the whole log is judged. Until then a page shows the progress, and loads itself again.
 
-mod elements;
+pub(super) mod elements;
 mod list;
-mod one;
 mod problems;
 mod variant;
 
@@ -13,7 +12,8 @@ use std::time::Duration;
 use dacapo_check::{Monitor, Snapshot, Status};
 use maud::{Markup, html};
 
-use self::elements::Judged;
+pub(crate) use self::elements::Judged;
+use super::one::{self, Sources};
 use crate::{
     ask::Ask,
     page::{PageContext, PageError, flow, frame, overview, parts},
@@ -23,7 +23,7 @@ use crate::{
 };
 
 /// How long a page waits for the newest events to be judged.
-const PATIENCE: Duration = Duration::from_millis(400);
+pub(crate) const PATIENCE: Duration = Duration::from_millis(400);
 
 /// Answers the addresses that declarations change; none for any other.
 pub(crate) fn route(
@@ -40,6 +40,7 @@ pub(crate) fn route(
     monitor.refresh(PATIENCE);
     monitor.look(|snapshot, status| {
         let judged = Judged { snapshot, status, campaigns, ask };
+        let sources = Sources::new(ask, campaigns, bus);
         let has_workflows = snapshot.rules.has_workflows();
         let lists_problems = matches!(ask.get("show"), Some("violated" | "stuck"));
         Ok(Some(match path[..] {
@@ -48,15 +49,19 @@ pub(crate) fn route(
                     if status.has_caught_up { judged.attention(context)? } else { progress(context, snapshot, status) };
                 Reply::page(overview::with_invariants(context, &cards)?)
             }
+            ["workflow"] if !status.has_caught_up => {
+                let progress = progress(context, snapshot, status);
+                one::of_id(context, Sources { progress: Some(&progress), ..sources })?
+            }
             _ if !status.has_caught_up => {
                 let body = html! { h1 { "Workflows" } (progress(context, snapshot, status)) };
                 let page = Reply::page(frame::of_list(context, frame::WORKFLOWS, "Workflows", &body));
                 Reply { status: if ask.get("as").is_some() { 503 } else { 200 }, ..page }
             }
-            ["workflow"] => return Ok(one::show(context, &judged)?.map(Reply::page)),
+            ["workflow"] => one::of_id(context, Sources { judged: Some(&judged), ..sources })?,
+            ["workflow", event] => one::of_event(context, Sources { judged: Some(&judged), ..sources }, event)?,
             ["workflows"] if has_workflows || lists_problems => list::show(context, &judged)?,
             _ if !has_workflows => return Ok(None),
-            ["workflow", event] => return Ok(one::of_event(context, &judged, event)?.map(Reply::to)),
             ["variant", id] => return Ok(variant::show(context, &judged, id)?.map(Reply::page)),
             _ => flow::show(context, ask, bus, Some(snapshot))?,
         }))

@@ -1,0 +1,124 @@
+//! Finds violated and stuck ids by what they have broken, and by their events.
+//!
+//! * Ids are in one group if the same line has objected to them, in the same words apart from ids and numbers.
+//! * A line with many wordings puts data into its message, so all its ids are one group.
+
+use std::{cmp::Reverse, collections::BTreeMap};
+
+use dacapo_core::Position;
+
+use crate::{Error, Problem, Snapshot, State};
+
+/// The oldest ids of a declaration that are grouped. Each costs a read of its dossier.
+const GROUPED_MAX: usize = 20_000;
+/// The wordings that one line of a fold may have.
+const WORDINGS_MAX: usize = 8;
+/// Stands for what differs between the messages of a group.
+const BLANK: &str = "…";
+
+/// The ids that have broken one declaration in the same way.
+#[doc(hidden)]
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct Group {
+    /// The line that has objected.
+    pub line: String,
+    /// What its messages have in common. It tells the groups of a line apart.
+    pub wording: String,
+    /// The message that all its ids have, or else the wording.
+    pub message: String,
+    /// The oldest first; at least one.
+    pub ids: Vec<String>,
+}
+
+struct Complaint {
+    id: String,
+    message: String,
+    line: String,
+}
+
+impl Snapshot<'_> {
+    /// The violated or the stuck ids of a declaration in groups, the largest first. Of very many ids it has the oldest.
+    pub fn groups(&self, declaration: usize, state: State) -> Result<Vec<Group>, Error> {
+        // The messages of a workflow consist of types, which may have digits.
+        let is_fold = self.rules.list()[declaration].steps().is_none();
+        let complaints = self.complaints(declaration, state)?;
+        let mut by_line: BTreeMap<&str, BTreeMap<String, Vec<usize>>> = BTreeMap::new();
+        for (index, Complaint { id, message, line }) in complaints.iter().enumerate() {
+            let wording = if is_fold { wording(message, id) } else { message.clone() };
+            by_line.entry(line).or_default().entry(wording).or_default().push(index);
+        }
+        let mut groups = Vec::new();
+        for (line, mut by_wording) in by_line {
+            if is_fold && by_wording.len() > WORDINGS_MAX {
+                let mut all: Vec<usize> = by_wording.into_values().flatten().collect();
+                all.sort_unstable();
+                by_wording = BTreeMap::from([(format!("various messages of {line}"), all)]);
+            }
+            for (wording, members) in by_wording {
+                let first = &complaints[members[0]].message;
+                let is_same = members.iter().all(|index| complaints[*index].message == *first);
+                let message = if is_same { first.clone() } else { wording.clone() };
+                let ids = members.iter().map(|index| complaints[*index].id.clone()).collect();
+                groups.push(Group { line: line.to_owned(), wording, message, ids });
+            }
+        }
+        groups.sort_by_key(|group| Reverse(group.ids.len()));
+        Ok(groups)
+    }
+
+    /// The ids that one of these events has violated, or that are stuck after one; at most so many.
+    pub fn problems_among(
+        &self,
+        positions: impl IntoIterator<Item = Position>,
+        limit: usize,
+    ) -> Result<Vec<Problem>, Error> {
+        let sql = "SELECT declaration, state, since, id FROM problems WHERE position = ?";
+        let (mut at_position, mut problems) = (self.cache.prepare_cached(sql)?, Vec::new());
+        if self.position() == Position::ZERO {
+            return Ok(problems);
+        }
+        for position in positions {
+            let mut rows = at_position.query([position.0 as i64])?;
+            while let Some(row) = rows.next()? {
+                if problems.len() >= limit {
+                    return Ok(problems);
+                }
+                let declaration = row.get::<_, i64>(0)? as usize;
+                let [_, open, _, stuck_before] = self.bounds(declaration, State::Stuck);
+                let is_in_time = row.get::<_, i64>(1)? == open && row.get::<_, i64>(2)? >= stuck_before;
+                if !is_in_time {
+                    problems.extend(self.problem(declaration, &row.get::<_, String>(3)?)?);
+                }
+            }
+        }
+        Ok(problems)
+    }
+
+    fn complaints(&self, declaration: usize, state: State) -> Result<Vec<Complaint>, Error> {
+        let member = if state == State::Violated { "violation" } else { "entry.unsatisfied" };
+        let path = format!("$.\"{declaration}\".{member}");
+        let sql = format!(
+            "SELECT id, json_extract(json, '{path}.message'), json_extract(json, '{path}.line')
+             FROM problems CROSS JOIN dossiers USING (id)
+             WHERE declaration = ? AND state = ? AND since >= ? AND since < ?
+             ORDER BY since, position, id LIMIT {GROUPED_MAX}"
+        );
+        let declared_at = &self.rules.list()[declaration].line;
+        let mut statement = self.cache.prepare(&sql)?;
+        let complaints = statement.query_map(self.bounds(declaration, state), |row| {
+            let line: Option<String> = row.get(2)?;
+            Ok(Complaint { id: row.get(0)?, message: row.get(1)?, line: line.unwrap_or_else(|| declared_at.clone()) })
+        })?;
+        Ok(complaints.collect::<Result<_, _>>()?)
+    }
+}
+
+/// A message without its id, and without the words that have a digit.
+fn wording(message: &str, id: &str) -> String {
+    let is_data = |word: &str| {
+        word.contains(|letter: char| letter.is_ascii_digit()) || word.trim_matches(['"', '\'', ',', ':', '.']) == id
+    };
+    let words: Vec<&str> = message.split(' ').map(|word| if is_data(word) { BLANK } else { word }).collect();
+    words.join(" ")
+}

@@ -1,0 +1,134 @@
+//! Draws causes as rails beside a list, as a graph of commits has them. Each row has a small picture of its own, so
+//! rows may have any height.
+//!
+//! * A row keeps its track until its last effect, which goes on in that track. Other effects branch off.
+//! * The number of tracks is limited. A row that finds none stands beside them, and its effects get no rail.
+
+use maud::{Markup, html};
+
+const TRACKS_MAX: usize = 5;
+const TRACK_WIDTH: i32 = 26;
+/// The height of a node's middle in its row.
+const NODE_Y: i32 = 22;
+const BEND: i32 = 12;
+/// The colours of the stylesheet: `.r0` to `.r3`.
+const COLOURS: usize = 4;
+
+/// What stands in a row.
+#[derive(Clone, Copy)]
+pub(crate) struct Stop {
+    /// An earlier row.
+    pub(crate) cause: Option<usize>,
+    /// Rows of one correlation have the same number.
+    pub(crate) colour: usize,
+    /// None for a row that the rails only pass.
+    pub(crate) shape: Option<Shape>,
+    pub(crate) is_wrong: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Shape {
+    Event,
+    Request,
+    Timer,
+    Call,
+    Bookkeeping,
+    Awaited,
+}
+
+/// The picture of a row.
+pub(crate) struct Rail {
+    pub(crate) picture: Markup,
+    /// The row has a cause, and no rail from it.
+    pub(crate) is_detached: bool,
+}
+
+/// For each track, the row whose effects it leads to.
+type Tracks = [Option<usize>; TRACKS_MAX];
+
+struct Placed {
+    above: Tracks,
+    below: Tracks,
+    /// The track of its node.
+    track: usize,
+    /// The track of its cause.
+    from: Option<usize>,
+}
+
+/// One for each stop.
+pub(crate) fn draw(stops: &[Stop]) -> Vec<Rail> {
+    let placed = place(stops);
+    let width = TRACK_WIDTH * placed.iter().map(|row| row.track as i32 + 1).max().unwrap_or(1);
+    let rail = |(stop, row): (&Stop, &Placed)| Rail {
+        picture: picture(stops, stop, row, width),
+        is_detached: stop.cause.is_some() && row.from.is_none(),
+    };
+    stops.iter().zip(&placed).map(rail).collect()
+}
+
+/// A node by itself, for a legend.
+pub(crate) fn sample(shape: Shape, is_wrong: bool) -> Markup {
+    html! { svg.rail width="22" height="22" viewBox="-11 -11 22 22" aria-hidden="true" { g.r0 { (node(shape, is_wrong)) } } }
+}
+
+fn place(stops: &[Stop]) -> Vec<Placed> {
+    let mut last_effects: Vec<Option<usize>> = vec![None; stops.len()];
+    for (row, stop) in stops.iter().enumerate() {
+        if let Some(cause) = stop.cause {
+            last_effects[cause] = Some(row);
+        }
+    }
+    let (mut tracks, mut placed) = (Tracks::default(), Vec::new());
+    for (row, stop) in stops.iter().enumerate() {
+        let above = tracks;
+        if stop.shape.is_none() {
+            placed.push(Placed { above, below: above, track: 0, from: None });
+            continue;
+        }
+        let from = stop.cause.and_then(|cause| tracks.iter().position(|holder| *holder == Some(cause)));
+        let is_last_effect = stop.cause.is_some_and(|cause| last_effects[cause] == Some(row));
+        let track = match from {
+            Some(from) if is_last_effect => from,
+            _ => (from.unwrap_or(0)..TRACKS_MAX).find(|track| tracks[*track].is_none()).unwrap_or(TRACKS_MAX),
+        };
+        if let Some(holder) = tracks.get_mut(track) {
+            *holder = last_effects[row].map(|_| row);
+        }
+        placed.push(Placed { above, below: tracks, track, from });
+    }
+    placed
+}
+
+fn picture(stops: &[Stop], stop: &Stop, row: &Placed, width: i32) -> Markup {
+    let x = |track: usize| TRACK_WIDTH * track as i32 + TRACK_WIDTH / 2;
+    let class = |stop: &Stop| format!("r{}", stop.colour % COLOURS);
+    html! { svg.rail width=(width) aria-hidden="true" {
+        @for (track, holder) in row.above.iter().enumerate() {
+            @if let Some(holder) = holder.filter(|_| row.below[track] == *holder) {
+                line .(class(&stops[holder])) .folded[stop.shape.is_none()] x1=(x(track)) x2=(x(track)) y2="100%" {}
+            }
+        }
+        @if let Some(shape) = stop.shape { g class=(class(stop)) {
+            @let own = x(row.track);
+            @if let Some(from) = row.from.map(x) {
+                @let bend = if from == own { String::new() } else { format!("V{}q0 {BEND} {BEND} {BEND}H{own}", NODE_Y - BEND) };
+                path.track.awaited[shape == Shape::Awaited] d={ "M" (from) " 0" (bend) "V" (NODE_Y) } {}
+            }
+            @if row.below.get(row.track).is_some_and(Option::is_some) { line x1=(own) x2=(own) y1=(NODE_Y) y2="100%" {} }
+            g transform={ "translate(" (own) " " (NODE_Y) ")" } { (node(shape, stop.is_wrong)) }
+        } }
+    } }
+}
+
+/// A shape about the origin.
+fn node(shape: Shape, is_wrong: bool) -> Markup {
+    html! { @match shape {
+        _ if is_wrong => { circle.wrong r="10" {} path.sign d="M0-5V1M0 4.6V5" {} }
+        Shape::Event => circle.full r="6.5" {},
+        Shape::Request => { rect.hollow x="-8" y="-8" width="16" height="16" rx="4" {} path.hand d="M-2-3.5L2 0L-2 3.5" {} }
+        Shape::Timer => { circle.hollow r="8" {} path.hand d="M0-4V0L3 2" {} }
+        Shape::Call => path.hollow d="M0-9L9 0L0 9L-9 0Z" {},
+        Shape::Bookkeeping => circle.hollow r="4" {},
+        Shape::Awaited => circle.hollow.awaited r="8" {},
+    } }
+}

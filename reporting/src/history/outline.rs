@@ -1,0 +1,96 @@
+//! The lines in which a history is shown.
+//!
+//! * Lines follow the log. Only the record of a request moves up, before the events that it wrote.
+//! * The middle of a stretch that repeats is folded. So is the middle of a history that is still long.
+//! * A marked event is never folded, nor are its nearest causes and neighbours.
+
+use std::collections::BTreeSet;
+
+use dacapo_core::Position;
+
+use super::History;
+use crate::repeats;
+
+/// Lines that are shown at each end of a long history.
+const END_LINES: usize = 50;
+/// Causes of a marked event that are shown, and lines on each side of it.
+const CONTEXT_LINES: usize = 3;
+
+pub(crate) enum Line {
+    /// By its index. `cause` is the line of its nearest cause that is shown.
+    Event { index: usize, cause: Option<usize> },
+    /// So many events, from the one with this index.
+    Fold { first: usize, events: usize, is_repeat: bool },
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Visibility {
+    Shown,
+    Repeated,
+    Cut,
+}
+
+pub(crate) fn outline(history: &History, marked: &BTreeSet<Position>) -> Vec<Line> {
+    let order = order(history);
+    let mut lines = Vec::new();
+    // For each event: its line, or else that of its nearest cause that is shown.
+    let mut anchors: Vec<Option<usize>> = vec![None; order.len()];
+    for (&index, visibility) in order.iter().zip(visibilities(history, &order, marked)) {
+        let cause = history.causes[index].and_then(|cause| anchors[cause]);
+        if visibility == Visibility::Shown {
+            anchors[index] = Some(lines.len());
+            lines.push(Line::Event { index, cause });
+            continue;
+        }
+        anchors[index] = cause;
+        let repeats = visibility == Visibility::Repeated;
+        if let Some(Line::Fold { events, is_repeat, .. }) = lines.last_mut() {
+            *events += 1;
+            *is_repeat &= repeats;
+        } else {
+            lines.push(Line::Fold { first: index, events: 1, is_repeat: repeats });
+        }
+    }
+    lines
+}
+
+/// The indices of the events, in the order of their lines.
+fn order(history: &History) -> Vec<usize> {
+    let mut order = Vec::with_capacity(history.events.len());
+    let mut is_placed = vec![false; history.events.len()];
+    for (index, cause) in history.causes.iter().enumerate() {
+        let request = cause.filter(|_| history.events[index].causation.is_none());
+        for next in request.into_iter().chain([index]) {
+            if !std::mem::replace(&mut is_placed[next], true) {
+                order.push(next);
+            }
+        }
+    }
+    order
+}
+
+/// One for each place of `order`.
+fn visibilities(history: &History, order: &[usize], marked: &BTreeSet<Position>) -> Vec<Visibility> {
+    let mut all = vec![Visibility::Shown; order.len()];
+    let types: Vec<&str> = order.iter().map(|index| history.events[*index].event_type.as_str()).collect();
+    for middle in repeats::middles(&types) {
+        all[middle].fill(Visibility::Repeated);
+    }
+    let shown: Vec<usize> = (0..all.len()).filter(|place| all[*place] == Visibility::Shown).collect();
+    if shown.len() > 2 * END_LINES + CONTEXT_LINES {
+        all[shown[END_LINES]..shown[shown.len() - END_LINES]].fill(Visibility::Cut);
+    }
+    let mut causes = BTreeSet::new();
+    for index in marked.iter().filter_map(|position| history.index_of(*position)) {
+        causes.extend(std::iter::successors(history.causes[index], |cause| history.causes[*cause]).take(CONTEXT_LINES));
+    }
+    for (place, index) in order.iter().enumerate() {
+        if marked.contains(&history.events[*index].position) {
+            all[place.saturating_sub(CONTEXT_LINES)..order.len().min(place + CONTEXT_LINES + 1)]
+                .fill(Visibility::Shown);
+        } else if causes.contains(index) {
+            all[place] = Visibility::Shown;
+        }
+    }
+    all
+}

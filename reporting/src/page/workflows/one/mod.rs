@@ -1,0 +1,148 @@
+//! `/workflow?key=ID` and `/workflow/{event}`: what became of one id, and why. It works with and without declarations.
+//!
+//! | module | its job |
+//! |---|---|
+//! | `address` | which id a search, a key or an event leads to |
+//! | `judgement`, `guess` | what the declarations say of the id; what is guessed without them |
+//! | `verdict`, `waiting` | the words at the top: what is wrong, and what is awaited |
+//! | `graph` | its events, with their causes |
+
+mod address;
+mod graph;
+mod guess;
+mod judgement;
+mod verdict;
+mod waiting;
+
+use dacapo_core::Key;
+use maud::{Markup, html};
+
+pub(crate) use self::address::{id_link, searched};
+use self::{guess::Guess, judgement::Judgement, waiting::Live};
+use super::{declared::Judged, elements::Pages};
+use crate::{
+    ask::Ask,
+    filter::{Filter, Term, What},
+    history::{History, Subject},
+    page::{PageContext, PageError, event, frame},
+    site::{Reply, RunningBus},
+    workflows::Campaigns,
+};
+
+/// What the page is made from, besides the log.
+#[derive(Clone, Copy)]
+pub(crate) struct Sources<'a> {
+    pub(crate) ask: &'a Ask,
+    pub(crate) campaigns: &'a Campaigns,
+    pub(crate) bus: Option<&'a dyn RunningBus>,
+    pub(crate) judged: Option<&'a Judged<'a>>,
+    /// Stands for the verdicts while the log is being judged.
+    pub(crate) progress: Option<&'a Markup>,
+}
+
+/// All that is known of an id.
+struct Known<'a> {
+    id: &'a str,
+    history: &'a History,
+    judgement: Option<&'a Judgement<'a>>,
+}
+
+impl<'a> Sources<'a> {
+    /// Those of a log without declarations.
+    pub(crate) fn new(ask: &'a Ask, campaigns: &'a Campaigns, bus: Option<&'a dyn RunningBus>) -> Self {
+        Self { ask, campaigns, bus, judged: None, progress: None }
+    }
+}
+
+/// Answers `/workflow?key=`. A text that is no id and no key leads to a search for it.
+pub(crate) fn of_id(context: &mut PageContext<'_>, sources: Sources<'_>) -> Result<Reply, PageError> {
+    let typed = sources.ask.get("key").unwrap_or_default();
+    let snapshot = sources.judged.map(|judged| judged.snapshot);
+    let Some(id) = address::known_id(context, snapshot, typed)? else {
+        return Ok(match sources.progress {
+            Some(progress) => Reply::page(frame::of_list(context, frame::WORKFLOWS, typed, progress)),
+            None => Reply::to(context.table(typed.trim())),
+        });
+    };
+    if let Some(snapshot) = snapshot
+        && let Some(declared) = address::id_of_key(context, snapshot, id)?
+    {
+        return Ok(Reply::to(id_link(context, &declared)));
+    }
+    let judgement = sources.judged.map(|judged| Judgement::of(judged, id)).transpose()?;
+    let key = Key::new(id.to_owned()).ok();
+    let is_declared = judgement.as_ref().is_some_and(Judgement::has_workflow);
+    let guess = match &key {
+        Some(key) if !is_declared && sources.progress.is_none() => Guess::of_key(context, sources.ask, key)?,
+        _ => None,
+    };
+    page(context, sources, Subject { id, key, ..Subject::default() }, judgement, guess.as_ref())
+}
+
+/// Answers `/workflow/{event}`. It leads to the id of the event, unless only a guess tells which events belong together.
+pub(crate) fn of_event(context: &mut PageContext<'_>, sources: Sources<'_>, id: &str) -> Result<Reply, PageError> {
+    let event = event::find(context, id)?;
+    if let Some(judged) = sources.judged
+        && let Some(declared) = address::id_of_event(context, judged.snapshot, &event)?
+    {
+        return Ok(Reply::to(id_link(context, &declared)));
+    }
+    let Some(guess) = Guess::of_event(context, sources.ask, &event)? else {
+        return Ok(Reply::to(id_link(context, event.key.as_str())));
+    };
+    let key = &guess.workflow.key;
+    let owned = guess.has_all_of(context, key)?.then(|| key.clone());
+    let judgement = match sources.judged {
+        Some(judged) if owned.is_some() => Some(Judgement::of(judged, key.as_str())?),
+        Some(judged) => Some(Judgement::without_id(judged)),
+        None => None,
+    };
+    page(context, sources, Subject { id: key.as_str(), key: owned, ..Subject::default() }, judgement, Some(&guess))
+}
+
+fn page<'a>(
+    context: &mut PageContext<'_>,
+    sources: Sources<'_>,
+    mut subject: Subject<'a>,
+    mut judgement: Option<Judgement<'a>>,
+    guess: Option<&Guess>,
+) -> Result<Reply, PageError> {
+    if let Some(judgement) = &judgement {
+        judgement.describe(context.log, &mut subject)?;
+    }
+    if let Some(guess) = guess {
+        subject.events.extend(guess.workflow.events.iter().cloned());
+        subject.lacks_events |= guess.workflow.is_partial || guess.workflow.has_more;
+    }
+    let history = History::read(context.log, &context.standing, &subject)?;
+    if let Some(judgement) = &mut judgement {
+        judgement.add_problems_of_others(&history)?;
+    }
+    let known = Known { id: subject.id, history: &history, judgement: judgement.as_ref() };
+    let graph = graph::show(context, &known)?;
+    let pages = Pages { context, ask: sources.ask, campaigns: sources.campaigns };
+    let findings = verdict::findings(context, &known, &Live::of(sources.bus, &history))?;
+    let body = html! { div.one {
+        (pages.crumbs("One id"))
+        h1 { bdi { (known.id) } }
+        @if let Some(judged) = sources.judged { (judged.alerts()) }
+        @if let Some(progress) = sources.progress { (progress) }
+        (verdict::cards(&findings))
+        (graph)
+        p.actions {
+            @if subject.key.as_ref().is_some_and(|key| history.events.iter().any(|event| event.key == *key)) {
+                a.button href=(context.link(&["key", known.id])) { "All events of its key" }
+            }
+            a.button href=(context.table(&text_filter(known.id))) { "Events that mention it" }
+        }
+        @if let Some(judgement) = known.judgement { (judgement.section(context)) }
+        @if let Some(guess) = guess { (guess.section(&pages)) }
+    } };
+    Ok(Reply::page(frame::of_list(context, frame::WORKFLOWS, known.id, &body)))
+}
+
+/// A search for a text. Its quotation marks keep it from leading back to the id.
+fn text_filter(text: &str) -> String {
+    let printed = Filter { terms: vec![Term { negated: false, what: What::Text(text.to_owned()) }] }.to_string();
+    if printed == text { format!("\"{text}\"") } else { printed }
+}

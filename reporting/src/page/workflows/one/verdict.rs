@@ -1,0 +1,212 @@
+//! The words at the top of an id's page. They say what is wrong and why, so that nobody has to read the graph for it.
+//!
+//! * Each source adds its findings, and their [`Rank`] orders them. A cause stands before its symptom.
+//! * Red means that something is wrong, amber that something is awaited, and green that a declaration holds.
+//! * A page that has found something wrong shows no green.
+
+use dacapo_check::{Problem, State};
+use dacapo_core::{Event, recorded::Answered, timer};
+use maud::{Markup, html};
+
+use super::{
+    Known,
+    graph::data,
+    judgement::{Judgement, Ruling},
+    waiting::{self, Live},
+};
+use crate::{
+    history::History,
+    page::{PageContext, PageError, parts, violations::breaking_position, workflows::declared::elements},
+    progress::{called, step_name},
+};
+
+/// The most urgent first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Rank {
+    Violated,
+    Failed,
+    /// A service or an external service has not responded.
+    Pending,
+    Stuck,
+    NotJudged,
+    Timer,
+    Open,
+    /// Nothing is wrong, and nothing is promised.
+    Neutral,
+    Holds,
+}
+
+/// One card.
+pub(super) struct Finding {
+    pub(super) rank: Rank,
+    /// A word or two.
+    pub(super) label: &'static str,
+    pub(super) headline: Markup,
+    pub(super) details: Markup,
+}
+
+impl Rank {
+    fn class(self) -> &'static str {
+        match self {
+            Self::Violated | Self::Failed | Self::Stuck => "bad",
+            Self::Pending | Self::NotJudged | Self::Timer | Self::Open => "warn",
+            Self::Neutral => "plain",
+            Self::Holds => "good",
+        }
+    }
+}
+
+pub(super) fn findings(
+    context: &PageContext<'_>,
+    known: &Known<'_>,
+    live: &Live<'_>,
+) -> Result<Vec<Finding>, PageError> {
+    let mut all: Vec<Finding> =
+        known.history.waits.iter().map(|wait| waiting::finding(context, known, live, wait)).collect();
+    if let Some(judgement) = known.judgement {
+        for problem in &judgement.problems {
+            all.push(of_problem(context, known, judgement, problem)?);
+        }
+        all.extend(judgement.rulings().filter_map(|ruling| of_ruling(judgement, &ruling)));
+    }
+    if all.is_empty() {
+        all.extend(last_step(context, known));
+    }
+    all.sort_by_key(|finding| finding.rank);
+    if all.first().is_some_and(|worst| worst.rank <= Rank::NotJudged) {
+        all.retain(|finding| finding.rank != Rank::Holds);
+    }
+    Ok(all)
+}
+
+pub(super) fn cards(findings: &[Finding]) -> Markup {
+    html! { section #verdict aria-label="Verdict" { @for finding in findings { div .card .(finding.rank.class()) {
+        h2 { span .chip .(finding.rank.class()) { (finding.label) } " " (finding.headline) }
+        (finding.details)
+    } } } }
+}
+
+fn of_problem(
+    context: &PageContext<'_>,
+    known: &Known<'_>,
+    judgement: &Judgement<'_>,
+    problem: &Problem,
+) -> Result<Finding, PageError> {
+    let judged = judgement.judged;
+    let breaking = breaking_position(problem).and_then(|position| known.history.index_of(position));
+    let is_own = problem.id == known.id;
+    let ruling = judgement.rulings().find(|ruling| is_own && ruling.declaration.name == problem.invariant);
+    let details = html! {
+        p {
+            @if is_own { "It" } @else { (elements::id(context, &problem.id)) }
+            @if problem.is_stuck { " is overdue by the rule " } @else { " has broken the rule " }
+            strong { (problem.invariant) } " (" code { (problem.line) } ")"
+            @if problem.is_stuck { ", and open since " } @else { " at " } (judged.since(problem.since)) "."
+            @if let Some(steps) = ruling.as_ref().and_then(Ruling::awaited_steps) { " It still awaits " strong { (steps) } "." }
+        }
+        @if let Some(index) = breaking { p { (origin(context, known.history, index)) (overtaken(context, known.history, index)) } }
+        @if problem.is_stuck && is_own && known.history.waits.is_empty() { (stranded(context, known.history)) }
+        (judged.replay(&problem.invariant, &problem.id)?)
+    };
+    let (rank, label) = if problem.is_stuck { (Rank::Stuck, "Stuck") } else { (Rank::Violated, "Violated") };
+    Ok(Finding { rank, label, headline: html! { bdi { (problem.message) } }, details })
+}
+
+/// None for a violated or stuck id, which has a problem instead.
+fn of_ruling(judgement: &Judgement<'_>, ruling: &Ruling<'_>) -> Option<Finding> {
+    let (name, entry) = (&ruling.declaration.name, &ruling.record.entry);
+    let (rank, label, headline, details) = match ruling.state {
+        State::Violated | State::Stuck => return None,
+        State::Forgotten => {
+            let why = html! { p { "One of its values is forgotten." } };
+            (Rank::NotJudged, "Not judged", html! { (name) " says nothing about it" }, why)
+        }
+        State::Open | State::Waiting => {
+            let headline = html! { @match (ruling.awaited_steps(), &entry.unsatisfied) {
+                (Some(steps), _) => { "Awaits " (steps) }
+                (None, Some(unsatisfied)) => bdi { (unsatisfied.message) },
+                (None, None) => "It has not ended",
+            } };
+            let details = html! { p { "By the rule " strong { (name) } @match ruling.deadline() {
+                Some(deadline) => { ", it is in time until " span.dated { (parts::time(deadline)) } "." }
+                None => ", it may wait for ever.",
+            } } };
+            (Rank::Open, "Open", headline, details)
+        }
+        State::Accepted => {
+            let reasons = judgement.judged.snapshot.rules.reasons(ruling.place).join("; ");
+            (Rank::Neutral, "Accepted", html! { "It has broken " (name) }, html! { p { bdi { (reasons) } } })
+        }
+        State::Satisfied => {
+            // The list below has the invariants that hold.
+            let ending = entry.step.as_ref()?;
+            let details =
+                html! { p { "The rule " strong { (name) } " holds" @if entry.is_late { ", but it was late" } "." } };
+            (Rank::Holds, "Ended", html! { "Ended with " (ending) }, details)
+        }
+    };
+    Some(Finding { rank, label, headline, details })
+}
+
+/// What is said if nothing is wrong, and no declared workflow knows how the id ends.
+fn last_step(context: &PageContext<'_>, known: &Known<'_>) -> Option<Finding> {
+    let history = known.history;
+    let newest = history.steps().next_back().or(history.events.last())?;
+    // Of the events of the last commit, the one on its own key says most.
+    let mut last_commit = history.steps().rev().take_while(|step| step.time == newest.time);
+    let last = last_commit.find(|step| step.key.as_str() == known.id).unwrap_or(newest);
+    let details = html! {
+        p { (origin(context, history, history.index_of(last.position)?)) " " (data(context, last)) }
+        p.faint.dated {
+            "Since " (parts::time(last.time)) ", no service, call or timer has work for it"
+            @if history.is_partial { ", as far as it was read" } ". No declared workflow says whether this is an ending."
+        }
+    };
+    let headline = html! { "Last step " (step_name(last.event_type.as_str())) };
+    Some(Finding { rank: Rank::Neutral, label: "At rest", headline, details })
+}
+
+/// Says who wrote an event, and why.
+fn origin(context: &PageContext<'_>, history: &History, index: usize) -> Markup {
+    let event = &history.events[index];
+    let cause = history.causes[index].map(|cause| &history.events[cause]);
+    let request = cause.and_then(|cause| Answered::of(cause)?.request);
+    html! {
+        @if is_of_timer(event) { "A timer of " strong { (event.source) } " appended " (link(context, event)) }
+        @else if let Some(outside) = cause.and_then(|cause| called(cause.event_type.as_str())) {
+            (link(context, event)) " is the response of " strong { (outside) }
+        } @else {
+            strong { (event.source) } " wrote " (link(context, event))
+            @if let Some(request) = request { " for the request " code { (request.method) " " (request.path()) } }
+            @else if let Some(cause) = cause {
+                " when it handled " (link(context, cause)) @if is_of_timer(cause) { ", which a timer had appended" }
+            }
+        }
+        "."
+    }
+}
+
+/// Names the step of another correlation that came between an event and its cause. That is how a race looks in a log.
+fn overtaken(context: &PageContext<'_>, history: &History, index: usize) -> Markup {
+    let event = &history.events[index];
+    let Some(cause) = history.causes[index].map(|cause| &history.events[cause]) else { return html! {} };
+    let is_between = |step: &Event| cause.position < step.position && step.position < event.position;
+    let other = history.steps().rev().find(|step| is_between(step) && step.correlation != event.correlation);
+    html! { @if let Some(other) = other { " " (link(context, other)) " came between the two." } }
+}
+
+/// Says where a stuck id has stopped, for which no work is open.
+fn stranded(context: &PageContext<'_>, history: &History) -> Markup {
+    html! { @if let Some(last) = history.steps().next_back() { p {
+        "No service, call or timer has work for it" @if history.is_partial { ", as far as it was read" }
+        ". Its last event is " (link(context, last)) ". " (data(context, last))
+    } } }
+}
+
+pub(super) fn is_of_timer(event: &Event) -> bool {
+    event.id.as_str().starts_with(timer::ID_PREFIX) && event.event_type.as_str() != timer::FAILED
+}
+
+pub(super) fn link(context: &PageContext<'_>, event: &Event) -> Markup {
+    html! { a href=(context.event(event)) { (step_name(event.event_type.as_str())) } }
+}
