@@ -2,6 +2,7 @@
 //! Also the viewer beside the demo, and the bus's page for parked lanes.
 
 mod demo;
+mod order;
 mod parked;
 mod person;
 mod questions;

@@ -27,9 +27,9 @@ fn draft(test: &str, write: impl Fn(&mut Book, u64)) -> Option<String> {
 #[test]
 fn a_transfer_ends_on_its_own_key_and_not_on_an_account() {
     let lua = draft("draft-bank", |book, number| {
-        let key = format!("trans-{number}");
-        let accepted = [("Pending", &*key), ("Accepted", &key), ("Debited", "acc-1"), ("Credited", "acc-2")];
-        let rejected = [("Pending", &*key), ("Rejected", &key)];
+        let key: &str = &format!("trans-{number}");
+        let accepted = [("Pending", key), ("Accepted", key), ("Debited", "acc-1"), ("Credited", "acc-2")];
+        let rejected = [("Pending", key), ("Rejected", key)];
         chain(book, if number % 4 > 0 { &accepted } else { &rejected }, &json!({}));
     });
     let expected =
@@ -51,8 +51,8 @@ fn steps_on_different_keys_are_joined_by_a_field_or_by_their_correlation() {
 #[test]
 fn keys_that_are_used_again_repeat() {
     let lua = draft("draft-repeats", |book, number| {
-        let key = format!("bike-{}", number % 3);
-        chain(book, &[("Rented", &key), ("Returned", &key)], &json!({}));
+        let key: &str = &format!("bike-{}", number % 3);
+        chain(book, &[("Rented", key), ("Returned", key)], &json!({}));
     });
     assert!(lua.as_ref().is_some_and(|lua| lua.contains("repeats = true")), "{lua:?}");
 }
@@ -60,8 +60,8 @@ fn keys_that_are_used_again_repeat() {
 #[test]
 fn a_step_at_which_some_have_stopped_is_no_ending() {
     let lua = draft("draft-waits", |book, number| {
-        let key = format!("order-{number}");
-        let steps = [("Placed", &*key), ("Paid", &key), ("Shipped", &key)];
+        let key: &str = &format!("order-{number}");
+        let steps = [("Placed", key), ("Paid", key), ("Shipped", key)];
         chain(book, &steps[..if number == 0 { 2 } else { 3 }], &json!({}));
     });
     assert!(lua.as_ref().is_some_and(|lua| lua.contains("ends = { 'Shipped' }, waits_after = { 'Paid' }")), "{lua:?}");
@@ -70,8 +70,8 @@ fn a_step_at_which_some_have_stopped_is_no_ending() {
 #[test]
 fn nothing_is_suggested_that_would_accuse_a_workflow() {
     let lua = draft("draft-none", |book, number| {
-        let key = format!("order-{number}");
-        let steps = [("Placed", &*key), ("Shipped", &key)];
+        let key: &str = &format!("order-{number}");
+        let steps = [("Placed", key), ("Shipped", key)];
         chain(book, &steps[usize::from(number == 0)..], &json!({}));
     });
     assert_eq!(lua, None, "one is shipped without a beginning");

@@ -212,7 +212,7 @@ fn the_violation_in_the_middle_of_ten_thousand_events_is_shown_on_a_small_page()
     let mut book = Book::new(&scratch.path(STORE));
     for number in 1..=10_000_u64 {
         // No stretch of these repeats.
-        let event_type = if number.count_ones() % 2 == 0 { "Added" } else { "Taken" };
+        let event_type = if number.count_ones().is_multiple_of(2) { "Added" } else { "Taken" };
         book.event(number, event_type, "shelf-1", "stock", None, &json!({"left": 5_000_u64.abs_diff(number)}));
     }
     book.commit();
@@ -221,7 +221,7 @@ fn the_violation_in_the_middle_of_ten_thousand_events_is_shown_on_a_small_page()
     let [plain, judged] = both(&scratch, is_stocked).map(|mut site| search(&mut site, "shelf-1"));
     for body in [&plain, &judged] {
         assert!(body.len() < 150_000 && body.contains("10,000 events"), "{} bytes", body.len());
-        assert_in_order(body, &["data-p=\"1\"", "events more", "data-p=\"10000\""]);
+        assert_in_order(body, &["data-p=\"1\"", "more events", "data-p=\"10000\""]);
     }
     assert!(judged.contains("data-p=\"5000\" data-problem-mark") && verdict(&judged).contains("is empty"));
 }

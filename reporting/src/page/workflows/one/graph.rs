@@ -271,8 +271,12 @@ impl Drawing<'_> {
         let step = events[first..].iter().find(|event| !is_bookkeeping(&event.event_type)).unwrap_or(&events[first]);
         let link =
             format!("{}?after={}", self.context.link(&["key", step.key.as_str()]), step.version.0.saturating_sub(1));
-        let events = count(number as u64, "event", "events");
-        html! { p { a href=(link) { @if is_repeat { "… the same repeats for " (events) } @else { "… " (events) " more" } } } }
+        let words = if is_repeat {
+            format!("the same repeats for {}", count(number as u64, "event", "events"))
+        } else {
+            count(number as u64, "more event", "more events")
+        };
+        html! { p { a href=(link) { "… " (words) } } }
     }
 }
 

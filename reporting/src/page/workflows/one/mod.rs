@@ -121,7 +121,9 @@ fn page<'a>(
     let known = Known { id: subject.id, history: &history, judgement: judgement.as_ref() };
     let graph = graph::show(context, &known)?;
     let pages = Pages { context, ask: sources.ask, campaigns: sources.campaigns };
-    let findings = verdict::findings(context, &known, &Live::of(sources.bus, &history))?;
+    let mut findings = verdict::findings(context, &known, &Live::of(sources.bus, &history))?;
+    // Before its verdict is known, no id is called at rest.
+    findings.retain(|finding| sources.progress.is_none() || finding.rank != verdict::Rank::Neutral);
     let body = html! { div.one {
         (pages.crumbs("One id"))
         h1 { bdi { (known.id) } }
@@ -143,6 +145,5 @@ fn page<'a>(
 
 /// A search for a text. Its quotation marks keep it from leading back to the id.
 fn text_filter(text: &str) -> String {
-    let printed = Filter { terms: vec![Term { negated: false, what: What::Text(text.to_owned()) }] }.to_string();
-    if printed == text { format!("\"{text}\"") } else { printed }
+    Filter { terms: vec![Term { negated: false, what: What::Text(text.to_owned()) }] }.to_string()
 }

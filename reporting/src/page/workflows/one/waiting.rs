@@ -59,7 +59,10 @@ pub(super) fn finding(context: &PageContext<'_>, known: &Known<'_>, live: &Live<
                     (parts::service(context, service.as_str())) " has failed " (count(u64::from(*failures), "time", "times")) " at "
                     (link(context, failing)) " on " (parts::key(context, &event.key))
                     @if reason.is_none() { ", and gets it again" } ". "
-                    @if failing.position != event.position { "That is an earlier event, and " (link(context, event)) " of this id is queued behind it. " }
+                    @if failing.position != event.position {
+                        "That is an earlier event" @if failing.data.as_str() != "null" { " (" (data(context, failing)) ")" }
+                        ", and " (link(context, event)) " of this id is queued behind it. "
+                    }
                     "It has waited since " (since(context, event.time)) "."
                 }
                 @if let Some(command) = retry { div.remedy { span { "Once the cause is fixed:" } (copyable(&command, "Command")) } }

@@ -1,0 +1,53 @@
+//! The README's bug on a real bus, and the page of its order.
+
+use std::{fs, path::Path};
+
+use serde_json::json;
+
+use super::with_people;
+use crate::support::{
+    Running, code,
+    process::{bus, service},
+    run,
+};
+
+#[test]
+fn a_search_for_a_paid_and_expired_order_shows_its_race() {
+    with_people("page-order", async |scratch, [mut browser]| {
+        let (here, example) = (scratch.path(), Path::new(env!("CARGO_MANIFEST_DIR")).join("../examples/expiry"));
+        for (from, to) in [("services/orders.lua", "orders.lua"), ("invariants.lua", "invariants.lua")] {
+            fs::copy(example.join(from), here.join(to)).expect("is copied");
+        }
+        let bus = bus(here);
+        let orders = service(here, &bus, "orders.lua", &[]);
+        let has = |event_type: &str| bus.until("order-7", |events| events.iter().any(|it| it["type"] == event_type));
+        // The pause holds the timer's event back until the order is paid.
+        assert_eq!(code(&run(here, &["pause", "orders", "--bus", &bus.url])), 0);
+        assert_eq!(orders.ask_once("place", "POST", "/orders/7", r#"{"pay_within":1}"#).0, 201);
+        has("PaymentDue");
+        assert_eq!(orders.ask_once("pay", "POST", "/orders/7/pay", "").0, 200);
+        assert_eq!(code(&run(here, &["pause", "--resume", "orders", "--bus", &bus.url])), 0);
+        has("Expired");
+
+        let mut view = Running::start(here, &["view", "bus.db", "--listen", "127.0.0.1:0"]);
+        browser.go(view.line()["viewer"].as_str().expect("an address")).await;
+        browser.shows("#problems", "paid_or_expired: 1 violated").await;
+        browser.fill("#q", "order-7").await;
+        browser.press("Enter").await;
+        browser.loaded().await;
+        browser.shows("#verdict h2", "Expired follows the ending Paid").await;
+        browser.shows(".history", "too late: it had fired").await;
+        // `DACAPO_UPDATE_README=1 tools/test --all dacapo page::order` makes them anew.
+        for (name, is_dark) in [("order-light", false), ("order-dark", true)] {
+            browser.look(1_120, 800, is_dark).await;
+            browser.picture(name).await;
+        }
+        browser.look(360, 800, true).await;
+        browser.fits(".history").await;
+        browser.press("n").await;
+        browser.shows("#notice", "Problem 1 of 1").await;
+        let marked = "document.querySelector('.history .wrong .event').textContent";
+        assert_eq!(browser.eval(marked).await, json!("Expired"));
+        assert_eq!(browser.errors(), Vec::<String>::new());
+    });
+}
