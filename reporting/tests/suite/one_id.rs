@@ -279,3 +279,19 @@ fn lists_group_ids_by_what_broke_and_offer_the_replay() {
     assert!(ids.matches("late-").count() == 5 && !ids.contains("twice"), "{ids}");
     assert!(verdict(&search(&mut site, "late-0")).contains("dacapo replay bug-1"));
 }
+
+#[test]
+fn an_effect_whose_cause_found_no_track_names_it_in_words() {
+    let scratch = Scratch::new("one-tracks");
+    let mut book = Book::new(&scratch.path(STORE));
+    for number in 1..=7 {
+        publish(&mut book, &format!("Asked{number}"), "order-1");
+    }
+    for number in 1..=7 {
+        emit(&mut book, number, &format!("Answered{number}"), "order-1");
+    }
+    book.commit();
+    let body = search(&mut site(&scratch.path(STORE)), "order-1");
+    assert_eq!(body.matches("<p class=\"by\">because of").count(), 2, "{body}");
+    assert!(body.contains("<p class=\"by\">because of Asked7 at 7"));
+}

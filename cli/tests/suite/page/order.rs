@@ -6,7 +6,7 @@ use serde_json::json;
 
 use super::with_people;
 use crate::support::{
-    Running, code,
+    Running, code, dacapo,
     process::{bus, service},
     run,
 };
@@ -15,11 +15,18 @@ use crate::support::{
 fn a_search_for_a_paid_and_expired_order_shows_its_race() {
     with_people("page-order", async |scratch, [mut browser]| {
         let (here, example) = (scratch.path(), Path::new(env!("CARGO_MANIFEST_DIR")).join("../examples/expiry"));
-        for (from, to) in [("services/orders.lua", "orders.lua"), ("invariants.lua", "invariants.lua")] {
-            fs::copy(example.join(from), here.join(to)).expect("is copied");
+        fs::create_dir(here.join("services")).expect("is made");
+        for file in ["services/orders.lua", "workload.lua", "invariants.lua"] {
+            fs::copy(example.join(file), here.join(file)).expect("is copied");
         }
+        let mut campaign = dacapo(here);
+        // The command in the picture begins as this one does.
+        #[cfg(unix)]
+        std::os::unix::process::CommandExt::arg0(&mut campaign, "dacapo");
+        assert_eq!(code(&campaign.args(["sim", "--jobs", "1"]).output().expect("starts")), 1);
+
         let bus = bus(here);
-        let orders = service(here, &bus, "orders.lua", &[]);
+        let orders = service(here, &bus, "services/orders.lua", &[]);
         let has = |event_type: &str| bus.until("order-7", |events| events.iter().any(|it| it["type"] == event_type));
         // The pause holds the timer's event back until the order is paid.
         assert_eq!(code(&run(here, &["pause", "orders", "--bus", &bus.url])), 0);
@@ -36,10 +43,11 @@ fn a_search_for_a_paid_and_expired_order_shows_its_race() {
         browser.press("Enter").await;
         browser.loaded().await;
         browser.shows("#verdict h2", "Expired follows the ending Paid").await;
+        browser.shows("#verdict .remedy code", "replay bug-").await;
         browser.shows(".history", "too late: it had fired").await;
         // `DACAPO_UPDATE_README=1 tools/test --all dacapo page::order` makes them anew.
         for (name, is_dark) in [("order-light", false), ("order-dark", true)] {
-            browser.look(1_120, 800, is_dark).await;
+            browser.look(1_120, 780, is_dark).await;
             browser.picture(name).await;
         }
         browser.look(360, 800, true).await;

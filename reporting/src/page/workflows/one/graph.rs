@@ -7,7 +7,7 @@ use std::{
 };
 
 use dacapo_core::{
-    CorrelationId, Event, Position,
+    CorrelationId, Event, Position, WallTime,
     bookkeeping::is_bookkeeping,
     recorded::Answered,
     timer::{self, Change, SetTimer, TimerId},
@@ -85,7 +85,7 @@ pub(super) fn show(context: &mut PageContext<'_>, known: &Known<'_>) -> Result<M
             "What happened "
             span.faint.small { (count(history.events.len() as u64, "event", "events")) " of " (count(correlations.len() as u64, "correlation", "correlations")) }
         }
-        @if history.is_partial { p.part.cut { "This id has more events than are shown. The pages of its keys and correlations have all." } }
+        @if history.is_partial { p.part.cut { "This id may have more events than are shown. The pages of its keys and correlations have all." } }
         (drawing.list(&rows))
         p.legend {
             @for (shape, name) in LEGEND { @if rows.iter().any(|row| row.stop.shape == Some(shape)) { span.line { (rails::sample(shape, false)) (name) } } }
@@ -99,6 +99,11 @@ pub(super) fn show(context: &mut PageContext<'_>, known: &Known<'_>) -> Result<M
             "– a batch, an import or a long correlation."
         } }
     } })
+}
+
+/// The id of the row of a wrong event.
+pub(super) fn anchor(position: Position) -> String {
+    format!("at-{position}")
 }
 
 /// What an event says, if it has data.
@@ -160,22 +165,24 @@ impl Drawing<'_> {
         let history = self.known.history;
         let stops: Vec<Stop> = rows.iter().map(|row| row.stop).collect();
         let began = history.events.iter().map(|event| happened(event)).min().unwrap_or_default();
-        let mut day = String::new();
+        let mut former: Option<WallTime> = None;
         html! { ol.history aria-label="Events in the order of the log" {
             @for (row, Rail { picture, is_detached }) in rows.iter().zip(rails::draw(&stops)) {
                 @let event = row.index.map(|index| &history.events[index]);
                 @let cause = row.index.and_then(|index| history.causes[index]).map(|cause| &history.events[cause]);
                 li .wrong[row.stop.is_wrong] .awaited[row.stop.shape == Some(Shape::Awaited)] .folded[row.stop.shape.is_none()]
-                    data-p=[event.map(|event| event.position)] data-problem-mark[row.stop.is_wrong] {
+                    data-p=[event.map(|event| event.position)] data-problem-mark[row.stop.is_wrong]
+                    id=[event.filter(|_| row.stop.is_wrong).map(|event| anchor(event.position))] {
                     (picture)
                     div.box {
                         div.says {
                             (row.content)
-                            @if let Some(cause) = cause { p .by[is_detached] .hidden[!is_detached] { "because of " (step_name(cause.event_type.as_str())) " at " (cause.position) } }
+                            @if let Some(cause) = cause { p class=(if is_detached { "by" } else { "hidden" }) { "because of " (step_name(cause.event_type.as_str())) " at " (cause.position) } }
                         }
-                        @if let Some(time) = event.map(|event| happened(event)) {
-                            @let former_day = std::mem::replace(&mut day, day_and_clock(time).0);
-                            div.when.dated[former_day != day] { (parts::time(time)) " " span { "+" (lasting(time.0.saturating_sub(began.0))) } }
+                        // The events of one commit have one time, which is told once.
+                        @if let Some(time) = event.map(|event| happened(event)).filter(|time| former != Some(*time)) {
+                            @let is_new_day = former.replace(time).is_none_or(|former| day_and_clock(former).0 != day_and_clock(time).0);
+                            div.when.dated[is_new_day] { (parts::time(time)) " " span { @if time > began { "+" (lasting(time.0 - began.0)) } } }
                         }
                     }
                 }
@@ -185,6 +192,7 @@ impl Drawing<'_> {
 
     fn content(&self, event: &Event, caption: &Caption, errors: &Markup, is_root: bool) -> Markup {
         let context = self.context;
+        let is_last_step = self.known.history.steps().next_back().is_some_and(|last| last.position == event.position);
         html! {
             p {
                 @if !caption.kind.is_empty() { span.kind { (caption.kind) } " " }
@@ -193,7 +201,7 @@ impl Drawing<'_> {
             p.by {
                 (parts::service(context, event.source.as_str()))
                 @if caption.shape != Shape::Request && event.key.as_str() != self.known.id { span { "on " (parts::key(context, &event.key)) } }
-                @for handling in self.outcomes.of(event.position) { (handled(handling)) }
+                @if errors.0.is_empty() { @for handling in self.outcomes.of(event.position) { (handled(handling, is_last_step)) } }
                 @if is_root { span { "correlation " (parts::correlation(context, &event.correlation)) } }
             }
             (errors)
@@ -298,13 +306,14 @@ fn awaited(wait: &Wait) -> Option<Markup> {
 }
 
 /// A completion is plain text. Green would say that the handler did right.
-fn handled(handling: &Handling) -> Markup {
+fn handled(handling: &Handling, is_last_step: bool) -> Markup {
     html! { @match &handling.state {
-        State::Completed { produced, attempt, .. } => span {
+        // That a handler emits nothing is usual, and matters only where a history stops.
+        State::Completed { produced, attempt, .. } => { @if !produced.is_empty() || *attempt > 1 || is_last_step { span {
             "handled by " (handling.service)
             @if *attempt > 1 { " at attempt " (attempt) }
             @if produced.is_empty() { ", which emitted nothing" }
-        },
+        } } }
         _ => (parts::outcome_chips(std::slice::from_ref(handling))),
     } }
 }

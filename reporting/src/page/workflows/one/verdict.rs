@@ -10,7 +10,7 @@ use maud::{Markup, html};
 
 use super::{
     Known,
-    graph::data,
+    graph::{anchor, data},
     judgement::{Judgement, Ruling},
     waiting::{self, Live},
 };
@@ -19,6 +19,9 @@ use crate::{
     page::{PageContext, PageError, parts, violations::breaking_position, workflows::declared::elements},
     progress::{called, step_name},
 };
+
+/// So many events fit on a screen, so nobody needs a link to one of them.
+const SHORT_EVENTS_MAX: usize = 12;
 
 /// The most urgent first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -104,7 +107,12 @@ fn of_problem(
             @if problem.is_stuck { ", and open since " } @else { " at " } (judged.since(problem.since)) "."
             @if let Some(steps) = ruling.as_ref().and_then(Ruling::awaited_steps) { " It still awaits " strong { (steps) } "." }
         }
-        @if let Some(index) = breaking { p { (origin(context, known.history, index)) (overtaken(context, known.history, index)) } }
+        @if let Some(index) = breaking { p {
+            (origin(context, known.history, index)) (overtaken(context, known.history, index))
+            @if known.history.events.len() > SHORT_EVENTS_MAX {
+                " " a href={ "#" (anchor(known.history.events[index].position)) } { "Show it in the graph" }
+            }
+        } }
         @if problem.is_stuck && is_own && known.history.waits.is_empty() { (stranded(context, known.history)) }
         (judged.replay(&problem.invariant, &problem.id)?)
     };

@@ -91,7 +91,8 @@ pub(super) fn finding(context: &PageContext<'_>, known: &Known<'_>, live: &Live<
         Awaited::Timer { event_type, due } => {
             let now = SystemClock::new().now().wall;
             let details = html! { p.dated {
-                strong { (event.source) } " has set it. It is due at " (parts::time(*due))
+                strong { (event.source) } " has set it" @if event.key.as_str() != known.id { " on " (parts::key(context, &event.key)) }
+                ". It is due at " (parts::time(*due))
                 @if context.live && *due > now { ", in " (lasting(due.0 - now.0)) "." }
                 @else if context.live { ". That has passed; a timer fires only while a bus runs on this log." }
                 @else { "." }
