@@ -87,7 +87,8 @@
     const body = stemsOf(section.body);
     add(body, 2 / (1 + body.length / USUAL_WORDS));
     add(stemsOf(section.title), HEADING_WEIGHT);
-    add(stemsOf(section.breadcrumbs.split("»")[0]), PAGE_TITLE_WEIGHT);
+    // The breadcrumbs are the page's group, if it has one, its title, and the section's heading.
+    add(stemsOf(section.breadcrumbs.split("»").at(-2) ?? ""), PAGE_TITLE_WEIGHT);
     return { section, weights };
   }
 

@@ -68,8 +68,7 @@ fn rights(lacking: &[String]) -> Finding {
     if lacking.is_empty() {
         return Finding::new("rights", Health::Good, "this user may run a bus here");
     }
-    let sentence =
-        format!("this user cannot run a bus, and needs {}; see docs/guides/postgresql.md", lacking.join(", "));
+    let sentence = format!("this user cannot run a bus, and needs {}; see docs/guides/cluster.md", lacking.join(", "));
     Finding::new("rights", Health::Bad, sentence)
 }
 

@@ -55,7 +55,7 @@ fn each_direction_works_with_only_its_rights_and_has_the_metrics_of_manual_and_a
 
     let served = metrics_in(&bridges.map(|bridge| bridge.get("/metrics").1).concat());
     let in_file = |path| metrics_in(&std::fs::read_to_string(path).unwrap());
-    assert_eq!(in_file("../docs/reference/kafka.md"), served);
+    assert_eq!(in_file("../docs/guides/kafka.md"), served);
     assert!(in_file("../ops/bridge/alerts.yaml").is_subset(&served));
 }
 

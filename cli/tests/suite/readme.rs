@@ -30,6 +30,8 @@ mod stock;
 #[cfg(target_os = "linux")]
 mod tickets;
 mod tutorial;
+#[cfg(target_os = "linux")]
+mod typescript;
 
 use std::{collections::BTreeSet, fs, path::Path, process::Output};
 
@@ -146,7 +148,7 @@ fn the_sources_that_are_shown_are_those_that_are_tested() {
         ("docs/reference/rust.md", "service", "cli/tests/suite/readme/plain_greeter.rs"),
         ("docs/guides/rust.md", "program", "cli/tests/suite/readme/program.rs"),
         ("docs/guides/rust.md", "client", "cli/tests/suite/readme/client.rs"),
-        ("docs/guides/test-services.md", "test", "cli/tests/suite/readme/greeting.rs"),
+        ("docs/guides/actions.md", "test", "cli/tests/suite/readme/greeting.rs"),
         ("README.md", "invariant", "examples/expiry/invariants.lua"),
         ("README.md", "typed route", "cli/src/new/rust/shop.rs"),
         ("README.md", "typed test", "cli/src/new/rust/tests.rs"),

@@ -1,4 +1,4 @@
-//! The test that docs/guides/test-services.md shows, word for word.
+//! The test that docs/guides/actions.md shows, word for word.
 
 use dacapo_service::invariants::{Invariant, ensure};
 use dacapo_sim::{

@@ -119,7 +119,7 @@ impl Property for FollowedBy {
     }
 
     fn source(&self) -> &'static str {
-        "docs/guides/test-services.md"
+        "docs/guides/older-forms.md"
     }
 
     fn observe(&mut self, record: &Record) -> Verdict {
@@ -177,7 +177,7 @@ impl Property for AtMostOne {
     }
 
     fn source(&self) -> &'static str {
-        "docs/guides/test-services.md"
+        "docs/guides/older-forms.md"
     }
 
     fn observe(&mut self, record: &Record) -> Verdict {

@@ -312,7 +312,7 @@ impl Property for Checking {
     }
 
     fn source(&self) -> &'static str {
-        "docs/guides/clients.md"
+        "docs/guides/programs.md"
     }
 
     fn observe(&mut self, record: &Record) -> Verdict {

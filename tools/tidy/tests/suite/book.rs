@@ -4,9 +4,9 @@ use std::{collections::BTreeSet, path::Path};
 
 use crate::tree::{anchors, files, read};
 
-/// The pages in `docs/` that releases up to 0.3.0 name in their output or their packages, and that have moved since.
-/// Each is one line now, of which `tools/book/build` makes a redirect.
-const MOVED: [&str; 13] = [
+/// The pages below `docs/` that a release has, and that have moved since.
+/// Each is a stub now, of which `tools/book/build` makes a redirect.
+const MOVED: &[&str] = &[
     "CALLS.md",
     "CLIENTS.md",
     "CLUSTER.md",
@@ -20,6 +20,22 @@ const MOVED: [&str; 13] = [
     "PYTHON-AND-TYPESCRIPT.md",
     "RUST.md",
     "YOUR-TEST.md",
+    "guides/clients.md",
+    "guides/fix-or-accept.md",
+    "guides/forks.md",
+    "guides/mocks.md",
+    "guides/postgresql.md",
+    "guides/workflows.md",
+    "internals/old-platform.md",
+    "internals/simulation-rules.md",
+    "internals/simulator.md",
+    "reference/compose-keys.md",
+    "reference/exit-codes.md",
+    "reference/findings.md",
+    "reference/fixtures.md",
+    "reference/kafka.md",
+    "reference/scheduled-jobs.md",
+    "reference/source-lines.md",
 ];
 
 /// The pages below `docs/` that have not moved, by their paths from there.
@@ -47,7 +63,8 @@ fn page_text(page: &str) -> String {
 #[test]
 fn the_summary_lists_every_page_for_users_by_its_title() {
     let mut listed = BTreeSet::new();
-    for (text, page) in page_text("SUMMARY.md").lines().filter_map(link) {
+    // An entry without a page is the title of a group.
+    for (text, page) in page_text("SUMMARY.md").lines().filter_map(link).filter(|(_, page)| !page.is_empty()) {
         assert_eq!(page_text(page).lines().find_map(|line| line.strip_prefix("# ")), Some(text), "the title of {page}");
         listed.insert(page.to_owned());
     }
@@ -59,13 +76,14 @@ fn the_summary_lists_every_page_for_users_by_its_title() {
 
 #[test]
 fn what_a_release_prints_still_leads_to_a_page() {
-    let pages = pages();
     for moved in MOVED {
         let text = page_text(moved);
-        let target = text.strip_prefix("Moved to ").and_then(link);
-        assert!(target.is_some_and(|(_, page)| pages.contains(page)), "docs/{moved} does not lead to a page: {text}");
+        let (_, target) = text.strip_prefix("Moved to ").and_then(link).expect("a stub says where its page is");
+        let file = target.split_once('#').map_or(target, |(file, _)| file);
+        let page = read(Path::new("docs").join(moved).with_file_name(file));
+        assert!(page.starts_with("# "), "docs/{moved} does not lead to a page: {text}");
     }
-    assert!(pages.contains("FORMATS.md"));
+    assert!(pages().contains("FORMATS.md"));
     let sections = anchors(&read("ARCHITECTURE.md"));
     for section in ["what-is-promised", "the-rules-of-the-bus", "the-rules-of-services"] {
         assert!(sections.contains(section), "ARCHITECTURE.md lacks {section}");

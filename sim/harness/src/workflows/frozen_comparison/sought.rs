@@ -60,7 +60,7 @@ pub fn run_seeking(
     outcome.judged.push(Judged {
         name: PROPERTY,
         sentence: SENTENCE,
-        source: "docs/guides/workflows.md",
+        source: "docs/guides/older-forms.md",
         checks: (run.workflows.len() - judgement.unjudged.len()) as u64,
         sometimes: Vec::new(),
     });
