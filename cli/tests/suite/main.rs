@@ -62,6 +62,7 @@ mod project;
 mod publish;
 mod reach;
 mod readme;
+mod recipes;
 mod recorded_builds;
 mod recorded_meetings;
 mod recorded_rivals;

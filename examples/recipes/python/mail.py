@@ -1,0 +1,28 @@
+"""Sends each new user at most one mail, through a provider's HTTP relay that has no idempotency keys."""
+
+import asyncio
+import os
+
+from dacapo import Event, Outcome, Service, Step
+
+RELAY = os.environ["MAIL_RELAY"]
+CREDENTIALS = {"Authorization": f"Bearer {os.environ['MAIL_TOKEN']}"}
+ENDINGS = {"done": "MailSent", "refused": "MailRefused", "unknown": "MailInDoubt"}
+
+service = Service("mails", lambda: None, start="now", retry_parked=True, health_at=f"127.0.0.1:{os.environ.get('PORT', '8080')}")
+service.personal("Registered", ["email"])
+service.outside("relay", RELAY, headers=CREDENTIALS, hold_unauthorized=True, key_lifetime=0)
+
+
+@service.on("Registered")
+def welcome(event: Event, step: Step[None]) -> None:
+    mail = {"to": event.data["email"], "template": "welcome"}
+    step.call("relay", event.key, "/messages", json=mail, answer="MailAnswered")
+
+
+@service.on("MailAnswered")
+def answered(event: Event, step: Step[None]) -> None:
+    step.emit(ENDINGS[Outcome.of(event).effect], event.key)
+
+
+asyncio.run(service.run())

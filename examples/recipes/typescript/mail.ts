@@ -1,0 +1,29 @@
+/** Sends each new user at most one mail, through a provider's HTTP relay that has no idempotency keys. */
+
+import { type Outcome, Service, effectOf } from "dacapo";
+
+const { MAIL_RELAY: RELAY, MAIL_TOKEN, PORT = "8080" } = process.env;
+if (!RELAY || !MAIL_TOKEN) throw new Error("set MAIL_RELAY to the relay's address, and MAIL_TOKEN to its token");
+const CREDENTIALS = { Authorization: `Bearer ${MAIL_TOKEN}` };
+const ENDINGS = { done: "MailSent", refused: "MailRefused", unknown: "MailInDoubt" } as const;
+
+interface Events {
+  Registered: { email: string };
+  MailAnswered: Outcome;
+  MailSent: null;
+  MailRefused: null;
+  MailInDoubt: null;
+}
+
+const service = new Service<null, Events>("mails", () => null, { start: "now", retryParked: true, healthAt: `127.0.0.1:${PORT}` });
+service.personal("Registered", ["email"]);
+service.outside("relay", RELAY, { headers: CREDENTIALS, holdUnauthorized: true, keyLifetimeMs: 0 });
+
+service.on("Registered", ({ key, data }, step) => {
+  const mail = { to: data.email, template: "welcome" };
+  step.call("relay", key, { path: "/messages", json: mail, answer: "MailAnswered" });
+});
+
+service.on("MailAnswered", ({ key, data }, step) => step.emit(ENDINGS[effectOf(data)], key, null));
+
+await service.run();
