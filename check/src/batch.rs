@@ -238,7 +238,7 @@ impl<'a> Batch<'a> {
             let (state, since) = record.standing(self.rules, declaration);
             let tally = &mut self.head.tallies[declaration];
             for (sum, counts) in [
-                (&mut tally.ids, state != State::Forgotten),
+                (&mut tally.ids, state != State::NotJudged),
                 (&mut tally.not_judged, record.entry.not_judged.is_some()),
                 (&mut tally.forgotten, record.entry.is_forgotten()),
                 (&mut tally.accepted, state == State::Accepted),

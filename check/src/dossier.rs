@@ -30,13 +30,13 @@ pub enum State {
     /// It may wait for ever.
     Waiting,
     Accepted,
-    Forgotten,
+    NotJudged,
     Satisfied,
 }
 
 impl State {
     pub const ALL: [Self; 7] =
-        [Self::Violated, Self::Stuck, Self::Open, Self::Waiting, Self::Accepted, Self::Forgotten, Self::Satisfied];
+        [Self::Violated, Self::Stuck, Self::Open, Self::Waiting, Self::Accepted, Self::NotJudged, Self::Satisfied];
 
     pub fn is_problem(self) -> bool {
         self <= Self::Stuck
@@ -125,7 +125,7 @@ impl Record {
     fn at_rest(&self, rules: &Rules, declaration: usize) -> (State, WallTime) {
         let entry = &self.entry;
         let state = match &entry.unsatisfied {
-            _ if entry.not_judged.is_some() => State::Forgotten,
+            _ if entry.not_judged.is_some() => State::NotJudged,
             Some(_) if rules.accepts_stuck(declaration, entry) => State::Accepted,
             Some(unsatisfied) => return (State::Open, unsatisfied.since),
             None if self.has_accepted_violation => State::Accepted,

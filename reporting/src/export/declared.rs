@@ -58,7 +58,7 @@ fn entry(snapshot: &Snapshot<'_>, variant: &Variant, campaigns: &Campaigns) -> R
         State::Open => "pending",
         State::Waiting => "waiting",
         State::Accepted => "accepted",
-        State::Forgotten => "unknown",
+        State::NotJudged => "unknown",
         State::Satisfied => "completed",
     };
     let stopped =

@@ -115,7 +115,7 @@ pub(super) fn title(path: &Path, state: State) -> String {
         State::Stuck => "Stuck after",
         State::Open => "Open after",
         State::Waiting => "Waits after",
-        State::Violated | State::Accepted | State::Forgotten => "Last step",
+        State::Violated | State::Accepted | State::NotJudged => "Last step",
     };
     format!("{words} {}", path.last())
 }
@@ -127,7 +127,7 @@ pub(crate) fn chip(state: State) -> Markup {
         State::Open => ("warn", "open"),
         State::Waiting => ("quiet", "may wait"),
         State::Accepted => ("quiet", "accepted"),
-        State::Forgotten => ("quiet", "not judged: a value is forgotten"),
+        State::NotJudged => ("warn", "not judged"),
         State::Satisfied => return html! {},
     };
     html! { span .chip .(class) { (words) } }

@@ -6,6 +6,7 @@ use dacapo_check::{Row, State, Variant};
 use maud::{Markup, html};
 
 use super::{
+    blind::NOT_JUDGED,
     elements::{Judged, chip, steps, title},
     problems::number,
 };
@@ -34,10 +35,11 @@ struct Tab {
 #[derive(Clone, Copy)]
 enum Lists {
     Ids(State),
+    NotJudged,
     Variants(fn(&Line<'_>) -> bool),
 }
 
-const TABS: [Tab; 6] = [
+const TABS: [Tab; 7] = [
     Tab {
         parameter: "",
         name: "All",
@@ -74,6 +76,12 @@ const TABS: [Tab; 6] = [
         explanation: "These variants are in this log, and no seed has reached them.",
         lists: Lists::Variants(|line| line.simulated == InCampaign::Never),
     },
+    Tab {
+        parameter: NOT_JUDGED,
+        name: "Not judged",
+        explanation: "For these ids a function has failed, or has read a forgotten value. Their later events are not judged.",
+        lists: Lists::NotJudged,
+    },
 ];
 
 /// A tab has the numbers of so many declarations.
@@ -90,7 +98,8 @@ struct Line<'a> {
 pub(super) fn show(context: &mut PageContext<'_>, judged: &Judged<'_>) -> Result<Reply, PageError> {
     let Judged { snapshot, campaigns, ask, .. } = *judged;
     let asked = ask.get("show").unwrap_or_default();
-    let unknown = format!("there is no list {asked:?}; use violated, stuck, waiting, rare or {NEVER_SIMULATED}");
+    let unknown =
+        format!("there is no list {asked:?}; use violated, stuck, waiting, rare, {NEVER_SIMULATED} or {NOT_JUDGED}");
     let tab = TABS.iter().find(|tab| tab.parameter == asked).ok_or(PageError::Asked(unknown))?;
     match ask.get("as") {
         Some("json") => {
@@ -111,6 +120,7 @@ pub(super) fn show(context: &mut PageContext<'_>, judged: &Judged<'_>) -> Result
         @match tab.lists {
             _ if asked == NEVER_SIMULATED && !campaigns.has_paths() => (Pages::no_campaign()),
             Lists::Ids(state) => (judged.problems(context, &rows, state)?),
+            Lists::NotJudged => (judged.not_judged(context, &rows)?),
             Lists::Variants(has) => (tables(judged, &pages, &lines, has)?),
         }
         @if campaigns.has_paths() { (pages.compared_with()) }
@@ -120,6 +130,7 @@ pub(super) fn show(context: &mut PageContext<'_>, judged: &Judged<'_>) -> Result
                 @for row in &rows { li { strong { (row.name) } ": " (row) } }
                 @for warning in snapshot.warnings() { li { span.chip.warn { "warning" } " " (warning) } }
             }
+            (judged.last_events())
         }
     };
     Ok(Reply::page(frame::of_list(context, frame::WORKFLOWS, "Workflows", &body)))
@@ -141,11 +152,13 @@ fn lines<'a>(judged: &Judged<'a>) -> Result<Vec<Line<'a>>, PageError> {
 
 fn tabs(pages: &Pages<'_>, rows: &[Row], lines: &[Line<'_>], asked: &str) -> Markup {
     let size = |tab: &Tab| match tab.lists {
-        Lists::Ids(state) => addends(rows, state),
+        Lists::Ids(state) => addends(rows, |row| number(row, state)),
+        Lists::NotJudged => addends(rows, |row| row.not_judged),
         Lists::Variants(has) => grouped(lines.iter().filter(|line| has(line)).map(|line| line.variant.count).sum()),
     };
+    let is_shown = |tab: &&Tab| tab.parameter != NOT_JUDGED || rows.iter().any(|row| row.not_judged > 0);
     html! { nav.tabs aria-label="Lists" {
-        @for (key, tab) in (1..).zip(&TABS) {
+        @for (key, tab) in (1..).zip(TABS.iter().filter(is_shown)) {
             a href=(pages.link(&["workflows"], &[("show", tab.parameter)])) aria-current=[(tab.parameter == asked).then_some("page")] data-key=(key) {
                 (tab.name)
                 @if tab.parameter != NEVER_SIMULATED || pages.campaigns.has_paths() { " " span.chip { (size(tab)) } }
@@ -157,9 +170,8 @@ fn tabs(pages: &Pages<'_>, rows: &[Row], lines: &[Line<'_>], asked: &str) -> Mar
 }
 
 /// Writes `6 + 5` for two declarations. A sum would look like a number of ids, although both may mean the same ones.
-fn addends(rows: &[Row], state: State) -> String {
-    let mut numbers: Vec<String> =
-        rows.iter().map(|row| number(row, state)).filter(|it| *it > 0).map(grouped).collect();
+fn addends(rows: &[Row], number: impl Fn(&Row) -> u64) -> String {
+    let mut numbers: Vec<String> = rows.iter().map(number).filter(|it| *it > 0).map(grouped).collect();
     if numbers.len() > ADDENDS_MAX {
         numbers.truncate(ADDENDS_MAX);
         numbers.push("…".to_owned());

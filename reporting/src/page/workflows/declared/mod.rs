@@ -2,6 +2,7 @@
 //!
 //! No count is shown before the whole log is judged. Until then a page shows the progress, and loads itself again.
 
+mod blind;
 pub(super) mod elements;
 mod list;
 mod problems;
@@ -42,7 +43,7 @@ pub(crate) fn route(
         let judged = Judged { snapshot, status, campaigns, ask };
         let sources = Sources::new(ask, campaigns, bus);
         let has_workflows = snapshot.rules.has_workflows();
-        let lists_problems = matches!(ask.get("show"), Some("violated" | "stuck"));
+        let lists_problems = matches!(ask.get("show"), Some("violated" | "stuck" | blind::NOT_JUDGED));
         Ok(Some(match path[..] {
             [] | ["overview"] => {
                 let cards =

@@ -26,6 +26,7 @@ impl Judged<'_> {
         let rows = self.snapshot.rows()?;
         let idle: Vec<&str> = rows.iter().filter(|row| row.ids == 0).map(|row| row.name.as_str()).collect();
         let all_hold = rows.iter().all(|row| row.violated + row.stuck == 0 && row.mistake.is_none());
+        let judges_all = rows.iter().all(|row| row.not_judged == 0);
         let is_well = all_hold && idle.is_empty() && self.snapshot.lost_variables().is_empty();
         Ok(html! {
             (self.alerts())
@@ -34,10 +35,10 @@ impl Judged<'_> {
                     @for broken in self.broken(&rows, state)? { (self.card(context, &broken, FEW_GROUPS)?) }
                 }
                 @if !idle.is_empty() { div.card.warn { h3 { "No id was judged" } p { "by " (idle.join(", ")) } } }
+                (self.blind_spots(context, &rows)?)
                 @if is_well { div.card.good {
-                    h3 { "No id is violated or stuck" }
+                    h3 { @if judges_all { "No id is violated or stuck" } @else { "No judged id is violated or stuck" } }
                     p { "By " code { (self.snapshot.rules.name) } ", over " (count(self.snapshot.position().0, "event", "events")) "." }
-                    @for warning in self.snapshot.warnings().iter().take(NAMED_MAX) { p.faint { (warning) } }
                 } }
             }
         })

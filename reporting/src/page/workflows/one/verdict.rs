@@ -70,6 +70,7 @@ pub(super) fn findings(
         for problem in &judgement.problems {
             all.push(of_problem(context, known, judgement, problem)?);
         }
+        all.extend(judgement.rulings().filter_map(|ruling| of_not_judged(&ruling)));
         all.extend(judgement.rulings().filter_map(|ruling| of_ruling(judgement, &ruling)));
     }
     if all.is_empty() {
@@ -120,15 +121,23 @@ fn of_problem(
     Ok(Finding { rank, label, headline: html! { bdi { (problem.message) } }, details })
 }
 
-/// None for a violated or stuck id, which has a problem instead.
+/// An id may be violated, and not judged from a later event on.
+fn of_not_judged(ruling: &Ruling<'_>) -> Option<Finding> {
+    let (position, reason) = ruling.record.not_judged()?;
+    let headline = html! { (ruling.declaration.name) " says nothing about it from position " (position) " on" };
+    Some(Finding {
+        rank: Rank::NotJudged,
+        label: "Not judged",
+        headline,
+        details: html! { p { "Why: " bdi { (reason) } } },
+    })
+}
+
+/// None for an id that is violated, stuck or not judged, which has another finding.
 fn of_ruling(judgement: &Judgement<'_>, ruling: &Ruling<'_>) -> Option<Finding> {
     let (name, entry) = (&ruling.declaration.name, &ruling.record.entry);
     let (rank, label, headline, details) = match ruling.state {
-        State::Violated | State::Stuck => return None,
-        State::Forgotten => {
-            let why = html! { p { "One of its values is forgotten." } };
-            (Rank::NotJudged, "Not judged", html! { (name) " says nothing about it" }, why)
-        }
+        State::Violated | State::Stuck | State::NotJudged => return None,
         State::Open | State::Waiting => {
             let headline = html! { @match (ruling.awaited_steps(), &entry.unsatisfied) {
                 (Some(steps), _) => { "Awaits " (steps) }

@@ -1,0 +1,70 @@
+//! What the declarations do not see: the ids that are not judged, the warnings, and when each type last came.
+
+use dacapo_check::Row;
+use maud::{Markup, html};
+
+use super::elements::{Judged, id};
+use crate::{
+    page::{PageContext, PageError},
+    words::grouped,
+};
+
+/// The value of `?show=` for the list.
+pub(super) const NOT_JUDGED: &str = "not-judged";
+
+/// The ids or warnings that a card names.
+const NAMED_MAX: usize = 3;
+
+impl Judged<'_> {
+    /// A card for each declaration that leaves ids out, and one for the warnings.
+    pub(super) fn blind_spots(&self, context: &PageContext<'_>, rows: &[Row]) -> Result<Markup, PageError> {
+        let (list, warnings) = (context.link(&["workflows"]), self.snapshot.warnings());
+        Ok(html! {
+            @for (declaration, row) in rows.iter().enumerate().filter(|(_, row)| row.not_judged > 0) { div.card.warn {
+                h3 { a href={ (list) "?show=" (NOT_JUDGED) } { (row.name) ": " (grouped(row.not_judged)) " not judged" } }
+                @for listed in self.snapshot.not_judged(declaration, 0, NAMED_MAX)? {
+                    p { (id(context, &listed.id)) " " bdi { (listed.reason.unwrap_or_default()) } }
+                }
+            } }
+            @if !warnings.is_empty() { div.card.warn {
+                h3 { "Rules may judge less than they seem to" }
+                @for warning in warnings.iter().take(NAMED_MAX) { p { bdi { (warning) } } }
+                @if warnings.len() > NAMED_MAX { p { "There are " (grouped(warnings.len() as u64)) " warnings. " code { "dacapo check" } " prints all." } }
+            } }
+        })
+    }
+
+    /// One page of the ids that are not judged, by declaration, the oldest first.
+    pub(super) fn not_judged(&self, context: &PageContext<'_>, rows: &[Row]) -> Result<Markup, PageError> {
+        let all: u64 = rows.iter().map(|row| row.not_judged).sum();
+        let (range, other_pages) = self.pages(context).range_of(&["workflows"], all as usize);
+        let (mut shown, mut skipped) = (Vec::new(), range.start as u64);
+        for (declaration, row) in rows.iter().enumerate() {
+            shown.extend(self.snapshot.not_judged(declaration, skipped, range.len() - shown.len())?);
+            skipped = skipped.saturating_sub(row.not_judged);
+        }
+        Ok(html! {
+            @if shown.is_empty() { p.empty { "There is no such id." } }
+            @else { div.scroll { table.stacked #ids {
+                thead { tr { @for name in ["Id", "Invariant", "Why"] { th scope="col" { (name) } } } }
+                tbody { @for listed in shown { tr {
+                    td.nowrap { (id(context, &listed.id)) }
+                    td { (listed.invariant) }
+                    td.what { bdi { (listed.reason.unwrap_or_default()) } }
+                } } }
+            } } }
+            (other_pages)
+        })
+    }
+
+    /// The oldest comes first, since that may have been renamed.
+    pub(super) fn last_events(&self) -> Markup {
+        let mut types = Vec::from_iter(self.snapshot.last_events());
+        types.sort_by_key(|(_, time)| *time);
+        html! { @if !types.is_empty() { p.faint #last-came {
+            "Last came: "
+            @for (place, (name, time)) in types.iter().enumerate() { @if place > 0 { ", " } strong { (name) } " " (self.age(*time)) }
+            "."
+        } } }
+    }
+}
