@@ -163,7 +163,7 @@ impl RunTimers {
     }
 
     fn histories(&self, declaration: &Declaration) -> Histories {
-        let (mut evaluator, mut memory) = (Evaluator::new(declaration.clone().into()), InMemory::default());
+        let (mut evaluator, mut memory) = (Evaluator::of_run(declaration.clone().into()), InMemory::default());
         let mut histories = Histories::default();
         // For each unsatisfied id, the moment from which `within` counts, and the commit of that moment.
         let mut unsatisfied = BTreeMap::<String, (WallTime, u64)>::new();
