@@ -27,8 +27,10 @@ use crate::{
 /// What `--version` says behind the name.
 pub(crate) const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (", env!("DACAPO_ORIGIN"), ")");
 
-/// Dacapo tests programs under races, crashes and other faults, and repeats each failure exactly. It also has an event
-/// bus for event-sourced services.
+/// Dacapo is an event bus for event-sourced services, with a deterministic simulator that finds their bugs before
+/// production does. You say once what must hold. Dacapo checks that under seeded crashes, lost messages and outages,
+/// replays any failure from its seed, and checks the same rules on your production log. It also simulates Linux
+/// programs as they are.
 #[derive(Debug, Parser)]
 #[command(name = "dacapo", version = VERSION, max_term_width = 80, after_help = exit::HELP, subcommand_required = true)]
 #[command(arg_required_else_help = true)]

@@ -1,25 +1,23 @@
-//! Event-sourced services on Dacapo: write one, run it with one call, ask a bus from any other program.
+//! Dacapo is an event bus for event-sourced services, with a deterministic simulator that finds their bugs before
+//! production does. You say once what must hold. Dacapo checks that under seeded crashes, lost messages and outages,
+//! replays any failure from its seed, and checks the same rules on your production log.
 //!
-//! Begin with [`typed`], which has an example.
+//! This crate is for writing and running such services. Begin with [`typed`], which has an example.
 //!
 //! | to | use |
 //! |---|---|
 //! | write a service | [`typed`]: events as enums, entities, and functions as handlers and routes |
-//! | write one whose types are known only when it runs | the trait [`Service`] beneath that; [`prelude`] has all that it names |
+//! | say what must hold of the log | [`invariants`] |
+//! | test it | [`fixture`] step by step; `dacapo_sim::Simulation`, under crashes, lost messages and partitions |
 //! | keep tables that follow the log | [`read_model`] |
 //! | let it work at intervals, or call other systems | [`Timer`], [`outside`] |
 //! | read events of older releases; ask what a key held at some moment | [`form`], [`past`] |
 //! | run it | [`serve`], or [`ServiceRunner`] with HTTP, TLS, a token, … |
-//! | say what must hold of the log | [`invariants`] |
 //! | serve its routes in your own axum router | [`ServiceRunner::router`] |
-//! | test it | [`fixture`] step by step; `dacapo_sim::Simulation`, under crashes, lost messages and partitions |
 //! | publish, read and follow events from a program that is no service | [`Client`] |
 //! | call the HTTP routes of a service | [`ServiceClient`] |
-//!
-//! What runs a service is an [`Instance`]: a state machine without IO, which [`driver`] connects to the network, and
-//! the simulator to a simulated one. It keeps the states of keys up to date, turns what a handler read into
-//! expectations and guards, runs a handler again if one of them does not hold any more, answers HTTP requests
-//! idempotently, and reconnects when the bus was away.
+//! | write a service whose types are known only when it runs | the trait [`Service`] beneath [`typed`]; [`prelude`] has all that it names |
+//! | see what runs a service | [`Instance`], a state machine without IO, which [`driver`] connects to the network |
 //!
 //! All that uses the network needs the feature `net`, which is on by default: running a service, the clients, and calls
 //! to real outsides.

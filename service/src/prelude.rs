@@ -1,7 +1,6 @@
-//! What a file that holds a service begins with: `use dacapo_service::prelude::*`.
+//! Imports for implementing the trait [`Service`] by hand: only what it names, so that a glob brings no surprises.
 //!
-//! Only what the [`Service`] trait names, so that a glob brings no surprises. What runs a service is in
-//! [`crate::driver`].
+//! Most services are typed, and import [`typed::prelude`](crate::typed::prelude) instead.
 
 pub use dacapo_core::{Data, Event, EventType, Key, Position, ServiceName, Version};
 

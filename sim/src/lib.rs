@@ -1,99 +1,62 @@
-//! The simulator: tests services on the bus under faults, repeatably from a seed.
+//! Dacapo is an event bus for event-sourced services, with a deterministic simulator that finds their bugs before
+//! production does. You say once what must hold. Dacapo checks that under seeded crashes, lost messages and outages,
+//! replays any failure from its seed, and checks the same rules on your production log.
 //!
-//! A run executes a plan: the operations of customers and the faults, generated from a seed. It uses the same bus,
-//! server, store and service machines as production, but the simulator controls clock, network, disk and processes.
-//! Every run gives a trace of records, which properties check. The same plan always gives the same trace.
+//! This crate is the simulator, for `cargo test`. Linux programs as they are run in the crate `dacapo-programs`.
 //!
-//! To test your own services, start with [`Simulation`] in a test of your crate: services, a workload, properties, and
-//! `check`.
+//! A test has a [typed service](dacapo_service::typed), what customers can do, and what must hold. Each seed draws its own
+//! requests and faults. `dacapo new service shop --language rust` writes a whole project with such a test.
 //!
 //! ```
-//! use dacapo_sim::prelude::*;
+//! use dacapo_sim::typed::prelude::*;
 //!
-//! /// Sells seats, each once.
-//! #[derive(Clone)]
-//! struct Seats;
+//! #[derive(Serialize, Deserialize)]
+//! enum SeatEvent { Sold }
 //!
-//! impl Service for Seats {
-//!     /// How often the seat was sold.
-//!     type State = u64;
+//! impl Events for SeatEvent {
+//!     const PREFIX: &str = "seat-";
+//! }
 //!
-//!     fn name(&self) -> ServiceName {
-//!         ServiceName::of("seats")
-//!     }
+//! #[derive(Debug, Clone, Default, Hash, Serialize, Deserialize)]
+//! struct Seat { is_sold: bool }
 //!
-//!     fn types(&self) -> Vec<EventType> {
-//!         vec![EventType::of("SeatSold")]
-//!     }
+//! impl Entity for Seat {
+//!     type Event = SeatEvent;
 //!
-//!     fn apply(&self, _: &Key, sold: &mut u64, _: &Event) {
-//!         *sold += 1;
-//!     }
-//!
-//!     fn routes(&self) -> Vec<Route> {
-//!         vec![Route { method: Method::Post, path: "/seats/{id}/book" }]
-//!     }
-//!
-//!     fn request(&self, request: &Request, context: &mut Context<'_, u64>) -> Result<Response, Interrupt> {
-//!         let Ok(seat) = Key::new(request.parameter("id")) else {
-//!             return Ok(Response::error(400, "this is no id of a seat"));
-//!         };
-//!         if *context.state(&seat)? > 0 {
-//!             return Ok(Response::error(409, "the seat is sold"));
-//!         }
-//!         context.emit(EventType::of("SeatSold"), seat, &request.body);
-//!         Ok(Response::json(200, "sold"))
+//!     fn apply(&mut self, SeatEvent::Sold: SeatEvent) {
+//!         self.is_sold = true;
 //!     }
 //! }
 //!
-//! Simulation::of([service(Seats, 3)])
-//!     .workload(|draw, shape| {
-//!         shape.operations(draw, |draw, customer| {
-//!             let seat = draw.below(6);
-//!             Operation::post("seats", format!("/seats/{seat}/book")).body(&customer)
-//!         })
-//!     })
-//!     .always(promise("a_seat_is_sold_once", "no seat is sold to two at once").states(Seats, |seat, sold| {
-//!         if *sold > 1 { Err(format!("{seat} was sold {sold} times")) } else { Ok(()) }
-//!     }))
-//!     .sometimes(situation("a customer was refused").events_and_answers((), |(), seen| {
-//!         matches!(seen, Seen::Answer(answer) if answer.status == 409)
-//!     }))
-//!     .faults(Faults::swarm())
+//! fn book(step: &mut Step<Seat>, seat: Id<SeatEvent>) -> Result<Response, Stop> {
+//!     if step.state(&seat)?.is_sold {
+//!         return Err(refuse(409, "the seat is sold"));
+//!     }
+//!     step.emit(&seat, SeatEvent::Sold);
+//!     Ok(Response::json(200, "sold"))
+//! }
+//!
+//! let sold_once = Invariant::new("a_seat_is_sold_once", 0).on_events(|sales, SeatEvent::Sold| {
+//!     *sales += 1;
+//!     ensure(*sales == 1, "the seat is sold twice")
+//! });
+//! Simulation::of([service(Typed::new("seats").post("/seats/{id}/book", book), 3)])
+//!     .actions(Actions::of("seats", [Action::post("/seats/{seat}/book")]).ids("seat", 2))
+//!     .declare(sold_once)
+//!     .strict()
 //!     .check(seeds(20));
 //! ```
 //!
 //! | module | content |
 //! |---|---|
-//! | [`simulation`], [`prelude`] | simulation tests of your own services |
-//! | [`actions`] | workloads as lists of actions |
-//! | [`cast`] | the names of hosts |
-//! | [`draw`] | random numbers |
-//! | [`fault`] | the faults |
-//! | [`plan`] | a plan and its settings, as data |
-//! | [`profile`] | the ranges from which plans are generated |
-//! | [`swarm`] | generating faults |
-//! | [`cluster`], [`database`] | plans for several buses, and the replicated database under them |
-//! | [`recorder`] | numbering records, fingerprint, properties |
-//! | [`marks`] | coverage marks |
-//! | [`shapes`] | whether a campaign still sees something new |
-//! | [`liveness`] | when a run without further faults must be complete |
-//! | [`engine`] | the engines, which run plans |
-//! | [`engines`] | which engine a campaign uses for a seed |
-//! | [`run`](mod@run) | one run and its outcome |
-//! | [`campaign`] | many seeds |
-//! | [`verify`](mod@verify) | running a plan twice and comparing |
-//! | [`narrate`] | trace records as text |
-//! | [`seed`] | parsing seeds |
-//! | [`shrink`](mod@shrink) | the smallest plan that still fails the same way |
-//! | [`blame`](mod@blame) | the step at which a failure became inevitable |
+//! | [`typed::prelude`] | all that such a test imports |
+//! | [`actions`] | what customers can do |
+//! | [`dacapo_service::invariants`] | what must hold: workflows and invariants |
+//! | [`simulation`] | faults, mocks of external services, and what a failure tells |
 //! | [`recorded`], [`Rehearsal`] | recorded requests as a workload; new code on a recorded log |
-//! | [`bugbase`] | saved failures |
 //!
-//! What judges runs and needs no engine is in the crate `dacapo-harness`, and exported here.
-//!
-//! The feature `testing`, on by default, brings all of [`dacapo_properties`], its reference model of the bus included.
-//! With the feature `proptest`, its strategies can draw the bodies of [`actions`].
+//! The other modules are the simulator's own parts, on which the command `dacapo` builds. The feature `testing`, on by
+//! default, brings all of [`dacapo_properties`]. With the feature `proptest`, its strategies can draw the bodies of [`actions`].
 
 pub mod actions;
 pub mod database;
@@ -108,6 +71,7 @@ mod rehearsal;
 pub mod search;
 pub mod simulation;
 mod simulator;
+pub mod typed;
 
 /// One run of a plan, and its outcome.
 pub mod run {

@@ -1,7 +1,6 @@
-//! Imports for simulation tests: `use dacapo_sim::prelude::*`.
+//! Imports for tests that write their own requests, judge responses, or implement a [`Property`].
 //!
-//! With `dacapo-service`, this is all that a crate with its own services needs. To implement a [`Property`] of your
-//! own, see [`dacapo_core`] and [`dacapo_properties`].
+//! Other tests need only [`typed::prelude`](crate::typed::prelude). A file may import both.
 
 pub use dacapo_core::details::AwaitedEvent;
 pub use dacapo_properties::{Operation, Property, Scenario, ServiceSpec, Verdict, Violation, scenario::Draw};

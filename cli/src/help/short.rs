@@ -10,7 +10,7 @@ use super::{GROUPS, OPENING, described};
 pub(super) fn for_one_screen(command: Command) -> Command {
     let (header, literal) = (*command.get_styles().get_header(), *command.get_styles().get_literal());
     let (title, verbs) = GROUPS[0];
-    let mut template = format!("{OPENING}{}", described(&command, title, verbs));
+    let mut template = format!("{OPENING}{}", described(&command, title, verbs).trim_start());
     writeln!(template, "\n{header}More commands{header:#} (`dacapo --help` describes them):").expect("texts take all");
     let width = GROUPS.iter().map(|(title, _)| title.len()).max().unwrap_or_default();
     for (title, verbs) in &GROUPS[1..] {

@@ -228,8 +228,8 @@ impl Simulation {
         self
     }
 
-    /// Fails the check if faults make a workflow on the bus end in a way that the code does not know, such as with a step
-    /// missing or doubled. This comparison is frozen: it misses most bugs, and may accuse correct code. Prefer invariants.
+    /// An older form: [`declare`](Self::declare) a workflow instead. This fails the check if faults make a workflow end in a
+    /// way that the code does not know, such as with a step doubled. It misses most bugs, and may accuse correct code.
     pub fn ends_as_in_baseline(mut self) -> Self {
         self.definition.demands.baseline_endings = true;
         self

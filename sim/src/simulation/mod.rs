@@ -82,8 +82,8 @@ impl Simulation {
         self
     }
 
-    /// The requests of customers, generated before the run; [`Shape`] has helpers. The closure must get its random
-    /// numbers from `draw`. Operations without an id are numbered from 1 in their order.
+    /// Requests at exact times or with headers; otherwise prefer [`actions`](Self::actions). [`Shape`] has helpers. The
+    /// closure must get its random numbers from `draw`. Operations without an id are numbered from 1 in their order.
     pub fn workload(
         mut self,
         workload: impl Fn(&mut dyn Draw, Shape) -> Vec<Operation> + Send + Sync + 'static,
@@ -207,8 +207,8 @@ impl Simulation {
         self
     }
 
-    /// Fails the check if faults make a workflow on the bus end in a way that the code does not know, such as with a step
-    /// missing or doubled. This comparison is frozen: it misses most bugs, and may accuse correct code. Prefer invariants.
+    /// An older form: [`declare`](Self::declare) a workflow instead. This fails the check if faults make a workflow end in a
+    /// way that the code does not know, such as with a step doubled. It misses most bugs, and may accuse correct code.
     pub fn ends_as_in_baseline(mut self) -> Self {
         self.definition.demands.baseline_endings = true;
         self

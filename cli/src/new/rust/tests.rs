@@ -1,13 +1,6 @@
 //! A unit test of one order, and a simulation of many.
 
-use dacapo_service::{
-    invariants::{Invariant, Workflow, ensure},
-    typed::prelude::*,
-};
-use dacapo_sim::{
-    actions::{Action, Actions},
-    prelude::*,
-};
+use dacapo_sim::typed::prelude::*;
 
 use super::{
     events::{Items, OrderEvent, OrderEvent::*, ShelfEvent::*},

@@ -1,27 +1,4 @@
-//! Properties made from closures.
-//!
-//! ```
-//! use std::collections::BTreeMap;
-//! use dacapo_core::Key;
-//! use dacapo_harness::simulation::{Always, promise};
-//!
-//! /// What each account holds, added up from the log by code that the service does not share.
-//! fn no_overdraft() -> Always {
-//!     promise("no_overdraft", "no account is ever below zero").events(
-//!         BTreeMap::<Key, i64>::new(),
-//!         |held, event| {
-//!             let pence: i64 = event.data.to().unwrap_or(0);
-//!             let held = held.entry(event.key.clone()).or_default();
-//!             match event.event_type.as_str() {
-//!                 "Credited" => *held += pence,
-//!                 "Debited" => *held -= pence,
-//!                 _ => {}
-//!             }
-//!             if *held < 0 { Err(format!("{} holds {held} pence", event.key)) } else { Ok(()) }
-//!         },
-//!     )
-//! }
-//! ```
+//! Properties made from closures. They can judge responses and mocks, which a declared invariant does not see.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -70,6 +47,7 @@ impl<F: Fn() -> P + Send + Sync + 'static, P: Property + 'static> From<F> for Ev
 }
 
 /// Starts the definition of a property: its name (`a_seat_is_sold_once`), and one sentence that people can check.
+/// It is for responses and mocks. To judge the log, declare an [`Invariant`](dacapo_service::invariants::Invariant) instead.
 pub fn promise(name: &'static str, sentence: &'static str) -> Promise {
     Promise { name, sentence }
 }

@@ -1,4 +1,4 @@
-//! The two commonest invariants, which only name types of events. Tests in Rust and workloads in Lua share them.
+//! Two older forms of invariants, which only name types of events. Tests in Rust and workloads in Lua share them.
 //!
 //! Only an event of a named type counts as a check, so a campaign without any says that it had nothing to check. An event that a run
 //! finds in its store is never accused.
@@ -22,10 +22,7 @@ use crate::intern;
 ///
 /// A follower counts for all earlier such events of its key. On a key that has none, it counts for the nearest one among its causes.
 ///
-/// ```
-/// # use dacapo_harness::simulation::followed_by;
-/// let orders_end = followed_by("orders_end", "Placed", &["Paid", "Cancelled"]);
-/// ```
+/// This is an older form. Declare a [`Workflow`](dacapo_service::invariants::Workflow) instead, which also judges production.
 ///
 /// # Panics
 ///
@@ -45,10 +42,7 @@ pub fn followed_by(name: &'static str, first: &str, followers: &[&str]) -> Event
 
 /// A key has at most one event of these types: none comes twice, and each excludes the others.
 ///
-/// ```
-/// # use dacapo_harness::simulation::at_most_one;
-/// let one_outcome = at_most_one("one_outcome", &["Paid", "Cancelled"]);
-/// ```
+/// This is an older form. Make the types the endings of a [`Workflow`](dacapo_service::invariants::Workflow) instead.
 ///
 /// # Panics
 ///
