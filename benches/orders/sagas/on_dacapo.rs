@@ -1,142 +1,151 @@
 //! The saga on Dacapo, in Rust.
 
+#![expect(clippy::needless_pass_by_value, clippy::unnecessary_wraps, reason = "routes have given signatures")]
+
 use std::{env, error::Error, time::Duration};
 
-use dacapo_service::{
-    Due, ServiceRunner,
-    outside::{Address, Call, Effect, Outcome},
-    prelude::*,
-};
-use serde::{Deserialize, Serialize};
+use dacapo_service::{ServiceRunner, outside::Address, typed::prelude::*};
 use serde_json::json;
 
+#[derive(Serialize, Deserialize)]
+enum ItemEvent {
+    Stocked { n: i64 },
+    Reserved { n: i64, order: Id<OrderEvent> },
+}
+
+impl Events for ItemEvent {
+    const PREFIX: &str = "";
+}
+
+#[derive(Serialize, Deserialize)]
+enum OrderEvent {
+    Placed(Wish),
+    ChargeAnswered(Outcome),
+    Paid,
+    Overdue,
+    Confirmed,
+    Cancelled,
+}
+
+impl Events for OrderEvent {
+    const PREFIX: &str = "";
+}
+
+/// Nothing waits for these responses, so they are not delivered.
+#[derive(Serialize, Deserialize)]
+enum Unheeded {
+    ShipAnswered(Outcome),
+    RefundAnswered(Outcome),
+}
+
+impl Events for Unheeded {
+    const PREFIX: &str = OrderEvent::PREFIX;
+}
+
 #[derive(Debug, Clone, Default, Hash, Serialize, Deserialize)]
-struct Placed {
+struct Wish {
     item: String,
     wait: Option<u64>,
 }
 
-#[derive(Deserialize)]
-struct Counted {
-    n: i64,
+#[derive(Debug, Clone, Default, Hash, Serialize, Deserialize)]
+struct Stock(i64);
+
+impl Entity for Stock {
+    type Event = ItemEvent;
+
+    fn apply(&mut self, (ItemEvent::Stocked { n } | ItemEvent::Reserved { n, .. }): ItemEvent) {
+        self.0 += n;
+    }
 }
 
-/// An item has its stock, and an order the rest.
 #[derive(Debug, Clone, Default, Hash, Serialize, Deserialize)]
-struct State {
-    stock: i64,
-    placed: Placed,
+struct Order {
+    wish: Wish,
     is_paid: bool,
     is_confirmed: bool,
     is_cancelled: bool,
 }
 
-type Step<'a> = Context<'a, State>;
+impl Entity for Order {
+    type Event = OrderEvent;
 
-#[derive(Clone)]
-struct Orders;
-
-impl Service for Orders {
-    type State = State;
-
-    fn name(&self) -> ServiceName {
-        ServiceName::of("orders")
-    }
-
-    fn types(&self) -> Vec<EventType> {
-        let types = ["Stocked", "Reserved", "Placed", "Paid", "Confirmed", "Cancelled", "ChargeAnswered", "Overdue"];
-        types.map(EventType::of).into()
-    }
-
-    fn outsides(&self) -> Vec<ServiceName> {
-        vec![ServiceName::of("provider")]
-    }
-
-    fn apply(&self, _: &Key, state: &mut State, event: &Event) {
-        match event.event_type.as_str() {
-            "Stocked" | "Reserved" => state.stock += event.data.to().map_or(0, |Counted { n }| n),
-            "Placed" => state.placed = event.data.to().unwrap_or_default(),
-            "Paid" => state.is_paid = true,
-            "Confirmed" => state.is_confirmed = true,
-            "Cancelled" => state.is_cancelled = true,
-            _ => {}
+    fn apply(&mut self, event: OrderEvent) {
+        match event {
+            OrderEvent::Placed(wish) => self.wish = wish,
+            OrderEvent::Paid => self.is_paid = true,
+            OrderEvent::Confirmed => self.is_confirmed = true,
+            OrderEvent::Cancelled => self.is_cancelled = true,
+            OrderEvent::ChargeAnswered(_) | OrderEvent::Overdue => {}
         }
-    }
-
-    fn handle(&self, event: &Event, step: &mut Step<'_>) -> Result<(), Interrupt> {
-        let key = &event.key;
-        match event.event_type.as_str() {
-            "Placed" => reserve(step, key, event.data.to()?),
-            "ChargeAnswered" => charged(step, key, event.data.to::<Outcome>()?.effect()),
-            "Overdue" if !step.state(key)?.is_confirmed => cancel(step, key, true),
-            _ => Ok(()),
-        }
-    }
-
-    fn routes(&self) -> Vec<Route> {
-        ["/orders/{id}", "/orders/{id}/confirm"].map(|path| Route { method: Method::Post, path }).into()
-    }
-
-    fn request(&self, request: &Request, step: &mut Step<'_>) -> Result<Response, Interrupt> {
-        let key = Key::new(request.parameter("id").to_owned())?;
-        if request.route == "/orders/{id}" {
-            step.emit(EventType::of("Placed"), key, &serde_json::from_str::<Placed>(&request.body)?);
-        } else {
-            confirm(step, &key)?;
-        }
-        Ok(Response::json(202, &()))
     }
 }
 
-fn reserve(step: &mut Step<'_>, key: &Key, placed: Placed) -> Result<(), Interrupt> {
-    let item = Key::new(placed.item)?;
-    if step.state(&item)?.stock < 1 {
-        step.emit(EventType::of("Cancelled"), key.clone(), &());
+type Shop = (Stock, Order);
+
+fn on_order(step: &mut Step<Shop>, id: Id<OrderEvent>, event: OrderEvent) -> Result<(), Stop> {
+    match event {
+        OrderEvent::Placed(wish) => reserve(step, &id, &Id::new(wish.item)?),
+        OrderEvent::ChargeAnswered(outcome) => charged(step, &id, outcome.effect()),
+        OrderEvent::Overdue if !step.state(&id)?.is_confirmed => cancel(step, &id, true),
+        _ => Ok(()),
+    }
+}
+
+fn reserve(step: &mut Step<Shop>, id: &Id<OrderEvent>, item: &Id<ItemEvent>) -> Result<(), Stop> {
+    if step.state(item)?.0 < 1 {
+        step.emit(id, OrderEvent::Cancelled);
         return Ok(());
     }
-    step.emit(EventType::of("Reserved"), item, &json!({ "n": -1, "order": key }));
-    post(step, key, "/charge", "ChargeAnswered")
+    step.emit(item, ItemEvent::Reserved { n: -1, order: id.clone() });
+    post(step, id, "/charge", OrderEvent::ChargeAnswered)
 }
 
-fn charged(step: &mut Step<'_>, key: &Key, effect: Effect) -> Result<(), Interrupt> {
+fn charged(step: &mut Step<Shop>, id: &Id<OrderEvent>, effect: Effect) -> Result<(), Stop> {
     if effect != Effect::Done {
-        return cancel(step, key, effect == Effect::Unknown);
+        return cancel(step, id, effect == Effect::Unknown);
     }
-    let order = step.state(key)?;
-    step.emit(EventType::of("Paid"), key.clone(), &());
+    let order = step.state(id)?;
+    step.emit(id, OrderEvent::Paid);
     // The confirmation may overtake the response.
     if order.is_confirmed {
-        return post(step, key, "/ship", "ShipAnswered");
+        return post(step, id, "/ship", Unheeded::ShipAnswered);
     }
-    let wait = Duration::from_secs(order.placed.wait.unwrap_or(900));
-    step.schedule(EventType::of("Overdue"), key.clone(), &(), Due::after(wait))
+    step.schedule(id, OrderEvent::Overdue, Due::after(Duration::from_secs(order.wish.wait.unwrap_or(900))))
 }
 
-fn confirm(step: &mut Step<'_>, key: &Key) -> Result<(), Interrupt> {
-    let order = step.state(key)?;
-    step.emit(EventType::of("Confirmed"), key.clone(), &());
+fn place(step: &mut Step<Shop>, id: Id<OrderEvent>, Json(wish): Json<Wish>) -> Result<Response, Stop> {
+    step.emit(&id, OrderEvent::Placed(wish));
+    Ok(Response::json(202, &()))
+}
+
+fn confirm(step: &mut Step<Shop>, id: Id<OrderEvent>) -> Result<Response, Stop> {
+    let order = step.state(&id)?;
+    step.emit(&id, OrderEvent::Confirmed);
     if order.is_paid && !order.is_cancelled && !order.is_confirmed {
-        step.cancel(key.clone(), "Overdue")?;
-        post(step, key, "/ship", "ShipAnswered")?;
+        step.cancel(&id, OrderEvent::Overdue)?;
+        post(step, &id, "/ship", Unheeded::ShipAnswered)?;
     }
-    Ok(())
+    Ok(Response::json(202, &()))
 }
 
-fn cancel(step: &mut Step<'_>, key: &Key, refunds: bool) -> Result<(), Interrupt> {
-    let item = Key::new(step.state(key)?.placed.item.clone())?;
-    step.emit(EventType::of("Cancelled"), key.clone(), &());
-    step.emit(EventType::of("Stocked"), item, &json!({ "n": 1 }));
-    if refunds { post(step, key, "/refund", "RefundAnswered") } else { Ok(()) }
+fn cancel(step: &mut Step<Shop>, id: &Id<OrderEvent>, refunds: bool) -> Result<(), Stop> {
+    let item = Id::new(&step.state(id)?.wish.item)?;
+    step.emit(id, OrderEvent::Cancelled);
+    step.emit(&item, ItemEvent::Stocked { n: 1 });
+    if refunds { post(step, id, "/refund", Unheeded::RefundAnswered) } else { Ok(()) }
 }
 
-fn post(step: &mut Step<'_>, key: &Key, path: &str, answer: &'static str) -> Result<(), Interrupt> {
-    let call = Call::post("provider", path).json(&json!({ "order": key })).idempotency_key(format!("{path}{key}"));
-    step.call(key.clone(), call, EventType::of(answer))
+fn post<V: Events>(step: &mut Step<Shop>, id: &Id<OrderEvent>, path: &str, to: fn(Outcome) -> V) -> Result<(), Stop> {
+    let call = Call::post("provider", path).json(&json!({ "order": id })).idempotency_key(format!("{path}{id}"));
+    step.call(&id.cast()?, call, to)
 }
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), Box<dyn Error>> {
-    let runner = ServiceRunner::new(Orders, &env::var("DACAPO_BUS")?)
+    let orders = Typed::new("orders").on(on_order).outside("provider", None);
+    let orders = orders.post("/orders/{id}", place).post("/orders/{id}/confirm", confirm);
+    let runner = ServiceRunner::new(orders, &env::var("DACAPO_BUS")?)
         .outside("provider", Address::new(&env::var("PROVIDER")?))
         .listen(format!("127.0.0.1:{}", env::var("PORT")?));
     Ok(runner.run().await?)
