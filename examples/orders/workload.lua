@@ -3,6 +3,7 @@
 -- The program of this name is the provider, so its calls get the faults of providers, and their keys are judged.
 bus:outside("payments")
 
+-- These are no actions, since `answers_are_true` must know that each order is placed by exactly one request.
 bus:workload(function(customers, operations, seconds)
   local list = {}
   for n = 1, math.max(1, operations // 3) do

@@ -1,14 +1,12 @@
-bus:workload(function(customers, operations, seconds)
-  local requests = {}
-  for n = 1, operations do -- several customers, so that requests overlap
-    requests[n] = { customer = n % customers, at = math.random(0, 9), service = "tickets", path = "/tickets" }
-  end
-  return requests
-end)
+bus:actions({ service = "tickets", "POST /tickets" })
 
-local sold = {}
-bus:invariant("sold_once", function(seen)
-  if seen.type ~= "answer" or seen.status ~= 201 then return end
-  if sold[seen.body] then return false, "ticket " .. seen.body .. " was sold twice" end
-  sold[seen.body] = true
+-- A program has no log of events, so its responses are judged.
+bus:at_the_end("sold_once", function(responses)
+  local sold = {}
+  for _, response in ipairs(responses) do
+    if response.status == 201 then
+      if sold[response.body] then return false, "ticket " .. response.body .. " was sold twice" end
+      sold[response.body] = true
+    end
+  end
 end)

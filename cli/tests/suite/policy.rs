@@ -18,11 +18,11 @@ fn save(project: &Path, file: &str, text: &str) {
     fs::write(file, text).expect("is written");
 }
 
-/// The README's orders, not strict, and with this in the place of their invariant.
+/// The README's orders with requests at fixed times, not strict, and with this in the place of their invariant.
 fn expiry(name: &str, rule: &str) -> Scratch {
     let scratch = Scratch::new(name);
     save(&scratch, "services/orders.lua", include_str!("../../../examples/expiry/services/orders.lua"));
-    let workload = include_str!("../../../examples/expiry/workload.lua").replace("-- sim: --strict\n", "");
+    let workload = include_str!("released/b4385723/expiry/workload.lua").replace("-- sim: --strict\n", "");
     save(&scratch, "workload.lua", &workload.replace("require(\"invariants\")\n", rule));
     scratch
 }

@@ -9,6 +9,7 @@ mod programs;
 mod timers;
 mod trials;
 mod workflows;
+mod workloads;
 
 use std::{
     fs,

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use dacapo_service::{Event, Key, typed::prelude::*};
 use rusqlite::Connection;
 
-use crate::OrderEvent;
+use super::OrderEvent;
 
 pub(crate) struct OrderTable {
     database: Connection,

@@ -5,7 +5,7 @@
 
 use dacapo_service::typed::prelude::*;
 
-use crate::seat::{Sale, Seat, SeatEvent};
+use super::seat::{Sale, Seat, SeatEvent};
 
 /// The payments service.
 pub fn payments() -> Typed<(Seat, Payment)> {

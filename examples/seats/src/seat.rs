@@ -32,7 +32,7 @@ pub struct Sale {
     /// Their name.
     pub by: String,
     /// The booking that it was sold in.
-    pub booking: Id<crate::PaymentEvent>,
+    pub booking: Id<super::PaymentEvent>,
 }
 
 /// A seat. What happened to it last says all.

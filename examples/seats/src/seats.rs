@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use dacapo_service::typed::prelude::*;
 use serde_json::json;
 
-use crate::seat::{Customer, Sale, Seat, SeatEvent};
+use super::seat::{Customer, Sale, Seat, SeatEvent};
 
 /// The seats service.
 pub fn seats() -> Typed<Seat> {

@@ -9,8 +9,7 @@ use dacapo_example_orders::{
     OrderEvent::{self, *},
     Settings, orders,
 };
-use dacapo_service::{invariants::Workflow, typed::prelude::*};
-use dacapo_sim::{fault::Harm, prelude::*};
+use dacapo_sim::{fault::Harm, prelude::*, typed::prelude::*};
 use serde_json::{Value, json};
 
 #[derive(Deserialize)]
@@ -88,17 +87,15 @@ fn the_table_agrees() -> Eventually {
 fn simulation(with_the_mistake: bool) -> Simulation {
     // Short enough for a run of a few seconds to outlast them.
     let (pay_within, charge_within) = (Duration::from_millis(300), Duration::from_millis(800));
+    let actions = [
+        Action::put("/orders/{order}").body_with(|draw| 1 + draw.below(6_000)).makes("order"),
+        Action::post("/orders/{order}/pay").weight(2.0),
+        Action::patch("/orders/{order}").body(&json!({"address": "Mill Lane"})).weight(0.5),
+    ];
     Simulation::of([service(orders(Settings { pay_within, charge_within, with_the_mistake }), 2)])
         .named("orders")
         .outside(provider())
-        .workload(|draw, shape| {
-            shape.stories(draw, |draw, _| {
-                let order = format!("/orders/{}", draw.below(100));
-                let place = Operation::put("orders", &order).body(&(1 + draw.below(6_000)));
-                let address = Operation::patch("orders", &order).body(&json!({"address": "Mill Lane"}));
-                vec![place, if draw.chance(70) { Operation::post("orders", order + "/pay") } else { address }]
-            })
-        })
+        .actions(Actions::of("orders", actions))
         .operations(30)
         .always(charged_once())
         .untested(types![PaymentNeedsReview])

@@ -1,29 +1,16 @@
 //! What the customers do: everybody wants the same few seats.
 
-use dacapo_sim::prelude::*;
+use dacapo_sim::typed::prelude::*;
 use serde_json::json;
 
-/// So few that customers meet.
-const SEATS: u64 = 3;
-
-const NAMES: [&str; 4] = ["ann", "bob", "cleo", "dan"];
-
-fn ask(seat: u64, what: &str, customer: u32) -> Operation {
-    let by = json!({"by": NAMES[customer as usize % NAMES.len()]});
-    Operation::post("seats", format!("/seats/{seat}/{what}")).body(&by)
-}
-
-/// Stories of one customer and one seat, one step after the other, each if the one before it went well.
-pub(crate) fn fight(draw: &mut dyn Draw, shape: Shape) -> Vec<Operation> {
-    const STORIES: &[&[&str]] =
-        &[&["book"], &["hold", "book"], &["book", "cancel"], &["hold", "release"], &["hold"], &["expire"]];
-    shape.stories(draw, |draw, customer| {
-        let seat = draw.below(SEATS);
-        draw.pick(STORIES).iter().map(|what| ask(seat, what, customer)).collect()
-    })
-}
-
-/// What is asked when all is over.
-pub(crate) fn look_at_the_plan(_: &[Operation]) -> Vec<Operation> {
-    vec![Operation::get("seats", "/plan")]
+pub(crate) fn fight() -> Actions {
+    let by = json!({"by": "{customer}"});
+    let actions = [
+        Action::post("/seats/{seat}/hold").body(&by).name("hold"),
+        Action::post("/seats/{seat}/book").body(&by).name("book").weight(2.0),
+        Action::post("/seats/{seat}/cancel").body(&by).after("book"),
+        Action::post("/seats/{seat}/release").body(&by).after("hold"),
+        Action::post("/seats/{seat}/expire"),
+    ];
+    Actions::of("seats", actions).ids_among("seat", [0, 1, 2]).ids_among("customer", ["ann", "bob", "cleo"])
 }

@@ -9,36 +9,24 @@ use std::time::Duration;
 use dacapo_example_seats::{payments, seats, seats_with_the_mistake};
 use dacapo_sim::prelude::*;
 
-#[test]
-fn seats_survive_the_swarm() {
-    Simulation::of([service(seats(), 3), service(payments(), 2)])
-        .workload(customers::fight)
-        .declare(promises::a_seat_is_sold_once())
-        .declare(promises::who_has_a_seat_pays())
-        .sometimes(promises::a_cancelled_seat_was_sold_again())
-        .faults(Faults::swarm())
-        .strict()
-        .check(seeds(25));
-}
-
-/// The same with all that is promised, in runs that are small enough for a person to follow.
 fn simulation(seats: impl Service) -> Simulation {
     Simulation::of([service(seats, 3), service(payments(), 2)])
         .named("seats")
-        .workload(customers::fight)
-        .inspect(customers::look_at_the_plan)
+        .actions(customers::fight())
+        .operations(30)
+        .lasting(Duration::from_secs(4))
         .declare(promises::a_seat_is_sold_once())
         .declare(promises::who_has_a_seat_pays())
         .declare(promises::sale())
+        .inspect(|_| vec![Operation::get("seats", "/plan")])
         .eventually(promises::the_plan_agrees_with_the_log())
+        .sometimes(promises::a_cancelled_seat_was_sold_again())
         .sometimes(promises::somebody_came_too_late())
-        .operations(30)
-        .lasting(Duration::from_secs(4))
         .strict()
 }
 
 #[test]
-fn the_books_and_the_plan_agree_in_the_end() {
+fn seats_survive_the_swarm() {
     let checked = simulation(seats()).check(seeds(50));
     assert!(checked.checks["the_plan_agrees_with_the_log"] >= 50, "{checked}");
 }

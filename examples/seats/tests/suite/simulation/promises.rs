@@ -6,11 +6,7 @@ use dacapo_example_seats::{
     PaymentEvent::{self, *},
     SeatEvent::{self, *},
 };
-use dacapo_service::{
-    invariants::{Invariant, Workflow, ensure},
-    typed::prelude::*,
-};
-use dacapo_sim::prelude::*;
+use dacapo_sim::{prelude::*, typed::prelude::*};
 use serde_json::Value;
 
 pub(crate) fn a_seat_is_sold_once() -> Invariant<u32> {
