@@ -4,7 +4,7 @@
 
 #[expect(dead_code, clippy::print_stdout, reason = "that it compiles is what is tested")]
 mod client;
-mod commands;
+pub(crate) mod commands;
 #[cfg(target_os = "linux")]
 mod compose;
 #[expect(clippy::needless_pass_by_value, clippy::unnecessary_wraps, reason = "routes have given signatures")]
@@ -166,6 +166,7 @@ fn the_sources_that_are_shown_are_those_that_are_tested() {
         ("docs/guides/programs.md", "test", "examples/shop/tests/suite/simulated/mod.rs"),
         ("docs/guides/calls.md", "call", "examples/orders/src/lib.rs"),
         ("docs/guides/calls.md", "script", "cli/tests/suite/lua/calls/services/welcome.lua"),
+        ("examples/seats/README.md", "actions", "examples/seats/tests/suite/simulation/customers.rs"),
         ("examples/seats/README.md", "test", "examples/seats/tests/suite/simulation/mod.rs"),
         ("examples/seats/README.md", "promise", "examples/seats/tests/suite/simulation/promises.rs"),
     ] {

@@ -3,7 +3,7 @@
 use std::fs;
 
 use crate::{
-    readme::pages::root,
+    readme::commands::example,
     support::{Scratch, code, planted::lines, run, scratch_for_programs, stderr, stdout},
 };
 
@@ -83,11 +83,7 @@ fn faults_are_left_out_one_by_one_only_without_shrinking() {
 
 #[test]
 fn the_bug_of_the_readme_fits_a_screen_and_its_replay_has_every_detail() {
-    let scratch = Scratch::new("telling-screen");
-    fs::create_dir(scratch.join("services")).expect("is made");
-    for file in ["services/orders.lua", "invariants.lua", "workload.lua"] {
-        fs::copy(root().join("examples/expiry").join(file), scratch.join(file)).expect("is copied");
-    }
+    let scratch = example("telling-screen");
     let (_, report) = failing(&scratch, "sim --jobs 1");
     assert!(rows_on_screen(&report) <= ROWS_MAX, "{report}");
     let tellings_of_fault =

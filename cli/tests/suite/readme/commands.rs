@@ -19,7 +19,7 @@ const ANY: &str = "127.0.0.1:0";
 
 const CAMPAIGN: &str = "cargo run --features as-tested -- sim --seeds 10";
 const FAILURE: &str = "dacapo sim";
-const REPLAY: &str = "dacapo replay bug-4c428fc9";
+const REPLAY: &str = "dacapo replay bug-f443081e";
 const SERVE: &str = "dacapo serve --db bus.db";
 const SERVICE: &str = "dacapo service services/orders.lua --listen 127.0.0.1:8080";
 const BACKUP: &str = "dacapo backup --follow --bus http://127.0.0.1:7171 -o backup.db";
@@ -85,7 +85,7 @@ fn the_planted_overdraft_is_told_as_it_is_shown() {
 }
 
 /// A copy of the folder in which the reader is.
-fn example(name: &str) -> Scratch {
+pub(crate) fn example(name: &str) -> Scratch {
     let scratch = Scratch::new(name);
     fs::create_dir(scratch.join("services")).expect("is made");
     for file in ["services/orders.lua", "workload.lua", "invariants.lua"] {

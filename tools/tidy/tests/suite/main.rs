@@ -1,6 +1,7 @@
 //! What the documents and manifests say of the tree is true of the tree.
 
 mod book;
+mod first_pages;
 mod layers;
 mod manifests;
 mod safety;
