@@ -47,7 +47,7 @@ fn a_search_for_a_paid_and_expired_order_shows_its_race() {
         browser.shows(".history", "too late: it had fired").await;
         // `DACAPO_UPDATE_README=1 tools/test --all dacapo page::order` makes them anew.
         for (name, is_dark) in [("order-light", false), ("order-dark", true)] {
-            browser.look(1_120, 780, is_dark).await;
+            browser.look(1_120, 764, is_dark).await;
             browser.picture(name).await;
         }
         browser.look(360, 800, true).await;
