@@ -3,11 +3,8 @@
 use std::{collections::BTreeMap, fmt, sync::Arc};
 
 use dacapo_core::{
-    Event, EventType, Key, Position, WallTime,
-    bookkeeping::is_bookkeeping,
-    calendar::rfc3339_millis,
-    readable::readable,
-    store::{Query, QueryPage},
+    Event, EventType, Key, Position, WallTime, bookkeeping::is_bookkeeping, calendar::rfc3339_millis,
+    readable::readable, store::Query,
 };
 use dacapo_picture::words::{clipped, count, grouped, span};
 use dacapo_service::invariants::happened;
@@ -142,13 +139,12 @@ pub struct Problem {
 
 impl Problem {
     /// Reads what belongs in `later_events`.
-    #[doc(hidden)]
-    pub fn read_later_events<E>(&self, ask: impl FnOnce(&Query) -> Result<QueryPage, E>) -> Result<Vec<Arc<Event>>, E> {
+    fn read_later_events(&self, source: &mut Source) -> Result<Vec<Arc<Event>>, Error> {
         let (true, Ok(key), Some(last)) = (self.is_stuck, Key::new(self.id.as_str()), self.positions.last()) else {
             return Ok(Vec::new());
         };
         let newest = Query { key: Some(key), newest_first: true, limit: LATER_EVENTS_MAX, ..Query::default() };
-        let mut events = ask(&newest)?.events;
+        let mut events = source.query(&newest)?.events;
         events.retain(|event| event.position > *last && !is_bookkeeping(&event.event_type));
         events.sort_by_key(|event| event.position);
         Ok(events)
@@ -175,7 +171,7 @@ impl Report {
             }
         }
         for problem in &mut problems {
-            problem.later_events = problem.read_later_events(|query| source.query(query))?;
+            problem.later_events = problem.read_later_events(source)?;
             let Problem { positions, events, .. } = problem;
             for position in &positions[positions.len().saturating_sub(EVENTS_MAX)..] {
                 events.extend(source.at(*position)?);

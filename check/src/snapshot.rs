@@ -83,16 +83,6 @@ impl<'a> Snapshot<'a> {
         Ok(problems)
     }
 
-    /// Some ids that this event has violated, or that are stuck after it.
-    pub fn problems_at(&self, position: Position, limit: usize) -> Result<Vec<Problem>, Error> {
-        let mut found = self.cache.prepare_cached("SELECT declaration, id FROM problems WHERE position = ? LIMIT ?")?;
-        let (mut rows, mut problems) = (found.query([position.0 as i64, limit as i64])?, Vec::new());
-        while let Some(row) = rows.next()? {
-            problems.extend(self.problem(row.get::<_, i64>(0)? as usize, &row.get::<_, String>(1)?)?);
-        }
-        Ok(problems)
-    }
-
     /// What is wrong with an id, if anything is.
     pub fn problem(&self, declaration: usize, id: &str) -> Result<Option<Problem>, Error> {
         let Some(record) = self.dossier(id)?.and_then(|mut it| it.records.remove(&declaration)) else {

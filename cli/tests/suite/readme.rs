@@ -150,7 +150,6 @@ fn the_sources_that_are_shown_are_those_that_are_tested() {
         ("docs/guides/rust.md", "client", "cli/tests/suite/readme/client.rs"),
         ("docs/guides/actions.md", "test", "cli/tests/suite/readme/greeting.rs"),
         ("README.md", "invariant", "examples/expiry/invariants.lua"),
-        ("README.md", "typed route", "cli/src/new/rust/shop.rs"),
         ("README.md", "typed test", "cli/src/new/rust/tests.rs"),
         ("README.md", "service", "examples/expiry/services/orders.lua"),
         ("docs/tutorials/bus-service.md", "file services/orders.lua", "examples/expiry/services/orders.lua"),

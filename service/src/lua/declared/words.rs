@@ -118,7 +118,7 @@ impl Words {
             match (token, &tokens[place + 1..]) {
                 (Token::Name(name), _) if name != parameter => {}
                 (Token::Name(_), [(_, Token::Sign(".")), (_, Token::Name(field)), ..]) => {
-                    _ = fields.insert(field.clone())
+                    fields.insert(field.clone());
                 }
                 (Token::Name(_), _) if ends_among_parameters(&tokens[..place]) => is_declared = true,
                 (Token::Name(_), _) => return None,
