@@ -1,10 +1,6 @@
 //! The test that docs/guides/actions.md shows, word for word.
 
-use dacapo_service::invariants::{Invariant, ensure};
-use dacapo_sim::{
-    actions::{Action, Actions},
-    prelude::*,
-};
+use dacapo_sim::typed::prelude::*;
 
 use super::{GuestEvent, greeter};
 
