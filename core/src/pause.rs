@@ -6,10 +6,10 @@
 use crate::{names::Version, store::KeyHead};
 
 /// The type of the event that begins a pause.
-pub const PAUSED: &str = "$Paused";
+pub(crate) const PAUSED: &str = "$Paused";
 
 /// The type of the event that ends it.
-pub const RESUMED: &str = "$Resumed";
+pub(crate) const RESUMED: &str = "$Resumed";
 
 /// Takes the head of a service's reserved key. Returns the version of the `$Paused` that holds, if one does.
 pub fn of_head(head: &KeyHead) -> Option<Version> {

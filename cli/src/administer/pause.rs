@@ -43,7 +43,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &PauseArguments) -> anyhow::Re
     let path = ["v1", "services", service.as_str(), verb];
     let Done { position } = match bus.runtime.block_on(bus.client.call(Method::Post, &path, &Value::Null)) {
         Err(ClientError::Answered { status: 404, .. }) if open_deliveries(&bus)?.is_some() => {
-            return Err(Usage::error("this bus cannot pause a service; upgrade it to a release after 0.6.0"));
+            return Err(Usage::error("this bus cannot pause a service; upgrade it to 0.7.0 or later"));
         }
         Err(ClientError::Answered { status: 404, .. }) => {
             return Err(Usage::error(format!("there is no service {service}; `dacapo why` lists the services")));

@@ -101,10 +101,15 @@ fn a_route_does_not_fail_on_two_keys_that_it_has_read_around_one_commit() {
         end)";
     let shop = project("reach-torn", service, workload);
     printed(&shop, "sim --seeds 3 --profile calm --no-shrink", 0);
-    // A plan without a salt is as 0.6.0 has saved it, and runs as it did.
+    // A plan without a revision is as 0.6.0 has saved it, and runs as it did.
     let (scenario, options) = (scenario(&shop), RunOptions { engine: Engine::Event, ..RunOptions::default() });
-    let passes =
-        |seed| dacapo_sim::run(&scenario, &Plan::draw(&scenario, seed, &Profile::calm()), &options).unwrap().passed();
+    let passes = |seed| {
+        let mut plan = Plan::draw(&scenario, seed, &Profile::calm());
+        let mut details = plan.details();
+        details.bus_revision = 0;
+        plan.set_details(&details);
+        dacapo_sim::run(&scenario, &plan, &options).unwrap().passed()
+    };
     assert!(!(1..=3).all(passes));
 }
 

@@ -115,7 +115,7 @@ const TYPES_MAX: usize = 500;
 /// A filter that finds something in this log. The bus's own types come last.
 fn example(context: &PageContext<'_>) -> Option<String> {
     let name = context.standing.types.iter().min_by_key(|name| name.as_str().starts_with('$'))?;
-    Some(Filter::of(Field::Type, name.as_str()).to_string())
+    Some(format!("an id, or {}", Filter::of(Field::Type, name.as_str())))
 }
 
 /// What a filter may say, for a browser to suggest.

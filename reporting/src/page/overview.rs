@@ -83,7 +83,7 @@ fn attention(context: &PageContext<'_>, survey: &Survey) -> Markup {
                     h3 { (count(parked.len() as u64, "lane is parked", "lanes are parked")) }
                     ul { @for lane in parked.iter().take(LANES_SHOWN) {
                         li { (parts::key(context, &lane.key)) " of " (parts::service(context, lane.service.as_str()))
-                            " at version " (lane.next_version) ", after " (lane.failures) ": " (lane.parked.as_deref().unwrap_or_default()) }
+                            " at version " (lane.next_version) ", after " (count(u64::from(lane.failures), "failure", "failures")) ": " (lane.parked.as_deref().unwrap_or_default()) }
                     } }
                     @if parked.len() > LANES_SHOWN { p { "and " (count((parked.len() - LANES_SHOWN) as u64, "other", "others")) " on the services' pages" } }
                 }

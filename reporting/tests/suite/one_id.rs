@@ -96,7 +96,7 @@ fn one_graph_has_both_requests_and_the_timer_and_marks_the_event_that_broke_the_
         ["Violated", "Expired follows the ending Paid", "paid_or_expired", "handled PaymentDue", "Paid came between"];
     assert_in_order(&verdict(&judged), &told);
     assert_eq!(judged.matches("data-problem-mark").count(), 1);
-    assert_in_order(&words(&judged, "data-problem-mark", "</li>"), &["Expired", "Breaks paid_or_expired"]);
+    assert_in_order(&words(&judged, "data-problem-mark", "</li>"), &["Expired", "Breaks the rule paid_or_expired"]);
     assert!(!judged.contains("good"), "nothing is green: {judged}");
 }
 

@@ -3,7 +3,10 @@
 //! Deliberately absent: `io`, `os` but for its time, `debug`, `package`, bytecode, and everything that shows an
 //! address.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{
+    Arc, Mutex, MutexGuard, PoisonError,
+    atomic::{AtomicBool, Ordering},
+};
 
 use mlua::{Error, Function, HookTriggers, Lua, LuaOptions, MultiValue, StdLib, Table, VmState};
 use serde_json::Value;
@@ -57,6 +60,8 @@ pub(super) struct Vm {
     look: Table,
     /// Takes its place in calls without states. Making a function for each call costs as much as a short call.
     finds_nothing: Function,
+    /// That function is in place.
+    is_without_states: AtomicBool,
     pub(super) registered: Registered,
     pub(super) limits: LuaLimits,
     /// What an old script wrote and sent while it was loaded.
@@ -107,6 +112,7 @@ impl Vm {
             shared,
             look,
             finds_nothing,
+            is_without_states: AtomicBool::new(false),
             registered: Registered::default(),
             limits: limits.clone(),
             initial: Run::idle(),
@@ -145,7 +151,9 @@ impl Vm {
             run.until_us = Some((clock.now().monotonic + *most).0);
         }
         *self.shared.lock() = run;
+        let was_without_states = self.is_without_states.swap(look.is_none(), Ordering::Relaxed);
         let result = match look {
+            None if was_without_states => body(&self.lua),
             None => self.look.raw_set(1, &self.finds_nothing).and_then(|()| body(&self.lua)),
             Some(look) => self.lua.scope(|scope| {
                 let shared = self.shared.clone();

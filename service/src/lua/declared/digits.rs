@@ -4,12 +4,20 @@ use serde_json::Value;
 
 /// Lua writes a float with fewer digits than this.
 const DIGITS_MIN: usize = 15;
+const LARGE: f64 = 1e14;
+
+/// Whether parsed data may have had such a number.
+pub(super) fn has_large_number(data: &Value) -> bool {
+    match data {
+        Value::Number(number) => !number.is_i64() && number.as_f64().is_none_or(|float| float.abs() >= LARGE),
+        Value::Array(items) => items.iter().any(has_large_number),
+        Value::Object(fields) => fields.values().any(has_large_number),
+        _ => false,
+    }
+}
 
 /// The data with each such number as the text of its digits; none if it has no such number.
 pub(super) fn with_large_numbers_as_texts(json: &str) -> Option<Value> {
-    if json.as_bytes().split(|byte| !byte.is_ascii_digit()).all(|digits| digits.len() < DIGITS_MIN) {
-        return None;
-    }
     let (mut quoted, mut copied, mut at) = (String::new(), 0, 0);
     while let Some(first) = json.as_bytes().get(at) {
         let rest = &json.as_bytes()[at..];

@@ -12,7 +12,7 @@ use std::{
 use mlua::{Lua, Table, Value as LuaValue};
 use serde_json::Value;
 
-use super::audit::Survey;
+use super::{audit::Survey, words::Taken};
 use crate::{
     invariants::{Fields, Reading},
     lua::{stack::Borrowed, value},
@@ -87,24 +87,30 @@ impl Root {
         &mut self,
         lua: &Lua,
         all: &[(&str, Borrowed<'_>)],
-        wanted: Option<&BTreeSet<String>>,
+        wanted: Option<&Taken>,
     ) -> mlua::Result<LuaValue> {
         if self.place.present.is_empty() {
             for (name, _) in all {
                 self.place.note(&self.survey, name);
             }
         }
-        let fields: Vec<_> =
-            all.iter().copied().filter(|(name, _)| wanted.is_none_or(|it| it.contains(*name))).collect();
+        let is_wanted = |name: &str| wanted.is_none_or(|wanted| wanted.fields.contains(name));
+        let of_data = wanted.and_then(|wanted| some_of_data(all, wanted.of_data.as_ref()?));
+        let mut fields = Vec::with_capacity(all.len());
+        for &(name, field) in all.iter().filter(|(name, _)| is_wanted(name)) {
+            fields.push((name, of_data.as_deref().filter(|_| name == "data").map_or(field, Borrowed::Object)));
+        }
         let made = value::borrowed_to_lua(lua, Borrowed::Object(&fields))?;
         let table = made.as_table().expect("an object makes a table");
-        for (name, field) in &fields {
-            if let Borrowed::Json(json) = field {
+        for (name, field) in all {
+            if let Borrowed::Json(json) = field
+                && is_wanted(name)
+            {
                 self.place.watch_field(lua, &self.survey, table, name, json)?;
             }
         }
         // A function that wants only what is there reads nothing in vain.
-        if wanted.is_none_or(|wanted| wanted.len() > fields.len()) {
+        if wanted.is_none_or(|wanted| wanted.fields.len() > fields.len()) {
             self.place.watch_absent(lua, &self.survey, table)?;
         }
         Ok(made)
@@ -214,6 +220,15 @@ impl Place {
             fields.present.insert(below);
         }
     }
+}
+
+/// These fields of an event's data, if that is an object.
+fn some_of_data<'a>(
+    event: &[(&str, Borrowed<'a>)],
+    names: &'a BTreeSet<String>,
+) -> Option<Vec<(&'a str, Borrowed<'a>)>> {
+    let (_, Borrowed::Json(Value::Object(data))) = event.iter().find(|(name, _)| *name == "data")? else { return None };
+    Some(names.iter().filter_map(|name| Some((name.as_str(), Borrowed::Json(data.get(name)?)))).collect())
 }
 
 fn is_table(value: &Value) -> bool {

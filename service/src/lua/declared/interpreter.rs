@@ -12,10 +12,11 @@ use serde_json::{Value, json};
 use super::{
     Body, Declared,
     audit::{DECLARED, Survey},
-    digits::with_large_numbers_as_texts,
+    digits::{has_large_number, with_large_numbers_as_texts},
     fields::{FieldWatch, Root},
     partial::{self, PartialTables},
     variables::Variables,
+    words::Taken,
 };
 use crate::{
     invariants::{Declaration, Declarations, Fold, Form, Live, Objection, Observed, Reading, Rule},
@@ -151,13 +152,13 @@ struct Interpreter {
 struct Wanted {
     survey: Arc<Survey>,
     /// By the address of the function and the number of the parameter. None stands for all fields.
-    known: BTreeMap<(usize, u8), Option<BTreeSet<String>>>,
+    known: BTreeMap<(usize, u8), Option<Taken>>,
 }
 
 impl Wanted {
-    fn by(&mut self, lua: &Lua, handler: &Handler, parameter: u8) -> Option<&BTreeSet<String>> {
+    fn by(&mut self, lua: &Lua, handler: &Handler, parameter: u8) -> Option<&Taken> {
         let (function, words) = (&handler.function, &self.survey.words);
-        let find = || words.fields_of_parameter(function, &stack::parameter(lua, function, parameter)?);
+        let find = || words.taken_of_event(function, &stack::parameter(lua, function, parameter)?);
         self.known.entry((function.to_pointer() as usize, parameter)).or_insert_with(find).as_ref()
     }
 }
@@ -189,7 +190,8 @@ impl Interpreter {
 
     /// Large numbers are tried as texts first. A function that needs them as numbers fails on that.
     fn ids(&mut self, place: usize, event: &Observed<'_>) -> Result<Vec<String>, Objection> {
-        let exact = with_large_numbers_as_texts(event.event.data.as_str()).and_then(|data| {
+        let quoted = has_large_number(event.parsed()).then(|| with_large_numbers_as_texts(event.event.data.as_str()));
+        let exact = quoted.flatten().and_then(|data| {
             let has_form = self.vm.registered.forms.contains_key(&event.event_type);
             let data = if has_form { self.form(event, &data).ok()? } else { data };
             self.ids_by(place, event, &data).ok()
@@ -205,7 +207,7 @@ impl Interpreter {
             table_of(lua, fields.of(name, &by.line), partial.as_ref(), event, data, wanted.by(lua, by, 1))?
                 .into_lua_multi(lua)
         });
-        end_call(partial.as_ref(), event);
+        end_call(partial.as_ref(), event, false);
         let ids = match returned?.into_iter().next() {
             None | Some(LuaValue::Nil | LuaValue::Boolean(false)) => Some(Vec::new()),
             Some(LuaValue::Table(list)) => ids_in(&list),
@@ -228,13 +230,14 @@ impl Interpreter {
             let event = table_of(lua, root, partial.as_ref(), event, event.parsed(), wanted.by(lua, handler, 2))?;
             (&state.table, event, id).into_lua_multi(lua)
         });
+        let has_lent = state.lent_to.is_some();
         let mut verdict = returned.and_then(|returned| verdict_of(handler, returned, Some(&state.table)));
         if verdict.as_ref().is_err_and(|objection| objection.is_mistake) {
             state.drop_changes();
         } else if let Err(error) = state.keep_changes(vm.lua(), fields.of(&declared.name, STATE)) {
             verdict = Err(mistake(handler, format!("the state must be JSON, but {}", sentence(&error))));
         }
-        end_call(partial.as_ref(), event);
+        end_call(partial.as_ref(), event, has_lent);
         verdict
     }
 
@@ -300,7 +303,7 @@ fn table_of(
     partial: Option<&PartialTables>,
     event: &Observed<'_>,
     data: &Value,
-    wanted: Option<&BTreeSet<String>>,
+    wanted: Option<&Taken>,
 ) -> mlua::Result<LuaValue> {
     let fields = fields_of(event.event, data, event.happened);
     let table = if let Some(call) = &event.call {
@@ -321,7 +324,8 @@ fn table_of(
     Ok(table)
 }
 
-fn end_call(partial: Option<&PartialTables>, event: &Observed<'_>) {
+fn end_call(partial: Option<&PartialTables>, event: &Observed<'_>, has_lent_state: bool) {
+    let partial = partial.filter(|_| has_lent_state || !event.forgotten.is_empty());
     for index in partial.map(PartialTables::end).unwrap_or_default() {
         event.note_read(index);
     }

@@ -111,21 +111,21 @@ impl Words {
         Some(fields).filter(|fields| !fields.is_empty())
     }
 
-    /// The fields that a function takes of a parameter, if it uses that in no other way than `parameter.field`.
-    pub(super) fn fields_of_parameter(&self, function: &Function, parameter: &str) -> Option<BTreeSet<String>> {
-        let (tokens, mut fields, mut is_declared) = (self.tokens_of(function), BTreeSet::new(), false);
+    /// What a function takes of the event in a parameter, if it uses that in no other way than `parameter.field`.
+    pub(super) fn taken_of_event(&self, function: &Function, parameter: &str) -> Option<Taken> {
+        let (tokens, mut is_declared) = (self.tokens_of(function), false);
+        let mut taken = Taken { fields: BTreeSet::new(), of_data: Some(BTreeSet::new()) };
         for (place, (_, token)) in tokens.iter().enumerate() {
-            match (token, &tokens[place + 1..]) {
-                (Token::Name(name), _) if name != parameter => {}
-                (Token::Name(_), [(_, Token::Sign(".")), (_, Token::Name(field)), ..]) => {
-                    fields.insert(field.clone());
-                }
-                (Token::Name(_), _) if ends_among_parameters(&tokens[..place]) => is_declared = true,
-                (Token::Name(_), _) => return None,
-                _ => {}
+            if !matches!(token, Token::Name(name) if name == parameter) {
+                continue;
+            }
+            match field_at(&tokens[place + 1..]) {
+                Some(field) => taken.add(field, field_at(&tokens[place + 3..])),
+                None if ends_among_parameters(&tokens[..place]) => is_declared = true,
+                None => return None,
             }
         }
-        is_declared.then_some(fields)
+        is_declared.then_some(taken)
     }
 
     /// The texts that a function compares as in `event.type == "Paid"`.
@@ -152,6 +152,29 @@ impl Words {
         let end = tokens.partition_point(|(line, _)| Some(*line) <= info.last_line_defined);
         tokens.get(first..end).unwrap_or_default()
     }
+}
+
+/// The fields that a function takes of an event.
+pub(super) struct Taken {
+    pub(super) fields: BTreeSet<String>,
+    /// None if it takes the data whole.
+    pub(super) of_data: Option<BTreeSet<String>>,
+}
+
+impl Taken {
+    fn add(&mut self, field: &str, below: Option<&str>) {
+        self.fields.insert(field.to_owned());
+        match (field, below, &mut self.of_data) {
+            ("data", Some(below), Some(of_data)) => _ = of_data.insert(below.to_owned()),
+            ("data", None, _) => self.of_data = None,
+            _ => {}
+        }
+    }
+}
+
+/// The name with which these tokens begin, after a dot.
+fn field_at(tokens: &[(usize, Token)]) -> Option<&str> {
+    if let [(_, Token::Sign(".")), (_, Token::Name(field)), ..] = tokens { Some(field) } else { None }
 }
 
 /// Whether a name after these tokens is a parameter, as after `function(state,` or `function add(`.

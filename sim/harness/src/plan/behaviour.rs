@@ -176,7 +176,7 @@ impl Plan {
             survives_waits: details.bus_revision >= 1,
             narrow_guards: self.version >= 6,
             states_together: details.states_together,
-            doubts_failures: details.salt != 0,
+            doubts_failures: details.bus_revision >= 1,
             least_commit_wait: self.version >= 6,
             health_times: revision_2,
             single_start: revision_2,

@@ -177,9 +177,7 @@ impl Plan {
     }
 
     /// The same plan, whose calls are judged as in a strict campaign, or as in any other.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with_strict_keys(mut self, is_strict: bool, scenario: &dyn Scenario) -> Self {
+    pub(crate) fn with_strict_keys(mut self, is_strict: bool, scenario: &dyn Scenario) -> Self {
         let (details, strict_keys) = (self.details(), is_strict && self.restores() > 0 && !scenario.calls().is_empty());
         if (details.strict_keys, details.strict_own_keys) != (strict_keys, strict_keys) {
             self.set_details(&PlanDetails { strict_keys, strict_own_keys: strict_keys, ..details });

@@ -41,9 +41,7 @@ impl Plan {
     }
 
     /// The same plan with the end that a strict campaign gives it.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with_strict_end(self, scenario: &dyn Scenario) -> Self {
+    pub(crate) fn with_strict_end(self, scenario: &dyn Scenario) -> Self {
         if has_bus(scenario) && !self.has_trial() { self.with_rest(Some(Rest::Strict)) } else { self }
     }
 

@@ -130,8 +130,7 @@ impl<'a> FailureReport<'a> {
     }
 
     /// Prints the title, a brief story and the lines to look at.
-    #[doc(hidden)]
-    pub fn print_abridged_beginning(&self, out: &dyn Printer, story: &[String], diagnosis: &Diagnosis) {
+    fn print_abridged_beginning(&self, out: &dyn Printer, story: &[String], diagnosis: &Diagnosis) {
         self.print_title(out, diagnosis);
         let seen = self.print_headline(out, None, "");
         let seen = seen.filter(|seen| diagnosis.title.as_ref() != Some(seen));
@@ -190,8 +189,7 @@ impl<'a> FailureReport<'a> {
         self.commands.iter().for_each(|(label, command)| out.print(Layout::Command(label), command));
     }
 
-    #[doc(hidden)]
-    pub fn print_story_with(&self, out: &dyn Printer, finding: Option<&Finding>) {
+    fn print_story_with(&self, out: &dyn Printer, finding: Option<&Finding>) {
         self.print_beginning(out, finding, &diagnosis_of(finding));
     }
 

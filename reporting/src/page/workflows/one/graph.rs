@@ -256,7 +256,7 @@ impl Drawing<'_> {
         let waits = self.known.history.waits.iter().filter(|wait| wait.event.position == event.position);
         html! {
             @for problem in broken { p.error {
-                strong { "Breaks " (problem.invariant) @if problem.id != self.known.id { " for " bdi { (problem.id) } } ": " } bdi { (problem.message) }
+                strong { "Breaks the rule " (problem.invariant) @if problem.id != self.known.id { " for " bdi { (problem.id) } } ": " } bdi { (problem.message) }
             } }
             @for wait in waits { @match &wait.awaited {
                 Awaited::Repair { service, failing, reason, .. } => p.error {

@@ -145,7 +145,7 @@ fn of_ruling(judgement: &Judgement<'_>, ruling: &Ruling<'_>) -> Option<Finding> 
                 (None, None) => "It has not ended",
             } };
             let details = html! { p { "By the rule " strong { (name) } @match ruling.deadline() {
-                Some(deadline) => { ", it is in time until " span.dated { (parts::time(deadline)) } "." }
+                Some(deadline) => { ", it counts as stuck from " span.dated { (parts::time(deadline)) } "." }
                 None => ", it may wait for ever.",
             } } };
             (Rank::Open, "Open", headline, details)

@@ -142,7 +142,7 @@ fn of_service(
         @else if has_no_instance { p { strong { "No instance of " (service) } " is connected." } }
         @if let Some(status) = call.and_then(|call| call.last_status.as_ref()) { p { "Its last attempt ended with " strong { bdi { (status) } } "." } }
         @if live.is_none() && !is_paused && context.live {
-            p.faint { "With " code { "--bus URL" } ", the viewer also tells whether an instance is connected, and how the last attempt of a call ended." }
+            p.faint { "The log does not say whether an instance is connected, or how a call's last attempt ended. For that, start the viewer with " code { "--bus" } " and the address of the bus." }
         }
     }
 }
