@@ -130,7 +130,11 @@ pub(crate) fn open(file: Option<&Path>) -> Result<Connection, Error> {
 
 /// Opens a temporary cache twice. Its files lose their names at once, so not even a kill leaves them behind.
 pub(crate) fn open_temporary_pair() -> Result<(Connection, Connection), Error> {
-    let folder = tempfile::tempdir().map_err(|error| Error::Cache(error.to_string()))?;
+    let folder = tempfile::tempdir().map_err(|error| {
+        Error::Monitor(format!(
+            "cannot make a temporary cache: {error}; let TMPDIR name a directory that can be written"
+        ))
+    })?;
     let file = folder.path().join("cache.db");
     Ok((open(Some(&file))?, open(Some(&file))?))
 }

@@ -37,6 +37,10 @@ use crate::{
 const BATCH_EVENTS_MAX: usize = 50_000;
 const BATCH_TIME_MAX: Duration = Duration::from_secs(1);
 
+/// A report on another program's cache looks so often, and so far apart, whether that has reached the log's end.
+const MONITOR_LOOKS: usize = 30;
+const MONITOR_LOOK_EVERY: Duration = Duration::from_millis(100);
+
 const FORGOTTEN: &str = "$Forgotten";
 
 #[doc(hidden)]
@@ -94,13 +98,29 @@ impl Checker {
         let rules = Rules::new(&file.display().to_string(), Declarations::default());
         let mut checker =
             Self { is_foreign: true, ..Self::with_cache(rules, source, cache::open_foreign(file)?, Some(file)) };
-        if checker.step()?.is_current {
-            return Ok(checker);
+        checker.demand_verdicts()?;
+        Ok(checker)
+    }
+
+    fn demand_verdicts(&mut self) -> Result<(), Error> {
+        if self.step()?.is_current {
+            return Ok(());
         }
-        Err(Error::Monitor(format!(
-            "{} has no verdicts on this log yet; let it run until it is current",
-            file.display()
-        )))
+        let name = &self.rules.name;
+        Err(Error::Monitor(format!("{name} has no verdicts on this log yet; let it run until it is current")))
+    }
+
+    /// Gives the other program a moment to judge what is in the log. Returns how many events it has not judged.
+    #[expect(clippy::disallowed_methods, reason = "no other program says when it has written")]
+    fn wait_for_monitor(&mut self) -> Result<u64, Error> {
+        let end = self.last.end;
+        for _ in 0..MONITOR_LOOKS {
+            if self.last.position < end {
+                thread::sleep(MONITOR_LOOK_EVERY);
+                self.demand_verdicts()?;
+            }
+        }
+        Ok(end.0.saturating_sub(self.last.position.0))
     }
 
     fn with_cache(rules: Rules, source: Source, cache: Connection, file: Option<&Path>) -> Self {
@@ -145,9 +165,10 @@ impl Checker {
 
     /// `now` replaces the time of the last read.
     pub fn report(&mut self, now: Option<WallTime>) -> Result<Report, Error> {
+        let behind = if self.is_foreign { self.wait_for_monitor()? } else { 0 };
         let mut snapshot = unless_emptied(Snapshot::of(&self.cache, Arc::clone(&self.rules), &self.last)?, &self.last)?;
         snapshot.now = now.unwrap_or(snapshot.now);
-        Report::of(&snapshot, &mut self.source)
+        Report::of(&snapshot, &mut self.source, behind)
     }
 
     fn try_step(&mut self, events_max: usize) -> Result<Step, Error> {

@@ -11,7 +11,8 @@ use crate::{
     cache::{Head, execute},
 };
 
-pub(crate) const MESSAGE: &str = "was violated by this event; the message is dropped, since a value is forgotten";
+pub(crate) const MESSAGE: &str =
+    "this event broke the rule as it was then; the message is dropped, since a value is forgotten";
 
 pub(crate) struct Kept {
     id_digest: i64,

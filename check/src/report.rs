@@ -53,6 +53,9 @@ pub struct Report {
     mistakes: Vec<String>,
     #[serde(skip)]
     acceptances: Vec<String>,
+    /// The events that the monitor has not judged, whose cache this is of.
+    #[serde(skip)]
+    behind: u64,
 }
 
 /// An id in a list of all.
@@ -79,7 +82,7 @@ pub enum Verdict {
     Violated,
     /// A function of an invariant has failed.
     Mistake,
-    /// A workflow or an invariant has judged no id, or keeps a value outside its state.
+    /// A workflow or an invariant has judged no id, or keeps a value outside its state. Or a monitor in Rust is behind the log.
     Inconclusive,
     /// All hold.
     Passed,
@@ -163,7 +166,7 @@ impl Report {
         self.acceptances.clone()
     }
 
-    pub(crate) fn of(snapshot: &Snapshot<'_>, source: &mut Source) -> Result<Self, Error> {
+    pub(crate) fn of(snapshot: &Snapshot<'_>, source: &mut Source, behind: u64) -> Result<Self, Error> {
         let (rows, mistakes, mut problems) = (snapshot.rows()?, snapshot.mistakes(), Vec::new());
         for state in [State::Violated, State::Stuck] {
             for declaration in 0..rows.len() {
@@ -182,7 +185,7 @@ impl Report {
             Verdict::Violated
         } else if !mistakes.is_empty() {
             Verdict::Mistake
-        } else if keeps_variable || rows.is_empty() || rows.iter().any(|row| row.ids == 0) {
+        } else if behind > 0 || keeps_variable || rows.is_empty() || rows.iter().any(|row| row.ids == 0) {
             Verdict::Inconclusive
         } else {
             Verdict::Passed
@@ -192,6 +195,11 @@ impl Report {
             violated.extend(snapshot.list(declaration, State::Violated)?);
             stuck.extend(snapshot.list(declaration, State::Stuck)?);
             not_judged.extend(snapshot.not_judged(declaration, 0, usize::MAX)?);
+        }
+        let mut warnings = snapshot.warnings();
+        if behind > 0 {
+            let newest = count(behind, "event", "events");
+            warnings.push(format!("the monitor has not judged the last {newest}; see whether it runs"));
         }
         Ok(Self {
             verdict,
@@ -203,10 +211,11 @@ impl Report {
             stuck,
             not_judged,
             last_events: snapshot.last_events(),
-            warnings: snapshot.warnings(),
+            warnings,
             unwatched: snapshot.unwatched(),
             mistakes,
             acceptances: snapshot.acceptances()?.1,
+            behind,
         })
     }
 
@@ -287,6 +296,7 @@ impl fmt::Display for Report {
                 }
             }
             Verdict::Mistake => f.write_str("NOT JUDGED: an invariant has a mistake")?,
+            Verdict::Inconclusive if self.behind > 0 => f.write_str("INCONCLUSIVE: the monitor is behind the log")?,
             Verdict::Inconclusive if self.rows.iter().map(|row| row.ids).min() > Some(0) => {
                 f.write_str("INCONCLUSIVE: an invariant keeps a value outside its state")?;
             }

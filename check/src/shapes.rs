@@ -93,7 +93,9 @@ impl Place {
     fn find_lost(&self, path: &str, events: u64, lost: &mut Vec<Lost>) {
         for (name, field) in &self.fields {
             let path = format!("{path}.{name}");
-            let usual_gap = (field.last - field.first + 1).div_ceil(field.count);
+            // A few events do not show that a field is new, and not rare.
+            let since = if field.count < GAPS_UNTIL_LOST { 1 } else { field.first };
+            let usual_gap = (field.last - since + 1).div_ceil(field.count);
             if events - field.last >= usual_gap * GAPS_UNTIL_LOST {
                 let successor = self.successor_of(field, events);
                 lost.push(Lost { path: path.clone(), last_time: field.last_time, successor });
@@ -107,7 +109,9 @@ impl Place {
 
     fn successor_of(&self, lost: &Field, events: u64) -> Option<String> {
         let newer = self.fields.iter().filter(|(_, it)| it.first > lost.first && it.count >= events - lost.last);
-        newer.max_by_key(|(_, it)| it.first).map(|(name, _)| name.clone())
+        let newest = newer.max_by_key(|(_, it)| it.first).map(|(name, _)| name.clone());
+        // A table may have names or addresses of persons as its keys, and no forgetting reaches a printed warning.
+        newest.filter(|name| name.chars().all(|letter| letter.is_ascii_alphanumeric() || letter == '_'))
     }
 }
 

@@ -41,7 +41,7 @@ impl Check {
         log: &str,
     ) -> anyhow::Result<Self> {
         let mut file = RulesFile { path: path.to_owned(), contents: Vec::new() };
-        if path.extension().is_some_and(|it| it == "db") {
+        if is_cache(path) {
             return Ok(Self { checker: Checker::of_monitor(path, source()?).map_err(told)?, file });
         }
         let (rules, first_source) = (file.read().map_err(Usage::error)?, source()?);
@@ -93,6 +93,11 @@ impl RulesFile {
         self.contents = contents;
         Ok(rules)
     }
+}
+
+/// Whether it is the cache of a monitor in Rust, and no script.
+pub(super) fn is_cache(path: &Path) -> bool {
+    path.extension().is_some_and(|it| it == "db")
 }
 
 /// The text as a script has it.

@@ -60,6 +60,11 @@ enum Moment {
 }
 
 pub(crate) fn run(terminal: &Terminal, arguments: &CheckArguments) -> anyhow::Result<Exit> {
+    if arguments.follow && file::is_cache(&arguments.file) {
+        return Err(Usage::error(
+            "a monitor in Rust follows the log by itself, and serves its metrics; leave out --follow",
+        ));
+    }
     let mut check = match &arguments.bus {
         Some(url) => Check::open(terminal, &arguments.file, || Ok(Source::bus(arguments.client.bus(url)?)), url)?,
         None => {

@@ -95,7 +95,13 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ViewArguments) -> anyhow::Res
     }
     let campaigns = campaigns(terminal, &arguments.variants)?;
     let check = invariants(terminal, arguments.invariants.as_deref(), shown.store.as_deref())?;
-    let monitor = check.map(Check::follow).transpose()?.map(Arc::new);
+    let monitor = match check.map(Check::follow).transpose() {
+        Err(error) if arguments.invariants.is_none() => {
+            note_guessing(terminal, &error);
+            None
+        }
+        monitor => monitor?.map(Arc::new),
+    };
     let monitor = monitor.or_else(|| bank_invariants::after_demo(terminal, shown.store.as_deref()?));
     serve(terminal, shown, Extras { services, bus, campaigns, monitor }, &of, arguments.listen, arguments.host.clone())
 }
@@ -204,11 +210,15 @@ fn invariants(terminal: &Terminal, named: Option<&Path>, store: Option<&Path>) -
         (Some(file), _, Some(store)) => Check::of_store(terminal, file, store).map(Some),
         (Some(_), _, None) => Err(Usage::error("--invariants needs a store to judge; name its file or address")),
         (None, Some(file), Some(store)) => {
-            let note = |error| terminal.note(format_args!("workflows are only guessed: {error}"));
-            Ok(Check::of_store(terminal, file, store).map_err(note).ok())
+            Ok(Check::of_store(terminal, file, store).inspect_err(|error| note_guessing(terminal, error)).ok())
         }
         (None, ..) => Ok(None),
     }
+}
+
+/// A file that nobody has asked for must not keep a store from being shown.
+fn note_guessing(terminal: &Terminal, why: &anyhow::Error) {
+    terminal.note(format_args!("workflows are only guessed: {why}"));
 }
 
 /// The files of `--variants`, or else that of the campaigns in this directory.

@@ -29,10 +29,8 @@ impl Violations {
             monitor.refresh(PATIENCE);
         }
         monitor.look(|snapshot, status| {
-            // An id that looks stuck may end in an event that is not judged yet.
-            let mut problems = find(snapshot, events, key)?;
-            problems.retain(|problem| status.has_caught_up || !problem.is_stuck);
-            Ok(Self(problems))
+            // An event that is not judged yet may end a stuck id, or forget a value that a message has.
+            Ok(if status.has_caught_up { Self(find(snapshot, events, key)?) } else { Self::default() })
         })
     }
 

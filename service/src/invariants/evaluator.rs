@@ -4,7 +4,7 @@
 //! * A violation belongs to one id, whose fold goes on. No declaration affects another.
 //! * An imported event counts by its own time.
 //! * An id is *not judged* from the event on at which a function reads a forgotten value, or fails. The other ids go on.
-//! * If `by` does that, nobody knows the id. The event's key stands for it.
+//! * If `by` does that, this holds for the ids that it has returned all the same. Without any, the event's key stands for them.
 //! * An id is *unsatisfied* while it fails at rest. The caller says when to look, and decides whether that id is stuck.
 //! * All that lasts is in the caller's [`Memory`]. After [`put_away`](Evaluator::put_away), a new evaluator can go on with that.
 
@@ -13,7 +13,10 @@ use std::{
     collections::{BTreeMap, BTreeSet},
 };
 
-use dacapo_core::{Event, EventId, EventType, Position, WallTime, calendar, personal::FORGOTTEN};
+use dacapo_core::{
+    Event, EventId, EventType, Position, WallTime, calendar,
+    personal::{FORGOTTEN, STAND_IN},
+};
 use serde_json::Value;
 
 use super::{
@@ -22,6 +25,9 @@ use super::{
 };
 
 const ID_BYTES_MAX: usize = 1_024;
+
+/// Ends the reason of a key that stands for an unknown id.
+const UNKNOWN_ID: &str = "; so `by` names no id, and one that misses this event may be accused wrongly";
 
 /// When an event happened: its attribute `time`, which imports and CloudEvents have, or else when the bus accepted it.
 /// No event happens later than that, whatever its publisher's clock says.
@@ -90,6 +96,7 @@ pub struct Notice {
 }
 
 /// Why the functions of a declaration have not agreed with an event.
+#[derive(Clone)]
 enum Failure {
     Objection(Objection),
     /// One has read a forgotten value, so its result means nothing.
@@ -247,33 +254,49 @@ impl Turn<'_, '_> {
     /// Folds the event into the ids that `by` has just returned.
     fn take(&self, memory: &mut dyn Memory, ids: Result<BTreeSet<String>, Objection>, notices: &mut Vec<Notice>) {
         let (declaration, key) = (self.place, self.event.key.as_str());
-        let ids = match self.unless_forgotten(memory, ids) {
-            Ok(ids) => ids,
-            Err(_) if self.is_spared => [key.to_owned()].into(),
+        let (mut ids, verdict) = ids.map_or_else(|objection| (BTreeSet::new(), Err(objection)), |ids| (ids, Ok(())));
+        match self.unless_forgotten(memory, verdict) {
+            Ok(()) => {}
+            Err(_) if self.is_spared => ids = [key.to_owned()].into(),
             Err(Failure::Objection(violation)) if !violation.is_mistake => {
                 return notices.push(Notice { declaration, id: key.to_owned(), objection: Some(violation) });
             }
             Err(failure) => {
-                let objection = failure.apply_to(memory.entry(declaration, key), self.event.position);
-                return notices.push(Notice { declaration, id: key.to_owned(), objection });
+                ids.retain(|id| !id.to_lowercase().contains(STAND_IN));
+                if ids.is_empty() {
+                    return notices.push(self.give_up_key(memory, failure));
+                }
+                for id in &ids {
+                    failure.clone().apply_to(memory.entry(declaration, id), self.event.position);
+                }
             }
-        };
+        }
         for id in ids {
             let whose = (declaration, id);
             let mut live = memory.live_states().and_then(|all| all.0.remove(&whose));
             let may_stay = memory.live_states().is_some();
             let verdict = self.fold(memory.entry(declaration, &whose.1), &mut live, may_stay, &whose.1);
-            let mut objection = None;
-            if let Err(failure) = self.unless_forgotten(memory, verdict) {
-                let entry = memory.entry(declaration, &whose.1);
-                objection = failure.apply_to(entry, self.event.position);
-                live = live.filter(|_| entry.not_judged.is_none());
-            }
+            let failure = self.unless_forgotten(memory, verdict).err();
+            let objection =
+                failure.and_then(|it| it.apply_to(memory.entry(declaration, &whose.1), self.event.position));
+            let live = live.filter(|_| memory.entry(declaration, &whose.1).not_judged.is_none());
             if let (Some(live), Some(all)) = (live, memory.live_states()) {
                 all.0.insert(whose.clone(), live);
             }
             notices.push(Notice { declaration, id: whose.1, objection });
         }
+    }
+
+    /// Lets the event's key stand for the id that `by` could not tell.
+    fn give_up_key(&self, memory: &mut dyn Memory, failure: Failure) -> Notice {
+        let (declaration, id) = (self.place, self.event.key.to_string());
+        let entry = memory.entry(declaration, &id);
+        let is_guess = self.declaration.by.is_some() && entry.not_judged.is_none();
+        let objection = failure.apply_to(entry, self.event.position);
+        if let Some(why) = entry.not_judged.as_mut().filter(|_| is_guess) {
+            why.message.push_str(UNKNOWN_ID);
+        }
+        Notice { declaration, id, objection }
     }
 
     fn fold(

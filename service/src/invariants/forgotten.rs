@@ -10,6 +10,8 @@ use serde_json::Value;
 
 pub(super) const DATA: &str = "data";
 pub(super) const CALL: &str = "call";
+/// As the end of a path, it stands for each field that is absent there.
+pub(crate) const ANY_ABSENT: &str = "\0";
 
 /// Each field of a call, and where the event of its request has that.
 const OF_REQUEST: [(&str, &str); 5] = [
@@ -79,6 +81,16 @@ impl Forgotten {
             }
         }
         found
+    }
+
+    /// A form has read it, and so may have made or removed any field because of it.
+    pub(super) fn as_all_absent_fields(&self) -> Self {
+        Self { field: self.field.clone(), path: vec![DATA.to_owned(), ANY_ABSENT.to_owned()] }
+    }
+
+    /// Taking the event counts as reading it.
+    pub(super) fn as_whole_event(&self) -> Self {
+        Self { field: self.field.clone(), path: Vec::new() }
     }
 
     /// Puts the placeholder of texts in its place, whatever its type was. So it can be found after a form has moved it.

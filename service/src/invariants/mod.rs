@@ -25,7 +25,7 @@ mod cases;
 mod declaration;
 mod entry;
 mod evaluator;
-mod forgotten;
+pub(crate) mod forgotten;
 mod invariant;
 mod names;
 mod observed;

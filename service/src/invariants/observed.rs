@@ -126,7 +126,10 @@ impl<'a> Observed<'a> {
         self.parse.get()
     }
 
-    /// The same event with the data that a form makes of it. A form may move forgotten values, and may fail on them.
+    /// The same event with the data that a form makes of it.
+    ///
+    /// If the form has read a forgotten value, only the fields that it has left alone are known. If it has failed on one,
+    /// nothing is known, and the stored data serves only to name the ids.
     pub(super) fn formed(&self, form: impl FnOnce(&Value) -> Result<Value, Objection>) -> Result<Self, Objection> {
         let (in_data, mut forgotten): (Vec<_>, Vec<_>) =
             self.forgotten.iter().cloned().partition(|it| it.is_reached_by(&[DATA]));
@@ -134,15 +137,24 @@ impl<'a> Observed<'a> {
         for value in &in_data {
             value.mark_in(&mut marked);
         }
-        let data = match (form(&marked), in_data.first()) {
-            (formed, None) => formed?,
-            (Ok(data), Some(_)) => {
+        let formed = form(&marked);
+        let read = self.take_reads().forgotten.first().map(|(index, _)| &self.forgotten[*index]);
+        let data = match (formed, in_data.first(), read) {
+            (formed, None, _) => formed?,
+            (Ok(data), Some(_), None) => {
                 forgotten.extend(Forgotten::in_formed(&data));
                 data
             }
-            (Err(_), Some(first)) => {
-                forgotten.push(Forgotten::in_data(&first.field, &Value::Null));
-                Value::Null
+            (Ok(Value::Object(mut fields)), Some(_), Some(read)) => {
+                fields.retain(|name, field| marked.get(name) == Some(field));
+                let data = Value::Object(fields);
+                forgotten.extend(Forgotten::in_formed(&data));
+                forgotten.push(read.as_all_absent_fields());
+                data
+            }
+            (_, Some(first), read) => {
+                forgotten.push(read.unwrap_or(first).as_whole_event());
+                marked
             }
         };
         Ok(Self { call: self.call.clone(), forgotten, parse: data.into(), ..Self::new(self.event) })

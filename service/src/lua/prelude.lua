@@ -140,6 +140,10 @@ end
 
 function next(t, after)
   expect_table(t, 2)
+  local metatable = after == nil and getmetatable(t)
+  local finding = type(metatable) == "table" and rawget(metatable, "__first")
+  local first = finding and finding(t)
+  if first then return first, t[first] end
   complete(t)
   local walk = walks[t]
   if after == nil then

@@ -40,7 +40,9 @@ fn verdicts(report: &Value) -> Value {
 
 fn cached(here: &Path) -> String {
     let files = fs::read_dir(here.join(".dacapo/check")).expect("is there");
-    files.map(|file| String::from_utf8_lossy(&fs::read(file.unwrap().path()).unwrap()).into_owned()).collect()
+    files
+        .map(|file| String::from_utf8_lossy(&fs::read(file.expect("is listed").path()).expect("is read")).into_owned())
+        .collect()
 }
 
 #[test]
@@ -82,7 +84,7 @@ fn an_event_without_data_keeps_one_id_from_being_judged() {
     bus.publish("Placed", &["empty", "right"], &json!({}));
     bus.publish("Paid", &["empty"], &Value::Null);
     bus.publish("Paid", &["right"], &json!({ "cents": 5 }));
-    let told = ["NOT JUDGED paid: empty, from position", "1 id judged, 1 not judged", "; 1 id is not judged ("];
+    let told = ["NOT JUDGED paid: empty, from position", "1 not judged for a mistake", "; 1 id is not judged ("];
     says(here, OF_STORE, 2, &told);
     viewed(here, "/", "paid: 1 not judged");
     viewed(here, "/workflows?show=not-judged", "attempt to index");
@@ -112,11 +114,12 @@ fn a_field_that_stops_coming_is_a_warning_until_a_form_brings_it_back() {
     write(here, "invariants.lua", RULE);
     let publish = |count: usize, data: Value| bus.publish("Priced", &vec!["lamp"; count], &data);
     // The coupon is rare, so it may stay away for long.
+    publish(19, json!({ "items": [{ "price": 5 }] }));
     for _ in 0..3 {
         publish(1, json!({ "items": [{ "price": 5 }], "coupon": "half" }));
         publish(19, json!({ "items": [{ "price": 5 }] }));
+        assert!(!says(here, OF_STORE, 0, &["last came: Priced"]).contains("warning"));
     }
-    assert!(!says(here, OF_STORE, 0, &["last came: Priced"]).contains("warning"));
 
     publish(10, json!({ "items": [{ "cents": 7 }] }));
     let warning = ["`priced` reads event.data.items[].price, which no Priced has had since", "if it is `cents` now"];

@@ -101,5 +101,5 @@ fn a_forgotten_value_leaves_the_cache() {
     // The violation outlasts further folds, too.
     says(here, &format!("forget bob --bus {}", bus.url), 0, &[]);
     monitor.shows(&["violated 2", "forgotten 2"]);
-    says(here, OF_STORE, 1, &["VIOLATED order: ann: was violated by this event", "; 2 ids are not judged"]);
+    says(here, OF_STORE, 1, &["VIOLATED order: ann: this event broke the rule", "; 2 ids are not judged"]);
 }

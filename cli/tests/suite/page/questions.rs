@@ -88,7 +88,7 @@ fn the_viewer_answers_in_the_words_of_the_bank() {
 
 async fn why_was_it_rejected(browser: &mut Browser) {
     let example = text(browser, "document.querySelector('#q').placeholder").await;
-    search(browser, example.strip_prefix("an id, or ").unwrap()).await;
+    search(browser, example.strip_prefix("an id, or ").expect("names a filter")).await;
     browser.until("document.querySelector('#rows tr')").await;
     browser.fill("#q", "ada rej").await;
     let suggested = browser.eval("[...document.querySelector('#q').list.options].map((one) => one.value)").await;

@@ -23,10 +23,11 @@ const INVARIANTS: &str = r#"bus:workflow("order", { begins = "Placed", ends = "P
 const STRANDED: &str = "zoë/a b?c#<i>e</i>";
 const ADDRESS: &str = "ann@example.com";
 
-/// Ten orders are paid, one is not, and one is of a forgotten person. Forty other types cause each other.
+/// Eleven orders are paid, one of them by a forgotten person, and one is not. Forty other types cause each other.
 async fn publish(bus: &Client) {
     let mut events = vec![event("stranded", "Placed", STRANDED, &json!({"note": "<i>x</i>"}))];
     events.push(event("ann", "Placed", "ann", &json!({"email": ADDRESS})));
+    events.push(event("paid-ann", "Paid", "ann", &json!({})).with_causation(EventId::of("ann")));
     for number in 0..10 {
         let key = format!("order-{number}");
         events.push(event(&key, "Placed", &key, &json!({})));

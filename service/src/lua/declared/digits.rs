@@ -35,6 +35,17 @@ pub(super) fn with_large_numbers_as_texts(json: &str) -> Option<Value> {
     if copied == 0 { None } else { serde_json::from_str(&(quoted + &json[copied..])).ok() }
 }
 
+/// The digits of the number that was read as this float. `quoted` is the data with its large numbers as texts.
+pub(super) fn digits_of_float<'a>(float: &str, data: &Value, quoted: &'a Value) -> Option<&'a str> {
+    let below = |(data, quoted)| digits_of_float(float, data, quoted);
+    match (data, quoted) {
+        (Value::Number(number), Value::String(digits)) => (number.as_f64()?.to_string() == float).then_some(digits),
+        (Value::Array(items), Value::Array(quoted)) => items.iter().zip(quoted).find_map(below),
+        (Value::Object(fields), Value::Object(quoted)) => fields.values().zip(quoted.values()).find_map(below),
+        _ => None,
+    }
+}
+
 fn inexact_digits(token: &str) -> Option<&str> {
     let whole = token.strip_suffix(".0").unwrap_or(token);
     let digits = whole.strip_prefix('-').unwrap_or(whole);

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use super::{
     Body, Declared,
     audit::{DECLARED, Survey},
-    digits::{has_large_number, with_large_numbers_as_texts},
+    digits::{digits_of_float, has_large_number, with_large_numbers_as_texts},
     fields::{FieldWatch, Root},
     partial::{self, PartialTables},
     variables::Variables,
@@ -41,7 +41,12 @@ impl LuaWorkload {
         let (script, limits) = (self.script.clone(), self.settings.limits.clone());
         let shared = Arc::new(Shared { script, limits, survey: self.survey(), loaded: Mutex::default() });
         let (of_form, formed) = (Arc::clone(&shared), self.vm.registered.forms.keys().cloned().collect());
-        let form: Form = Arc::new(move |event, data| of_form.with(|interpreter| interpreter.form(event, data)));
+        let form: Form = Arc::new(move |event, data| {
+            of_form.with(|interpreter| {
+                interpreter.note_reads_of_form(event, data);
+                interpreter.form(event, data)
+            })
+        });
         let form = (form, Arc::new(formed));
         let declared = self.vm.registered.declared.iter().enumerate();
         let list = declared.map(|(place, declared)| declaration(&shared, place, declared, &form)).collect();
@@ -172,6 +177,20 @@ struct StateTable<'a> {
 }
 
 impl Interpreter {
+    /// Tries the form on guarded data, only to see which forgotten values it reads.
+    fn note_reads_of_form(&self, event: &Observed<'_>, stored: &Value) {
+        if event.forgotten.is_empty() {
+            return;
+        }
+        let (vm, partial) = (&self.vm, self.partial.as_ref());
+        drop(call(vm, &vm.registered.forms[&event.event_type], event.time, |lua| {
+            let whole = lua.create_table_from([("data", value::to_lua(lua, stored)?)])?;
+            guard_forgotten(lua, partial, &LuaValue::Table(whole.clone()), event)?;
+            (whole.get::<LuaValue>("data")?, (event.time.0 / 1_000) as i64).into_lua_multi(lua)
+        }));
+        end_call(partial, event, false);
+    }
+
     fn form(&self, event: &Observed<'_>, stored: &Value) -> Result<Value, Objection> {
         let (vm, time) = (&self.vm, event.time);
         let form = &vm.registered.forms[&event.event_type];
@@ -188,15 +207,20 @@ impl Interpreter {
         }
     }
 
-    /// Large numbers are tried as texts first. A function that needs them as numbers fails on that.
+    /// Large numbers are tried as texts first. A function that needs them as numbers names no id then, and gets floats.
     fn ids(&mut self, place: usize, event: &Observed<'_>) -> Result<Vec<String>, Objection> {
         let quoted = has_large_number(event.parsed()).then(|| with_large_numbers_as_texts(event.event.data.as_str()));
-        let exact = quoted.flatten().and_then(|data| {
-            let has_form = self.vm.registered.forms.contains_key(&event.event_type);
-            let data = if has_form { self.form(event, &data).ok()? } else { data };
-            self.ids_by(place, event, &data).ok()
-        });
-        exact.map_or_else(|| self.ids_by(place, event, event.parsed()), Ok)
+        let Some(quoted) = quoted.flatten() else { return self.ids_by(place, event, event.parsed()) };
+        let has_form = self.vm.registered.forms.contains_key(&event.event_type);
+        let formed = if has_form { self.form(event, &quoted) } else { Ok(quoted.clone()) };
+        match formed.and_then(|data| self.ids_by(place, event, &data)) {
+            Ok(ids) if !ids.is_empty() => Ok(ids),
+            _ => {
+                let (stored, ids) = (Observed::new(event.event), self.ids_by(place, event, event.parsed())?);
+                let exact = |id: String| digits_of_float(&id, stored.parsed(), &quoted).map_or(id, str::to_owned);
+                Ok(ids.into_iter().map(exact).collect())
+            }
+        }
     }
 
     fn ids_by(&mut self, place: usize, event: &Observed<'_>, data: &Value) -> Result<Vec<String>, Objection> {
@@ -296,7 +320,7 @@ impl<'a> StateTable<'a> {
     }
 }
 
-/// Makes the watched table of an event. Where no read of a forgotten value can be seen, each counts as read.
+/// Makes the watched table of an event.
 fn table_of(
     lua: &Lua,
     root: &mut Root,
@@ -315,13 +339,24 @@ fn table_of(
     } else {
         root.fixed_fields(lua, &fields, wanted)?
     };
+    guard_forgotten(lua, partial, &table, event)?;
+    Ok(table)
+}
+
+/// Where no read of a forgotten value can be seen, it counts as read.
+fn guard_forgotten(
+    lua: &Lua,
+    partial: Option<&PartialTables>,
+    table: &LuaValue,
+    event: &Observed<'_>,
+) -> mlua::Result<()> {
     for (index, forgotten) in event.forgotten.iter().enumerate() {
-        match partial {
-            Some(partial) => partial.guard(lua, &table, &forgotten.path, index)?,
+        match partial.filter(|_| !forgotten.path.is_empty()) {
+            Some(partial) => partial.guard(lua, table, &forgotten.path, index)?,
             None => event.note_read(index),
         }
     }
-    Ok(table)
+    Ok(())
 }
 
 fn end_call(partial: Option<&PartialTables>, event: &Observed<'_>, has_lent_state: bool) {

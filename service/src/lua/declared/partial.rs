@@ -14,7 +14,7 @@ use mlua::{Function, IntoLua, Lua, Table, Value as LuaValue};
 use serde_json::Value;
 
 use super::words::Words;
-use crate::lua::value;
+use crate::{invariants::forgotten::ANY_ABSENT, lua::value};
 
 /// A table with more values, at any depth, is lazy.
 const WHOLE_VALUES_MAX: usize = 64;
@@ -23,6 +23,9 @@ const DEPTH_MAX: usize = 6;
 /// Single fields cost more than a whole table. So a table is completed after so many, and one of so many of its fields.
 const SINGLE_FIELDS_MIN: usize = 32;
 const FIELDS_PER_SINGLE: usize = 16;
+
+/// The function in the metatable by which the prelude's `next` begins. Scripts ask that way whether a table is empty.
+const FIRST: &str = "__first";
 
 /// Whether all that the script does with a table goes through its metatable.
 pub(super) fn is_possible(words: &Words) -> bool {
@@ -103,6 +106,8 @@ impl PartialTables {
         metatable.raw_set("__newindex", lua.create_function(set)?)?;
         let own = tables.clone();
         metatable.raw_set("__len", lua.create_function(move |_, table: Table| own.lock().length(&table))?)?;
+        let own = tables.clone();
+        metatable.raw_set(FIRST, lua.create_function(move |_, table: Table| own.lock().first_key(&table))?)?;
         let own = tables.clone();
         let complete = move |lua: &Lua, table: LuaValue| own.lock().complete(lua, table.to_pointer() as usize);
         metatable.raw_set(value::COMPLETE, lua.create_function(complete)?)?;
@@ -217,7 +222,7 @@ impl Tables {
     /// Reads a field that the table itself does not have.
     fn get(&mut self, lua: &Lua, table: &Table, key: &LuaValue) -> mlua::Result<LuaValue> {
         if let Some(Guarded { fields, absent, .. }) = self.guarded.get(&address(table)) {
-            let is_asked = |name: &str| key.as_string().is_some_and(|key| *key == name);
+            let is_asked = |name: &str| name == ANY_ABSENT || key.as_string().is_some_and(|key| *key == name);
             match (fields.iter().find(|(name, _)| is_asked(name)), absent) {
                 (Some((_, index)), _) => self.read.push(*index),
                 (None, Some(absent)) => absent.call::<()>((table, key))?,
@@ -243,6 +248,25 @@ impl Tables {
             Some(key) => Ok(lazy.touched.insert(key.clone()).then(|| [&lazy.path[..], &[key]].concat())),
             None => self.complete(lua, address(table)).map(|()| None),
         }
+    }
+
+    /// The first key of a lazy table, if that is quickly found.
+    fn first_key(&self, table: &Table) -> mlua::Result<Option<Key>> {
+        let lazy = self.lazy.get(&address(table)).filter(|lazy| lazy.touched.len() < SINGLE_FIELDS_MIN);
+        let Some(Lazy { path, touched, .. }) = lazy else { return Ok(None) };
+        let is_untouched = |(key, field): &(Key, &Value)| !field.is_null() && !touched.contains(key);
+        let stored = match at(&self.state, path) {
+            Value::Object(fields) => fields.iter().map(|(name, it)| (Key::Name(name.clone()), it)).find(is_untouched),
+            Value::Array(items) => (1..).map(Key::Index).zip(items).find(is_untouched),
+            _ => None,
+        };
+        let stored = stored.map(|(key, _)| key);
+        for key in touched.iter().take_while(|key| stored.as_ref().is_none_or(|stored| *key < stored)) {
+            if !table.raw_get::<LuaValue>(key)?.is_nil() {
+                return Ok(Some(key.clone()));
+            }
+        }
+        Ok(stored)
     }
 
     fn length(&self, table: &Table) -> mlua::Result<usize> {
@@ -313,6 +337,12 @@ impl IntoLua for &Key {
             Key::Index(index) => index.into_lua(lua),
             Key::Name(name) => name.as_str().into_lua(lua),
         }
+    }
+}
+
+impl IntoLua for Key {
+    fn into_lua(self, lua: &Lua) -> mlua::Result<LuaValue> {
+        (&self).into_lua(lua)
     }
 }
 
