@@ -27,6 +27,7 @@ const PYTHON_SERVICE: &[(&str, &str)] = &[
     ("api.py", include_str!("python/api.py")),
     ("e2e.py", include_str!("python/e2e.py")),
     ("test_service.py", include_str!("python/test_service.py")),
+    (".gitignore", "__pycache__/\n.venv/\n*.db*\n"),
     ("workload.lua", concat!(include_str!("python/flags.lua"), include_str!("on_bus/workload.lua"))),
     ("invariants.lua", INVARIANTS_ON_BUS),
     ("README.md", concat!(include_str!("python/README.md"), include_str!("on_bus/README.md"))),
@@ -40,6 +41,7 @@ const TYPESCRIPT_SERVICE: &[(&str, &str)] = &[
     ("package.json", include_str!("typescript/package.json")),
     // The npm of Debian 12 would copy the client before it is built.
     (".npmrc", "install-links=false\n"),
+    (".gitignore", "node_modules/\ndist/\n*.db*\n"),
     ("tsconfig.json", include_str!("typescript/tsconfig.json")),
     ("workload.lua", concat!(include_str!("typescript/flags.lua"), include_str!("on_bus/workload.lua"))),
     ("invariants.lua", INVARIANTS_ON_BUS),
