@@ -6,6 +6,7 @@
 //!
 //! A test has a [typed service](dacapo_service::typed), what customers can do, and what must hold. Each seed draws its own
 //! requests and faults. `dacapo new service shop --language rust` writes a whole project with such a test.
+//! Your crate also needs `serde`, with its feature `derive`.
 //!
 //! ```
 //! use dacapo_sim::typed::prelude::*;

@@ -7,9 +7,8 @@
 //! * Customers learn of the log from the simulator, so waiting sends no message and meets no fault.
 
 use std::{
-    cell::RefCell,
     collections::{BTreeMap, BTreeSet},
-    sync::Arc,
+    sync::{Arc, Mutex, PoisonError},
 };
 
 use dacapo_core::{
@@ -52,8 +51,8 @@ pub(super) struct Waits {
     timers: BTreeMap<u64, AwaitedTimers>,
     types: BTreeSet<EventType>,
     log: SeenLog,
-    /// By operation. Customers ask after each commit and each response.
-    searches: RefCell<BTreeMap<u64, Search>>,
+    /// By operation. Customers ask after each commit and each response. The lock keeps `PendingOperations` `Sync`.
+    searches: Mutex<BTreeMap<u64, Search>>,
     timers_are_over: bool,
     events_are_over: bool,
 }
@@ -131,7 +130,7 @@ impl Waits {
     pub(super) fn event_of(&self, operation: &Operation, answers: &Answers) -> Option<&(Arc<Event>, u64)> {
         let awaited = self.events.get(&operation.id)?;
         let of_type = self.log.by_type.get(&awaited.event_type)?;
-        let mut searches = self.searches.borrow_mut();
+        let mut searches = self.searches.lock().unwrap_or_else(PoisonError::into_inner);
         let search = searches.entry(operation.id).or_insert_with(|| Search {
             awaited: awaited.filled(|text| answers.fill_text(text, &operation.after, None)),
             passed: 0,
@@ -143,7 +142,7 @@ impl Waits {
 
     /// Responses or the log have changed, so what was passed over may count now.
     pub(super) fn search_anew(&mut self) {
-        self.searches.get_mut().clear();
+        self.searches = Mutex::default();
     }
 
     /// The operations in its `after` must have succeeded, since it may name their answers.
