@@ -136,7 +136,10 @@ impl<'a> Batch<'a> {
                 self.index_case(*declaration, id, &ended, standing_of_ended(&ended), Change::Add)?;
             }
         }
-        for Notice { declaration, id, objection, .. } in notices {
+        for Notice { declaration, id, objection, is_lost, .. } in notices {
+            if is_lost {
+                self.head.tallies[declaration].first_lost.get_or_insert(event.position);
+            }
             match objection {
                 Some(mistake) if mistake.is_mistake => self.note_mistake(declaration, &id, &mistake),
                 Some(violation) => self.accuse(declaration, &id, violation, event),

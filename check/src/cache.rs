@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use crate::{Error, Rules, shapes::Shape};
 
 /// A file of another format is replaced. Raise it when the tables, their JSON or the rules of the evaluator change.
-const FORMAT: i64 = 2;
+const FORMAT: i64 = 3;
 
 /// How long one step waits for the batch of another process.
 const BUSY_WAIT: Duration = Duration::from_secs(2);
@@ -90,9 +90,16 @@ pub(crate) struct Tally {
     pub(crate) mistake: Option<String>,
     /// Its calls that have not ended.
     pub(crate) endless: u64,
+    /// The first event on which `by` has failed.
+    pub(crate) first_lost: Option<Position>,
 }
 
 impl Tally {
+    /// The lost event that may be all that is wrong with an id. Only a violation before it is certain.
+    pub(crate) fn doubt(&self, violated_at: Option<Position>) -> Option<Position> {
+        self.first_lost.filter(|lost| violated_at.is_none_or(|violation| violation > *lost))
+    }
+
     pub(crate) fn is_stopped(&self) -> bool {
         self.endless >= ENDLESS_MAX
     }

@@ -78,7 +78,7 @@ pub struct ListedId {
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum Verdict {
-    /// An id is violated or stuck.
+    /// An id is violated or stuck, and no event on which `by` has failed can be the cause.
     Violated,
     /// A function of an invariant has failed.
     Mistake,
@@ -180,8 +180,17 @@ impl Report {
                 events.extend(source.at(*position)?);
             }
         }
+        let (mut violated, mut stuck, mut not_judged, mut is_broken) = (Vec::new(), Vec::new(), Vec::new(), false);
+        for (declaration, (_, tally)) in snapshot.declarations().enumerate() {
+            let own_violated = snapshot.list(declaration, State::Violated)?;
+            is_broken |= own_violated.iter().any(|it| tally.doubt(Some(it.position)).is_none());
+            is_broken |= rows[declaration].stuck > 0 && tally.doubt(None).is_none();
+            violated.extend(own_violated);
+            stuck.extend(snapshot.list(declaration, State::Stuck)?);
+            not_judged.extend(snapshot.not_judged(declaration, 0, usize::MAX)?);
+        }
         let keeps_variable = !snapshot.lost_variables().is_empty();
-        let verdict = if !problems.is_empty() {
+        let verdict = if is_broken {
             Verdict::Violated
         } else if !mistakes.is_empty() {
             Verdict::Mistake
@@ -190,12 +199,6 @@ impl Report {
         } else {
             Verdict::Passed
         };
-        let (mut violated, mut stuck, mut not_judged) = (Vec::new(), Vec::new(), Vec::new());
-        for declaration in 0..rows.len() {
-            violated.extend(snapshot.list(declaration, State::Violated)?);
-            stuck.extend(snapshot.list(declaration, State::Stuck)?);
-            not_judged.extend(snapshot.not_judged(declaration, 0, usize::MAX)?);
-        }
         let mut warnings = snapshot.warnings();
         if behind > 0 {
             let newest = count(behind, "event", "events");
@@ -294,6 +297,10 @@ impl fmt::Display for Report {
                 if let broken @ 2.. = self.rows.iter().filter(|row| row.violated + row.stuck > 0).count() {
                     write!(f, ", summed over {broken} invariants")?;
                 }
+            }
+            Verdict::Mistake if violated + stuck > 0 => {
+                let accused = count(violated + stuck, "id is", "ids are");
+                write!(f, "NOT JUDGED: an invariant has a mistake, which may be why {accused} violated or stuck")?;
             }
             Verdict::Mistake => f.write_str("NOT JUDGED: an invariant has a mistake")?,
             Verdict::Inconclusive if self.behind > 0 => f.write_str("INCONCLUSIVE: the monitor is behind the log")?,

@@ -89,10 +89,15 @@ impl<'a> Snapshot<'a> {
             return Ok(None);
         };
         let (state, since) = self.standing(declaration, &record);
+        let doubt = self.head.tallies[declaration].doubt(record.violation.as_ref().map(|it| it.position));
         let (message, line, positions) = match (record.violation, record.entry.unsatisfied) {
             (Some(violation), _) => (violation.message, violation.line, violation.trail),
             (None, Some(unsatisfied)) if state == State::Stuck => (unsatisfied.message, unsatisfied.line, record.trail),
             _ => return Ok(None),
+        };
+        let message = match doubt {
+            Some(lost) => format!("{message}; it may only miss the event at position {lost}, on which `by` has failed"),
+            None => message,
         };
         let declared = &self.rules.list()[declaration];
         let (invariant, line) = (declared.name.clone(), line.unwrap_or_else(|| declared.line.clone()));

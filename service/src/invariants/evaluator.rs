@@ -93,6 +93,14 @@ pub struct Notice {
     /// If `by` has objected, this is the event's key.
     pub id: String,
     pub objection: Option<Objection>,
+    /// `by` has a mistake, so some unknown id misses this event.
+    pub is_lost: bool,
+}
+
+impl Notice {
+    fn new(declaration: usize, id: String, objection: Option<Objection>) -> Self {
+        Self { declaration, id, objection, is_lost: false }
+    }
 }
 
 /// Why the functions of a declaration have not agreed with an event.
@@ -199,7 +207,7 @@ impl Evaluator {
             match verdict {
                 Err(mistake) if mistake.is_mistake => {
                     let objection = Failure::Objection(mistake).apply_to(entry, entry.position);
-                    mistakes.push(Notice { declaration: place, id: id.to_owned(), objection });
+                    mistakes.push(Notice::new(place, id.to_owned(), objection));
                 }
                 verdict => entry.note_rest(verdict.err(), declaration.within),
             }
@@ -219,7 +227,7 @@ impl Evaluator {
                 Ok(state) => entry.state = state,
                 Err(error) => {
                     let objection = Failure::Objection(error.into()).apply_to(entry, entry.position);
-                    mistakes.push(Notice { declaration, id, objection });
+                    mistakes.push(Notice::new(declaration, id, objection));
                 }
             }
         }
@@ -259,7 +267,7 @@ impl Turn<'_, '_> {
             Ok(()) => {}
             Err(_) if self.is_spared => ids = [key.to_owned()].into(),
             Err(Failure::Objection(violation)) if !violation.is_mistake => {
-                return notices.push(Notice { declaration, id: key.to_owned(), objection: Some(violation) });
+                return notices.push(Notice::new(declaration, key.to_owned(), Some(violation)));
             }
             Err(failure) => {
                 ids.retain(|id| !id.to_lowercase().contains(STAND_IN));
@@ -283,7 +291,7 @@ impl Turn<'_, '_> {
             if let (Some(live), Some(all)) = (live, memory.live_states()) {
                 all.0.insert(whose.clone(), live);
             }
-            notices.push(Notice { declaration, id: whose.1, objection });
+            notices.push(Notice::new(declaration, whose.1, objection));
         }
     }
 
@@ -296,7 +304,8 @@ impl Turn<'_, '_> {
         if let Some(why) = entry.not_judged.as_mut().filter(|_| is_guess) {
             why.message.push_str(UNKNOWN_ID);
         }
-        Notice { declaration, id, objection }
+        let is_lost = self.declaration.by.is_some() && objection.is_some();
+        Notice { declaration, id, objection, is_lost }
     }
 
     fn fold(

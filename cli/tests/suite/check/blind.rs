@@ -102,6 +102,32 @@ fn an_event_without_data_keeps_one_id_from_being_judged() {
 }
 
 #[test]
+fn an_id_that_may_miss_an_event_on_which_by_fails_does_not_outrank_that_mistake() {
+    let scratch = Scratch::new("check-lost-event");
+    let (here, bus) = (scratch.path(), bus(scratch.path()));
+    let (workflow, _) = SHOP.split_once("bus:invariant").expect("follows the workflow");
+    write(here, "invariants.lua", workflow);
+    bus.publish("Placed", &["cart"], &json!({ "order": "a" }));
+    bus.publish("Shipped", &["parcel"], &Value::Null);
+    let doubt = "on which `by` has failed";
+    says(here, OF_STORE, 2, &["STUCK order: a: ", doubt, "which may be why 1 id is violated or stuck"]);
+    viewed(here, "/workflow?key=a", "it may only miss the event at position");
+
+    bus.publish("Placed", &["cart"], &Value::Null);
+    bus.publish("Shipped", &["parcel"], &json!({ "order": "b" }));
+    says(here, OF_STORE, 2, &["VIOLATED order: b: ", "which may be why 2 ids are violated or stuck"]);
+
+    // Both a violation before the lost event and one of another rule are certain.
+    for rule in [
+        "bus:invariant('early', { by = function(event) return event.data.order end, on = { Placed = function() error('no') end } })",
+        "bus:at_most_one('once', 'Shipped')",
+    ] {
+        write(here, "invariants.lua", &format!("{workflow}{rule}"));
+        says(here, OF_STORE, 1, &["FAILED: 2 violated and 1 stuck"]);
+    }
+}
+
+#[test]
 fn a_function_that_never_ends_stops_its_invariant_after_a_few_ids() {
     let scratch = Scratch::new("check-endless");
     let (here, bus) = (scratch.path(), bus(scratch.path()));
