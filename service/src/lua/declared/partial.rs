@@ -105,7 +105,8 @@ impl PartialTables {
         };
         metatable.raw_set("__newindex", lua.create_function(set)?)?;
         let own = tables.clone();
-        metatable.raw_set("__len", lua.create_function(move |_, table: Table| own.lock().length(&table))?)?;
+        metatable
+            .raw_set("__len", lua.create_function(move |lua: &Lua, table: Table| own.lock().border(lua, &table))?)?;
         let own = tables.clone();
         metatable.raw_set(FIRST, lua.create_function(move |_, table: Table| own.lock().first_key(&table))?)?;
         let own = tables.clone();
@@ -267,6 +268,18 @@ impl Tables {
             }
         }
         Ok(stored)
+    }
+
+    /// What `#` gives. That is never the index of a null, so a list that ends with one is left to Lua.
+    fn border(&mut self, lua: &Lua, table: &Table) -> mlua::Result<usize> {
+        let length = self.length(table)?;
+        let is_null = |lazy: &Lazy| {
+            !lazy.touched.contains(&Key::Index(length)) && at(&self.state, &lazy.path)[length - 1].is_null()
+        };
+        if length == 0 || !self.lazy.get(&address(table)).is_some_and(is_null) {
+            return Ok(length);
+        }
+        self.complete(lua, address(table)).map(|()| table.raw_len())
     }
 
     fn length(&self, table: &Table) -> mlua::Result<usize> {
