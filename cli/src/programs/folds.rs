@@ -3,7 +3,7 @@
 use std::{collections::VecDeque, fs::File, io::Write as _, sync::Arc};
 
 use dacapo_core::{
-    Attributes, Now, Position, ServiceName, Timestamp,
+    Now, Position,
     finding::Source,
     invocation::{self, Invocation, Kind},
     personal::{Change, NOTICE},
@@ -11,10 +11,7 @@ use dacapo_core::{
     underway,
     wire::{FromBus, ToBus},
 };
-use dacapo_service::{
-    Route, Timer,
-    instance::{Input, Machine, Output},
-};
+use dacapo_service::instance::{Input, Machine, Output};
 use serde_json::{Value, json};
 
 const STATE_CHARS_MAX: usize = 400;
@@ -80,36 +77,11 @@ impl Reporting {
 
 #[warn(clippy::missing_trait_methods, reason = "a default would hide what the machine says")]
 impl Machine for Reporting {
-    fn wake_for_each_state(&mut self) {
-        self.machine.wake_for_each_state();
-    }
-
-    fn trust_failures(&mut self) {
-        self.machine.trust_failures();
-    }
-
-    fn known_types(&self) -> dacapo_service::KnownTypes {
-        self.machine.known_types()
-    }
-
-    fn behave_as_0_6(&mut self) {
-        self.machine.behave_as_0_6();
-    }
-
-    fn has_read_models(&self) -> bool {
-        self.machine.has_read_models()
-    }
-
-    fn stale_read_model(&self) -> Option<String> {
-        self.machine.stale_read_model()
-    }
-
-    fn has_failing_read_model(&self) -> bool {
-        self.machine.has_failing_read_model()
-    }
-
-    fn keep_data_in(&mut self, directory: &dacapo_service::read_model::DataDirectory) {
-        self.machine.keep_data_in(directory);
+    dacapo_service::forward_to! {
+        machine: allow_early_deliveries, allow_narrow_guards, behave_as_0_6, catching_up, check_invariants, digest,
+        failing_timers, has_failing_read_model, has_read_models, incarnation, keep_data_in, key_lifetime, known_types,
+        logs_replaced, outsides, poll_timeout, routes, stale_read_model, timers, trace_request, trust_failures,
+        undeclared, wake_for_each_state
     }
 
     fn handle_input(&mut self, now: Now, input: Input) {
@@ -146,68 +118,8 @@ impl Machine for Reporting {
         self.outputs.pop_front()
     }
 
-    fn poll_timeout(&self) -> Option<Timestamp> {
-        self.machine.poll_timeout()
-    }
-
-    fn routes(&self) -> Vec<Route> {
-        self.machine.routes()
-    }
-
-    fn timers(&self) -> Vec<Timer> {
-        self.machine.timers()
-    }
-
-    fn outsides(&self) -> Vec<ServiceName> {
-        self.machine.outsides()
-    }
-
     /// A simulation fails for every panic.
     fn catch_panics(&mut self) {}
-
-    fn key_lifetime(&self, outside: &ServiceName) -> Option<std::time::Duration> {
-        self.machine.key_lifetime(outside)
-    }
-
-    fn incarnation(&self) -> u64 {
-        self.machine.incarnation()
-    }
-
-    fn logs_replaced(&self) -> u64 {
-        self.machine.logs_replaced()
-    }
-
-    fn failing_timers(&self) -> Vec<(&'static str, String)> {
-        self.machine.failing_timers()
-    }
-
-    fn undeclared(&self) -> Option<&str> {
-        self.machine.undeclared()
-    }
-
-    fn catching_up(&self) -> Option<dacapo_service::CatchingUp> {
-        self.machine.catching_up()
-    }
-
-    fn trace_request(&mut self, id: u64, trace: Attributes) {
-        self.machine.trace_request(id, trace);
-    }
-
-    fn allow_narrow_guards(&mut self) {
-        self.machine.allow_narrow_guards();
-    }
-
-    fn allow_early_deliveries(&mut self) {
-        self.machine.allow_early_deliveries();
-    }
-
-    fn check_invariants(&self) {
-        self.machine.check_invariants();
-    }
-
-    fn digest(&self) -> u64 {
-        self.machine.digest()
-    }
 
     fn boxed_clone(&self) -> Box<dyn Machine> {
         let (machine, file, outputs) = (self.machine.boxed_clone(), Arc::clone(&self.file), self.outputs.clone());

@@ -43,6 +43,7 @@ mod fetches;
 mod forgetting;
 mod former_numbers;
 mod forms;
+mod forwarding;
 mod handling;
 mod identity;
 pub(crate) mod ids;

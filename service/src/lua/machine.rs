@@ -2,14 +2,10 @@
 //!
 //! Requests without an idempotency key get a new one, so repeating such a request repeats its effect.
 
-use dacapo_core::{Attributes, Now, ServiceName, Timestamp};
+use dacapo_core::{Now, Timestamp};
 
 use super::{LuaService, old::Beginning};
-use crate::{
-    instance::{CatchingUp, Input, Instance, InstanceConfig, Machine, Output},
-    service::Route,
-    timer::Timer,
-};
+use crate::instance::{Input, Instance, InstanceConfig, Machine, Output};
 
 /// A script's instance.
 #[derive(Clone)]
@@ -32,6 +28,12 @@ impl LuaMachine {
 }
 
 impl Machine for LuaMachine {
+    crate::forward_to! {
+        instance: allow_early_deliveries, allow_narrow_guards, behave_as_0_6, catching_up, check_invariants, digest,
+        failing_timers, incarnation, key_lifetime, known_types, logs_replaced, outsides, routes, timers,
+        trace_request, trust_failures, undeclared, wake_for_each_state
+    }
+
     fn handle_input(&mut self, now: Now, input: Input) {
         let input = match input {
             Input::Request { id, mut request } => {
@@ -60,78 +62,6 @@ impl Machine for LuaMachine {
         // Before the instance has started, and after it has ended, it waits for nothing.
         let due = self.instance.poll_timeout()?;
         Some(self.beginning.iter().filter_map(Beginning::due).fold(due, Timestamp::min))
-    }
-
-    fn timers(&self) -> Vec<Timer> {
-        self.instance.timers()
-    }
-
-    fn outsides(&self) -> Vec<ServiceName> {
-        self.instance.outsides()
-    }
-
-    fn key_lifetime(&self, outside: &ServiceName) -> Option<std::time::Duration> {
-        self.instance.key_lifetime(outside)
-    }
-
-    fn known_types(&self) -> crate::KnownTypes {
-        self.instance.known_types()
-    }
-
-    fn routes(&self) -> Vec<Route> {
-        self.instance.routes()
-    }
-
-    fn incarnation(&self) -> u64 {
-        self.instance.incarnation()
-    }
-
-    fn trace_request(&mut self, id: u64, trace: Attributes) {
-        self.instance.trace_request(id, trace);
-    }
-
-    fn wake_for_each_state(&mut self) {
-        self.instance.wake_for_each_state();
-    }
-
-    fn trust_failures(&mut self) {
-        self.instance.trust_failures();
-    }
-
-    fn behave_as_0_6(&mut self) {
-        self.instance.behave_as_0_6();
-    }
-
-    fn allow_narrow_guards(&mut self) {
-        self.instance.allow_narrow_guards();
-    }
-
-    fn allow_early_deliveries(&mut self) {
-        self.instance.allow_early_deliveries();
-    }
-
-    fn failing_timers(&self) -> Vec<(&'static str, String)> {
-        self.instance.failing_timers()
-    }
-
-    fn undeclared(&self) -> Option<&str> {
-        self.instance.undeclared()
-    }
-
-    fn catching_up(&self) -> Option<CatchingUp> {
-        self.instance.catching_up()
-    }
-
-    fn logs_replaced(&self) -> u64 {
-        self.instance.logs_replaced()
-    }
-
-    fn check_invariants(&self) {
-        self.instance.check_invariants();
-    }
-
-    fn digest(&self) -> u64 {
-        self.instance.digest()
     }
 
     fn boxed_clone(&self) -> Box<dyn Machine> {

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use dacapo_core::{
-    Attributes, EventId, EventType, Key, Now, Position, ServiceName, Timestamp,
+    EventId, EventType, Key, Now, Position, ServiceName, Timestamp,
     wire::{FromBus, Nack, Read, ToBus},
 };
 
@@ -181,6 +181,12 @@ impl Seen {
 }
 
 impl Machine for Logged {
+    crate::forward_to! {
+        machine: allow_early_deliveries, allow_narrow_guards, catch_panics, catching_up, check_invariants, digest,
+        failing_timers, has_failing_read_model, incarnation, logs_replaced, routes, stale_read_model, trace_request,
+        undeclared
+    }
+
     fn handle_input(&mut self, now: Now, input: Input) {
         self.seen.now = now.monotonic;
         match &input {
@@ -219,62 +225,6 @@ impl Machine for Logged {
     fn poll_timeout(&self) -> Option<Timestamp> {
         let notices = self.seen.notices.as_ref().and_then(|notices| notices.due);
         self.machine.poll_timeout().into_iter().chain(notices).min()
-    }
-
-    fn routes(&self) -> Vec<Route> {
-        self.machine.routes()
-    }
-
-    fn incarnation(&self) -> u64 {
-        self.machine.incarnation()
-    }
-
-    fn trace_request(&mut self, id: u64, trace: Attributes) {
-        self.machine.trace_request(id, trace);
-    }
-
-    fn allow_narrow_guards(&mut self) {
-        self.machine.allow_narrow_guards();
-    }
-
-    fn allow_early_deliveries(&mut self) {
-        self.machine.allow_early_deliveries();
-    }
-
-    fn catch_panics(&mut self) {
-        self.machine.catch_panics();
-    }
-
-    fn failing_timers(&self) -> Vec<(&'static str, String)> {
-        self.machine.failing_timers()
-    }
-
-    fn stale_read_model(&self) -> Option<String> {
-        self.machine.stale_read_model()
-    }
-
-    fn has_failing_read_model(&self) -> bool {
-        self.machine.has_failing_read_model()
-    }
-
-    fn undeclared(&self) -> Option<&str> {
-        self.machine.undeclared()
-    }
-
-    fn catching_up(&self) -> Option<CatchingUp> {
-        self.machine.catching_up()
-    }
-
-    fn logs_replaced(&self) -> u64 {
-        self.machine.logs_replaced()
-    }
-
-    fn check_invariants(&self) {
-        self.machine.check_invariants();
-    }
-
-    fn digest(&self) -> u64 {
-        self.machine.digest()
     }
 
     fn boxed_clone(&self) -> Box<dyn Machine> {

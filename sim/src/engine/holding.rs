@@ -3,15 +3,12 @@
 use std::time::Duration;
 
 use dacapo_core::{
-    Attributes, Now, ServiceName, Timestamp,
+    Now, ServiceName, Timestamp,
     personal::NOTICE,
     wire::{Deliver, FromBus},
 };
 use dacapo_harness::engine::deadlines::Hold;
-use dacapo_service::{
-    Machine, Route, Timer,
-    instance::{Input, Output},
-};
+use dacapo_service::instance::{Input, Machine, Output};
 
 /// How often it looks whether deliveries must still wait.
 const LOOK_EVERY: Duration = Duration::from_millis(20);
@@ -32,6 +29,11 @@ struct Holding {
 }
 
 impl Machine for Holding {
+    dacapo_service::forward_to! {
+        machine: allow_early_deliveries, allow_narrow_guards, check_invariants, digest, failing_timers, incarnation,
+        key_lifetime, logs_replaced, outsides, routes, timers, trace_request, undeclared
+    }
+
     fn handle_input(&mut self, now: Now, input: Input) {
         self.looked_at = now.monotonic;
         match &input {
@@ -71,58 +73,6 @@ impl Machine for Holding {
     fn poll_timeout(&self) -> Option<Timestamp> {
         let looks_at = (!self.waiting.is_empty()).then(|| self.looked_at + LOOK_EVERY);
         self.machine.poll_timeout().into_iter().chain(looks_at).min()
-    }
-
-    fn allow_early_deliveries(&mut self) {
-        self.machine.allow_early_deliveries();
-    }
-
-    fn allow_narrow_guards(&mut self) {
-        self.machine.allow_narrow_guards();
-    }
-
-    fn trace_request(&mut self, id: u64, trace: Attributes) {
-        self.machine.trace_request(id, trace);
-    }
-
-    fn routes(&self) -> Vec<Route> {
-        self.machine.routes()
-    }
-
-    fn timers(&self) -> Vec<Timer> {
-        self.machine.timers()
-    }
-
-    fn outsides(&self) -> Vec<ServiceName> {
-        self.machine.outsides()
-    }
-
-    fn key_lifetime(&self, outside: &ServiceName) -> Option<std::time::Duration> {
-        self.machine.key_lifetime(outside)
-    }
-
-    fn incarnation(&self) -> u64 {
-        self.machine.incarnation()
-    }
-
-    fn logs_replaced(&self) -> u64 {
-        self.machine.logs_replaced()
-    }
-
-    fn undeclared(&self) -> Option<&str> {
-        self.machine.undeclared()
-    }
-
-    fn failing_timers(&self) -> Vec<(&'static str, String)> {
-        self.machine.failing_timers()
-    }
-
-    fn check_invariants(&self) {
-        self.machine.check_invariants();
-    }
-
-    fn digest(&self) -> u64 {
-        self.machine.digest()
     }
 
     fn boxed_clone(&self) -> Box<dyn Machine> {
