@@ -12,7 +12,7 @@ use dacapo_sim::{
     run,
 };
 
-use crate::support::{Flaw, Tally, short};
+use crate::support::{Flaw, Tally, at, on, short};
 
 /// A plan on a disk with these faults alone.
 fn plan(seed: u64, faults: Vec<(Trigger, u64, Harm)>) -> Plan {
@@ -25,14 +25,6 @@ fn plan(seed: u64, faults: Vec<(Trigger, u64, Harm)>) -> Plan {
         .map(|((trigger, duration_us, what), id)| Fault { id, family: Family::PowerCut, trigger, duration_us, what })
         .collect();
     plan
-}
-
-fn at(ms: u64) -> Trigger {
-    Trigger::At { us: ms * 1_000 }
-}
-
-fn on(point: &str, nth: u64) -> Trigger {
-    Trigger::On { host: NodeName::of("bus"), point: point.to_owned(), identity: None, nth }
 }
 
 fn power_cut(entries_lost_permille: u32) -> Harm {

@@ -12,7 +12,7 @@ use dacapo_sim::{
     plan::Survivors, recorder::Keep, run,
 };
 
-use crate::support::{Flaw, Tally, short};
+use crate::support::{Flaw, Tally, at, on, short};
 
 /// A plan without faults but these.
 fn plan(faults: Vec<(Trigger, u64, Harm)>) -> Plan {
@@ -24,14 +24,6 @@ fn plan(faults: Vec<(Trigger, u64, Harm)>) -> Plan {
         .map(|((trigger, duration_us, what), id)| Fault { id, family: Family::CrashBus, trigger, duration_us, what })
         .collect();
     plan
-}
-
-fn at(ms: u64) -> Trigger {
-    Trigger::At { us: ms * 1_000 }
-}
-
-fn on(point: &str, nth: u64) -> Trigger {
-    Trigger::On { host: NodeName::of("bus"), point: point.to_owned(), identity: None, nth }
 }
 
 fn crash(host: &str, silent: bool) -> Harm {

@@ -2,12 +2,9 @@
 //! former schemas, full disks, a stranger where everyone may do everything.
 
 use dacapo_core::{NodeName, trace::What};
-use dacapo_sim::{
-    Engine, Family, Fault, Harm, Outcome, Plan, Profile, RunOptions, Trigger, fault::points, marks, plan::StoreKind,
-    recorder::Keep, run,
-};
+use dacapo_sim::{Engine, Family, Fault, Harm, Outcome, Plan, Profile, Trigger, fault::points, marks, plan::StoreKind};
 
-use crate::support::{Flaw, Tally, short};
+use crate::support::{Flaw, Tally, at, short, survives};
 
 const ENGINES: [Engine; 3] = [Engine::Event, Engine::Stack, Engine::Turmoil];
 
@@ -21,17 +18,6 @@ fn plan(seed: u64, faults: Vec<(Trigger, u64, Harm)>) -> Plan {
         .map(|((trigger, duration_us, what), id)| Fault { id, family: Family::Backup, trigger, duration_us, what })
         .collect();
     plan
-}
-
-fn survives(plan: &Plan, engine: Engine) -> Outcome {
-    let options = RunOptions { engine, keep: Keep::All, ..RunOptions::default() };
-    let outcome = run(&Tally(Flaw::None), plan, &options).expect("the plan is right");
-    assert!(outcome.passed(), "seed {} on {engine}: {:?} {:#?}", plan.seed, outcome.end, outcome.violation);
-    outcome
-}
-
-fn at(ms: u64) -> Trigger {
-    Trigger::At { us: ms * 1_000 }
 }
 
 fn backup(room_bytes: Option<u64>, syncs_fail_permille: u32) -> Harm {

@@ -1,11 +1,9 @@
 //! A backup is put in the store's place while everyone else goes on, on all engines.
 
 use dacapo_core::trace::What;
-use dacapo_sim::{
-    Engine, Family, Fault, Harm, Outcome, Plan, Profile, RunOptions, Trigger, plan::StoreKind, recorder::Keep, run,
-};
+use dacapo_sim::{Engine, Family, Fault, Harm, Outcome, Plan, Profile, Trigger, plan::StoreKind};
 
-use crate::support::{Flaw, Tally, short};
+use crate::support::{Flaw, Tally, short, survives};
 
 const ENGINES: [Engine; 3] = [Engine::Event, Engine::Stack, Engine::Turmoil];
 
@@ -17,13 +15,6 @@ fn plan(seed: u64, store: StoreKind, (made, placed): (u64, u64), asked_us: u64) 
     let what = Harm::Restore { asked_us };
     plan.faults = vec![Fault { id: 1, family: Family::Restore, trigger, duration_us, what }];
     plan
-}
-
-fn survives(plan: &Plan, engine: Engine) -> Outcome {
-    let options = RunOptions { engine, keep: Keep::All, ..RunOptions::default() };
-    let outcome = run(&Tally(Flaw::None), plan, &options).expect("the plan is right");
-    assert!(outcome.passed(), "seed {} on {engine}: {:?} {:#?}", plan.seed, outcome.end, outcome.violation);
-    outcome
 }
 
 /// Where the log ended before and after it was replaced.

@@ -1,5 +1,5 @@
 //! A running server on a memory store, and clients as plain as can be.
-#![allow(dead_code, unreachable_pub, reason = "each test file uses what it needs")]
+#![allow(unreachable_pub, reason = "only this suite uses them")]
 
 pub(crate) mod schema;
 pub(crate) mod store;

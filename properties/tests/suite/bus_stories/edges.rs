@@ -11,11 +11,7 @@ use dacapo_core::{
     wire::{Bye, Credit, ErrorCode, FromBus, Hello, Ping, Read, ReadWhat, Ready, Rebuild, Start},
 };
 
-use super::world::{World, at, event, guard};
-
-fn service() -> ServiceName {
-    ServiceName::of("accounts")
-}
+use super::world::{World, accounts, at, event, guard, with_one_delivery};
 
 fn key(name: &str) -> Key {
     Key::of(name.to_owned())
@@ -31,7 +27,7 @@ fn status(world: &mut World) -> ServiceStatus {
 
 /// The keys of the lanes that an administrator sees.
 fn lanes(world: &mut World, parked: bool) -> Vec<String> {
-    match world.admin(Admin::Lanes { service: service(), parked, after: None, limit: 0 }) {
+    match world.admin(Admin::Lanes { service: accounts(), parked, after: None, limit: 0 }) {
         AdminAnswer::Lanes(lanes) => lanes.into_iter().map(|lane| lane.key.to_string()).collect(),
         other => panic!("{other:?} lists no lanes"),
     }
@@ -96,21 +92,18 @@ fn a_service_may_take_as_many_types_as_the_limit_says() {
     let mut world = World::new();
     world.instance("accounts", "one", 8);
     let types = |count: usize| (0..count).map(|index| EventType::of(format!("T{index}"))).collect();
-    let change = |types| Admin::ChangeTypes { service: service(), types, start: Start::Now };
+    let change = |types| Admin::ChangeTypes { service: accounts(), types, start: Start::Now };
     assert!(matches!(world.admin(change(types(TYPES_PER_SERVICE_MAX))), AdminAnswer::Done(_)));
     assert!(matches!(world.admin(change(types(TYPES_PER_SERVICE_MAX + 1))), AdminAnswer::Error(_)));
 }
 
 #[test]
 fn a_change_of_types_that_brings_no_past_goes_on_where_the_service_was() {
-    let mut world = World::new();
-    let conn = world.instance("accounts", "one", 8);
-    world.note("a", "k");
-    let deliver = world.delivered(conn).remove(0);
+    let (mut world, conn, deliver) = with_one_delivery();
     world.complete(conn, &deliver, vec![]);
     let before = frontier(&world);
     let types = vec![EventType::of("Noted"), EventType::of("Other")];
-    world.admin(Admin::ChangeTypes { service: service(), types, start: Start::Now });
+    world.admin(Admin::ChangeTypes { service: accounts(), types, start: Start::Now });
     assert_eq!(frontier(&world), before, "what was done is not looked at again");
 }
 
@@ -123,7 +116,7 @@ fn a_change_of_types_ends_back_offs_and_their_timers() {
     let deliver = world.delivered(conn).remove(0);
     world.nack(conn, &deliver);
     world.pass(backoff / 2);
-    world.admin(Admin::ChangeTypes { service: service(), types: vec![EventType::of("Noted")], start: Start::Now });
+    world.admin(Admin::ChangeTypes { service: accounts(), types: vec![EventType::of("Noted")], start: Start::Now });
     let conn = world.instance("accounts", "one", 8);
     let again = world.delivered(conn).remove(0);
     world.nack(conn, &again);
@@ -181,10 +174,7 @@ fn an_instance_that_joins_gets_its_share_of_the_idle_lanes_and_no_more() {
 
 #[test]
 fn a_completion_that_is_sent_again_before_it_is_durable_is_no_stranger() {
-    let mut world = World::new();
-    let conn = world.instance("accounts", "one", 8);
-    world.note("a", "k");
-    let deliver = world.delivered(conn).remove(0);
+    let (mut world, conn, deliver) = with_one_delivery();
     world.hold_commits = true;
     world.complete(conn, &deliver, vec![]);
     world.complete(conn, &deliver, vec![]);
@@ -254,7 +244,7 @@ fn no_more_events_of_a_lane_are_in_memory_than_may_be() {
     for id in ["a", "b", "c"] {
         world.note(id, "k");
     }
-    let answer = world.admin(Admin::Lanes { service: service(), parked: false, after: None, limit: 0 });
+    let answer = world.admin(Admin::Lanes { service: accounts(), parked: false, after: None, limit: 0 });
     let AdminAnswer::Lanes(lanes) = answer else { panic!("{answer:?}") };
     assert_eq!((lanes[0].pending, lanes[0].more_in_log), (2, true));
 }
@@ -298,7 +288,7 @@ fn a_lane_is_not_put_on_the_list_before_it_holds_the_frontier_back() {
     for index in 0..5 {
         world.note(&format!("e{index}"), &format!("k{index}"));
     }
-    assert!(world.log.lane(&service(), &key("k0")).is_none());
+    assert!(world.log.lane(&accounts(), &key("k0")).is_none());
 }
 
 #[test]
@@ -560,15 +550,12 @@ fn what_was_decided_stays_known_while_an_older_look_up_is_open() {
 
 #[test]
 fn a_nack_behind_a_completion_that_is_being_judged_means_nothing() {
-    let mut world = World::new();
-    let conn = world.instance("accounts", "one", 8);
-    world.note("a", "k");
-    let deliver = world.delivered(conn).remove(0);
+    let (mut world, conn, deliver) = with_one_delivery();
     world.hold_look_ups = true;
     world.complete(conn, &deliver, vec![super::world::produced("of-a", "other")]);
     world.nack(conn, &deliver);
     world.release();
     let frames = world.heard(conn);
     assert!(matches!(frames[..], [FromBus::Completed(_)]), "{frames:?}");
-    assert!(world.log.lane(&service(), &key("k")).is_none(), "it has not failed");
+    assert!(world.log.lane(&accounts(), &key("k")).is_none(), "it has not failed");
 }

@@ -3,16 +3,12 @@
 use std::time::Duration;
 
 use dacapo_core::{
-    Attributes, Expectation, Key, Limits, NewEvent, ServiceName, Version,
+    Attributes, Expectation, Key, Limits, NewEvent, Version,
     bus::{Admin, AdminAnswer, Input},
     wire::{Bye, Complete, ErrorCode, Extend, FromBus, Ready, Start},
 };
 
-use super::world::{World, at, event, expecting, guard, produced};
-
-fn accounts() -> ServiceName {
-    ServiceName::of("accounts")
-}
+use super::world::{World, accounts, at, event, expecting, guard, produced, with_one_delivery};
 
 #[test]
 fn spreads_keys_round_robin_and_keeps_each_with_its_owner() {
@@ -56,10 +52,7 @@ fn delivers_the_next_of_a_lane_only_when_the_one_before_is_durably_completed() {
 
 #[test]
 fn a_completion_and_what_it_produced_are_one_commit_with_correlation_and_cause_set_by_the_bus() {
-    let mut world = World::new();
-    let conn = world.instance("accounts", "one", 8);
-    world.note("a", "k");
-    let deliver = world.delivered(conn).remove(0);
+    let (mut world, conn, deliver) = with_one_delivery();
     world.complete(conn, &deliver, vec![produced("b", "k2")]);
     let answered = world.log.events().last().expect("there are events");
     assert_eq!(answered.id.as_str(), "b");
@@ -87,10 +80,7 @@ fn a_trace_goes_on_in_what_the_handling_produced_unless_that_names_another() {
 
 #[test]
 fn a_bus_that_drains_delivers_nothing_more_and_takes_answers() {
-    let mut world = World::new();
-    let conn = world.instance("accounts", "one", 8);
-    world.note("a", "k");
-    let deliver = world.delivered(conn).remove(0);
+    let (mut world, conn, deliver) = with_one_delivery();
     assert_eq!(world.bus.open_deliveries(), 1);
     world.input(Input::Drain);
     world.note("b", "k");
@@ -109,10 +99,7 @@ fn a_bus_that_drains_delivers_nothing_more_and_takes_answers() {
 
 #[test]
 fn a_completion_that_is_sent_again_is_told_what_the_log_holds() {
-    let mut world = World::new();
-    let conn = world.instance("accounts", "one", 8);
-    world.note("a", "k");
-    let deliver = world.delivered(conn).remove(0);
+    let (mut world, conn, deliver) = with_one_delivery();
     world.complete(conn, &deliver, vec![produced("b", "k2")]);
     world.heard(conn);
     world.complete(conn, &deliver, vec![produced("b-otherwise", "k2")]);
@@ -138,10 +125,7 @@ fn already(frames: &[FromBus]) -> Vec<&str> {
 
 #[test]
 fn a_conflict_tells_the_heads_and_keeps_the_delivery_open() {
-    let mut world = World::new();
-    let conn = world.instance("accounts", "one", 8);
-    world.note("a", "k");
-    let deliver = world.delivered(conn).remove(0);
+    let (mut world, conn, deliver) = with_one_delivery();
     world.note("b", "read");
     let complete = Complete {
         position: deliver.event.position,
@@ -161,10 +145,7 @@ fn a_conflict_tells_the_heads_and_keeps_the_delivery_open() {
 
 #[test]
 fn a_conflict_without_progress_counts_as_a_failure() {
-    let mut world = World::new();
-    let conn = world.instance("accounts", "one", 8);
-    world.note("a", "k");
-    let deliver = world.delivered(conn).remove(0);
+    let (mut world, conn, deliver) = with_one_delivery();
     let mut impossible = produced("c", "k2");
     impossible.expectation = Expectation::Version(Version(9));
     world.complete(conn, &deliver, vec![impossible.clone()]);

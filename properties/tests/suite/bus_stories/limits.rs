@@ -12,14 +12,7 @@ use dacapo_core::{
     wire::{Bye, ErrorCode, FromBus, Hello, Publish, Read, ReadWhat, Rebuild, Start},
 };
 
-use super::world::{World, at, event, guard};
-
-fn refusal(receipt: &Receipt) -> Refusal {
-    match receipt {
-        Receipt::Refused { reason, .. } => *reason,
-        other => panic!("{other:?} is not refused"),
-    }
-}
+use super::world::{World, at, event, guard, refusal};
 
 #[test]
 fn connections_max() {

@@ -1,15 +1,8 @@
 //! An operator's pause of a service.
 
-use dacapo_core::{
-    ServiceName,
-    bus::{Admin, AdminAnswer},
-};
+use dacapo_core::bus::{Admin, AdminAnswer};
 
-use super::world::World;
-
-fn accounts() -> ServiceName {
-    ServiceName::of("accounts")
-}
+use super::world::{World, accounts};
 
 #[test]
 fn a_pause_lets_open_deliveries_end_spares_other_services_and_outlasts_the_bus() {

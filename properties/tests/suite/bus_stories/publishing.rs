@@ -2,19 +2,12 @@
 
 use dacapo_core::{CorrelationId, EventId, Key, Receipt, Refusal, Version, bus::Input, store::StoreError};
 
-use super::world::{World, event, expecting, guard};
+use super::world::{World, event, expecting, guard, refusal};
 
 fn accepted(receipt: &Receipt) -> (u64, u64) {
     match receipt {
         Receipt::Accepted { position, version, .. } => (position.0, version.0),
         other => panic!("{other:?} is not accepted"),
-    }
-}
-
-fn refused(receipt: &Receipt) -> Refusal {
-    match receipt {
-        Receipt::Refused { reason, .. } => *reason,
-        other => panic!("{other:?} is not refused"),
     }
 }
 
@@ -97,7 +90,7 @@ fn refuses_what_can_never_be_accepted_and_says_why() {
     ];
     for (batch, reason) in cases {
         let receipts = world.publish(batch.clone());
-        assert_eq!(refused(&receipts[0]), reason, "{batch:?}");
+        assert_eq!(refusal(&receipts[0]), reason, "{batch:?}");
     }
     assert_eq!(world.log.events().len(), 1);
 }

@@ -10,7 +10,7 @@ use dacapo_core::{
     wire::{Complete, Start},
 };
 
-use super::world::{World, event, guard};
+use super::world::{World, event, guard, with_one_delivery};
 
 fn facts(world: &mut World) -> LaneFacts {
     match world.admin(Admin::Lane { service: ServiceName::of("accounts"), key: Key::of("k") }) {
@@ -102,10 +102,7 @@ fn a_lane_that_failed_backs_off_and_then_is_parked_with_its_reason() {
 
 #[test]
 fn a_conflict_names_the_keys_that_moved() {
-    let mut world = World::new();
-    let conn = world.instance("accounts", "one", 8);
-    world.note("a", "k");
-    let deliver = world.delivered(conn).remove(0);
+    let (mut world, conn, deliver) = with_one_delivery();
     world.publish(vec![dacapo_core::NewEvent { event_type: EventType::of("Rated"), ..event("r", "rate") }]);
     let complete = Complete {
         position: deliver.event.position,

@@ -6,8 +6,8 @@ use std::{
 };
 
 use dacapo_core::{
-    EventId, EventType, Expectation, Guard, InstanceName, Key, Limits, NewEvent, Now, Position, Receipt, ServiceName,
-    Source, Timestamp, Version, WallTime,
+    EventId, EventType, Expectation, Guard, InstanceName, Key, Limits, NewEvent, Now, Position, Receipt, Refusal,
+    ServiceName, Source, Timestamp, Version, WallTime,
     bus::{Admin, AdminAnswer, Bus, Config, ConnId, Input, Output},
     store::{Found, Page, StoreError},
     wire::{Complete, Credit, Deliver, ErrorCode, FromBus, Hello, Nack, Ping, Publish, Ready, Receipts, Start, ToBus},
@@ -336,4 +336,24 @@ pub(crate) fn guard(key: &str, version: u64) -> Guard {
 
 pub(crate) fn at(position: u64) -> Position {
     Position(position)
+}
+
+pub(crate) fn accounts() -> ServiceName {
+    ServiceName::of("accounts")
+}
+
+pub(crate) fn refusal(receipt: &Receipt) -> Refusal {
+    match receipt {
+        Receipt::Refused { reason, .. } => *reason,
+        other => panic!("{other:?} is not refused"),
+    }
+}
+
+/// One instance of the accounts, which has been delivered the first event of `k`.
+pub(crate) fn with_one_delivery() -> (World, ConnId, Deliver) {
+    let mut world = World::new();
+    let conn = world.instance("accounts", "one", 8);
+    world.note("a", "k");
+    let deliver = world.delivered(conn).remove(0);
+    (world, conn, deliver)
 }

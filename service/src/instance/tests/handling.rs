@@ -16,6 +16,16 @@ fn at(version: u64) -> Expectation {
     Expectation::Version(Version(version))
 }
 
+/// An instance that has decided to move 8 of the 10 of `a` to `b`.
+fn decided_move() -> (Rig, Arc<Event>) {
+    let mut rig = Rig::ready();
+    rig.put("a", 10);
+    let move_event = rig.log("m", "Move", &transfer("a", "b", 8));
+    rig.deliver(&move_event);
+    rig.answer_reads();
+    (rig, move_event)
+}
+
 #[test]
 fn a_gap_before_a_delivery_is_healed_by_hydration() {
     let mut rig = Rig::ready();
@@ -83,11 +93,7 @@ fn a_key_without_events_hydrates_to_version_zero_and_is_guarded() {
 
 #[test]
 fn a_conflict_is_handled_again_on_fresher_states_under_the_same_token() {
-    let mut rig = Rig::ready();
-    rig.put("a", 10);
-    let move_event = rig.log("m", "Move", &transfer("a", "b", 8));
-    rig.deliver(&move_event);
-    rig.answer_reads();
+    let (mut rig, move_event) = decided_move();
     let first = rig.take_complete();
     rig.put("a", -5);
     let heads = vec![Head { key: Key::of("a"), version: Version(2) }, Head { key: Key::of("b"), version: Version(0) }];
@@ -102,11 +108,7 @@ fn a_conflict_is_handled_again_on_fresher_states_under_the_same_token() {
 
 #[test]
 fn a_conflict_over_types_not_taken_advances_the_version() {
-    let mut rig = Rig::ready();
-    rig.put("a", 10);
-    let move_event = rig.log("m", "Move", &transfer("a", "b", 8));
-    rig.deliver(&move_event);
-    rig.answer_reads();
+    let (mut rig, move_event) = decided_move();
     let first = rig.take_complete();
     rig.log("a", "Refused", &json!({}));
     let heads = vec![Head { key: Key::of("a"), version: Version(2) }];
@@ -118,11 +120,7 @@ fn a_conflict_over_types_not_taken_advances_the_version() {
 
 #[test]
 fn produced_events_are_applied_once_though_delivered_later() {
-    let mut rig = Rig::ready();
-    rig.put("a", 10);
-    let move_event = rig.log("m", "Move", &transfer("a", "b", 8));
-    rig.deliver(&move_event);
-    rig.answer_reads();
+    let (mut rig, _) = decided_move();
     let complete = rig.take_complete();
     rig.commit(complete);
     assert_eq!(rig.sum("a"), Some((2, vec![1, 2], Version(2))), "applied from the receipt");
@@ -222,11 +220,7 @@ fn a_redelivery_replaces_the_delivery_and_an_older_token_does_not() {
 
 #[test]
 fn a_completion_of_unknown_outcome_is_asked_again_and_adopted() {
-    let mut rig = Rig::ready();
-    rig.put("a", 10);
-    let move_event = rig.log("m", "Move", &transfer("a", "b", 8));
-    rig.deliver(&move_event);
-    rig.answer_reads();
+    let (mut rig, move_event) = decided_move();
     let complete = rig.take_complete();
     rig.reconnect();
     let sent = rig.take_sent();
@@ -243,11 +237,7 @@ fn a_completion_of_unknown_outcome_is_asked_again_and_adopted() {
 
 #[test]
 fn a_completion_that_never_arrived_is_fenced_and_handled_under_a_new_token() {
-    let mut rig = Rig::ready();
-    rig.put("a", 10);
-    let move_event = rig.log("m", "Move", &transfer("a", "b", 8));
-    rig.deliver(&move_event);
-    rig.answer_reads();
+    let (mut rig, move_event) = decided_move();
     let old = rig.take_complete();
     rig.reconnect();
     rig.take_sent();

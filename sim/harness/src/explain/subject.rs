@@ -47,17 +47,13 @@ impl<'a> Subject<'a> {
         let mut events: Vec<&Event> = past.writes.log.values().copied().filter(|event| event.key == *key).collect();
         let last = *events.iter().rfind(|event| is_fact(event)).or(events.last())?;
         events.retain(|event| is_fact(event));
-        let (id, ending) = (key.to_string(), Ending::Precedes);
-        Some(Self {
-            id,
-            events,
-            last,
-            ending,
-            step_before: None,
-            is_workflow: false,
-            states: BTreeMap::new(),
-            line: None,
-        })
+        Some(Self::of_events(key.to_string(), events, last))
+    }
+
+    /// Events that no declaration explains.
+    fn of_events(id: String, events: Vec<&'a Event>, last: &'a Event) -> Self {
+        let (ending, states) = (Ending::Precedes, BTreeMap::new());
+        Self { id, events, last, ending, step_before: None, is_workflow: false, states, line: None }
     }
 
     pub(super) fn keys(&self) -> BTreeSet<&'a str> {
@@ -102,17 +98,8 @@ impl<'a> Subject<'a> {
 
     fn of_named_id(past: &Past<'a>) -> Option<Self> {
         let (id, events) = named_id::of(past).filter(|_| past.is_of_invariant())?;
-        let (last, ending) = (*events.last()?, Ending::Precedes);
-        Some(Self {
-            id,
-            events,
-            last,
-            ending,
-            step_before: None,
-            is_workflow: false,
-            states: BTreeMap::new(),
-            line: None,
-        })
+        let last = *events.last()?;
+        Some(Self::of_events(id, events, last))
     }
 
     /// The event that violates a `followed_by`, and the types of that rule.

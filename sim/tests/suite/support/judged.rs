@@ -1,5 +1,4 @@
 //! The tally under one property of a test's own.
-#![allow(dead_code, reason = "each test file uses its own part")]
 
 use std::sync::Arc;
 

@@ -1,19 +1,18 @@
 //! A scenario that is as small as can be: customers add numbers to tallies, and a second service mirrors each addition.
-#![allow(dead_code, reason = "each test file uses its own part")]
 
 pub(crate) mod judged;
 
 use std::{collections::BTreeMap, sync::Arc};
 
 use dacapo_core::{
-    Event, EventType, Key, ServiceName,
+    Event, EventType, Key, NodeName, ServiceName,
     trace::{Record, What},
 };
 use dacapo_properties::{Operation, Property, Scenario, ServiceSpec, Verdict, Violation, scenario::Draw};
 use dacapo_service::{
     Instance, InstanceConfig, Interrupt, Machine, Method, Request, Response, Route, Service, service::Context,
 };
-use dacapo_sim::{Plan, Profile};
+use dacapo_sim::{Engine, Outcome, Plan, Profile, RunOptions, Trigger, recorder::Keep, run};
 use serde::{Deserialize, Serialize};
 
 /// What goes wrong in the services themselves, for tests of the harness.
@@ -223,4 +222,19 @@ pub(crate) fn short() -> Profile {
 /// The plan of a seed.
 pub(crate) fn plan(seed: u64) -> Plan {
     Plan::draw(&Tally(Flaw::None), seed, &short())
+}
+
+pub(crate) fn at(ms: u64) -> Trigger {
+    Trigger::At { us: ms * 1_000 }
+}
+
+pub(crate) fn on(point: &str, nth: u64) -> Trigger {
+    Trigger::On { host: NodeName::of("bus"), point: point.to_owned(), identity: None, nth }
+}
+
+pub(crate) fn survives(plan: &Plan, engine: Engine) -> Outcome {
+    let options = RunOptions { engine, keep: Keep::All, ..RunOptions::default() };
+    let outcome = run(&Tally(Flaw::None), plan, &options).expect("the plan is right");
+    assert!(outcome.passed(), "seed {} on {engine}: {:?} {:#?}", plan.seed, outcome.end, outcome.violation);
+    outcome
 }
