@@ -53,6 +53,11 @@ def publish(key: str, *events: tuple[str, object]) -> None:
     assert status == 200, body
 
 
+def administer(path: str, asked: Json | None = None) -> None:
+    status, body = ask("POST", f"{BUS}/v1/{path}", json.dumps(asked).encode() if asked else None)
+    assert status == 200, body
+
+
 def events_of(key: str) -> list[Json]:
     return list(json.loads(ask("GET", f"{BUS}/v1/events?key={key}&limit=1000")[1])["events"])
 
@@ -157,11 +162,15 @@ class Mail(unittest.TestCase):
         register("old")
         with provider(relay) as address, running(MAIL_RELAY=address, MAIL_TOKEN="for-tests"):
             until("it is ready", lambda: ask("GET", f"{APP}/readyz")[0] == 200)
-            for user in expected:
+            administer("services/mails/pause")
+            for user in ("gone", *expected):
                 register(user)
+            administer("forgotten", {"persons": ["user-gone"]})
+            administer("services/mails/resume")
             until("each mail has ended", lambda: all(endings(user) for user in expected))
         self.assertEqual({user: endings(user) for user in expected}, expected)
         self.assertEqual(sorted(sent), ["ann", "busy", "lost"])
+        self.assertEqual(data_of("user-gone", "CallRequested.mails.relay"), [])
 
 
 class Checkout(unittest.TestCase):
@@ -242,6 +251,16 @@ class Monthly(unittest.TestCase):
         publish("di", former_plan, fired, ("Unsubscribed", None), new_plan)
         self.timers("di")
         self.assertEqual(data_of("di", "Billed")[:2], ["2025-06-15", "2025-07-15"])
+
+    def test_a_changed_or_renewed_plan_bills_no_day_again(self) -> None:
+        in_berlin = ("Subscribed", {"first": "2025-10-31", "zone": "Europe/Berlin"})
+        publish("ed", in_berlin)
+        timers = self.timers("ed")
+        publish("ed", ("Unsubscribed", None), in_berlin, ("Subscribed", {"first": "2025-10-31", "zone": "Europe/London"}))
+        until("each change has set a timer", lambda: len(data_of("ed", "$TimerSet")) >= len(timers) + 3)
+        self.assertGreaterEqual(min(self.timers("ed")[len(timers) :]), timers[-1])
+        days = data_of("ed", "Billed")
+        self.assertEqual(days, sorted(set(days)))
 
 
 class Outbox(unittest.TestCase):

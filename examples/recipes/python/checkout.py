@@ -61,7 +61,8 @@ async def put_order(web: WebRequest) -> JSONResponse:
         return JSONResponse({"error": declined.message}, declined.status)
     except Unanswered:
         return JSONResponse({"error": "try again"}, 503)
-    return JSONResponse({"state": state}, STATUSES[state])
+    # A restore may have taken the order back. A repeat places it again.
+    return JSONResponse({"state": state}, STATUSES.get(state, 503))
 
 
 @contextlib.asynccontextmanager

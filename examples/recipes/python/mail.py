@@ -16,6 +16,8 @@ service.outside("relay", RELAY, headers=CREDENTIALS, hold_unauthorized=True, key
 
 @service.on("Registered")
 def welcome(event: Event, step: Step[None]) -> None:
+    if event.attributes.get("forgotten"):
+        return
     mail = {"to": event.data["email"], "template": "welcome"}
     step.call("relay", event.key, "/messages", json=mail, answer="MailAnswered")
 

@@ -2,6 +2,7 @@
 
 import asyncio
 import calendar
+import itertools
 from dataclasses import dataclass, replace
 from datetime import date, datetime, time
 from zoneinfo import ZoneInfo
@@ -13,7 +14,12 @@ from dacapo import Event, Service, Step
 class Plan:
     first: date
     zone: str
-    billed: int = 0
+
+
+@dataclass(frozen=True)
+class Subscriber:
+    plan: Plan | None = None
+    last_bill: date = date.min
 
 
 def day_of(plan: Plan, months: int) -> date:
@@ -24,37 +30,42 @@ def day_of(plan: Plan, months: int) -> date:
     return date(year, month, min(plan.first.day, last_day))
 
 
-def schedule(step: Step[Plan | None], key: str, plan: Plan, months: int) -> None:
-    day = day_of(plan, months)
+def next_day(plan: Plan, after: date) -> date:
+    return next(day for months in itertools.count() if (day := day_of(plan, months)) > after)
+
+
+def schedule(step: Step[Subscriber], key: str, plan: Plan, after: date) -> None:
+    day = next_day(plan, after)
     step.schedule("MonthDue", key, day, at=datetime.combine(day, time(9), ZoneInfo(plan.zone)))
 
 
-service = Service[Plan | None]("billing", lambda: None, retry_parked=True)
+service = Service("billing", Subscriber, retry_parked=True)
 
 
 @service.fold("Subscribed", "Billed", "Unsubscribed")
-def planned(plan: Plan | None, event: Event) -> Plan | None:
+def planned(subscriber: Subscriber, event: Event) -> Subscriber:
     if event.type == "Subscribed":
-        return Plan(date.fromisoformat(event.data["first"]), event.data["zone"])
-    if event.type == "Billed" and plan:
-        return replace(plan, billed=plan.billed + 1)
-    return None
+        return replace(subscriber, plan=Plan(date.fromisoformat(event.data["first"]), event.data["zone"]))
+    if event.type == "Billed":
+        return replace(subscriber, last_bill=date.fromisoformat(event.data))
+    return replace(subscriber, plan=None)
 
 
 @service.on("Subscribed", "Unsubscribed")
-async def changed(event: Event, step: Step[Plan | None]) -> None:
-    if plan := await step.state(event.key):
-        schedule(step, event.key, plan, plan.billed)
+async def changed(event: Event, step: Step[Subscriber]) -> None:
+    subscriber = await step.state(event.key)
+    if subscriber.plan:
+        schedule(step, event.key, subscriber.plan, after=subscriber.last_bill)
     else:
         step.cancel(event.key, "MonthDue")
 
 
 @service.on("MonthDue")
-async def bill(event: Event, step: Step[Plan | None]) -> None:
-    plan = await step.state(event.key)
-    if plan and event.data == day_of(plan, plan.billed).isoformat():
-        step.emit("Billed", event.key, event.data)
-        schedule(step, event.key, plan, plan.billed + 1)
+async def bill(event: Event, step: Step[Subscriber]) -> None:
+    subscriber, day = await step.state(event.key), date.fromisoformat(event.data)
+    if subscriber.plan and day == next_day(subscriber.plan, after=subscriber.last_bill):
+        step.emit("Billed", event.key, day)
+        schedule(step, event.key, subscriber.plan, after=day)
 
 
 asyncio.run(service.run())

@@ -50,7 +50,8 @@ const app = express().put("/orders/:id", express.json({ type: () => true }), asy
   const request = { method: "PUT", route: "/orders/{id}", parameters: { id }, body, status: 202 };
   try {
     const state = await placeAndWait(`order-${id}`, pence, request);
-    response.status(STATUSES[state] ?? 500).json({ state });
+    // A restore may have taken the order back. A repeat places it again.
+    response.status(STATUSES[state] ?? 503).json({ state });
   } catch (error) {
     if (error instanceof Declined) response.status(error.status).json({ error: error.message });
     else if (error instanceof Unanswered) response.status(503).json({ error: "try again" });

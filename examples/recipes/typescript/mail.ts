@@ -19,7 +19,8 @@ const service = new Service<null, Events>("mails", () => null, { start: "now", r
 service.personal("Registered", ["email"]);
 service.outside("relay", RELAY, { headers: CREDENTIALS, holdUnauthorized: true, keyLifetimeMs: 0 });
 
-service.on("Registered", ({ key, data }, step) => {
+service.on("Registered", ({ key, data, attributes }, step) => {
+  if (attributes?.forgotten) return;
   const mail = { to: data.email, template: "welcome" };
   step.call("relay", key, { path: "/messages", json: mail, answer: "MailAnswered" });
 });

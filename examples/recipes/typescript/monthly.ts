@@ -3,10 +3,13 @@
 import { type SchedulingStep, Service } from "dacapo";
 
 /** Days are texts such as `2027-01-31`. */
-interface Plan { first: string; zone: string; billed: number }
+interface Plan { first: string; zone: string }
+
+/** `lastBill` is empty before the first. */
+interface Subscriber { plan: Plan | null; lastBill: string }
 
 interface Events {
-  Subscribed: { first: string; zone: string };
+  Subscribed: Plan;
   Unsubscribed: null;
   MonthDue: string;
   Billed: string;
@@ -18,6 +21,12 @@ function dayOf(plan: Plan, months: number): string {
   const [year, month] = [first.getUTCFullYear(), first.getUTCMonth() + months];
   const lastDay = new Date(Date.UTC(year, month + 1, 0)).getUTCDate();
   return new Date(Date.UTC(year, month, Math.min(first.getUTCDate(), lastDay))).toISOString().slice(0, 10);
+}
+
+function nextDay(plan: Plan, after: string): string {
+  let months = 0;
+  while (dayOf(plan, months) <= after) months += 1;
+  return dayOf(plan, months);
 }
 
 /** Returns the zone's offset at that time, such as `+01:00`. */
@@ -33,27 +42,27 @@ function atNine(day: string, zone: string): Date {
   return new Date(local + offsetAt(guess, zone));
 }
 
-function schedule(step: SchedulingStep<Plan | null, Events>, key: string, plan: Plan, months: number): void {
-  const day = dayOf(plan, months);
+function schedule(step: SchedulingStep<Subscriber, Events>, key: string, plan: Plan, after: string): void {
+  const day = nextDay(plan, after);
   step.schedule("MonthDue", key, day, { at: atNine(day, plan.zone) });
 }
 
-const service = new Service<Plan | null, Events>("billing", () => null, { retryParked: true });
-service.fold("Subscribed", (_, { data }) => ({ first: data.first, zone: data.zone, billed: 0 }));
-service.fold("Billed", (plan) => plan && { ...plan, billed: plan.billed + 1 });
-service.fold("Unsubscribed", () => null);
+const service = new Service<Subscriber, Events>("billing", () => ({ plan: null, lastBill: "" }), { retryParked: true });
+service.fold("Subscribed", (subscriber, { data }) => ({ ...subscriber, plan: data }));
+service.fold("Billed", (subscriber, { data }) => ({ ...subscriber, lastBill: data }));
+service.fold("Unsubscribed", (subscriber) => ({ ...subscriber, plan: null }));
 
 service.on(["Subscribed", "Unsubscribed"], async ({ key }, step) => {
-  const plan = await step.state(key);
-  if (plan) schedule(step, key, plan, plan.billed);
+  const { plan, lastBill } = await step.state(key);
+  if (plan) schedule(step, key, plan, lastBill);
   else step.cancel(key, "MonthDue");
 });
 
 service.on("MonthDue", async ({ key, data: day }, step) => {
-  const plan = await step.state(key);
-  if (plan && day === dayOf(plan, plan.billed)) {
+  const { plan, lastBill } = await step.state(key);
+  if (plan && day === nextDay(plan, lastBill)) {
     step.emit("Billed", key, day);
-    schedule(step, key, plan, plan.billed + 1);
+    schedule(step, key, plan, day);
   }
 });
 
