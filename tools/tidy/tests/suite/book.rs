@@ -30,6 +30,7 @@ const MOVED: &[&str] = &[
     "internals/simulation-rules.md",
     "internals/simulator.md",
     "reference/compose-keys.md",
+    "reference/example-bank.md",
     "reference/exit-codes.md",
     "reference/findings.md",
     "reference/fixtures.md",
