@@ -90,14 +90,20 @@ pub(crate) struct Tally {
     pub(crate) mistake: Option<String>,
     /// Its calls that have not ended.
     pub(crate) endless: u64,
-    /// The first event on which `by` has failed.
+    /// The first event whose id is unknown, since `by` or a form has a mistake.
     pub(crate) first_lost: Option<Position>,
 }
 
 impl Tally {
-    /// The lost event that may be all that is wrong with an id. Only a violation before it is certain.
-    pub(crate) fn doubt(&self, violated_at: Option<Position>) -> Option<Position> {
-        self.first_lost.filter(|lost| violated_at.is_none_or(|violation| violation > *lost))
+    /// Says that a lost event may be all that is wrong with an id. Only a violation before the first is certain.
+    pub(crate) fn doubt(&self, violated_at: Option<Position>) -> Option<String> {
+        let lost = self.first_lost.filter(|lost| violated_at.is_none_or(|violation| violation > *lost))?;
+        Some(format!("it may just lack an event whose id a mistake hides (the first is at position {lost})"))
+    }
+
+    /// The message of a violated or stuck id, with its doubt.
+    pub(crate) fn with_doubt(&self, message: String, violated_at: Option<Position>) -> String {
+        self.doubt(violated_at).into_iter().fold(message, |message, doubt| format!("{message}; {doubt}"))
     }
 
     pub(crate) fn is_stopped(&self) -> bool {

@@ -99,7 +99,7 @@ impl Snapshot<'_> {
         let member = if state == State::Violated { "violation" } else { "entry.unsatisfied" };
         let path = format!("$.\"{declaration}\".{member}");
         let sql = format!(
-            "SELECT id, json_extract(json, '{path}.message'), json_extract(json, '{path}.line')
+            "SELECT id, json_extract(json, '{path}.message'), json_extract(json, '{path}.line'), position
              FROM problems CROSS JOIN dossiers USING (id)
              WHERE declaration = ? AND state = ? AND since >= ? AND since < ?
              ORDER BY since, position, id LIMIT {GROUPED_MAX}"
@@ -108,7 +108,9 @@ impl Snapshot<'_> {
         let mut statement = self.cache.prepare(&sql)?;
         let complaints = statement.query_map(self.bounds(declaration, state), |row| {
             let line: Option<String> = row.get(2)?;
-            Ok(Complaint { id: row.get(0)?, message: row.get(1)?, line: line.unwrap_or_else(|| declared_at.clone()) })
+            let violated_at = (state == State::Violated).then_some(Position(row.get::<_, i64>(3)? as u64));
+            let message = self.head.tallies[declaration].with_doubt(row.get(1)?, violated_at);
+            Ok(Complaint { id: row.get(0)?, message, line: line.unwrap_or_else(|| declared_at.clone()) })
         })?;
         Ok(complaints.collect::<Result<_, _>>()?)
     }

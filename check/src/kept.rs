@@ -2,6 +2,7 @@
 //!
 //! * Messages and ids may hold personal values. So the message is dropped, and the id is kept as a digest until the fold is done.
 //! * A kept violation counts only if its event is in the log, and a forgotten value keeps its id from being judged there.
+//! * A doubtful violation is not kept. It would outlast the mistake that may have caused it.
 
 use dacapo_core::{EventId, digest::digest_of};
 use rusqlite::Connection;
@@ -35,6 +36,9 @@ pub(crate) fn keep_all(cache: &Connection) -> Result<(), Error> {
         let (id, json): (String, String) = (row.get(0)?, row.get(1)?);
         for (declaration, record) in serde_json::from_str::<Dossier>(&json)?.records {
             let (Some(violation), Some(outline)) = (record.violation, head.outlines.get(declaration)) else { continue };
+            if head.tallies[declaration].doubt(Some(violation.position)).is_some() {
+                continue;
+            }
             let row = (violation.event.as_str(), &outline.name, digest(&id), &violation.line);
             execute(cache, "INSERT OR IGNORE INTO kept VALUES (?, ?, ?, ?)", row)?;
         }

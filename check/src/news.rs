@@ -57,7 +57,9 @@ fn sentences(snapshot: &Snapshot<'_>, status: &Status) -> Result<BTreeMap<String
         let figures = format!("{} violated{violated}, {} stuck{stuck}", grouped(row.violated), grouped(row.stuck));
         let blind =
             if row.not_judged > 0 { format!(", {} not judged", grouped(row.not_judged)) } else { String::new() };
-        news.insert(format!("row {}", row.name), format!("{}: {figures}{blind}", row.name));
+        let may_be_wrong = row.violated + row.stuck > 0 && snapshot.head.tallies[declaration].first_lost.is_some();
+        let doubt = if may_be_wrong { "; its mistake may have caused some of these" } else { "" };
+        news.insert(format!("row {}", row.name), format!("{}: {figures}{blind}{doubt}", row.name));
     }
     Ok(news)
 }

@@ -68,7 +68,7 @@ pub struct ListedId {
     pub id: String,
     /// The event that has violated it, after which it is stuck, or from which it is not judged.
     pub position: Position,
-    /// Why it is not judged.
+    /// Why it is not judged, or why it may be accused wrongly.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
 }
@@ -78,7 +78,7 @@ pub struct ListedId {
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum Verdict {
-    /// An id is violated or stuck, and no event on which `by` has failed can be the cause.
+    /// An id is violated or stuck, and no mistake of `by` can be the cause.
     Violated,
     /// A function of an invariant has failed.
     Mistake,
@@ -180,17 +180,14 @@ impl Report {
                 events.extend(source.at(*position)?);
             }
         }
-        let (mut violated, mut stuck, mut not_judged, mut is_broken) = (Vec::new(), Vec::new(), Vec::new(), false);
-        for (declaration, (_, tally)) in snapshot.declarations().enumerate() {
-            let own_violated = snapshot.list(declaration, State::Violated)?;
-            is_broken |= own_violated.iter().any(|it| tally.doubt(Some(it.position)).is_none());
-            is_broken |= rows[declaration].stuck > 0 && tally.doubt(None).is_none();
-            violated.extend(own_violated);
+        let (mut violated, mut stuck, mut not_judged) = (Vec::new(), Vec::new(), Vec::new());
+        for declaration in 0..rows.len() {
+            violated.extend(snapshot.list(declaration, State::Violated)?);
             stuck.extend(snapshot.list(declaration, State::Stuck)?);
             not_judged.extend(snapshot.not_judged(declaration, 0, usize::MAX)?);
         }
         let keeps_variable = !snapshot.lost_variables().is_empty();
-        let verdict = if is_broken {
+        let verdict = if violated.iter().chain(&stuck).any(|it| it.reason.is_none()) {
             Verdict::Violated
         } else if !mistakes.is_empty() {
             Verdict::Mistake

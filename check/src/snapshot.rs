@@ -89,16 +89,13 @@ impl<'a> Snapshot<'a> {
             return Ok(None);
         };
         let (state, since) = self.standing(declaration, &record);
-        let doubt = self.head.tallies[declaration].doubt(record.violation.as_ref().map(|it| it.position));
+        let violated_at = record.violation.as_ref().map(|it| it.position);
         let (message, line, positions) = match (record.violation, record.entry.unsatisfied) {
             (Some(violation), _) => (violation.message, violation.line, violation.trail),
             (None, Some(unsatisfied)) if state == State::Stuck => (unsatisfied.message, unsatisfied.line, record.trail),
             _ => return Ok(None),
         };
-        let message = match doubt {
-            Some(lost) => format!("{message}; it may only miss the event at position {lost}, on which `by` has failed"),
-            None => message,
-        };
+        let message = self.head.tallies[declaration].with_doubt(message, violated_at);
         let declared = &self.rules.list()[declaration];
         let (invariant, line) = (declared.name.clone(), line.unwrap_or_else(|| declared.line.clone()));
         let (id, is_stuck) = (id.to_owned(), state == State::Stuck);
@@ -126,7 +123,11 @@ impl<'a> Snapshot<'a> {
     pub(crate) fn list(&self, declaration: usize, state: State) -> Result<Vec<ListedId>, Error> {
         let mut ids =
             self.cache.prepare(&format!("SELECT id, position, NULL {OF_STATE} ORDER BY since, position, id"))?;
-        let listed = ids.query_map(self.bounds(declaration, state), |row| self.listed(declaration, row))?;
+        let listed = ids.query_map(self.bounds(declaration, state), |row| {
+            let listed = self.listed(declaration, row)?;
+            let violated_at = (state == State::Violated).then_some(listed.position);
+            Ok(ListedId { reason: self.head.tallies[declaration].doubt(violated_at), ..listed })
+        })?;
         Ok(listed.collect::<Result<_, _>>()?)
     }
 

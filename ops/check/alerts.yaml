@@ -45,7 +45,7 @@ groups:
         for: 15m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.job }}: {{ $labels.invariant }} has judged no id. Check the names of its types."
+          summary: "{{ $labels.job }}: {{ $labels.invariant }} has judged no id. Check the names of its types, and whether all its ids are forgotten."
       - alert: DacapoInvariantSlow
         expr: rate(dacapo_check_spent_seconds_total[5m]) > 0.5
         for: 15m

@@ -109,9 +109,11 @@ fn an_id_that_may_miss_an_event_on_which_by_fails_does_not_outrank_that_mistake(
     write(here, "invariants.lua", workflow);
     bus.publish("Placed", &["cart"], &json!({ "order": "a" }));
     bus.publish("Shipped", &["parcel"], &Value::Null);
-    let doubt = "on which `by` has failed";
+    let doubt = "it may just lack an event whose id a mistake hides";
     says(here, OF_STORE, 2, &["STUCK order: a: ", doubt, "which may be why 1 id is violated or stuck"]);
-    viewed(here, "/workflow?key=a", "it may only miss the event at position");
+    viewed(here, "/workflow?key=a", doubt);
+    viewed(here, "/workflows", doubt);
+    assert!(report(here, OF_STORE)["stuck"][0]["reason"].as_str().is_some_and(|reason| reason.starts_with(doubt)));
 
     bus.publish("Placed", &["cart"], &Value::Null);
     bus.publish("Shipped", &["parcel"], &json!({ "order": "b" }));
@@ -125,6 +127,26 @@ fn an_id_that_may_miss_an_event_on_which_by_fails_does_not_outrank_that_mistake(
         write(here, "invariants.lua", &format!("{workflow}{rule}"));
         says(here, OF_STORE, 1, &["FAILED: 2 violated and 1 stuck"]);
     }
+}
+
+#[test]
+fn a_doubtful_violation_does_not_outlast_its_mistake_by_a_forgetting() {
+    let scratch = Scratch::new("check-doubt-kept");
+    let (here, bus) = (scratch.path(), bus(scratch.path()));
+    let on = "Placed = function(state) state.placed = true end,
+        Shipped = function(state, event) assert(event.data.name and state.placed, 'is not placed') end";
+    let rule =
+        |by: &str| format!("bus:invariant('order', {{ by = function(event) return {by} end, on = {{ {on} }} }})");
+    says(here, &format!("personal Shipped name --bus {}", bus.url), 0, &[]);
+    bus.publish("Placed", &["a"], &Value::Null);
+    bus.publish("Shipped", &["a"], &json!({ "order": "a", "name": "Ann" }));
+    bus.publish("Placed", &["b"], &json!({ "order": "b" }));
+    write(here, "invariants.lua", &rule("'order-' .. event.data.order"));
+    says(here, OF_STORE, 2, &["VIOLATED order: order-a: is not placed"]);
+
+    says(here, &format!("forget a --bus {}", bus.url), 0, &[]);
+    write(here, "invariants.lua", &rule("'order-' .. event.key"));
+    says(here, OF_STORE, 0, &["1 id is not judged"]);
 }
 
 #[test]
