@@ -1,8 +1,8 @@
 //! The one description of a system under test. Flags, compose files and the builder in Rust all end here.
 
-use std::{fmt, ops::Deref, path::PathBuf, time::Duration};
+use std::{collections::BTreeSet, fmt, ops::Deref, path::PathBuf, time::Duration};
 
-use dacapo_core::NodeName;
+use dacapo_core::{NodeName, ServiceName, wire::Hello};
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -27,6 +27,11 @@ pub(crate) const COMMIT_WAIT_VARIABLE: &str = "DACAPO_COMMIT_WAIT";
 pub(crate) const CALL_HISTORY_VARIABLE: &str = "DACAPO_CALL_HISTORY";
 /// The services that have asked a former life of the bus to retry their parked keys, as a list in JSON.
 pub(crate) const PROBED_VARIABLE: &str = "DACAPO_PROBED";
+
+/// Keeps the services whose parked keys the bus retries.
+pub(crate) fn note_hello(probed: &mut BTreeSet<ServiceName>, hello: &Hello) {
+    _ = if hello.has_retry_parked() { probed.insert(hello.service.clone()) } else { probed.remove(&hello.service) };
+}
 
 /// These programs of PostgreSQL refuse to run as root.
 const NOT_AS_ROOT: [&str; 8] =

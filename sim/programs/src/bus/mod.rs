@@ -25,7 +25,7 @@ use dacapo_core::{
     system,
     time::Now,
     trace::{self, Frame, Record, What},
-    wire::{Hello, ToBus},
+    wire::ToBus,
 };
 use dacapo_harness::cast;
 use dacapo_service::{Client, Method};
@@ -44,7 +44,7 @@ use crate::{
     program,
     system::{
         BUG_VARIABLE, CALL_HISTORY_VARIABLE, COMMIT_WAIT_VARIABLE, DOUBT_VARIABLE, FOLDER_VARIABLE, PROBED_VARIABLE,
-        STORE_FOLDER, TERM_VARIABLE,
+        STORE_FOLDER, TERM_VARIABLE, note_hello,
     },
 };
 
@@ -119,11 +119,6 @@ fn open_store() -> Result<SqliteStore, Box<dyn Error>> {
 
 fn probed() -> MutexGuard<'static, BTreeSet<ServiceName>> {
     PROBED.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-/// Keeps the services whose parked keys the bus retries.
-pub(crate) fn note_hello(probed: &mut BTreeSet<ServiceName>, hello: &Hello) {
-    _ = if hello.has_retry_parked() { probed.insert(hello.service.clone()) } else { probed.remove(&hello.service) };
 }
 
 /// Retries parked lanes, as an administrator would, unless the bus does that by itself.

@@ -29,7 +29,10 @@ use crate::{
     hosted::OfBus,
     program::ProgramSpec,
     run_request::{Ending, RunRequest},
-    system::{BUG_VARIABLE, BUS_ADDRESS, CALL_HISTORY_VARIABLE, COMMIT_WAIT_VARIABLE, DOUBT_VARIABLE, PROBED_VARIABLE},
+    system::{
+        BUG_VARIABLE, BUS_ADDRESS, CALL_HISTORY_VARIABLE, COMMIT_WAIT_VARIABLE, DOUBT_VARIABLE, PROBED_VARIABLE,
+        note_hello,
+    },
 };
 
 /// An event has so long to be handled once the faults are over: three deadlines of a delivery.
@@ -203,7 +206,7 @@ impl Run<'_> {
                     self.updates.observe_frame(bus.known.log(), peer.host, *connection, frame);
                     if let ToBus::Hello(hello) = &**frame {
                         peer.service = Some(hello.service.clone());
-                        crate::bus::note_hello(&mut bus.probed, hello);
+                        note_hello(&mut bus.probed, hello);
                     }
                 }
                 if let Some(sender) = bus.peers.get(connection).map(|peer| self.names[peer.host].clone()) {
