@@ -43,6 +43,7 @@ pub mod log;
 pub mod money;
 pub mod outcomes;
 pub mod page;
+mod parked_reasons;
 mod progress;
 mod repeats;
 pub mod run;

@@ -23,6 +23,7 @@ use crate::{
     forgery::Scan,
     graph::wrote,
     outcomes::{Handling, Outcomes},
+    parked_reasons,
     run::{Run, conflicts},
 };
 
@@ -200,6 +201,7 @@ impl Log {
         let mut standing = self.reader.standing()?;
         // Lanes are searched by bisection, and a database may collate otherwise.
         standing.lanes.sort_by(|one, other| (&one.service, &one.key).cmp(&(&other.service, &other.key)));
+        parked_reasons::recall(&mut self.reader, &mut standing.lanes)?;
         Ok(standing)
     }
 

@@ -163,6 +163,29 @@ fn an_order_behind_a_parked_shelf_is_told_with_the_error_of_that_shelf() {
 }
 
 #[test]
+fn with_personal_values_a_parked_key_shows_the_error_of_its_latest_parking_unless_that_is_forgotten() {
+    let scratch = Scratch::new("one-personal");
+    let mut book = Book::new(&scratch.path(STORE));
+    book.register("stock", &["Placed"]);
+    let mut stand_in = String::new();
+    dacapo_core::bus::hide_reason(&mut stand_in);
+    for (key, latest) in [("order-1", json!("no rate")), ("order-2", Value::Null)] {
+        let placed = publish(&mut book, "Placed", key);
+        for reason in [json!("mended since"), latest] {
+            let data = json!({"service": "stock", "key": key, "reason": reason});
+            book.event(book.position(), "$Parked", "$service/stock", "$bus", Some(placed), &data);
+        }
+        book.park("stock", key, 1, &stand_in);
+    }
+    book.commit();
+    let mut site = site(&scratch.path(STORE));
+    let parked = search(&mut site, "order-1");
+    assert!(verdict(&parked).contains("no rate") && graph(&parked).contains("Parked in stock: no rate"));
+    assert!(!parked.contains("may be personal") && page(&mut site, "/waiting").contains("no rate"));
+    assert!(verdict(&search(&mut site, "order-2")).contains("may be personal"));
+}
+
+#[test]
 fn an_order_that_waits_for_a_provider_names_it_before_the_rule_that_is_overdue() {
     for has_courier in [true, false] {
         let scratch = Scratch::new("one-call");

@@ -118,7 +118,7 @@ fn pending(context: &PageContext<'_>, event: &Event, service: Option<&ServiceNam
         p {
             @if let Some(call) = &call {
                 strong { (event.source) } " has asked for " a href=(context.event(event)) { "a call" } " to the external service "
-                strong { (call.outside) } @if !call.request.is_empty() { ", " code { (call.request) } } ". It has had no response since "
+                strong { (call.outside) } @if !call.request.is_empty() { ", " code { (call.request) } } ". It has had no final response since "
             } @else { (link(context, event)) " on " (parts::key(context, &event.key)) " has waited since " }
             (since(context, event.time)) "."
         }
@@ -140,7 +140,10 @@ fn of_service(
     html! {
         @if is_paused { p { "An operator has " strong { "paused " (service) } "." } }
         @else if has_no_instance { p { strong { "No instance of " (service) } " is connected." } }
-        @if let Some(status) = call.and_then(|call| call.last_status.as_ref()) { p { "Its last attempt ended with " strong { bdi { (status) } } "." } }
+        @if let Some(status) = call.and_then(|call| call.last_status.as_ref()) { p {
+            "Its last attempt ended with " strong { bdi { (status) } } "."
+            @if let Some(ms) = call.and_then(|call| call.pause_ms) { " Its pause ends in " (lasting(ms.saturating_mul(1_000))) "." }
+        } }
         @if live.is_none() && !is_paused && context.live {
             p.faint { "The log does not say whether an instance is connected, or how a call's last attempt ended. For that, start the viewer with " code { "--bus" } " and the address of the bus." }
         }
