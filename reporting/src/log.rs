@@ -23,7 +23,6 @@ use crate::{
     forgery::Scan,
     graph::wrote,
     outcomes::{Handling, Outcomes},
-    parked_reasons,
     run::{Run, conflicts},
 };
 
@@ -201,7 +200,6 @@ impl Log {
         let mut standing = self.reader.standing()?;
         // Lanes are searched by bisection, and a database may collate otherwise.
         standing.lanes.sort_by(|one, other| (&one.service, &one.key).cmp(&(&other.service, &other.key)));
-        parked_reasons::recall(&mut self.reader, &mut standing.lanes)?;
         Ok(standing)
     }
 

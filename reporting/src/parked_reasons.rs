@@ -1,51 +1,45 @@
 //! Why keys are parked, in a log with personal values.
 //!
 //! An error may quote a personal value. So the list of lanes has a stand-in, and only the event `$Parked` has the error, where
-//! forgetting reaches it. The stand-in stays if that error is forgotten, or if the event is too far back.
-
-use std::collections::BTreeMap;
+//! forgetting reaches it. Reading that costs two queries, so a page does it only for the lanes whose reasons it shows.
 
 use dacapo_core::{
-    EventType, ServiceName,
+    EventType, Version,
     bus::hide_reason,
-    store::{LaneRecord, Query, Reader, StoreError, service_key},
+    store::{LaneRecord, Query, StoreError, service_key},
 };
 use serde_json::Value;
 
-use crate::log::LOOKED_AT_MAX;
+use crate::log::Log;
 
-/// Gives each lane with a stand-in the error of its latest parking. The lanes are sorted by service.
-pub(crate) fn recall(reader: &mut dyn Reader, lanes: &mut [LaneRecord]) -> Result<(), StoreError> {
-    let mut stand_in = String::new();
-    hide_reason(&mut stand_in);
-    for of_service in lanes.chunk_by_mut(|one, other| one.service == other.service) {
-        let service = of_service[0].service.clone();
-        let hidden = of_service.iter_mut().filter(|lane| lane.parked.as_ref() == Some(&stand_in));
-        recall_in(reader, &service, hidden.map(|lane| (lane.key.to_string(), lane)).collect())?;
+/// Whether a reason only says where the error is.
+pub(crate) fn is_stand_in(reason: &str) -> bool {
+    let mut hidden = reason.to_owned();
+    hide_reason(&mut hidden);
+    hidden == reason
+}
+
+/// Why a lane is parked, if it is. The stand-in stays if no `$Parked` tells of the lane's first open event.
+pub(crate) fn of_lane(log: &mut Log, lane: &LaneRecord) -> Result<Option<String>, StoreError> {
+    let error = if lane.parked.as_deref().is_some_and(is_stand_in) { latest_error(log, lane)? } else { None };
+    Ok(error.or_else(|| lane.parked.clone()))
+}
+
+/// Replaces the stand-ins of these lanes.
+pub(crate) fn recall<'a>(log: &mut Log, lanes: impl Iterator<Item = &'a mut LaneRecord>) -> Result<(), StoreError> {
+    for lane in lanes {
+        lane.parked = of_lane(log, lane)?;
     }
     Ok(())
 }
 
-fn recall_in(
-    reader: &mut dyn Reader,
-    service: &ServiceName,
-    mut hidden: BTreeMap<String, &mut LaneRecord>,
-) -> Result<(), StoreError> {
+fn latest_error(log: &mut Log, lane: &LaneRecord) -> Result<Option<String>, StoreError> {
+    let (first_open, _) = log.key(&lane.key, Version(lane.next_version.0.saturating_sub(1)), 1)?;
+    let Some(failing) = first_open.first() else { return Ok(None) };
     let types = vec![EventType::of("$Parked")];
-    let mut query = Query { key: Some(service_key(service)), types, newest_first: true, ..Query::default() };
-    let mut looked_at = 0;
-    while !hidden.is_empty() && looked_at < LOOKED_AT_MAX {
-        let page = reader.query(&query)?;
-        looked_at += page.events.len();
-        for parking in &page.events {
-            let data: Value = parking.data.to().unwrap_or_default();
-            let lane = data["key"].as_str().and_then(|key| hidden.remove(key));
-            if let (Some(lane), Some(reason)) = (lane, data["reason"].as_str()) {
-                lane.parked = Some(reason.to_owned());
-            }
-        }
-        let Some(next) = page.next else { break };
-        query.cursor = Some(next);
-    }
-    Ok(())
+    let query = Query { causation: Some(failing.id.clone()), types, newest_first: true, ..Query::default() };
+    let of_service = service_key(&lane.service);
+    let latest = log.ask(&query)?.events.into_iter().find(|parking| parking.key == of_service);
+    let data: Option<Value> = latest.and_then(|parking| parking.data.to().ok());
+    Ok(data.and_then(|data| data["reason"].as_str().map(str::to_owned)))
 }

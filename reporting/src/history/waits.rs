@@ -17,6 +17,7 @@ use serde_json::Value;
 use crate::{
     log::Log,
     outcomes::State,
+    parked_reasons,
     progress::{Obstacles, Progress, called, is_failing, lane_behind},
 };
 
@@ -122,7 +123,8 @@ fn of_services(log: &mut Log, standing: &Standing, event: &Arc<Event>) -> Result
         if let Some(lane) = lane.filter(|lane| is_failing(lane) && lane.next_version <= event.version) {
             let (first_open, _) = log.key(&event.key, Version(lane.next_version.0.saturating_sub(1)), 1)?;
             let failing = Arc::clone(first_open.first().unwrap_or(event));
-            all.push(Awaited::Repair { service, failing, failures: lane.failures, reason: lane.parked.clone() });
+            let reason = parked_reasons::of_lane(log, lane)?;
+            all.push(Awaited::Repair { service, failing, failures: lane.failures, reason });
         } else {
             all.push(Awaited::Service { is_paused: is_paused(log, &service)?, service });
         }

@@ -13,7 +13,7 @@ use super::{
 };
 use crate::{
     outcomes::{Handling, State},
-    run,
+    parked_reasons, run,
     words::{count, encoded, signed, span},
 };
 
@@ -40,7 +40,10 @@ fn of(context: &mut PageContext<'_>, event: &Arc<Event>) -> Result<Markup, PageE
     let cause = context.log.parent(event)?;
     let (effects, more) = context.log.children(event, EFFECTS_SHOWN)?;
     let [previous, next] = neighbours(context, event)?;
-    let standing = context.standing.clone();
+    let mut standing = context.standing.clone();
+    let at_this_event =
+        standing.lanes.iter_mut().filter(|lane| lane.key == event.key && lane.next_version == event.version);
+    parked_reasons::recall(context.log, at_this_event)?;
     let outcomes = context.log.outcomes(std::slice::from_ref(event), &standing)?;
     let correlation = context.link(&["correlation", event.correlation.as_str()]);
     let mentions = mentions(context, event)?;

@@ -12,6 +12,7 @@ use super::{
     parts,
 };
 use crate::{
+    parked_reasons,
     survey::Survey,
     words::{count, grouped, span},
 };
@@ -26,6 +27,8 @@ pub fn show(context: &mut PageContext<'_>) -> Result<Markup, PageError> {
 
 /// The page, with the cards of violated and stuck ids before all others.
 pub(crate) fn with_invariants(context: &mut PageContext<'_>, cards: &Markup) -> Result<Markup, PageError> {
+    let listed = context.standing.lanes.iter_mut().filter(|lane| lane.parked.is_some()).take(LANES_SHOWN);
+    parked_reasons::recall(context.log, listed)?;
     let standing = context.standing.clone();
     let survey = Survey::of(context.log, &standing)?;
     let body = html! {

@@ -1,11 +1,29 @@
 //! The parked keys on `/waiting`, each with its reason and the command that retries it.
 
 use dacapo_backends::overview::{Overview, ServiceOverview};
-use dacapo_core::{Key, ServiceName, duration};
+use dacapo_core::{Key, ServiceName, duration, store::StoreError};
 use maud::{Markup, html};
 
 use super::{PageContext, parts};
-use crate::words::grouped;
+use crate::{parked_reasons, progress::lane_behind, words::grouped};
+
+/// Keys of a service whose errors are looked up in the log. The pages of the others have theirs.
+const RECALLED_MAX: usize = 200;
+
+/// Replaces the stand-ins that a log with personal values has for errors.
+pub(super) fn recall_reasons(context: &mut PageContext<'_>, overview: &mut Overview) -> Result<(), StoreError> {
+    for service in &mut overview.services {
+        let hidden = service.parked.iter_mut().filter(|parked| parked_reasons::is_stand_in(&parked.reason));
+        for parked in hidden.take(RECALLED_MAX) {
+            // The bus may be ahead of what this page has read.
+            let Some(lane) = lane_behind(&context.standing, &service.name, &parked.key) else { continue };
+            if let Some(reason) = parked_reasons::of_lane(context.log, lane)? {
+                parked.reason = reason;
+            }
+        }
+    }
+    Ok(())
+}
 
 /// Those of one service; nothing if it has none. `bus` is the address for the commands, if it is known.
 pub(super) fn section(

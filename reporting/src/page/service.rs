@@ -10,6 +10,7 @@ use super::{
 };
 use crate::{
     code::Services,
+    parked_reasons,
     survey::{Handled, Survey},
     words::{count, grouped, span},
 };
@@ -24,7 +25,9 @@ pub fn show(context: &mut PageContext<'_>, name: &str) -> Result<Markup, PageErr
 
 /// The same with a way to its rehearsal, if its code is among these.
 pub(crate) fn with_code(context: &mut PageContext<'_>, code: &Services, name: &str) -> Result<Markup, PageError> {
-    let standing = context.standing.clone();
+    let mut standing = context.standing.clone();
+    let listed = standing.lanes.iter_mut().filter(|lane| lane.service.as_str() == name).take(LANES_SHOWN);
+    parked_reasons::recall(context.log, listed)?;
     let Some(service) = standing.services.iter().find(|service| service.name.as_str() == name) else {
         return Err(PageError::Missing(format!("there is no service {name:?} in this log")));
     };

@@ -16,7 +16,7 @@ use crate::{calendar, site::RunningBus, words::grouped};
 
 /// The page, from the bus if one is given and answers, or else from the store.
 pub(crate) fn show(context: &mut PageContext<'_>, bus: Option<&dyn RunningBus>) -> Result<Markup, PageError> {
-    let (overview, note) = match bus.map(RunningBus::overview) {
+    let (mut overview, note) = match bus.map(RunningBus::overview) {
         Some(Ok(overview)) => (overview, html! {}),
         Some(Err(error)) => (
             of_store(context)?,
@@ -28,6 +28,7 @@ pub(crate) fn show(context: &mut PageContext<'_>, bus: Option<&dyn RunningBus>) 
         }
         None => (of_store(context)?, html! {}),
     };
+    parked::recall_reasons(context, &mut overview)?;
     let body = html! {
         h1 { "What waits" }
         p.faint { "At " (parts::time(overview.time)) }

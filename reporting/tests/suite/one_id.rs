@@ -163,25 +163,40 @@ fn an_order_behind_a_parked_shelf_is_told_with_the_error_of_that_shelf() {
 }
 
 #[test]
-fn with_personal_values_a_parked_key_shows_the_error_of_its_latest_parking_unless_that_is_forgotten() {
+fn with_personal_values_a_parked_key_shows_the_latest_error_of_its_own_service_and_event() {
     let scratch = Scratch::new("one-personal");
     let mut book = Book::new(&scratch.path(STORE));
     book.register("stock", &["Placed"]);
     let mut stand_in = String::new();
     dacapo_core::bus::hide_reason(&mut stand_in);
-    for (key, latest) in [("order-1", json!("no rate")), ("order-2", Value::Null)] {
-        let placed = publish(&mut book, "Placed", key);
-        for reason in [json!("mended since"), latest] {
-            let data = json!({"service": "stock", "key": key, "reason": reason});
-            book.event(book.position(), "$Parked", "$service/stock", "$bus", Some(placed), &data);
-        }
-        book.park("stock", key, 1, &stand_in);
+    let parking = |book: &mut Book, service: &str, cause: u64, reason: &str| {
+        let key = format!("$service/{service}");
+        book.event(book.position(), "$Parked", &key, "$bus", Some(cause), &json!({"reason": reason}));
+    };
+    let placed = publish(&mut book, "Placed", "order-1");
+    parking(&mut book, "stock", placed, "mended since");
+    parking(&mut book, "stock", placed, "no rate");
+    parking(&mut book, "mails", placed, "no address");
+    book.park("stock", "order-1", 1, &stand_in);
+    // Only an earlier event of this key has a `$Parked`.
+    let earlier = publish(&mut book, "Placed", "order-2");
+    parking(&mut book, "stock", earlier, "mended since");
+    book.done("stock", earlier, 1, 0, &[]);
+    publish(&mut book, "Placed", "order-2");
+    book.park("stock", "order-2", 2, &stand_in);
+    // However many parkings follow.
+    let other = publish(&mut book, "Noted", "order-3");
+    for _ in 0..=dacapo_reporting::log::LOOKED_AT_MAX {
+        parking(&mut book, "stock", other, "of another key");
     }
     book.commit();
     let mut site = site(&scratch.path(STORE));
     let parked = search(&mut site, "order-1");
     assert!(verdict(&parked).contains("no rate") && graph(&parked).contains("Parked in stock: no rate"));
-    assert!(!parked.contains("may be personal") && page(&mut site, "/waiting").contains("no rate"));
+    assert!(!parked.contains("may be personal"));
+    for target in ["/", "/waiting", "/service/stock", &format!("/event/e-{placed}")] {
+        assert!(page(&mut site, target).contains("no rate"), "{target}");
+    }
     assert!(verdict(&search(&mut site, "order-2")).contains("may be personal"));
 }
 

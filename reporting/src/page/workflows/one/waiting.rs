@@ -142,7 +142,7 @@ fn of_service(
         @else if has_no_instance { p { strong { "No instance of " (service) } " is connected." } }
         @if let Some(status) = call.and_then(|call| call.last_status.as_ref()) { p {
             "Its last attempt ended with " strong { bdi { (status) } } "."
-            @if let Some(ms) = call.and_then(|call| call.pause_ms) { " Its pause ends in " (lasting(ms.saturating_mul(1_000))) "." }
+            @if let Some(ms) = call.and_then(|call| call.pause_ms).filter(|_| !is_paused) { " The next one is due in " (lasting(ms.saturating_mul(1_000))) "." }
         } }
         @if live.is_none() && !is_paused && context.live {
             p.faint { "The log does not say whether an instance is connected, or how a call's last attempt ended. For that, start the viewer with " code { "--bus" } " and the address of the bus." }
