@@ -14,7 +14,7 @@ use std::{
 use dacapo_backends::Standing;
 use dacapo_check::{Selection, Snapshot, State};
 use dacapo_core::{
-    Event, EventType, Position, Version,
+    Event, EventType, Position,
     bookkeeping::is_bookkeeping,
     store::{Query, StoreError, Taken},
     streams::{READINGS_NOTED, Readings},
@@ -292,10 +292,8 @@ impl Counts {
 
     fn add_older_parked(&mut self, log: &mut Log, standing: &Standing, census: &Census) -> Result<(), StoreError> {
         for lane in standing.lanes.iter().filter(|lane| lane.parked.is_some()).take(PARKED_MAX) {
-            for event in log.key(&lane.key, Version(lane.next_version.0.saturating_sub(1)), 1)?.0 {
-                if !census.part.contains(event.position) {
-                    self.node(&event.event_type, &event).parked += 1;
-                }
+            if let Some(event) = log.first_open(lane)?.filter(|event| !census.part.contains(event.position)) {
+                self.node(&event.event_type, &event).parked += 1;
             }
         }
         Ok(())

@@ -381,6 +381,12 @@ impl Log {
         }
     }
 
+    /// The event at which a lane stands.
+    pub(crate) fn first_open(&mut self, lane: &LaneRecord) -> Result<Option<Arc<Event>>, StoreError> {
+        let (mut events, _) = self.key(&lane.key, Version(lane.next_version.0.saturating_sub(1)), 1)?;
+        Ok(events.pop())
+    }
+
     /// A key's events behind a position (before it, if backwards), and whether there are more.
     pub fn on_key(
         &mut self,

@@ -4,7 +4,7 @@
 //! forgetting reaches it. Reading that costs two queries, so a page does it only for the lanes whose reasons it shows.
 
 use dacapo_core::{
-    EventType, Version,
+    EventType,
     bus::hide_reason,
     store::{LaneRecord, Query, StoreError, service_key},
 };
@@ -34,8 +34,7 @@ pub(crate) fn recall<'a>(log: &mut Log, lanes: impl Iterator<Item = &'a mut Lane
 }
 
 fn latest_error(log: &mut Log, lane: &LaneRecord) -> Result<Option<String>, StoreError> {
-    let (first_open, _) = log.key(&lane.key, Version(lane.next_version.0.saturating_sub(1)), 1)?;
-    let Some(failing) = first_open.first() else { return Ok(None) };
+    let Some(failing) = log.first_open(lane)? else { return Ok(None) };
     let types = vec![EventType::of("$Parked")];
     let query = Query { causation: Some(failing.id.clone()), types, newest_first: true, ..Query::default() };
     let of_service = service_key(&lane.service);

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use crate::support::{
     Running, Scratch, code, dacapo, http,
-    process::{impatient_bus, service},
+    process::{bus_at, impatient_bus, service},
     run, stderr, stdout,
 };
 
@@ -39,6 +39,42 @@ fn bus_store_and_viewer_show_the_backlog_behind_a_parked_key() {
     let host = link["viewer"].as_str().and_then(|link| link.split('/').nth(2)).expect("says where");
     let page = http::request(host, "GET /waiting", &[], "").body;
     assert!(["mails-1", "Parked keys of mails: 1", "no template"].iter().all(|part| page.contains(part)), "{page}");
+}
+
+#[test]
+fn after_a_restart_the_viewer_shows_an_error_that_quotes_a_person_until_they_are_forgotten() {
+    let scratch = Scratch::new("personal-error");
+    let script = r#"
+bus:register("mails")
+bus:add_rebuild_handler("Joined", function(_, key, _, data) redis:set(key, data.email) end)
+bus:add_event_listener("Ordered", function() error("no template for " .. tostring(redis:get("user-1"))) end)
+"#;
+    fs::write(scratch.join("mails.lua"), script).expect("can be written");
+    let bus = impatient_bus(&scratch);
+    assert_eq!(code(&run(&scratch, &["personal", "Joined", "email", "--bus", &bus.url])), 0);
+    let mails = service(&scratch, &bus, "mails.lua", &[]);
+    bus.publish("Joined", &["user-1"], &json!({ "email": "ann@example.org" }));
+    // The service does not take the event before the one that fails.
+    bus.publish("Noted", &["user-1"], &json!({}));
+    bus.publish("Ordered", &["user-1"], &json!({}));
+    bus.parked("mails");
+    drop((mails, bus));
+
+    let bus = bus_at(&scratch, "127.0.0.1:0", &[]);
+    let mut viewer = Running::start(&scratch, &["view", "bus.db", "--bus", &bus.url, "--listen", "127.0.0.1:0"]);
+    let link = viewer.line();
+    let host = link["viewer"].as_str().and_then(|link| link.split('/').nth(2)).expect("says where");
+    let pages = || {
+        ["GET /waiting", "GET /service/mails", "GET /workflow?key=user-1"]
+            .map(|line| http::request(host, line, &[], "").body)
+    };
+    for page in pages() {
+        assert!(page.contains("no template for ann@example.org"), "{page}");
+    }
+    assert_eq!(code(&run(&scratch, &["forget", "user-1", "--bus", &bus.url])), 0);
+    for page in pages() {
+        assert!(page.contains("(forgotten)") && !page.contains("ann@example.org"), "{page}");
+    }
 }
 
 #[test]

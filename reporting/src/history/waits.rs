@@ -6,7 +6,7 @@ use std::{cmp::Reverse, collections::BTreeSet, sync::Arc};
 
 use dacapo_backends::Standing;
 use dacapo_core::{
-    Event, EventId, EventType, Key, ServiceName, Version, WallTime,
+    Event, EventId, EventType, Key, ServiceName, WallTime,
     bookkeeping::SKIPS,
     pause,
     store::{LookUp, StoreError, Taken, service_key},
@@ -121,8 +121,7 @@ fn of_services(log: &mut Log, standing: &Standing, event: &Arc<Event>) -> Result
         let service = handling.service.clone();
         let lane = lane_behind(standing, &service, &event.key);
         if let Some(lane) = lane.filter(|lane| is_failing(lane) && lane.next_version <= event.version) {
-            let (first_open, _) = log.key(&event.key, Version(lane.next_version.0.saturating_sub(1)), 1)?;
-            let failing = Arc::clone(first_open.first().unwrap_or(event));
+            let failing = log.first_open(lane)?.unwrap_or_else(|| Arc::clone(event));
             let reason = parked_reasons::of_lane(log, lane)?;
             all.push(Awaited::Repair { service, failing, failures: lane.failures, reason });
         } else {

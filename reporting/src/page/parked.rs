@@ -7,7 +7,7 @@ use maud::{Markup, html};
 use super::{PageContext, parts};
 use crate::{parked_reasons, progress::lane_behind, words::grouped};
 
-/// Keys of a service whose errors are looked up in the log. The pages of the others have theirs.
+/// How many errors of one service this page looks up. Further keys keep the stand-in here.
 const RECALLED_MAX: usize = 200;
 
 /// Replaces the stand-ins that a log with personal values has for errors.

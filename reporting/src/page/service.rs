@@ -1,6 +1,5 @@
 //! `/service/{name}`: the event types that a service handles, durations, the events that it produces, its lanes.
 
-use dacapo_core::Version;
 use maud::{Markup, html};
 
 use super::{
@@ -37,7 +36,7 @@ pub(crate) fn with_code(context: &mut PageContext<'_>, code: &Services, name: &s
     // A lane may be parked at an event that is older than all which the survey has seen.
     let mut parked_at = Vec::new();
     for lane in lanes.iter().filter(|lane| lane.parked.is_some()).take(LANES_SHOWN) {
-        parked_at.extend(context.log.key(&lane.key, Version(lane.next_version.0.saturating_sub(1)), 1)?.0);
+        parked_at.extend(context.log.first_open(lane)?);
     }
     let none = Handled::default();
     let quantile =
