@@ -302,12 +302,7 @@ impl PlaceArguments {
 /// A secret from the system's random number generator.
 fn draw() -> anyhow::Result<Secret> {
     let mut random = [0; 32];
-    let mut filled = 0;
-    while filled < random.len() {
-        let flags = rustix::rand::GetRandomFlags::empty();
-        filled += rustix::rand::getrandom(&mut random[filled..], flags)
-            .context("cannot generate a secret: the system's random number generator fails")?;
-    }
+    getrandom::fill(&mut random).context("cannot generate a secret: the system's random number generator fails")?;
     Ok(Secret::of(random))
 }
 

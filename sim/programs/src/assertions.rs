@@ -9,7 +9,7 @@ use dacapo_core::{
 };
 use dacapo_harness::intern;
 use dacapo_picture::words::clipped;
-use dacapo_preload::output::ASSERTIONS;
+pub(crate) use dacapo_preload::output::ASSERTIONS;
 use dacapo_properties::{Judged, Violation};
 use serde_json::Value;
 

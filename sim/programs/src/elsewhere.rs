@@ -1,6 +1,10 @@
 //! What stands in for the simulation on systems that it does not support: everything can be written down, and nothing
 //! can be started.
 
+pub(crate) mod assertions {
+    pub(crate) const ASSERTIONS: &str = "";
+}
+
 pub(crate) mod engine {
     use dacapo_harness::{Outcome, Plan, PlanError, RunOptions, Runner};
     use dacapo_properties::Scenario;

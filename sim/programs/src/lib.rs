@@ -29,6 +29,8 @@
 //!     .check(seeds(100));
 //! ```
 
+// The unit tests need Linux, as do the runs whose parts they test.
+#![cfg(any(target_os = "linux", not(test)))]
 #![warn(clippy::undocumented_unsafe_blocks)]
 #![cfg_attr(any(not(target_os = "linux"), elsewhere), allow(dead_code, unused_imports, reason = "nothing is started"))]
 
@@ -98,7 +100,7 @@ mod supervisor;
 #[allow(dead_code, reason = "nothing is started")]
 mod elsewhere;
 #[cfg(any(not(target_os = "linux"), elsewhere))]
-use elsewhere::{engine, entry, file, hold, prepared, refusals};
+use elsewhere::{assertions, engine, entry, file, hold, prepared, refusals};
 
 pub use dacapo_harness::{
     self, actions,

@@ -11,13 +11,11 @@ mod tests;
 
 use std::path::Path;
 
-use dacapo_preload::output::ASSERTIONS;
-
 pub(super) use self::{
     cases::{Answered, BYTES_MAX, Cases, REQUESTS_MAX},
     rows::Versions,
 };
-use crate::{program::ProgramSpec, system::CodeSpec};
+use crate::{assertions::ASSERTIONS, program::ProgramSpec, system::CodeSpec};
 
 const FOLDER: &str = "/etc/dacapo/hooks";
 
