@@ -30,7 +30,7 @@ const OPENING_WAIT: Duration = Duration::from_secs(60);
 const ENDLESS_MAX: u64 = 5;
 
 const SETTINGS: &str = "
-    PRAGMA journal_mode = WAL; PRAGMA synchronous = NORMAL; PRAGMA secure_delete = ON;
+    PRAGMA fullfsync = ON; PRAGMA journal_mode = WAL; PRAGMA synchronous = NORMAL; PRAGMA secure_delete = ON;
     PRAGMA cache_size = -16000; PRAGMA wal_autocheckpoint = 16000;";
 
 const TABLES: &str = "

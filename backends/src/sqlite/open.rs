@@ -207,11 +207,16 @@ pub(super) fn connect(path: &Path, options: &Options, flags: OpenFlags) -> Resul
         None if flags.contains(OpenFlags::SQLITE_OPEN_READ_WRITE) => fdatasync::vfs(),
         None => None,
     };
-    match vfs {
+    let connection = match vfs {
         None => Connection::open_with_flags(path, flags),
         Some(vfs) => Connection::open_with_flags_and_vfs(path, flags, vfs),
     }
-    .map_err(|error| StoreError::NotAStore(format!("{} cannot be opened: {error}; check the path", path.display())))
+    .map_err(|error| StoreError::NotAStore(format!("{} cannot be opened: {error}; check the path", path.display())))?;
+    // On a Mac, `fsync` leaves the data in the drive's cache. `File::sync_all` and `sync_data` flush that by themselves.
+    if cfg!(target_vendor = "apple") && vfs.is_none() {
+        connection.execute_batch("PRAGMA fullfsync = ON; PRAGMA checkpoint_fullfsync = ON").map_err(error::map)?;
+    }
+    Ok(connection)
 }
 
 /// What every connection is set to.
@@ -324,4 +329,19 @@ fn told_of(path: &Path, error: StoreError) -> StoreError {
 
 fn not_a_store<T>(sentence: String) -> Result<T, StoreError> {
     Err(StoreError::NotAStore(sentence))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_connection_flushes_the_cache_of_the_drive_on_a_mac() {
+        let directory = dacapo_testkit::Scratch::new("fullfsync");
+        let connection = connect(&directory.join("bus.db"), &Options::default(), OpenFlags::default()).unwrap();
+        for pragma in ["fullfsync", "checkpoint_fullfsync"] {
+            let is_on: bool = connection.pragma_query_value(None, pragma, |row| row.get(0)).unwrap();
+            assert_eq!(is_on, cfg!(target_vendor = "apple"), "{pragma}");
+        }
+    }
 }

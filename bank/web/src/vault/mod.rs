@@ -27,6 +27,7 @@ const SESSIONS_MAX: u32 = 16;
 const HASHERS: usize = 2;
 
 const SCHEMA: &str = "
+    PRAGMA fullfsync = ON;
     PRAGMA journal_mode = WAL;
     PRAGMA synchronous = FULL;
     CREATE TABLE IF NOT EXISTS users (

@@ -87,6 +87,8 @@ fn connect(path: &Path, code: u32) -> Result<Connection, StoreError> {
     connection.busy_timeout(BUSY)?;
     // Two processes on one file would each keep half of the state.
     connection.pragma_update(None, "locking_mode", "EXCLUSIVE")?;
+    // On a Mac, only this keeps the writes of a checkpoint in order. Other systems ignore it.
+    connection.pragma_update(None, "fullfsync", true)?;
     connection.pragma_update(None, "journal_mode", "WAL")?;
     connection.pragma_update(None, "synchronous", "NORMAL")?;
     let schema: i64 = connection.pragma_query_value(None, "user_version", |row| row.get(0))?;
