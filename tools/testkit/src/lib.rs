@@ -74,7 +74,8 @@ pub struct Scratch(TempDir);
 impl Scratch {
     /// Makes one in the system's folder for temporary files. The name helps to find it while a test runs.
     pub fn new(name: &str) -> Self {
-        Self::below(&env::temp_dir(), name)
+        // On a Mac that folder is behind a symbolic link, and tests compare paths.
+        Self::below(&env::temp_dir().canonicalize().expect("there is a folder for temporary files"), name)
     }
 
     /// Makes one in this folder.

@@ -11,7 +11,8 @@ fn root() -> &'static Path {
 
 /// What cargo knows, of the crates that are compiled here; it asks nobody.
 fn metadata() -> Value {
-    let target = format!("{}-unknown-linux-gnu", std::env::consts::ARCH);
+    let system = if cfg!(target_os = "macos") { "apple-darwin" } else { "unknown-linux-gnu" };
+    let target = format!("{}-{system}", std::env::consts::ARCH);
     let arguments = ["metadata", "--locked", "--offline", "--format-version", "1", "--filter-platform", &target];
     let output = Command::new(env!("CARGO")).args(arguments).current_dir(root()).output().expect("cargo is here");
     assert!(output.status.success(), "{output:?}");
