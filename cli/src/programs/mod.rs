@@ -38,6 +38,7 @@ pub(crate) type Pins = BTreeMap<String, ImagePin>;
 
 /// Which images programs run. By default those that their compose files name today.
 #[derive(Debug, Clone, Default)]
+#[cfg_attr(not(target_os = "linux"), allow(dead_code, reason = "no program runs"))]
 pub(crate) struct ImageChoice {
     /// Those of a saved plan.
     pub(crate) pins: Option<Pins>,
@@ -63,6 +64,7 @@ pub(crate) struct Programs {
     pub(crate) arguments: ProgramArguments,
     pub(crate) workload: Option<PathBuf>,
     choice: ImageChoice,
+    #[cfg_attr(not(target_os = "linux"), allow(dead_code, reason = "no program runs"))]
     made: made::Kept,
     has_composed_test: OnceLock<bool>,
 }

@@ -86,6 +86,7 @@ fn the_archive_holds_all_that_a_user_needs() {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
 fn pip_and_npm_install_the_binary_from_one_file() {
     // Who has built the clients has both.
     let Some(_) = crate::support::languages::built() else { return };

@@ -37,6 +37,7 @@ const RELEASED: [&str; 6] = ["dd4c435", "0e327dde", "9983553f", "62377ee3", "241
 const SINCE_0_5: &[&str] = &["38c33229"];
 
 /// The releases for a test that runs programs: the oldest of these, and with `DACAPO_THOROUGH` all.
+#[cfg(target_os = "linux")]
 fn sample<'a>(releases: &'a [&'a str]) -> &'a [&'a str] {
     dacapo_testkit::repeats(&releases[..1], releases)
 }

@@ -4,7 +4,7 @@ use std::fs;
 
 use crate::{
     readme::commands::example,
-    support::{Scratch, code, planted::lines, run, scratch_for_programs, stderr, stdout},
+    support::{Scratch, code, planted::lines, run, stderr, stdout},
 };
 
 /// A report fits a screen of so many rows.
@@ -52,7 +52,7 @@ fn failing(shop: &Scratch, line: &str) -> (String, String) {
 #[cfg(target_os = "linux")]
 #[test]
 fn programs_are_told_first_and_shrunk_for_a_few_runs_from_which_shrink_goes_on() {
-    let shop = shop(scratch_for_programs("telling-programs"));
+    let shop = shop(crate::support::scratch_for_programs("telling-programs"));
     let sim = "sim --with-bus --services services --program idle=sleep\t1000 --workload workload.lua --profile calm --lasting 2s --seeds 1";
     let (progress, report) = failing(&shop, sim);
     let (story, _) = progress.split_once("for up to 30 runs").expect(&progress);

@@ -24,6 +24,7 @@ pub(crate) use dacapo_testkit::{Scratch, free_port, skip};
 use rustix::process::{Pid, Signal, kill_process};
 
 /// A new folder that simulated programs can read: their temporary folders are their own.
+#[cfg(target_os = "linux")]
 pub(crate) fn scratch_for_programs(test: &str) -> Scratch {
     Scratch::below(Path::new(env!("CARGO_TARGET_TMPDIR")), test)
 }
