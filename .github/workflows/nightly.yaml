@@ -11,7 +11,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [readme, images, api, book, models, bank, store, kafka, stacks, known, languages, mistakes, forms, planted]
+        part: [readme, images, api, mac, book, models, bank, store, kafka, stacks, known, languages, mistakes, forms, planted]
     runs-on: ubuntu-24.04
     timeout-minutes: 360
     container: { image: "rust:1-bookworm", options: --privileged --init }
@@ -23,6 +23,8 @@ jobs:
         with: { node-version: 20 }
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: .ci/install target/python
+      - if: matrix.part == 'mac'
+        uses: mamba-org/setup-micromamba@v2
       # Each night gives the bus and its store other seeds.
       - run: tools/nightly "$((GITHUB_RUN_NUMBER * 20000))" ${{ matrix.part }}
       - if: failure()
