@@ -12,7 +12,7 @@ use std::{
 };
 
 use dacapo_core::{EventType, Position, WallTime};
-use dacapo_service::invariants::{Outline, Reading};
+use dacapo_service::invariants::{Declaration, Outline, Reading, RuleTally};
 use rusqlite::{Connection, ErrorCode, MAIN_DB, OpenFlags, OptionalExtension as _, Params};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
@@ -92,9 +92,16 @@ pub(crate) struct Tally {
     pub(crate) endless: u64,
     /// The first event whose id is unknown, since `by` or a form has a mistake.
     pub(crate) first_lost: Option<Position>,
+    /// One for each of its rules.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) rules: Vec<RuleTally>,
 }
 
 impl Tally {
+    fn of(declaration: &Declaration) -> Self {
+        Self { rules: vec![RuleTally::default(); declaration.rules.len()], ..Self::default() }
+    }
+
     /// Says that a lost event may be all that is wrong with an id. Only a violation before the first is certain.
     pub(crate) fn doubt(&self, violated_at: Option<Position>) -> Option<String> {
         let lost = self.first_lost.filter(|lost| violated_at.is_none_or(|violation| violation > *lost))?;
@@ -117,7 +124,7 @@ impl Head {
             rules: rules.digest,
             outlines: rules.list().iter().map(Outline::from).collect(),
             acceptances: rules.acceptances.clone(),
-            tallies: vec![Tally::default(); rules.list().len()],
+            tallies: rules.list().iter().map(Tally::of).collect(),
             ..Self::default()
         }
     }

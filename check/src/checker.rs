@@ -2,6 +2,8 @@
 //!
 //! * The fold begins again if the rules have changed, if the log no longer has the last folded event, or after a forgetting.
 //! * A batch ends between two commits, unless one of them alone is too long. The events of a commit have the same time.
+//! * A rule judges a request before its events, and its record stands behind those. So a page that ends within a commit comes
+//!   with the events that follow, and no verdict depends on where pages or batches end.
 //! * A checker of another program's cache folds nothing. It only finds out how far that has come.
 //! * Nothing is known of the time after the last read. So an id gets stuck only as of that moment, however long the log is away.
 
@@ -18,12 +20,13 @@ use std::{
 use dacapo_backends::clock::SystemClock;
 use dacapo_core::{
     Event, EventType, Position, WallTime,
+    bookkeeping::REQUEST_ANSWERED,
     digest::checksum,
     hooks::Clock as _,
-    limits::PAGE_EVENTS_MAX,
+    limits::{self, PAGE_EVENTS_MAX},
     store::{Query, QueryPage},
 };
-use dacapo_service::invariants::{Declarations, Evaluator};
+use dacapo_service::invariants::{Declarations, Evaluator, RecordedRequest};
 use rusqlite::{Connection, Transaction, TransactionBehavior};
 
 use crate::{
@@ -248,11 +251,12 @@ fn fold(
     events_max: usize,
 ) -> Result<Read, Error> {
     let (clock, from) = (SystemClock::new(), (batch.head.position, batch.head.checksum));
-    let deadline = clock.now().monotonic + BATCH_TIME_MAX;
+    let (deadline, has_rules) =
+        (clock.now().monotonic + BATCH_TIME_MAX, evaluator.declarations().rules().next().is_some());
     thread::scope(|scope| {
         let (sender, pages) = mpsc::sync_channel(1);
-        let reader = scope.spawn(move || read(source, from, events_max, &sender));
-        'pages: for page in pages {
+        let reader = scope.spawn(move || read(source, from, (events_max, has_rules), &sender));
+        'pages: for (page, records) in pages {
             // A restore may shorten the log ahead of the fold.
             if batch.head.position == Position::ZERO || page.read_at < batch.head.first_end {
                 batch.head.first_end = page.read_at;
@@ -261,6 +265,9 @@ fn fold(
                 |event: &Arc<Event>| event.position > batch.head.first_end && event.event_type.as_str() == FORGOTTEN;
             if page.events.iter().any(forgets) {
                 return Ok(Read::Outdated("a person was forgotten"));
+            }
+            for record in records {
+                evaluator.announce(record);
             }
             for commit in page.events.chunk_by(|one, next| one.time == next.time) {
                 let may_end = batch.head.position > from.0 && commit[0].time != batch.head.accepted_at;
@@ -274,12 +281,12 @@ fn fold(
     })
 }
 
-/// Sends the pages that follow the event with this position and checksum.
+/// Sends the pages that follow the event with this position and checksum. For rules, each comes with the records of its requests.
 fn read(
     source: &mut Source,
     mut last: (Position, u64),
-    mut left: usize,
-    pages: &SyncSender<QueryPage>,
+    (mut left, has_rules): (usize, bool),
+    pages: &SyncSender<(QueryPage, Vec<RecordedRequest>)>,
 ) -> Result<Read, Error> {
     loop {
         let mut page = source.after(last.0, left.min(PAGE_EVENTS_MAX))?;
@@ -295,8 +302,32 @@ fn read(
             let end_of_commit = page.events.iter().rposition(|event| event.time != newest.time);
             page.events.truncate(end_of_commit.map_or(usize::MAX, |index| index + 1));
         }
-        if pages.send(page).is_err() || left == 0 || !has_more {
+        let records = if has_rules { records_of(source, &page, end)? } else { Vec::new() };
+        if pages.send((page, records)).is_err() || left == 0 || !has_more {
             return Ok(Read::Until(end));
         }
     }
+}
+
+/// The records of the requests that have an event in a page. The last of them may stand behind it, in the same commit.
+fn records_of(source: &mut Source, page: &QueryPage, end: Position) -> Result<Vec<RecordedRequest>, Error> {
+    /// Most commits are short.
+    const FIRST_LOOK_EVENTS: usize = 16;
+    let (mut events, mut limit) = (page.events.clone(), FIRST_LOOK_EVENTS);
+    let Some(last) = page.events.last() else { return Ok(Vec::new()) };
+    let is_record = |event: &Arc<Event>| event.event_type.as_str() == REQUEST_ANSWERED;
+    while let Some(newest) = events.last().filter(|it| it.position < end && it.time == last.time && !is_record(it))
+        && events.len() - page.events.len() < limits::BATCH_EVENTS_MAX
+    {
+        let mut further = source.after(newest.position, limit)?.events;
+        if further.is_empty() {
+            break;
+        }
+        further.truncate(further.iter().position(is_record).map_or(usize::MAX, |place| place + 1));
+        events.append(&mut further);
+        limit = PAGE_EVENTS_MAX;
+    }
+    let mut records = RecordedRequest::all_in(&events);
+    records.retain(|record| record.first <= last.position);
+    Ok(records)
 }

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 use dacapo_core::{EventId, Position, WallTime};
 use dacapo_picture::words::clipped;
-use dacapo_service::invariants::{Case, Cases, Entry, NotJudged};
+use dacapo_service::invariants::{Case, Cases, Entry, Lookup, NotJudged};
 use rusqlite::Connection;
 use serde::{Deserialize, Serialize};
 
@@ -18,7 +18,7 @@ use crate::{Error, Rules, cache};
 pub(crate) const MESSAGE_CHARS_MAX: usize = 400;
 
 /// An id keeps the positions of its first event and of its newest ones, so many in all.
-const TRAIL_MAX: usize = 100;
+pub(crate) const TRAIL_MAX: usize = 100;
 
 /// How an id or a case stands, the worst first.
 #[doc(hidden)]
@@ -81,6 +81,9 @@ pub(crate) struct Violation {
     pub(crate) event: EventId,
     /// The id's events up to that one.
     pub(crate) trail: Vec<Position>,
+    /// The states that a rule has read.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) read: Vec<Lookup>,
 }
 
 impl Dossier {

@@ -5,6 +5,7 @@
 //! * A doubtful violation is not kept. It would outlast the mistake that may have caused it.
 
 use dacapo_core::{EventId, digest::digest_of};
+use dacapo_service::invariants::Objection;
 use rusqlite::Connection;
 
 use crate::{
@@ -12,17 +13,22 @@ use crate::{
     cache::{Head, execute},
 };
 
-pub(crate) const MESSAGE: &str =
-    "this event broke the rule as it was then; the message is dropped, since a value is forgotten";
+const MESSAGE: &str = "this event broke the rule as it was then; the message is dropped, since a value is forgotten";
 
 pub(crate) struct Kept {
     id_digest: i64,
-    pub(crate) line: Option<String>,
+    line: Option<String>,
 }
 
 impl Kept {
     pub(crate) fn is_of(&self, id: &str) -> bool {
         self.id_digest == digest(id)
+    }
+
+    pub(crate) fn into_violation(self) -> Objection {
+        let mut violation = Objection::from(MESSAGE);
+        violation.line = self.line;
+        violation
     }
 }
 

@@ -62,7 +62,7 @@ pub use self::{
 };
 pub use self::{
     follow::{Follow, follow},
-    report::{ListedId, Problem, Report, Row, Verdict},
+    report::{ListedId, Problem, Report, Row, RuleRow, Verdict},
     source::Source,
 };
 

@@ -4,10 +4,10 @@ use std::{collections::BTreeMap, fmt, sync::Arc};
 
 use dacapo_core::{
     Event, EventType, Key, Position, WallTime, bookkeeping::is_bookkeeping, calendar::rfc3339_millis,
-    readable::readable, store::Query,
+    readable::readable, recorded::Answered, store::Query,
 };
 use dacapo_picture::words::{clipped, count, grouped, span};
-use dacapo_service::invariants::happened;
+use dacapo_service::invariants::{Lookup, Rule, RuleTally, happened};
 use serde::Serialize;
 
 use crate::{Error, Snapshot, Source, State};
@@ -20,6 +20,7 @@ const EVENTS_MAX: usize = 12;
 /// So many of a key's newest events are searched for those that came after a stuck id's last one.
 const LATER_EVENTS_MAX: usize = 6;
 const DATA_CHARS_MAX: usize = 100;
+const STATE_CHARS_MAX: usize = 300;
 const UNWATCHED_CHARS_MAX: usize = 400;
 const LINE_CHARS_MAX: usize = 100;
 
@@ -114,6 +115,34 @@ pub struct Row {
     pub reasons: Vec<String>,
     /// The first failure of its functions.
     pub mistake: Option<String>,
+    /// One for each of its rules.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub rules: Vec<RuleRow>,
+}
+
+/// The events or requests of one rule.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct RuleRow {
+    /// Its route, its type or its enum.
+    pub name: String,
+    /// Those that it has judged.
+    pub judged: u64,
+    /// Those on which it has no verdict. The warnings say why.
+    pub skipped: u64,
+}
+
+impl RuleRow {
+    pub(crate) fn of((rule, tally): (&Rule, &RuleTally)) -> Self {
+        Self { name: rule.name.clone(), judged: tally.judged, skipped: tally.skipped_count() }
+    }
+}
+
+impl Row {
+    /// A fold that has only rules has no ids.
+    fn has_judged(&self) -> bool {
+        self.ids > 0 || self.rules.iter().any(|rule| rule.judged > 0)
+    }
 }
 
 /// A violated or stuck id.
@@ -138,6 +167,9 @@ pub struct Problem {
     pub events: Vec<Arc<Event>>,
     /// If it is stuck and a key: the newest events of that key which came after those. They often show why it is stuck.
     pub later_events: Vec<Arc<Event>>,
+    /// If a rule has objected: the states that it has read.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub read: Vec<Lookup>,
 }
 
 impl Problem {
@@ -191,7 +223,7 @@ impl Report {
             Verdict::Violated
         } else if !mistakes.is_empty() {
             Verdict::Mistake
-        } else if behind > 0 || keeps_variable || rows.is_empty() || rows.iter().any(|row| row.ids == 0) {
+        } else if behind > 0 || keeps_variable || rows.is_empty() || !rows.iter().all(Row::has_judged) {
             Verdict::Inconclusive
         } else {
             Verdict::Passed
@@ -301,7 +333,7 @@ impl fmt::Display for Report {
             }
             Verdict::Mistake => f.write_str("NOT JUDGED: an invariant has a mistake")?,
             Verdict::Inconclusive if self.behind > 0 => f.write_str("INCONCLUSIVE: the monitor is behind the log")?,
-            Verdict::Inconclusive if self.rows.iter().map(|row| row.ids).min() > Some(0) => {
+            Verdict::Inconclusive if !self.rows.is_empty() && self.rows.iter().all(Row::has_judged) => {
                 f.write_str("INCONCLUSIVE: an invariant keeps a value outside its state")?;
             }
             Verdict::Inconclusive => f.write_str("INCONCLUSIVE: an invariant has judged no id")?,
@@ -317,7 +349,12 @@ impl fmt::Display for Report {
 impl fmt::Display for Row {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} judged", count(self.ids, "id", "ids"))?;
+        if !self.rules.is_empty() {
+            let verdicts = count(self.rules.iter().map(|rule| rule.judged).sum(), "verdict", "verdicts");
+            write!(f, ", {verdicts} of {}", count(self.rules.len() as u64, "rule", "rules"))?;
+        }
         let figures = [
+            (self.rules.iter().map(|rule| rule.skipped).sum(), "skipped"),
             (self.violated, "violated"),
             (self.stuck, "stuck"),
             (self.open, "open"),
@@ -346,6 +383,11 @@ impl fmt::Display for Problem {
             writeln!(f, "  … earlier events")?;
         }
         write_events(f, &self.events)?;
+        for Lookup { id, state, .. } in &self.read {
+            let state =
+                state.as_ref().map_or("it has no event".to_owned(), |it| clipped(&it.to_string(), STATE_CHARS_MAX));
+            writeln!(f, "  the rule reads {}", one_line(&format!("{id}: {state}")))?;
+        }
         if !self.later_events.is_empty() {
             writeln!(f, "  later on its key:")?;
         }
@@ -357,7 +399,12 @@ fn write_events(f: &mut fmt::Formatter<'_>, events: &[Arc<Event>]) -> fmt::Resul
     for event in events {
         let Event { position, event_type, key, version, data, .. } = &**event;
         let data = if data.as_str() == "null" { String::new() } else { clipped(data.as_str(), DATA_CHARS_MAX) };
-        let what = one_line(format!("{event_type} on {key}@{version} {data}").trim_end());
+        let what = one_line(&match Answered::of(event) {
+            Some(Answered { status, request: Some(request), .. }) => {
+                format!("{} gets {status}", clipped(&request.to_string(), 2 * DATA_CHARS_MAX))
+            }
+            _ => format!("{event_type} on {key}@{version} {data}").trim_end().to_owned(),
+        });
         writeln!(f, "  {:>8}  {}  {what}", position.0, rfc3339_millis(happened(event)))?;
     }
     Ok(())

@@ -9,11 +9,11 @@ use dacapo_core::{
     EventType, Position, WallTime,
     bookkeeping::{CALL_REQUESTED, is_bookkeeping},
 };
-use dacapo_service::invariants::{Declaration, Path};
+use dacapo_service::invariants::{Declaration, Path, Rule};
 use rusqlite::{Connection, Transaction};
 
 use crate::{
-    Dossier, Error, ListedId, Problem, Record, Row, Rules, State, Step,
+    Dossier, Error, ListedId, Problem, Record, Row, RuleRow, Rules, State, Step,
     cache::{Head, Tally},
     rules::accepting,
 };
@@ -62,6 +62,7 @@ impl<'a> Snapshot<'a> {
                 forgotten: tally.forgotten,
                 reasons: self.rules.reasons(place),
                 mistake: tally.mistake.clone(),
+                rules: declaration.rules.iter().zip(&tally.rules).map(RuleRow::of).collect(),
             });
         }
         Ok(rows)
@@ -90,9 +91,9 @@ impl<'a> Snapshot<'a> {
         };
         let (state, since) = self.standing(declaration, &record);
         let violated_at = record.violation.as_ref().map(|it| it.position);
-        let (message, line, positions) = match (record.violation, record.entry.unsatisfied) {
-            (Some(violation), _) => (violation.message, violation.line, violation.trail),
-            (None, Some(unsatisfied)) if state == State::Stuck => (unsatisfied.message, unsatisfied.line, record.trail),
+        let (message, line, positions, read) = match (record.violation, record.entry.unsatisfied) {
+            (Some(violation), _) => (violation.message, violation.line, violation.trail, violation.read),
+            (None, Some(it)) if state == State::Stuck => (it.message, it.line, record.trail, Vec::new()),
             _ => return Ok(None),
         };
         let message = self.head.tallies[declaration].with_doubt(message, violated_at);
@@ -100,7 +101,7 @@ impl<'a> Snapshot<'a> {
         let (invariant, line) = (declared.name.clone(), line.unwrap_or_else(|| declared.line.clone()));
         let (id, is_stuck) = (id.to_owned(), state == State::Stuck);
         let (events, later_events) = (Vec::new(), Vec::new());
-        Ok(Some(Problem { invariant, id, is_stuck, since, message, line, positions, events, later_events }))
+        Ok(Some(Problem { invariant, id, is_stuck, since, message, line, positions, events, later_events, read }))
     }
 
     pub fn dossier(&self, id: &str) -> Result<Option<Dossier>, Error> {
@@ -150,7 +151,8 @@ impl<'a> Snapshot<'a> {
 
     /// The types that no declaration names.
     pub(crate) fn unwatched(&self) -> Vec<String> {
-        let named = self.named_types();
+        let mut named = self.named_types();
+        named.extend(self.head.tallies.iter().flat_map(|tally| &tally.rules).flat_map(|rule| &rule.emits));
         self.types_of_services().filter(|(name, _)| !named.contains(name)).map(|(name, _)| name.to_string()).collect()
     }
 
@@ -208,7 +210,8 @@ impl<'a> Snapshot<'a> {
     }
 
     fn named_types(&self) -> BTreeSet<&EventType> {
-        self.rules.list().iter().flat_map(|it| it.types.iter().chain(it.aliases())).collect()
+        let of_rules = self.rules.declarations.rules().flat_map(Rule::types);
+        self.rules.list().iter().flat_map(|it| it.types.iter().chain(it.aliases())).chain(of_rules).collect()
     }
 
     pub(crate) fn types_of_services(&self) -> impl Iterator<Item = (&EventType, &WallTime)> {

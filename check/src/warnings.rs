@@ -2,11 +2,11 @@
 //!
 //! A monitor prints a sentence whenever it is new. So none has a count.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use dacapo_core::{EventType, calendar::rfc3339_millis};
+use dacapo_core::{EventType, calendar::rfc3339_millis, details::is_safe};
 use dacapo_picture::words::span;
-use dacapo_service::invariants::{Declaration, Reading};
+use dacapo_service::invariants::{Declaration, Reading, RuleTally, Skip};
 
 use crate::{Snapshot, cache::Tally, shapes::Lost};
 
@@ -35,7 +35,7 @@ impl Snapshot<'_> {
         }
         for (declaration, tally) in self.declarations().filter(|(_, tally)| !tally.is_stopped() && !real.is_empty()) {
             let name = &declaration.name;
-            if tally.ids == 0 {
+            if tally.ids == 0 && tally.rules.iter().all(|rule| rule.judged == 0) {
                 sentences.push(format!("`{name}` has judged no id"));
             }
             for missing in declaration.types.difference(&tally.types) {
@@ -45,6 +45,7 @@ impl Snapshot<'_> {
                 sentences.push(format!("`{name}` has no `within`, so none of its ids is ever stuck"));
             }
             sentences.extend(self.lost_fields(declaration, tally));
+            sentences.extend(self.rules_without_verdicts(declaration, tally));
         }
         sentences.extend(self.slow());
         let mut reading = self.head.reading.clone();
@@ -70,6 +71,38 @@ impl Snapshot<'_> {
                 let (name, limit) = (&declaration.name, span(SLOW_TURN_US));
                 sentences.push(format!("`{name}` is slow: a call takes more than {limit}"));
             }
+        }
+        sentences
+    }
+
+    /// Names the rules that a real log cannot be judged by, or not always.
+    fn rules_without_verdicts(&self, declaration: &Declaration, tally: &Tally) -> Vec<String> {
+        let (mut reads, mut idle, mut skipping) = (Vec::new(), Vec::new(), BTreeMap::<Skip, Vec<&str>>::new());
+        for (rule, RuleTally { judged, skipped, .. }) in declaration.rules.iter().zip(&tally.rules) {
+            let name = rule.name.as_str();
+            for why in skipped.keys() {
+                skipping.entry(*why).or_default().push(name);
+            }
+            if *judged > 0 || !skipped.is_empty() {
+                continue;
+            }
+            if rule.route().is_some_and(|route| is_safe(route.method())) {
+                reads.push(name);
+            } else if !self.rules.is_untested(name.split_once(' ').map_or(name, |(_, path)| path)) {
+                idle.push(name);
+            }
+        }
+        let (name, mut sentences) = (&declaration.name, Vec::new());
+        if !reads.is_empty() {
+            sentences
+                .push(format!("`{name}` judges {} only in simulations, since no read is recorded", reads.join(", ")));
+        }
+        if !idle.is_empty() {
+            sentences
+                .push(format!("`{name}` has rules that no event or recorded request has reached: {}", idle.join(", ")));
+        }
+        for (why, rules) in skipping {
+            sentences.push(format!("`{name}` has no verdict where {}: {}", why.words(), rules.join(", ")));
         }
         sentences
     }

@@ -125,6 +125,9 @@ fn words(what: &What) -> String {
         What::HandlerBegun { service, position, token } => {
             format!("{service} handles {position}, attempt {}, epoch {}", token.attempt, token.epoch)
         }
+        What::RouteRan { idempotency_key, route, .. } => {
+            format!("{route} responds to {idempotency_key}, and writes nothing")
+        }
         What::HandlerChecked { flaw: Some(flaw), .. } => flaw.clone(),
         What::HandlerChecked { position, .. } => format!("the handler of {position} was checked: no flaw"),
         What::HandlerEnded { service, position, outcome, .. } => format!("{service} has handled {position}: {outcome}"),

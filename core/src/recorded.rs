@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, fmt};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::{Event, Key, Position, Version, bookkeeping::REQUEST_ANSWERED, uri};
+use crate::{Event, Key, Position, Version, WallTime, bookkeeping::REQUEST_ANSWERED, uri};
 
 /// The answer to a request, and what was asked.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -53,6 +53,9 @@ pub struct Recorded {
     /// The route's events were refused as inconsistent, and the service wrote these in their place.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub replaced: bool,
+    /// What the clock showed to the route. Older releases did not record it, and clients do only if they are told.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub time: Option<WallTime>,
 }
 
 impl Answered {

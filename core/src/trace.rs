@@ -27,7 +27,7 @@ use crate::{
     json,
     names::{InstanceName, Key, NodeName, Position, ServiceName, Term, TokenName, Version},
     store::{Commit, Completion, Recovered},
-    time::Timestamp,
+    time::{Timestamp, WallTime},
     wire::{FromBus, ToBus, Token},
 };
 
@@ -403,6 +403,15 @@ pub enum What {
         events: Vec<Arc<Event>>,
         /// How services ended them.
         completions: Vec<Completion>,
+    },
+    /// A route has responded to a request of which the log has no record. Only runs with rules have this.
+    RouteRan {
+        /// That of the request.
+        idempotency_key: String,
+        /// Such as `/orders/{id}`.
+        route: String,
+        /// What the clock showed to it.
+        time: WallTime,
     },
 }
 

@@ -205,7 +205,7 @@ impl Kinds {
             What::Sizes { .. } => Self::SIZES,
             What::FaultBegun { .. } | What::FaultEnded { .. } | What::FaultNeverFired { .. } => Self::FAULT,
             What::Healed { .. } => Self::HEALED,
-            What::Mark { .. } => Self::MARK,
+            What::Mark { .. } | What::RouteRan { .. } => Self::MARK,
             What::Cluster(_) => Self::CLUSTER,
             What::Called { .. } => Self::CALLED,
             What::Said { .. } | What::Message { .. } | What::Program(_) => Self::PROGRAM,

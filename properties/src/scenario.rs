@@ -192,6 +192,11 @@ pub trait Scenario: Send + Sync {
     fn declarations(&self) -> Declarations {
         Declarations::default()
     }
+    /// Makes each of its properties that sees responses, and may be asked about a run that never was.
+    #[doc(hidden)]
+    fn judges_of_responses(&self) -> Vec<Box<dyn Fn() -> Box<dyn Property> + '_>> {
+        Vec::new()
+    }
     /// The scenario's own properties, besides those of the bus.
     fn properties(&self) -> Vec<Box<dyn Property>>;
 }

@@ -5,10 +5,7 @@
 /// To judge responses or the state of a mock, or to send requests at exact times, add [`crate::prelude`].
 pub mod prelude {
     pub use dacapo_properties::scenario::Draw;
-    pub use dacapo_service::{
-        invariants::{Invariant, Workflow, ensure},
-        typed::prelude::*,
-    };
+    pub use dacapo_service::invariants::prelude::*;
 
     pub use crate::{
         actions::{Action, Actions, AwaitedEvent},

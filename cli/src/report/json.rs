@@ -54,6 +54,11 @@ pub(super) struct Totals {
     pub(super) cut_short: Option<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) invariants: Vec<dacapo_harness::invariants::Row>,
+    #[serde(skip_serializing_if = "dacapo_harness::invariants::LieTally::is_empty")]
+    pub(super) lies: dacapo_harness::invariants::LieTally,
+    /// The types that nothing looks at.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) unwatched: Vec<String>,
 }
 
 #[derive(Serialize)]

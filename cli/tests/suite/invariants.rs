@@ -59,7 +59,8 @@ fn says(project: &Path, line: &str, exit: i32, parts: &[&str]) {
 #[test]
 fn an_id_is_stuck_only_if_nothing_waits_for_it_also_where_time_passes() {
     let invariants = format!("{ORDER}bus:time_passes(1, 60)");
-    let rows = "order 2 ids judged, 2 undecided none looks at Charged, Due";
+    let rows = "order 2 ids judged, 2 undecided unjudged refusals of POST /orders/{id}; a 2xx without events of POST /orders/{id} \
+                events Charged, Due; see docs/guides/invariants.md";
     says(&shop("invariants-undecided", 2, &invariants), SIM, 0, &[rows]);
     says(&shop("invariants-stuck", 3, &invariants), SIM, 1, &["order-3: stuck after Placed"]);
 }

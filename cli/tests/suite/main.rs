@@ -71,6 +71,7 @@ mod regressions;
 mod released;
 mod released_program;
 mod repeated_requests;
+mod rules;
 mod saved;
 mod scheduled_jobs;
 mod serve;

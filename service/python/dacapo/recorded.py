@@ -17,6 +17,8 @@ from .limits import DATA_DEPTH_MAX, depth_of, size_of
 
 # The log keeps a body for ever, also that of a request that was declined.
 BODY_BYTES_MAX = 16 << 10
+# In seconds. A larger number is most likely of milliseconds.
+TIME_MAX = 9e9
 STAND_IN, WHOLE_BODY = "(secret)", "the body"
 
 _SECRET_PART = re.compile("password|passwd|passphrase|passcode|secret|token|cookie|authorization|credential|apikey|accesskey|privatekey|sessionid")
@@ -37,12 +39,16 @@ class Request:
     caller: str | None = None
     status: int = 200
     """That of its response, unless it is declined."""
+    time: float | None = None
+    """The `time.time()` by which the route decides. Rules of invariants get it as `request.time`."""
 
     def __post_init__(self) -> None:
         if not self.route.startswith("/") or "?" in self.route:
             raise ValueError("a route begins with a slash, and has no query; write one like /orders/{id}, and give values as `parameters`")
         if not 200 <= self.status < 400:
             raise ValueError(f"{self.status} is no status of a success; choose one from 200 to 399, or raise `Declined`")
+        if self.time is not None and not 0 <= self.time < TIME_MAX:
+            raise ValueError(f"{self.time} is no time of a request; give the seconds since 1970, as `time.time()` does")
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,6 +74,7 @@ def record_of(request: Request, declared_secrets: Collection[str]) -> Record:
         "body": body if is_kept else None,
         "caller": caller,
         "left_out": [*secrets.found, *([] if is_kept else [WHOLE_BODY])] or None,
+        "time": None if request.time is None else int(request.time * 1_000_000),
     }
     digest = hashlib.sha256(content.encode(errors="replace")).hexdigest()[:32]
     return Record({name: it for name, it in fields.items() if it is not None}, digest, request.status)

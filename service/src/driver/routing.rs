@@ -173,6 +173,11 @@ fn route(routes: &[Route], method: &str, path: &str) -> Routed {
     if methods.is_empty() { Routed::Nowhere } else { Routed::OtherMethods(methods) }
 }
 
+/// What stands in the `{…}` of a template, if the path fits it.
+pub(crate) fn parameters_in(template: &str, path: &str) -> Option<BTreeMap<String, String>> {
+    matched(template, path, &segments_of(path)?)
+}
+
 fn parts_of(path: &str) -> impl Iterator<Item = &str> {
     path.trim_matches('/').split(['/'])
 }
@@ -204,7 +209,7 @@ fn matched(template: &str, path: &str, segments: &[Cow<'_, str>]) -> Option<BTre
 }
 
 /// The fields of a query; the first of a name wins. None if it is no text.
-fn query_of(query: &str) -> Option<BTreeMap<String, String>> {
+pub(crate) fn query_of(query: &str) -> Option<BTreeMap<String, String>> {
     let mut fields = BTreeMap::new();
     for field in query.split('&').filter(|field| !field.is_empty()) {
         let (name, value) = field.split_once('=').unwrap_or((field, ""));

@@ -164,6 +164,10 @@ pub trait Machine: Send {
     /// Lets it end at once, and treat calls as 0.6.0 did. The simulator calls this for older plans.
     #[doc(hidden)]
     fn behave_as_0_6(&mut self) {}
+    /// Lets a traced instance record the time of each request, as all others do. That changes a fingerprint, so the simulator
+    /// calls this only for runs with rules.
+    #[doc(hidden)]
+    fn record_times(&mut self) {}
     /// Lets a panic in the service's code fail only its request or its key. Drivers call this before [`Input::Started`],
     /// except in simulations.
     #[doc(hidden)]

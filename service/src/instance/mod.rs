@@ -136,6 +136,8 @@ pub struct Instance<S: Service> {
     narrows_guards: bool,
     /// Older plans run without the rules of `torn`.
     trusts_failures: bool,
+    /// See [`Machine::record_times`].
+    records_times: bool,
     /// See [`Machine::behave_as_0_6`].
     is_of_0_6: bool,
     /// It was asked to end, and finishes its open requests.
@@ -190,6 +192,7 @@ impl<S: Service> Instance<S> {
             read_models: ReadModels::of(service.read_models()),
             dropped: dropped::Dropped::new(service.known_types()),
             service,
+            records_times: !config.record,
             config,
             narrows_guards: false,
             panics: Panics::Unwind,
@@ -558,6 +561,10 @@ impl<S: Service> Machine for Instance<S> {
 
     fn trust_failures(&mut self) {
         self.trusts_failures = true;
+    }
+
+    fn record_times(&mut self) {
+        self.records_times = true;
     }
 
     fn behave_as_0_6(&mut self) {

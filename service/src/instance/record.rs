@@ -4,6 +4,7 @@ use dacapo_core::{
     Data, json,
     limits::{DATA_BYTES_MAX, DATA_DEPTH_MAX},
     recorded::Recorded,
+    trace::What,
 };
 use serde_json::Value;
 
@@ -76,6 +77,16 @@ impl<S: Service> Instance<S> {
         ids::content(&request)
     }
 
+    /// Tells the trace what a record would tell the log.
+    pub(super) fn trace_unrecorded(&mut self, request: &Request) {
+        if let Some(idempotency_key) =
+            request.idempotency_key.as_ref().filter(|_| self.records_times && self.config.record)
+        {
+            let (idempotency_key, route) = (idempotency_key.clone(), request.routed().template().to_owned());
+            self.record(What::RouteRan { idempotency_key, route, time: self.now.wall });
+        }
+    }
+
     /// None if the answer leaves no room for it in an event.
     pub(super) fn on_record(
         &self,
@@ -102,6 +113,8 @@ impl<S: Service> Instance<S> {
         record.viewed = (ran.viewed && !self.view_types.is_empty()).then_some(self.view.position);
         record.emitted = ran.emitted.len() as u64;
         record.replaced = replaced;
+        // A tick has the time of its interval, and must write the same after a restore.
+        record.time = (self.records_times && !record.is_timer()).then_some(self.now.wall);
         // The margin is for the other fields of the event.
         (Data::of(&(&record, &response.body)).as_str().len() + 1_024 <= DATA_BYTES_MAX).then_some(record)
     }

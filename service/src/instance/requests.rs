@@ -426,6 +426,7 @@ impl<S: Service> Instance<S> {
         }
         if stale.is_empty() {
             self.record_all(ran.records);
+            self.trace_unrecorded(&request);
             self.respond(id, Response { position: None, ..response });
         }
         self.fetches.want_all(&stale, Waiter::Request(id));

@@ -6,7 +6,7 @@ use dacapo_core::{Event, EventType, WallTime, call::Called};
 use serde_json::Value;
 
 use super::{
-    Objection, Observed, Reading, Steps,
+    Objection, Observed, Reading, Rule, Steps,
     names::{Named, Names},
     observed::line_of_caller,
     state::Live,
@@ -45,6 +45,12 @@ impl Declarations {
         &self.list
     }
 
+    /// The rules of all folds.
+    #[doc(hidden)]
+    pub fn rules(&self) -> impl Iterator<Item = &Rule> {
+        self.list.iter().flat_map(|declaration| &declaration.rules)
+    }
+
     /// What their functions have read so far. Only scripts can tell.
     #[doc(hidden)]
     pub fn reading(&self, calls_of_mocks: &[Called]) -> Reading {
@@ -76,9 +82,11 @@ pub struct Declaration {
     pub types: BTreeSet<EventType>,
     /// For how long an id of a real log may be unsatisfied.
     pub within: Option<Duration>,
+    /// Only a fold has any. Their types are not among `types`.
+    pub rules: Vec<Rule>,
     /// Without it, the id is the key.
     pub(crate) by: Option<By>,
-    pub(crate) rule: Rule,
+    pub(crate) logic: Logic,
     pub(crate) names: Arc<Names>,
     /// The form of its script, with the types that have one. All declarations of a script share it.
     pub(crate) form: Option<(Form, Arc<BTreeSet<EventType>>)>,
@@ -87,7 +95,7 @@ pub struct Declaration {
 }
 
 #[derive(Clone)]
-pub(crate) enum Rule {
+pub(crate) enum Logic {
     Steps(Steps),
     Fold(Arc<dyn Fold>),
 }
@@ -109,13 +117,14 @@ pub(crate) trait Fold: Send + Sync {
 }
 
 impl Declaration {
-    pub(crate) fn new(name: String, line: String, types: BTreeSet<EventType>, rule: Rule) -> Self {
-        Self { name, line, types, within: None, by: None, rule, names: Arc::default(), form: None, ignored: Vec::new() }
+    pub(crate) fn new(name: String, line: String, types: BTreeSet<EventType>, logic: Logic) -> Self {
+        let (rules, names, ignored) = Default::default();
+        Self { name, line, types, within: None, rules, by: None, logic, names, form: None, ignored }
     }
 
     /// Its steps, if it is a workflow.
     pub fn steps(&self) -> Option<&Steps> {
-        if let Rule::Steps(steps) = &self.rule { Some(steps) } else { None }
+        if let Logic::Steps(steps) = &self.logic { Some(steps) } else { None }
     }
 
     /// Which of its types an event counts as, if it takes the event.
@@ -128,11 +137,16 @@ impl Declaration {
         self.names.aliases()
     }
 
+    /// The form that its script gives to events of a type.
+    pub(super) fn form_of(&self, event_type: &EventType) -> Option<&Form> {
+        self.form.as_ref().filter(|(_, types)| types.contains(event_type)).map(|(form, _)| form)
+    }
+
     /// Whether an id can be unsatisfied, and so get stuck.
     pub fn demands_rest(&self) -> bool {
-        match &self.rule {
-            Rule::Steps(_) => true,
-            Rule::Fold(fold) => fold.has_at_rest(),
+        match &self.logic {
+            Logic::Steps(_) => true,
+            Logic::Fold(fold) => fold.has_at_rest(),
         }
     }
 }
@@ -153,13 +167,14 @@ pub(super) struct Heading {
     /// Each has the prefix of its enum. The last one that knows an event decides, and else `by`.
     pub(super) by_enum: Vec<(&'static str, ByEnum)>,
     pub(super) ignored: Vec<String>,
+    pub(super) rules: Vec<Rule>,
 }
 
 impl Heading {
     #[track_caller]
     pub(super) fn new(name: &str) -> Self {
         let (name, line) = (name.to_owned(), line_of_caller());
-        Self { name, line, within: None, by: None, by_enum: Vec::new(), ignored: Vec::new() }
+        Self { name, line, within: None, by: None, by_enum: Vec::new(), ignored: Vec::new(), rules: Vec::new() }
     }
 
     pub(super) fn set_by<I: IntoIterator<Item: ToString>>(
@@ -175,10 +190,11 @@ impl Heading {
     }
 
     pub(super) fn names(&self, named: Vec<Named>) -> Arc<Names> {
-        Arc::new(Names::new(named, self.by_enum.iter().map(|(prefix, _)| *prefix)))
+        let of_rules = self.rules.iter().flat_map(Rule::named).filter_map(Named::prefix);
+        Arc::new(Names::new(named, self.by_enum.iter().map(|(prefix, _)| *prefix).chain(of_rules)))
     }
 
-    pub(super) fn declare(mut self, names: Arc<Names>, rule: Rule) -> Declarations {
+    pub(super) fn declare(mut self, names: Arc<Names>, logic: Logic) -> Declarations {
         if !self.by_enum.is_empty() {
             let (by_enum, other, names) = (std::mem::take(&mut self.by_enum), self.by.take(), Arc::clone(&names));
             let by_enums = move |event: &Observed<'_>| {
@@ -191,8 +207,8 @@ impl Heading {
             };
             self.by = Some(Arc::new(move |event| Objection::catching(|| by_enums(event))));
         }
-        let Self { name, line, within, by, ignored, .. } = self;
+        let Self { name, line, within, by, ignored, rules, .. } = self;
         let types = names.types();
-        Declaration { within, by, names, ignored, ..Declaration::new(name, line, types, rule) }.into()
+        Declaration { within, rules, by, names, ignored, ..Declaration::new(name, line, types, logic) }.into()
     }
 }

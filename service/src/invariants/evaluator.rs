@@ -6,11 +6,14 @@
 //! * An id is *not judged* from the event on at which a function reads a forgotten value, or fails. The other ids go on.
 //! * If `by` does that, this holds for the ids that it has returned all the same. Without any, the event's key stands for them.
 //! * An id is *unsatisfied* while it fails at rest. The caller says when to look, and decides whether that id is stuck.
-//! * All that lasts is in the caller's [`Memory`]. After [`put_away`](Evaluator::put_away), a new evaluator can go on with that.
+//! * [Rules](super::rules) run before the steps of their fold. A record stands behind the events of its request, so the caller
+//!   [announces](Evaluator::announce) it before those.
+//! * All that lasts is in the caller's [`Memory`], but for the former states of a run. After [`put_away`](Evaluator::put_away), a new evaluator can go on with that.
 
 use std::{
     cell::OnceCell,
-    collections::{BTreeMap, BTreeSet},
+    collections::{BTreeMap, BTreeSet, VecDeque},
+    sync::Arc,
 };
 
 use dacapo_core::{
@@ -20,7 +23,10 @@ use dacapo_core::{
 use serde_json::Value;
 
 use super::{
-    Cause, Declaration, Declarations, Entry, LiveStates, NotJudged, Objection, Observed, OpenCall, declaration::Rule,
+    AnsweredRequest, Cause, Declaration, Declarations, Entry, LiveStates, NotJudged, Objection, Observed, OpenCall,
+    RecordedRequest, Rule, RuleVerdict, Ruling, Skip,
+    declaration::Logic,
+    rules::{History, RuleRunner},
     state::Live,
 };
 
@@ -41,6 +47,8 @@ pub fn happened(event: &Event) -> WallTime {
 pub trait Memory {
     /// Returns the entry to be changed. That of a new id is the default.
     fn entry(&mut self, declaration: usize, id: &str) -> &mut Entry;
+    /// Returns an entry to be read. It makes no new one.
+    fn find(&mut self, declaration: usize, id: &str) -> Option<&Entry>;
     fn put_call(&mut self, request: &EventId, call: OpenCall);
     fn take_call(&mut self, request: &EventId) -> Option<OpenCall>;
 
@@ -73,6 +81,10 @@ pub struct InMemory {
 impl Memory for InMemory {
     fn entry(&mut self, declaration: usize, id: &str) -> &mut Entry {
         self.entries.entry((declaration, id.to_owned())).or_default()
+    }
+
+    fn find(&mut self, declaration: usize, id: &str) -> Option<&Entry> {
+        self.entries.get(&(declaration, id.to_owned()))
     }
 
     fn put_call(&mut self, request: &EventId, call: OpenCall) {
@@ -128,31 +140,86 @@ pub struct Evaluator {
     by_type: BTreeMap<EventType, Vec<usize>>,
     unsettled: BTreeSet<(usize, String)>,
     spares_forgotten: bool,
+    /// Only a run with rules has one.
+    history: Option<History>,
+    /// The records whose positions are not reached yet, in their order.
+    announced: VecDeque<RecordedRequest>,
+    rulings: Vec<Ruling>,
 }
 
 impl Evaluator {
     pub fn new(declarations: Declarations) -> Self {
         let mut by_type: BTreeMap<EventType, Vec<usize>> = BTreeMap::new();
         for (place, declaration) in declarations.list.iter().enumerate() {
-            for event_type in declaration.types.iter().chain(declaration.aliases()).collect::<BTreeSet<_>>() {
+            let of_rules = declaration.rules.iter().flat_map(Rule::types);
+            let types: BTreeSet<_> = declaration.types.iter().chain(declaration.aliases()).chain(of_rules).collect();
+            for event_type in types {
                 by_type.entry(event_type.clone()).or_default().push(place);
             }
         }
-        Self { declarations, by_type, unsettled: BTreeSet::new(), spares_forgotten: false }
+        let (unsettled, announced, rulings) = Default::default();
+        Self { declarations, by_type, unsettled, spares_forgotten: false, history: None, announced, rulings }
     }
 
     /// An evaluator that judges no id from an event with a forgotten value on, whatever its functions read. Runs need that,
     /// since forgetting is one of their faults: a service need not end an order whose address is gone.
     pub fn of_run(declarations: Declarations) -> Self {
-        Self { spares_forgotten: true, ..Self::new(declarations) }
+        let history = declarations.rules().next().map(|_| History::default());
+        Self { spares_forgotten: true, history, ..Self::new(declarations) }
     }
 
     pub fn declarations(&self) -> &Declarations {
         &self.declarations
     }
 
+    /// Tells it of a record before its first event is folded. One that it knows already is passed over.
+    pub fn announce(&mut self, record: RecordedRequest) {
+        if self.announced.back().is_none_or(|known| known.last < record.last) {
+            self.announced.push_back(record);
+        }
+    }
+
+    /// Judges a request by the rules of its route. Each must hold for one of the ways in which the request may have gone.
+    pub fn judge_request(&self, memory: &mut dyn Memory, ways: &[Arc<AnsweredRequest>]) -> Vec<Ruling> {
+        let mut rulings = Vec::new();
+        for (place, declaration) in self.declarations.list.iter().enumerate() {
+            let runner = RuleRunner { place, declaration, history: self.history.as_ref() };
+            if let Some(rule) = ways.first().and_then(|way| runner.rule_for(way))
+                && memory.gives_turn(place)
+            {
+                rulings.extend(runner.judge_request(memory, rule, ways));
+            }
+        }
+        rulings
+    }
+
+    /// Returns what the rules have said of the events so far, and of the requests that begin with those.
+    pub fn take_rulings(&mut self) -> Vec<Ruling> {
+        std::mem::take(&mut self.rulings)
+    }
+
+    /// Judges the request that begins with this event. Returns the time that the event's route or handler saw.
+    fn reach(&mut self, memory: &mut dyn Memory, event: &Event) -> Option<WallTime> {
+        let of_cause = self.history.as_mut().and_then(|history| {
+            history.note_time(event);
+            history.time_of_cause(event)
+        });
+        while self.announced.front().is_some_and(|record| record.last < event.position) {
+            self.announced.pop_front();
+        }
+        let Some(record) = self.announced.front_mut().filter(|record| record.first <= event.position) else {
+            return of_cause;
+        };
+        let (time, request) = (record.time, record.request.take());
+        if let Some(request) = request.filter(|_| record.first == event.position) {
+            self.rulings.extend(self.judge_request(memory, &[Arc::new(request)]));
+        }
+        time
+    }
+
     /// Folds the next event of the log. Returns a notice for each declaration and id that it belongs to.
     pub fn observe(&mut self, memory: &mut dyn Memory, event: &Event) -> Vec<Notice> {
+        let time = self.reach(memory, event);
         if let Some(call) = OpenCall::asked_by(event).filter(|call| self.by_type.contains_key(&call.answer)) {
             memory.put_call(&event.id, call);
         }
@@ -169,18 +236,31 @@ impl Evaluator {
 
         for &place in places {
             let declaration = &self.declarations.list[place];
-            if declaration.type_of(event).is_none() || !memory.gives_turn(place) {
+            let (is_folded, rules) = (declaration.type_of(event).is_some(), declaration.rules_for(event));
+            if (!is_folded && rules.is_empty()) || !memory.gives_turn(place) {
                 continue;
             }
-            let (observed, ids) = match declaration.formed(&stored, &formed) {
-                Ok(observed) => (observed, ids_of(declaration, observed)),
-                Err(mistake) => (&stored, Err(mistake)),
-            };
-            let (first, turn) = (notices.len(), Turn { place, declaration, event: observed, is_spared });
-            turn.take(memory, ids, &mut notices);
-            if declaration.demands_rest() {
-                self.unsettled.extend(notices[first..].iter().map(|notice| (place, notice.id.clone())));
+            let formed = declaration.formed(&stored, &formed);
+            let turn = Turn { place, declaration, event: formed.as_ref().copied().unwrap_or(&stored), is_spared };
+            let runner = RuleRunner { place, declaration, history: self.history.as_ref() };
+            let judge = |rule| turn.judge(memory, &runner, rule, formed.as_ref().err(), time);
+            let mut rulings: Vec<Ruling> = rules.into_iter().map(judge).collect();
+
+            let first = notices.len();
+            if is_folded {
+                turn.take(memory, formed.and_then(|observed| ids_of(declaration, observed)), &mut notices);
             }
+            let own = &notices[first..];
+            if declaration.demands_rest() {
+                self.unsettled.extend(own.iter().map(|notice| (place, notice.id.clone())));
+            }
+            if let Some(history) = self.history.as_mut().filter(|_| !declaration.rules.is_empty()) {
+                note_states(history, memory, own, event.position);
+            }
+            for ruling in &mut rulings {
+                ruling.id = own.first().map_or(&ruling.id, |notice| &notice.id).clone();
+            }
+            self.rulings.append(&mut rulings);
         }
         let seen = formed.get().and_then(|formed| formed.as_ref().ok()).unwrap_or(&stored);
         if let Some(data) = seen.parsed_so_far() {
@@ -199,10 +279,10 @@ impl Evaluator {
             }
             let live = memory.live_states().and_then(|all| all.0.remove(&whose));
             let (declaration, entry) = (&self.declarations.list[place], memory.entry(place, id));
-            let verdict = match &declaration.rule {
+            let verdict = match &declaration.logic {
                 _ if entry.not_judged.is_some() || entry.position == Position::ZERO => continue,
-                Rule::Steps(steps) => steps.at_rest(entry),
-                Rule::Fold(fold) => fold.at_rest(&mut entry.state, live.as_deref(), id, entry.time),
+                Logic::Steps(steps) => steps.at_rest(entry),
+                Logic::Fold(fold) => fold.at_rest(&mut entry.state, live.as_deref(), id, entry.time),
             };
             match verdict {
                 Err(mistake) if mistake.is_mistake => {
@@ -245,20 +325,47 @@ impl Declaration {
         self.formed(&stored, &formed).and_then(|observed| ids_of(self, observed)).unwrap_or_default()
     }
 
+    /// The places of the rules that judge an event.
+    fn rules_for(&self, event: &Event) -> Vec<usize> {
+        (0..self.rules.len()).filter(|place| self.rules[*place].takes(&self.names, event)).collect()
+    }
+
     /// The event as its functions get it. `formed` keeps the result of a form for the other declarations.
     fn formed<'a, 'e>(
         &self,
         stored: &'a Observed<'e>,
         formed: &'a OnceCell<Result<Observed<'e>, Objection>>,
     ) -> Result<&'a Observed<'e>, Objection> {
-        let Some((form, _)) = self.form.as_ref().filter(|(_, types)| types.contains(&stored.event_type)) else {
-            return Ok(stored);
-        };
+        let Some(form) = self.form_of(&stored.event_type) else { return Ok(stored) };
         formed.get_or_init(|| stored.formed(|data| form(stored, data))).as_ref().map_err(Objection::clone)
     }
 }
 
 impl Turn<'_, '_> {
+    /// Runs a rule, unless the event's form has failed.
+    fn judge(
+        &self,
+        memory: &mut dyn Memory,
+        runner: &RuleRunner<'_>,
+        rule: usize,
+        failure_of_form: Option<&Objection>,
+        time: Option<WallTime>,
+    ) -> Ruling {
+        let without_run = |verdict| runner.ruling(rule, self.event.key.to_string(), verdict);
+        if self.is_spared {
+            return without_run(RuleVerdict::Skipped(Skip::Forgotten));
+        }
+        if let Some(mistake) = failure_of_form {
+            return without_run(RuleVerdict::Broken(mistake.clone()));
+        }
+        let ruling = runner.judge_event(memory, rule, self.event, time);
+        let result = if let RuleVerdict::Broken(objection) = &ruling.verdict { Err(objection.clone()) } else { Ok(()) };
+        match self.unless_forgotten(memory, result) {
+            Err(Failure::Forgotten(_)) => ruling.skipped(Skip::Forgotten),
+            _ => ruling,
+        }
+    }
+
     /// Folds the event into the ids that `by` has just returned.
     fn take(&self, memory: &mut dyn Memory, ids: Result<BTreeSet<String>, Objection>, notices: &mut Vec<Notice>) {
         let (declaration, key) = (self.place, self.event.key.as_str());
@@ -320,10 +427,10 @@ impl Turn<'_, '_> {
         if self.is_spared {
             Failure::Forgotten("one of its events has a forgotten value".to_owned()).apply_to(entry, event.position);
         }
-        match &self.declaration.rule {
+        match &self.declaration.logic {
             _ if entry.not_judged.is_some() => Ok(()),
-            Rule::Steps(steps) => steps.take(entry, &steps.step_of(event.event), event.happened),
-            Rule::Fold(fold) => {
+            Logic::Steps(steps) => steps.take(entry, &steps.step_of(event.event), event.happened),
+            Logic::Fold(fold) => {
                 if is_first {
                     entry.state = fold.start();
                 }
@@ -367,6 +474,15 @@ impl Failure {
                 }
                 Some(objection)
             }
+        }
+    }
+}
+
+/// Keeps the states that an event has made.
+fn note_states(history: &mut History, memory: &mut dyn Memory, notices: &[Notice], position: Position) {
+    for Notice { declaration, id, .. } in notices {
+        if let Some(entry) = memory.find(*declaration, id).filter(|entry| entry.position == position) {
+            history.note_state((*declaration, id.clone()), position, &entry.state);
         }
     }
 }

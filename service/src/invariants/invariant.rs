@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::{
     Declarations, Objection, Observed,
-    declaration::{Fold, Heading, Rule},
+    declaration::{Fold, Heading, Logic},
     names::{Named, Names},
     state::Live,
 };
@@ -20,6 +20,8 @@ type AtRest<S> = Arc<dyn Fn(&S, &str) -> Result<(), Objection> + Send + Sync>;
 ///
 /// A closure reports a violation by [`ensure`](super::ensure), by returning a text as its error, or by a panic. The fold goes on
 /// after that. [The module](super) has an example.
+///
+/// A closure of [`on`](Self::on) sees the state of one id. [A rule](Self::rule) sees all, and can judge [requests](Self::route).
 #[derive(Clone)]
 #[must_use = "nothing is judged before it is declared"]
 pub struct Invariant<S> {
@@ -113,14 +115,14 @@ impl<S: Serialize + DeserializeOwned + 'static> Invariant<S> {
 }
 
 impl<S: Serialize + DeserializeOwned + 'static> From<Invariant<S>> for Declarations {
-    /// Panics if the invariant names no type, or has `within` without `at_rest`.
+    /// Panics if the invariant has neither a type nor a rule, or has `within` without `at_rest`.
     fn from(invariant: Invariant<S>) -> Self {
-        let Heading { name, within, .. } = &invariant.heading;
-        assert!(!invariant.on.is_empty(), "{name} names no type; add `.on(…)`");
+        let Heading { name, within, rules, .. } = &invariant.heading;
+        assert!(!invariant.on.is_empty() || !rules.is_empty(), "{name} names no type; add `.on(…)`");
         assert!(within.is_none() || invariant.at_rest.is_some(), "{name} has `within`; add `.at_rest(…)`");
         let heading = invariant.heading.clone();
         let names = heading.names(invariant.on.iter().map(|(named, _)| named.clone()).collect());
-        heading.declare(Arc::clone(&names), Rule::Fold(Arc::new(Invariant { names, ..invariant })))
+        heading.declare(Arc::clone(&names), Logic::Fold(Arc::new(Invariant { names, ..invariant })))
     }
 }
 

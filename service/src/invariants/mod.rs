@@ -17,6 +17,7 @@
 //! ```
 //!
 //! With [enums](crate::typed), write [`types!`](crate::types) for the lists, and [`Invariant::on_events`].
+//! A fold can have rules, which read all its ids: [of events](Invariant::rule), and [of requests](Invariant::route).
 //!
 //! `dacapo_sim::Simulation::declare` takes them. Lua has the same as `bus:workflow` and `bus:invariant`.
 
@@ -31,17 +32,20 @@ mod names;
 mod observed;
 mod outline;
 mod reading;
+mod rules;
 mod state;
 #[cfg(test)]
 pub(crate) mod tests;
 mod typed;
 mod workflow;
 
+use self::rules::Unmet;
 pub use self::{
     calls::Answered,
     declaration::Declarations,
     invariant::Invariant,
     observed::{Objection, Observed, ensure},
+    rules::{Lookup, Need, RuleArguments, RuleId, RuleRequest, RuleResult, RuleStates, RuleType},
     workflow::Workflow,
 };
 #[doc(hidden)]
@@ -53,11 +57,24 @@ pub use self::{
     evaluator::{Evaluator, InMemory, Memory, Notice, happened},
     outline::Outline,
     reading::{Fields, Reading, SharedVariable},
+    rules::{AnsweredRequest, RecordedRequest, RoutePattern, Rule, RuleTally, RuleVerdict, Ruling, Skip, Window},
     state::LiveStates,
     workflow::Steps,
 };
 #[cfg(feature = "lua")]
 pub(crate) use self::{
-    declaration::{Fold, Form, Rule},
+    declaration::{Fold, Form, Logic},
+    rules::States,
     state::Live,
 };
+
+/// What a file of invariants begins with: `use dacapo_service::invariants::prelude::*`. It includes the prelude of typed services.
+pub mod prelude {
+    #[doc(no_inline)]
+    pub use serde_json::json;
+
+    #[doc(no_inline)]
+    pub use super::{Invariant, RuleRequest, RuleResult, RuleStates, Workflow, ensure};
+    #[doc(no_inline)]
+    pub use crate::typed::{Folded, prelude::*};
+}

@@ -33,7 +33,20 @@ impl Named {
     }
 
     pub(super) fn variants_of<V: Events>() -> impl Iterator<Item = Self> {
-        naming::variants::<V>().into_iter().map(|(name, types)| Self { name, prefix: Some(V::PREFIX), types })
+        Self::variants(V::PREFIX, naming::variants::<V>())
+    }
+
+    /// Each variant comes with the stored types that count as it.
+    pub(super) fn variants(prefix: &'static str, all: Vec<(EventType, Vec<EventType>)>) -> impl Iterator<Item = Self> {
+        all.into_iter().map(move |(name, types)| Self { name, prefix: Some(prefix), types })
+    }
+
+    pub(super) fn prefix(&self) -> Option<&'static str> {
+        self.prefix
+    }
+
+    pub(super) fn stored_types(&self) -> &[EventType] {
+        &self.types
     }
 
     pub(super) fn is_same(&self, other: &Self) -> bool {

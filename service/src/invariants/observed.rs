@@ -12,7 +12,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, value::RawValue};
 
 use super::{
-    Answered, OpenCall,
+    Answered, OpenCall, Unmet,
     forgotten::{self, CALL, DATA, Forgotten},
 };
 
@@ -225,7 +225,10 @@ pub struct Objection {
     #[doc(hidden)]
     pub line: Option<String>,
     /// The function was ended, since it took too long.
-    pub(crate) is_endless: bool,
+    #[doc(hidden)]
+    pub is_endless: bool,
+    /// It is a need of a rule, so a refusal makes it harmless.
+    pub(crate) unmet: Option<Unmet>,
 }
 
 impl Objection {
@@ -244,7 +247,7 @@ impl Objection {
 
 impl From<String> for Objection {
     fn from(message: String) -> Self {
-        Self { message, is_mistake: false, line: None, is_endless: false }
+        Self { message, is_mistake: false, line: None, is_endless: false, unmet: None }
     }
 }
 

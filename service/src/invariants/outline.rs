@@ -7,8 +7,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::{
-    Declaration, Declarations, Objection, Observed, Steps,
-    declaration::{By, Fold, Rule},
+    Declaration, Declarations, Objection, Observed, RoutePattern, Rule, Steps,
+    declaration::{By, Fold, Logic},
+    names::Named,
     state::Live,
 };
 
@@ -24,21 +25,50 @@ pub struct Outline {
     steps: Option<Steps>,
     has_by: bool,
     demands_rest: bool,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    rules: Vec<RuleOutline>,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+struct RuleOutline {
+    name: String,
+    line: String,
+    route: Option<RoutePattern>,
+    types: Vec<EventType>,
+}
+
+impl From<&Rule> for RuleOutline {
+    fn from(rule: &Rule) -> Self {
+        let (name, line) = (rule.name.clone(), rule.line.clone());
+        Self { name, line, route: rule.route().cloned(), types: rule.types().cloned().collect() }
+    }
+}
+
+impl From<RuleOutline> for Rule {
+    fn from(RuleOutline { name, line, route, types }: RuleOutline) -> Self {
+        if let Some(route) = route {
+            return Self::of_route(route, line, Arc::new(|_, _| Err(absent())));
+        }
+        let named = types.iter().map(|event_type| Named::of(event_type.as_str())).collect();
+        Self::of_events(name, line, named, Arc::new(|_, _| Err(absent())))
+    }
 }
 
 impl From<&Declaration> for Outline {
     fn from(declaration: &Declaration) -> Self {
         let Declaration { name, line, types, within, by, .. } = declaration.clone();
         let (steps, demands_rest) = (declaration.steps().cloned(), declaration.demands_rest());
-        Self { name, line, types, within, steps, has_by: by.is_some(), demands_rest }
+        let rules = declaration.rules.iter().map(RuleOutline::from).collect();
+        Self { name, line, types, within, steps, has_by: by.is_some(), demands_rest, rules }
     }
 }
 
 impl From<Outline> for Declarations {
-    fn from(Outline { name, line, types, within, steps, has_by, demands_rest }: Outline) -> Self {
-        let rule = steps.map_or_else(|| Rule::Fold(Arc::new(Absent { demands_rest })), Rule::Steps);
+    fn from(Outline { name, line, types, within, steps, has_by, demands_rest, rules }: Outline) -> Self {
+        let logic = steps.map_or_else(|| Logic::Fold(Arc::new(Absent { demands_rest })), Logic::Steps);
         let by = has_by.then(|| -> By { Arc::new(|_| Err(absent())) });
-        Declaration { within, by, ..Declaration::new(name, line, types, rule) }.into()
+        let rules = rules.into_iter().map(Rule::from).collect();
+        Declaration { within, rules, by, ..Declaration::new(name, line, types, logic) }.into()
     }
 }
 

@@ -5,12 +5,48 @@ use std::sync::Arc;
 use serde::{Serialize, de::DeserializeOwned};
 
 use super::{Invariant, Objection, Observed, Workflow, declaration::Heading, invariant::Step, names::Named};
-use crate::typed::{Events, Id};
+use crate::typed::{Entities, Events, Folded, Id};
 
 impl Observed<'_> {
     /// The event in today's form, if it is one of the events `V`.
-    fn read<V: Events>(&self) -> Result<Option<(Id<V>, V)>, Objection> {
-        V::read(self).map_err(|why| Objection::mistake(format!("{} cannot be read: {why}", self.event_type)))
+    pub(super) fn read<V: Events>(&self) -> Result<Option<(Id<V>, V)>, Objection> {
+        V::read(self).map_err(|why| self.unreadable(&why))
+    }
+
+    fn unreadable(&self, why: &str) -> Objection {
+        Objection::mistake(format!("{} cannot be read: {why}", self.event_type))
+    }
+}
+
+impl<E: Entities> Invariant<E> {
+    /// A fold whose ids are keys, and whose states are these entities. Its [rules](Invariant::rule) read them by
+    /// [`entity`](super::RuleStates::entity). Write entities of your own: those of the service would share its mistakes.
+    ///
+    /// ```
+    /// # use dacapo_service::invariants::prelude::*;
+    /// # #[derive(Serialize, Deserialize)]
+    /// # enum ShelfEvent { Added(i64) }
+    /// # impl Events for ShelfEvent { const PREFIX: &str = "shelf-"; }
+    /// # #[derive(Serialize, Deserialize)]
+    /// # enum OrderEvent { Rejected { shelf: Id<ShelfEvent>, count: i64 } }
+    /// # impl Events for OrderEvent { const PREFIX: &str = "order-"; }
+    /// # #[derive(Debug, Clone, Default, Hash, Serialize, Deserialize)]
+    /// # struct Shelf { free: i64 }
+    /// # impl Entity for Shelf { type Event = ShelfEvent; fn apply(&mut self, _: ShelfEvent) {} }
+    /// let stock = Invariant::<Shelf>::of("stock").rule(|states, _, OrderEvent::Rejected { shelf, count }| {
+    ///     ensure(states.entity(&shelf)?.free < count, "it is rejected although enough is free")
+    /// });
+    /// ```
+    #[track_caller]
+    pub fn of(name: &str) -> Invariant<Folded<E>> {
+        let mut invariant = Invariant::new(name, Folded::<E>::default());
+        E::default().each(&mut |place, entity| {
+            let step: Step<Folded<E>> =
+                Arc::new(move |folded, event, _| folded.try_fold(place, event).map_err(|why| event.unreadable(&why)));
+            let variants = Named::variants(entity.prefix(), entity.variants());
+            invariant.on.extend(variants.map(|named| (named, Arc::clone(&step))));
+        });
+        invariant
     }
 }
 
@@ -31,11 +67,19 @@ impl<S: Serialize + DeserializeOwned + 'static> Invariant<S> {
     /// });
     /// ```
     pub fn on_events<V: Events>(
-        mut self,
+        self,
         step: impl Fn(&mut S, V) -> Result<(), Objection> + Send + Sync + 'static,
     ) -> Self {
+        self.on_events_with_id(move |state, _, event| step(state, event))
+    }
+
+    /// Like [`on_events`](Self::on_events). The closure also gets the [`Id`] of the event's key, as a handler does.
+    pub fn on_events_with_id<V: Events>(
+        mut self,
+        step: impl Fn(&mut S, Id<V>, V) -> Result<(), Objection> + Send + Sync + 'static,
+    ) -> Self {
         let step: Step<S> =
-            Arc::new(move |state, observed, _| observed.read()?.map_or(Ok(()), |(_, event)| step(state, event)));
+            Arc::new(move |state, observed, _| observed.read()?.map_or(Ok(()), |(id, event)| step(state, id, event)));
         self.on.extend(Named::variants_of::<V>().map(|named| (named, Arc::clone(&step))));
         self
     }
@@ -57,6 +101,15 @@ impl<S: Serialize + DeserializeOwned + 'static> Invariant<S> {
 
     /// Says which ids the events `V` belong to: none, one or several. It adds to [`by_id`](Self::by_id) of other enums.
     pub fn by_event<V: Events, I: IntoIterator<Item: ToString> + 'static>(mut self, by: fn(V) -> I) -> Self {
+        self.heading.add_by_event(move |_, event| by(event));
+        self
+    }
+
+    /// Like [`by_event`](Self::by_event). The closure also gets the [`Id`] of the event's key.
+    pub fn by_event_with_id<V: Events, I: IntoIterator<Item: ToString> + 'static>(
+        mut self,
+        by: fn(Id<V>, V) -> I,
+    ) -> Self {
         self.heading.add_by_event(by);
         self
     }
@@ -72,6 +125,15 @@ impl Workflow {
 
     /// Says which ids the steps among the events `V` belong to. It adds to [`by_id`](Self::by_id) of other enums.
     pub fn by_event<V: Events, I: IntoIterator<Item: ToString> + 'static>(mut self, by: fn(V) -> I) -> Self {
+        self.heading.add_by_event(move |_, event| by(event));
+        self
+    }
+
+    /// Like [`by_event`](Self::by_event). The closure also gets the [`Id`] of the event's key.
+    pub fn by_event_with_id<V: Events, I: IntoIterator<Item: ToString> + 'static>(
+        mut self,
+        by: fn(Id<V>, V) -> I,
+    ) -> Self {
         self.heading.add_by_event(by);
         self
     }
@@ -82,10 +144,13 @@ impl Heading {
         self.add_by::<V>(|observed| Ok(Id::<V>::from_key(&observed.key).map(|id| vec![id.to_string()])));
     }
 
-    fn add_by_event<V: Events, I: IntoIterator<Item: ToString> + 'static>(&mut self, by: fn(V) -> I) {
+    fn add_by_event<V: Events, I: IntoIterator<Item: ToString>>(
+        &mut self,
+        by: impl Fn(Id<V>, V) -> I + Send + Sync + 'static,
+    ) {
         self.add_by::<V>(move |observed| {
-            let Some((_, event)) = observed.read()? else { return Ok(None) };
-            Ok(Some(by(event).into_iter().map(|id| id.to_string()).collect()))
+            let Some((id, event)) = observed.read()? else { return Ok(None) };
+            Ok(Some(by(id, event).into_iter().map(|id| id.to_string()).collect()))
         });
     }
 

@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     Declarations, Entry, Objection, Observed,
-    declaration::{Heading, Rule},
+    declaration::{Heading, Logic},
     names::{Named, Names},
 };
 
@@ -108,7 +108,7 @@ impl From<Workflow> for Declarations {
         for (step, followers) in &next {
             steps.next.entry(names.step(step)).or_default().extend(steps_of(followers));
         }
-        heading.declare(names, Rule::Steps(steps))
+        heading.declare(names, Logic::Steps(steps))
     }
 }
 

@@ -30,7 +30,7 @@ impl LuaMachine {
 impl Machine for LuaMachine {
     crate::forward_to! {
         instance: allow_early_deliveries, allow_narrow_guards, behave_as_0_6, catching_up, check_invariants, digest,
-        failing_timers, incarnation, key_lifetime, known_types, logs_replaced, outsides, routes, timers,
+        failing_timers, incarnation, key_lifetime, known_types, logs_replaced, outsides, record_times, routes, timers,
         trace_request, trust_failures, undeclared, wake_for_each_state
     }
 

@@ -396,6 +396,13 @@ impl LuaWorkload {
         requests.unwrap_or_default().into_iter().map(read).collect()
     }
 
+    /// Whether the function of `bus:at_the_end` with this name has a parameter for the responses.
+    #[doc(hidden)]
+    pub fn takes_responses(&self, name: &str) -> bool {
+        let signature = self.vm.registered.endings.get(name).map(|handler| handler.function.info());
+        signature.is_some_and(|signature| signature.num_params > 1 || signature.is_vararg)
+    }
+
     /// Calls a function with this seed for `math.random`, and returns its first result.
     fn call_seeded(
         &self,

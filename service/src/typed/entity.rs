@@ -1,11 +1,15 @@
 //! Entities, and the state of a key in a service that has several.
 
-use std::{collections::BTreeMap, fmt::Debug, hash::Hash};
+use std::{
+    collections::BTreeMap,
+    fmt::Debug,
+    hash::{Hash, Hasher},
+};
 
-use dacapo_core::{Data, Event};
+use dacapo_core::{Data, Event, EventType};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de, de::DeserializeOwned};
 
-use super::{Events, Seal, Subscriptions};
+use super::{Events, Seal, Subscriptions, naming};
 use crate::known_types::KnownTypes;
 
 /// What a service makes of the events of one key. A key without events has the default value.
@@ -20,7 +24,7 @@ pub trait Entity: Clone + Default + Debug + Hash + Serialize + DeserializeOwned 
     fn apply(&mut self, event: Self::Event);
 }
 
-/// The entities of a service: one [`Entity`], a tuple of up to eight, or `()`. It is sealed.
+/// The entities of a service: one [`Entity`], a tuple of up to twelve, or `()`. It is sealed.
 pub trait Entities: Clone + Default + Debug + Hash + Send + Sync + 'static {
     #[doc(hidden)]
     fn each(&mut self, visit: &mut dyn FnMut(usize, &mut dyn AnyEntity));
@@ -42,16 +46,23 @@ pub trait AnyEntity {
     fn name(&self) -> &'static str;
     fn prefix(&self) -> &'static str;
     fn subscribe(&self, subscriptions: &mut Subscriptions);
-    /// Returns whether the event was one of its own.
-    fn fold(&mut self, stored: &Event) -> bool;
+    /// Each variant of its events, with the stored types that count as it.
+    fn variants(&self) -> Vec<(EventType, Vec<EventType>)>;
+    /// Returns whether the event was one of its own, or why it cannot be read.
+    fn fold(&mut self, stored: &Event) -> Result<bool, String>;
     fn save(&self) -> serde_json::Result<Data>;
     fn load(&mut self, saved: &Data) -> serde_json::Result<()>;
 }
 
+/// The name of a type without its module. A saved state has its entities under these names.
+pub(crate) fn short_name<T>() -> &'static str {
+    let path = std::any::type_name::<T>();
+    if path.contains('<') { path } else { path.rsplit(':').next().unwrap_or(path) }
+}
+
 impl<E: Entity> AnyEntity for E {
     fn name(&self) -> &'static str {
-        let path = std::any::type_name::<E>();
-        if path.contains('<') { path } else { path.rsplit(':').next().unwrap_or(path) }
+        short_name::<E>()
     }
 
     fn prefix(&self) -> &'static str {
@@ -62,10 +73,12 @@ impl<E: Entity> AnyEntity for E {
         subscriptions.add::<E::Event>();
     }
 
-    fn fold(&mut self, stored: &Event) -> bool {
-        let Some((_, event)) = E::Event::read(stored).expect("`form` has read the event") else { return false };
-        self.apply(event);
-        true
+    fn variants(&self) -> Vec<(EventType, Vec<EventType>)> {
+        naming::variants::<E::Event>()
+    }
+
+    fn fold(&mut self, stored: &Event) -> Result<bool, String> {
+        Ok(E::Event::read(stored)?.map(|(_, event)| self.apply(event)).is_some())
     }
 
     fn save(&self) -> serde_json::Result<Data> {
@@ -124,13 +137,28 @@ tuple!([A B C D E] A 0 B 1 C 2 D 3 E 4);
 tuple!([A B C D E F] A 0 B 1 C 2 D 3 E 4 F 5);
 tuple!([A B C D E F G] A 0 B 1 C 2 D 3 E 4 F 5 G 6);
 tuple!([A B C D E F G H] A 0 B 1 C 2 D 3 E 4 F 5 G 6 H 7);
+tuple!([A B C D E F G H I] A 0 B 1 C 2 D 3 E 4 F 5 G 6 H 7 I 8);
+tuple!([A B C D E F G H I J] A 0 B 1 C 2 D 3 E 4 F 5 G 6 H 7 I 8 J 9);
+tuple!([A B C D E F G H I J K] A 0 B 1 C 2 D 3 E 4 F 5 G 6 H 7 I 8 J 9 K 10);
+tuple!([A B C D E F G H I J K L] A 0 B 1 C 2 D 3 E 4 F 5 G 6 H 7 I 8 J 9 K 10 L 11);
 
 /// The state of one key in a [`Typed`](super::Typed) service. As JSON it has the entities that have events, by their names.
-#[derive(Debug, Clone, Default, Hash)]
+#[derive(Debug, Clone, Default)]
 pub struct Folded<E> {
     entities: E,
     /// Has a bit for each entity that has folded an event.
-    used: u8,
+    used: u16,
+}
+
+/// The digests of states are in the fingerprints of saved plans, where the bits of up to eight entities are one byte.
+impl<E: Hash> Hash for Folded<E> {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.entities.hash(state);
+        match u8::try_from(self.used) {
+            Ok(used) => used.hash(state),
+            Err(_) => self.used.hash(state),
+        }
+    }
 }
 
 impl<E: Entities> Folded<E> {
@@ -141,10 +169,23 @@ impl<E: Entities> Folded<E> {
 
     pub(super) fn fold(&mut self, stored: &Event, known: &KnownTypes) {
         self.entities.each(&mut |place, entity| {
-            if known.owns(entity.prefix(), stored.key.as_str()) && entity.fold(stored) {
+            let is_own = known.owns(entity.prefix(), stored.key.as_str());
+            if is_own && entity.fold(stored).expect("`form` has read the event") {
                 self.used |= 1 << place;
             }
         });
+    }
+
+    /// Folds an event into the entity at a place. The error says why it cannot be read.
+    pub(crate) fn try_fold(&mut self, place: usize, stored: &Event) -> Result<(), String> {
+        let mut is_folded = Ok(false);
+        self.entities.each(&mut |own, entity| {
+            if own == place {
+                is_folded = entity.fold(stored);
+            }
+        });
+        self.used |= u16::from(is_folded?) << place;
+        Ok(())
     }
 }
 

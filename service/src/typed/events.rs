@@ -111,7 +111,7 @@ pub(crate) fn encode<V: Events>(event: &V) -> (EventType, Data) {
     }
 }
 
-pub(super) fn try_encode<V: Events>(event: &V) -> Result<(EventType, Data), String> {
+pub(crate) fn try_encode<V: Events>(event: &V) -> Result<(EventType, Data), String> {
     let tagged = serde_json::to_string(event).map_err(|error| why_no_json(event, &error))?;
     let parts = if tagged.starts_with('"') {
         serde_json::from_str(&tagged).ok().map(|event_type| (event_type, Data::null()))

@@ -75,6 +75,7 @@ mod variant;
 mod view;
 mod writing;
 
+pub(crate) use self::{entity::short_name, seal::Seal, subscriptions::Subscriptions};
 pub use self::{
     entity::{Entities, Entity, Folded, Folds},
     events::{Events, OldForm},
@@ -86,7 +87,6 @@ pub use self::{
     variant::Variant,
     view::View,
 };
-pub(crate) use self::{seal::Seal, subscriptions::Subscriptions};
 
 /// What a file with a typed service or its tests begins with: `use dacapo_service::typed::prelude::*`.
 pub mod prelude {

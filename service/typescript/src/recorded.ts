@@ -29,6 +29,8 @@ export interface Request {
   caller?: string;
   /** That of its response, unless it is declined. The default is 200. */
   status?: number;
+  /** The `Date.now()` by which the route decides. Rules of invariants get it as `request.time`. */
+  time?: number;
 }
 
 /** The fields of a recorded request, the digest of its content, and its status. */
@@ -46,6 +48,10 @@ export function recordOf(request: Request, declaredSecrets: readonly string[]): 
   if (!Number.isInteger(status) || status < 200 || status > 399) {
     throw new RangeError(`${status} is no status of a success; choose one from 200 to 399, or throw \`Declined\``);
   }
+  const time = request.time === undefined ? undefined : Math.floor(request.time * 1_000);
+  if (time !== undefined && !(Number.isSafeInteger(time) && time >= 0)) {
+    throw new RangeError(`${String(request.time)} is no time of a request; give the milliseconds since 1970, as \`Date.now()\` does`);
+  }
   const secrets = new Secrets(declaredSecrets.map((name) => name.toLowerCase()));
   const given = Object.entries(secrets.removedFrom(snapshot(asFields(request.parameters) ?? {})) as object).filter(([, it]) => it !== null);
   const parameters = Object.fromEntries(given.map(([name, it]) => [name, typeof it === "string" ? it : stringify(it)]));
@@ -58,6 +64,7 @@ export function recordOf(request: Request, declaredSecrets: readonly string[]): 
     body: isKept && body !== null ? body : undefined,
     caller,
     left_out: leftOut.length > 0 ? leftOut : undefined,
+    time,
   };
   const content = canonical([method, route, caller ?? null, parameters, body]);
   return { fields, hash: createHash("sha256").update(content).digest("hex").slice(0, 32), status };

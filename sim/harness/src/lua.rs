@@ -19,7 +19,10 @@ pub use self::actions::draw;
 #[doc(hidden)]
 pub use self::invariant::Invariant;
 pub use crate::intern;
-use crate::simulation::{Answer, Attempt, Exchange, INSPECTIONS_FROM};
+use crate::{
+    actions::final_reads,
+    simulation::{Answer, Attempt, Exchange, INSPECTIONS_FROM},
+};
 
 /// The operations of these requests, numbered from `first_id`. The error says which request is wrong, and why.
 pub fn operations(
@@ -67,7 +70,8 @@ pub fn operations(
     (1..).zip(asked).map(operation).collect()
 }
 
-/// What customers ask in the end, after these operations: the list that the function of `bus:inspect` returns.
+/// What customers ask in the end, after these operations: the list that the function of `bus:inspect` returns, and then the GETs
+/// that have rules.
 #[doc(hidden)]
 pub fn inspections(
     workload: &dacapo_service::lua::LuaWorkload,
@@ -97,6 +101,10 @@ pub fn inspections(
         let places = look.after.iter().map(|id| if own.contains(id) { *id } else { id - (INSPECTIONS_FROM - 1) });
         look.after = earlier.into_iter().chain(places).collect();
     }
+    let actions = || actions::read(workload.actions()?, services).ok();
+    let (reads, first_id) =
+        (final_reads(&workload.declarations(), asked, actions), INSPECTIONS_FROM + looks.len() as u64);
+    looks.extend((first_id..).zip(reads).map(|(id, read)| read.numbered(id)));
     Ok(looks)
 }
 

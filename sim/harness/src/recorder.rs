@@ -103,7 +103,7 @@ impl Recorder {
     #[doc(hidden)]
     #[must_use]
     pub fn judging_declarations(self, scenario: &dyn Scenario, plan: &Plan) -> Self {
-        let declared = Some(RunJudge::new(scenario.declarations(), plan.details().passed_over));
+        let declared = Some(RunJudge::new(scenario.declarations(), scenario, plan));
         Self { declared, prints: OfInvariants::if_wanted(), ..self }
     }
 

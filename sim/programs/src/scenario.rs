@@ -127,6 +127,10 @@ impl Scenario for ProgramScenario {
         self.workload.as_deref().map(Scenario::declarations).unwrap_or_default()
     }
 
+    fn judges_of_responses(&self) -> Vec<Box<dyn Fn() -> Box<dyn Property> + '_>> {
+        self.workload.as_deref().map(Scenario::judges_of_responses).unwrap_or_default()
+    }
+
     fn properties(&self) -> Vec<Box<dyn Property>> {
         let mut properties = self.of_workload(|it| it.properties());
         if !self.calls().is_empty() {

@@ -335,6 +335,11 @@ impl Scenario for LuaScenario {
         self.workload.declarations()
     }
 
+    fn judges_of_responses(&self) -> Vec<Box<dyn Fn() -> Box<dyn Property> + '_>> {
+        let judges = self.invariants.iter().filter(|invariant| invariant.sees_responses(&self.workload));
+        judges.map(|it| Box::new(|| it.property(&self.workload)) as Box<dyn Fn() -> _>).collect()
+    }
+
     fn properties(&self) -> Vec<Box<dyn Property>> {
         let watches = self.scripts.iter().map(|(script, spec)| (script, &spec.watch));
         // Another run has sent what it has sent.

@@ -135,6 +135,7 @@ impl Scenario for Connected<'_> {
         past() -> Option<Arc<dacapo_core::store::Commit>>;
         action_paths() -> Vec<String>;
         untested() -> Vec<String>;
+        judges_of_responses() -> Vec<Box<dyn Fn() -> Box<dyn Property> + '_>>;
         tell(event: &Event, together: &[&Event]) -> Option<String>;
         tell_state(key: &Key, events: &[&Event]) -> Option<String>;
     }

@@ -118,6 +118,11 @@ impl Scenario for Recorded {
         vec!["*".to_owned()]
     }
 
+    /// A new one would not know the past.
+    fn judges_of_responses(&self) -> Vec<Box<dyn Fn() -> Box<dyn Property> + '_>> {
+        Vec::new()
+    }
+
     fn properties(&self) -> Vec<Box<dyn Property>> {
         self.properties_after_the_past().expect("they have held of this past before")
     }

@@ -224,6 +224,8 @@ fn totals(&Sources { tally, info, .. }: &Sources<'_>) -> Totals {
         trials: tally.tested.routes.clone(),
         finding_warnings: info.review.warnings.clone(),
         invariants: tally.tested.invariants.rows().to_vec(),
+        lies: tally.tested.invariants.lies().clone(),
+        unwatched: tally.tested.invariants.unwatched().into_iter().map(str::to_owned).collect(),
         cut_short: info.cut.clone(),
     }
 }

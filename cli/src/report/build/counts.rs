@@ -19,6 +19,7 @@ pub(super) fn of(sources: &Sources<'_>, detail: Detail) -> Passage {
     declared_invariants(&out, tally, detail);
     if tally.failed.is_empty() {
         checked_invariants(&out, sources, detail);
+        unjudged(&out, tally, detail);
     }
     if detail == Detail::Stats {
         every_counter(&out, tally);
@@ -135,20 +136,35 @@ fn totals(out: &Passage, sources: &Sources<'_>) {
     );
 }
 
-/// A row for each workflow and each invariant with a table, and the types that none looks at.
+/// A row for each workflow and each invariant with a table.
 fn declared_invariants(out: &Passage, tally: &Tally, detail: Detail) {
-    const NONE: &str = "none looks at ";
-    let (mut lines, unwatched) = (tally.tested.invariants.table(), tally.tested.invariants.unwatched());
+    let coverage = &tally.tested.invariants;
+    let mut lines = coverage.table();
     if detail == Detail::Brief && !tally.failed.is_empty() {
-        let rows = tally.tested.invariants.rows().iter().zip(lines);
+        let rows = coverage.rows().iter().zip(lines);
         lines = rows.filter(|(row, _)| row.violated > 0).map(|(_, line)| line).collect();
     }
-    if tally.failed.is_empty() && !unwatched.is_empty() {
-        let width = if detail == Detail::Stats { usize::MAX } else { LINE_CHARS - NONE.len() };
-        lines.push(format!("{NONE}{}", within(width, &unwatched)));
+    labelled(out, "invariants", &lines);
+    if detail == Detail::Stats {
+        labelled(out, "rules", &coverage.table_of_rules());
     }
+}
+
+fn unjudged(out: &Passage, tally: &Tally, detail: Detail) {
+    let (coverage, idle) = (&tally.tested.invariants, tally.tested.invariants.idle_rules());
+    if detail == Detail::Stats {
+        return labelled(out, "unjudged", &coverage.all_unjudged());
+    }
+    if !idle.is_empty() {
+        out.status("never ran", within(LINE_CHARS, &idle));
+    }
+    labelled(out, "unjudged", &coverage.unjudged(&coverage.unwatched(), LINE_CHARS, ", and --stats"));
+}
+
+/// Only the first line has the label.
+fn labelled(out: &Passage, label: &str, lines: &[String]) {
     for (place, line) in lines.iter().enumerate() {
-        out.status(if place == 0 { "invariants" } else { "" }, line);
+        out.status(if place == 0 { label } else { "" }, line);
     }
 }
 

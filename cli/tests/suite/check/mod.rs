@@ -28,7 +28,7 @@ fn write(here: &Path, file: &str, text: &str) {
 
 /// Runs a command, and returns all that it prints.
 #[track_caller]
-fn says(here: &Path, command: &str, exit: i32, parts: &[&str]) -> String {
+pub(crate) fn says(here: &Path, command: &str, exit: i32, parts: &[&str]) -> String {
     let output = run(here, &command.split(' ').collect::<Vec<_>>());
     let text = stdout(&output) + &stderr(&output);
     assert_eq!(code(&output), exit, "{text}");
@@ -49,7 +49,7 @@ fn ids(list: &Value) -> Vec<&str> {
 }
 
 /// A page of the viewer, once it has this text.
-fn viewed(here: &Path, path: &str, text: &str) -> String {
+pub(crate) fn viewed(here: &Path, path: &str, text: &str) -> String {
     let mut viewer = Running::start(here, &["view", "bus.db", "--listen", "127.0.0.1:0"]);
     let host = viewer.line()["viewer"].as_str().and_then(|url| url.split('/').nth(2)).expect("says where").to_owned();
     let page = || request(&host, &format!("GET {path}"), &[], "").body;

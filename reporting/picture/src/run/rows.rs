@@ -429,7 +429,9 @@ fn kind(what: &What) -> RowKind {
         | What::OperationAnswered { .. }
         | What::OperationUnknown { .. }
         | What::OperationSkipped { .. } => RowKind::Operation,
-        What::HandlerBegun { .. } | What::HandlerEnded { .. } | What::HandlerChecked { .. } => RowKind::Handler,
+        What::HandlerBegun { .. } | What::HandlerEnded { .. } | What::HandlerChecked { .. } | What::RouteRan { .. } => {
+            RowKind::Handler
+        }
         What::Applied { .. } | What::Forgotten { .. } | What::Viewed { .. } => RowKind::State,
         What::RebuildBegun { .. } | What::RebuildEnded { .. } => RowKind::Rebuild,
         What::FaultBegun { .. } | What::FaultEnded { .. } | What::FaultNeverFired { .. } | What::Healed { .. } => {

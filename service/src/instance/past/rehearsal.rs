@@ -260,6 +260,7 @@ impl<S: Service> Replay<'_, S> {
             differences.extend(replay.against_the_log(case, &ran.1));
             Ok((differences, ran))
         };
+        self.instance.now.wall = asked.time.unwrap_or(self.instance.now.wall);
         let (mut differences, ran) = answer(self)?;
         if differences.is_empty() {
             return Ok(Outcome::Told(differences));
@@ -267,7 +268,10 @@ impl<S: Service> Replay<'_, S> {
         if let Some(why) = self.doubt(&ran, case.decision.view) {
             return Ok(case.untold(why));
         }
-        // The route ran a moment before its commit, which is all that the log has the time of.
+        if asked.time.is_some() {
+            return Ok(Outcome::Told(differences));
+        }
+        // The route ran a moment before its commit, which is all that an older log has the time of.
         self.instance.now.wall.0 = self.instance.now.wall.0.saturating_sub(1_000_000);
         let (earlier, _) = answer(self)?;
         differences.retain(|difference| earlier.contains(difference));

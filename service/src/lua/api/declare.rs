@@ -11,10 +11,10 @@ use serde_json::{Value, json};
 
 use super::{Arguments, fail, line};
 use crate::{
-    invariants::Steps,
+    invariants::{RoutePattern, Steps},
     lua::{
         caller::Caller,
-        declared::{Body, Declared, Functions},
+        declared::{Body, Declared, Functions, RuleSubject},
         registered::{Handler, Registered},
         value, vm,
     },
@@ -44,7 +44,7 @@ pub(super) fn workflow(lua: &Lua, arguments: &mut Arguments<'_>, registered: &mu
 }
 
 pub(super) fn invariant(lua: &Lua, arguments: &mut Arguments<'_>, registered: &mut Registered) -> mlua::Result<()> {
-    let options = Options::take(lua, arguments, &["on", "by", "start", "at_rest", "within"])?;
+    let options = Options::take(lua, arguments, &["on", "by", "start", "at_rest", "within", "rules"])?;
     let mut on = BTreeMap::new();
     for (event_type, function) in options.by_type("on")? {
         let LuaValue::Function(function) = function else {
@@ -53,7 +53,8 @@ pub(super) fn invariant(lua: &Lua, arguments: &mut Arguments<'_>, registered: &m
         let signature = function.info();
         on.insert(event_type, (handler(function), signature.num_params > 1 || signature.is_vararg));
     }
-    if on.is_empty() {
+    let rules = options.rules()?;
+    if on.is_empty() && rules.is_empty() {
         return options.fail("it needs `on`, such as on = { Paid = function(state, event) ... end }");
     }
     let start = match value::of_lua(lua, &options.table.get("start")?) {
@@ -66,7 +67,7 @@ pub(super) fn invariant(lua: &Lua, arguments: &mut Arguments<'_>, registered: &m
     if at_rest.is_none() && options.within()?.is_some() {
         return options.fail("`within` says for how long `at_rest` may fail; add that function");
     }
-    options.register(Body::Fold(Functions { start, on, at_rest }), registered)
+    options.register(Body::Fold(Functions { start, on, at_rest, rules }), registered)
 }
 
 fn handler(function: Function) -> Handler {
@@ -147,6 +148,36 @@ impl<'a> Options<'a> {
             return self.fail(format!("`{option}` names types of events as texts, not as {}", value.type_name()));
         };
         EventType::new(name.to_string_lossy()).or_else(|error| self.fail(format!("in `{option}`, {error}")))
+    }
+
+    /// Reads the rules, in the order of their names. A name that begins with a slash or has a space is a route, and any other a type.
+    fn rules(&self) -> mlua::Result<Vec<(RuleSubject, Handler)>> {
+        let table = match self.table.get("rules")? {
+            LuaValue::Nil => return Ok(Vec::new()),
+            LuaValue::Table(table) => table,
+            _ => return self.fail("`rules` is a table whose keys are routes, or types of events"),
+        };
+        let mut by_name = BTreeMap::new();
+        for pair in table.pairs::<LuaValue, LuaValue>() {
+            match pair? {
+                (LuaValue::String(name), LuaValue::Function(rule)) => by_name.insert(name.to_string_lossy(), rule),
+                _ => return self.fail("a rule is written as [\"POST /orders/{id}\"] = function(states, request, id)"),
+            };
+        }
+        let mut rules: Vec<(RuleSubject, Handler)> = Vec::new();
+        for (name, function) in by_name {
+            let subject = if name.starts_with('/') || name.contains(' ') {
+                let route = RoutePattern::parse(&name).or_else(|why| self.fail(format!("in `rules`, {why}")))?;
+                if rules.iter().any(|(other, _)| matches!(other, RuleSubject::Route(it) if it.is_same(&route))) {
+                    return self.fail(format!("it has two rules for {route}; combine them"));
+                }
+                RuleSubject::Route(route)
+            } else {
+                RuleSubject::Type(EventType::new(name).or_else(|error| self.fail(format!("in `rules`, {error}")))?)
+            };
+            rules.push((subject, handler(function)));
+        }
+        Ok(rules)
     }
 
     /// Reads a table whose keys are types.

@@ -34,7 +34,7 @@ pub(super) struct FieldWatch {
 /// One argument of a function.
 pub(super) struct Root {
     survey: Arc<Survey>,
-    /// How paths begin: `event`, `state` or `mocks`.
+    /// How paths begin: `event`, `state`, `request` or `mocks`.
     name: &'static str,
     place: Place,
 }
@@ -119,6 +119,14 @@ impl Root {
     pub(super) fn mocks(&mut self, lua: &Lua, mocks: &Value) -> mlua::Result<LuaValue> {
         self.name = "mocks";
         self.event(lua, mocks)
+    }
+
+    /// Makes the watched table of a request's `body`, `query` or `response`.
+    pub(super) fn part_of_request(&mut self, lua: &Lua, name: &str, part: &Value) -> mlua::Result<LuaValue> {
+        self.name = "request";
+        let table = value::to_lua(lua, part)?;
+        entry(&mut self.place.present, name, Place::default).watch(lua, &self.survey, part, &table)?;
+        Ok(table)
     }
 
     /// Watches only the data, for a function that gets other things besides events.

@@ -10,7 +10,7 @@ use mlua::{IntoLuaMulti as _, Lua, MultiValue, Value as LuaValue};
 use serde_json::{Value, json};
 
 use super::{
-    Body, Declared,
+    Body, Declared, RuleSubject,
     audit::{DECLARED, Survey},
     digits::{digits_of_float, has_large_number, with_large_numbers_as_texts},
     fields::{FieldWatch, Root},
@@ -19,7 +19,7 @@ use super::{
     words::Taken,
 };
 use crate::{
-    invariants::{Declaration, Declarations, Fold, Form, Live, Objection, Observed, Reading, Rule},
+    invariants::{Declaration, Declarations, Fold, Form, Live, Logic, Objection, Observed, Reading, Rule},
     lua::{
         LuaLimits, LuaWorkload, Script,
         calls::fields_of,
@@ -32,7 +32,7 @@ use crate::{
 };
 
 /// The group of the fields of a state, which all functions of an invariant share.
-const STATE: &str = "state";
+pub(super) const STATE: &str = "state";
 
 impl LuaWorkload {
     /// What it declares by `bus:workflow`, and by `bus:invariant` with a table. Each result has its own interpreter.
@@ -60,22 +60,41 @@ fn declaration(
     declared: &Declared,
     form: &(Form, Arc<BTreeSet<EventType>>),
 ) -> Declaration {
-    let (types, rule) = match &declared.body {
-        Body::Steps(steps) => (steps.types(), Rule::Steps(steps.clone())),
+    let (types, logic) = match &declared.body {
+        Body::Steps(steps) => (steps.types(), Logic::Steps(steps.clone())),
         Body::Fold(functions) => {
             let (start, has_at_rest) = (functions.start.clone(), functions.at_rest.is_some());
             let fold = ScriptFold { shared: Arc::clone(shared), place, start, has_at_rest };
-            (functions.on.keys().cloned().collect(), Rule::Fold(Arc::new(fold)))
+            (functions.on.keys().cloned().collect(), Logic::Fold(Arc::new(fold)))
         }
     };
-    let mut declaration = Declaration::new(declared.name.clone(), declared.line.clone(), types, rule);
+    let mut declaration = Declaration::new(declared.name.clone(), declared.line.clone(), types, logic);
     declaration.within = declared.within;
     declaration.form = declared.handlers().next().map(|_| form.clone());
     if declared.by.is_some() {
         let shared = Arc::clone(shared);
         declaration.by = Some(Arc::new(move |event| shared.with(|interpreter| interpreter.ids(place, event))));
     }
+    let rules = declared.functions().into_iter().flat_map(|functions| &functions.rules);
+    declaration.rules = rules.enumerate().map(|(number, it)| rule(Arc::clone(shared), (place, number), it)).collect();
     declaration
+}
+
+/// `which` has the places of the declaration and of the rule.
+fn rule(shared: Arc<Shared>, which: (usize, usize), (subject, handler): &(RuleSubject, Handler)) -> Rule {
+    let line = handler.line.clone();
+    match subject {
+        RuleSubject::Type(event_type) => Rule::of_type(
+            event_type,
+            line,
+            Arc::new(move |states, event| shared.with(|interpreter| interpreter.judge_event(which, states, event))),
+        ),
+        RuleSubject::Route(route) => Rule::of_route(
+            route.clone(),
+            line,
+            Arc::new(move |states, it| shared.with(|interpreter| interpreter.judge_request(which, states, it))),
+        ),
+    }
 }
 
 /// Loads the script at its first call. Most callers only want the names.
@@ -144,12 +163,12 @@ impl Fold for ScriptFold {
     }
 }
 
-struct Interpreter {
-    vm: Vm,
-    fields: FieldWatch,
+pub(super) struct Interpreter {
+    pub(super) vm: Vm,
+    pub(super) fields: FieldWatch,
     variables: Variables,
     /// None if the script would notice such tables.
-    partial: Option<PartialTables>,
+    pub(super) partial: Option<PartialTables>,
     wanted: Wanted,
 }
 
@@ -321,7 +340,7 @@ impl<'a> StateTable<'a> {
 }
 
 /// Makes the watched table of an event.
-fn table_of(
+pub(super) fn table_of(
     lua: &Lua,
     root: &mut Root,
     partial: Option<&PartialTables>,
@@ -359,14 +378,14 @@ fn guard_forgotten(
     Ok(())
 }
 
-fn end_call(partial: Option<&PartialTables>, event: &Observed<'_>, has_lent_state: bool) {
+pub(super) fn end_call(partial: Option<&PartialTables>, event: &Observed<'_>, has_lent_state: bool) {
     let partial = partial.filter(|_| has_lent_state || !event.forgotten.is_empty());
     for index in partial.map(PartialTables::end).unwrap_or_default() {
         event.note_read(index);
     }
 }
 
-fn call(
+pub(super) fn call(
     vm: &Vm,
     handler: &Handler,
     time: WallTime,
@@ -378,12 +397,16 @@ fn call(
         let (line, said) = place.unwrap_or((&handler.line, &sentence));
         let message =
             if said == "assertion failed!" { format!("the assertion at {line} fails") } else { said.to_owned() };
-        Objection { message, is_mistake, line: Some(line.to_owned()), is_endless }
+        Objection { is_mistake, line: Some(line.to_owned()), is_endless, ..message.into() }
     })
 }
 
 /// Reads what a function has returned. `state` is the table that it may change.
-fn verdict_of(handler: &Handler, mut returned: MultiValue, state: Option<&LuaValue>) -> Result<(), Objection> {
+pub(super) fn verdict_of(
+    handler: &Handler,
+    mut returned: MultiValue,
+    state: Option<&LuaValue>,
+) -> Result<(), Objection> {
     let message = match (returned.pop_front(), returned.pop_front()) {
         // `return state.paid, "is not paid"` means a violation, although a missing field is nil.
         (Some(LuaValue::Boolean(false) | LuaValue::Nil), Some(LuaValue::String(why))) => why.to_string_lossy(),
@@ -397,7 +420,7 @@ fn verdict_of(handler: &Handler, mut returned: MultiValue, state: Option<&LuaVal
     Err(Objection { line: Some(handler.line.clone()), ..message.into() })
 }
 
-fn mistake(handler: &Handler, message: String) -> Objection {
+pub(super) fn mistake(handler: &Handler, message: String) -> Objection {
     Objection { line: Some(handler.line.clone()), ..Objection::mistake(message) }
 }
 
@@ -406,7 +429,7 @@ fn ids_in(list: &mlua::Table) -> Option<Vec<String>> {
     list.pairs::<i64, LuaValue>().map(|pair| id_of(&pair.ok()?.1)).collect()
 }
 
-fn id_of(value: &LuaValue) -> Option<String> {
+pub(super) fn id_of(value: &LuaValue) -> Option<String> {
     match value {
         LuaValue::String(text) => Some(text.to_string_lossy()),
         LuaValue::Integer(number) => Some(number.to_string()),

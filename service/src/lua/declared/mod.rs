@@ -3,6 +3,7 @@
 //! | module | content |
 //! |---|---|
 //! | `interpreter` | calls the declared functions |
+//! | `rules` | calls the rules of a fold, with `states` and `request` |
 //! | `partial` | large states and forgotten values, which a function gets only when it asks |
 //! | `digits` | ids that are too large for Lua's numbers |
 //! | `real_log` | what `dacapo check` takes of a script |
@@ -17,6 +18,7 @@ mod fields;
 mod interpreter;
 mod partial;
 mod real_log;
+mod rules;
 #[cfg(test)]
 mod tests;
 mod variables;
@@ -30,7 +32,7 @@ use serde_json::Value;
 pub use self::audit::AuditedFunction;
 pub(super) use self::audit::Survey;
 use super::registered::{Handler, Registered};
-use crate::invariants::Steps;
+use crate::invariants::{RoutePattern, Steps};
 
 /// One such call of a script.
 #[derive(Debug)]
@@ -54,6 +56,13 @@ pub(super) struct Functions {
     /// Each function, and whether it has a parameter for the event.
     pub(super) on: BTreeMap<EventType, (Handler, bool)>,
     pub(super) at_rest: Option<Handler>,
+    pub(super) rules: Vec<(RuleSubject, Handler)>,
+}
+
+#[derive(Debug)]
+pub(super) enum RuleSubject {
+    Type(EventType),
+    Route(RoutePattern),
 }
 
 impl Declared {
@@ -62,10 +71,14 @@ impl Declared {
     }
 
     fn handlers(&self) -> impl Iterator<Item = &Handler> {
-        self.functions()
-            .into_iter()
-            .flat_map(|it| it.on.values().map(|(handler, _)| handler).chain(&it.at_rest))
-            .chain(&self.by)
+        self.functions().into_iter().flat_map(Functions::handlers).chain(&self.by)
+    }
+}
+
+impl Functions {
+    fn handlers(&self) -> impl Iterator<Item = &Handler> {
+        let rules = self.rules.iter().map(|(_, handler)| handler);
+        self.on.values().map(|(handler, _)| handler).chain(&self.at_rest).chain(rules)
     }
 }
 

@@ -5,6 +5,7 @@
 
 mod catalogue;
 mod echo;
+mod final_reads;
 mod placeholders;
 mod sequence;
 #[cfg(test)]
@@ -19,6 +20,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use self::catalogue::Catalogue;
+pub(crate) use self::final_reads::final_reads;
 use crate::{engine::fill::event_field, simulation::Shape};
 
 /// Draws the body of the action at a place of the list; null for none. It gets the integers of its sequence's earlier bodies.

@@ -1,6 +1,7 @@
 //! The runs of one seed, for `dacapo sim`, `cargo test` and `replay`.
 //!
 //! 1. Its plan runs as it was drawn. Unless that passes, nothing follows.
+//!    A few seeds then tell the invariants [lies](crate::invariants) about that run.
 //! 2. It may run again as in a strict campaign. What fails there is a warning.
 //! 3. Both runs may be compared with baselines. A deviation of the first gets a plan, whose run fails the seed.
 //!
@@ -16,6 +17,7 @@ use super::{
 };
 use crate::{
     Family, Harm, Plan, PlanError, Profile, RunOptions, Runner, Tester,
+    invariants::LieTap,
     report::Telling,
     workflows::{
         CommonBaselines, WorkflowSummary,
@@ -71,9 +73,14 @@ impl SeedRuns<'_> {
         options: &RunOptions,
         common: &mut CommonBaselines,
     ) -> Result<FinishedRun, PlanError> {
-        let (mut run, first) = self.examine(&self.examination, plan, options)?;
+        let mut tapped = options.clone();
+        let lies = LieTap::on(self.runner.scenario(), plan, &mut tapped);
+        let (mut run, first) = self.examine(&self.examination, plan, &tapped)?;
         run.result = run.result.watched_by(self.tester);
         let result = &mut run.result;
+        if let Some(lies) = lies.filter(|_| result.has_passed()) {
+            result.tested.invariants.lies = lies.tell(self.runner.scenario(), result.judged_plan(plan));
+        }
         result.tested.changed_keys.excuse_for(plan, self.examination.accepted);
         let declared = WorkflowSummary::of_declared(result, plan);
         result.tested.workflows.add(&declared);

@@ -19,6 +19,7 @@ use crate::{
 
 /// The former releases of a run.
 #[derive(Clone, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a switch of its own")]
 pub struct Releases {
     former: Vec<ServiceSpec>,
     /// Each host that begins with one, and when its turn begins.
@@ -29,6 +30,8 @@ pub struct Releases {
     wakes_for_each_state: bool,
     trusts_failures: bool,
     is_of_0_6: bool,
+    /// Rules can ask for the time that a route saw.
+    has_rules: bool,
 }
 
 impl Releases {
@@ -45,6 +48,7 @@ impl Releases {
             wakes_for_each_state: !plan.behaviour().states_together,
             trusts_failures: !plan.behaviour().doubts_failures,
             is_of_0_6: !plan.behaviour().survives_waits,
+            has_rules: scenario.declarations().rules().next().is_some(),
             ..Self::default()
         }
     }
@@ -62,6 +66,9 @@ impl Releases {
         machine.keep_data_in(&self.data);
         if self.trusts_failures {
             machine.trust_failures();
+        }
+        if self.has_rules {
+            machine.record_times();
         }
         if self.is_of_0_6 {
             machine.behave_as_0_6();

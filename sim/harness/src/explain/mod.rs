@@ -6,6 +6,7 @@
 //! | `steps` | the steps that belong to a violation |
 //! | `writes` | who wrote each event, knowing and demanding which version |
 //! | `subject` | the id that fails, and the events that its invariant saw |
+//! | `rule` | the request and the states of a violated rule |
 //! | `named_id` | the id in a message that names no key |
 //! | `origins` | the request behind each event |
 //! | `failing_id` | what shrinking must keep of that id |
@@ -34,6 +35,7 @@ mod named_id;
 mod needs;
 mod origins;
 mod output;
+mod rule;
 mod steps;
 mod subject;
 mod time;
@@ -197,6 +199,7 @@ pub(crate) fn explain_knowing(
     for sentence in time::sentences(&past, plan) {
         time::insert(&mut story, sentence);
     }
+    story.extend(rule::lines(&past, plan));
     story.extend(pattern);
     if past.is_of_invariant() && !plan.has_trial() {
         story.splice(..0, [needs.opening(&past, plan), requests_of(&past, plan, subject.as_ref(), &told)].concat());

@@ -24,6 +24,8 @@ pub(super) struct Subject<'a> {
     /// Only a declaration has states, and a line.
     pub(super) states: BTreeMap<Position, String>,
     pub(super) line: Option<String>,
+    /// A rule has objected, and [its lines](super::rule) end the story.
+    pub(super) is_of_rule: bool,
 }
 
 /// What the last event has to do with the violation.
@@ -53,7 +55,7 @@ impl<'a> Subject<'a> {
     /// Events that no declaration explains.
     fn of_events(id: String, events: Vec<&'a Event>, last: &'a Event) -> Self {
         let (ending, states) = (Ending::Precedes, BTreeMap::new());
-        Self { id, events, last, ending, step_before: None, is_workflow: false, states, line: None }
+        Self { id, events, last, ending, step_before: None, is_workflow: false, states, line: None, is_of_rule: false }
     }
 
     pub(super) fn keys(&self) -> BTreeSet<&'a str> {
@@ -68,7 +70,9 @@ impl<'a> Subject<'a> {
         let Retelling { declaration, breach, states } =
             Retelling::of(past.scenario, plan, past.records, past.violation)?;
         let events: Vec<&Event> = breach.events.iter().filter_map(|it| past.writes.log.get(it).copied()).collect();
-        let ending = if past.violation.step > 0 {
+        let ending = if breach.rule.as_ref().is_some_and(|rule| rule.is_silent) {
+            Ending::Precedes
+        } else if past.violation.step > 0 {
             Ending::Violates
         } else if declaration.steps().is_some() {
             Ending::Stuck(declaration.types.iter().map(ToString::to_string).collect())
@@ -79,7 +83,8 @@ impl<'a> Subject<'a> {
         let is_workflow = declaration.steps().is_some();
         let is_out_of_order = ending == Ending::Violates && is_workflow;
         let step_before = earlier.last().copied().filter(|_| is_out_of_order);
-        Some(Self { id: breach.id, events, last, ending, step_before, is_workflow, states, line: Some(breach.line) })
+        let (line, is_of_rule) = (Some(breach.line), breach.rule.is_some());
+        Some(Self { id: breach.id, events, last, ending, step_before, is_workflow, states, line, is_of_rule })
     }
 
     fn of_message(past: &'a Past<'a>) -> Option<Self> {

@@ -7,6 +7,9 @@
 //! | a type of another invariant never came; a type never had an id; a field was never there; a timer outlasts `within` | a doubt: a warning |
 //!
 //! A type or a field that is named as untested is no finding.
+//!
+//! A pass also says what nothing judges: unnoticed [lies](super::lies), types that nothing looks at, and rules without a verdict.
+//! That is neither a gap nor a doubt.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,11 +19,14 @@ use dacapo_core::{
     readable::readable,
 };
 use dacapo_picture::words::{count, grouped};
-use dacapo_service::invariants::{Declaration, Reading};
+use dacapo_service::invariants::{Declaration, Reading, Rule, RuleTally, Ruling};
 use serde::{Deserialize, Serialize};
 
-use super::long_timers::LongTimer;
-use crate::tested::is_exempt;
+use super::{LieTally, long_timers::LongTimer};
+use crate::{report::within, tested::is_exempt};
+
+/// Where the manual says how to judge more.
+const REMEDY: &str = "see docs/guides/invariants.md";
 
 /// The sums over one run or many.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -30,6 +36,8 @@ pub struct Coverage {
     /// The types of all events.
     types: BTreeSet<String>,
     reading: Reading,
+    #[serde(skip_serializing_if = "LieTally::is_empty")]
+    pub(crate) lies: LieTally,
     /// The types and paths that the workload leaves out on purpose.
     pub(crate) untested: Vec<String>,
 }
@@ -54,6 +62,32 @@ pub struct Row {
     /// The longest timer that outlasts its `within`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) long_timer: Option<LongTimer>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    rules: Vec<RuleRow>,
+}
+
+/// What one rule has judged.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+struct RuleRow {
+    name: String,
+    /// Those of the events that it judges.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    types: BTreeSet<EventType>,
+    #[serde(flatten)]
+    tally: RuleTally,
+}
+
+impl RuleRow {
+    fn of(rule: &Rule) -> Self {
+        Self { name: rule.name.clone(), types: rule.types().cloned().collect(), tally: RuleTally::default() }
+    }
+
+    /// `412 verdicts; none for 3, where a value is forgotten`
+    fn figures(&self) -> String {
+        let skipped =
+            self.tally.skipped.iter().map(|(why, n)| format!("; none for {}, where {}", grouped(*n), why.words()));
+        count(self.tally.judged, "verdict", "verdicts") + &skipped.collect::<String>()
+    }
 }
 
 impl Row {
@@ -61,7 +95,22 @@ impl Row {
         let types = declaration.types.iter().map(|it| (it.to_string(), 0)).collect();
         let ends = declaration.steps().into_iter().flat_map(|steps| &steps.ends).map(EventType::to_string).collect();
         let aliases = declaration.aliases().map(EventType::to_string).collect();
-        Self { name: declaration.name.clone(), types, ends, aliases, ..Self::default() }
+        let rules = declaration.rules.iter().map(RuleRow::of).collect();
+        Self { name: declaration.name.clone(), types, ends, aliases, rules, ..Self::default() }
+    }
+
+    pub(super) fn count(&mut self, ruling: &Ruling) {
+        self.rules[ruling.rule].tally.count(ruling);
+    }
+
+    /// How many events and requests its rules have judged.
+    pub(super) fn verdicts(&self) -> u64 {
+        self.rules.iter().map(|rule| rule.tally.judged).sum()
+    }
+
+    fn looks_at(&self, name: &str) -> bool {
+        let mut of_rules = self.rules.iter().flat_map(|rule| rule.types.iter().chain(&rule.tally.emits));
+        self.types.contains_key(name) || self.aliases.contains(name) || of_rules.any(|it| it.as_str() == name)
     }
 
     pub(super) fn note_type(&mut self, name: &str) {
@@ -74,6 +123,14 @@ impl Row {
     pub fn figures(&self) -> String {
         let judged = count(self.ids.saturating_sub(self.undecided), "id", "ids");
         let mut parts = vec![format!("{judged} judged, {} undecided", grouped(self.undecided))];
+        if !self.rules.is_empty() {
+            // A fold that has only rules has no ids.
+            parts.truncate(usize::from(!self.types.is_empty()));
+            let rules = count(self.rules.len() as u64, "rule", "rules");
+            parts.push(format!("{} of {rules}", count(self.verdicts(), "verdict", "verdicts")));
+            let skipped: u64 = self.rules.iter().map(|rule| rule.tally.skipped_count()).sum();
+            parts.extend((skipped > 0).then(|| format!("{} skipped", grouped(skipped))));
+        }
         for (ids, words) in [(self.violated, "violated"), (self.forgotten, "forgotten")] {
             parts.extend((ids > 0).then(|| format!("{} {words}", grouped(ids))));
         }
@@ -83,7 +140,7 @@ impl Row {
 
 impl Coverage {
     pub(super) fn of_run(rows: Vec<Row>, types: BTreeSet<String>, reading: Reading) -> Self {
-        Self { rows, types, reading, untested: Vec::new() }
+        Self { rows, types, reading, ..Self::default() }
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -115,7 +172,14 @@ impl Coverage {
                 *row.types.entry(name.clone()).or_default() += events;
             }
             row.long_timer = row.long_timer.take().max(more.long_timer.clone());
+            for (place, rule) in more.rules.iter().enumerate() {
+                match row.rules.get_mut(place) {
+                    Some(known) => known.tally.add(&rule.tally),
+                    None => row.rules.push(rule.clone()),
+                }
+            }
         }
+        self.lies.add(&other.lies);
         self.types.extend(other.types.iter().cloned());
         self.reading.add(&other.reading);
         if self.untested.is_empty() {
@@ -136,13 +200,51 @@ impl Coverage {
     /// The types of the services that no invariant names. It is empty where nothing is declared.
     pub fn unwatched(&self) -> Vec<&str> {
         let is_watched = |name: &String| {
-            self.rows.iter().any(|row| row.types.contains_key(name) || row.aliases.contains(name))
+            self.rows.iter().any(|row| row.looks_at(name))
                 || self.reading.types.values().any(|types| types.contains(name))
                 || self.reading.mentioned.contains(name)
         };
         let unwatched =
             self.types.iter().filter(|name| !self.rows.is_empty() && is_of_service(name) && !is_watched(name));
         unwatched.map(String::as_str).collect()
+    }
+
+    pub fn lies(&self) -> &LieTally {
+        &self.lies
+    }
+
+    /// A line for each rule.
+    pub fn table_of_rules(&self) -> Vec<String> {
+        let rules = || self.rows.iter().flat_map(|row| &row.rules);
+        let width = rules().map(|rule| rule.name.chars().count()).max().unwrap_or(0);
+        rules().map(|rule| readable(&format!("{:<width$}  {}", rule.name, rule.figures())).into_owned()).collect()
+    }
+
+    /// The rules that have had no verdict, unless they are named as untested.
+    pub fn idle_rules(&self) -> Vec<String> {
+        let is_meant = |name: &str| is_exempt(&self.untested, name.split_once(' ').map_or(name, |(_, path)| path));
+        let idle = self.rows.iter().flat_map(|row| &row.rules).filter(|it| it.tally.judged == 0 && !is_meant(&it.name));
+        idle.map(|rule| readable(&rule.name).into_owned()).collect()
+    }
+
+    /// What nothing judges, in at most two lines of this width. `types` are those that nothing looks at, and `hint` says how to see
+    /// all of it.
+    pub fn unjudged(&self, types: &[&str], width: usize, hint: &str) -> Vec<String> {
+        let (lies, remedy) = (self.lies.line(width), format!("{REMEDY}{hint}"));
+        let last = match types {
+            [] if lies.is_empty() => return Vec::new(),
+            [] => remedy,
+            _ => format!("events {}; {remedy}", within(width.saturating_sub(remedy.len() + "events ; ".len()), types)),
+        };
+        [lies, last].iter().filter(|line| !line.is_empty()).map(|line| readable(line).into_owned()).collect()
+    }
+
+    /// All of it, with a line for each route.
+    pub fn all_unjudged(&self) -> Vec<String> {
+        let (mut lines, types) = (self.lies.all_lines(), self.unwatched());
+        lines.extend((!types.is_empty()).then(|| format!("events {}", types.join(", "))));
+        lines.extend((!lines.is_empty()).then(|| REMEDY.to_owned()));
+        lines.iter().map(|line| readable(line).into_owned()).collect()
     }
 
     /// Names the declarations that have had no id.

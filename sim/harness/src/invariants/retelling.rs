@@ -24,7 +24,7 @@ impl Retelling {
         let declaration = declarations.list().iter().find(|it| it.name == violation.property)?.clone();
         underway::repeating(|| {
             let mut known = Known::default();
-            let mut judge = RunJudge::new(declaration.clone().into(), plan.details().passed_over);
+            let mut judge = RunJudge::new(declaration.clone().into(), scenario, plan);
             for record in records {
                 known.observe(record);
                 judge.observe(&known, record).ok()?;
@@ -47,7 +47,11 @@ fn states_of(declaration: &Declaration, breach: &Breach, known: &Known) -> BTree
         if breach.events.binary_search(&event.position).is_err() {
             continue;
         }
-        let Some(entry) = memory.entries.get(&(0, breach.id.clone())) else { continue };
+        // The events of a violated rule are also those of the other ids that it has read.
+        let entry = memory.entries.get(&(0, breach.id.clone()));
+        let Some(entry) = entry.filter(|entry| breach.rule.is_none() || entry.position == event.position) else {
+            continue;
+        };
         let state = match (declaration.steps(), &entry.step, entry.cases.len()) {
             (None, ..) => entry.state.to_string(),
             (_, None, _) => "not begun".to_owned(),

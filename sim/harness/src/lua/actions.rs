@@ -34,7 +34,7 @@ pub fn draw(
     Ok(all)
 }
 
-fn read(declared: &DeclaredActions, services: &[&ServiceName]) -> Result<Actions, String> {
+pub(super) fn read(declared: &DeclaredActions, services: &[&ServiceName]) -> Result<Actions, String> {
     let mut actions = Actions { service: declared.service.clone(), pools: [].into(), list: Vec::new() };
     for (name, pool) in &declared.ids {
         let wrong = |_| format!("the ids of {name} are {pool}; give their number, or list at least one");

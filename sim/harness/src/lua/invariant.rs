@@ -93,6 +93,15 @@ impl Invariant {
         })
     }
 
+    /// Whether its function can object to a response.
+    pub fn sees_responses(&self, workload: &LuaWorkload) -> bool {
+        match self.asked {
+            Asked::OfEach => self.about.contains(&"answer"),
+            Asked::InTheEnd => workload.takes_responses(self.name),
+            Asked::Sometimes => false,
+        }
+    }
+
     /// The properties of `bus:followed_by` and `bus:at_most_one`, for one run.
     pub fn of_types(workload: &LuaWorkload) -> Vec<Box<dyn Property>> {
         fn names(types: &[EventType]) -> Vec<&str> {

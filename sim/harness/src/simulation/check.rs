@@ -267,15 +267,23 @@ pub(super) fn tell(text: &str) {
 /// Prints what the runs were like. Cargo shows it if the test fails, or with `--nocapture`.
 #[expect(clippy::print_stderr, reason = "it is the summary of a test")]
 fn summarise(check: &Check<'_>, tested: &Tested) {
+    /// A test has no `--stats`, so its lines are long enough for a few names of each kind.
+    const UNJUDGED_CHARS_MAX: usize = 400;
     let (plain, invariants) = (Plain::default(), check.demands.invariants());
     let (mut lines, unwatched) = (tested.invariants.table(), tested.invariants.unwatched());
     lines.extend((!invariants.is_empty()).then(|| invariants.join(", ")));
     for (place, line) in lines.iter().enumerate() {
         plain.print(Layout::Status(if place == 0 { "invariants" } else { "" }), line);
     }
-    // Nobody knows which types a closure of `promise` looks at.
-    if invariants.is_empty() && !unwatched.is_empty() {
-        plain.print(Layout::Status(""), &format!("none looks at {}", unwatched.join(", ")));
+    let idle = tested.invariants.idle_rules();
+    if !idle.is_empty() {
+        plain.print(Layout::Status("never ran"), &report::within(UNJUDGED_CHARS_MAX, &idle));
+    }
+    // Nobody knows what a closure of `promise` looks at.
+    let (types, hint) =
+        if invariants.is_empty() { (&unwatched[..], "") } else { (&[][..], " (promises were not asked)") };
+    for (place, line) in tested.invariants.unjudged(types, UNJUDGED_CHARS_MAX, hint).iter().enumerate() {
+        plain.print(Layout::Status(if place == 0 { "unjudged" } else { "" }), line);
     }
     tested.print_answers(&plain);
     tested.print_incidents(&plain);

@@ -9,7 +9,13 @@ use super::{
     check::Check, demands::Demands, error::SetupError, faults::Faults, planned::Planned, seen::INSPECTIONS_FROM,
     shape::Shape,
 };
-use crate::{actions::Actions, campaign::mix::Mix, engine::Engine, profile::Profile, run::Runner};
+use crate::{
+    actions::{Actions, final_reads},
+    campaign::mix::Mix,
+    engine::Engine,
+    profile::Profile,
+    run::Runner,
+};
 
 type Workload = Arc<dyn Fn(&mut dyn Draw, Shape) -> Vec<Operation> + Send + Sync>;
 type Inspections = Arc<dyn Fn(&[Operation]) -> Vec<Operation> + Send + Sync>;
@@ -22,6 +28,7 @@ pub struct Definition {
     pub name: &'static str,
     pub workload: Option<Workload>,
     pub action_paths: Vec<String>,
+    actions: Option<Actions>,
     pub inspections: Option<Inspections>,
     pub demands: Demands,
     pub profile: Profile,
@@ -41,6 +48,7 @@ impl Definition {
             name,
             workload: None,
             action_paths: Vec::new(),
+            actions: None,
             inspections: None,
             demands,
             profile: Profile::swarm(),
@@ -53,11 +61,11 @@ impl Definition {
     }
 
     pub fn set_workload(&mut self, workload: Workload) {
-        (self.workload, self.action_paths) = (Some(workload), Vec::new());
+        (self.workload, self.action_paths, self.actions) = (Some(workload), Vec::new(), None);
     }
 
     pub fn set_actions(&mut self, actions: Actions) {
-        self.action_paths = actions.paths();
+        (self.action_paths, self.actions) = (actions.paths(), Some(actions.clone()));
         self.workload = Some(Arc::new(move |draw, shape| actions.draw(draw, shape)));
     }
 
@@ -115,9 +123,10 @@ impl Definition {
 
     /// The requests at the end of a run, for [`Scenario::inspections`](dacapo_properties::Scenario::inspections).
     pub fn inspect(&self, operations: &[Operation]) -> Vec<Operation> {
-        let Some(inspect) = &self.inspections else { return Vec::new() };
         let plain = |it: &Operation| it.without_details().with_method(&it.method_name());
-        let asked = inspect(&operations.iter().map(plain).collect::<Vec<_>>());
+        let inspect = |inspect: &Inspections| inspect(&operations.iter().map(plain).collect::<Vec<_>>());
+        let mut asked = self.inspections.as_ref().map(inspect).unwrap_or_default();
+        asked.extend(final_reads(&self.demands.declarations, operations, || self.actions.clone()));
         (INSPECTIONS_FROM..).zip(asked).map(|(id, operation)| Operation { id, ..operation }).collect()
     }
 

@@ -114,6 +114,10 @@ fn of_problem(
                 " " a href={ "#" (anchor(known.history.events[index].position)) } { "Show it in the graph" }
             }
         } }
+        @for lookup in &problem.read { p.faint {
+            "The rule has read " (elements::id(context, &lookup.id)) ": "
+            @match &lookup.state { Some(state) => code { bdi { (state) } }, None => "it had no event", }
+        } }
         @if problem.is_stuck && is_own && known.history.waits.is_empty() { (stranded(context, known.history)) }
         (judged.replay(&problem.invariant, &problem.id)?)
     };
@@ -189,7 +193,11 @@ fn origin(context: &PageContext<'_>, history: &History, index: usize) -> Markup 
     let cause = history.causes[index].map(|cause| &history.events[cause]);
     let request = cause.and_then(|cause| Answered::of(cause)?.request);
     html! {
-        @if is_of_timer(event) { "A timer of " strong { (event.source) } " appended " (link(context, event)) }
+        @if let Some(Answered { status, request: Some(asked), .. }) = Answered::of(event) {
+            strong { (event.source) } " responded to " a href=(context.event(event)) { code { (asked.method) " " (asked.path()) } }
+            " with " (status)
+        }
+        @else if is_of_timer(event) { "A timer of " strong { (event.source) } " appended " (link(context, event)) }
         @else if let Some(outside) = cause.and_then(|cause| called(cause.event_type.as_str())) {
             (link(context, event)) " is the response of " strong { (outside) }
         } @else {

@@ -42,6 +42,12 @@ impl<'a> Handlings<'a> {
         Some(requests.swap_remove(place))
     }
 
+    /// The story of a rule that has read no id with an event.
+    pub(super) fn story_of_named_request(&self) -> Option<Vec<Line>> {
+        self.past.scenario.declarations().rules().next()?;
+        Some(self.request_lines(self.silent_requests().iter().rfind(|it| it.is_named)?))
+    }
+
     pub(super) fn request_lines(&self, SilentRequest { run, status, .. }: &SilentRequest<'_>) -> Vec<Line> {
         let head = format!("At {} {} answers {} with {status}, and emits nothing.", run.at, run.host, run.request);
         let mut lines = vec![deciding(LineKind::Sentence.line(head), run.stack.first(), Some(Role::Handler))];

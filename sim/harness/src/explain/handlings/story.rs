@@ -48,7 +48,9 @@ pub(in crate::explain) fn of<'a>(
     if !past.is_of_service() || past.violation.property == "read_models_keep_up" {
         return None;
     }
-    let Some(subject) = subject else { return unpublished::story(past, false) };
+    let Some(subject) = subject else {
+        return unpublished::story(past, false).or_else(|| handlings.story_of_named_request());
+    };
     let suspects = handlings.suspects(subject, needs);
     if !is_at_event
         && suspects.iter().all(|suspect| suspect.sign == Sign::None)
@@ -131,12 +133,13 @@ impl<'a> Handlings<'a> {
         sentences.extend(self.past.scenario.tell_state(&last.key, &of_key).map(|state| format!("Then {state}.")));
         story.extend(sentences.into_iter().map(|text| LineKind::Sentence.line(text)));
 
-        let is_unsatisfied = subject.line.is_some() && subject.ending == Ending::Precedes;
+        let line = subject.line.as_ref().filter(|_| !subject.is_of_rule);
+        let is_unsatisfied = line.is_some() && subject.ending == Ending::Precedes;
         if is_unsatisfied || matches!(subject.ending, Ending::Stuck(_)) {
             story.push(LineKind::Sentence.line(format!("The last step of {id} is {}.", self.named(last))));
             story.extend(self.takers(last));
         }
-        if let Some(line) = &subject.line {
+        if let Some(line) = line {
             let when = if subject.ending == Ending::Violates { last.event_type.as_str() } else { "rest" };
             let name = self.past.violation.property;
             story.push(LineKind::Sentence.line(format!("{name} fails for {id} at {when}. [{line}]")));

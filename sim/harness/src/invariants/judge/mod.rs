@@ -1,5 +1,7 @@
 //! Feeds the log of one run to the evaluator, and makes violations of what that finds.
 
+mod rules;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use dacapo_core::{
@@ -10,11 +12,12 @@ use dacapo_core::{
     underway,
 };
 use dacapo_picture::words::clipped;
-use dacapo_properties::{Judged, Known, Verdict, Violation, log::Log};
+use dacapo_properties::{Judged, Known, Scenario, Verdict, Violation, log::Log};
 use dacapo_service::invariants::{Declaration, Declarations, Evaluator, InMemory, Notice, Objection, Reading};
 use serde::{Deserialize, Serialize};
 
-use super::{Coverage, Row, long_timers::RunTimers, pending::Pending};
+pub(crate) use self::rules::RuleBreach;
+use super::{Coverage, Row, lies::Told, long_timers::RunTimers, pending::Pending, requests::Requests};
 use crate::{
     Plan,
     acceptance::{Acceptance, pattern},
@@ -57,6 +60,8 @@ pub(crate) struct Breach {
     pub(crate) line: String,
     /// The id's events so far, in the log of that moment. Unless the id is stuck, the last one is the violation.
     pub(crate) events: Vec<Position>,
+    /// If a rule has objected, `events` also has those of the other ids that it has read.
+    pub(crate) rule: Option<RuleBreach>,
 }
 
 /// What the invariants say of a run.
@@ -105,11 +110,34 @@ pub(crate) struct RunJudge {
     breaches: Vec<Breach>,
     /// The ids that have had a violation, also one that is passed over.
     violated: BTreeSet<(usize, String)>,
+    requests: Requests,
+    /// Only a run with rules, or with lies, follows its requests.
+    follows_requests: bool,
+    has_forgetting: bool,
+    /// The requests of the present log, if lies will be told about them.
+    kept_requests: Option<Vec<Told>>,
+}
+
+/// How events have come into the log.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Arrival {
+    /// The events were judged before, or were in the store when the run began.
+    Past,
+    /// An operator has brought them back at this step.
+    BroughtBack(u64),
+    /// They were committed at this step.
+    Commit(u64),
 }
 
 impl RunJudge {
-    pub(crate) fn new(declarations: Declarations, passed_over: Vec<PassedOver>) -> Self {
+    pub(crate) fn new(declarations: Declarations, scenario: &dyn Scenario, plan: &Plan) -> Self {
+        let (passed_over, has_programs) = (plan.details().passed_over, scenario.has_programs_on_bus());
+        let follows_requests = declarations.rules().next().is_some();
         Self {
+            requests: Requests::new(plan, has_programs),
+            follows_requests,
+            has_forgetting: false,
+            kept_requests: None,
             rows: declarations.list().iter().map(Row::of).collect(),
             evaluator: Evaluator::of_run(declarations),
             memory: InMemory::default(),
@@ -143,14 +171,17 @@ impl RunJudge {
             What::LogReplaced { .. } => {
                 self.evaluator = Evaluator::of_run(self.evaluator.declarations().clone());
                 (self.memory, self.trails, self.paths, self.folded) = Default::default();
-                underway::repeating(|| self.fold(log, None))
+                self.requests.forget_log();
+                self.kept_requests.iter_mut().for_each(Vec::clear);
+                underway::repeating(|| self.fold(log, Arrival::Past))
             }
             What::Found { .. } if known.replacements() == 0 => {
                 self.past = log.end();
-                self.fold(log, None)
+                self.fold(log, Arrival::Past)
             }
-            What::CommitDurable { .. } | What::Found { .. } => self.fold(log, Some(record.step)),
-            _ => Ok(()),
+            What::Found { .. } => self.fold(log, Arrival::BroughtBack(record.step)),
+            What::CommitDurable { .. } => self.fold(log, Arrival::Commit(record.step)),
+            _ => self.follow_request(known, record),
         }
     }
 
@@ -189,8 +220,10 @@ impl RunJudge {
         Ok(())
     }
 
-    /// Folds the events that are new. Without a step, they are not accused.
-    fn fold(&mut self, log: &Log, step: Option<u64>) -> Verdict {
+    /// Folds the events that are new.
+    fn fold(&mut self, log: &Log, arrival: Arrival) -> Verdict {
+        self.announce_records(log, arrival);
+        let step = if let Arrival::BroughtBack(step) | Arrival::Commit(step) = arrival { Some(step) } else { None };
         while let Some(event) = log.entries().get(self.folded).map(|entry| &*entry.event) {
             self.folded += 1;
             let name = event.event_type.as_str();
@@ -198,6 +231,11 @@ impl RunJudge {
             self.paths.observe(self.evaluator.declarations().list(), &self.memory, event, &notices, step);
             if !self.types.contains(name) && !OF_SIMULATOR.contains(&(name, event.source.as_str())) {
                 self.types.insert(name.to_owned());
+            }
+            self.has_forgetting |= name == "$Forgotten";
+            let rulings = self.evaluator.take_rulings();
+            if let Arrival::Commit(step) = arrival {
+                self.take_rulings(log, rulings, Some(event), step)?;
             }
             for Notice { declaration, id, objection, .. } in notices {
                 let counts_as = self.evaluator.declarations().list()[declaration].type_of(event);
@@ -222,7 +260,18 @@ impl RunJudge {
     }
 
     fn accuse(&mut self, log: &Log, whose: (usize, String), why: &str, line: Option<String>, step: u64) {
-        let (events, (place, id)) = (self.trails[&whose].clone(), whose.clone());
+        self.accuse_with(log, (self.trails[&whose].clone(), None), whose, (why, line), step);
+    }
+
+    fn accuse_with(
+        &mut self,
+        log: &Log,
+        (events, rule): (Vec<Position>, Option<RuleBreach>),
+        whose: (usize, String),
+        (why, line): (&str, Option<String>),
+        step: u64,
+    ) {
+        let (place, id) = whose.clone();
         self.rows[place].violated += u64::from(self.violated.insert(whose));
         let message = if why.starts_with(&format!("{id} ")) { why.to_owned() } else { format!("{id}: {why}") };
         let message = readable(&clipped(&message, MESSAGE_CHARS_MAX)).into_owned();
@@ -239,7 +288,7 @@ impl RunJudge {
         let line = line.unwrap_or_else(|| declaration.line.clone());
         let violation = Violation { property, sentence, step, message, steps };
         self.paths.accuse(&id, property);
-        self.breaches.push(Breach { violation, declaration: place, id, line, events });
+        self.breaches.push(Breach { violation, declaration: place, id, line, events, rule });
     }
 
     fn declaration(&self, place: usize) -> &Declaration {
@@ -285,7 +334,7 @@ impl RunJudge {
                 name,
                 sentence,
                 source: intern(&declaration.line),
-                checks: row.ids,
+                checks: row.ids + row.verdicts(),
                 sometimes: Vec::new(),
             });
         }

@@ -2,18 +2,20 @@
 //!
 //! A mistake ends the judging of one id. A whole declaration stops only if its functions keep running without end.
 
+mod rulings;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use dacapo_backends::clock::SystemClock;
 use dacapo_core::{
-    Event, EventId, Timestamp, WallTime,
+    Event, EventId, Position, Timestamp, WallTime,
     digest::{checksum, digest_of},
     hooks::Clock as _,
     unordered::Unordered,
 };
 use dacapo_picture::words::clipped;
 use dacapo_service::invariants::{
-    Case, Cause, Entry, Evaluator, LiveStates, Memory, NotJudged, Notice, Objection, OpenCall, happened,
+    Case, Entry, Evaluator, LiveStates, Lookup, Memory, NotJudged, Notice, Objection, OpenCall, happened,
 };
 use rusqlite::Connection;
 use serde_json::Value;
@@ -38,6 +40,8 @@ pub(crate) struct Batch<'a> {
     /// The dossiers in the order of their first use. Their rows in the indexes are taken out until they are saved.
     dossiers: Vec<(String, Dossier)>,
     places: Unordered<String, usize>,
+    /// The dossiers that only rules have read. They are not saved, and one in `dossiers` is newer.
+    looked_up: Unordered<String, Dossier>,
     /// None stands for a call that has had its response.
     calls: BTreeMap<EventId, Option<OpenCall>>,
     has_stored_calls: bool,
@@ -65,6 +69,7 @@ impl<'a> Batch<'a> {
             rules,
             dossiers: Vec::new(),
             places: Unordered::default(),
+            looked_up: Unordered::default(),
             calls: BTreeMap::new(),
             has_stored_calls: cache.prepare_cached("SELECT 1 FROM calls")?.exists([])?,
             has_kept_violations: kept::has_any(cache)?,
@@ -127,6 +132,9 @@ impl<'a> Batch<'a> {
             self.head.types.insert(event.event_type.clone(), self.head.happened);
         }
         let rules = self.rules;
+        for ruling in evaluator.take_rulings() {
+            self.take_ruling(&ruling, event)?;
+        }
         for Notice { declaration, id, .. } in &notices {
             self.head.tallies[*declaration].types.extend(rules.list()[*declaration].type_of(event).cloned());
             let record = self.record(*declaration, id);
@@ -142,7 +150,7 @@ impl<'a> Batch<'a> {
             }
             match objection {
                 Some(mistake) if mistake.is_mistake => self.note_mistake(declaration, &id, &mistake),
-                Some(violation) => self.accuse(declaration, &id, violation, event),
+                Some(violation) => self.accuse((declaration, &id), violation, event, None),
                 None if self.has_kept_violations => self.accuse_as_before(declaration, &id, event)?,
                 None => {}
             }
@@ -162,9 +170,8 @@ impl<'a> Batch<'a> {
     fn note_mistake(&mut self, declaration: usize, id: &str, mistake: &Objection) {
         let line = mistake.line.as_ref().unwrap_or(&self.rules.list()[declaration].line);
         let (message, position) = (clipped(&mistake.message, MESSAGE_CHARS_MAX), self.head.position);
-        let is_endless = self.entry(declaration, id).not_judged.as_ref().is_some_and(|it| it.cause == Cause::Endless);
         let tally = &mut self.head.tallies[declaration];
-        tally.endless += u64::from(is_endless);
+        tally.endless += u64::from(mistake.is_endless);
         if tally.mistake.is_none() || tally.is_stopped() {
             tally.mistake = Some(format!("{line}: {message} (for {id}, at position {position})"));
         }
@@ -180,14 +187,19 @@ impl<'a> Batch<'a> {
         let is_stand_in = entry.position != event.position;
         let all = kept::of_event(self.cache, &event.id, &self.rules.list()[declaration].name)?;
         if let Some(kept) = all.into_iter().find(|kept| is_stand_in || kept.is_of(id)) {
-            let mut violation = Objection::from(kept::MESSAGE);
-            violation.line = kept.line;
-            self.accuse(declaration, id, violation, event);
+            self.accuse((declaration, id), kept.into_violation(), event, None);
         }
         Ok(())
     }
 
-    fn accuse(&mut self, declaration: usize, id: &str, Objection { message, line, .. }: Objection, event: &Event) {
+    /// A rule brings the events that have led to its violation, and the states that it has read.
+    fn accuse(
+        &mut self,
+        (declaration, id): (usize, &str),
+        Objection { message, line, .. }: Objection,
+        event: &Event,
+        of_rule: Option<(Vec<Position>, Vec<Lookup>)>,
+    ) {
         let (is_accepted, time) = (self.rules.accepts_violation(declaration, event), self.head.happened);
         let record = self.record(declaration, id);
         if is_accepted {
@@ -195,9 +207,9 @@ impl<'a> Batch<'a> {
             return;
         }
         if record.violation.is_none() {
-            let (message, trail) = (clipped(&message, MESSAGE_CHARS_MAX), record.trail.clone());
-            record.violation =
-                Some(Violation { message, line, time, position: event.position, event: event.id.clone(), trail });
+            let (message, position, event) = (clipped(&message, MESSAGE_CHARS_MAX), event.position, event.id.clone());
+            let (trail, read) = of_rule.unwrap_or_else(|| (record.trail.clone(), Vec::new()));
+            record.violation = Some(Violation { message, line, time, position, event, trail, read });
         }
         for record in self.dossier(id).records.values_mut() {
             record.cases.mark_violated();
@@ -223,7 +235,10 @@ impl<'a> Batch<'a> {
     }
 
     fn load(&mut self, id: &str) -> Result<Dossier, Error> {
-        let dossier = Dossier::read(self.cache, id)?.unwrap_or_default();
+        let dossier = match self.looked_up.remove(&id.to_owned()) {
+            Some(dossier) => dossier,
+            None => Dossier::read(self.cache, id)?.unwrap_or_default(),
+        };
         self.index(id, &dossier, Change::Remove)?;
         Ok(dossier)
     }
@@ -325,6 +340,10 @@ impl<'a> Batch<'a> {
 impl Memory for Batch<'_> {
     fn entry(&mut self, declaration: usize, id: &str) -> &mut Entry {
         &mut self.record(declaration, id).entry
+    }
+
+    fn find(&mut self, declaration: usize, id: &str) -> Option<&Entry> {
+        Some(&self.find_record(declaration, id)?.entry)
     }
 
     fn put_call(&mut self, request: &EventId, call: OpenCall) {

@@ -1,0 +1,102 @@
+//! The rules of a fold. A step changes the state of its own id, and reads no other. A rule reads any id, and changes nothing.
+//!
+//! * A rule of an event gets the states just before that event.
+//! * A rule of a route gets those just before the request's first event. Without events, each id may have its own position
+//!   between the sending and the response. The rule holds if it holds for any choice of positions.
+//! * A verdict that would rest on something unknown is *skipped*, and counted with its reason.
+//! * A violation belongs to the event's id, or else to the first id that the rule has read.
+//!
+//! | module | content |
+//! |---|---|
+//! | `route` | which requests a rule is for |
+//! | `answered` | a request with its response and its events, and how the log records one |
+//! | `request` | what a rule can demand of it |
+//! | `difference` | where a value lacks the fields that a rule demands |
+//! | `search` | the states that a rule reads |
+//! | `ruling` | runs a rule, and says what came of it |
+//! | `closures` | rules in Rust |
+
+mod answered;
+mod closures;
+mod difference;
+mod request;
+mod route;
+mod ruling;
+mod search;
+#[cfg(test)]
+mod tests;
+
+use std::sync::Arc;
+
+use dacapo_core::{Event, EventType};
+
+pub use self::{
+    answered::{AnsweredRequest, RecordedRequest},
+    closures::{RuleArguments, RuleId, RuleStates, RuleType},
+    request::{Need, RuleRequest},
+    route::RoutePattern,
+    ruling::{Lookup, RuleTally, RuleVerdict, Ruling, Skip},
+    search::Window,
+};
+pub(crate) use self::{request::Unmet, search::States};
+pub(super) use self::{ruling::RuleRunner, search::History};
+use super::{
+    Objection, Observed,
+    names::{Named, Names},
+};
+
+/// What a rule returns, or a function that helps it.
+pub type RuleResult<T = ()> = Result<T, Objection>;
+
+pub(crate) type OfEvent = Arc<dyn Fn(&dyn States, &Observed<'_>) -> RuleResult + Send + Sync>;
+pub(crate) type OfRequest = Arc<dyn Fn(&dyn States, &RuleRequest<'_>) -> RuleResult + Send + Sync>;
+
+/// One rule, whichever language it was written in.
+#[doc(hidden)]
+#[derive(Clone)]
+pub struct Rule {
+    /// Its route, its type or its enum.
+    pub name: String,
+    /// Where it was declared, as in `invariants.lua:12`.
+    pub line: String,
+    subject: Subject,
+}
+
+#[derive(Clone)]
+enum Subject {
+    Events(Vec<Named>, OfEvent),
+    Route(RoutePattern, OfRequest),
+}
+
+impl Rule {
+    pub(super) fn of_events(name: String, line: String, named: Vec<Named>, function: OfEvent) -> Self {
+        Self { name, line, subject: Subject::Events(named, function) }
+    }
+
+    #[cfg(feature = "lua")]
+    pub(crate) fn of_type(event_type: &EventType, line: String, function: OfEvent) -> Self {
+        Self::of_events(event_type.to_string(), line, vec![Named::of(event_type.as_str())], function)
+    }
+
+    pub(crate) fn of_route(route: RoutePattern, line: String, function: OfRequest) -> Self {
+        Self { name: route.to_string(), line, subject: Subject::Route(route, function) }
+    }
+
+    pub fn route(&self) -> Option<&RoutePattern> {
+        if let Subject::Route(route, _) = &self.subject { Some(route) } else { None }
+    }
+
+    /// The types of its events, with their former names.
+    pub fn types(&self) -> impl Iterator<Item = &EventType> {
+        self.named().iter().flat_map(Named::stored_types)
+    }
+
+    pub(super) fn named(&self) -> &[Named] {
+        if let Subject::Events(named, _) = &self.subject { named } else { &[] }
+    }
+
+    /// `names` are those of its fold, which tell the enum of a key.
+    pub(super) fn takes(&self, names: &Names, event: &Event) -> bool {
+        self.named().iter().any(|named| names.covers(named, event))
+    }
+}

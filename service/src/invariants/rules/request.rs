@@ -1,0 +1,293 @@
+//! What a rule can demand of a request.
+//!
+//! * An unmet need ends the rule, and demands a refusal. `emits` and `shows` demand a success. All else is left open.
+//! * A request may lack several things, and few APIs say which status it gets then. So that of any unmet need will do.
+
+use std::{
+    cell::{Cell, RefCell},
+    collections::{BTreeMap, BTreeSet},
+};
+
+use dacapo_core::{EventType, WallTime, bookkeeping::CALL_REQUESTED};
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
+use super::{AnsweredRequest, RuleId, RuleResult, RuleType, Skip, difference::Difference};
+use crate::{
+    driver::routing::query_of,
+    invariants::{Objection, Observed},
+    typed::{Events, Id, Seal, events::try_encode},
+};
+
+/// A message names so many of a request's events.
+const EVENTS_TOLD_MAX: usize = 3;
+
+/// A request with its response, as a rule of [`Invariant::route`](crate::invariants::Invariant::route) gets it.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct RuleRequest<'a> {
+    /// The service that was asked.
+    pub service: &'a str,
+    /// `GET`, `POST`, …
+    pub method: &'a str,
+    /// The path, without its query.
+    pub path: &'a str,
+    /// The fields of the query.
+    pub query: BTreeMap<String, String>,
+    /// Its JSON, or else its text. It is null if there is none.
+    pub body: &'a Value,
+    /// The header `Caller`.
+    pub caller: Option<&'a str>,
+    /// The status of the response.
+    pub status: u16,
+    /// The body of the response.
+    pub response: &'a Value,
+    /// The events that it has written, with its calls and without its timers.
+    pub events: &'a [Observed<'a>],
+    /// What stands in the placeholders of the rule's route.
+    pub(crate) ids: Vec<String>,
+    pub(crate) answered: &'a AnsweredRequest,
+    /// The places of the events that `emits` has found.
+    found: RefCell<BTreeSet<usize>>,
+    /// The rule goes on behind a need whose status is another, to look for one that has the request's.
+    seeks_status: Cell<bool>,
+    pub(super) has_missed_time: Cell<bool>,
+    /// The types that `emits` has named.
+    pub(super) named_types: RefCell<BTreeSet<EventType>>,
+}
+
+/// A need that a request does not meet.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Unmet {
+    /// Without one, any 4xx will do.
+    status: Option<u16>,
+}
+
+/// What a request can need: that a `bool` is true, an `Option` is some, or a lookup has found its id. It is sealed.
+pub trait Need {
+    /// What the rule goes on with.
+    type Value;
+
+    #[doc(hidden)]
+    fn met(self, _: Seal) -> RuleResult<Option<Self::Value>>;
+
+    /// What it can go on with although the need is unmet.
+    #[doc(hidden)]
+    fn stand_in(_: Seal) -> Option<Self::Value> {
+        None
+    }
+}
+
+impl Need for bool {
+    type Value = ();
+
+    fn met(self, _: Seal) -> RuleResult<Option<()>> {
+        Ok(self.then_some(()))
+    }
+
+    fn stand_in(_: Seal) -> Option<()> {
+        Some(())
+    }
+}
+
+impl<T> Need for Option<T> {
+    type Value = T;
+
+    fn met(self, _: Seal) -> RuleResult<Self> {
+        Ok(self)
+    }
+}
+
+impl<T> Need for RuleResult<T> {
+    type Value = T;
+
+    fn met(self, _: Seal) -> RuleResult<Option<T>> {
+        match self {
+            Err(objection) if objection.unmet.is_some() => Ok(None),
+            result => result.map(Some),
+        }
+    }
+}
+
+impl<'a> RuleRequest<'a> {
+    pub(super) fn new(answered: &'a AnsweredRequest, events: &'a [Observed<'a>], ids: Vec<String>) -> Self {
+        let query = answered.target.split_once('?').and_then(|(_, query)| query_of(query));
+        Self {
+            service: &answered.service,
+            method: &answered.method,
+            path: answered.path(),
+            query: query.unwrap_or_default(),
+            body: &answered.body,
+            caller: answered.caller.as_deref(),
+            status: answered.status,
+            response: &answered.response,
+            events,
+            ids,
+            answered,
+            found: RefCell::default(),
+            seeks_status: Cell::new(false),
+            has_missed_time: Cell::new(false),
+            named_types: RefCell::default(),
+        }
+    }
+
+    /// Unless this holds, the request must get a 4xx, and `?` ends the rule.
+    #[track_caller]
+    pub fn needs<N: Need>(&self, need: N, why: &str) -> RuleResult<N::Value> {
+        need.met(Seal)?.ok_or_else(|| Objection::unmet(None, why)).map_err(placed())
+    }
+
+    /// Unless this holds, the request must get this status, or that of another need which it does not meet.
+    #[track_caller]
+    pub fn needs_or<N: Need>(&self, status: u16, need: N, why: &str) -> RuleResult<N::Value> {
+        let value = need.met(Seal)?.or_else(|| N::stand_in(Seal).filter(|_| self.goes_on_behind(Some(status))));
+        value.ok_or_else(|| Objection::unmet(Some(status), why)).map_err(placed())
+    }
+
+    /// Reads a field of the body. If it is missing or no `T`, the request must get a 4xx.
+    #[track_caller]
+    pub fn field<T: DeserializeOwned>(&self, name: &str) -> RuleResult<T> {
+        self.needs(T::deserialize(&self.body[name]).ok(), &format!("its `{name}` cannot be read"))
+    }
+
+    /// The request must succeed, and emit this event on this key.
+    #[track_caller]
+    #[expect(clippy::needless_pass_by_value, reason = "a rule writes it in place, as a handler does")]
+    pub fn emits<V: Events>(&self, id: &Id<V>, event: V) -> RuleResult {
+        let (event_type, data) = try_encode(&event).map_err(Objection::mistake)?;
+        let fields = serde_json::from_str(data.as_str())?;
+        self.find_event(&event_type, Some(id.key().as_str()), &fields).map(drop).map_err(placed())
+    }
+
+    /// The request must succeed, and emit an event of this type on this key, whose data has at least these fields.
+    #[track_caller]
+    #[expect(clippy::needless_pass_by_value, reason = "a rule writes it in place, with `json!`")]
+    pub fn emits_on(&self, key: impl RuleId, event_type: impl RuleType, fields: Value) -> RuleResult {
+        self.find_event(&event_type.event_type(Seal)?, Some(key.key(Seal)), &fields).map(drop).map_err(placed())
+    }
+
+    /// Like [`emits_on`](Self::emits_on), for an event whose key the service chooses. Returns that event.
+    #[track_caller]
+    #[expect(clippy::needless_pass_by_value, reason = "a rule writes it in place, with `json!`")]
+    pub fn emits_type(&self, event_type: impl RuleType, fields: Value) -> RuleResult<&'a Observed<'a>> {
+        self.find_event(&event_type.event_type(Seal)?, None, &fields).map_err(placed())
+    }
+
+    /// The request must succeed, and emit only what the rule has named so far. Timers and calls do not count.
+    #[track_caller]
+    pub fn emits_nothing_else(&self) -> RuleResult {
+        self.find_no_other_event().map_err(placed())
+    }
+
+    /// The request must succeed, with a response that has at least these fields. `json!({})` demands only the success.
+    #[track_caller]
+    #[expect(clippy::needless_pass_by_value, reason = "a rule writes it in place, with `json!`")]
+    pub fn shows(&self, fields: Value) -> RuleResult {
+        self.find_in_response(&fields).map_err(placed())
+    }
+
+    /// What the clock showed to its route. If that is not known, the rule has no verdict on this request.
+    pub fn time(&self) -> RuleResult<WallTime> {
+        self.has_missed_time.set(self.answered.time.is_none());
+        self.answered.time.ok_or_else(|| Skip::UnknownTime.into())
+    }
+
+    /// Whether the rule passes over an unmet need with this status.
+    pub(crate) fn goes_on_behind(&self, status: Option<u16>) -> bool {
+        self.seeks_status.get() && !Unmet { status }.explains(self.status)
+    }
+
+    pub(crate) fn find_event(
+        &self,
+        event_type: &EventType,
+        key: Option<&str>,
+        fields: &Value,
+    ) -> RuleResult<&'a Observed<'a>> {
+        let is_meant =
+            |event: &Observed<'_>| event.event_type == *event_type && key.is_none_or(|key| event.key.as_str() == key);
+        let mut meant: Vec<_> = self.events.iter().enumerate().filter(|(_, event)| is_meant(event)).collect();
+        // Two demands for one type mean two events, if there are so many.
+        meant.sort_by_key(|(place, _)| self.found.borrow().contains(place));
+        self.named_types.borrow_mut().insert(event_type.clone());
+        self.demand_success()?;
+        if let Some((place, event)) = meant.iter().find(|(_, it)| Difference::between(it.parsed(), fields).is_none()) {
+            self.found.borrow_mut().insert(*place);
+            return Ok(event);
+        }
+        if let Some(difference) = meant.first().and_then(|(_, event)| Difference::between(event.parsed(), fields)) {
+            return Err(format!("its {event_type} has {difference}").into());
+        }
+        let on_key = key.map(|key| format!(" on {key}")).unwrap_or_default();
+        Err(format!("it must emit {event_type}{on_key}, and emits {}", listed(self.events.iter())).into())
+    }
+
+    pub(crate) fn find_no_other_event(&self) -> RuleResult {
+        self.demand_success()?;
+        let found = self.found.borrow();
+        let unnamed = self.events.iter().enumerate().filter(|(place, _)| !found.contains(place));
+        let others: Vec<_> = unnamed.map(|(_, event)| event).filter(|event| !is_call(event)).collect();
+        if others.is_empty() || self.answered.has_foreign_events {
+            return Ok(());
+        }
+        Err(format!("it must emit nothing else, and emits {}", listed(others.into_iter())).into())
+    }
+
+    pub(crate) fn find_in_response(&self, fields: &Value) -> RuleResult {
+        self.demand_success()?;
+        Difference::between(self.response, fields).map_or(Ok(()), |it| Err(format!("it shows {it}").into()))
+    }
+
+    fn demand_success(&self) -> RuleResult {
+        if self.status < 400 { Ok(()) } else { Err("there is no reason to refuse it".into()) }
+    }
+
+    /// Runs a rule. An unmet need is no violation if the request was refused for it.
+    pub(super) fn judge(&self, rule: impl Fn() -> RuleResult) -> RuleResult {
+        let run = |seeks_status: bool| {
+            self.seeks_status.set(seeks_status);
+            self.found.take();
+            rule()
+        };
+        let Err(mut objection) = run(false) else { return Ok(()) };
+        let Some(unmet) = objection.unmet.take() else { return Err(objection) };
+        let is_explained = |other: Objection| other.unmet.is_some_and(|other| other.explains(self.status));
+        if unmet.explains(self.status) || (self.status >= 400 && run(true).is_err_and(is_explained)) {
+            return Ok(());
+        }
+        let demand = unmet.status.map_or("be refused".to_owned(), |status| format!("get {status}"));
+        objection.message = format!("it must {demand}: {}", objection.message);
+        Err(objection)
+    }
+}
+
+impl Unmet {
+    fn explains(self, status: u16) -> bool {
+        self.status.map_or((400..500).contains(&status), |own| own == status)
+    }
+}
+
+impl Objection {
+    /// In a rule of an event, it is a plain violation.
+    pub(crate) fn unmet(status: Option<u16>, why: &str) -> Self {
+        Self { unmet: Some(Unmet { status }), ..why.into() }
+    }
+}
+
+/// Gives an objection the line of the user's call. That line is looked up before a closure hides it.
+#[track_caller]
+pub(super) fn placed() -> impl FnOnce(Objection) -> Objection {
+    let caller = std::panic::Location::caller();
+    move |objection| Objection { line: Some(format!("{}:{}", caller.file(), caller.line())), ..objection }
+}
+
+fn is_call(event: &Observed<'_>) -> bool {
+    event.event_type.as_str().starts_with(CALL_REQUESTED)
+}
+
+fn listed<'e>(events: impl Iterator<Item = &'e Observed<'e>>) -> String {
+    let mut names: Vec<String> = events.map(|event| format!("{} on {}", event.event_type, event.key)).collect();
+    if names.len() > EVENTS_TOLD_MAX {
+        names.splice(EVENTS_TOLD_MAX.., ["…".to_owned()]);
+    }
+    if names.is_empty() { "nothing".to_owned() } else { names.join(", ") }
+}

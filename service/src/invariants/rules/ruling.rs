@@ -1,0 +1,262 @@
+//! Runs a rule, and says what came of it.
+
+use std::{
+    cell::RefCell,
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use dacapo_core::{EventType, WallTime, personal::FORGOTTEN};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::{
+    AnsweredRequest, History, RuleRequest, Subject, Window,
+    search::{Finding, Progress, Search},
+};
+use crate::invariants::{Declaration, Memory, Objection, Observed};
+
+/// What one rule says of one event or request.
+#[doc(hidden)]
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct Ruling {
+    pub declaration: usize,
+    /// The place of the rule in its declaration.
+    pub rule: usize,
+    /// The id that a violation belongs to.
+    pub id: String,
+    pub verdict: RuleVerdict,
+    /// The ids that the rule has read, in that order.
+    pub lookups: Vec<Lookup>,
+    /// None for a rule of an event.
+    pub request: Option<Arc<AnsweredRequest>>,
+    /// The types that `emits` has named.
+    named_types: BTreeSet<EventType>,
+}
+
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum RuleVerdict {
+    Kept,
+    Skipped(Skip),
+    /// It is violated, or has a mistake.
+    Broken(Objection),
+}
+
+/// An id that a rule has read.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Lookup {
+    /// The id.
+    pub id: String,
+    /// None if it had no event.
+    pub state: Option<Value>,
+}
+
+/// Why a rule has no verdict.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Skip {
+    IdNotJudged,
+    Forgotten,
+    LeftOut,
+    UnknownTime,
+    FormerState,
+    TooManyStates,
+    Restore,
+    FormerRelease,
+}
+
+/// The sums of one rule.
+#[doc(hidden)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct RuleTally {
+    pub judged: u64,
+    pub skipped: BTreeMap<Skip, u64>,
+    /// The types that its `emits` has named.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub emits: BTreeSet<EventType>,
+}
+
+impl Skip {
+    /// It completes "a rule has no verdict where …".
+    pub fn words(self) -> &'static str {
+        match self {
+            Self::IdNotJudged => "it reads an id that is not judged",
+            Self::Forgotten => "a value is forgotten",
+            Self::LeftOut => "a part of the request is not recorded",
+            Self::UnknownTime => "the time of the decision is not known",
+            Self::FormerState => "it may need a former state",
+            Self::TooManyStates => "too many states were possible",
+            Self::Restore => "the log was restored meanwhile",
+            Self::FormerRelease => "the former release lacks the route",
+        }
+    }
+}
+
+/// It ends a rule. Its search has noted the reason, so it does no harm if the rule ignores it.
+impl From<Skip> for Objection {
+    fn from(skip: Skip) -> Self {
+        skip.words().into()
+    }
+}
+
+impl Ruling {
+    #[must_use]
+    pub fn skipped(self, why: Skip) -> Self {
+        Self { verdict: RuleVerdict::Skipped(why), ..self }
+    }
+}
+
+impl RuleTally {
+    pub fn count(&mut self, ruling: &Ruling) {
+        match ruling.verdict {
+            RuleVerdict::Skipped(why) => *self.skipped.entry(why).or_default() += 1,
+            RuleVerdict::Kept | RuleVerdict::Broken(_) => self.judged += 1,
+        }
+        self.emits.extend(ruling.named_types.iter().cloned());
+    }
+
+    pub fn add(&mut self, other: &Self) {
+        self.judged += other.judged;
+        for (why, count) in &other.skipped {
+            *self.skipped.entry(*why).or_default() += count;
+        }
+        self.emits.extend(other.emits.iter().cloned());
+    }
+
+    pub fn skipped_count(&self) -> u64 {
+        self.skipped.values().sum()
+    }
+}
+
+/// Runs the rules of one fold.
+pub(in crate::invariants) struct RuleRunner<'a> {
+    pub(in crate::invariants) place: usize,
+    pub(in crate::invariants) declaration: &'a Declaration,
+    pub(in crate::invariants) history: Option<&'a History>,
+}
+
+impl RuleRunner<'_> {
+    /// `time` is what the clock showed to the handler or route that has emitted the event.
+    pub(in crate::invariants) fn judge_event(
+        &self,
+        memory: &mut dyn Memory,
+        rule: usize,
+        event: &Observed<'_>,
+        time: Option<WallTime>,
+    ) -> Ruling {
+        let Subject::Events(_, function) = &self.declaration.rules[rule].subject else {
+            unreachable!("only a rule of events takes one");
+        };
+        let search = self.search(memory, Window::before(event.position), time);
+        let Finding { result, skip, lookups } = search.run(|states| function(states, event));
+        let first = lookups.first().filter(|_| self.declaration.by.is_some());
+        let id = first.map_or_else(|| event.key.to_string(), |lookup| lookup.id.clone());
+        let verdict = match (skip, result) {
+            (Some(why), _) => RuleVerdict::Skipped(why),
+            (None, result) => result.map_or_else(RuleVerdict::Broken, |()| RuleVerdict::Kept),
+        };
+        Ruling { lookups, ..self.ruling(rule, id, verdict) }
+    }
+
+    pub(in crate::invariants) fn ruling(&self, rule: usize, id: String, verdict: RuleVerdict) -> Ruling {
+        let (lookups, named_types) = Default::default();
+        Ruling { declaration: self.place, rule, id, verdict, lookups, request: None, named_types }
+    }
+
+    /// The most specific rule for a request, with what stands in its placeholders.
+    pub(in crate::invariants) fn rule_for(&self, request: &AnsweredRequest) -> Option<(usize, Vec<String>)> {
+        let mut matching = Vec::new();
+        for (place, rule) in self.declaration.rules.iter().enumerate() {
+            let Some(pattern) = rule.route() else { continue };
+            if let Some(ids) = pattern.ids_in(&request.method, &request.target)
+                && request.route.as_ref().is_none_or(|route| pattern.may_mean(route))
+            {
+                matching.push((pattern.shape(), place, ids));
+            }
+        }
+        matching.into_iter().min().map(|(_, place, ids)| (place, ids))
+    }
+
+    /// The rule must hold for one of the ways in which the request may have gone. A violation is told of the first.
+    pub(in crate::invariants) fn judge_request(
+        &self,
+        memory: &mut dyn Memory,
+        (rule, ids): (usize, Vec<String>),
+        ways: &[Arc<AnsweredRequest>],
+    ) -> Option<Ruling> {
+        let mut rulings = ways.iter().map(|way| self.judge_way(memory, rule, ids.clone(), way));
+        let first = rulings.next()?;
+        if !matches!(first.verdict, RuleVerdict::Broken(_)) {
+            return Some(first);
+        }
+        rulings.find(|ruling| !matches!(ruling.verdict, RuleVerdict::Broken(_))).or(Some(first))
+    }
+
+    fn judge_way(&self, memory: &mut dyn Memory, rule: usize, ids: Vec<String>, way: &Arc<AnsweredRequest>) -> Ruling {
+        let first_key = way.events.first().map(|event| event.key.to_string());
+        let id = first_key.unwrap_or_else(|| format!("{} {}", way.method, way.path()));
+        let mut ruling = Ruling { request: Some(Arc::clone(way)), ..self.ruling(rule, id, RuleVerdict::Kept) };
+        if let Some(why) = way.unreadable {
+            return ruling.skipped(why);
+        }
+        let Subject::Route(_, function) = &self.declaration.rules[rule].subject else {
+            unreachable!("only a rule of a route takes a request");
+        };
+        let finding = match self.events_of(way) {
+            Ok(events) => {
+                let request = RuleRequest::new(way, &events, ids);
+                let search = self.search(memory, way.window, way.time);
+                let mut finding = search.run(|states| request.judge(|| function(states, &request)));
+                finding.skip = finding.skip.or(request.has_missed_time.get().then_some(Skip::UnknownTime));
+                ruling.named_types = request.named_types.take();
+                finding
+            }
+            Err(mistake) => Finding { result: Err(mistake), skip: None, lookups: Vec::new() },
+        };
+        let has_forgotten = way.events.iter().any(|event| event.attributes.get(FORGOTTEN).is_some());
+        let excuse = way.excuse.or(has_forgotten.then_some(Skip::Forgotten)).filter(|_| finding.result.is_err());
+        ruling.verdict = match (finding.skip.or(excuse), finding.result) {
+            (Some(why), _) => RuleVerdict::Skipped(why),
+            (None, Ok(())) => RuleVerdict::Kept,
+            (None, Err(mistake)) if mistake.is_mistake => RuleVerdict::Broken(mistake),
+            (None, Err(violation)) => {
+                RuleVerdict::Broken(Objection { message: format!("{}; {violation}", way.outcome()), ..violation })
+            }
+        };
+        if let Some(first) = finding.lookups.first() {
+            ruling.id.clone_from(&first.id);
+        }
+        Ruling { lookups: finding.lookups, ..ruling }
+    }
+
+    /// The events of a request, in the form that the script gives them.
+    fn events_of<'e>(&self, request: &'e AnsweredRequest) -> Result<Vec<Observed<'e>>, Objection> {
+        let mut events = Vec::new();
+        for stored in request.events.iter().map(|event| Observed::new(event)) {
+            events.push(match self.declaration.form_of(&stored.event_type) {
+                Some(form) => stored.formed(|data| form(&stored, data))?,
+                None => stored,
+            });
+        }
+        Ok(events)
+    }
+
+    fn search<'m>(&'m self, memory: &'m mut dyn Memory, window: Window, time: Option<WallTime>) -> Search<'m> {
+        Search {
+            declaration: self.place,
+            are_keys: self.declaration.by.is_none(),
+            window,
+            time,
+            history: self.history,
+            memory: RefCell::new(memory),
+            progress: Progress::default(),
+        }
+    }
+}

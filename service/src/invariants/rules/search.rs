@@ -1,0 +1,207 @@
+//! The states that a rule reads.
+//!
+//! * On a real log, only the present states are known. A run also keeps the former ones, as its [`History`].
+//! * Where several states of an id fit the window, each choice is tried, the newest first, until the rule holds.
+
+use std::{
+    cell::{Cell, RefCell},
+    collections::BTreeMap,
+};
+
+use dacapo_core::{Event, EventId, Position, WallTime};
+use serde_json::Value;
+
+use super::{Lookup, RuleResult, Skip};
+use crate::invariants::{Memory, Objection};
+
+/// Each try is one call of the rule. Six ids with three states each need 729.
+const TRIES_MAX: usize = 1_000;
+
+/// The lengths of the log at which an id may be read.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Window {
+    pub first: Position,
+    pub last: Position,
+    /// It takes the place of `first` if the rule says that the route may lag. None if a view may be of a former log.
+    pub first_if_lagging: Option<Position>,
+}
+
+impl Window {
+    pub fn between(first: Position, last: Position) -> Self {
+        Self { first, last, first_if_lagging: Some(Position::ZERO) }
+    }
+
+    pub fn before(position: Position) -> Self {
+        let length = Position(position.0.saturating_sub(1));
+        Self::between(length, length)
+    }
+}
+
+/// What a rule can ask.
+pub(crate) trait States {
+    /// Hands the state of an id to `take`, unless it has no event.
+    fn read(&self, id: &str, take: &mut dyn FnMut(&Value)) -> RuleResult;
+    /// The ids that are read from now on may have any former state.
+    fn may_lag(&self);
+    /// What the clock showed to the route or handler.
+    fn time(&self) -> RuleResult<WallTime>;
+    /// Whether the ids of the fold are keys.
+    fn are_keys(&self) -> bool;
+}
+
+/// What a run keeps for its rules.
+#[derive(Debug, Default)]
+pub(in crate::invariants) struct History {
+    /// By declaration and id: each state, with the event that has made it.
+    states: BTreeMap<(usize, String), Vec<(Position, Value)>>,
+    times: BTreeMap<EventId, WallTime>,
+}
+
+impl History {
+    pub(in crate::invariants) fn note_state(&mut self, whose: (usize, String), position: Position, state: &Value) {
+        let states = self.states.entry(whose).or_default();
+        if states.last().is_none_or(|(_, last)| last != state) {
+            states.push((position, state.clone()));
+        }
+    }
+
+    pub(in crate::invariants) fn note_time(&mut self, event: &Event) {
+        self.times.insert(event.id.clone(), event.time);
+    }
+
+    /// A handler's clock shows the time of the event that it handles.
+    pub(in crate::invariants) fn time_of_cause(&self, event: &Event) -> Option<WallTime> {
+        self.times.get(event.causation.as_ref()?).copied()
+    }
+}
+
+/// The calls of one rule for one event or request.
+pub(super) struct Search<'a> {
+    pub(super) declaration: usize,
+    pub(super) are_keys: bool,
+    pub(super) window: Window,
+    pub(super) time: Option<WallTime>,
+    pub(super) history: Option<&'a History>,
+    pub(super) memory: RefCell<&'a mut dyn Memory>,
+    pub(super) progress: Progress,
+}
+
+#[derive(Default)]
+pub(super) struct Progress {
+    /// In the order of their first lookups.
+    choices: RefCell<Vec<Choice>>,
+    is_lagging: Cell<bool>,
+    /// The rule has asked for something unknown.
+    unknown: Cell<Option<Skip>>,
+}
+
+struct Choice {
+    id: String,
+    /// So many newer states are passed over.
+    age: usize,
+    count: usize,
+}
+
+/// What a search has found.
+pub(super) struct Finding {
+    /// If the rule holds for no choice, this is what it says of the newest states.
+    pub(super) result: RuleResult,
+    pub(super) skip: Option<Skip>,
+    /// The ids that it has read of those states.
+    pub(super) lookups: Vec<Lookup>,
+}
+
+impl Search<'_> {
+    pub(super) fn run(&self, rule: impl Fn(&dyn States) -> RuleResult) -> Finding {
+        let Progress { choices, is_lagging, unknown } = &self.progress;
+        let mut result = rule(self);
+        let ids: Vec<String> = choices.borrow().iter().map(|choice| choice.id.clone()).collect();
+        let (mut tries, has_lagged) = (1, is_lagging.get());
+        while result.is_err() && unknown.get().is_none() && self.choose_next() {
+            tries += 1;
+            is_lagging.set(false);
+            if tries > TRIES_MAX {
+                unknown.set(Some(Skip::TooManyStates));
+            } else if rule(self).is_ok() {
+                result = Ok(());
+            }
+        }
+        let lacks_history = result.is_err() && has_lagged && self.history.and(self.window.first_if_lagging).is_none();
+        let skip = unknown.get().or(lacks_history.then_some(Skip::FormerState));
+        choices.take();
+        let lookups = ids.into_iter().map(|id| self.newest(id, result.is_err())).collect();
+        Finding { result, skip, lookups }
+    }
+
+    /// Counts on like an odometer. The ids behind the one that changes are chosen anew, since the rule may now read others.
+    fn choose_next(&self) -> bool {
+        let mut choices = self.progress.choices.borrow_mut();
+        while choices.pop_if(|choice| choice.age + 1 == choice.count).is_some() {}
+        choices.last_mut().map(|choice| choice.age += 1).is_some()
+    }
+
+    /// Only a violation is worth a copy of the state.
+    fn newest(&self, id: String, has_state: bool) -> Lookup {
+        let mut lookup = Lookup { id, state: None };
+        if has_state {
+            drop(self.read(&lookup.id, &mut |state| lookup.state = Some(state.clone())));
+        }
+        lookup
+    }
+
+    /// How many of an id's newest states are passed over in this try.
+    fn age_of(&self, id: &str, count: usize) -> usize {
+        let mut choices = self.progress.choices.borrow_mut();
+        if let Some(choice) = choices.iter().find(|choice| choice.id == id) {
+            return choice.age;
+        }
+        choices.push(Choice { id: id.to_owned(), age: 0, count });
+        0
+    }
+
+    fn give_up(&self, why: Skip) -> Objection {
+        self.progress.unknown.set(Some(why));
+        why.into()
+    }
+}
+
+impl States for Search<'_> {
+    fn read(&self, id: &str, take: &mut dyn FnMut(&Value)) -> RuleResult {
+        let (mut memory, whose) = (self.memory.borrow_mut(), (self.declaration, id.to_owned()));
+        let not_judged = memory.find(self.declaration, id).and_then(|entry| entry.not_judged.as_ref());
+        if not_judged.is_some_and(|why| why.position <= self.window.last) {
+            self.age_of(id, 1);
+            return Err(self.give_up(Skip::IdNotJudged));
+        }
+        if let Some(history) = self.history {
+            let states = history.states.get(&whose).map_or(&[][..], Vec::as_slice);
+            let Window { first, last, first_if_lagging } = self.window;
+            let first = if self.progress.is_lagging.get() { first_if_lagging.unwrap_or_default() } else { first };
+            let [oldest, newest] = [first, last].map(|end| states.partition_point(|(at, _)| *at <= end));
+            let known = &states[..newest - self.age_of(id, newest - oldest + 1)];
+            known.last().into_iter().for_each(|(_, state)| take(state));
+            return Ok(());
+        }
+        self.age_of(id, 1);
+        if let Some(live) = memory.live_states().and_then(|all| all.0.get(&whose)) {
+            take(&(**live).to_json()?);
+        } else if let Some(entry) = memory.find(self.declaration, id).filter(|entry| entry.position > Position::ZERO) {
+            take(&entry.state);
+        }
+        Ok(())
+    }
+
+    fn may_lag(&self) {
+        self.progress.is_lagging.set(true);
+    }
+
+    fn time(&self) -> RuleResult<WallTime> {
+        self.time.ok_or_else(|| self.give_up(Skip::UnknownTime))
+    }
+
+    fn are_keys(&self) -> bool {
+        self.are_keys
+    }
+}

@@ -1,0 +1,231 @@
+//! Calls the rules of a fold, and makes their arguments `states` and `request`.
+//!
+//! The methods of both tables live for one call. One that ends the rule raises an error, and leaves its objection beside it.
+
+use std::cell::RefCell;
+
+use dacapo_core::{EventType, WallTime};
+use mlua::{Error, IntoLuaMulti as _, Lua, MultiValue, Scope, Table, Value as LuaValue};
+use serde_json::{Value, json};
+
+use super::{
+    fields::FieldWatch,
+    interpreter::{Interpreter, STATE, call, end_call, id_of, mistake, table_of, verdict_of},
+};
+use crate::{
+    invariants::{Objection, Observed, RuleRequest, RuleResult, States},
+    lua::{
+        api::line,
+        calls::fields_of,
+        registered::Handler,
+        stack::Borrowed,
+        value,
+        vm::{Vm, sentence},
+    },
+};
+
+/// The error that such a method raises.
+const ENDS: &str = "this ends the rule";
+
+/// One call of a rule.
+struct RuleCall<'a> {
+    vm: &'a Vm,
+    invariant: &'a str,
+    handler: &'a Handler,
+    states: &'a dyn States,
+    fields: RefCell<&'a mut FieldWatch>,
+    /// What the last method that has failed objects to.
+    raised: RefCell<Option<Objection>>,
+}
+
+impl Interpreter {
+    /// `which` has the places of the declaration and of the rule.
+    pub(super) fn judge_event(
+        &mut self,
+        which: (usize, usize),
+        states: &dyn States,
+        event: &Observed<'_>,
+    ) -> RuleResult {
+        let (rule, partial) = (RuleCall::new(&self.vm, &mut self.fields, which, states), self.partial.as_ref());
+        let returned = self.vm.lua().scope(|scope| {
+            Ok(call(rule.vm, rule.handler, event.happened, |lua| {
+                let mut fields = rule.fields.borrow_mut();
+                let root = fields.of(rule.invariant, &rule.handler.line);
+                let table = table_of(lua, root, partial, event, event.parsed(), None)?;
+                if let LuaValue::Table(table) = &table {
+                    rule.add_time(lua, scope, table, || states.time())?;
+                }
+                (rule.states_table(lua, scope)?, table).into_lua_multi(lua)
+            }))
+        });
+        end_call(partial, event, false);
+        rule.verdict(returned)
+    }
+
+    pub(super) fn judge_request(
+        &mut self,
+        which: (usize, usize),
+        states: &dyn States,
+        request: &RuleRequest<'_>,
+    ) -> RuleResult {
+        let rule = RuleCall::new(&self.vm, &mut self.fields, which, states);
+        let recorded_at = request.answered.record.as_ref().map(|record| record.time);
+        let time = request.answered.time.or(recorded_at).unwrap_or_default();
+        let returned = self.vm.lua().scope(|scope| {
+            Ok(call(rule.vm, rule.handler, time, |lua| {
+                let table = rule.request_table(lua, request)?;
+                rule.add_demands(scope, &table, request)?;
+                rule.add_time(lua, scope, &table, || request.time())?;
+                let ids: mlua::Variadic<&str> = request.ids.iter().map(String::as_str).collect();
+                (rule.states_table(lua, scope)?, table, ids).into_lua_multi(lua)
+            }))
+        });
+        rule.verdict(returned)
+    }
+}
+
+impl<'a> RuleCall<'a> {
+    fn new(vm: &'a Vm, fields: &'a mut FieldWatch, (place, rule): (usize, usize), states: &'a dyn States) -> Self {
+        let declared = &vm.registered.declared[place];
+        let (_, handler) = &declared.functions().expect("only a fold has rules").rules[rule];
+        Self { vm, invariant: &declared.name, handler, states, fields: fields.into(), raised: RefCell::default() }
+    }
+
+    fn verdict(&self, returned: mlua::Result<RuleResult<MultiValue>>) -> RuleResult {
+        match returned.map_err(|error| mistake(self.handler, sentence(&error)))? {
+            Ok(returned) => verdict_of(self.handler, returned, None),
+            Err(failure) if failure.message.ends_with(ENDS) => Err(self.raised.take().unwrap_or(failure)),
+            Err(failure) => Err(failure),
+        }
+    }
+
+    /// Passes a value on, or ends the rule at the line of the script that calls.
+    fn or_end<T>(&self, lua: &Lua, result: RuleResult<T>) -> mlua::Result<T> {
+        result.map_err(|mut objection| {
+            objection.line = Some(line(lua));
+            self.raised.replace(Some(objection));
+            Error::RuntimeError(ENDS.to_owned())
+        })
+    }
+
+    fn states_table<'s>(&'s self, lua: &Lua, scope: &'s Scope<'s, '_>) -> mlua::Result<Table> {
+        let get = |lua: &Lua, (_, id): (LuaValue, LuaValue)| {
+            let id = id_of(&id).ok_or_else(|| misuse("states:get(id), with a text or a number"))?;
+            let mut table = Ok(LuaValue::Nil);
+            let mut convert =
+                |state: &Value| table = self.fields.borrow_mut().of(self.invariant, STATE).state(lua, state);
+            self.or_end(lua, self.states.read(&id, &mut convert))?;
+            table
+        };
+        let may_lag = |_: &Lua, ()| {
+            self.states.may_lag();
+            Ok(())
+        };
+        lua.create_table_from([("get", scope.create_function(get)?), ("may_lag", scope.create_function(may_lag)?)])
+    }
+
+    fn request_table(&self, lua: &Lua, request: &RuleRequest<'_>) -> mlua::Result<Table> {
+        let (service, method, path) = (request.service, request.method, request.path);
+        let table = lua.create_table_from([("service", service), ("method", method), ("path", path)])?;
+        table.raw_set("caller", request.caller)?;
+        table.raw_set("status", request.status)?;
+        let (query, nothing, mut fields) = (json!(request.query), json!({}), self.fields.borrow_mut());
+        let root = fields.of(self.invariant, &self.handler.line);
+        for (name, part) in [("query", &query), ("body", request.body), ("response", request.response)] {
+            table.raw_set(name, root.part_of_request(lua, name, if part.is_null() { &nothing } else { part })?)?;
+        }
+        let events = lua.create_table()?;
+        for event in request.events {
+            events.raw_push(event_table(lua, event)?)?;
+        }
+        value::mark_as_list(lua, &events)?;
+        table.raw_set("events", events)?;
+        Ok(table)
+    }
+
+    fn add_demands<'s>(
+        &'s self,
+        scope: &'s Scope<'s, '_>,
+        table: &Table,
+        request: &'s RuleRequest<'_>,
+    ) -> mlua::Result<()> {
+        let needs = move |lua: &Lua, (own, value, why, status): (LuaValue, LuaValue, LuaValue, LuaValue)| {
+            let (why, status) = reason_and_status(&own, &why, &status)?;
+            let is_unmet = matches!(value, LuaValue::Nil | LuaValue::Boolean(false));
+            if is_unmet && !request.goes_on_behind(status) {
+                return self.or_end(lua, Err(Objection::unmet(status, &why)));
+            }
+            Ok(value)
+        };
+        let emits = move |lua: &Lua, (_, name, second, third): (LuaValue, LuaValue, LuaValue, LuaValue)| {
+            let event_type = name.as_string().and_then(|name| EventType::new(name.to_string_lossy()).ok());
+            let event_type = event_type.ok_or_else(|| misuse("request:emits(type, key, fields)"))?;
+            let key = second.as_string().map(mlua::LuaString::to_string_lossy);
+            let has_key = key.is_some() || second.is_nil();
+            if !has_key && !third.is_nil() {
+                return Err(misuse("request:emits(type, key, fields), with a text as the key"));
+            }
+            let fields = if has_key { third } else { second };
+            let fields = if fields.is_nil() { json!({}) } else { value::of_lua(lua, &fields)? };
+            event_table(lua, self.or_end(lua, request.find_event(&event_type, key.as_deref(), &fields))?)
+        };
+        let nothing_else = move |lua: &Lua, ()| self.or_end(lua, request.find_no_other_event()).map(|()| true);
+        let shows = move |lua: &Lua, (_, fields): (LuaValue, LuaValue)| {
+            if fields.is_nil() {
+                return Err(misuse("request:shows(fields); {} demands only a success"));
+            }
+            self.or_end(lua, request.find_in_response(&value::of_lua(lua, &fields)?)).map(|()| true)
+        };
+        table.raw_set("needs", scope.create_function(needs)?)?;
+        table.raw_set("emits", scope.create_function(emits)?)?;
+        table.raw_set("emits_nothing_else", scope.create_function(nothing_else)?)?;
+        table.raw_set("shows", scope.create_function(shows)?)
+    }
+
+    /// Gives a table the field `time`, in seconds. It is looked up only when it is read, since an unknown one skips the verdict.
+    fn add_time<'s>(
+        &'s self,
+        lua: &Lua,
+        scope: &'s Scope<'s, '_>,
+        table: &Table,
+        time: impl Fn() -> RuleResult<WallTime> + 's,
+    ) -> mlua::Result<()> {
+        let former = table.metatable();
+        if former == Some(value::metatable_of_partial(lua)) {
+            // All its data is forgotten, and the table must keep the metatable that sees a read of that.
+            return table.raw_set("time", self.or_end(lua, time())?.0 / 1_000_000);
+        }
+        let absent: Option<mlua::Function> = former.map(|former| former.raw_get("__index")).transpose()?;
+        let index = move |lua: &Lua, (table, name): (LuaValue, LuaValue)| {
+            if name.as_string().is_some_and(|name| *name == "time") {
+                return Ok(Some(self.or_end(lua, time())?.0 / 1_000_000));
+            }
+            absent.as_ref().map_or(Ok(()), |note| note.call((table, name))).map(|()| None)
+        };
+        table.set_metatable(Some(lua.create_table_from([("__index", scope.create_function(index)?)])?))
+    }
+}
+
+fn event_table(lua: &Lua, event: &Observed<'_>) -> mlua::Result<LuaValue> {
+    value::borrowed_to_lua(lua, Borrowed::Object(&fields_of(event.event, event.parsed(), event.happened)))
+}
+
+/// Reads the arguments of `needs`. A call with a dot has the condition in the place of the request.
+fn reason_and_status(own: &LuaValue, why: &LuaValue, status: &LuaValue) -> mlua::Result<(String, Option<u16>)> {
+    let wrong = || misuse("request:needs(condition, reason, status), with a status from 400 to 499 or none");
+    let is_request = own.as_table().is_some_and(|table| table.raw_get("needs").is_ok_and(|it: LuaValue| !it.is_nil()));
+    let why = match why {
+        LuaValue::String(why) if is_request => why.to_string_lossy(),
+        LuaValue::Nil if is_request => "a need is unmet".to_owned(),
+        _ => return Err(wrong()),
+    };
+    match status {
+        LuaValue::Nil => Ok((why, None)),
+        LuaValue::Integer(status @ 400..=499) => Ok((why, Some(*status as u16))),
+        _ => Err(wrong()),
+    }
+}
+
+fn misuse(usage: &str) -> Error {
+    Error::RuntimeError(format!("the arguments are wrong; write {usage}"))
+}

@@ -1,0 +1,162 @@
+//! Gives the rules of a run its requests, and makes violations of what they say.
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use dacapo_core::{
+    Event, Key, Position, Version,
+    recorded::Answered,
+    trace::{Record, What},
+};
+use dacapo_picture::words::clipped;
+use dacapo_properties::{Known, Verdict, log::Log};
+use dacapo_service::invariants::{AnsweredRequest, Lookup, RecordedRequest, RuleVerdict, Ruling, Skip};
+use serde_json::Value;
+
+use super::{Arrival, RunJudge, told};
+use crate::{engine::panics, invariants::lies::Told};
+
+/// A story has so much of a request's body, and of its response.
+const BODY_CHARS_MAX: usize = 300;
+
+/// What a story tells of a violated rule.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct RuleBreach {
+    pub(crate) name: String,
+    pub(crate) lookups: Vec<Lookup>,
+    /// A sentence with the request and its response. A rule of an event has none.
+    pub(crate) request: Option<String>,
+    /// The request has written no event, as far as is known.
+    pub(crate) is_silent: bool,
+    /// The keys that the rule has read, and the route at an older version: that version, and the one at the commit.
+    pub(crate) stale_reads: Vec<(Key, Version, Version)>,
+}
+
+impl RunJudge {
+    /// Also keeps the requests, for [`take_requests`](Self::take_requests).
+    pub(in crate::invariants) fn keeping_requests(self) -> Self {
+        Self { follows_requests: true, kept_requests: Some(Vec::new()), ..self }
+    }
+
+    pub(in crate::invariants) fn take_requests(&mut self) -> Vec<Told> {
+        self.kept_requests.take().unwrap_or_default()
+    }
+
+    /// Whether a rule fails on a request of the run, as a lie has changed it.
+    pub(in crate::invariants) fn objects_to(&mut self, request: AnsweredRequest) -> bool {
+        let rulings = self.evaluator.judge_request(&mut self.memory, &[Arc::new(request)]);
+        rulings
+            .iter()
+            .any(|it| matches!(it.verdict, RuleVerdict::Broken(_) | RuleVerdict::Skipped(Skip::TooManyStates)))
+    }
+
+    /// Is called before the new events of the log are folded.
+    pub(super) fn announce_records(&mut self, log: &Log, arrival: Arrival) {
+        if !self.follows_requests {
+            return;
+        }
+        let events: Vec<Arc<Event>> = log.entries().iter().skip(self.folded).map(|it| Arc::clone(&it.event)).collect();
+        let mut records = RecordedRequest::all_in(&events);
+        self.requests.claim(&events, &mut records, matches!(arrival, Arrival::BroughtBack(_)));
+        for record in records {
+            self.evaluator.announce(record);
+        }
+    }
+
+    /// Judges a request when its response comes.
+    pub(super) fn follow_request(&mut self, known: &Known, record: &Record) -> Verdict {
+        let ways = if self.follows_requests { self.requests.observe(known, record) } else { Vec::new() };
+        let (What::OperationAnswered { operation, .. }, Some(first)) = (&record.what, ways.first()) else {
+            return Ok(());
+        };
+        if let Some(kept) = &mut self.kept_requests {
+            kept.push(Told { operation: *operation, request: Arc::clone(first) });
+            return Ok(());
+        }
+        let rulings = panics::unwatched(|| self.evaluator.judge_request(&mut self.memory, &ways));
+        self.take_rulings(known.log(), rulings, None, record.step)
+    }
+
+    /// `event` is the one that is being folded, if any is. Only a mistake is an error.
+    pub(super) fn take_rulings(
+        &mut self,
+        log: &Log,
+        rulings: Vec<Ruling>,
+        event: Option<&Event>,
+        step: u64,
+    ) -> Verdict {
+        for mut ruling in rulings {
+            if self.has_forgetting && matches!(ruling.verdict, RuleVerdict::Broken(_)) {
+                ruling = ruling.skipped(Skip::Forgotten);
+            }
+            self.rows[ruling.declaration].count(&ruling);
+            let RuleVerdict::Broken(mut objection) = ruling.verdict.clone() else { continue };
+            let rule = &self.declaration(ruling.declaration).rules[ruling.rule];
+            objection.line.get_or_insert_with(|| rule.line.clone());
+            if !objection.is_mistake {
+                let facts = (self.events_behind(&ruling, event), Some(RuleBreach::of(&rule.name, &ruling, log)));
+                self.accuse_with(
+                    log,
+                    facts,
+                    (ruling.declaration, ruling.id),
+                    (&objection.message, objection.line),
+                    step,
+                );
+            } else if self.violated.is_empty() {
+                let argument = ruling.request.as_deref().map(in_words).or(event.map(told)).unwrap_or_default();
+                return self.mistake(ruling.declaration, &objection, &argument);
+            }
+        }
+        Ok(())
+    }
+
+    /// The events that have made the states which a rule has read, and then those that it has judged.
+    fn events_behind(&self, ruling: &Ruling, event: Option<&Event>) -> Vec<Position> {
+        let ids = ruling.lookups.iter().map(|lookup| &lookup.id).chain([&ruling.id]);
+        let trails = ids.filter_map(|id| self.trails.get(&(ruling.declaration, id.clone())));
+        let mut positions: BTreeSet<Position> = trails.flatten().copied().collect();
+        match &ruling.request {
+            Some(request) => {
+                positions.retain(|position| *position <= request.window.last);
+                positions.extend(own_events(request).iter().map(|event| event.position));
+            }
+            None => positions.extend(event.map(|event| event.position)),
+        }
+        positions.into_iter().collect()
+    }
+}
+
+impl RuleBreach {
+    fn of(name: &str, ruling: &Ruling, log: &Log) -> Self {
+        let request = ruling.request.as_deref();
+        let mut stale_reads = Vec::new();
+        if let Some(request) = request
+            && let Some(recorded) = request.record.as_deref().and_then(|record| Answered::of(record)?.request)
+        {
+            for (key, read) in recorded.read {
+                let present = log.head_at(&key, request.window.last);
+                if read < present && ruling.lookups.iter().any(|lookup| lookup.id == key.as_str()) {
+                    stale_reads.push((key, read, present));
+                }
+            }
+        }
+        Self {
+            name: name.to_owned(),
+            lookups: ruling.lookups.clone(),
+            request: request.map(|request| format!("{}.", in_words(request))),
+            is_silent: request.is_some_and(|request| own_events(request).is_empty()),
+            stale_reads,
+        }
+    }
+}
+
+fn own_events(request: &AnsweredRequest) -> &[Arc<Event>] {
+    if request.has_foreign_events { &[] } else { &request.events }
+}
+
+/// `POST /orders/7 {"count":3} gets 409 {"error":"it is closed"}`
+fn in_words(AnsweredRequest { method, target, body, status, response, .. }: &AnsweredRequest) -> String {
+    let shown = |value: &Value| {
+        if value.is_null() { String::new() } else { format!(" {}", clipped(&value.to_string(), BODY_CHARS_MAX)) }
+    };
+    format!("{method} {target}{} gets {status}{}", shown(body), shown(response))
+}

@@ -1,0 +1,238 @@
+//! Finds out what nothing judges, by telling the invariants lies about a run that has passed. No service runs again.
+//!
+//! | lie | it is told of |
+//! |---|---|
+//! | a request is refused just before it succeeds | each route |
+//! | a request gets its 2xx without any event | each route that has written one |
+//! | a field of a response is wrong | each field of each GET |
+//!
+//! * Rules get the lies first, then folds that name `RequestAnswered`, and then the functions of a script that see responses.
+//! * A promise in Rust gets none, since it may keep a state outside itself, or panic.
+//! * A lie may be harmless for one request, so each is told of several. It counts as noticed if it is noticed once.
+//! * No verdict depends on this. Only a few seeds have it, so that it takes a small share of a campaign.
+//!
+//! | module | content |
+//! |---|---|
+//! | `fields` | the fields of a response, and wrong values for them |
+//! | `functions` | tells the functions of a script |
+//! | `tally` | what was told and noticed, and the words for the rest |
+
+mod fields;
+mod functions;
+mod tally;
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{Arc, Mutex, PoisonError},
+};
+
+use dacapo_core::{
+    Data, Event,
+    bookkeeping::REQUEST_ANSWERED,
+    details::is_safe,
+    trace::{Record, What},
+    underway,
+};
+use dacapo_properties::{Known, Scenario};
+use dacapo_service::invariants::{AnsweredRequest, Declarations, Evaluator, InMemory, RoutePattern};
+use serde_json::{Value, json};
+
+pub use self::tally::{LieCount, LieKind, LieTally};
+use super::judge::RunJudge;
+use crate::{Plan, RunOptions, campaign::pulse::tapped, engine::panics, simulation::INSPECTIONS_FROM};
+
+/// One of so many seeds has lies. A function of a script reads the whole log for each try, so with those they are rarer.
+const EVERY_SEEDS: u64 = 10;
+const EVERY_SEEDS_WITH_FUNCTIONS: u64 = 50;
+
+/// The rules get a lie about so many requests of a run.
+const REQUESTS_MAX: usize = 12;
+
+/// A response with ids as the names of its fields has no end of them.
+const FIELDS_OF_ROUTE_MAX: usize = 64;
+
+/// Keeps the records of a run that the invariants look at.
+pub(crate) struct LieTap(Arc<Mutex<Vec<Record>>>);
+
+/// A request that has succeeded, or was refused.
+pub(super) struct Told {
+    pub(super) operation: u64,
+    pub(super) request: Arc<AnsweredRequest>,
+}
+
+/// One lie, with the requests that it can be told of.
+struct Lie<'a> {
+    route: String,
+    kind: LieKind,
+    /// Only a wrong field has one.
+    field: String,
+    /// The status and the body of a refusal.
+    refusal: (u16, Value),
+    requests: Vec<&'a Told>,
+}
+
+impl LieTap {
+    /// None unless the plan's seed has lies, and its scenario has something that could notice them.
+    pub(crate) fn on(scenario: &dyn Scenario, plan: &Plan, options: &mut RunOptions) -> Option<Self> {
+        if plan.seed % EVERY_SEEDS != 1 || !plan.has_workflows(scenario) {
+            return None;
+        }
+        let is_wanted = if scenario.judges_of_responses().is_empty() {
+            !scenario.declarations().list().is_empty()
+        } else {
+            plan.seed % EVERY_SEEDS_WITH_FUNCTIONS == 1
+        };
+        let kept = is_wanted.then(Arc::<Mutex<Vec<Record>>>::default)?;
+        let of_tap = Arc::clone(&kept);
+        *options = tapped(options, move |record| {
+            let mut records = of_tap.lock().unwrap_or_else(PoisonError::into_inner);
+            // A runner may repeat a run, and the last one counts.
+            if record.step == 1 {
+                records.clear();
+            }
+            records.extend(is_seen_by_invariants(&record.what).then(|| record.clone()));
+        });
+        Some(Self(kept))
+    }
+
+    /// Tells the lies about the run, which has passed.
+    pub(crate) fn tell(self, scenario: &dyn Scenario, plan: &Plan) -> LieTally {
+        let records = std::mem::take(&mut *self.0.lock().unwrap_or_else(PoisonError::into_inner));
+        let _quiet = panics::Watch::begin();
+        underway::repeating(|| tell(scenario, plan, &records)).unwrap_or_default()
+    }
+}
+
+fn is_seen_by_invariants(what: &What) -> bool {
+    use What as W;
+    matches!(what, W::CommitDurable { .. } | W::Found { .. } | W::LogReplaced { .. } | W::RouteRan { .. })
+        || matches!(what, W::OperationSent { .. } | W::OperationAnswered { .. } | W::OperationUnknown { .. })
+        || matches!(what, W::Called { .. } | W::Said { .. } | W::Message { .. } | W::Program(_))
+}
+
+fn tell(scenario: &dyn Scenario, plan: &Plan, records: &[Record]) -> Option<LieTally> {
+    let declarations = scenario.declarations();
+    let with_routes = declarations.list().iter().filter(|it| it.rules.iter().any(|rule| rule.route().is_some()));
+    let with_routes = with_routes.cloned().fold(Declarations::default(), Declarations::and);
+    let (mut judge, mut known) = (RunJudge::new(with_routes, scenario, plan).keeping_requests(), Known::default());
+    for record in records {
+        known.observe(record);
+        judge.observe(&known, record).ok()?;
+    }
+    let (requests, mut tally) = (judge.take_requests(), LieTally::default());
+
+    let (mut noticed, mut open): (Vec<Lie<'_>>, Vec<Lie<'_>>) = lies_about(&requests, scenario)
+        .into_iter()
+        .partition(|lie| lie.requests.iter().take(REQUESTS_MAX).any(|it| judge.objects_to(lie.about(&it.request))));
+    for declaration in declarations.list().iter().filter(|it| it.types.iter().any(|it| it.as_str() == REQUEST_ANSWERED))
+    {
+        let places = noticed_in_records(declaration.clone().into(), &known, &open);
+        noticed.extend(places.into_iter().rev().map(|place| open.remove(place)));
+    }
+    noticed.extend(functions::tell(scenario, records, &mut open));
+
+    for (lies, is_noticed) in [(noticed, true), (open, false)] {
+        for Lie { route, kind, field, .. } in lies {
+            tally.count(LieCount { route, kind, field, told: 1, noticed: is_noticed.into() });
+        }
+    }
+    Some(tally)
+}
+
+fn lies_about<'a>(requests: &'a [Told], scenario: &dyn Scenario) -> Vec<Lie<'a>> {
+    let (paths, mut by_route) = (scenario.action_paths(), BTreeMap::<String, Vec<&Told>>::new());
+    // The final reads come first. Their windows are narrow, and many checks look only at them.
+    let (last, earlier): (Vec<_>, Vec<_>) = requests.iter().partition(|it| it.operation >= INSPECTIONS_FROM);
+    for told in last.into_iter().chain(earlier).filter(|it| it.request.service != "bus") {
+        if let Some(route) = route_of(&told.request, &paths) {
+            by_route.entry(route).or_default().push(told);
+        }
+    }
+    let mut lies = Vec::new();
+    for (route, all) in by_route {
+        let (granted, refused): (Vec<&Told>, Vec<&Told>) = all.into_iter().partition(|it| it.request.status < 400);
+        let is_read = granted.first().is_some_and(|it| is_safe(&it.request.method));
+        let refusal = usual_refusal(&refused, is_read);
+        let mut add = |kind, field: &str, requests: Vec<&'a Told>| {
+            let (route, field, refusal) = (route.clone(), field.to_owned(), refusal.clone());
+            lies.extend((!requests.is_empty()).then_some(Lie { route, kind, field, refusal, requests }));
+        };
+        let mut by_field = BTreeMap::<String, Vec<&Told>>::new();
+        for told in granted.iter().filter(|_| is_read) {
+            for field in fields::of(&told.request.response) {
+                by_field.entry(field).or_default().push(told);
+            }
+        }
+        for (field, requests) in by_field.into_iter().take(FIELDS_OF_ROUTE_MAX) {
+            add(LieKind::WrongField, &field, requests);
+        }
+        add(LieKind::NoEvents, "", granted.iter().copied().filter(|it| !it.request.events.is_empty()).collect());
+        add(LieKind::NeedlessRefusal, "", granted);
+    }
+    lies
+}
+
+/// A program does not tell its routes, so the path of an action stands for one.
+fn route_of(request: &AnsweredRequest, action_paths: &[String]) -> Option<String> {
+    let method = &request.method;
+    if let Some(route) = &request.route {
+        return Some(format!("{method} {route}"));
+    }
+    let patterns = action_paths.iter().filter_map(|path| RoutePattern::parse(&format!("{method} {path}")).ok());
+    let matching = patterns.filter_map(|pattern| Some((pattern.ids_in(method, &request.target)?.len(), pattern)));
+    matching.min_by_key(|(placeholders, _)| *placeholders).map(|(_, pattern)| pattern.to_string())
+}
+
+/// A real refusal of the route, if the run has one. One for the state is better than one for the input.
+fn usual_refusal(refused: &[&Told], is_read: bool) -> (u16, Value) {
+    let usual = if is_read { 404 } else { 409 };
+    let real =
+        refused.iter().find(|it| it.request.status == usual).or(refused.iter().find(|it| it.request.status > 404));
+    real.map_or((usual, json!({ "error": "refused" })), |it| (it.request.status, it.request.response.clone()))
+}
+
+impl Lie<'_> {
+    /// The request as the lie has it.
+    fn about(&self, truth: &AnsweredRequest) -> AnsweredRequest {
+        let mut request = truth.clone();
+        match self.kind {
+            LieKind::NeedlessRefusal => {
+                request.events.clear();
+                (request.status, request.response) = self.refusal.clone();
+            }
+            LieKind::NoEvents => request.events.clear(),
+            LieKind::WrongField => fields::falsify(&mut request.response, &self.field),
+        }
+        request
+    }
+
+    /// The record of that request, if it has one.
+    fn record_of(&self, truth: &AnsweredRequest) -> Option<Event> {
+        let (record, request) = (truth.record.as_deref()?, self.about(truth));
+        let mut data: Value = record.data.to().ok()?;
+        (data["status"], data["body"]) = (request.status.into(), request.response.to_string().into());
+        data["request"]["emitted"] = 0.into();
+        Some(Event { data: Data::of(&data), ..record.clone() })
+    }
+}
+
+/// Folds the log with a false record in front of each true request. Returns the places of the lies that the fold objects to.
+fn noticed_in_records(declaration: Declarations, known: &Known, lies: &[Lie<'_>]) -> BTreeSet<usize> {
+    let mut false_records = BTreeMap::<_, Vec<_>>::new();
+    for (place, lie) in lies.iter().enumerate() {
+        for Told { request, .. } in &lie.requests {
+            let record = lie.record_of(request).map(|record| (place, record));
+            false_records.entry(request.window.last.next()).or_default().extend(record);
+        }
+    }
+    let (mut evaluator, mut memory, mut noticed) =
+        (Evaluator::of_run(declaration), InMemory::default(), BTreeSet::new());
+    for event in known.log().entries().iter().map(|entry| &*entry.event) {
+        for (place, record) in false_records.remove(&event.position).unwrap_or_default() {
+            let notices = evaluator.observe(&mut memory, &record);
+            noticed.extend(notices.iter().any(|notice| notice.objection.is_some()).then_some(place));
+        }
+        evaluator.observe(&mut memory, event);
+    }
+    noticed
+}

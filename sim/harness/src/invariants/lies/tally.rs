@@ -1,0 +1,146 @@
+//! Which lies were told and noticed, and the words for those that nothing has noticed.
+
+use std::collections::BTreeMap;
+
+use dacapo_picture::words::count;
+use serde::{Deserialize, Serialize};
+
+use crate::report::within;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum LieKind {
+    NeedlessRefusal,
+    NoEvents,
+    WrongField,
+}
+
+/// One lie, and the number of runs about which it was told.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct LieCount {
+    pub kind: LieKind,
+    /// Such as `GET /orders/{id}`.
+    pub route: String,
+    /// Only a wrong field has one.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub field: String,
+    pub told: u64,
+    pub noticed: u64,
+}
+
+/// The sums over one run or many, in the order of kinds, routes and fields.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct LieTally(Vec<LieCount>);
+
+impl LieCount {
+    fn name(&self) -> (LieKind, &str, &str) {
+        (self.kind, &self.route, &self.field)
+    }
+}
+
+impl LieTally {
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(super) fn count(&mut self, more: LieCount) {
+        match self.0.binary_search_by(|known| known.name().cmp(&more.name())) {
+            Ok(place) => {
+                self.0[place].told += more.told;
+                self.0[place].noticed += more.noticed;
+            }
+            Err(place) => self.0.insert(place, more),
+        }
+    }
+
+    pub(crate) fn add(&mut self, other: &Self) {
+        other.0.iter().cloned().for_each(|more| self.count(more));
+    }
+
+    /// One line that has at most so many characters, unless its counts alone take more. It is empty if all lies were noticed.
+    pub(crate) fn line(&self, chars_max: usize) -> String {
+        let [refusals, writes, reads] = [LieKind::NeedlessRefusal, LieKind::NoEvents, LieKind::WrongField]
+            .map(|kind| self.unnoticed(kind).into_keys().collect::<Vec<_>>());
+        let kinds = [
+            ("refusals of", refusals, "route"),
+            ("a 2xx without events of", writes, "route"),
+            ("fields of", reads, "GET"),
+        ];
+        let kinds: Vec<_> = kinds.into_iter().filter(|(_, routes, _)| !routes.is_empty()).collect();
+        let counted = |(words, routes, noun): &(&str, Vec<&str>, &str)| {
+            format!("{words} {}", count(routes.len() as u64, noun, &format!("{noun}s")))
+        };
+        let mut parts: Vec<String> = kinds.iter().map(counted).collect();
+        // Names replace a count as far as there is room, in the shortest lists first.
+        let mut places: Vec<usize> = (0..kinds.len()).collect();
+        places.sort_by_key(|place| kinds[*place].1.len());
+        for (done, &place) in places.iter().enumerate() {
+            let (words, routes, _) = &kinds[place];
+            let spare = chars_max.saturating_sub(parts.join("; ").chars().count()) / (places.len() - done);
+            let room = (parts[place].chars().count() + spare).saturating_sub(words.len() + 1);
+            let named = within(room, routes);
+            if named.starts_with(routes[0]) {
+                parts[place] = format!("{words} {named}");
+            }
+        }
+        parts.join("; ")
+    }
+
+    /// A line for each route and kind.
+    pub(crate) fn all_lines(&self) -> Vec<String> {
+        let mut lines = Vec::new();
+        for (kind, words) in
+            [(LieKind::NeedlessRefusal, "a needless refusal"), (LieKind::NoEvents, "a 2xx without events")]
+        {
+            lines.extend(self.unnoticed(kind).into_keys().map(|route| format!("{route}: {words}")));
+        }
+        for (route, fields) in self.unnoticed(LieKind::WrongField) {
+            let what = if fields == [""] { "its value".to_owned() } else { fields.join(", ") };
+            lines.push(format!("{route}: {what}"));
+        }
+        lines
+    }
+
+    /// The fields of each route.
+    fn unnoticed(&self, kind: LieKind) -> BTreeMap<&str, Vec<&str>> {
+        let mut routes = BTreeMap::<&str, Vec<&str>>::new();
+        for lie in self.0.iter().filter(|lie| lie.kind == kind && lie.noticed == 0) {
+            routes.entry(&lie.route).or_default().push(&lie.field);
+        }
+        routes
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn tally(lies: &[(LieKind, &str, u64)]) -> LieTally {
+        let mut tally = LieTally::default();
+        for &(kind, route, noticed) in lies {
+            tally.count(LieCount { kind, route: route.to_owned(), field: String::new(), told: 1, noticed });
+        }
+        tally
+    }
+
+    #[test]
+    fn a_lie_that_one_run_notices_is_not_named() {
+        let refusal = LieKind::NeedlessRefusal;
+        let tally = tally(&[(refusal, "POST /a", 0), (refusal, "POST /b", 0), (refusal, "POST /a", 1)]);
+        assert_eq!(tally.line(88), "refusals of POST /b");
+    }
+
+    #[test]
+    fn routes_are_counted_where_their_names_have_no_room() {
+        let (long, get) = ("POST /reservations/{id}/check-in", "GET /folios/{id}");
+        let kinds =
+            [(LieKind::NeedlessRefusal, long, 0), (LieKind::NeedlessRefusal, get, 0), (LieKind::NoEvents, long, 0)];
+        let tally = tally(&[&kinds[..], &[(LieKind::WrongField, get, 0)]].concat());
+        assert_eq!(tally.line(70), "refusals of 2 routes; a 2xx without events of 1 route; fields of 1 GET");
+        assert!(tally.line(400).starts_with(&format!("refusals of {get}, {long}; a 2xx without events of {long};")));
+        assert!((70..200).all(|width| tally.line(width).chars().count() <= width));
+    }
+}

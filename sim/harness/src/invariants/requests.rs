@@ -1,0 +1,247 @@
+//! Joins what a customer was told with the log, for the rules of its route.
+//!
+//! * A request is judged when its response comes, and by that response. A record may tell less, or another status.
+//! * Its events are those of its record, or those that a client has numbered after its idempotency key.
+//!   Its states are those just before them.
+//! * Without such events, each id may have any state between the sending and the response. A program may have written any
+//!   of the events meanwhile that have no cause and no other request, so each group of those is tried.
+//! * The records of requests that no customer has sent are left to the evaluator, as on a real log.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use dacapo_core::{
+    Event, Position, Timestamp, WallTime,
+    bookkeeping::is_bookkeeping,
+    details::is_safe,
+    timer,
+    trace::{Record, What},
+    uri::decoded,
+};
+use dacapo_properties::{Known, log::Log};
+use dacapo_service::invariants::{AnsweredRequest, RecordedRequest, Skip, Window, body_value};
+
+use crate::{
+    Harm, Plan,
+    engine::{asking, phases::SETTLE_US},
+    simulation::INSPECTIONS_FROM,
+};
+
+/// The requests of one run.
+pub(super) struct Requests {
+    /// By idempotency key.
+    sent: BTreeMap<String, SentRequest>,
+    /// What the present log has of each.
+    written: BTreeMap<String, Writing>,
+    /// The positions of all those events.
+    claimed: BTreeSet<Position>,
+    has_programs: bool,
+    /// A bus that has been replaced as the leader may not know that yet, and responds to reads.
+    is_of_cluster: bool,
+    has_update: bool,
+}
+
+struct SentRequest {
+    /// It has no response yet.
+    request: AnsweredRequest,
+    at: Timestamp,
+    /// Where the log ended then, and how many logs it had replaced.
+    log_end: Position,
+    replacements: usize,
+    was_sent_to_former_log: bool,
+    /// Each run of its route that has written nothing: the route, and the time that it saw.
+    runs: Vec<(String, WallTime)>,
+}
+
+#[derive(Default)]
+struct Writing {
+    first: Position,
+    events: Vec<Arc<Event>>,
+    record: Option<AnsweredRequest>,
+    /// An operator has brought it back, perhaps without the events on which it was decided.
+    is_brought_back: bool,
+}
+
+impl Requests {
+    pub(super) fn new(plan: &Plan, has_programs: bool) -> Self {
+        let has_update = plan.faults.iter().any(|fault| matches!(fault.what, Harm::RollingUpdate { .. }));
+        let (sent, written, claimed) = Default::default();
+        Self { sent, written, claimed, has_programs, is_of_cluster: plan.is_of_cluster(), has_update }
+    }
+
+    /// Takes a record of a customer or a route. For a response, it returns the ways in which its request may have gone.
+    pub(super) fn observe(&mut self, known: &Known, record: &Record) -> Vec<Arc<AnsweredRequest>> {
+        match &record.what {
+            What::OperationSent { operation, service, method, path, body, .. } => {
+                let mut request = AnsweredRequest::default();
+                (request.service, request.caller) = (service.to_string(), Some(record.node.to_string()));
+                (request.method, request.target, request.body) = (method.clone(), path.clone(), body_value(body));
+                self.note_sending(asking::idempotency_key(*operation), request, known, record.at);
+            }
+            What::RouteRan { idempotency_key, route, time } => {
+                if let Some(sent) = self.sent.get_mut(idempotency_key) {
+                    sent.runs.push((route.clone(), *time));
+                }
+            }
+            What::OperationAnswered { operation, status, body, .. } if asking::is_known(*status) => {
+                let key = asking::idempotency_key(*operation);
+                // A reference to a field that no response had is sent as it stands.
+                let Some(sent) = self.sent.get(&key).filter(|it| !it.request.target.contains("${")) else {
+                    return Vec::new();
+                };
+                let mut request = sent.request.clone();
+                (request.status, request.response) = (*status, body_value(body));
+                request.unreadable = (sent.replacements != known.replacements()).then_some(Skip::Restore);
+                let ways = match self.written.get(&key) {
+                    Some(writing) => self.ways_with_events(request, sent, writing, known.log()),
+                    None => self.ways_without_record(request, sent, known, *operation >= INSPECTIONS_FROM),
+                };
+                return ways.into_iter().map(Arc::new).collect();
+            }
+            _ => {}
+        }
+        Vec::new()
+    }
+
+    /// A further attempt keeps the window of the first, unless the log was replaced between them.
+    fn note_sending(&mut self, key: String, request: AnsweredRequest, known: &Known, at: Timestamp) {
+        let (former, replacements) = (self.sent.get(&key), known.replacements());
+        if former.is_some_and(|former| former.replacements == replacements) {
+            return;
+        }
+        let (log_end, was_sent_to_former_log) = (known.log().end(), former.is_some());
+        self.sent
+            .insert(key, SentRequest { request, at, log_end, replacements, was_sent_to_former_log, runs: Vec::new() });
+    }
+
+    /// The log is folded anew.
+    pub(super) fn forget_log(&mut self) {
+        (self.written, self.claimed) = Default::default();
+    }
+
+    /// Takes the requests of customers out of the records, and finds the events of the others.
+    pub(super) fn claim(&mut self, events: &[Arc<Event>], records: &mut [RecordedRequest], is_brought_back: bool) {
+        for event in events.iter().filter(|event| is_of_request(event)) {
+            // The clients for Python and TypeScript name an event of a decision SERVICE/ID/NUMBER.
+            if let Some(key) = event.id.as_str().rsplit('/').nth(1).filter(|key| self.sent.contains_key(*key)) {
+                let new = || Writing { first: event.position, is_brought_back, ..Writing::default() };
+                self.written.entry(key.to_owned()).or_insert_with(new).events.push(Arc::clone(event));
+                self.claimed.insert(event.position);
+            }
+        }
+        for record in records {
+            let Some(sent) = self.sent.get(&record.idempotency_key) else { continue };
+            let Some(recorded) = record.request.take_if(|recorded| sent.is_recorded_as(recorded)) else { continue };
+            self.claimed.extend(recorded.events.iter().map(|event| event.position));
+            let (first, events) = (record.first, recorded.events.clone());
+            let writing = Writing { first, events, record: Some(recorded), is_brought_back };
+            self.written.insert(record.idempotency_key.clone(), writing);
+        }
+    }
+
+    /// A program may make further decisions for one request, under other ids.
+    fn ways_with_events(
+        &self,
+        mut request: AnsweredRequest,
+        sent: &SentRequest,
+        writing: &Writing,
+        log: &Log,
+    ) -> Vec<AnsweredRequest> {
+        (request.events, request.window) = (writing.events.clone(), Window::before(writing.first));
+        request.excuse = writing.is_brought_back.then_some(Skip::Restore);
+        if let Some(recorded) = &writing.record {
+            (request.time, request.record) = (recorded.time, recorded.record.clone());
+            request.route = recorded.route.clone().filter(|_| !self.has_programs);
+        }
+        let further = if self.has_programs { self.unclaimed_since(sent.log_end, log) } else { Vec::new() };
+        if further.is_empty() {
+            return vec![request];
+        }
+        let mut with_further = request.clone();
+        with_further.events.extend(further);
+        with_further.has_foreign_events = true;
+        vec![request, with_further]
+    }
+
+    fn ways_without_record(
+        &self,
+        mut request: AnsweredRequest,
+        sent: &SentRequest,
+        known: &Known,
+        is_final: bool,
+    ) -> Vec<AnsweredRequest> {
+        let (log, is_write) = (known.log(), !is_safe(&request.method));
+        request.window = self.window_of(sent, known, is_final);
+        request.route = sent.runs.first().map(|(route, _)| route.clone());
+        if sent.was_sent_to_former_log && is_write && self.has_programs {
+            request.excuse = Some(Skip::Restore);
+        } else if self.has_update && sent.runs.is_empty() && matches!(request.status, 404 | 405) && !is_final {
+            request.excuse = Some(Skip::FormerRelease);
+        }
+        let mut ways = Vec::new();
+        if is_write && request.status < 400 && sent.runs.is_empty() {
+            ways = with_any_of(&request, &self.unclaimed_since(sent.log_end, log));
+        }
+        for (_, time) in sent.runs.iter().rev() {
+            request.time = Some(*time);
+            ways.push(request.clone());
+        }
+        ways.extend(sent.runs.is_empty().then_some(request));
+        ways
+    }
+
+    fn window_of(&self, sent: &SentRequest, known: &Known, is_final: bool) -> Window {
+        let log = known.log();
+        let first = if self.is_of_cluster && !is_final { Position::ZERO } else { sent.log_end.min(log.end()) };
+        let mut window = Window::between(first, log.end());
+        if is_final {
+            // A periodic job may still write, and a view gets the time to follow that.
+            let settled = log.entries().partition_point(|entry| entry.durable.at.0 + SETTLE_US <= sent.at.0);
+            window.first_if_lagging = Some(Position(settled as u64));
+        } else if known.replacements() > 0 {
+            window.first_if_lagging = None;
+        }
+        window
+    }
+
+    fn unclaimed_since(&self, start: Position, log: &Log) -> Vec<Arc<Event>> {
+        let events = log.entries().iter().skip(start.0 as usize).map(|entry| &entry.event);
+        events.filter(|event| is_of_request(event) && !self.claimed.contains(&event.position)).cloned().collect()
+    }
+}
+
+impl SentRequest {
+    /// A gateway may pass the idempotency key on to another route. A plain `decide` records no route.
+    fn is_recorded_as(&self, recorded: &AnsweredRequest) -> bool {
+        let path_of = |request: &AnsweredRequest| decoded(request.path().trim_end_matches('/'));
+        let is_same = recorded.method == self.request.method && path_of(recorded) == path_of(&self.request);
+        is_same || recorded.unreadable.is_some() || !recorded.target.starts_with('/')
+    }
+}
+
+/// The request with all of these events, and with each group that one writer has committed together.
+fn with_any_of(request: &AnsweredRequest, events: &[Arc<Event>]) -> Vec<AnsweredRequest> {
+    let are_together = |one: &Arc<Event>, next: &Arc<Event>| {
+        let stem = |event: &Event| event.id.as_str().rsplit_once('/').map(|(stem, _)| stem.to_owned());
+        (one.time, &one.source, stem(one)) == (next.time, &next.source, stem(next))
+    };
+    let mut ways = Vec::new();
+    if !events.is_empty() {
+        let mut with_all = request.clone();
+        (with_all.events, with_all.has_foreign_events) = (events.to_vec(), true);
+        ways.push(with_all);
+    }
+    for group in events.chunk_by(are_together) {
+        let mut with_group = request.clone();
+        (with_group.events, with_group.window) = (group.to_vec(), Window::before(group[0].position));
+        ways.push(with_group);
+    }
+    ways
+}
+
+/// Whether a request may have written it.
+fn is_of_request(event: &Event) -> bool {
+    event.causation.is_none() && !is_bookkeeping(&event.event_type) && !event.id.as_str().starts_with(timer::ID_PREFIX)
+}
