@@ -65,6 +65,14 @@ fn maintenance_a_failover_and_an_upgrade_are_no_restore() {
 }
 
 #[test]
+fn the_dump_of_a_release_with_the_witness_is_a_restore_also_after_a_write() {
+    let Some(server) = Server::start() else { return };
+    server.sql(include_str!("../released/0dad6746/postgres.sql"));
+    server.sql("UPDATE dacapo_main.lead SET writes = writes + 1");
+    assert!(term(&server.url()) > RESTORED);
+}
+
+#[test]
 fn a_dump_that_an_older_release_has_gone_on_with_is_no_restore() {
     let Some(server) = Server::start() else { return };
     server.sql(include_str!("../released/c302c72f/postgres.sql"));

@@ -12,7 +12,7 @@ use crate::support::{Scratch, code, run, stdout};
 const RELEASE: &str = "b4385723";
 const LOANS: &str = "b4385723/loans";
 
-fn copy_of(project: &str) -> Scratch {
+pub(super) fn copy_of(project: &str) -> Scratch {
     let scratch = Scratch::new("released-declared");
     let copied = Command::new("cp").arg("-r").arg(folder(project).join(".")).arg(scratch.path()).status();
     assert!(copied.expect("starts").success());
@@ -22,17 +22,23 @@ fn copy_of(project: &str) -> Scratch {
 /// They have actions, `after_event`, faults of providers and deadlines. Service and mock call `math.random`.
 #[test]
 fn plans_and_bugs_from_actions_run_exactly_as_in_their_release() {
-    let scratch = copy_of("loans");
+    replays_as_in(RELEASE, "loans");
+}
+
+/// Replays the plans and bugs that a release has saved for a project, and compares them with its `replays.txt`.
+pub(super) fn replays_as_in(release: &str, project: &str) {
+    let (scratch, kept) = (copy_of(project), format!("{release}/{project}"));
+    let replays = text(&kept, "replays.txt");
     // A failure that is saved already is not shrunk again.
     fs::create_dir_all(scratch.join(".dacapo/bugs")).expect("can be made");
-    for file in ["deadline-bug.json", "swarm-bug.json", "provider-bug.json"] {
-        let bug = json(LOANS, file);
+    for file in replays.split_whitespace().filter(|word| word.ends_with("-bug.json")) {
+        let bug = json(&kept, file);
         let [property, id] = ["property", "id"].map(|name| bug[name].as_str().expect("is a text"));
-        put(LOANS, file, &scratch.join(format!(".dacapo/bugs/{property}-{id}.json")));
+        put(&kept, file, &scratch.join(format!(".dacapo/bugs/{property}-{id}.json")));
     }
-    for line in text(LOANS, "replays.txt").lines() {
+    for line in replays.lines() {
         let [file, property, fingerprint] = line.split(' ').collect::<Vec<_>>()[..] else { panic!("{line}") };
-        put(LOANS, file, &scratch.join(file));
+        put(&kept, file, &scratch.join(file));
         let replayed = run(&scratch, &["replay", file, "--json"]);
         assert_eq!(code(&replayed), 1, "{file}: {replayed:?}");
         let summary: Value =
