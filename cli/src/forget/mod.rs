@@ -12,6 +12,7 @@ use serde_json::json;
 use self::target::{Target, TargetArguments};
 use crate::{
     exit::{Exit, Usage},
+    sim_command::word,
     terminal::{Terminal, bad, count, good, strong},
 };
 
@@ -64,10 +65,13 @@ pub(crate) fn personal(terminal: &Terminal, arguments: PersonalArguments) -> any
     let Some(event_type) = event_type else {
         let declared = target.declared()?;
         terminal.object("personal", &declared);
-        if declared.personal.is_empty() {
+        let rules = declared.rules();
+        if rules.is_empty() {
             terminal.line("no field is personal; declare some, as in `dacapo personal UserCreated name email`");
         } else {
-            declared.personal.iter().for_each(|rule| terminal.line(in_words(rule)));
+            for rule in &rules {
+                terminal.line(in_words(rule));
+            }
             terminal.line(format_args!("{} forgotten", count(declared.forgotten, "person is", "persons are")));
         }
         return Ok(Exit::Passed);
@@ -96,6 +100,7 @@ pub(crate) fn forget(terminal: &Terminal, arguments: &ForgetArguments) -> anyhow
     if let Some(found) = &found {
         tell(terminal, found);
     }
+    let unsearched_rules = if arguments.no_search { target.declared()?.rules() } else { Vec::new() };
     if arguments.dry_run {
         return Ok(Exit::Passed);
     }
@@ -121,12 +126,27 @@ pub(crate) fn forget(terminal: &Terminal, arguments: &ForgetArguments) -> anyhow
         let copies = "copies in calls, kept responses and errors that only the search finds";
         terminal.line(format_args!("{} {copies}", strong("not reached")));
     }
+    for rule in unsearched_rules.iter().filter(|rule| !rule.prefix().is_empty()) {
+        let (event_type, prefix) = (&rule.event_type, rule.prefix());
+        terminal.line(format_args!("{} {event_type} on keys that do not begin with {prefix}", strong("not reached")));
+    }
     Ok(Exit::Passed)
 }
 
 fn in_words(rule: &Rule) -> String {
     let about = rule.about.as_ref().map_or_else(String::new, |about| format!("its field {about}, or else "));
-    format!("{}: {}; the person is {about}its key", rule.event_type, rule.fields.join(", "))
+    let keys = match rule.prefix() {
+        "" => String::new(),
+        prefix => format!("; only on keys that begin with {prefix}"),
+    };
+    format!("{}: {}; the person is {about}its key{keys}", rule.event_type, rule.fields.join(", "))
+}
+
+/// The command that declares a rule for all keys.
+fn command_of(rule: &Rule) -> String {
+    let fields: Vec<String> = rule.fields.iter().map(word).collect();
+    let about = rule.about.as_ref().map(|about| format!(" --about {}", word(about))).unwrap_or_default();
+    format!("dacapo personal {} {}{about}", word(&rule.event_type), fields.join(" "))
 }
 
 fn tell(terminal: &Terminal, found: &Findings) {
@@ -143,6 +163,13 @@ fn tell(terminal: &Terminal, found: &Findings) {
     }
     if found.places.len() > PLACES_SHOWN {
         terminal.line(format_args!("            and {} more", places - PLACES_SHOWN as u64));
+    }
+    for rule in &found.needed_on_all_keys {
+        terminal.line(format_args!("{} declare it for all keys: `{}`", strong("to erase   "), command_of(rule)));
+    }
+    if !found.needed_on_all_keys.is_empty() {
+        let fork = "dacapo fork STORE NEW --personal --redeliver --keep-tokens";
+        terminal.line(format_args!("            then forget again, stop the bus, and replace its store: `{fork}`"));
     }
     for person in &found.unknown {
         terminal.line(format_args!("{} no personal field is about {person}; check the name", bad("unknown    ")));

@@ -46,8 +46,19 @@ pub(super) struct TargetArguments {
 /// What `GET /v1/personal` answers.
 #[derive(Serialize, Deserialize)]
 pub(super) struct Declared {
-    pub(super) personal: Vec<Rule>,
+    personal: Vec<Rule>,
+    /// The prefix of each rule. A bus of 0.7.0 or before does not tell them.
+    #[serde(default)]
+    prefixes: Vec<String>,
     pub(super) forgotten: u64,
+}
+
+impl Declared {
+    /// The rules, each with its prefix.
+    pub(super) fn rules(&self) -> Vec<Rule> {
+        let prefix = |place: usize| self.prefixes.get(place).map_or("", String::as_str);
+        self.personal.iter().enumerate().map(|(place, rule)| rule.clone().on_prefix(prefix(place))).collect()
+    }
 }
 
 pub(super) struct Target {
@@ -89,7 +100,11 @@ impl Target {
             }
             Log::File(path) => {
                 let book = Book::read(&mut SqliteReader::open_read_only(path).map_err(store::told)?)?;
-                Ok(Declared { personal: book.rules().cloned().collect(), forgotten: book.forgotten().count() as u64 })
+                Ok(Declared {
+                    personal: book.rules().cloned().collect(),
+                    prefixes: book.rules().map(|rule| rule.prefix().to_owned()).collect(),
+                    forgotten: book.forgotten().count() as u64,
+                })
             }
         }
     }

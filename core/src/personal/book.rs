@@ -27,6 +27,13 @@ pub struct Book {
     version: Version,
 }
 
+/// A field of an event that would be personal if its rule were not limited to other keys.
+pub(super) struct UncoveredField<'a> {
+    pub(super) rule: &'a Rule,
+    pub(super) path: &'a str,
+    pub(super) persons: Vec<Key>,
+}
+
 #[derive(Debug, Clone, Copy)]
 struct Forgotten {
     at: Position,
@@ -249,6 +256,26 @@ impl Book {
         };
         let held = self.own_fields_of(&Event { event_type, data, ..event.clone() });
         held.into_iter().map(|(field, persons)| (self.in_timers[field].as_str(), persons)).collect()
+    }
+
+    /// The fields that are declared for an event's type, but only on other keys. A timer has those of the event that it holds.
+    pub(super) fn uncovered_fields_of(&self, event: &Event) -> Vec<UncoveredField<'_>> {
+        let timer = SetTimer::read(&event.event_type, &event.data);
+        let timed = timer.map(|SetTimer { event_type, data, .. }| Event { event_type, data, ..event.clone() });
+        let own = timed.as_ref().unwrap_or(event);
+        let mut uncovered = Vec::new();
+        for rule in self.rules().filter(|rule| rule.event_type == own.event_type) {
+            for field in rule.fields.iter().filter(|field| !self.holds_on(own, field)) {
+                let path = if timed.is_some() { &self.in_timers[field] } else { field };
+                uncovered.push(UncoveredField { rule, path, persons: rule.persons(own) });
+            }
+        }
+        uncovered
+    }
+
+    /// Whether a field is declared for an event's type on its key.
+    fn holds_on(&self, event: &Event, field: &String) -> bool {
+        self.rules().any(|rule| rule.applies_to(&event.event_type, event.key.as_str()) && rule.fields.contains(field))
     }
 
     fn own_fields_of(&self, event: &Event) -> Vec<(&str, Vec<Key>)> {

@@ -78,6 +78,12 @@ impl Rule {
         Self { prefix: prefix.to_owned(), ..self }
     }
 
+    /// How the keys begin on which it holds. It is empty if the rule holds on all.
+    #[doc(hidden)]
+    pub fn prefix(&self) -> &str {
+        &self.prefix
+    }
+
     /// Whether it holds for an event of this type on this key.
     #[doc(hidden)]
     pub fn applies_to(&self, event_type: &EventType, key: &str) -> bool {

@@ -6,7 +6,9 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Book, Change, KEY, copies, fields, parts,
+    Book, Change, KEY, Rule,
+    book::UncoveredField,
+    copies, fields, parts,
     words::{Readings, Words},
 };
 use crate::{
@@ -58,6 +60,9 @@ pub struct Findings {
     /// The handles of Dacapo's own copies that hold a value, and are not stored as those persons'.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub copies: BTreeSet<Key>,
+    /// The declarations that hold only on the keys of a prefix, while a place on another key needs them too.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub needed_on_all_keys: Vec<Rule>,
 }
 
 /// A place where a personal value stands in clear. The value itself is not told.
@@ -119,7 +124,24 @@ impl Search {
         self.findings
     }
 
+    /// The field may be a namesake's, and not personal at all. So its value is not searched for, which would delete its copies.
+    fn note_uncovered(&mut self, event: &Event) {
+        for UncoveredField { rule, path, persons } in self.book.uncovered_fields_of(event) {
+            let Some(person) = persons.iter().find(|person| self.persons.contains(*person)) else { continue };
+            if !stands_in_clear(event, path) {
+                continue;
+            }
+            self.findings.unknown.retain(|unknown| !persons.contains(unknown));
+            let within = format!("the data on the key {}, which no declaration covers", event.key);
+            self.findings.note(Place::of(event, &within, person, path));
+            if !self.findings.needed_on_all_keys.contains(rule) {
+                self.findings.needed_on_all_keys.push(rule.clone().on_prefix(""));
+            }
+        }
+    }
+
     fn gather(&mut self, event: &Event) {
+        self.note_uncovered(event);
         let is_theirs = |about: &[Key]| about.iter().any(|person| self.persons.contains(person));
         self.findings.values += parts::values(event).filter(|value| is_theirs(value.about)).count() as u64;
         let text = event.data.as_str();
@@ -210,6 +232,11 @@ impl Search {
                 }
                 "0"
             });
+        }
+        for uncovered in self.book.uncovered_fields_of(event) {
+            if uncovered.persons.iter().any(|person| self.persons.contains(person)) {
+                data = fields::replaced(data, uncovered.path, |_| "0");
+            }
         }
         data
     }

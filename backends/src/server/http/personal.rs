@@ -11,7 +11,7 @@ use axum::{
 use dacapo_core::{
     Key, Position, TokenName,
     bus::{Admin, AdminAnswer},
-    personal::{Book, Change, Findings, Search},
+    personal::{Book, Change, Findings, Rule, Search},
     store::{Cleaning, StoreError},
 };
 use serde::Deserialize;
@@ -29,7 +29,10 @@ const CLEANING_PAUSE: Duration = Duration::from_millis(250);
 pub(super) async fn list(State(shared): State<Arc<Shared>>) -> Result<Response, HttpError> {
     let book = book(&shared).await?;
     let rules: Vec<_> = book.rules().collect();
-    Ok(json(StatusCode::OK, &serde_json::json!({ "personal": rules, "forgotten": book.forgotten().count() })))
+    // They stand beside the rules, since released clients refuse a rule with a further member.
+    let prefixes: Vec<&str> = book.rules().map(Rule::prefix).collect();
+    let forgotten = book.forgotten().count();
+    Ok(json(StatusCode::OK, &serde_json::json!({ "personal": rules, "prefixes": prefixes, "forgotten": forgotten })))
 }
 
 pub(super) async fn declare(

@@ -4,6 +4,7 @@ use dacapo_core::{Event, EventType, Key, ServiceName, personal::Rule};
 use dacapo_service::{Service, ServiceRunner};
 use serde_json::json;
 
+use super::{ends, holders, publish};
 use crate::support::{
     Scratch, code,
     process::{Bus, bus},
@@ -57,4 +58,37 @@ fn an_import_declares_its_fields_although_the_log_has_the_same_rule_for_other_ke
         assert_eq!(code(&output), 0, "{output:?}");
     }
     assert_eq!(orders.events("payment-1")[0]["data"]["note"], "(forgotten)");
+}
+
+#[test]
+fn forget_names_what_stays_on_other_keys_and_its_commands_erase_that() {
+    let scratch = Scratch::new("prefix-told");
+    let bus = bus_with_personal_notes_on(&scratch, "order-");
+    let on_bus = |line: &str| ends(0, &scratch, &format!("{line} --bus {}", bus.url));
+    publish(&bus, ["n-1", "Noted", "guest-1"], r#"{"note": "ring twice"}"#);
+    publish(&bus, ["n-2", "Noted", "guest-2"], r#"{"note": "mind the dog"}"#);
+    publish(
+        &bus,
+        ["n-3", "$TimerSet", "guest-1"],
+        r#"{"name": "later", "type": "Noted", "data": {"note": "use the gate"}, "after_ms": 86400000}"#,
+    );
+    assert!(on_bus("personal").contains("Noted: note; the person is its key; only on keys that begin with order-"));
+    assert!(on_bus("forget guest-3 --no-search").contains("not reached Noted on keys that do not begin with order-"));
+
+    let told = on_bus("forget guest-1");
+    assert!(
+        told.contains("0 values to delete, and 2 places in clear") && told.contains("on the key guest-1"),
+        "{told}"
+    );
+    assert!(!told.contains("unknown") && !told.contains("guest-2"), "{told}");
+    let commands: Vec<&str> = told.split('`').filter_map(|part| part.strip_prefix("dacapo ")).collect();
+    let [declare, fork] = commands[..] else { panic!("{told}") };
+    on_bus(declare);
+    assert!(!on_bus("forget guest-1").contains("to erase"));
+    drop(bus);
+
+    std::fs::create_dir(scratch.join("new")).expect("is made");
+    ends(0, &scratch, &fork.replace("STORE NEW", "bus.db new/bus.db"));
+    let is_held = |note| !holders(&scratch.join("new"), note).is_empty();
+    assert_eq!(["ring twice", "use the gate", "mind the dog"].map(is_held), [false, false, true]);
 }
