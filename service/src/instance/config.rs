@@ -23,8 +23,8 @@ pub struct InstanceConfig {
     /// States kept in memory; the least recently used are forgotten beyond.
     pub states_max: usize,
     /// How long a state that was compared with the bus may answer a request without being compared again. Zero: every
-    /// answer asks the bus, so that it is at least as new as the request. What a request or a handler *emits* never
-    /// depends on it, since expectations and guards protect that.
+    /// answer asks the bus, so that it is at least as new as the request. Only then does an answer show its states
+    /// as of one moment. What a request or a handler *emits* never depends on it, since expectations and guards protect that.
     pub state_fresh_for: Duration,
     /// Requests from outside at once; beyond it they are answered with 503.
     pub requests_max: usize,

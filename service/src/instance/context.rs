@@ -91,6 +91,18 @@ pub(super) struct HandlerRun {
     pub(super) records: Vec<What>,
 }
 
+impl HandlerRun {
+    /// The keys that it has read and guards, with their versions.
+    pub(super) fn guarded_reads(self) -> BTreeMap<Key, Version> {
+        let mut reads = self.reads;
+        if self.unguarded {
+            // Unlike `guarded`, this also has the guards of a script that refuses its request.
+            reads.retain(|key, _| self.narrowing.whole.contains(key));
+        }
+        reads
+    }
+}
+
 /// What a handler or route may do.
 #[derive(Debug)]
 pub struct Context<'a, State> {

@@ -15,7 +15,7 @@ use dacapo_core::{
     wire::{Complete, Head, Token},
 };
 
-use super::{Waiter, states::Moment, torn::FailedOn};
+use super::{Waiter, states::Moment, torn::LastReads};
 
 #[derive(Debug, Clone)]
 pub(super) struct Delivery {
@@ -36,7 +36,7 @@ pub(super) struct Delivery {
     pub(super) heads: Vec<Head>,
     /// The states that its last run read or lacked.
     pub(super) needs: BTreeSet<Key>,
-    pub(super) failed_on: FailedOn,
+    pub(super) failed_on: LastReads,
 }
 
 #[derive(Debug, Clone, Default)]

@@ -57,7 +57,7 @@ impl<S: Service> Instance<S> {
             predates_forgetting: false,
             heads: Vec::new(),
             needs: [key].into(),
-            failed_on: super::torn::FailedOn::default(),
+            failed_on: super::torn::LastReads::default(),
         });
         self.runnable.push_back(Waiter::Delivery(position));
     }

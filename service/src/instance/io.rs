@@ -161,6 +161,9 @@ pub trait Machine: Send {
     /// Lets a failure count whatever the ages of the states that it has read, as in 0.6.0. The simulator calls this for older plans.
     #[doc(hidden)]
     fn trust_failures(&mut self) {}
+    /// Lets a GET show states of different times, as in 0.7.0. The simulator calls this for older plans.
+    #[doc(hidden)]
+    fn trust_responses(&mut self) {}
     /// Lets it end at once, and treat calls as 0.6.0 did. The simulator calls this for older plans.
     #[doc(hidden)]
     fn behave_as_0_6(&mut self) {}

@@ -23,7 +23,7 @@
 //! | `deliveries`, `handling` | what is open; handling it and taking the bus's answer |
 //! | `requests`, `record`, `former_numbers` | routes: idempotent publishing, answers; what is kept of a request, and how its digest reads numbers |
 //! | [`past`] | the same folds and handlers on a recorded log, without a bus |
-//! | `torn` | runs that fail on states of different times |
+//! | `torn` | failures and responses that rest on states of different times |
 //! | `turns`, `queues` | runs that write the same key, one after the other; who waits for which key |
 //! | `timers`, `tick_health` | requests that the instance sends to itself; which of them fail |
 //! | `deferred` | deliveries that wait for something outside of the instance |
@@ -136,6 +136,7 @@ pub struct Instance<S: Service> {
     narrows_guards: bool,
     /// Older plans run without the rules of `torn`.
     trusts_failures: bool,
+    trusts_responses: bool,
     /// See [`Machine::behave_as_0_6`].
     is_of_0_6: bool,
     /// It was asked to end, and finishes its open requests.
@@ -204,6 +205,7 @@ impl<S: Service> Instance<S> {
             states: States::new(),
             fetches: Fetches::default(),
             trusts_failures: false,
+            trusts_responses: false,
             is_of_0_6: false,
             is_leaving: false,
             forms: Forms::default(),
@@ -558,6 +560,10 @@ impl<S: Service> Machine for Instance<S> {
 
     fn trust_failures(&mut self) {
         self.trusts_failures = true;
+    }
+
+    fn trust_responses(&mut self) {
+        self.trusts_responses = true;
     }
 
     fn behave_as_0_6(&mut self) {

@@ -11,7 +11,8 @@
 //! told so because its first run, whose answer was on its way meanwhile, has spent them. What the handler says of the
 //! request alone (a field is missing) it says again; what it says of itself (500 and above) may be asked again.
 //!
-//! An answer that is not kept rests on states that were compared with the bus after the request came.
+//! An answer that is not kept rests on states that were compared with the bus after the request came, and that were current
+//! together (see `torn`).
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -37,7 +38,7 @@ use super::{
     ids::RequestIdentity,
     queues::{Handler, Ticket},
     states::Moment,
-    torn::FailedOn,
+    torn::LastReads,
 };
 use crate::{
     outside::keys,
@@ -109,7 +110,10 @@ struct Open {
     heads: Vec<Head>,
     /// The states that its last run read or lacked.
     needs: BTreeSet<Key>,
-    failed_on: FailedOn,
+    failed_on: LastReads,
+    responded_on: LastReads,
+    /// A response that lacks only the confirmation of its states. It is sent in the place of a 503.
+    unconfirmed: Option<Response>,
 }
 
 impl Open {
@@ -120,7 +124,7 @@ impl Open {
     /// Forgets what was found out and decided.
     fn begin_anew(&mut self) {
         self.phase = Phase::first(self.identity.as_ref());
-        self.refused = None;
+        (self.refused, self.unconfirmed) = (None, None);
         self.heads.clear();
     }
 }
@@ -210,7 +214,7 @@ impl Requests {
 
     pub(super) fn note_forgetting(&mut self) {
         for open in self.open.values_mut() {
-            (open.predates_forgetting, open.refused) = (true, None);
+            (open.predates_forgetting, open.refused, open.unconfirmed) = (true, None, None);
         }
     }
 
@@ -262,7 +266,9 @@ impl<S: Service> Instance<S> {
                 predates_forgetting: false,
                 heads,
                 needs,
-                failed_on: FailedOn::default(),
+                failed_on: LastReads::default(),
+                responded_on: LastReads::default(),
+                unconfirmed: None,
             },
         );
         self.runnable.push_back(Waiter::Request(id));
@@ -280,9 +286,9 @@ impl<S: Service> Instance<S> {
     }
 
     pub(super) fn answer_error(&mut self, id: u64, status: u16, sentence: &str) {
-        if self.requests.contains(id) {
-            self.respond(id, Response::error(status, sentence));
-        }
+        let Some(open) = self.requests.open.get_mut(&id) else { return };
+        let unconfirmed = open.unconfirmed.take().filter(|_| status == 503);
+        self.respond(id, unconfirmed.unwrap_or_else(|| Response::error(status, sentence)));
     }
 
     /// Answers a request whose events cannot enter the log.
@@ -417,16 +423,28 @@ impl<S: Service> Instance<S> {
             open.waited = Waited::AndLookedUpAgain;
             return self.set_phase(id, Phase::LookUp { asked: false });
         }
+        self.respond_if_current(id, came, ran, Response { position: None, ..response });
+    }
+
+    /// Sends a response that is not kept, unless the bus must first be asked about its states.
+    fn respond_if_current(&mut self, id: u64, came: Moment, mut ran: HandlerRun, response: Response) {
         let mut stale: BTreeSet<Key> = ran.reads.keys().filter(|key| !self.is_fresh(key, came)).cloned().collect();
-        if response.status == 500
-            && !self.trusts_failures
-            && let Some(open) = self.requests.open.get_mut(&id)
-        {
+        let Some(open) = self.requests.open.get_mut(&id) else { return };
+        let records = std::mem::take(&mut ran.records);
+        // Whoever lets states stay fresh for a time has chosen not to ask the bus.
+        let confirms_responses = !self.trusts_responses && self.config.state_fresh_for.is_zero();
+        if response.status == 500 && !self.trusts_failures {
             stale.extend(open.failed_on.unconfirmed(ran.reads, self.input, &self.states));
+        } else if response.status < 500 && confirms_responses {
+            let doubted = open.responded_on.unconfirmed_for_response(ran.guarded_reads(), self.input, &self.states);
+            if stale.is_empty() && !doubted.is_empty() {
+                open.unconfirmed = Some(response.clone());
+            }
+            stale.extend(doubted);
         }
         if stale.is_empty() {
-            self.record_all(ran.records);
-            self.respond(id, Response { position: None, ..response });
+            self.record_all(records);
+            self.respond(id, response);
         }
         self.fetches.want_all(&stale, Waiter::Request(id));
     }

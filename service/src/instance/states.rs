@@ -94,9 +94,14 @@ impl<State: Default> States<State> {
     }
 
     /// Where the log ended when the bus told the version that this state has; none if it came another way.
-    #[cfg(feature = "lua")]
     pub(super) fn head_told_at(&self, key: &Key) -> Option<Position> {
         self.get(key).filter(|entry| entry.compared.is_some() && entry.told == entry.version).map(|entry| entry.told_at)
+    }
+
+    /// Whether the bus has told the versions of all these states when the log ended at the same position.
+    pub(super) fn are_of_one_position<'a>(&self, keys: impl Iterator<Item = &'a Key>) -> bool {
+        let positions: BTreeSet<Option<Position>> = keys.map(|key| self.head_told_at(key)).collect();
+        positions.len() == 1 && !positions.contains(&None)
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = (&Key, &Entry<State>)> {

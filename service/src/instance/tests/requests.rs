@@ -269,6 +269,51 @@ fn an_answer_without_events_is_at_least_as_new_as_its_request() {
     assert_eq!(rig.take_publish().events.len(), 2, "the stale state said no, the fresh one says yes");
 }
 
+/// Asks for `a` and `other`, and answers the two reads on both sides of a change of both.
+fn rig_with_half_a_commit() -> Rig {
+    let mut rig = Rig::ready();
+    rig.ask(1, Request { route: "/pairs/{key}", ..get("a") });
+    let sent = rig.take_sent();
+    let [ToBus::Read(first), ToBus::Read(second)] = &sent[..] else { panic!("not two reads: {sent:?}") };
+    rig.answer_read(first);
+    rig.put("a", 1);
+    rig.put("other", 1);
+    rig.answer_read(second);
+    rig
+}
+
+#[test]
+fn a_get_shows_its_states_as_of_one_moment_and_a_quiet_log_costs_one_read_of_each() {
+    let mut rig = rig_with_half_a_commit();
+    assert_eq!(status(&rig, 1), (0, ""));
+    assert_eq!(rig.answer_reads(), 2);
+    assert_eq!(status(&rig, 1), (200, "[1,1]"));
+
+    while rig.answer_reads() > 0 {}
+    rig.put("a", 1);
+    rig.ask(2, Request { route: "/pairs/{key}", ..get("a") });
+    assert_eq!(rig.answer_reads(), 2);
+    assert_eq!(status(&rig, 2), (200, "[2,1]"));
+}
+
+#[test]
+fn a_get_whose_states_cannot_be_confirmed_still_gets_its_response() {
+    let mut silent = rig_with_half_a_commit();
+    silent.lose_connection();
+    silent.pass(silent.instance.config.request_deadline);
+    assert_eq!(status(&silent, 1), (200, "[0,1]"));
+
+    let mut busy = rig_with_half_a_commit();
+    for _ in 0..10 {
+        for frame in busy.take_sent() {
+            let ToBus::Read(read) = frame else { continue };
+            busy.put("a", 1);
+            busy.answer_read(&read);
+        }
+    }
+    assert_eq!(status(&busy, 1).0, 200);
+}
+
 #[test]
 fn state_fresh_for_spares_the_question() {
     let mut rig = Rig::ready_with(|config| config.state_fresh_for = Duration::from_millis(500));

@@ -19,6 +19,7 @@ use crate::{
 
 /// The former releases of a run.
 #[derive(Clone, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a behaviour of its own")]
 pub struct Releases {
     former: Vec<ServiceSpec>,
     /// Each host that begins with one, and when its turn begins.
@@ -28,6 +29,7 @@ pub struct Releases {
     /// The plan is from before steps waited for many states at once.
     wakes_for_each_state: bool,
     trusts_failures: bool,
+    trusts_responses: bool,
     is_of_0_6: bool,
 }
 
@@ -44,6 +46,7 @@ impl Releases {
             until_us,
             wakes_for_each_state: !plan.behaviour().states_together,
             trusts_failures: !plan.behaviour().doubts_failures,
+            trusts_responses: !plan.behaviour().doubts_responses,
             is_of_0_6: !plan.behaviour().survives_waits,
             ..Self::default()
         }
@@ -62,6 +65,9 @@ impl Releases {
         machine.keep_data_in(&self.data);
         if self.trusts_failures {
             machine.trust_failures();
+        }
+        if self.trusts_responses {
+            machine.trust_responses();
         }
         if self.is_of_0_6 {
             machine.behave_as_0_6();

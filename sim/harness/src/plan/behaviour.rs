@@ -8,7 +8,7 @@ use super::Plan;
 pub const REVISION: u32 = 3;
 
 /// The [revision](super::PlanDetails::bus_revision) of the plans with a bus that are drawn today.
-pub(super) const BUS_REVISION: u32 = 1;
+pub(super) const BUS_REVISION: u32 = 2;
 
 /// What holds in the runs of a plan. For a plan of programs that is drawn today, all that concerns them does.
 #[doc(hidden)]
@@ -93,6 +93,8 @@ pub struct Behaviour {
     pub states_together: bool,
     /// A step in Rust or Lua that fails on several states runs again if they were not current together.
     pub doubts_failures: bool,
+    /// A route in Rust or Lua that commits nothing runs again if the states that it guards were not current together.
+    pub doubts_responses: bool,
     /// Commits of the bus wait for publishers from syncs of 1 ms on.
     pub least_commit_wait: bool,
 
@@ -177,6 +179,7 @@ impl Plan {
             narrow_guards: self.version >= 6,
             states_together: details.states_together,
             doubts_failures: details.bus_revision >= 1,
+            doubts_responses: details.bus_revision >= 2,
             least_commit_wait: self.version >= 6,
             health_times: revision_2,
             single_start: revision_2,
