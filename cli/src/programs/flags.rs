@@ -90,8 +90,8 @@ pub(crate) struct ProgramArguments {
     /// Continue each run for this long after the last response, so that background work can finish [default: 5s]
     #[arg(long, value_name = "DURATION")]
     pub(crate) settling: Option<String>,
-    /// Leave out these kinds of faults, such as `power-cut,pause`. `db:power-cut` applies only to that program;
-    /// repeatable
+    /// Leave out these kinds of faults, such as `power-cut,pause`, also for services in Lua. `db:power-cut` applies only to
+    /// that program; repeatable
     #[arg(long, value_name = "[NAME:]KINDS")]
     pub(crate) without: Vec<String>,
     /// Allow the programs at least this long to work again after the faults; clients may run ten times as long [default: 60s

@@ -53,6 +53,15 @@ impl RunArguments {
 
     /// The same for a seed of this scenario. Its workload says what no flag does. So do its compose files, unless a profile is named.
     pub(crate) fn profile_of(&self, subject: &Subject) -> anyhow::Result<String> {
+        let name = self.shaped_profile_of(subject)?;
+        // Programs have `--without` in the name of their scenario, since it may apply to only one of them.
+        if subject.is_programs() {
+            return Ok(name);
+        }
+        profile::leaving_out(name, &[project::without(subject), self.programs.without.clone()].concat())
+    }
+
+    fn shaped_profile_of(&self, subject: &Subject) -> anyhow::Result<String> {
         let (mut shape, named) = (self.shape.clone(), self.profile.as_deref().unwrap_or(profile::DEFAULT));
         if !named.contains(":operations=") {
             shape.operations = shape.operations.or(project::operations(subject)?);
@@ -115,6 +124,11 @@ impl RunArguments {
     /// What they make of it.
     pub(crate) fn changed(&self, terminal: &Terminal, saved: &str) -> anyhow::Result<Subject> {
         let subject = self.own_subject()?.map_or_else(|| Subject::named(saved), Ok)?;
+        if !subject.is_programs() && !self.programs.without.is_empty() {
+            return Err(Usage::error(
+                "--without applies to a seed, and a saved plan has its faults; use `replay --without-fault N`",
+            ));
+        }
         self.recorded.applied_to(terminal, subject.with(&self.programs)?)
     }
 
@@ -134,7 +148,12 @@ impl RunArguments {
                 Subject::example()
             }),
         };
-        let subject = subject.with(&self.programs)?;
+        let mut flags = self.programs.clone();
+        if !subject.is_programs() {
+            // The profile takes them.
+            flags.without.clear();
+        }
+        let subject = subject.with(&flags)?;
         subject.introduce(terminal)?;
         self.recorded.applied_to(terminal, subject)
     }

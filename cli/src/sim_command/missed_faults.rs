@@ -4,7 +4,7 @@
 //! * A **named kind** is missed if trials do not have it, or none of a whole test had it. Without a test, a named kind that never
 //!   began makes any campaign inconclusive (`profile::never_began`).
 //! * **All faults** are missed if none was active while a client ran, a request waited or an event was handled. A short campaign with
-//!   light seeds only gets a warning, since those may have no fault at all.
+//!   light seeds only gets a warning, since those may have no fault at all. It also gets one if it had only the faults of light seeds.
 
 use dacapo_harness::{
     campaign::{end::CampaignEnd, mix, tally::Tally},
@@ -18,6 +18,11 @@ use super::{CampaignInfo, profile};
 const OF_TRIALS: [Family; 3] = [Family::CrashInstance, Family::Reset, Family::PowerCut];
 const ONLY_THOSE: &str =
     "trials have only crash-instance, reset and power-cut; for other faults use --workload or --client";
+
+/// From so many seeds on, a campaign that begins at seed 1 has two with all faults. One that begins elsewhere may have none.
+const SEEDS_WITH_ALL_FAULTS: u64 = 4;
+const ONLY_LIGHT_FAULTS: &str =
+    "neither the bus nor its disk failed, and no connection broke; run more seeds, or add --profile swarm";
 
 /// The profiles that exist for one kind of fault. Their other kinds only accompany it.
 const MAIN_KINDS: [(&str, Family); 4] = [
@@ -49,6 +54,8 @@ pub(super) fn judge(info: &mut CampaignInfo<'_>, tally: &Tally) -> anyhow::Resul
     {
         if let Some(idle) = idle_faults(&profile, tally) {
             info.verdict.add_doubt(idle.sentence);
+        } else if has_only_light_faults(tally) {
+            info.verdict.add_doubt(ONLY_LIGHT_FAULTS.to_owned());
         }
     } else {
         all.extend(idle_faults(&profile, tally));
@@ -64,6 +71,11 @@ pub(super) fn judge(info: &mut CampaignInfo<'_>, tally: &Tally) -> anyhow::Resul
 /// Whether no fault of a campaign with light seeds has met any work, although it is long enough for that to count.
 pub(super) fn lacks_faults(profile: &Profile, tally: &Tally) -> bool {
     tally.seeds >= mix::TURNS && idle_faults(profile, tally).is_some()
+}
+
+fn has_only_light_faults(tally: &Tally) -> bool {
+    let mut begun = Family::ALL.iter().filter(|kind| has_begun(**kind, tally));
+    tally.seeds >= SEEDS_WITH_ALL_FAULTS && begun.all(|kind| mix::is_of_light_seeds(*kind))
 }
 
 fn has_begun(kind: Family, tally: &Tally) -> bool {

@@ -62,6 +62,7 @@ pub(crate) fn named(name: &str) -> anyhow::Result<Profile> {
         let known: Vec<String> = Profile::all().into_iter().map(|profile| profile.name).collect();
         Usage::error(format!("there is no profile {built_in:?}; use one of: {}", known.join(", ")))
     })?;
+    let mut left_out = Vec::new();
     for part in parts.filter(|part| *part != NO_LIGHT_SEEDS) {
         let wrong = |why: &str| Usage::error(format!("the profile {name:?} has the part {part:?}: {why}"));
         let (what, value) = part.split_once('=').ok_or_else(|| wrong("use NAME=VALUE"))?;
@@ -78,9 +79,12 @@ pub(crate) fn named(name: &str) -> anyhow::Result<Profile> {
                 let cluster = profile.is_of_cluster().then_some(Family::Cluster);
                 Faults::only(kinds.into_iter().chain(cluster)).apply(&mut profile);
             }
-            _ => return Err(wrong("use customers, operations, lasting or faults")),
+            "without" => left_out.push(family(value)?),
+            _ => return Err(wrong("use customers, operations, lasting, faults or without")),
         }
     }
+    // `cluster` says what is simulated, and is no fault. A new kind stays out because the name has it.
+    profile.families.retain(|kind, _| *kind == Family::Cluster || !left_out.contains(kind));
     if !(1..=100).contains(&profile.customers)
         || !(1..1_000_000).contains(&profile.operations)
         || !LASTING_US.contains(&profile.duration_us)
@@ -91,6 +95,22 @@ pub(crate) fn named(name: &str) -> anyhow::Result<Profile> {
     }
     name.clone_into(&mut profile.name);
     Ok(profile)
+}
+
+/// This name of a profile without the kinds of these values of `--without`. It stays the same if it has left them out already.
+pub(super) fn leaving_out(mut name: String, values: &[String]) -> anyhow::Result<String> {
+    for value in values {
+        if value.contains(':') {
+            return Err(Usage::error(format!("--without {value}: only programs can be named; give the kinds alone")));
+        }
+        for kind in value.split(',') {
+            let part = format!("without={}", family(kind)?);
+            if !name.split(':').any(|known| known == part) {
+                name = format!("{name}:{part}");
+            }
+        }
+    }
+    Ok(name)
 }
 
 /// Whether a subject gets light seeds under this name of a profile.
@@ -145,6 +165,14 @@ mod tests {
     }
 
     #[test]
+    fn a_printed_name_stays_when_the_workload_leaves_out_its_kinds_again() {
+        let without = ["reset,pause".to_owned()];
+        let name = leaving_out(DEFAULT.to_owned(), &without).expect("both are kinds");
+        assert_eq!(name, "swarm:without=reset:without=pause");
+        assert_eq!(leaving_out(name.clone(), &without).expect("both are kinds"), name);
+    }
+
+    #[test]
     fn what_is_wrong_with_a_name_is_told() {
         for (name, words) in [
             ("storm", "there is no profile \"storm\""),
@@ -152,7 +180,7 @@ mod tests {
             ("swarm:customers=many", "not a whole number"),
             ("swarm:faults=rain", "no faults of the kind \"rain\""),
             ("swarm:lasting=1ms", "1 s to 30 days"),
-            ("swarm:size=1", "use customers, operations, lasting or faults"),
+            ("swarm:size=1", "use customers, operations, lasting, faults or without"),
         ] {
             assert!(named(name).is_err_and(|error| error.to_string().contains(words)), "{name}");
         }

@@ -12,7 +12,7 @@ use crate::{
 const WORKLOAD: &str = "workload.lua";
 const SERVICES: &str = "services";
 
-/// Begins the line of a workload that has flags: those of its programs, `--strict` and `--operations`.
+/// Begins the line of a workload that has flags: those of its programs, `--strict`, `--operations` and `--without`.
 const FLAGS: &str = "-- sim:";
 
 /// What those lines say.
@@ -21,6 +21,8 @@ struct WorkloadFlags {
     is_strict: bool,
     operations: Option<String>,
     of_programs: String,
+    /// The values of `--without`, if there is no other flag of programs. They are then meant for services in Lua.
+    without: Vec<String>,
 }
 
 impl WorkloadFlags {
@@ -35,11 +37,30 @@ impl WorkloadFlags {
                 Some(("--operations", count)) => said.operations = Some(count.to_owned()),
                 None if word == "--operations" => said.operations = Some(words.next().unwrap_or_default()),
                 None if word == "--strict" => said.is_strict = true,
-                _ => others.push(super::word(word)),
+                _ => others.push(word),
             }
         }
-        Self { of_programs: others.join(" "), ..said }
+        let without = only_without(&others).unwrap_or_default();
+        let others: Vec<String> = others.iter().map(super::word).collect();
+        Self { of_programs: others.join(" "), without, ..said }
     }
+}
+
+/// The values of `--without`; none if these words have another flag.
+fn only_without(words: &[String]) -> Option<Vec<String>> {
+    let (mut values, mut words) = (Vec::new(), words.iter());
+    while let Some(word) = words.next() {
+        let value = if word == "--without" { words.next()?.as_str() } else { word.strip_prefix("--without=")? };
+        values.push(value.to_owned());
+    }
+    Some(values)
+}
+
+/// The kinds of faults that the workload of services in Lua leaves out, as values of `--without`.
+pub(super) fn without(subject: &Subject) -> Vec<String> {
+    // Whoever loads the workload says why it cannot be read.
+    let Some(Ok(text)) = subject.workload().map(|file| files::read(file, "the workload")) else { return Vec::new() };
+    WorkloadFlags::parse(&text).without
 }
 
 /// The number of operations that its workload asks for.
@@ -67,11 +88,13 @@ pub(super) fn here(env_files: &[String]) -> anyhow::Result<Option<Subject>> {
     if !workload.is_file() {
         return composed_here(env_files);
     }
-    let flags = WorkloadFlags::parse(&files::read(workload, "the workload")?).of_programs;
+    let WorkloadFlags { of_programs: flags, without, .. } =
+        WorkloadFlags::parse(&files::read(workload, "the workload")?);
     let wrong = |why: String| Usage::error(format!("{WORKLOAD}: its lines `{FLAGS} …` cannot be used: {why}"));
     // Compose projects often keep their own code in a folder of that name.
     let has_services = has_scripts(services) || (services.is_dir() && compose_files(env_files).is_empty());
-    match (flags.is_empty(), has_services) {
+    let is_for_scripts = has_services && !without.is_empty();
+    match (flags.is_empty() || is_for_scripts, has_services) {
         (false, _) => Programs::of_workload(&flags, workload).map(|it| Some(it.into())).map_err(wrong),
         (true, true) => Subject::scripts(services, Some(workload)).map(Some),
         (true, false) => composed_here(env_files),

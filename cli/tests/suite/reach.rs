@@ -123,7 +123,50 @@ fn a_campaign_that_lacks_a_fault_of_the_bus_makes_up_for_its_light_seeds() {
     let text = printed(&shop, "sim --seeds 3 --operations 8 --strict --json", 3);
     let seeds: Vec<&str> =
         text.split(r#""kind":"seed","seed":"#).skip(1).map(|it| it.split(',').next().unwrap()).collect();
-    assert_eq!(seeds, ["1", "2", "3", "16", "18", "19"]);
+    assert_eq!(seeds, ["1", "2", "3", "16", "18", "19", "5", "6", "7", "8"]);
+}
+
+#[test]
+fn two_of_the_first_four_seeds_disturb_bus_disk_and_network() {
+    let scenario = scenario(&long_list("reach-early", ""));
+    let disturbs_all = |seed: &u64| {
+        let draw = |profile: &Profile| Plan::try_draw(&scenario, *seed, profile);
+        let plan = Mix::SizedByActions.draw(&scenario, *seed, &Profile::swarm(), draw).unwrap();
+        let has_any = |kinds: &[Family]| plan.faults.iter().any(|fault| kinds.contains(&fault.family));
+        plan.settings.store == StoreKind::Disk
+            && has_any(&[Family::CrashBus, Family::CrashAtPoint, Family::CommitAnswerLost])
+            && has_any(&[Family::PowerCut, Family::FsyncFails, Family::DiskFull])
+            && has_any(&[Family::Partition, Family::Reset, Family::Refuse])
+    };
+    assert_eq!((1..=4).filter(disturbs_all).count(), 2);
+}
+
+#[test]
+fn a_short_campaign_of_only_light_seeds_warns_of_that() {
+    const WARNING: &str = "neither the bus nor its disk failed";
+    let shop = project("reach-only-light", BILLING, PAYING);
+    assert!(printed(&shop, "sim --seed 5 --seeds 4 --operations 20", 0).contains(WARNING));
+    assert!(!printed(&shop, "sim --seeds 4 --operations 20", 0).contains(WARNING));
+}
+
+#[test]
+fn services_in_lua_leave_out_a_kind_of_fault_by_a_flag_or_in_their_workload() {
+    let service = "bus:register('shop')
+        bus:outside('bank')
+        bus:add_route('/pay', POST, function() bus:call('bank', 'till', { path = '/pay', answer = 'Paid' }) return 202 end)
+        bus:add_event_listener('Paid', function() end)";
+    let workload = "bus:actions({ service = 'shop', 'POST /pay' }) bus:outside('bank', function() return 201, {} end)";
+    let kinds = |line: &str, flags: &str| {
+        let shop = project("reach-without", service, &format!("-- sim: --strict{line}\n{workload}"));
+        let text = printed(&shop, &format!("sim --seeds 4 --operations 12 --stats{flags}"), 0);
+        // The name of the profile has the kinds that are left out, but without a count behind them.
+        ["crash-bus", "outside-breaks-off", "reset"].map(|kind| text.contains(&format!(" {kind} ")))
+    };
+    assert_eq!(kinds("", ""), [true, true, true]);
+    assert_eq!(kinds("", " --without crash-bus,outside-breaks-off"), [false, false, true]);
+    assert_eq!(kinds(" --without outside-breaks-off", " --without=reset"), [true, false, false]);
+    let shop = project("reach-without-name", service, workload);
+    assert!(printed(&shop, "sim --without shop:reset", 2).contains("only programs can be named"));
 }
 
 #[test]
@@ -227,7 +270,7 @@ fn three_seeds_in_four_are_light_and_the_others_are_as_their_profile_says() {
         let plan = Mix::SizedByUser.draw(&scenario, seed, &strict, draw).unwrap();
         light.extend((plan != draw(&strict).unwrap()).then_some(plan));
     }
-    assert_eq!((light.len(), light[8].seed), (74, 9));
+    assert_eq!((light.len(), light[1].seed, light[2].seed), (72, 3, 5));
     let mut with_early_jumps = BTreeSet::new();
     for plan in &light {
         assert_eq!(plan.settings.store, StoreKind::Memory);

@@ -1,6 +1,6 @@
 //! Most seeds of a user's default campaign on a bus are *light*: they test the user's code, and not the bus.
 //!
-//! * The seed alone says whether it is light. About three in four are, and so are the first nine.
+//! * The seed alone says whether it is light. About three in four are. Two of the first four are not.
 //! * A light seed has the store in memory, caches with room, and only the faults that services can notice.
 //! * It has more operations for a longer list of actions, unless the user has set their number.
 //! * Most of its faults of calls last for the whole run, and all spare the same calls. An outage would end a workflow at its first call.
@@ -21,6 +21,9 @@ use crate::{
 /// Of each 20 seeds, these are not light, besides those of the slower engines. With those, programs keep each style of run.
 pub const TURNS: u64 = 20;
 const FULL_TURNS: [u64; 3] = [16, 18, 19];
+
+/// These are not light either, since a campaign of a few seeds would otherwise never disturb the bus.
+const EARLY_FULL_SEEDS: [u64; 2] = [2, 4];
 
 /// How many seeds make up for light ones before the campaign is judged again.
 const ROUND: usize = 4;
@@ -84,16 +87,31 @@ impl Mix {
 }
 
 /// The further seeds that make up for the light ones among these: as many, with all faults. They come in rounds, so that a
-/// campaign can end when it has tested enough.
+/// campaign can end when it has tested enough. A last round of light seeds makes up for the early full ones, which reach less
+/// of the user's code.
 pub fn making_up_for(seeds: &[u64]) -> Vec<Vec<u64>> {
     let [_, .., last] = seeds else { return Vec::new() };
-    let light = seeds.iter().filter(|seed| is_light(**seed)).count();
-    let further = (1..).map(|place| last.wrapping_add(place));
-    let full = further.filter(|seed| FULL_TURNS.contains(&(seed % TURNS)) && !seeds.contains(seed));
-    full.take(light).collect::<Vec<_>>().chunks(ROUND).map(<[u64]>::to_vec).collect()
+    let further = || (1..).map(|place| last.wrapping_add(place)).filter(|seed| !seeds.contains(seed));
+    let count = seeds.iter().filter(|seed| has_light_turn(**seed)).count();
+    let full: Vec<u64> = further().filter(|seed| FULL_TURNS.contains(&(seed % TURNS))).take(count).collect();
+    let mut rounds: Vec<Vec<u64>> = full.chunks(ROUND).map(<[u64]>::to_vec).collect();
+    if seeds.iter().any(|seed| EARLY_FULL_SEEDS.contains(seed)) {
+        rounds.push(further().filter(|seed| is_light(*seed)).take(ROUND).collect());
+    }
+    rounds
+}
+
+/// Whether a light seed can have faults of this kind.
+#[doc(hidden)]
+pub fn is_of_light_seeds(kind: Family) -> bool {
+    changes_outcomes(kind) || disturbs_services(kind)
 }
 
 fn is_light(seed: u64) -> bool {
+    has_light_turn(seed) && !EARLY_FULL_SEEDS.contains(&seed)
+}
+
+fn has_light_turn(seed: u64) -> bool {
     Engines::Both.of(seed) == Engine::Event && !FULL_TURNS.contains(&(seed % TURNS))
 }
 
