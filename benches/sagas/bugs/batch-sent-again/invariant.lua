@@ -22,11 +22,14 @@ bus:invariant("no_alert_in_two_batches", {
 })
 
 bus:invariant("one_ticket_per_alert", {
-  start = { queue = {}, ticket_of = {}, text_of = {} },
+  start = { queue = {}, has_ticket = {}, ticket_of = {}, text_of = {} },
   on = {
     AlertRaised = function(state, event) table.insert(state.queue, event.data.text) end,
     HelpdeskAnswered = function(state, event)
       if event.call.effect ~= "done" then return end
+      state.has_ticket[event.call.sent.text] = true
+      -- A response that broke off does not say which ticket it is.
+      if not event.call.body then return end
       local text, ticket = event.call.sent.text, "ticket " .. event.call.body.ticket
       assert((state.ticket_of[text] or ticket) == ticket, ("'%s' has %s and %s"):format(text, state.ticket_of[text], ticket))
       assert((state.text_of[ticket] or text) == text, ticket .. " is for two alerts")
@@ -38,7 +41,7 @@ bus:invariant("one_ticket_per_alert", {
     BatchDelivered = function(state, event)
       for _ = 1, event.data.size do
         local text = table.remove(state.queue, 1)
-        assert(state.ticket_of[text], ("'%s' has no ticket"):format(text))
+        assert(state.has_ticket[text], ("'%s' has no ticket"):format(text))
       end
     end,
   },

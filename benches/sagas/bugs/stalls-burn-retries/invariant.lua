@@ -36,7 +36,7 @@ bus:invariant("result_is_the_agents", {
   on = {
     -- Steps are retried, so the agent may pass one more than once.
     AgentAnswered = function(passed, event)
-      if event.call.effect == "done" and event.call.body.passed then passed[tostring(event.data.about.step)] = true end
+      if event.call.effect == "done" and event.call.body and event.call.body.passed then passed[tostring(event.data.about.step)] = true end
     end,
     StepPassed = function(passed, event) assert(passed[tostring(event.data.step)], "the agent has not passed step " .. event.data.step) end,
   },

@@ -280,10 +280,18 @@ rule("declines_are_real", "ChargeDeclined", function(e, past)
   local c = past.last("ChargeStarted", { key = e.key })
   assert(c.card == "declined" or c.card == "limited" and c.amount > 10000, "the card is good")
 end)
+-- Billing handles a request some time after it was made, and takes the card that is on file then.
+local function was_on_file(held_card, request, past, log)
+  local outcome = log.last("DepositHeld DepositDeclined", { key = request.key })
+  for _, change in ipairs(log.all("CardChanged", { customer = request.customer, card = held_card })) do
+    if change.n > request.n and (not outcome or change.n < outcome.n) then return true end
+  end
+  return held_card == card(past, request.customer)
+end
 rule("deposits", "DepositRequested", function(e, past, log, mocks)
   local held, holds = done(mocks.gateway, "/holds", "deposit", e.deposit)
   eq(e.amount, booking(past, e).security, "amount"); eq(log.sum("DepositHeld", { key = e.key }), held, "held")
-  if holds[1] then eq(holds[1].card, card(past, e.customer), "card") end
+  if holds[1] then assert(was_on_file(holds[1].card, e, past, log), "the card was not on file during the pick-up") end
   local s = log.last("DepositSettled", { key = e.key })
   if not s then return end
   eq(s.captured + s.released, held, "settled"); eq(s.captured, paid(log, s, "deposit"), "captured")

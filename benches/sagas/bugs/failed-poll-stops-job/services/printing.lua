@@ -107,7 +107,7 @@ on("BatchDue", function(key, due)
 end)
 
 local function state_of(outcome)
-  if bus:effect(outcome) == "done" and outcome.body then return json.decode(outcome.body).state end
+  if bus:effect(outcome) == "done" and outcome.body ~= "" then return json.decode(outcome.body).state end
   if FIXED and outcome.status ~= 404 then return "pending" end
   -- BUG: any failed poll looks like a licence that is gone.
   return nil

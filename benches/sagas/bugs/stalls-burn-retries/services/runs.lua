@@ -68,7 +68,7 @@ end)
 bus:add_event_listener("AgentAnswered", function(_, key, _, data)
   local run = state(key)
   if run.status ~= "running" or data.about.attempt ~= run.attempt then return end
-  if effect_of(data) ~= "done" or not data.body then return end
+  if effect_of(data) ~= "done" or data.body == "" then return end
   if not json.decode(data.body).passed then return fail(key, run) end
   send("StepPassed", key, { step = run.step })
   if run.step == #STEPS then return finish(key, "passed") end

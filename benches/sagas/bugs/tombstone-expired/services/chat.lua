@@ -51,6 +51,6 @@ end)
 
 bus:add_event_listener("TextAnalysed", function(_, key, _, outcome)
   local document = outcome.about
-  if bus:effect(outcome) == "done" and outcome.body then document.language = json.decode(outcome.body).language end
+  if bus:effect(outcome) == "done" and outcome.body ~= "" then document.language = json.decode(outcome.body).language end
   bus:send("IndexingRequested", document.room, true, nil, document)
 end)
