@@ -184,7 +184,7 @@ def after_the_deadline_the_answer_has_no_status(world):
 
 @rule()
 def the_body_of_an_answer_is_text_or_base64_or_left_out(world):
-    """Decode a body to text, or give it in Base64. Leave out one that has over 128 KiB, or that breaks off and is not
+    """Decode a body to text, or give it in Base64. Give an empty text for one that has over 128 KiB, or that breaks off and is not
     asked for again; its status counts."""
     text, large = "Zoë".encode(), b"x" * (128 << 10)
     texts = {

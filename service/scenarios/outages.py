@@ -184,7 +184,7 @@ def a_courier_that_ends_gives_back_what_still_comes(world):
 @rule()
 def a_broken_body_is_asked_for_again(world):
     """With a key lifetime above 0, repeat a call whose 2xx has a body that breaks off. Keep its delivery meanwhile. Unless a whole 2xx
-    comes, respond with the first status and no body: at the third broken body, or at any other ending."""
+    comes, respond with the first status and an empty body: at the third broken body, or at any other ending."""
     service, outside = begin(world, breaking, key_lifetime=DAY)
     done = (201, "", False)
     expected = {"/201-/200": (200, "whole", False), "/201-/500/200": (200, "whole", False), "/201-/200-": done, "/201-/400": done}

@@ -255,7 +255,7 @@ pub struct Outcome {
     /// up: it may have taken effect all the same.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub status: Option<u16>,
-    /// The body of that answer: its text, or in Base64 if it is none.
+    /// The body of that answer: its text, or in Base64 if it is none. It is empty if it broke off, was late or is too large.
     pub body: String,
     /// Whether the body is in Base64; see [`bytes`](Self::bytes).
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
