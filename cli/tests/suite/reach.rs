@@ -265,12 +265,13 @@ fn three_seeds_in_four_are_light_and_the_others_are_as_their_profile_says() {
     let scenario = scenario(&long_list("reach-mix", ""));
     let strict = Profile::swarm().with_new_faults(&scenario).unwrap();
     let mut light = Vec::new();
-    for seed in 1..=100 {
+    // The seeds 2 and 4 have all faults, but their jumps come late.
+    for seed in (1..=100).filter(|seed| ![2, 4].contains(seed)) {
         let draw = |profile: &Profile| Plan::try_draw(&scenario, seed, profile);
         let plan = Mix::SizedByUser.draw(&scenario, seed, &strict, draw).unwrap();
         light.extend((plan != draw(&strict).unwrap()).then_some(plan));
     }
-    assert_eq!((light.len(), light[1].seed, light[2].seed), (72, 3, 5));
+    assert_eq!((light.len(), light[6].seed), (72, 9));
     let mut with_early_jumps = BTreeSet::new();
     for plan in &light {
         assert_eq!(plan.settings.store, StoreKind::Memory);

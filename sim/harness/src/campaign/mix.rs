@@ -66,8 +66,14 @@ impl Mix {
         profile: &Profile,
         draw: impl FnOnce(&Profile) -> Result<Plan, E>,
     ) -> Result<Plan, E> {
-        if !self.applies_to(scenario) || !is_light(seed) {
+        if !self.applies_to(scenario) || !has_light_turn(seed) {
             return draw(profile);
+        }
+        if EARLY_FULL_SEEDS.contains(&seed) {
+            // An early jump would end the workflows that the faults of the bus are to disturb.
+            let mut plan = draw(profile)?;
+            put_jumps_last(&mut plan);
+            return Ok(plan);
         }
         let mut light = Profile { disk_permille: 0, ..profile.clone() };
         let is_quiet = Stream::new(seed, "quiet").chance(QUIET_PERMILLE);
