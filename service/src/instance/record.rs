@@ -78,9 +78,10 @@ impl<S: Service> Instance<S> {
     }
 
     /// Tells the trace what a record would tell the log.
-    pub(super) fn trace_unrecorded(&mut self, request: &Request) {
-        if let Some(idempotency_key) =
-            request.idempotency_key.as_ref().filter(|_| self.records_times && self.config.record)
+    pub(super) fn trace_unrecorded(&mut self, id: u64) {
+        let request = self.open_request(id).filter(|_| self.records_times && self.config.record);
+        if let Some(request) = request
+            && let Some(idempotency_key) = &request.idempotency_key
         {
             let (idempotency_key, route) = (idempotency_key.clone(), request.routed().template().to_owned());
             self.record(What::RouteRan { idempotency_key, route, time: self.now.wall });

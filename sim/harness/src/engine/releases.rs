@@ -19,7 +19,7 @@ use crate::{
 
 /// The former releases of a run.
 #[derive(Clone, Default)]
-#[expect(clippy::struct_excessive_bools, reason = "each is a switch of its own")]
+#[expect(clippy::struct_excessive_bools, reason = "each is a behaviour of its own")]
 pub struct Releases {
     former: Vec<ServiceSpec>,
     /// Each host that begins with one, and when its turn begins.
@@ -29,6 +29,7 @@ pub struct Releases {
     /// The plan is from before steps waited for many states at once.
     wakes_for_each_state: bool,
     trusts_failures: bool,
+    trusts_responses: bool,
     is_of_0_6: bool,
     /// Rules can ask for the time that a route saw.
     has_rules: bool,
@@ -47,6 +48,7 @@ impl Releases {
             until_us,
             wakes_for_each_state: !plan.behaviour().states_together,
             trusts_failures: !plan.behaviour().doubts_failures,
+            trusts_responses: !plan.behaviour().doubts_responses,
             is_of_0_6: !plan.behaviour().survives_waits,
             has_rules: scenario.declarations().rules().next().is_some(),
             ..Self::default()
@@ -66,6 +68,9 @@ impl Releases {
         machine.keep_data_in(&self.data);
         if self.trusts_failures {
             machine.trust_failures();
+        }
+        if self.trusts_responses {
+            machine.trust_responses();
         }
         if self.has_rules {
             machine.record_times();
