@@ -20,7 +20,7 @@ const SERVICE: &[(&str, &str)] = &[
     ("README.md", include_str!("service/README.md")),
 ];
 
-const INVARIANTS_ON_BUS: &str = concat!(include_str!("service/invariants.lua"), include_str!("on_bus/invariants.lua"));
+const INVARIANTS_ON_BUS: &str = include_str!("on_bus/invariants.lua");
 
 const PYTHON_SERVICE: &[(&str, &str)] = &[
     ("service.py", include_str!("python/service.py")),

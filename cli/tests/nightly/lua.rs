@@ -47,7 +47,7 @@ fn a_bug_is_told_in_folders_with_spaces_and_where_nothing_can_be_saved() {
     fs::write(shop.join("taken"), "a file").expect("can be written");
     let unsaved = run(&shop, &[&simulated[..], &["--bugs", "taken/bugs"]].concat());
     assert_eq!(code(&unsaved), 1, "{unsaved:?}");
-    assert!(stdout(&unsaved).contains("VIOLATED no_shelf_is_below_zero"), "{unsaved:?}");
+    assert!(stdout(&unsaved).contains("VIOLATED shelves"), "{unsaved:?}");
     assert!(stderr(&unsaved).contains("taken/bugs"), "{unsaved:?}");
     fs::remove_dir_all(shop.join(".dacapo/runs")).expect("is there");
     fs::write(shop.join(".dacapo/runs"), "a file").expect("can be written");

@@ -181,7 +181,7 @@ fn a_newcomer_finds_the_first_bug() {
     let simulated: Vec<&str> = next.split(' ').skip(1).chain(["-j1", "-n", "12", "--no-shrink"]).collect();
     let right = run(&shop, &simulated);
     assert_eq!(code(&right), 0, "{}{}", stdout(&right), stderr(&right));
-    assert!(stdout(&right).contains("no_shelf_is_below_zero"), "{}", stdout(&right));
+    assert!(stdout(&right).contains("of 3 rules") && !stdout(&right).contains("unjudged"), "{}", stdout(&right));
 
     let script = shop.join("services/shop.lua");
     let text = fs::read_to_string(&script).expect("is there");
@@ -191,14 +191,14 @@ fn a_newcomer_finds_the_first_bug() {
     let found = run(&shop, &simulated);
     let said = stdout(&found);
     assert_eq!(code(&found), 1, "{said}{}", stderr(&found));
-    for words in ["VIOLATED no_shelf_is_below_zero", "invariants.lua:", "shop.lua:", "replay bug-"] {
+    for words in ["VIOLATED shelves", "invariants.lua:", "shop.lua:", "replay bug-"] {
         assert!(said.contains(words), "{words}: {said}");
     }
     let again = said.lines().find(|line| line.contains("replay ")).expect("says how to run it again");
     let arguments: Vec<&str> = again.split_whitespace().skip_while(|word| *word != "replay").collect();
     let replayed = run(&shop, &arguments);
     assert_eq!(code(&replayed), 1, "{again}: {replayed:?}");
-    assert!(stdout(&replayed).contains("no_shelf_is_below_zero"));
+    assert!(stdout(&replayed).contains("VIOLATED shelves"));
 
     assert_eq!(code(&run(directory, &["new", "service", "shop"])), 2, "it overwrites nothing");
 }

@@ -97,7 +97,7 @@ fn the_summary_of_a_new_project_is_short_and_begins_with_its_invariant() {
     let text = says(&scratch.join("shop"), "sim --seeds 2", 0);
     let lines: Vec<&str> = text.lines().collect();
     assert!(lines.len() <= 8 && lines.iter().all(|line| line.chars().count() <= 100), "{text}");
-    assert!(lines[1].starts_with("invariants  no_shelf_is_below_zero  "), "{text}");
+    assert!(lines[1].starts_with("invariants  shelves  "), "{text}");
     assert_eq!(lines.last(), Some(&"passed: every property held in 2 seeds"));
 }
 

@@ -1,5 +1,5 @@
 //! The recipes in both languages, each judged on a real bus by `examples/recipes/test_recipes.py`, and the guide's
-//! invariants about responses.
+//! rules for routes.
 
 #![cfg(target_os = "linux")]
 
@@ -92,36 +92,24 @@ fn the_page_shows_parts_of_the_programs() {
     }
 }
 
-/// Adds an invariant of the guide to the template for Lua. It must hold until `right` is replaced by `wrong`.
-fn assert_finds_mistake(invariant: &str, right: &str, wrong: &str) {
+#[test]
+fn the_guides_rules_hold_for_the_template_and_find_each_mistake() {
     let scratch = Scratch::new("recipe-invariant");
     assert_eq!(code(&run(scratch.path(), &["new", "service", "stock", "--language", "lua"])), 0);
     let folder = scratch.join("stock");
-    let read = |file: &str| fs::read_to_string(folder.join(file)).expect("is there");
     let save = |file: &str, text: &str| fs::write(folder.join(file), text).expect("can be written");
-    let simulate = || printed(dacapo(&folder).args(["sim", "--seeds", "5", "--no-shrink"]));
+    let simulate = || printed(dacapo(&folder).args(["sim", "--seeds", "3", "--no-shrink"]));
+    save("invariants.lua", &Page::of("docs/guides/invariants.md").block("rules in Lua").join("\n"));
+    assert_prints(&simulate(), 0, &["passed: ", "verdicts of 2 rules"]);
 
-    let shown = Page::of("docs/guides/invariants.md").block(&format!("invariant {invariant}")).join("\n");
-    save("workload.lua", &format!("{}\n{shown}\n", read("workload.lua")));
-    assert_prints(&simulate(), 0, &["passed: ", invariant]);
-
-    let service = read("services/stock.lua");
-    assert!(service.contains(right), "{service}");
-    save("services/stock.lua", &service.replace(right, wrong));
-    assert_prints(&simulate(), 1, &[&format!("VIOLATED {invariant}")]);
-}
-
-#[test]
-fn the_guides_invariant_finds_a_refusal_without_a_reason() {
-    assert_finds_mistake("refused_only_without_stock", "shelf.count < count", "shelf.count <= count");
-}
-
-#[test]
-fn the_guides_invariant_finds_a_2xx_with_another_event() {
-    assert_finds_mistake("accepted_take_has_its_event", r#"bus:send("Taken""#, r#"bus:send("Added""#);
-}
-
-#[test]
-fn the_guides_check_finds_a_2xx_without_any_event() {
-    assert_finds_mistake("each_2xx_has_its_event", "return HTTP_CONFLICT", "return HTTP_OK");
+    let service = fs::read_to_string(folder.join("services/stock.lua")).expect("is there");
+    for (right, wrong, said) in [
+        ("shelf.count < count", "shelf.count <= count", "there is no reason to refuse it"),
+        (r#"bus:send("Taken""#, r#"bus:send("Added""#, "it must emit Taken"),
+        ("return HTTP_CONFLICT", "return HTTP_OK", "it must get 409"),
+    ] {
+        assert!(service.contains(right), "{service}");
+        save("services/stock.lua", &service.replace(right, wrong));
+        assert_prints(&simulate(), 1, &["VIOLATED shelves", said]);
+    }
 }

@@ -79,7 +79,7 @@ impl<S: Service> Instance<S> {
 
     /// Tells the trace what a record would tell the log.
     pub(super) fn trace_unrecorded(&mut self, id: u64) {
-        let request = self.open_request(id).filter(|_| self.records_times && self.config.record);
+        let request = self.request_of(id).filter(|_| self.records_times && self.config.record);
         if let Some(request) = request
             && let Some(idempotency_key) = &request.idempotency_key
         {

@@ -452,7 +452,7 @@ impl<S: Service> Instance<S> {
         self.fetches.want_all(&stale, Waiter::Request(id));
     }
 
-    pub(super) fn open_request(&self, id: u64) -> Option<&Request> {
+    pub(super) fn request_of(&self, id: u64) -> Option<&Request> {
         self.requests.open.get(&id).map(|open| &*open.request)
     }
 

@@ -328,3 +328,22 @@ answers("read_run", "GET", "^/runs/(.+)", function(id, b, log)
   if last then eq(b.status, last.type:sub(4):lower(), "status") end
   eq(#b.lines, log.count("LineAdded", { run = id }), "lines")
 end)
+
+local function sheet_becomes(status)
+  return function(time, e)
+    local sheet = time.sheets[e.data.timesheet] or {}
+    sheet.status, sheet.hours, sheet.revision = status, e.data.hours or sheet.hours, e.data.revision or sheet.revision
+    time.sheets[e.data.timesheet] = sheet
+  end
+end
+bus:invariant("timesheets", {
+  start = { sheets = {} },
+  on = { TimesheetSubmitted = sheet_becomes("pending"), TimesheetApproved = sheet_becomes("approved"), TimesheetRejected = sheet_becomes("rejected") },
+  rules = {
+    ["GET /employees/{id}/time"] = function(states, request, id)
+      states:may_lag()
+      local time = states:get("time-" .. id)
+      if time then request:shows({ timesheets = time.sheets }) end
+    end,
+  },
+})

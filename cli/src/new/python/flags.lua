@@ -1,3 +1,3 @@
 -- In this directory, `dacapo sim` takes its flags from the next line.
--- sim: --with-bus --program "NAME:2=.venv/bin/python service.py" --directory NAME:.
+-- sim: --with-bus --program "NAME:2=.venv/bin/python api.py" --directory NAME:.
 

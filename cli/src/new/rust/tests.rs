@@ -3,7 +3,7 @@
 use dacapo_sim::typed::prelude::*;
 
 use super::{
-    events::{Items, OrderEvent, OrderEvent::*, ShelfEvent::*},
+    events::{Items, OrderEvent, OrderEvent::*, ShelfEvent, ShelfEvent::*},
     shop::{COLLECT_WITHIN, shop},
 };
 
@@ -27,6 +27,7 @@ fn the_invariants_hold_under_faults() {
         .declare(Workflow::new("order", types![Placed], types![Rejected, Collected, Expired]))
         .declare(no_shelf_is_below_zero())
         .declare(only_collected_orders_keep_items())
+        .declare(what_requests_get())
         .strict()
         .check(seeds(25));
 }
@@ -81,4 +82,42 @@ fn only_collected_orders_keep_items() -> Invariant<Kept> {
         })
         .except(types![Added])
         .at_rest(|kept, _| ensure(kept.is_collected || kept.items == 0, format!("it keeps {} items", kept.items)))
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct KnownOrder {
+    items: Option<Items>,
+    is_ready: bool,
+}
+
+/// Each rule says what a request needs, and what it must emit or show if it has that.
+fn what_requests_get() -> Invariant<KnownOrder> {
+    let is_count = |count| (1..=1_000_000).contains(&count);
+    Invariant::new("api", KnownOrder::default())
+        .on_events(|order, event| {
+            match event {
+                Placed(items) => order.items = Some(items),
+                Accepted => order.is_ready = true,
+                Collected | Expired => order.is_ready = false,
+                Rejected | PickupDue => {}
+            }
+            Ok(())
+        })
+        .route("POST /shelves/{id}/add", move |_, request, (id, Json(count)): (Id<ShelfEvent>, Json<u32>)| {
+            request.needs_or(400, is_count(count), "the count is wrong")?;
+            request.emits(&id, Added(count))
+        })
+        .route("POST /orders/{id}", move |orders, request, (id, Json(items)): (Id<OrderEvent>, Json<Items>)| {
+            request.needs_or(400, is_count(items.count), "the count is wrong")?;
+            request.needs_or(409, orders.get(&id).is_err(), "the order exists")?;
+            request.emits(&id, Placed(items))
+        })
+        .route("POST /orders/{id}/collect", |orders, request, id: Id<OrderEvent>| {
+            request.needs_or(409, orders.get(&id).is_ok_and(|order| order.is_ready), "nothing is ready")?;
+            request.emits(&id, Collected)
+        })
+        .route("GET /orders/{id}", |orders, request, id: Id<OrderEvent>| {
+            let order = request.needs_or(404, orders.get(&id), "there is no such order")?;
+            request.shows(json!({ "items": order.items, "is_ready": order.is_ready }))
+        })
 }

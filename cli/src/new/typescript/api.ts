@@ -1,4 +1,4 @@
-/** Runs the service with two routes of HTTP. Replace this file with the web framework that you use. */
+/** Runs the service with three routes of HTTP. Replace this file with the web framework that you use. */
 
 import { randomUUID } from "node:crypto";
 import { createServer, type IncomingMessage } from "node:http";
@@ -11,10 +11,11 @@ import { type Events, service } from "./service.js";
 // What enters the log stays there, so each value has a bound.
 const COUNT_MAX = 1_000_000;
 const BODY_BYTES_MAX = 4096;
+const SHELF = /^[\w.-]{1,64}$/;
 
 function isValid({ shelf, count }: Events["Ordered"]): boolean {
   const isCount = Number.isInteger(count) && count >= 1 && count <= COUNT_MAX;
-  return isCount && typeof shelf === "string" && /^[\w.-]{1,64}$/.test(shelf);
+  return isCount && typeof shelf === "string" && SHELF.test(shelf);
 }
 
 function deliver({ shelf, count }: Events["Ordered"], step: Step<number, Events>): object {
@@ -31,6 +32,8 @@ function order({ shelf, count }: Events["Ordered"], step: Step<number, Events>):
 /** Returns the body of the response. */
 async function route(request: IncomingMessage): Promise<unknown> {
   const { method, url = "", headers } = request;
+  const shelf = url.replace(/^\/shelves\//, "");
+  if (method === "GET" && SHELF.test(shelf)) return { count: await service.state(shelf) };
   const decision = { "/deliveries": deliver, "/orders": order }[url];
   if (method !== "POST" || !decision) throw new Declined("there is no such route", { status: 404 });
   const isSmall = Number(headers["content-length"]) <= BODY_BYTES_MAX;
@@ -54,7 +57,7 @@ await service.start();
 const server = createServer((request, response) => {
   const respond = (status: number, body: unknown) => response.writeHead(status, { "content-type": "application/json" }).end(JSON.stringify(body));
   route(request).then(
-    (result) => respond(202, result),
+    (result) => respond(request.method === "GET" ? 200 : 202, result),
     (error: unknown) => respond(statusOf(error), { error: String(error) }),
   );
 }).listen(8080);

@@ -23,9 +23,15 @@ fn the_tutorial_of_a_saga_fits_its_template() {
         ("handler", "src/shop.rs"),
         ("unit test", "src/tests.rs"),
         ("simulation", "src/tests.rs"),
+        ("rules", "src/tests.rs"),
     ] {
         let shown = page.block(name).join("\n");
         assert!(fs::read_to_string(shop.join(file)).expect("is there").contains(&shown), "{file} lacks {shown}");
+    }
+    let tests = fs::read_to_string(shop.join("src/tests.rs")).expect("is there");
+    for name in ["fold", "rules in Rust"] {
+        let shown = Page::of("docs/guides/invariants.md").block(name).join("\n");
+        assert!(tests.contains(&shown), "the template lacks {shown}");
     }
     symlink(root(), scratch.join("dacapo")).expect("can be made");
     follow(&page, &shop, |words, shown| {

@@ -50,7 +50,7 @@ fn a_check_says_which_rules_it_cannot_judge_and_accuses_nothing_after_a_forgetti
 fn a_violation_is_shown_at_its_request_with_the_states_that_were_read() {
     let scratch = Scratch::new("rules-check-violated");
     let here = scratch.path();
-    let _bus = trade(here, &replaced(&replaced(STOCK, OFF_BY_ONE), DENIES_TOO_MUCH));
+    let bus = trade(here, &replaced(&replaced(STOCK, OFF_BY_ONE), DENIES_TOO_MUCH));
     let parts = [
         "VIOLATED stock: offer-1: is denied although",
         "VIOLATED stock: shelf-a: POST /shelves/a/take gets 409",

@@ -58,7 +58,9 @@ pub(crate) fn follow_readme(language: &str, file: &str, mistake: [&str; 2]) {
         let short = commands(&readme, "Simulate").replace("npm run build\n", build).replace("--seeds 20", seeds);
         in_shell(&folder, "", &short)
     };
-    assert_prints(&simulate("", "--seeds 2 --no-shrink"), 0, &["no_shelf_is_below_zero", "lane_order"]);
+    let passed = simulate("", "--seeds 2 --no-shrink");
+    assert_prints(&passed, 0, &["verdicts of 4 rules", "lane_order"]);
+    assert!(!passed.1.contains("unjudged"), "{}", passed.1);
 
     let with_test = commands(&readme, "Simulate it with a test") + " --seed 2 --no-shrink";
     let tries_test = repeats(false, true);
@@ -70,11 +72,11 @@ pub(crate) fn follow_readme(language: &str, file: &str, mistake: [&str; 2]) {
     assert!(readme.contains(mistake[1]));
     fs::write(folder.join(file), careful.replace(mistake[0], mistake[1])).expect("can be written");
     let found = simulate("node_modules/.bin/tsc\n", "--seeds 20 --no-shrink -j1");
-    assert_prints(&found, 1, &["VIOLATED no_shelf_is_below_zero", "Taken"]);
+    assert_prints(&found, 1, &["VIOLATED shelves", "Taken"]);
     if tries_test {
         let words = ["`log.Confirmed` has two events", "The log from that request on"];
         assert_prints(&in_shell(&folder, "", &with_test), 1, &words);
         let declared = in_shell(&folder, "", &format!("{with_test} --workload invariants.lua --bugs declared"));
-        assert_prints(&declared, 1, &["VIOLATED no_shelf_is_below_zero"]);
+        assert_prints(&declared, 1, &["VIOLATED shelves"]);
     }
 }
