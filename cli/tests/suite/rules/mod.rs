@@ -95,6 +95,7 @@ fn each_kind_of_wrong_response_is_found() {
 fn a_request_whose_events_were_replaced_is_judged_too() {
     let ignores_conflicts = format!("{STOCK}bus:add_receipt_listener('Taken', function() end)");
     let project = project(&ignores_conflicts, INVARIANTS);
+    fs::write(project.join("workload.lua"), replaced(ACTIONS, ["shelf = 2", "shelf = { 1 }"])).expect("is written");
     campaign(project.path(), "--seeds 10 --no-shrink", 1, &["/take gets 200 {}; it must "]);
 }
 

@@ -61,8 +61,9 @@ fn a_violation_is_shown_at_its_request_with_the_states_that_were_read() {
     says(here, CHECK, 1, &parts);
     let page = viewed(here, "/workflow?key=shelf-a", "The rule has read");
     assert!(page.contains("responded to"), "{page}");
-    let record = bus.until("request-3", |events| events.len() == 1);
-    viewed(here, &format!("/event/{}", record[0]["id"].as_str().unwrap()), "there is no reason to refuse it");
+    let (_, log) = bus.ask("GET", "/v1/events?limit=100", "");
+    let refusal = log["events"].as_array().unwrap().iter().find(|event| event["data"]["status"] == 409).unwrap();
+    viewed(here, &format!("/event/{}", refusal["id"].as_str().unwrap()), "there is no reason to refuse it");
 }
 
 #[test]
@@ -124,7 +125,7 @@ fn the_verdicts_are_the_same_however_the_log_is_split_into_pages() {
         let in_pages_of = |size: &dyn Fn(u64) -> usize| {
             let source = Source::store(scratch.join("bus.db"));
             let mut checker = Checker::open(Rules::new("counts", counting()), source, None).unwrap();
-            (0..).find(|step| checker.step_by(size(*step)).unwrap().is_current);
+            assert!((0..10_000).any(|step| checker.step_by(size(step)).unwrap().is_current));
             let report = checker.report(None).unwrap();
             (report.rows, report.violated, report.problems)
         };

@@ -73,9 +73,8 @@ impl SeedRuns<'_> {
         options: &RunOptions,
         common: &mut CommonBaselines,
     ) -> Result<FinishedRun, PlanError> {
-        let mut tapped = options.clone();
-        let lies = LieTap::on(self.runner.scenario(), plan, &mut tapped);
-        let (mut run, first) = self.examine(&self.examination, plan, &tapped)?;
+        let lies = LieTap::of(self.runner.scenario(), plan);
+        let (mut run, first) = self.examine(&self.examination, plan, options, lies.as_ref())?;
         run.result = run.result.watched_by(self.tester);
         let result = &mut run.result;
         if let Some(lies) = lies.filter(|_| result.has_passed()) {
@@ -123,9 +122,13 @@ impl SeedRuns<'_> {
         examination: &Examination<'_>,
         plan: &Plan,
         options: &RunOptions,
+        lies: Option<&LieTap>,
     ) -> Result<(FinishedRun, Option<PassedRun>), PlanError> {
         self.tester.prepare_for(plan);
-        let options = self.tester.watching(options.clone());
+        let mut options = self.tester.watching(options.clone());
+        if let Some(lies) = lies {
+            options = lies.added_to(&options);
+        }
         let run = |options: &RunOptions| examination.run_drawn(self.runner, plan, options, self.explains);
         if !plan.has_workflows(self.runner.scenario()) {
             return Ok((run(&options)?, None));
@@ -147,7 +150,7 @@ impl SeedRuns<'_> {
         let Some(plan) = self.second_plan(result.seed, again)? else { return Ok(None) };
         let examination =
             Examination { telling: Telling::Story, accepted: self.examination.accepted, ..Examination::PLAIN };
-        let (tried, passed) = match self.examine(&examination, &plan, options) {
+        let (tried, passed) = match self.examine(&examination, &plan, options, None) {
             Ok((run, passed)) => (run.result, passed),
             Err(error) => (SeedResult::unusable(plan.seed, options.engine, error.to_string()), None),
         };

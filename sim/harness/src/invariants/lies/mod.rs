@@ -73,7 +73,7 @@ struct Lie<'a> {
 
 impl LieTap {
     /// None unless the plan's seed has lies, and its scenario has something that could notice them.
-    pub(crate) fn on(scenario: &dyn Scenario, plan: &Plan, options: &mut RunOptions) -> Option<Self> {
+    pub(crate) fn of(scenario: &dyn Scenario, plan: &Plan) -> Option<Self> {
         if plan.seed % EVERY_SEEDS != 1 || !plan.has_workflows(scenario) {
             return None;
         }
@@ -82,17 +82,19 @@ impl LieTap {
         } else {
             plan.seed % EVERY_SEEDS_WITH_FUNCTIONS == 1
         };
-        let kept = is_wanted.then(Arc::<Mutex<Vec<Record>>>::default)?;
-        let of_tap = Arc::clone(&kept);
-        *options = tapped(options, move |record| {
+        is_wanted.then(|| Self(Arc::default()))
+    }
+
+    pub(crate) fn added_to(&self, options: &RunOptions) -> RunOptions {
+        let of_tap = Arc::clone(&self.0);
+        tapped(options, move |record| {
             let mut records = of_tap.lock().unwrap_or_else(PoisonError::into_inner);
             // A runner may repeat a run, and the last one counts.
             if record.step == 1 {
                 records.clear();
             }
             records.extend(is_seen_by_invariants(&record.what).then(|| record.clone()));
-        });
-        Some(Self(kept))
+        })
     }
 
     /// Tells the lies about the run, which has passed.

@@ -79,9 +79,11 @@ impl LieTally {
         places.sort_by_key(|place| kinds[*place].1.len());
         for (done, &place) in places.iter().enumerate() {
             let (words, routes, _) = &kinds[place];
-            let spare = chars_max.saturating_sub(parts.join("; ").chars().count()) / (places.len() - done);
-            let room = (parts[place].chars().count() + spare).saturating_sub(words.len() + 1);
-            let named = within(room, routes);
+            let spare = chars_max.saturating_sub(parts.join("; ").chars().count());
+            let own = parts[place].chars().count() - words.len() - 1;
+            // A list that is cut leaves the others their share.
+            let fits_whole = routes.join(", ").chars().count() <= own + spare;
+            let named = within(own + if fits_whole { spare } else { spare / (places.len() - done) }, routes);
             if named.starts_with(routes[0]) {
                 parts[place] = format!("{words} {named}");
             }
