@@ -62,7 +62,7 @@ fn a_violation_is_shown_at_its_request_with_the_states_that_were_read() {
     let page = viewed(here, "/workflow?key=shelf-a", "The rule has read");
     assert!(page.contains("responded to"), "{page}");
     let (_, log) = bus.ask("GET", "/v1/events?limit=100", "");
-    let refusal = log["events"].as_array().unwrap().iter().find(|event| event["data"]["status"] == 409).unwrap();
+    let refusal = log["events"].as_array().unwrap().iter().rfind(|event| event["data"]["status"] == 409).unwrap();
     viewed(here, &format!("/event/{}", refusal["id"].as_str().unwrap()), "there is no reason to refuse it");
 }
 
