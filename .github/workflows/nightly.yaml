@@ -11,7 +11,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [readme, images, api, mac, book, models, bank, store, kafka, stacks, known, languages, mistakes, forms, planted]
+        part: [readme, images, api, mac, book, models, bank, store, kafka, stacks, known, languages, sagas, mistakes, forms, planted]
     runs-on: ubuntu-24.04
     timeout-minutes: 360
     container: { image: "rust:1-bookworm", options: --privileged --init }

@@ -92,6 +92,9 @@ pub(crate) struct Tally {
     pub(crate) endless: u64,
     /// The first event whose id is unknown, since `by` or a form has a mistake.
     pub(crate) first_lost: Option<Position>,
+    /// It has rules, and an unknown id of it misses an event.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) misses_event: bool,
     /// One for each of its rules.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) rules: Vec<RuleTally>,

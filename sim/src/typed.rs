@@ -5,7 +5,10 @@
 /// To judge responses or the state of a mock, or to send requests at exact times, add [`crate::prelude`].
 pub mod prelude {
     pub use dacapo_properties::scenario::Draw;
-    pub use dacapo_service::invariants::prelude::*;
+    pub use dacapo_service::{
+        invariants::{Invariant, Workflow, ensure, prelude::json},
+        typed::prelude::*,
+    };
 
     pub use crate::{
         actions::{Action, Actions, AwaitedEvent},

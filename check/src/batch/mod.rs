@@ -133,7 +133,7 @@ impl<'a> Batch<'a> {
         }
         let rules = self.rules;
         for ruling in evaluator.take_rulings() {
-            self.take_ruling(&ruling, event)?;
+            self.take_ruling(ruling, event)?;
         }
         for Notice { declaration, id, .. } in &notices {
             self.head.tallies[*declaration].types.extend(rules.list()[*declaration].type_of(event).cloned());
@@ -144,9 +144,11 @@ impl<'a> Batch<'a> {
                 self.index_case(*declaration, id, &ended, standing_of_ended(&ended), Change::Add)?;
             }
         }
-        for Notice { declaration, id, objection, is_lost, .. } in notices {
+        for Notice { declaration, id, objection, is_lost, is_missed, .. } in notices {
+            let tally = &mut self.head.tallies[declaration];
+            tally.misses_event |= is_missed && !tally.rules.is_empty();
             if is_lost {
-                self.head.tallies[declaration].first_lost.get_or_insert(event.position);
+                tally.first_lost.get_or_insert(event.position);
             }
             match objection {
                 Some(mistake) if mistake.is_mistake => self.note_mistake(declaration, &id, &mistake),

@@ -1,6 +1,7 @@
 //! Puts what the rules say into the cache.
 //!
 //! * A request is accused at its record. A rule's mistake ends the judging of no id, since a rule changes no state.
+//! * Once `by` could name no id for an event, any state may be wrong. A rule that fails on one is skipped from then on.
 //! * A violation that a forgetting hides is taken over from the former fold. If its id is forgotten too, the event's key stands for it.
 
 use std::collections::BTreeSet;
@@ -19,8 +20,13 @@ const STATE_CHARS_MAX: usize = 2_000;
 
 impl Batch<'_> {
     /// `folded` is the event at which the rule has run.
-    pub(super) fn take_ruling(&mut self, ruling: &Ruling, folded: &Event) -> Result<(), Error> {
-        self.head.tallies[ruling.declaration].rules[ruling.rule].count(ruling);
+    pub(super) fn take_ruling(&mut self, mut ruling: Ruling, folded: &Event) -> Result<(), Error> {
+        let tally = &mut self.head.tallies[ruling.declaration];
+        if tally.misses_event && !ruling.lookups.is_empty() && matches!(ruling.verdict, RuleVerdict::Broken(_)) {
+            ruling = ruling.skipped(Skip::IdNotJudged);
+        }
+        let ruling = &ruling;
+        tally.rules[ruling.rule].count(ruling);
         let event = ruling.request.as_ref().and_then(|request| request.record.as_deref()).unwrap_or(folded);
         match &ruling.verdict {
             RuleVerdict::Broken(objection) => {

@@ -54,10 +54,18 @@ pub(super) struct Declared {
 }
 
 impl Declared {
-    /// The rules, each with its prefix.
+    /// The rules, each with its prefix. One that rules for all keys have made needless is left out.
     pub(super) fn rules(&self) -> Vec<Rule> {
         let prefix = |place: usize| self.prefixes.get(place).map_or("", String::as_str);
-        self.personal.iter().enumerate().map(|(place, rule)| rule.clone().on_prefix(prefix(place))).collect()
+        let all: Vec<Rule> =
+            self.personal.iter().enumerate().map(|(place, rule)| rule.clone().on_prefix(prefix(place))).collect();
+        let holds_on_all_keys = |rule: &Rule, field: &String| {
+            let mut alike = all.iter().filter(|it| (&it.event_type, &it.about) == (&rule.event_type, &rule.about));
+            alike.any(|it| it.prefix().is_empty() && it.fields.contains(field))
+        };
+        let is_needed =
+            |rule: &&Rule| rule.prefix().is_empty() || !rule.fields.iter().all(|field| holds_on_all_keys(rule, field));
+        all.iter().filter(is_needed).cloned().collect()
     }
 }
 

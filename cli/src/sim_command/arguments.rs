@@ -58,7 +58,9 @@ impl RunArguments {
         if subject.is_programs() {
             return Ok(name);
         }
-        profile::leaving_out(name, &[project::without(subject), self.programs.without.clone()].concat())
+        // `--faults` lets a team try a kind that its workload leaves out.
+        let of_workload = if self.shape.faults.is_empty() { project::without(subject) } else { Vec::new() };
+        profile::leaving_out(name, &[of_workload, self.programs.without.clone()].concat())
     }
 
     fn shaped_profile_of(&self, subject: &Subject) -> anyhow::Result<String> {

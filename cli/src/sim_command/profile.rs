@@ -105,6 +105,9 @@ pub(super) fn leaving_out(mut name: String, values: &[String]) -> anyhow::Result
         }
         for kind in value.split(',') {
             let part = format!("without={}", family(kind)?);
+            if named_kinds(&name).contains(&family(kind)?) {
+                return Err(Usage::error(format!("{kind} is in --faults and in --without; take it out of one")));
+            }
             if !name.split(':').any(|known| known == part) {
                 name = format!("{name}:{part}");
             }

@@ -34,6 +34,8 @@ pub struct Search {
     next: Option<Query>,
     /// Each with its person and field.
     values: BTreeSet<(Words, Key, String)>,
+    /// The same of fields that no declaration covers. They may be a namesake's, so their copies are named, and not deleted.
+    uncovered: BTreeSet<(Words, Key, String)>,
     /// Those that others have in their declared fields as well, such as the name of a town.
     shared: BTreeSet<String>,
     /// Of the events about the persons.
@@ -89,8 +91,8 @@ impl Search {
         let types: BTreeSet<EventType> = book.types();
         let next = (!types.is_empty()).then(|| Query { types: types.into_iter().collect(), ..Query::default() });
         let findings = Findings { unknown: persons.clone(), ..Findings::default() };
-        let (values, shared, correlations, doubtful) = Default::default();
-        Self { book, persons, next, values, shared, correlations, doubtful, findings }
+        let (values, uncovered, shared, correlations, doubtful) = Default::default();
+        Self { book, persons, next, values, uncovered, shared, correlations, doubtful, findings }
     }
 
     /// What to ask the store next.
@@ -104,6 +106,10 @@ impl Search {
         let gathers = !query.types.is_empty();
         for event in &page.events {
             if gathers { self.gather(event) } else { self.look_into(event) }
+        }
+        if gathers && page.next.is_none() {
+            let declared: BTreeSet<&Words> = self.values.iter().map(|(words, ..)| words).collect();
+            self.uncovered.retain(|(words, ..)| !declared.contains(words));
         }
         self.next = match page.next {
             Some(_) => Some(Query { cursor: page.next, ..query }),
@@ -124,7 +130,6 @@ impl Search {
         self.findings
     }
 
-    /// The field may be a namesake's, and not personal at all. So its value is not searched for, which would delete its copies.
     fn note_uncovered(&mut self, event: &Event) {
         for UncoveredField { rule, path, persons } in self.book.uncovered_fields_of(event) {
             let Some(person) = persons.iter().find(|person| self.persons.contains(*person)) else { continue };
@@ -134,6 +139,10 @@ impl Search {
             self.findings.unknown.retain(|unknown| !persons.contains(unknown));
             let within = format!("the data on the key {}, which no declaration covers", event.key);
             self.findings.note(Place::of(event, &within, person, path));
+            let text = event.data.as_str();
+            for leaf in fields::find(text, path).into_iter().flat_map(|range| fields::leaves(&text[range])) {
+                self.findings.keep_for_search(&mut self.uncovered, (Words::of(&leaf), person.clone(), path.to_owned()));
+            }
             if !self.findings.needed_on_all_keys.contains(rule) {
                 self.findings.needed_on_all_keys.push(rule.clone().on_prefix(""));
             }
@@ -157,12 +166,8 @@ impl Search {
                 let within = format!("a field that was stored as that of {}; forget that, too", event.key);
                 self.findings.note(Place::of(event, &within, person, field));
             }
-            for words in fields::leaves(&text[range]).iter().map(|leaf| Words::of(leaf)) {
-                if self.values.len() >= VALUES_SEARCHED_MAX {
-                    self.findings.unsearched += 1;
-                } else if !words.joined.is_empty() {
-                    self.values.insert((words, person.clone(), field.to_owned()));
-                }
+            for leaf in fields::leaves(&text[range]) {
+                self.findings.keep_for_search(&mut self.values, (Words::of(&leaf), person.clone(), field.to_owned()));
             }
         }
     }
@@ -183,7 +188,7 @@ impl Search {
             _ => "the data, in a field that is not declared",
         };
         self.look_into_request(event, within);
-        if self.values.is_empty() {
+        if self.values.is_empty() && self.uncovered.is_empty() {
             return;
         }
         let data = self.without_declared(event);
@@ -197,7 +202,8 @@ impl Search {
         ];
         for (within, text) in names.into_iter().chain(event.attributes.iter().map(|(_, text)| ("an attribute", text))) {
             let readings = Readings::of(text);
-            for (_, person, field) in self.values.iter().filter(|(value, ..)| readings.contain(value)) {
+            let sought = self.values.iter().chain(&self.uncovered);
+            for (_, person, field) in sought.filter(|(value, ..)| readings.contain(value)) {
                 self.findings.note(Place::of(event, within, person, field));
             }
         }
@@ -257,6 +263,9 @@ impl Search {
                     self.findings.note(place);
                 }
             }
+            for (_, person, field) in self.uncovered.iter().filter(|(value, ..)| readings.contain(value)) {
+                self.findings.note(Place::of(event, within, person, field));
+            }
             data = fields::replaced(data, &part.field, |_| "0");
         }
         data
@@ -268,6 +277,14 @@ impl Findings {
     pub fn forgetting_copies(&self) -> Vec<Change> {
         let handles: Vec<Key> = self.copies.iter().cloned().collect();
         handles.chunks(PERSONS_AT_ONCE_MAX).map(|some| Change::Forgotten(some.to_vec())).collect()
+    }
+
+    fn keep_for_search(&mut self, kept: &mut BTreeSet<(Words, Key, String)>, value: (Words, Key, String)) {
+        if kept.len() >= VALUES_SEARCHED_MAX {
+            self.unsearched += 1;
+        } else if !value.0.joined.is_empty() {
+            kept.insert(value);
+        }
     }
 
     fn note(&mut self, place: Place) {

@@ -1,7 +1,7 @@
 """Calls whose 2xx came with a body that broke off or was late.
 
 * Such a call is asked again if that is safe: it only reads, or its outside remembers the idempotency key.
-* It is done whatever follows. Unless a repeat brings a whole 2xx, its response has the first status and no body.
+* It is done whatever follows. Unless a repeat brings a whole 2xx, its response has the first status and an empty body.
 * Its courier keeps the delivery between attempts, since no other would know that it is done.
 * A provider may break every body. So the third broken one ends the call.
 """

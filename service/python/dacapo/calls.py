@@ -32,7 +32,7 @@ class Outcome:
     base64: bool = False
     """Whether the body is no text, and stands in Base64."""
     error: str | None = None
-    """Why there is no status, or no body."""
+    """Why there is no status, or why the body is empty."""
     about: Any = None
     in_doubt: bool = field(default=False, metadata={ONLY_IF_SET: True})
     """An attempt may have taken effect, although the status is no 2xx."""

@@ -106,6 +106,8 @@ struct Open {
     only_guarded: Vec<Key>,
     /// A person was forgotten after it was decided. The batch may hold their values, so it is not sent any more.
     predates_forgetting: bool,
+    /// The bus has once had other content under the ids of its events.
+    had_taken_ids: bool,
     /// How far the states must be before the route runs again.
     heads: Vec<Head>,
     /// The states that its last run read or lacked.
@@ -264,6 +266,7 @@ impl<S: Service> Instance<S> {
                 refused: None,
                 only_guarded: Vec::new(),
                 predates_forgetting: false,
+                had_taken_ids: false,
                 heads,
                 needs,
                 failed_on: LastReads::default(),
@@ -430,6 +433,7 @@ impl<S: Service> Instance<S> {
     fn respond_if_current(&mut self, id: u64, came: Moment, mut ran: HandlerRun, response: Response) {
         let mut stale: BTreeSet<Key> = ran.reads.keys().filter(|key| !self.is_fresh(key, came)).cloned().collect();
         if stale.is_empty() {
+            // A run that is doubted below may still give the response.
             self.trace_unrecorded(id);
         }
         let Some(open) = self.requests.open.get_mut(&id) else { return };
@@ -487,12 +491,14 @@ impl<S: Service> Instance<S> {
         };
         let open = &self.requests.open[&id];
         let request = self.on_record(&open.request, &ran, &response, open.refused.is_some());
-        let answered = RequestAnswered {
+        let mut answered = RequestAnswered {
             hash: self.digest_without_secrets(&open.request),
             status: response.status,
             body: response.body.clone(),
             request,
         };
+        // The ids leave it out, so that a request which is repeated after a restore gets its former ones.
+        let time = answered.request.as_mut().and_then(|record| record.time.take());
         ran.emitted.push(Emitted {
             event_type: EventType::of(REQUEST_ANSWERED),
             key: identity.key.clone(),
@@ -510,6 +516,10 @@ impl<S: Service> Instance<S> {
             let run = (&self.config.name, self.config.incarnation, self.now.wall, self.input, id);
             identity.batch_of(&self.name, &run, ran.emitted.len())
         };
+        if let (Some(record), Some(emitted), Some(_)) = (&mut answered.request, ran.emitted.last_mut(), time) {
+            record.time = time;
+            emitted.data = dacapo_core::Data::of(&answered);
+        }
         let mut batch = match self.batch_of(&ran, ids) {
             Ok(batch) => batch,
             Err(sentence) => return self.answer_refusal(id, &sentence),
@@ -525,6 +535,8 @@ impl<S: Service> Instance<S> {
         let emitted = &batch.events[..batch.events.len() - 1];
         self.queues.write(Waiter::Request(id), &open.handler(), emitted, self.now.monotonic);
         open.phase = Phase::Publish { batch, response, sent: false };
+        // From here on it may have an effect, which the response of an earlier run would deny.
+        open.unconfirmed = None;
         open.predates_forgetting = false;
         // It goes out ahead of later runs, which may write what it guards.
         self.runnable.push_front(Waiter::Request(id));
@@ -610,6 +622,15 @@ impl<S: Service> Instance<S> {
             {
                 open.begin_anew();
                 self.timers.note_refusal(id);
+                self.queues.release(Waiter::Request(id));
+                self.runnable.push_back(Waiter::Request(id));
+            }
+            // Another run has decided the same at another time, so the log has the response.
+            Some(Receipt::Refused { reason: Refusal::IdHasOtherContent, .. })
+                if self.records_times && !open.had_taken_ids && self.timers.tick(id, &open.request).is_none() =>
+            {
+                open.begin_anew();
+                open.had_taken_ids = true;
                 self.queues.release(Waiter::Request(id));
                 self.runnable.push_back(Waiter::Request(id));
             }

@@ -107,11 +107,13 @@ pub struct Notice {
     pub objection: Option<Objection>,
     /// `by` has a mistake, so some unknown id misses this event.
     pub is_lost: bool,
+    /// The same for any reason, such as a forgotten value.
+    pub is_missed: bool,
 }
 
 impl Notice {
     fn new(declaration: usize, id: String, objection: Option<Objection>) -> Self {
-        Self { declaration, id, objection, is_lost: false }
+        Self { declaration, id, objection, is_lost: false, is_missed: false }
     }
 }
 
@@ -412,7 +414,7 @@ impl Turn<'_, '_> {
             why.message.push_str(UNKNOWN_ID);
         }
         let is_lost = self.declaration.by.is_some() && objection.is_some();
-        Notice { declaration, id, objection, is_lost }
+        Notice { declaration, id, objection, is_lost, is_missed: self.declaration.by.is_some() }
     }
 
     fn fold(

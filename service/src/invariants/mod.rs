@@ -64,7 +64,7 @@ pub use self::{
 #[cfg(feature = "lua")]
 pub(crate) use self::{
     declaration::{Fold, Form, Logic},
-    rules::States,
+    rules::{Demand, States},
     state::Live,
 };
 
@@ -74,7 +74,7 @@ pub mod prelude {
     pub use serde_json::json;
 
     #[doc(no_inline)]
-    pub use super::{Invariant, RuleRequest, RuleResult, RuleStates, Workflow, ensure};
+    pub use super::{Invariant, Objection, Observed, RuleRequest, RuleResult, RuleStates, Workflow, ensure};
     #[doc(no_inline)]
     pub use crate::typed::{Folded, prelude::*};
 }

@@ -53,7 +53,7 @@ export interface Outcome<About = unknown> {
   readonly body: string;
   /** The body is no text, and stands in Base64. */
   readonly base64?: boolean;
-  /** Why there is no status, or no body. */
+  /** Why there is no status, or why the body is empty. */
   readonly error?: string;
   readonly about?: About;
   /** An attempt may have taken effect, although the status is no 2xx. Decide by `effectOf`. */

@@ -285,6 +285,12 @@ impl Tested {
         sentences
     }
 
+    /// The routes that have succeeded, but have no rule and have got no lie.
+    #[doc(hidden)]
+    pub fn untried_routes(&self) -> Vec<String> {
+        self.invariants.untried_among(self.traffic.succeeded())
+    }
+
     /// The runs that excuses have left unjudged, in sentences.
     pub(crate) fn unjudged(&self) -> impl Iterator<Item = String> {
         self.warned.unjudged()

@@ -152,13 +152,14 @@ fn declared_invariants(out: &Passage, tally: &Tally, detail: Detail) {
 
 fn unjudged(out: &Passage, tally: &Tally, detail: Detail) {
     let (coverage, idle) = (&tally.tested.invariants, tally.tested.invariants.idle_rules());
+    let untried = tally.tested.untried_routes();
     if detail == Detail::Stats {
-        return labelled(out, "unjudged", &coverage.all_unjudged());
+        return labelled(out, "unjudged", &coverage.all_unjudged(&untried));
     }
     if !idle.is_empty() {
         out.status("never ran", within(LINE_CHARS, &idle));
     }
-    labelled(out, "unjudged", &coverage.unjudged(&coverage.unwatched(), LINE_CHARS, ", and --stats"));
+    labelled(out, "unjudged", &coverage.unjudged(&untried, &coverage.unwatched(), LINE_CHARS, ", and --stats"));
 }
 
 /// Only the first line has the label.

@@ -72,23 +72,27 @@ fn forget_names_what_stays_on_other_keys_and_its_commands_erase_that() {
         ["n-3", "$TimerSet", "guest-1"],
         r#"{"name": "later", "type": "Noted", "data": {"note": "use the gate"}, "after_ms": 86400000}"#,
     );
+    publish(&bus, ["n-4", "Mailed", "mail-1"], r#"{"text": "please ring twice"}"#);
     assert!(on_bus("personal").contains("Noted: note; the person is its key; only on keys that begin with order-"));
     assert!(on_bus("forget guest-3 --no-search").contains("not reached Noted on keys that do not begin with order-"));
 
     let told = on_bus("forget guest-1");
     assert!(
-        told.contains("0 values to delete, and 2 places in clear") && told.contains("on the key guest-1"),
+        told.contains("0 values to delete, and 3 places in clear")
+            && told.contains("Mailed at")
+            && told.contains("on the key guest-1"),
         "{told}"
     );
     assert!(!told.contains("unknown") && !told.contains("guest-2"), "{told}");
     let commands: Vec<&str> = told.split('`').filter_map(|part| part.strip_prefix("dacapo ")).collect();
     let [declare, fork] = commands[..] else { panic!("{told}") };
     on_bus(declare);
-    assert!(!on_bus("forget guest-1").contains("to erase"));
+    assert!(!on_bus("forget guest-1").contains("to erase") && !on_bus("personal").contains("only on keys"));
     drop(bus);
 
     std::fs::create_dir(scratch.join("new")).expect("is made");
     ends(0, &scratch, &fork.replace("STORE NEW", "bus.db new/bus.db"));
     let is_held = |note| !holders(&scratch.join("new"), note).is_empty();
-    assert_eq!(["ring twice", "use the gate", "mind the dog"].map(is_held), [false, false, true]);
+    // The mail has a copy in a field that nobody has declared.
+    assert_eq!(["\"ring twice", "use the gate", "mind the dog"].map(is_held), [false, false, true]);
 }

@@ -110,7 +110,7 @@ fn a_get_with_a_rule_is_sent_at_the_end_for_each_id() {
 #[test]
 fn a_pass_names_the_lies_that_nothing_notices_and_the_rules_that_never_ran() {
     let weaker = replaced(INVARIANTS, [", as_of = request.time", ""]);
-    let weaker = replaced(&weaker, [r#"request:emits("Added", "shelf-" .. id, request.body)"#, "request:shows({})"]);
+    let weaker = replaced(&weaker, [r#"request:emits("Added", "shelf-" .. id, request.body)"#, "request:shows()"]);
     let weaker = replaced(&replaced(&weaker, ["POST /offers/", "POST /ofers/"]), ["Opened =", "Closed ="]);
     let project = project(STOCK, &weaker);
     let lines = [
@@ -129,6 +129,24 @@ fn a_pass_names_the_lies_that_nothing_notices_and_the_rules_that_never_ran() {
     let fields: Vec<String> = lies.map(|lie| format!("{} {}", lie["field"], lie["noticed"])).collect();
     assert_eq!(fields, [r#""as_of" 0"#, r#""count" 1"#]);
     assert!(summary["invariants"][0]["rules"][2]["judged"].as_u64() > Some(0), "{summary}");
+}
+
+#[test]
+fn a_campaign_without_lies_names_the_routes_that_have_no_rule() {
+    let project = project(STOCK, &replaced(INVARIANTS, ["POST /offers/", "POST /ofers/"]));
+    campaign(
+        project.path(),
+        "--seed 2 --seeds 2",
+        0,
+        &["unjudged no rule, and no lie tried: POST /offers/{id} see docs"],
+    );
+}
+
+#[test]
+fn an_empty_table_demands_an_empty_list() {
+    let service = replaced(STOCK, ["{ count = shelf.count, as_of = os.time() }", "{ 'stale' }"]);
+    let project = project(&service, &replaced(INVARIANTS, ["{ count = shelf.count, as_of = request.time }", "{}"]));
+    campaign(project.path(), "--seeds 1 --no-shrink", 1, &[r#"it shows ["stale"] in place of []"#]);
 }
 
 #[test]
@@ -165,6 +183,10 @@ fn a_wrong_rule_is_refused_with_its_line() {
             "invariants.lua:24: the arguments are wrong; write request:needs(",
         ),
         (["\"it exists\"", "\"it exists\", 200"], "with a status from 400 to 499"),
+        (
+            ["\"shelf-\" .. id, request.body)\n    end,\n    [\"POST", "7)\n    end,\n    [\"POST"],
+            "with a text as the key",
+        ),
         (["states:get(\"offer-\" .. id)", "states:get()"], "write states:get(id)"),
     ] {
         campaign(project(STOCK, &replaced(INVARIANTS, mistake)).path(), "--seeds 1 --no-shrink", 2, &[said]);
@@ -197,4 +219,17 @@ fn the_requests_of_a_program_are_judged_however_little_the_log_knows_of_them() {
             &[if exit == 0 { "verdicts of 6 rules" } else { "/take gets 409" }],
         );
     }
+
+    // A workload may repeat a request under one key, and name its caller.
+    let repeats = "bus:workload(function()
+          local function add(at) return { at = at, service = 'stock', method = 'POST', path = '/shelves/a/add', body = { count = 1 },
+            headers = { ['Idempotency-Key'] = 'once', Caller = 'ada' } } end
+          return { add(0.5), add(1.5) }
+        end) require('invariants')";
+    trial.write("w.lua", repeats);
+    trial.write("invariants.lua", &replaced(INVARIANTS, ["request.body.count > 0", "request.caller == 'ada'"]));
+    let program = format!("stock={python} -B gateway.py record 0");
+    let mut words = vec!["sim", "--with-bus", "--program", &program, "--variable", client, "--workload", "w.lua"];
+    words.extend("--profile calm --seeds 1 -j1 --no-shrink".split(' '));
+    assert_prints(&printed(&trial, &words), 0, &["2 verdicts of 6 rules"]);
 }

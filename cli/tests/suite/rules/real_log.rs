@@ -12,6 +12,7 @@ use crate::{
     support::{
         Scratch,
         process::{Bus, bus, service},
+        run, stdout,
     },
 };
 
@@ -74,6 +75,22 @@ fn a_violation_outlasts_the_forgetting_of_its_request() {
     says(here, CHECK, 1, &["offer-1", "its Offered has name = \"Ada Lovelace!\""]);
     says(here, &format!("forget user-1 --bus {}", bus.url), 0, &[]);
     assert!(!says(here, CHECK, 1, &["the message is dropped"]).contains("Lovelace"));
+}
+
+#[test]
+fn a_rule_accuses_nothing_once_by_has_lost_an_event_to_a_forgetting() {
+    let scratch = Scratch::new("rules-check-lost");
+    let (here, bus) = (scratch.path(), trade(scratch.path(), STOCK));
+    let names = "bus:invariant('names', {
+          by = function(event) return event.data.name end,
+          on = { Offered = function() end },
+          rules = { Opened = function(states) assert(states:get('Ada Lovelace'), 'is not for Ada') end },
+        })";
+    fs::write(here.join("invariants.lua"), names).expect("is written");
+    says(here, CHECK, 0, &["1 verdict of 1 rule"]);
+    says(here, &format!("forget user-1 --bus {}", bus.url), 0, &[]);
+    let told = stdout(&run(here, &CHECK.split(' ').collect::<Vec<_>>()));
+    assert!(told.contains("1 skipped") && !told.contains("VIOLATED"), "{told}");
 }
 
 /// A request adds 1 to each of some shelves, and says how many the first had. One in four says another number.

@@ -271,8 +271,12 @@ fn an_answer_without_events_is_at_least_as_new_as_its_request() {
 
 /// Asks for `a` and `other`, and answers the two reads on both sides of a change of both.
 fn rig_with_half_a_commit() -> Rig {
+    half_a_commit_for(get("a"))
+}
+
+fn half_a_commit_for(request: Request) -> Rig {
     let mut rig = Rig::ready();
-    rig.ask(1, Request { route: "/pairs/{key}", ..get("a") });
+    rig.ask(1, Request { route: "/pairs/{key}", ..request });
     let sent = rig.take_sent();
     let [ToBus::Read(first), ToBus::Read(second)] = &sent[..] else { panic!("not two reads: {sent:?}") };
     rig.answer_read(first);
@@ -312,6 +316,36 @@ fn a_get_whose_states_cannot_be_confirmed_still_gets_its_response() {
         }
     }
     assert_eq!(status(&busy, 1).0, 200);
+}
+
+#[test]
+fn a_get_that_may_have_written_does_not_get_the_response_of_an_earlier_run() {
+    let mut rig = half_a_commit_for(Request { idempotency_key: Some("k".to_owned()), ..get("a") });
+    assert_eq!(rig.answer_reads(), 2);
+    assert_eq!(rig.take_publish().events.len(), 2);
+    rig.lose_connection();
+    rig.pass(rig.instance.config.request_deadline);
+    assert_eq!(status(&rig, 1).0, 503);
+}
+
+#[test]
+fn the_time_of_a_request_changes_no_id_and_the_later_of_two_runs_gets_the_first_response() {
+    let decided_after = |microseconds| {
+        let mut rig = Rig::ready();
+        rig.instance.record_times();
+        rig.wall = WallTime(microseconds);
+        let publish = published(&mut rig, 1, post("a", 5, "k"));
+        (rig, publish)
+    };
+    let ((_, first), (mut rig, second)) = (decided_after(0), decided_after(1));
+    assert_eq!(first.events[1].id, second.events[1].id);
+    assert_ne!(first.events[1].data, second.events[1].data);
+
+    rig.accept(first);
+    let refused = Receipt::Refused { reason: dacapo_core::Refusal::IdHasOtherContent, message: String::new() };
+    rig.frame(Receipts { request: second.request, receipts: vec![refused] });
+    while rig.answer_reads() > 0 {}
+    assert_eq!(status(&rig, 1), (201, "5"));
 }
 
 #[test]

@@ -6,7 +6,11 @@ use dacapo_core::{EventType, Key, WallTime};
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::Value;
 
-use super::{RoutePattern, Rule, RuleRequest, RuleResult, States, request::placed};
+use super::{
+    RoutePattern, Rule, RuleRequest, RuleResult, States,
+    demand::{TodaysForm, todays_form},
+    request::placed,
+};
 use crate::{
     Request,
     driver::routing::nearest_method,
@@ -263,6 +267,11 @@ impl<T: RuleId + ?Sized> RuleId for &T {
 pub trait RuleType {
     #[doc(hidden)]
     fn event_type(&self, _: Seal) -> RuleResult<EventType>;
+
+    #[doc(hidden)]
+    fn todays_form(&self, _: Seal) -> Option<TodaysForm> {
+        None
+    }
 }
 
 impl RuleType for &str {
@@ -271,8 +280,12 @@ impl RuleType for &str {
     }
 }
 
-impl<V> RuleType for Variant<V> {
+impl<V: Events> RuleType for Variant<V> {
     fn event_type(&self, _: Seal) -> RuleResult<EventType> {
         Ok((*self).into())
+    }
+
+    fn todays_form(&self, _: Seal) -> Option<TodaysForm> {
+        Some(todays_form::<V>)
     }
 }

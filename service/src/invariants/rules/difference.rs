@@ -43,6 +43,10 @@ impl<'a> Difference<'a> {
         (!is_same).then(|| Self { path: String::new(), actual, demanded })
     }
 
+    pub(super) fn reversed(self) -> Self {
+        Self { actual: self.demanded, demanded: self.actual, ..self }
+    }
+
     fn below(self, name: &str) -> Self {
         let path = if self.path.is_empty() { name.to_owned() } else { format!("{name}.{}", self.path) };
         Self { path, ..self }

@@ -11,6 +11,7 @@
 //! | `route` | which requests a rule is for |
 //! | `answered` | a request with its response and its events, and how the log records one |
 //! | `request` | what a rule can demand of it |
+//! | `demand` | which of its events a demand gets |
 //! | `difference` | where a value lacks the fields that a rule demands |
 //! | `search` | the states that a rule reads |
 //! | `ruling` | runs a rule, and says what came of it |
@@ -18,6 +19,7 @@
 
 mod answered;
 mod closures;
+mod demand;
 mod difference;
 mod request;
 mod route;
@@ -38,7 +40,7 @@ pub use self::{
     ruling::{Lookup, RuleTally, RuleVerdict, Ruling, Skip},
     search::Window,
 };
-pub(crate) use self::{request::Unmet, search::States};
+pub(crate) use self::{demand::Demand, request::Unmet, search::States};
 pub(super) use self::{ruling::RuleRunner, search::History};
 use super::{
     Objection, Observed,

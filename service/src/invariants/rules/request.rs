@@ -12,11 +12,15 @@ use dacapo_core::{EventType, WallTime, bookkeeping::CALL_REQUESTED};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use super::{AnsweredRequest, RuleId, RuleResult, RuleType, Skip, difference::Difference};
+use super::{
+    AnsweredRequest, RuleId, RuleResult, RuleType, Skip,
+    demand::{Demand, Matching},
+    difference::Difference,
+};
 use crate::{
     driver::routing::query_of,
     invariants::{Objection, Observed},
-    typed::{Events, Id, Seal, events::try_encode},
+    typed::{Events, Id, Seal},
 };
 
 /// A message names so many of a request's events.
@@ -47,8 +51,8 @@ pub struct RuleRequest<'a> {
     /// What stands in the placeholders of the rule's route.
     pub(crate) ids: Vec<String>,
     pub(crate) answered: &'a AnsweredRequest,
-    /// The places of the events that `emits` has found.
-    found: RefCell<BTreeSet<usize>>,
+    /// The events that `emits` has found.
+    found: RefCell<Matching>,
     /// The rule goes on behind a need whose status is another, to look for one that has the request's.
     seeks_status: Cell<bool>,
     pub(super) has_missed_time: Cell<bool>,
@@ -150,27 +154,25 @@ impl<'a> RuleRequest<'a> {
         self.needs(T::deserialize(&self.body[name]).ok(), &format!("its `{name}` cannot be read"))
     }
 
-    /// The request must succeed, and emit this event on this key.
+    /// The request must succeed, and emit exactly this event on this key. Each call needs an event of its own.
     #[track_caller]
     #[expect(clippy::needless_pass_by_value, reason = "a rule writes it in place, as a handler does")]
     pub fn emits<V: Events>(&self, id: &Id<V>, event: V) -> RuleResult {
-        let (event_type, data) = try_encode(&event).map_err(Objection::mistake)?;
-        let fields = serde_json::from_str(data.as_str())?;
-        self.find_event(&event_type, Some(id.key().as_str()), &fields).map(drop).map_err(placed())
+        self.find_event(&Demand::of_event(id, &event)?).map(drop).map_err(placed())
     }
 
     /// The request must succeed, and emit an event of this type on this key, whose data has at least these fields.
     #[track_caller]
-    #[expect(clippy::needless_pass_by_value, reason = "a rule writes it in place, with `json!`")]
+    #[expect(clippy::needless_pass_by_value, reason = "a rule writes them in place")]
     pub fn emits_on(&self, key: impl RuleId, event_type: impl RuleType, fields: Value) -> RuleResult {
-        self.find_event(&event_type.event_type(Seal)?, Some(key.key(Seal)), &fields).map(drop).map_err(placed())
+        self.find_event(&Demand::of_type(&event_type, Some(key.key(Seal)), fields)?).map(drop).map_err(placed())
     }
 
     /// Like [`emits_on`](Self::emits_on), for an event whose key the service chooses. Returns that event.
     #[track_caller]
     #[expect(clippy::needless_pass_by_value, reason = "a rule writes it in place, with `json!`")]
     pub fn emits_type(&self, event_type: impl RuleType, fields: Value) -> RuleResult<&'a Observed<'a>> {
-        self.find_event(&event_type.event_type(Seal)?, None, &fields).map_err(placed())
+        self.find_event(&Demand::of_type(&event_type, None, fields)?).map_err(placed())
     }
 
     /// The request must succeed, and emit only what the rule has named so far. Timers and calls do not count.
@@ -197,34 +199,34 @@ impl<'a> RuleRequest<'a> {
         self.seeks_status.get() && !Unmet { status }.explains(self.status)
     }
 
-    pub(crate) fn find_event(
-        &self,
-        event_type: &EventType,
-        key: Option<&str>,
-        fields: &Value,
-    ) -> RuleResult<&'a Observed<'a>> {
-        let is_meant =
-            |event: &Observed<'_>| event.event_type == *event_type && key.is_none_or(|key| event.key.as_str() == key);
-        let mut meant: Vec<_> = self.events.iter().enumerate().filter(|(_, event)| is_meant(event)).collect();
-        // Two demands for one type mean two events, if there are so many.
-        meant.sort_by_key(|(place, _)| self.found.borrow().contains(place));
+    pub(crate) fn find_event(&self, demand: &Demand<'_>) -> RuleResult<&'a Observed<'a>> {
+        let Demand { event_type, key, .. } = demand;
         self.named_types.borrow_mut().insert(event_type.clone());
         self.demand_success()?;
-        if let Some((place, event)) = meant.iter().find(|(_, it)| Difference::between(it.parsed(), fields).is_none()) {
-            self.found.borrow_mut().insert(*place);
-            return Ok(event);
+        let (mut fitting, mut difference) = (Vec::new(), None);
+        for (place, event) in self.events.iter().enumerate() {
+            let Some(data) = demand.data_of(event) else { continue };
+            match demand.difference_of(&data) {
+                None => fitting.push(place),
+                Some(found) => difference = difference.or(Some(found.to_string())),
+            }
         }
-        if let Some(difference) = meant.first().and_then(|(_, event)| Difference::between(event.parsed(), fields)) {
+        let is_first = fitting.is_empty();
+        if let Some(place) = self.found.borrow_mut().add(fitting) {
+            return Ok(&self.events[place]);
+        }
+        if let Some(difference) = difference {
             return Err(format!("its {event_type} has {difference}").into());
         }
+        let (another, emitted) = (if is_first { "" } else { "another " }, listed(self.events.iter()));
         let on_key = key.map(|key| format!(" on {key}")).unwrap_or_default();
-        Err(format!("it must emit {event_type}{on_key}, and emits {}", listed(self.events.iter())).into())
+        Err(format!("it must emit {another}{event_type}{on_key}, and emits {emitted}").into())
     }
 
     pub(crate) fn find_no_other_event(&self) -> RuleResult {
         self.demand_success()?;
         let found = self.found.borrow();
-        let unnamed = self.events.iter().enumerate().filter(|(place, _)| !found.contains(place));
+        let unnamed = self.events.iter().enumerate().filter(|(place, _)| !found.has(*place));
         let others: Vec<_> = unnamed.map(|(_, event)| event).filter(|event| !is_call(event)).collect();
         if others.is_empty() || self.answered.has_foreign_events {
             return Ok(());

@@ -68,6 +68,7 @@ pub enum Skip {
     TooManyStates,
     Restore,
     FormerRelease,
+    SharedKey,
 }
 
 /// The sums of one rule.
@@ -95,6 +96,7 @@ impl Skip {
             Self::TooManyStates => "too many states were possible",
             Self::Restore => "the log was restored meanwhile",
             Self::FormerRelease => "the former release lacks the route",
+            Self::SharedKey => "another request has its idempotency key",
         }
     }
 }

@@ -70,7 +70,9 @@ fn record(status: u16, shelf: &str, count: &Value, emitted: u64) -> String {
 
 fn folded(evaluator: &mut Evaluator, log: &[Arc<Event>]) -> InMemory {
     let mut memory = InMemory::default();
-    RecordedRequest::all_in(log).into_iter().for_each(|record| evaluator.announce(record));
+    for record in RecordedRequest::all_in(log) {
+        evaluator.announce(record);
+    }
     for event in log {
         evaluator.observe(&mut memory, event);
     }
@@ -115,6 +117,48 @@ fn a_recorded_request_is_judged_by_the_states_before_its_events() {
         let said = of_log(shelves(), &[&["Added a 5"], written, &[&record]].concat());
         assert!(said.ends_with(ending), "{written:?} {status} {count}: {said}");
     }
+}
+
+#[derive(Serialize, Deserialize)]
+enum Delivery {
+    #[serde(alias = "Came")]
+    Stocked {
+        count: u32,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        gift: Option<u32>,
+        #[serde(default)]
+        is_cold: bool,
+    },
+}
+
+impl Events for Delivery {
+    const PREFIX: &str = "shelf-";
+}
+
+fn of_deliveries(rule: fn(&RuleRequest<'_>, &Id<Delivery>) -> RuleResult, written: &[&str]) -> String {
+    let api = Invariant::new("api", ()).route("POST /shelves/{id}/take", move |_, request, id| rule(request, &id));
+    of_log(api, &[written, &[&record(200, "a", &json!(1), written.len() as u64)]].concat())
+}
+
+#[test]
+fn a_variant_is_demanded_whole_and_in_todays_form() {
+    let stocks = |request: &RuleRequest<'_>, id: &_| {
+        request.emits(id, Delivery::Stocked { count: 2, gift: None, is_cold: false })
+    };
+    assert_eq!(of_deliveries(stocks, &[r#"Came a {"count":2}"#]), "kept");
+    assert!(of_deliveries(stocks, &[r#"Stocked a {"count":2,"gift":1}"#]).ends_with("has gift = 1 in place of null"));
+}
+
+#[test]
+fn each_demand_needs_an_event_of_its_own_in_any_order() {
+    let any_and_two = |request: &RuleRequest<'_>, id: &Id<Delivery>| {
+        request.emits_on(id, "Stocked", json!({}))?;
+        request.emits_on(id, "Stocked", json!({ "count": 2 }))?;
+        request.emits_nothing_else()
+    };
+    let (two, three) = (r#"Stocked a {"count":2}"#, r#"Stocked a {"count":3}"#);
+    assert_eq!(of_deliveries(any_and_two, &[two, three]), "kept");
+    assert!(of_deliveries(any_and_two, &[two]).contains("it must emit another Stocked on shelf-a"));
 }
 
 #[test]

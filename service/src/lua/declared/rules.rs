@@ -4,7 +4,7 @@
 
 use std::cell::RefCell;
 
-use dacapo_core::{EventType, WallTime};
+use dacapo_core::WallTime;
 use mlua::{Error, IntoLuaMulti as _, Lua, MultiValue, Scope, Table, Value as LuaValue};
 use serde_json::{Value, json};
 
@@ -13,7 +13,7 @@ use super::{
     interpreter::{Interpreter, STATE, call, end_call, id_of, mistake, table_of, verdict_of},
 };
 use crate::{
-    invariants::{Objection, Observed, RuleRequest, RuleResult, States},
+    invariants::{Demand, Objection, Observed, RuleRequest, RuleResult, States},
     lua::{
         api::line,
         calls::fields_of,
@@ -158,23 +158,29 @@ impl<'a> RuleCall<'a> {
             Ok(value)
         };
         let emits = move |lua: &Lua, (_, name, second, third): (LuaValue, LuaValue, LuaValue, LuaValue)| {
-            let event_type = name.as_string().and_then(|name| EventType::new(name.to_string_lossy()).ok());
-            let event_type = event_type.ok_or_else(|| misuse("request:emits(type, key, fields)"))?;
+            let name = name.as_string().map(mlua::LuaString::to_string_lossy);
+            let name = name.ok_or_else(|| misuse("request:emits(type, key, fields)"))?;
             let key = second.as_string().map(mlua::LuaString::to_string_lossy);
             let has_key = key.is_some() || second.is_nil();
-            if !has_key && !third.is_nil() {
+            let has_only_fields = second.is_table() && third.is_nil();
+            if !has_key && !has_only_fields {
                 return Err(misuse("request:emits(type, key, fields), with a text as the key"));
             }
             let fields = if has_key { third } else { second };
             let fields = if fields.is_nil() { json!({}) } else { value::of_lua(lua, &fields)? };
-            event_table(lua, self.or_end(lua, request.find_event(&event_type, key.as_deref(), &fields))?)
+            let demand = Demand::of_type(&name.as_str(), key.as_deref(), fields);
+            event_table(lua, self.or_end(lua, demand.and_then(|demand| request.find_event(&demand)))?)
         };
         let nothing_else = move |lua: &Lua, ()| self.or_end(lua, request.find_no_other_event()).map(|()| true);
-        let shows = move |lua: &Lua, (_, fields): (LuaValue, LuaValue)| {
-            if fields.is_nil() {
-                return Err(misuse("request:shows(fields); {} demands only a success"));
-            }
-            self.or_end(lua, request.find_in_response(&value::of_lua(lua, &fields)?)).map(|()| true)
+        let shows = move |lua: &Lua, (_, given): (LuaValue, mlua::Variadic<LuaValue>)| {
+            let fields = match given.first() {
+                Some(LuaValue::Nil) => return Err(misuse("request:shows(fields), or request:shows() for any success")),
+                // An empty table is an empty list, too.
+                Some(fields) if request.response.is_array() && value::of_lua(lua, fields)? == json!({}) => json!([]),
+                Some(fields) => value::of_lua(lua, fields)?,
+                None => json!({}),
+            };
+            self.or_end(lua, request.find_in_response(&fields)).map(|()| true)
         };
         table.raw_set("needs", scope.create_function(needs)?)?;
         table.raw_set("emits", scope.create_function(emits)?)?;

@@ -19,7 +19,7 @@ use dacapo_core::{
     readable::readable,
 };
 use dacapo_picture::words::{count, grouped};
-use dacapo_service::invariants::{Declaration, Reading, Rule, RuleTally, Ruling};
+use dacapo_service::invariants::{Declaration, Reading, RoutePattern, Rule, RuleTally, Ruling};
 use serde::{Deserialize, Serialize};
 
 use super::{LieTally, long_timers::LongTimer};
@@ -27,6 +27,7 @@ use crate::{report::within, tested::is_exempt};
 
 /// Where the manual says how to judge more.
 const REMEDY: &str = "see docs/guides/invariants.md";
+const UNTRIED: &str = "no rule, and no lie tried: ";
 
 /// The sums over one run or many.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -227,21 +228,41 @@ impl Coverage {
         idle.map(|rule| readable(&rule.name).into_owned()).collect()
     }
 
+    /// Keeps those of these routes that have no rule, and about which no lie was told. It keeps none where nothing is declared.
+    pub(crate) fn untried_among(&self, routes: BTreeSet<String>) -> Vec<String> {
+        let with_rules = self.rows.iter().flat_map(|row| &row.rules).map(|rule| rule.name.as_str());
+        let tried: Vec<RoutePattern> =
+            with_rules.chain(self.lies.routes()).filter_map(|route| RoutePattern::parse(route).ok()).collect();
+        let is_untried = |route: &String| {
+            let (method, path) = route.split_once(' ').unwrap_or_default();
+            !self.rows.is_empty() && tried.iter().all(|pattern| pattern.ids_in(method, path).is_none())
+        };
+        routes.into_iter().filter(is_untried).collect()
+    }
+
     /// What nothing judges, in at most two lines of this width. `types` are those that nothing looks at, and `hint` says how to see
     /// all of it.
-    pub fn unjudged(&self, types: &[&str], width: usize, hint: &str) -> Vec<String> {
-        let (lies, remedy) = (self.lies.line(width), format!("{REMEDY}{hint}"));
+    pub fn unjudged(&self, untried: &[String], types: &[&str], width: usize, hint: &str) -> Vec<String> {
+        let (mut lies, remedy) = (self.lies.line(width), format!("{REMEDY}{hint}"));
+        let mut before = String::new();
+        if lies.is_empty() && !untried.is_empty() {
+            lies = format!("{UNTRIED}{}", within(width.saturating_sub(UNTRIED.len()), untried));
+        } else if !untried.is_empty() {
+            before = format!("{} more not tried; ", untried.len());
+        }
+        let room = width.saturating_sub(before.len() + remedy.len() + "events ; ".len());
         let last = match types {
             [] if lies.is_empty() => return Vec::new(),
-            [] => remedy,
-            _ => format!("events {}; {remedy}", within(width.saturating_sub(remedy.len() + "events ; ".len()), types)),
+            [] => format!("{before}{remedy}"),
+            _ => format!("{before}events {}; {remedy}", within(room, types)),
         };
         [lies, last].iter().filter(|line| !line.is_empty()).map(|line| readable(line).into_owned()).collect()
     }
 
     /// All of it, with a line for each route.
-    pub fn all_unjudged(&self) -> Vec<String> {
+    pub fn all_unjudged(&self, untried: &[String]) -> Vec<String> {
         let (mut lines, types) = (self.lies.all_lines(), self.unwatched());
+        lines.extend(untried.iter().map(|route| format!("{UNTRIED}{route}")));
         lines.extend((!types.is_empty()).then(|| format!("events {}", types.join(", "))));
         lines.extend((!lines.is_empty()).then(|| REMEDY.to_owned()));
         lines.iter().map(|line| readable(line).into_owned()).collect()

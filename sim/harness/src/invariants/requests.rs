@@ -5,6 +5,7 @@
 //!   Its states are those just before them.
 //! * Without such events, each id may have any state between the sending and the response. A program may have written any
 //!   of the events meanwhile that have no cause and no other request, so each group of those is tried.
+//! * Operations with one `Idempotency-Key` are attempts of one request. If they differ, none of them is judged.
 //! * The records of requests that no customer has sent are left to the evaluator, as on a real log.
 
 use std::{
@@ -31,6 +32,8 @@ use crate::{
 
 /// The requests of one run.
 pub(super) struct Requests {
+    /// The headers of the operations that have their own.
+    headers: BTreeMap<u64, BTreeMap<String, String>>,
     /// By idempotency key.
     sent: BTreeMap<String, SentRequest>,
     /// What the present log has of each.
@@ -68,7 +71,18 @@ impl Requests {
     pub(super) fn new(plan: &Plan, has_programs: bool) -> Self {
         let has_update = plan.faults.iter().any(|fault| matches!(fault.what, Harm::RollingUpdate { .. }));
         let (sent, written, claimed) = Default::default();
-        Self { sent, written, claimed, has_programs, is_of_cluster: plan.is_of_cluster(), has_update }
+        let headers = plan.operations.iter().filter(|_| has_programs).map(|it| (it.id, it.details().headers));
+        let headers = headers.filter(|(_, headers)| !headers.is_empty()).collect();
+        Self { headers, sent, written, claimed, has_programs, is_of_cluster: plan.is_of_cluster(), has_update }
+    }
+
+    fn header_of(&self, operation: u64, name: &str) -> Option<String> {
+        let headers = self.headers.get(&operation)?;
+        headers.iter().find(|(own, _)| own.eq_ignore_ascii_case(name)).map(|(_, value)| value.clone())
+    }
+
+    fn key_of(&self, operation: u64) -> String {
+        self.header_of(operation, "idempotency-key").unwrap_or_else(|| asking::idempotency_key(operation))
     }
 
     /// Takes a record of a customer or a route. For a response, it returns the ways in which its request may have gone.
@@ -76,9 +90,12 @@ impl Requests {
         match &record.what {
             What::OperationSent { operation, service, method, path, body, .. } => {
                 let mut request = AnsweredRequest::default();
-                (request.service, request.caller) = (service.to_string(), Some(record.node.to_string()));
+                // A program gets only the headers of the workload.
+                let customer = (!self.has_programs).then(|| record.node.to_string());
+                (request.service, request.caller) =
+                    (service.to_string(), self.header_of(*operation, "caller").or(customer));
                 (request.method, request.target, request.body) = (method.clone(), path.clone(), body_value(body));
-                self.note_sending(asking::idempotency_key(*operation), request, known, record.at);
+                self.note_sending(self.key_of(*operation), request, known, record.at);
             }
             What::RouteRan { idempotency_key, route, time } => {
                 if let Some(sent) = self.sent.get_mut(idempotency_key) {
@@ -86,14 +103,16 @@ impl Requests {
                 }
             }
             What::OperationAnswered { operation, status, body, .. } if asking::is_known(*status) => {
-                let key = asking::idempotency_key(*operation);
+                let key = self.key_of(*operation);
                 // A reference to a field that no response had is sent as it stands.
                 let Some(sent) = self.sent.get(&key).filter(|it| !it.request.target.contains("${")) else {
                     return Vec::new();
                 };
                 let mut request = sent.request.clone();
                 (request.status, request.response) = (*status, body_value(body));
-                request.unreadable = (sent.replacements != known.replacements()).then_some(Skip::Restore);
+                if sent.replacements != known.replacements() {
+                    request.unreadable = Some(Skip::Restore);
+                }
                 let ways = match self.written.get(&key) {
                     Some(writing) => self.ways_with_events(request, sent, writing, known.log()),
                     None => self.ways_without_record(request, sent, known, *operation >= INSPECTIONS_FROM),
@@ -107,11 +126,15 @@ impl Requests {
 
     /// A further attempt keeps the window of the first, unless the log was replaced between them.
     fn note_sending(&mut self, key: String, request: AnsweredRequest, known: &Known, at: Timestamp) {
-        let (former, replacements) = (self.sent.get(&key), known.replacements());
-        if former.is_some_and(|former| former.replacements == replacements) {
+        let (replacements, was_sent_to_former_log) = (known.replacements(), self.sent.contains_key(&key));
+        if let Some(former) = self.sent.get_mut(&key).filter(|former| former.replacements == replacements) {
+            let first = &mut former.request;
+            if (&first.method, &first.target, &first.body) != (&request.method, &request.target, &request.body) {
+                first.unreadable = Some(Skip::SharedKey);
+            }
             return;
         }
-        let (log_end, was_sent_to_former_log) = (known.log().end(), former.is_some());
+        let log_end = known.log().end();
         self.sent
             .insert(key, SentRequest { request, at, log_end, replacements, was_sent_to_former_log, runs: Vec::new() });
     }
@@ -153,6 +176,7 @@ impl Requests {
         request.excuse = writing.is_brought_back.then_some(Skip::Restore);
         if let Some(recorded) = &writing.record {
             (request.time, request.record) = (recorded.time, recorded.record.clone());
+            request.caller = recorded.caller.clone().or(request.caller);
             request.route = recorded.route.clone().filter(|_| !self.has_programs);
         }
         let further = if self.has_programs { self.unclaimed_since(sent.log_end, log) } else { Vec::new() };

@@ -282,7 +282,8 @@ fn summarise(check: &Check<'_>, tested: &Tested) {
     // Nobody knows what a closure of `promise` looks at.
     let (types, hint) =
         if invariants.is_empty() { (&unwatched[..], "") } else { (&[][..], " (promises were not asked)") };
-    for (place, line) in tested.invariants.unjudged(types, UNJUDGED_CHARS_MAX, hint).iter().enumerate() {
+    let unjudged = tested.invariants.unjudged(&tested.untried_routes(), types, UNJUDGED_CHARS_MAX, hint);
+    for (place, line) in unjudged.iter().enumerate() {
         plain.print(Layout::Status(if place == 0 { "unjudged" } else { "" }), line);
     }
     tested.print_answers(&plain);

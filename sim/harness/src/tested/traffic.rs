@@ -138,6 +138,20 @@ impl Traffic {
         })
     }
 
+    /// The routes of services that have had a 2xx, such as `GET /orders/{id}`.
+    pub(super) fn succeeded(&self) -> BTreeSet<String> {
+        let mut routes = BTreeSet::new();
+        for (route, statuses) in folded(&self.answers, &self.segments) {
+            if let Some((service, route)) = route.split_once(' ')
+                && service != "bus"
+                && statuses.keys().any(|status| status.starts_with('2'))
+            {
+                routes.insert(route.to_owned());
+            }
+        }
+        routes
+    }
+
     /// Names the routes that have refused every request.
     pub(super) fn never_succeeded(&self, untested: &[String]) -> Vec<String> {
         let mut sentences = Vec::new();

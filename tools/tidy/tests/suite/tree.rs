@@ -47,6 +47,7 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
         ],
     ),
     ("benches", &["core", "service", "backends", "properties", "bank", "sim"]),
+    ("benches/sagas/large/tickets", &["service", "sim"]),
     ("examples/seats", &["core", "service", "backends", "properties", "sim"]),
     ("examples/orders", &["service", "sim"]),
     ("sim/programs/preload", &[]),

@@ -46,6 +46,10 @@ impl LieTally {
         self.0.is_empty()
     }
 
+    pub(crate) fn routes(&self) -> impl Iterator<Item = &str> {
+        self.0.iter().map(|lie| lie.route.as_str())
+    }
+
     pub(super) fn count(&mut self, more: LieCount) {
         match self.0.binary_search_by(|known| known.name().cmp(&more.name())) {
             Ok(place) => {
