@@ -14,6 +14,8 @@
 //! An answer that is not kept rests on states that were compared with the bus after the request came, and that were current
 //! together (see `torn`).
 
+mod publishing;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -21,9 +23,8 @@ use std::{
 
 pub use dacapo_core::bookkeeping::REQUEST_ANSWERED;
 use dacapo_core::{
-    Attributes, Event, EventType, Key, NewEvent, Position, Receipt, Refusal, Timestamp, Version,
+    Attributes, Key, NewEvent, Position, Timestamp, Version,
     marks::instance as marks,
-    planted::Bug,
     recorded::Recorded,
     underway::{self, About, Doing},
     wire::{Events, Head, Publish, Read, ReadWhat},
@@ -32,7 +33,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     Instance, Output, Purpose, Waiter,
-    context::{Emitted, HandlerRun},
+    context::HandlerRun,
     decision::Batch,
     identity::rests_on,
     ids::RequestIdentity,
@@ -40,10 +41,7 @@ use super::{
     states::Moment,
     torn::LastReads,
 };
-use crate::{
-    outside::keys,
-    service::{Inconsistent, Interrupt, Method, Request, Response, Service},
-};
+use crate::service::{Inconsistent, Interrupt, Method, Request, Response, Service};
 
 /// Look-ups asked of the bus at once; further ones wait their turn here. With the reads of states they stay below what
 /// a bus lets one connection ask by default.
@@ -479,69 +477,6 @@ impl<S: Service> Instance<S> {
         })
     }
 
-    fn publish(&mut self, id: u64, mut ran: HandlerRun, response: Response) {
-        if self.waits_its_turn(Waiter::Request(id), &ran, true) {
-            return;
-        }
-        self.record_all(std::mem::take(&mut ran.records));
-        let Some(open) = self.requests.open.get_mut(&id) else { return };
-        open.identity = open.identity.take().or_else(|| RequestIdentity::of(&self.name, &open.request));
-        let Some(identity) = open.identity.clone() else {
-            return self.respond(id, Response::error(400, NEEDS_IDEMPOTENCY_KEY));
-        };
-        let open = &self.requests.open[&id];
-        let request = self.on_record(&open.request, &ran, &response, open.refused.is_some());
-        let mut answered = RequestAnswered {
-            hash: self.digest_without_secrets(&open.request),
-            status: response.status,
-            body: response.body.clone(),
-            request,
-        };
-        // The ids leave it out, so that a request which is repeated after a restore gets its former ones.
-        let time = answered.request.as_mut().and_then(|record| record.time.take());
-        ran.emitted.push(Emitted {
-            event_type: EventType::of(REQUEST_ANSWERED),
-            key: identity.key.clone(),
-            data: dacapo_core::Data::of(&answered),
-            first: true,
-            as_said: None,
-        });
-        let is_tick = self.timers.tick(id, &open.request).is_some();
-        let ids = if is_tick {
-            identity.batch_of_tick(&self.name, &ran.emitted)
-        } else if self.personal.book.is_empty() {
-            identity.batch(&self.name, &ran.emitted, &response, ran.emitted.len())
-        } else {
-            // An id of the content would outlive a forgetting, and confirm a guess at the values.
-            let run = (&self.config.name, self.config.incarnation, self.now.wall, self.input, id);
-            identity.batch_of(&self.name, &run, ran.emitted.len())
-        };
-        if let (Some(record), Some(emitted), Some(_)) = (&mut answered.request, ran.emitted.last_mut(), time) {
-            record.time = time;
-            emitted.data = dacapo_core::Data::of(&answered);
-        }
-        let mut batch = match self.batch_of(&ran, ids) {
-            Ok(batch) => batch,
-            Err(sentence) => return self.answer_refusal(id, &sentence),
-        };
-        let cause = if is_tick { keys::Cause::Tick } else { keys::Cause::Request };
-        self.name_emitted(cause(&identity.correlation), &mut batch.events);
-        let Some(open) = self.requests.open.get_mut(&id) else { return };
-        for event in &mut batch.events {
-            event.correlation.get_or_insert_with(|| identity.correlation.clone());
-            event.attributes = std::mem::take(&mut event.attributes).caused_by(&open.trace);
-        }
-        // No run reads the key of the last one, which is the answer's.
-        let emitted = &batch.events[..batch.events.len() - 1];
-        self.queues.write(Waiter::Request(id), &open.handler(), emitted, self.now.monotonic);
-        open.phase = Phase::Publish { batch, response, sent: false };
-        // From here on it may have an effect, which the response of an earlier run would deny.
-        open.unconfirmed = None;
-        open.predates_forgetting = false;
-        // It goes out ahead of later runs, which may write what it guards.
-        self.runnable.push_front(Waiter::Request(id));
-    }
-
     fn set_phase(&mut self, id: u64, phase: Phase) {
         if let Some(open) = self.requests.open.get_mut(&id) {
             open.phase = phase;
@@ -572,102 +507,6 @@ impl<S: Service> Instance<S> {
             _ => Response::error(500, "a foreign event stands where the answer belongs; use another Idempotency-Key"),
         };
         self.respond(id, response);
-    }
-
-    pub(super) fn receipts(&mut self, id: u64, receipts: &[Receipt]) {
-        let Some(open) = self.requests.open.get_mut(&id) else { return };
-        let Phase::Publish { batch, response, sent } = &mut open.phase else { return };
-        match receipts.first() {
-            Some(Receipt::Accepted { .. } | Receipt::Duplicate { .. }) => {
-                let (Batch { events, guards }, response) = (batch.clone(), response.clone());
-                // The demands of a duplicate were not judged.
-                let accepted = receipts.iter().map_while(|receipt| match receipt {
-                    Receipt::Accepted { version, .. } => Some(*version),
-                    _ => None,
-                });
-                self.pass_over(&events, &guards, accepted);
-                let position = self.adopt_receipts(events, receipts);
-                self.respond(id, Response { position, ..response });
-            }
-            Some(Receipt::Inconsistent { .. }) if self.config.planted.is(Bug::RetryWithAny) => {
-                *batch = batch.clone().loosened();
-                *sent = false;
-                self.runnable.push_back(Waiter::Request(id));
-            }
-            Some(Receipt::Inconsistent { key, head, .. }) => {
-                let hears = |event: &NewEvent| self.service.hears_of(&event.event_type);
-                // An answer cannot stand if its number has gone to another request.
-                let counts = |event: &NewEvent| event.event_type.as_str() == crate::bookkeeping::SCRIPT_COUNTED;
-                let must_run_again = batch.events.iter().any(counts) || open.only_guarded.contains(key);
-                if batch.events.iter().any(hears) && !must_run_again && !open.predates_forgetting {
-                    // The last one is the answer's.
-                    let events = batch.events[..batch.events.len().saturating_sub(1)].to_vec();
-                    open.refused = Some((events, response.clone()));
-                }
-                self.queues.refused((open.came.input, Waiter::Request(id)), [key.clone()]);
-                open.heads = vec![Head { key: key.clone(), version: *head }];
-                open.phase = Phase::LookUp { asked: false };
-                self.runnable.push_back(Waiter::Request(id));
-                self.timers.note_conflict(id);
-                self.mark(marks::REQUEST_RUN_AGAIN);
-            }
-            Some(Receipt::Throttled) => {
-                *sent = false;
-                self.requests.throttled = true;
-                self.mark(marks::REQUEST_THROTTLED);
-            }
-            // Another instance may have been quicker, and have decided otherwise under the same ids. The log tells.
-            Some(Receipt::Refused { reason: Refusal::BatchPartlyKnown | Refusal::IdHasOtherContent, .. })
-                if self.timers.is_unrefused_tick(id) =>
-            {
-                open.begin_anew();
-                self.timers.note_refusal(id);
-                self.queues.release(Waiter::Request(id));
-                self.runnable.push_back(Waiter::Request(id));
-            }
-            // Another run has decided the same at another time, so the log has the response.
-            Some(Receipt::Refused { reason: Refusal::IdHasOtherContent, .. })
-                if self.records_times && !open.had_taken_ids && self.timers.tick(id, &open.request).is_none() =>
-            {
-                open.begin_anew();
-                open.had_taken_ids = true;
-                self.queues.release(Waiter::Request(id));
-                self.runnable.push_back(Waiter::Request(id));
-            }
-            Some(Receipt::Refused { reason, message, .. }) => {
-                let message = crate::schedule::explained(*reason, message, &batch.events);
-                self.answer_refusal(id, &format!("the bus refused the events: {message}"));
-            }
-            None => self.respond(id, Response::error(500, "the bus gave no receipt; repeat the request")),
-        }
-    }
-
-    /// The batch is in the log: it goes into the states at once. Returns where it ends.
-    fn adopt_receipts(&mut self, sent: Vec<NewEvent>, receipts: &[Receipt]) -> Option<Position> {
-        let mut last = None;
-        for (sent, receipt) in sent.into_iter().zip(receipts) {
-            let (Receipt::Accepted { position, version, time } | Receipt::Duplicate { position, version, time }) =
-                receipt
-            else {
-                continue;
-            };
-            last = last.max(Some(*position));
-            let Some(correlation) = sent.correlation else { continue };
-            self.apply_produced(Event {
-                position: *position,
-                id: sent.id,
-                event_type: sent.event_type,
-                key: sent.key,
-                version: *version,
-                correlation,
-                causation: None,
-                time: *time,
-                source: self.name.clone().into(),
-                data: sent.data,
-                attributes: sent.attributes,
-            });
-        }
-        last
     }
 
     pub(super) fn resumed(&mut self) {

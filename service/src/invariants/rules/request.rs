@@ -12,11 +12,7 @@ use dacapo_core::{EventType, WallTime, bookkeeping::CALL_REQUESTED};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use super::{
-    AnsweredRequest, RuleId, RuleResult, RuleType, Skip,
-    demand::{Demand, Matching},
-    difference::Difference,
-};
+use super::{AnsweredRequest, Demand, RuleId, RuleResult, RuleType, Skip, demand::Matching, difference::Difference};
 use crate::{
     driver::routing::query_of,
     invariants::{Objection, Observed},

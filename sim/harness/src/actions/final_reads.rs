@@ -164,7 +164,8 @@ mod tests {
             Operation::get("shop", "/shelves/tea?full=1").numbered(4),
             Operation::get("shop", "/shelves/other").after(3).numbered(5),
         ];
-        let shelves = ["/shelves/a%20b?full=1 []", "/shelves/tea?full=1 []", "/shelves/other []"];
+        let shelves =
+            ["/shelves/a%20b?full=1 []", "/shelves/tea?full=1 []", "/shelves/other?full=1 []", "/shelves/other []"];
         assert_eq!(reads(&["GET /shelves/{id}"], &operations), shelves);
         assert_eq!(
             reads(&["GET /users/{id}", "GET /orders/{id}"], &operations),

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use dacapo_service::invariants::Observed;
-use dacapo_sim::{prelude::*, typed::prelude::*};
-use serde_json::{Value, json};
+use dacapo_service::invariants::prelude::*;
+use dacapo_sim::prelude::*;
+use serde_json::Value;
 use tickets::events::{AccountEvent::*, OrderEvent::*, PaymentEvent::*, *};
 
 use crate::provider::{Books, provider};
