@@ -65,7 +65,8 @@ pub(crate) fn follow_readme(language: &str, file: &str, mistake: [&str; 2]) {
     let with_test = commands(&readme, "Simulate it with a test") + " --seed 2 --no-shrink";
     let tries_test = repeats(false, true);
     if tries_test {
-        assert_prints(&in_shell(&folder, "", &with_test), 0, &[]);
+        // All trials, since one of them takes the bus away.
+        assert_prints(&in_shell(&folder, "", &commands(&readme, "Simulate it with a test")), 0, &["circumstances"]);
     }
 
     let careful = fs::read_to_string(folder.join(file)).expect("is there");

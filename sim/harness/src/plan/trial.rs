@@ -231,7 +231,9 @@ impl Trial {
             return wrong(format!("sends request {id}, which it does not have"));
         }
         if let Some(aim) = &self.aim {
-            aim.check(&self.tried, &Cast::of(scenario, 0).instances()).or_else(wrong)?;
+            let mut hosts = Cast::of(scenario, 0).instances();
+            hosts.extend(scenario.has_programs_on_bus().then(crate::cast::bus));
+            aim.check(&self.tried, &hosts).or_else(wrong)?;
         }
         if self.job.as_ref().is_some_and(|job| job.due_us.max(job.hold_us) > 24 * PAUSE_MAX_US) {
             return wrong("waits too long for its job; use a `due_us` and a `hold_us` of at most a day".to_owned());
