@@ -59,7 +59,7 @@ impl RunArguments {
             return Ok(name);
         }
         // `--faults` lets a team try a kind that its workload leaves out.
-        let of_workload = if self.shape.faults.is_empty() { project::without(subject) } else { Vec::new() };
+        let of_workload = if profile::named_kinds(&name).is_empty() { project::without(subject) } else { Vec::new() };
         profile::leaving_out(name, &[of_workload, self.programs.without.clone()].concat())
     }
 

@@ -166,6 +166,7 @@ fn services_in_lua_leave_out_a_kind_of_fault_by_a_flag_or_in_their_workload() {
     assert_eq!(kinds("", " --without crash-bus,outside-breaks-off"), [false, false, true]);
     assert_eq!(kinds(" --without outside-breaks-off", " --without=reset"), [true, false, false]);
     assert_eq!(kinds(" --without reset", " --faults reset"), [false, false, true]);
+    assert_eq!(kinds(" --without reset", " --profile swarm:faults=reset"), [false, false, true]);
     let shop = project("reach-without-name", service, workload);
     assert!(printed(&shop, "sim --faults reset --without reset", 2).contains("reset is in --faults and in --without"));
     assert!(printed(&shop, "sim --without shop:reset", 2).contains("only programs can be named"));

@@ -95,6 +95,8 @@ impl Requests {
                 (request.service, request.caller) =
                     (service.to_string(), self.header_of(*operation, "caller").or(customer));
                 (request.method, request.target, request.body) = (method.clone(), path.clone(), body_value(body));
+                // The trace does not have what a reference in a header has become.
+                request.excuse = request.caller.as_ref().filter(|it| it.contains("${")).map(|_| Skip::LeftOut);
                 self.note_sending(self.key_of(*operation), request, known, record.at);
             }
             What::RouteRan { idempotency_key, route, time } => {
@@ -129,7 +131,10 @@ impl Requests {
         let (replacements, was_sent_to_former_log) = (known.replacements(), self.sent.contains_key(&key));
         if let Some(former) = self.sent.get_mut(&key).filter(|former| former.replacements == replacements) {
             let first = &mut former.request;
-            if (&first.method, &first.target, &first.body) != (&request.method, &request.target, &request.body) {
+            let is_of_other_caller = self.has_programs && first.caller != request.caller;
+            let is_to_other_route =
+                (&first.service, &first.method, &first.target) != (&request.service, &request.method, &request.target);
+            if is_of_other_caller || is_to_other_route || first.body != request.body {
                 first.unreadable = Some(Skip::SharedKey);
             }
             return;
@@ -173,7 +178,8 @@ impl Requests {
         log: &Log,
     ) -> Vec<AnsweredRequest> {
         (request.events, request.window) = (writing.events.clone(), Window::before(writing.first));
-        request.excuse = writing.is_brought_back.then_some(Skip::Restore);
+        let has_caller = writing.record.as_ref().is_some_and(|recorded| recorded.caller.is_some());
+        request.excuse = writing.is_brought_back.then_some(Skip::Restore).or(request.excuse.filter(|_| !has_caller));
         if let Some(recorded) = &writing.record {
             (request.time, request.record) = (recorded.time, recorded.record.clone());
             request.caller = recorded.caller.clone().or(request.caller);
