@@ -77,6 +77,7 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
         &[
             "cli",
             "benches",
+            "benches/sagas/large/tickets",
             "properties",
             "service",
             "sim",
@@ -480,13 +481,9 @@ fn what_a_project_owes_its_users_is_there() {
 fn every_mark_in_the_list_is_named_by_a_machine() {
     let list = fs::read_to_string(root().join("core/src/marks.rs")).expect("is there");
     for (module, folder) in [("bus", "core/src/bus"), ("instance", "service/src/instance")] {
-        let mut sources = String::new();
-        for file in fs::read_dir(root().join(folder)).expect("is there") {
-            let path = file.expect("can be listed").path();
-            if path.is_file() {
-                sources.push_str(&fs::read_to_string(path).expect("is text"));
-            }
-        }
+        let is_a_test = |path: &Path| path.iter().any(|part| part == "tests" || part == "tests.rs");
+        let of_the_machine = rust_files().into_iter().filter(|path| path.starts_with(folder) && !is_a_test(path));
+        let sources: String = of_the_machine.map(read).collect();
         let (_, rest) = list.split_once(&format!("    {module} {{")).expect("the module is there");
         let (marks, _) = rest.split_once("\n    }").expect("it ends");
         let names = marks.lines().filter_map(|line| line.trim().split_once(" = \"").map(|(name, _)| name));
