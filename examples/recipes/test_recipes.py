@@ -11,6 +11,7 @@ import threading
 import time
 import unittest
 import urllib.error
+import urllib.parse
 import urllib.request
 import uuid
 from collections.abc import Callable, Iterator
@@ -214,6 +215,76 @@ class Checkout(unittest.TestCase):
         self.assertEqual(self.put("slow", 500), (201, "Paid"))
         self.assertEqual(data_of("order-slow", "Placed"), [500])
         self.assertEqual(len(data_of("order-slow", "CallRequested.checkout.payments")), 1)
+
+
+class Stripe(ThreadingHTTPServer):
+    """A mock of `POST /v1/payment_intents`, written from Stripe's documents. The payment method says what goes wrong."""
+
+    def __init__(self) -> None:
+        super().__init__(("127.0.0.1", 0), StripeHandler)
+        self.ledger: list[tuple[str, str, int]] = []
+        self.results: dict[str, tuple[Json, int, Json]] = {}
+        self.requests: list[str] = []
+
+    def result_of(self, key: str, form: Json) -> tuple[int, Json]:
+        """The first result of an idempotency key is repeated, also an error."""
+        if key not in self.results:
+            self.results[key] = (form, *self.charge(form))
+        first_form, status, body = self.results[key]
+        return (status, body) if form == first_form else (400, {"error": {"type": "idempotency_error"}})
+
+    def charge(self, form: Json) -> tuple[int, Json]:
+        names = {"amount", "currency", "customer", "payment_method", "confirm", "off_session", "metadata[order]"}
+        if form.keys() != names or form["confirm"] != "true" or int(form["amount"]) < 1:
+            return 400, {"error": {"type": "invalid_request_error"}}
+        id, method = f"pi_{len(self.results)}", form["payment_method"]
+        if method == "declined":
+            return 402, {"error": {"type": "card_error", "code": "card_declined"}}
+        if method == "processing":
+            return 200, {"id": id, "status": "processing"}
+        self.ledger.append((form["metadata[order]"], id, int(form["amount"])))
+        return (500, {"error": {"type": "api_error"}}) if method == "failing" else (200, {"id": id, "status": "succeeded"})
+
+
+class StripeHandler(BaseHTTPRequestHandler):
+    server: Stripe
+
+    def do_POST(self) -> None:
+        form = dict(urllib.parse.parse_qsl(self.rfile.read(int(self.headers["Content-Length"])).decode()))
+        sent_as = self.path, self.headers["Authorization"], self.headers["Content-Type"]
+        assert sent_as == ("/v1/payment_intents", "Bearer for-tests", "application/x-www-form-urlencoded"), sent_as
+        status, body = self.server.result_of(self.headers["Idempotency-Key"], form)
+        self.server.requests.append(method := form["payment_method"])
+        count, content = self.server.requests.count(method), json.dumps(body).encode()
+        if method == "lost" and count == 1:
+            return
+        self.send_response_only(status)
+        self.send_header("Content-Length", str(len(content)))
+        if status == 500:
+            # A pause beyond the deadline ends the call at once, which would else be retried for ten minutes.
+            self.send_header("Retry-After", "9999")
+        self.end_headers()
+        # After three broken bodies, a call is done without one.
+        self.wfile.write(content[:5] if method == "broken" and count <= 3 else content)
+
+
+class Payment(unittest.TestCase):
+    def ending(self, method: str) -> list[str]:
+        return [event["type"] for event in events_of(f"order-{method}") if event["type"] in ("Paid", "Declined", "NeedsReview")]
+
+    def test_the_log_agrees_with_the_ledger(self) -> None:
+        expected = {"good": "Paid", "lost": "Paid", "broken": "Paid", "declined": "Declined", "processing": "NeedsReview", "failing": "NeedsReview"}
+        stripe = self.enterContext(Stripe())
+        threading.Thread(target=stripe.serve_forever, args=[0.05]).start()
+        self.addCleanup(stripe.shutdown)
+        for method in expected:
+            publish(f"order-{method}", ("Ordered", {"amount": 500, "currency": "gbp", "customer": "cus_1", "payment_method": method}))
+        with running(STRIPE=f"http://127.0.0.1:{stripe.server_port}", STRIPE_KEY="for-tests"):
+            until("each order has ended", lambda: all(map(self.ending, expected)))
+        self.assertEqual({method: self.ending(method) for method in expected}, {method: [it] for method, it in expected.items()})
+        paid = [(f"order-{method}", id, 500) for method in expected for id in data_of(f"order-{method}", "Paid")]
+        self.assertCountEqual([charge for charge in stripe.ledger if charge[0] != "order-failing"], paid)
+        self.assertEqual((len(stripe.ledger), stripe.requests.count("failing")), (4, 3))
 
 
 class Monthly(unittest.TestCase):

@@ -7,7 +7,9 @@ use dacapo_core::{
     call::{CallRequest, Served},
     store::Commit,
 };
-use dacapo_service::{HandlerFault, Instance, InstanceConfig, Machine, Service, invariants::Declarations};
+use dacapo_service::{
+    HandlerFault, Instance, InstanceConfig, Machine, Service, invariants::Declarations, outside::MockResponse,
+};
 
 pub use crate::operation::Operation;
 use crate::property::Property;
@@ -56,6 +58,10 @@ impl ServiceSpec {
 /// What stands in for an outside in one run.
 pub type StandIn = Box<dyn FnMut(&CallRequest) -> Served + Send>;
 
+/// A [`StandIn`] whose responses have headers.
+#[doc(hidden)]
+pub type Mock = Box<dyn FnMut(&CallRequest) -> MockResponse + Send>;
+
 /// A source of chance for workloads: a number below `n`, which is at least 1.
 pub trait Draw {
     /// Draws uniformly from `0..n`.
@@ -98,6 +104,12 @@ pub trait Scenario: Send + Sync {
     fn stand_in(&self, outside: &ServiceName) -> Option<StandIn> {
         let _ = outside;
         None
+    }
+    /// The [stand-in](Self::stand_in) of an outside, with the headers of its responses.
+    #[doc(hidden)]
+    fn mock(&self, outside: &ServiceName) -> Option<Mock> {
+        let mut stand_in = self.stand_in(outside)?;
+        Some(Box::new(move |request| stand_in(request).into()))
     }
     /// Draws what customers do: about `operations` of them over `duration_us`, by `customers` customers.
     fn workload(&self, draw: &mut dyn Draw, customers: u32, operations: usize, duration_us: u64) -> Vec<Operation>;

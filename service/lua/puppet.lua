@@ -91,7 +91,9 @@ bus:add_route("/decide", POST, function(_, _, _, order)
   return refusal and HTTP_CONFLICT or HTTP_OK, { error = refusal }
 end)
 
-if settings.outside then bus:outside("mail", { key_lifetime = settings.key_lifetime }) end
+if settings.outside then
+  bus:outside("mail", { key_lifetime = settings.key_lifetime, key_header = settings.key_header, response_headers = settings.response_headers })
+end
 
 for _, version in ipairs(settings.versions or {}) do
   bus:add_event_listener(version, function(_, key) bus:call("mail", key, { path = "/placed", answer = "Answered" }) end)

@@ -8,7 +8,7 @@ from pathlib import Path
 
 settings = json.loads(sys.argv[1])
 if "describe" in settings:
-    lacks = ["client", "socket", "waiting", "embedded", "decide", "rebuild", "decimals", "imports", "as-of", "tick-time"]
+    lacks = ["client", "socket", "waiting", "embedded", "decide", "rebuild", "decimals", "imports", "as-of", "tick-time", "brackets"]
     print(json.dumps({"lacks": lacks, "ends": ["error", "nil", "table", "bytes", "long", "retry", "no data"]}))
     sys.exit()
 
@@ -26,7 +26,7 @@ if "outside" in settings:
     flags += ["--outside", f"mail={settings['outside']}", "--outside-headers", f"mail={settings.get('credentials', 'headers')}"]
 if "hold" in settings:
     flags += ["--outside-hold-unauthorized", "mail"]
-for name, flag in {"rate": "--outside-rate", "at_once": "--outside-at-once"}.items():
+for name, flag in {"rate": "--outside-rate", "at_once": "--outside-at-once", "outside_ca": "--outside-ca"}.items():
     if name in settings:
         flags += [flag, f"mail={settings[name]}"]
 os.execve(os.environ["DACAPO"], ["dacapo", "service", "puppet.lua", *flags], os.environ | {"RUST_LOG": "info"})

@@ -305,7 +305,10 @@ async def credentials() -> dict[str, str]:
 
 if "outside" in SETTINGS:
     headers: Any = credentials if "credentials" in SETTINGS else {"Authorization": "Bearer sesame"}
-    options = {name: SETTINGS[name] for name in ("rate", "at_once", "key_lifetime", "keep_connections") if name in SETTINGS}
+    names = "rate", "at_once", "key_lifetime", "key_header", "response_headers", "keep_connections"
+    options = {name: SETTINGS[name] for name in names if name in SETTINGS}
+    if "outside_ca" in SETTINGS:
+        options["tls"] = ssl.create_default_context(cafile=SETTINGS["outside_ca"])
     accounts.outside("mail", SETTINGS["outside"], headers=headers, hold_unauthorized="hold" in SETTINGS, **options)
 if "personal" in SETTINGS:
     accounts.personal("Signed", ["name"], about="user")

@@ -1,10 +1,11 @@
 """Calls for old events: those of a new service, and those that a repair delivers again."""
 
-from .harness import deposit, rule, same, told
+from .harness import deposit, event, rule, same, told
 from .harness.web import reply
 from .harness.world import World
 
 WARNING = "may make calls for old events"
+PASSED_OVER = "has passed over"
 
 
 @rule()
@@ -39,6 +40,26 @@ def a_service_that_starts_now_makes_no_old_calls(world: World) -> None:
     service.stop()
     assert not any(WARNING in line for line in service.log), service.log
     assert "old_events" not in world.ask("GET", "why")["services"][0]
+
+
+@rule()
+def a_service_that_starts_now_says_what_it_has_passed_over(world: World) -> None:
+    """In the session that registers it, let such a service log how many earlier events have its types. Stop counting at 10,000."""
+    world.serve(read_page_events=2)
+    world.publish(*[told(f"k-{n}", emit=[event("Made", "made")]) for n in range(5)], event("Other", "other"))
+    logs = []
+    for _ in range(2):
+        service = world.service(start="now")
+        world.round_trip()
+        if not logs:
+            service.logs(PASSED_OVER)
+        service.stop()
+        logs.append([line for line in service.log if PASSED_OVER in line])
+    assert len(logs[0]) == 1 and f"{PASSED_OVER} 5 of" in logs[0][0] and not logs[1], logs
+    # The remedy that it names works.
+    world.dacapo("types", "accounts", "--from-beginning", "Told", "--bus", world.address)
+    world.service(start="now")
+    same(len(world.events(5, type="Made")), 5)
 
 
 @rule()

@@ -114,6 +114,19 @@ pub trait Service: Clone + Send + Sync + 'static {
         None
     }
 
+    /// The header in which this outside takes the idempotency key, such as `PayPal-Request-Id`. The default is `Idempotency-Key`.
+    fn key_header(&self, outside: &ServiceName) -> Option<String> {
+        let _ = outside;
+        None
+    }
+
+    /// The headers of this outside's responses that [an outcome keeps](crate::outside::Outcome::headers), up to eight.
+    /// They stay in the log. By default none is kept.
+    fn response_headers(&self, outside: &ServiceName) -> Vec<String> {
+        let _ = outside;
+        Vec::new()
+    }
+
     /// The fields of events that are personal, so that `dacapo forget` can delete them. An instance declares them before
     /// it does anything else.
     fn personal(&self) -> Vec<dacapo_core::personal::Rule> {

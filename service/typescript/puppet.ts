@@ -26,6 +26,9 @@ interface Settings extends Partial<Record<"describe" | "rebuild" | "numbers" | "
   hold?: boolean;
   keep_connections?: boolean;
   key_lifetime?: number;
+  key_header?: string;
+  response_headers?: string[];
+  outside_ca?: string;
   rate?: number;
   at_once?: number;
   timer?: number;
@@ -196,7 +199,9 @@ if (settings.outside) {
   const { credentials, hold: holdUnauthorized, rate, at_once: atOnce, keep_connections: keepConnections } = settings;
   const headersFrom = credentials ? () => ({ Authorization: readFileSync(credentials, "utf8").replace("Authorization: ", "") }) : undefined;
   const keyLifetimeMs = settings.key_lifetime && settings.key_lifetime * 1000;
-  accounts.outside("mail", settings.outside, { headers: { Authorization: "Bearer sesame" }, headersFrom, holdUnauthorized, keyLifetimeMs, rate, atOnce, keepConnections });
+  const { key_header: keyHeader, response_headers: responseHeaders, outside_ca: caFile } = settings;
+  const ofProvider = { keyLifetimeMs, keyHeader, responseHeaders, ca: caFile && readFileSync(caFile) };
+  accounts.outside("mail", settings.outside, { headers: { Authorization: "Bearer sesame" }, headersFrom, holdUnauthorized, rate, atOnce, keepConnections, ...ofProvider });
 }
 if (settings.personal) accounts.personal("Signed", ["name"], { about: "user" });
 if (settings.timer) {

@@ -50,5 +50,5 @@ fn main() -> ExitCode {
 fn run() -> anyhow::Result<()> {
     let workload = load(Path::new(&std::env::var(WORKLOAD)?))?;
     let name = ServiceName::of(std::env::var(OUTSIDE)?);
-    Ok(serve_mock(&|request| workload.serve(&name, request))?)
+    Ok(serve_mock(&|request| workload.respond(&name, request))?)
 }

@@ -86,6 +86,21 @@ fn both_clients_run_a_decision_once_and_keep_connections_only_on_request() {
     }
 }
 
+/// A mistake in these rules costs money, so they too are judged whichever part of the scenarios runs above.
+#[test]
+fn lua_and_both_clients_speak_as_real_providers_do() {
+    let (Some(python), Some(built)) = (python_with(&["websockets"]), built()) else { return };
+    let (in_lua, in_python) = (format!("{SOURCE}/lua/puppet.py"), format!("{SOURCE}/python/puppet.py"));
+    let in_node = format!("{built}/typescript/dist/puppet.js");
+    for puppet in
+        [vec![python.as_str(), "-S", &in_lua], vec![python.as_str(), "-B", &in_python], vec!["node", &in_node]]
+    {
+        let mut command = Command::new(&python);
+        command.env("SCENARIOS", "providers.").arg(format!("{SOURCE}/scenarios.py")).arg(DACAPO).args(puppet);
+        assert_prints(&printed(&mut command), 0, &["OK: "]);
+    }
+}
+
 #[test]
 fn the_parts_of_both_clients_work_without_a_bus() {
     let (Some(python), Some(built)) = (python_with(&["websockets", "pydantic", "gevent"]), built()) else { return };

@@ -11,6 +11,9 @@ mod compose;
 mod greeter;
 mod greeting;
 pub(crate) mod pages;
+#[cfg(target_os = "linux")]
+#[expect(clippy::needless_pass_by_value, reason = "handlers have given signatures")]
+pub(crate) mod payment;
 mod picture;
 #[allow(dead_code, reason = "that it compiles is what is tested")]
 mod plain_greeter;
@@ -163,7 +166,9 @@ fn the_sources_that_are_shown_are_those_that_are_tested() {
         ("docs/guides/programs.md", "server", "examples/tickets/tickets.py"),
         ("docs/guides/programs.md", "tickets' workload", "examples/tickets/workload.lua"),
         ("docs/guides/programs.md", "test", "examples/shop/tests/suite/simulated/mod.rs"),
-        ("docs/guides/calls.md", "call", "examples/orders/src/lib.rs"),
+        ("docs/guides/calls.md", "payment", "cli/tests/suite/readme/payment.rs"),
+        ("docs/guides/calls.md", "part of python/payment.py", "examples/recipes/python/payment.py"),
+        ("docs/guides/calls.md", "part of typescript/payment.ts", "examples/recipes/typescript/payment.ts"),
         ("docs/guides/calls.md", "script", "cli/tests/suite/lua/calls/services/welcome.lua"),
         ("examples/seats/README.md", "actions", "examples/seats/tests/suite/simulation/customers.rs"),
         ("examples/seats/README.md", "test", "examples/seats/tests/suite/simulation/mod.rs"),

@@ -8,7 +8,7 @@ use std::{fs, os::unix::fs::symlink, path::Path, process::Command};
 use serde_json::json;
 
 use crate::{
-    readme::pages::Page,
+    readme::{pages::Page, payment},
     support::{
         Scratch, code, dacapo, free_port,
         languages::{built, printed},
@@ -68,6 +68,20 @@ fn a_mail_is_sent_at_most_once() {
 #[test]
 fn a_client_gets_the_result_of_one_saga_however_often_it_asks() {
     assert_passes_in_both_languages("checkout", "Checkout");
+}
+
+#[test]
+fn an_order_is_paid_only_if_a_mock_of_stripe_has_charged_it() {
+    assert_passes_in_both_languages("payment", "Payment");
+}
+
+#[test]
+fn the_payment_in_rust_meets_the_same_mock() {
+    payment::serve_if_asked();
+    let Some(python) = python_with(&["json"]) else { return };
+    let this = std::env::current_exe().expect("has a path").display().to_string();
+    let (variable, test) = (format!("{}=1", payment::SERVES), "recipes::the_payment_in_rust_meets_the_same_mock");
+    assert_passes(&python, "Payment", &["env", &variable, &this, "--nocapture", "--exact", test]);
 }
 
 #[test]

@@ -58,3 +58,19 @@ bus:sometimes("a replaced log", function(it) return it.type == "said" and it.tex
     let Some(passed) = simulated(&trial, CHARGES, WORKLOAD, &flags) else { return };
     assert_prints(&passed, 0, &["one_key_per_intent", "refusal_is_certain", "no_orphaned_call would fail"]);
 }
+
+#[test]
+fn a_call_with_its_key_in_another_header_meets_the_faults_and_keeps_the_named_headers() {
+    const WORKLOAD: &str = r#"
+bus:outside("psp", function(call)
+  assert(call.idempotency_key ~= "" and call.headers["request-id"] == call.idempotency_key, "the key is in another header")
+  return 201, {}, { ["Charge-Id"] = "c-7" }
+end)
+bus:sometimes("a kept header", function(it) return it.type == "said" and it.text == "{'charge-id': 'c-7'}" end)"#;
+    let service = CHARGES
+        .replace(r#"/v1")"#, r#"/v1", key_header="Request-Id", response_headers=["Charge-Id"])"#)
+        .replace("step: None if", "step: print(dacapo.Outcome.of(event).headers, flush=True) if");
+    let flags = ["--program", "shop=PYTHON shop.py", "--faults", "outside-throttles", "--strict"];
+    let Some(passed) = simulated(&Trial::of("bus-headers"), &service, WORKLOAD, &flags) else { return };
+    assert_prints(&passed, 0, &["refusal_is_certain"]);
+}

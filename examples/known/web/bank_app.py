@@ -33,8 +33,8 @@ def transfer() -> tuple[dict[str, str], int]:
     with transaction() as rows:
         rows.execute("select name, balance from accounts where name in %s order by name", [(source, target)])
         balances = dict(rows.fetchall())
-        if balances[source] < amount:
-            return {"error": "too little money"}, 409
+        if source == target or type(amount) is not int or not 0 < amount <= balances[source]:
+            return {"error": "impossible transfer"}, 409
         for name, change in sorted([(source, -amount), (target, amount)]):
             rows.execute("update accounts set balance = %s where name = %s", (balances[name] + change, name))
     return {}, 201

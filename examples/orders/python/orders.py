@@ -73,6 +73,7 @@ async def charged(answer: Event, step: Step[Order]) -> None:
     order, outcome = await step.state(answer.key), Outcome.of(answer)
     if order.status != "charging":
         return
+    # This provider declines with 402. Others do so with a 2xx, so read their body.
     if outcome.effect == "done":
         step.emit("OrderPaid", answer.key, order.pence)
     elif outcome.effect == "refused":

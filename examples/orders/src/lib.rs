@@ -1,7 +1,7 @@
 //! An order service with a timer and a call to the outside.
 //!
 //! `PUT /orders/{id}` with an amount in pence places an order. `POST /orders/{id}/pay` has it charged by a payment
-//! provider. Each order has a timer that cancels it if nobody pays. `docs/guides/calls.md` walks through it.
+//! provider. Each order has a timer that cancels it if nobody pays.
 //! `PATCH /orders/{id}` sets an address, and `GET /orders?status=paid` lists orders from a read model.
 
 #![expect(clippy::needless_pass_by_value, reason = "handlers and routes get their ids by value")]
@@ -134,6 +134,7 @@ fn charged(step: &mut Step<Order, Settings>, order: &Id<OrderEvent>, outcome: &O
     let Order::Charging(pence) = *step.state(order)? else { return Ok(()) };
     let round: u32 = outcome.about.to().unwrap_or(1);
     match outcome.effect() {
+        // This provider declines with 402. Others do so with a 2xx, so read their body.
         Effect::Done => step.emit(order, OrderPaid(pence)),
         Effect::Refused => step.emit(order, OrderCancelled("declined".into())),
         // It may be charged or not.

@@ -57,6 +57,7 @@ service.on("ChargeAnswered", async ({ key, data }, step) => {
   const order = await step.state(key);
   if (order.status !== "charging") return;
   const [effect, round] = [effectOf(data), data.about ?? 1];
+  // This provider declines with 402. Others do so with a 2xx, so read their body.
   if (effect === "done") step.emit("OrderPaid", key, order.pence);
   else if (effect === "refused") step.emit("OrderCancelled", key, "declined");
   // It may be charged or not.

@@ -16,10 +16,11 @@ from starlette.routing import Route
 from dacapo import Declined, Event, Outcome, Request, Service, Step, Unanswered
 
 WAIT = float(os.environ.get("WAIT_SECONDS", "5"))
+# This provider declines with 402. Others do so with a 2xx, so read their body.
 ENDINGS = {"done": "Paid", "refused": "Cancelled", "unknown": "NeedsReview"}
 STATUSES = {"Placed": 202, "Paid": 201, "Cancelled": 402, "NeedsReview": 202}
 
-service = Service("checkout", lambda: "new", start="now", retry_parked=True)
+service = Service("checkout", lambda: "new", retry_parked=True)
 service.outside("payments", os.environ["PAYMENTS"], key_lifetime=86400)
 
 

@@ -7,8 +7,10 @@ from dacapo import Event, Outcome, Service, Step
 
 RELAY = os.environ["MAIL_RELAY"]
 CREDENTIALS = {"Authorization": f"Bearer {os.environ['MAIL_TOKEN']}"}
+# A 2xx only says that the relay has accepted the mail. It may still bounce.
 ENDINGS = {"done": "MailSent", "refused": "MailRefused", "unknown": "MailInDoubt"}
 
+# It joins a log whose users have been welcomed already. In a new application, leave the start out.
 service = Service("mails", lambda: None, start="now", retry_parked=True, health_at=f"127.0.0.1:{os.environ.get('PORT', '8080')}")
 service.personal("Registered", ["email"])
 service.outside("relay", RELAY, headers=CREDENTIALS, hold_unauthorized=True, key_lifetime=0)

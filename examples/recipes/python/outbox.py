@@ -45,7 +45,7 @@ async def relay() -> None:
 
 
 match sys.argv[1:]:
-    case ["price", product, pence]:
+    case ["price", product, pence] if pence.isdecimal():
         set_price(product, int(pence))
     case ["relay"]:
         asyncio.run(relay())

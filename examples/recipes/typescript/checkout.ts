@@ -9,6 +9,7 @@ import express from "express";
 const { PAYMENTS, WAIT_SECONDS = "5", PORT = "8080" } = process.env;
 if (!PAYMENTS) throw new Error("set PAYMENTS to the provider's address");
 const WAIT_MS = Number(WAIT_SECONDS) * 1000;
+// This provider declines with 402. Others do so with a 2xx, so read their body.
 const ENDINGS = { done: "Paid", refused: "Cancelled", unknown: "NeedsReview" } as const;
 const STATUSES: Record<string, number> = { Placed: 202, Paid: 201, Cancelled: 402, NeedsReview: 202 };
 
@@ -20,7 +21,7 @@ interface Events {
   NeedsReview: null;
 }
 
-const service = new Service<string, Events>("checkout", () => "new", { start: "now", retryParked: true });
+const service = new Service<string, Events>("checkout", () => "new", { retryParked: true });
 service.outside("payments", PAYMENTS, { keyLifetimeMs: 86_400_000 });
 service.fold(["Placed", "Paid", "Cancelled", "NeedsReview"], (_, event) => event.type);
 

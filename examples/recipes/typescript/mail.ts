@@ -5,6 +5,7 @@ import { type Outcome, Service, effectOf } from "dacapo";
 const { MAIL_RELAY: RELAY, MAIL_TOKEN, PORT = "8080" } = process.env;
 if (!RELAY || !MAIL_TOKEN) throw new Error("set MAIL_RELAY to the relay's address, and MAIL_TOKEN to its token");
 const CREDENTIALS = { Authorization: `Bearer ${MAIL_TOKEN}` };
+// A 2xx only says that the relay has accepted the mail. It may still bounce.
 const ENDINGS = { done: "MailSent", refused: "MailRefused", unknown: "MailInDoubt" } as const;
 
 interface Events {
@@ -15,6 +16,7 @@ interface Events {
   MailInDoubt: null;
 }
 
+// It joins a log whose users have been welcomed already. In a new application, leave the start out.
 const service = new Service<null, Events>("mails", () => null, { start: "now", retryParked: true, healthAt: `127.0.0.1:${PORT}` });
 service.personal("Registered", ["email"]);
 service.outside("relay", RELAY, { headers: CREDENTIALS, holdUnauthorized: true, keyLifetimeMs: 0 });

@@ -51,6 +51,6 @@ async function relay(): Promise<void> {
 }
 
 const [verb, product, pence] = process.argv.slice(2);
-if (verb === "price" && product && Number.isInteger(Number(pence))) setPrice(product, Number(pence));
+if (verb === "price" && product && /^\d+$/.test(pence ?? "")) setPrice(product, Number(pence));
 else if (verb === "relay") await relay();
 else throw new Error("usage: outbox.js price PRODUCT PENCE | relay");

@@ -2,7 +2,7 @@
 
 import re
 from base64 import b64decode
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any, Literal, Self
 from urllib.parse import quote, urlencode
@@ -16,7 +16,7 @@ BODY_BYTES_MAX = 128 << 10
 WAIT_MS_MAX = 30 * 24 * 3_600_000
 
 _RESERVED_HEADERS = {"host", "content-length", "transfer-encoding", "connection", "idempotency-key"}
-_TOKEN = re.compile(r"[-!#$%&'*+.^_`|~0-9A-Za-z]+")
+TOKEN = re.compile(r"[-!#$%&'*+.^_`|~0-9A-Za-z]+")
 _CONTROL = re.compile(r"[\x00-\x08\x0a-\x1f\x7f]")
 _TRACEPARENT = re.compile(r"(?!ff|00.{54})[0-9a-f]{2}-(?!0{32})[0-9a-f]{32}-(?!0{16})[0-9a-f]{16}-[0-9a-f]{2}(-.*)?")
 # What W3C Trace Context asks to be passed on. An outside may refuse a call with a much longer header.
@@ -36,6 +36,8 @@ class Outcome:
     about: Any = None
     in_doubt: bool = field(default=False, metadata={ONLY_IF_SET: True})
     """An attempt may have taken effect, although the status is no 2xx."""
+    headers: dict[str, str] = field(default_factory=dict, hash=False, metadata={ONLY_IF_SET: True})
+    """Those of the response that its outside names in `response_headers`, in lower case."""
 
     @classmethod
     def of(cls, answer: Event) -> Self:
@@ -49,7 +51,10 @@ class Outcome:
 
     @property
     def effect(self) -> Literal["done", "refused", "unknown"]:
-        """`done` after a 2xx, `refused` if it is certain that nothing has happened, and else `unknown`."""
+        """`done` after a 2xx, `refused` if it is certain that nothing has happened, and else `unknown`.
+
+        `done` need not mean paid or sent: a provider may decline in the body.
+        """
         if self.succeeded:
             return "done"
         return "unknown" if self.in_doubt or self.status is None else "refused"
@@ -112,7 +117,7 @@ def check(requested: Frame) -> None:
 def flaw_of_headers(headers: Mapping[str, str]) -> str | None:
     """It never shows a value, which may be a secret."""
     for name, value in headers.items():
-        if not _TOKEN.fullmatch(name):
+        if not TOKEN.fullmatch(name):
             return "a header has an invalid name; use letters, digits and dashes"
         if name.lower() in _RESERVED_HEADERS:
             return f"the header {name} is set when the call is made; leave it out"
@@ -125,7 +130,7 @@ def _flaw(call: Frame, answer: str) -> str | None:
     method, path, key, body = (call["request"].get(name, "") for name in ("method", "path", "idempotency_key", "body"))
     if not 0 < len(answer.encode()) <= 256 or answer.startswith("$") or not answer.isprintable():
         return f"{answer!r} cannot be the type of its answer; choose another"
-    if not _TOKEN.fullmatch(method) or method == "CONNECT":
+    if not TOKEN.fullmatch(method) or method == "CONNECT":
         return f"{method!r} is not a method; use one such as POST"
     climbs = {".", ".."} & set(path.partition("?")[0].lower().replace("%2e", ".").split("/"))
     if climbs or not re.fullmatch("/[!-~]*", path) or re.search(r"[#\\<>]", path):
@@ -144,5 +149,19 @@ def _flaw(call: Frame, answer: str) -> str | None:
 
 
 def _encoded(fields: Mapping[str, object]) -> str:
-    given = {name: str(value).lower() if isinstance(value, bool) else value for name, value in plain(fields).items() if value is not None}
-    return urlencode(given, doseq=True, quote_via=quote)
+    """A list of plain values repeats its name. Anything deeper nests in brackets, as `items[0][price]`."""
+    pairs: list[tuple[str, object]] = []
+    for name, value in plain(fields).items():
+        if isinstance(value, list) and not any(isinstance(item, dict | list) for item in value):
+            pairs += [(name, item) for item in value]
+        else:
+            pairs += _flattened(name, value)
+    return urlencode(pairs, quote_via=quote)
+
+
+def _flattened(name: str, value: object) -> Iterator[tuple[str, object]]:
+    if isinstance(value, dict | list):
+        for member, item in value.items() if isinstance(value, dict) else enumerate(value):
+            yield from _flattened(f"{name}[{member}]", item)
+    elif value is not None:
+        yield name, str(value).lower() if isinstance(value, bool) else value

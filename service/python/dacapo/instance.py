@@ -18,6 +18,7 @@ from .events import Event, Frame
 from .handlers import Handlers
 from .lanes import Delivery, Lanes
 from .old_events import OldEvents
+from .passed_over import tell_of_passed_over
 from .personal import Personal
 from .states import Skips, States
 from .step import Known, S, Step
@@ -48,7 +49,7 @@ class Instance(Client, Generic[S]):
         # Decisions have queues of their own: no request waits behind a backlog, and a handler may decide.
         self.turns, self.turns_of_decisions = Turns(HANDLERS_YIELD_AT), Turns(DECISIONS_YIELD_AT)
         self._old_events = OldEvents(self)
-        self._welcomed = asyncio.Event()
+        self._welcomed, self._welcomed_at = asyncio.Event(), 0
         self._name, self._incarnation = "", 0
         # The log, the folds and the forms that the states are made of.
         self._origin_of_states: object = None
@@ -147,6 +148,8 @@ class Instance(Client, Generic[S]):
         await self._personal.declare()
         if self.definition.outsides:
             await self._old_events.read_registration()
+        if self.options.start == "now":
+            await tell_of_passed_over(self, sorted({*self.definition.handlers, *self.definition.folds}), self._welcomed_at)
         if self.definition.folds and not self._has_checked_types:
             await warn_of_dropped_types(self, [*self.definition.handlers, *self.definition.folds, *self.definition.retired])
             self._has_checked_types = True
@@ -162,6 +165,7 @@ class Instance(Client, Generic[S]):
                     self.states.moved(head["key"], head["version"])
                 self._lanes.hear(frame)
             case {"kind": "welcome"}:
+                self._welcomed_at = frame["position"]
                 self._welcomed.set()
             case {"kind": "events"}:
                 if self._personal.is_new_forgetting(frame):

@@ -24,7 +24,8 @@ from .calls import BODY_BYTES_MAX, Outcome, flaw_of_headers
 from .connections import Condition, Connections
 from .errors import log
 from .events import Frame
-from .key_lifetime import flaw_of_lifetime
+from .header_names import KEY_HEADER, HeaderNames
+from .key_lifetime import KEY_LIFETIME, flaw_of_lifetime
 from .pace import flaw_of_pace
 
 _TOO_LARGE = Outcome(error=f"the body has more bytes than the limit, which is {BODY_BYTES_MAX}")
@@ -56,9 +57,12 @@ class Outside:
         hold_unauthorized: bool = False,
         key_lifetime: float | None = None,
         keep_connections: bool = False,
+        header_names: HeaderNames | None = None,
     ) -> None:
+        self.header_names = header_names or HeaderNames()
         url = urlsplit(address.strip())
         why = flaw_of_headers({} if callable(headers) else headers) or flaw_of_pace(rate, at_once) or flaw_of_lifetime(key_lifetime)
+        why = why or self.header_names.flaw()
         if url.scheme not in ("http", "https") or not url.hostname or url.port == 0 or url.query or set(url.netloc) & set("@ "):
             why = "its address is not valid; write one like https://pay.example/v1, without a query or a password"
         if why:
@@ -67,6 +71,13 @@ class Outside:
         self._name, self._url, self._tls, self._holds_unauthorized = name, url, tls, hold_unauthorized
         self._headers = headers if callable(headers) else _in_lower_case(headers)
         self._connections = Connections(self._connection, are_kept=keep_connections)
+
+    def attributes(self) -> dict[str, str]:
+        """What each of its calls tells the simulator and `dacapo why`."""
+        attributes = {KEY_HEADER: self.header_names.key} if self.header_names.key else {}
+        if self.key_lifetime is not None:
+            attributes[KEY_LIFETIME] = str(round(self.key_lifetime * 1000))
+        return attributes
 
     def holds(self, reply: Reply) -> bool:
         """Whether the call waits until the credentials work."""
@@ -83,13 +94,13 @@ class Outside:
         base, path = quote(self._url.path or "/", safe="/%:@!$&'()*+,;="), request["path"]
         # The path `/` is the address itself, such as that of a webhook.
         target = base + path[1:] if path[1:2] in ("", "?") else base.rstrip("/") + path
-        headers = {"user-agent": "dacapo", **request.get("headers", {}), **own_headers, "idempotency-key": request["idempotency_key"]}
+        headers = {"user-agent": "dacapo", **request.get("headers", {}), **own_headers, self.header_names.of_key: request["idempotency_key"]}
         exchange = _Exchange(request["method"], target, headers, request.get("body", ""), timeout)
         try:
             self._connections.begin(exchange)
         except RuntimeError as error:
             return Reply(Outcome(error=str(error)), "no")
-        return await exchange.reply(ends_at)
+        return await exchange.reply(ends_at, self.header_names)
 
     async def _current_headers(self, ends_at: float) -> dict[str, str]:
         if not callable(self._headers):
@@ -137,14 +148,15 @@ class _Exchange:
         self._retry_after = 0.0
         self._is_aborted = self._has_ended = self._has_broken_off = False
 
-    async def reply(self, ends_at: float) -> Reply:
+    async def reply(self, ends_at: float, names: HeaderNames) -> Reply:
         limit = self._loop.call_at(ends_at, self._woken.set)
         try:
             await self._woken.wait()
             is_unsent, body, status = self._has_ended and not self._socket, self._body, self._status
             is_broken = body is None or self._has_broken_off
             body = body or Outcome(error=f"no {'whole body' if status else 'answer'} within {round(self._timeout * 1000)} ms")
-            return Reply(Outcome(status, body.body, body.base64, body.error), "no" if is_unsent else "perhaps", self._retry_after, is_broken)
+            kept = names.kept(self._response.headers) if status and self._response and self._response.headers else {}
+            return Reply(Outcome(status, body.body, body.base64, body.error, headers=kept), "no" if is_unsent else "perhaps", self._retry_after, is_broken)
         finally:
             limit.cancel()
             self._abort()

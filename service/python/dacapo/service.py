@@ -18,6 +18,7 @@ from .definition import Handler as Handler
 from .errors import BusError, log
 from .events import NAME_RULE, Receipt, is_name, new_id
 from .exact import Numbers
+from .header_names import HeaderNames
 from .health import Health
 from .instance import Options
 from .outside import Headers, Outside
@@ -115,6 +116,8 @@ class Service(Bus, Generic[S]):
         headers: Headers | None = None,
         hold_unauthorized: bool = False,
         key_lifetime: float | None = None,
+        key_header: str | None = None,
+        response_headers: Iterable[str] = (),
         tls: ssl.SSLContext | None = None,
         rate: float | None = None,
         at_once: int | None = None,
@@ -128,6 +131,8 @@ class Service(Bus, Generic[S]):
         `key_lifetime` has the seconds for which it remembers an idempotency key. After that, a call that may have taken effect is not
         sent again under its key, and ends as unknown. With 0, a call takes effect at most once. By default it is sent however late.
 
+        `key_header` carries the key instead of `Idempotency-Key`. An `Outcome` keeps the `response_headers`, up to eight, and no others.
+
         This instance begins at most `rate` attempts a second, and has at most `at_once` under way; by default as many as its credit.
 
         With `keep_connections`, calls that follow each other closely share a connection. That is faster, but if the other side closes
@@ -136,7 +141,9 @@ class Service(Bus, Generic[S]):
         self.__demand_stopped("an outside")
         if not name or len(f"{self.__definition.name}.{name}".encode()) > NAME_BYTES_MAX:
             raise ValueError(f"{name!r} cannot name an outside; with the service's name and a dot, use up to {NAME_BYTES_MAX} bytes")
-        self.__definition.outsides[name] = Outside(name, address, headers or {}, tls, rate, at_once, hold_unauthorized, key_lifetime, keep_connections)
+        header_names = HeaderNames(key_header, response_headers)
+        outside = Outside(name, address, headers or {}, tls, rate, at_once, hold_unauthorized, key_lifetime, keep_connections, header_names)
+        self.__definition.outsides[name] = outside
 
     def personal(self, type: str, fields: Iterable[str], *, about: str | None = None) -> None:
         """Declares fields of a type as personal, so that they can be forgotten. The service does no work before the bus knows.

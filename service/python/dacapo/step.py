@@ -12,7 +12,6 @@ from .data import plain
 from .errors import BusError, log
 from .events import Event, NewEvent, is_name
 from .guards import Guards, Reach, running
-from .key_lifetime import KEY_LIFETIME
 from .ids import CALL_REQUESTED
 from .side_tasks import SideTasks
 
@@ -124,7 +123,8 @@ class Step(Generic[S]):
         """Asks for an HTTP call, which is made after the commit, and repeated under one idempotency key for `deadline` seconds.
 
         Its `Outcome` comes once, as an event of the type `answer` on `key`, and brings `about` back. `segments` and `query` are
-        encoded and added to the path. All of it is in the log, so give secrets to `Service.outside`.
+        encoded and added to the path. All of it is in the log, so give secrets to `Service.outside`. Nested fields of `form` and
+        `query` get brackets, as `metadata[order]`.
 
         It gets one attempt however late that is, unless it has an `expiry`: none begins later than so many seconds after the commit.
         """
@@ -149,9 +149,9 @@ class Step(Generic[S]):
         }
         calls.check(requested := plain({"call": call, "answer": answer}))
         self.emit(f"{CALL_REQUESTED}{self._service}.{outside}", key, requested)
-        lifetime = self._outsides[outside].key_lifetime if isinstance(self._outsides, Mapping) else None
-        if lifetime is not None and not self._has_ended:
-            self._events[-1] = replace(self._events[-1], attributes={KEY_LIFETIME: str(round(lifetime * 1000))})
+        attributes = self._outsides[outside].attributes() if isinstance(self._outsides, Mapping) else None
+        if attributes and not self._has_ended:
+            self._events[-1] = replace(self._events[-1], attributes=attributes)
 
     async def _take(self, decision: Callable[[Self], object], handler: object = None, event: Event | None = None) -> Self:
         """Runs the user's function on this step, and waits for the reads that it has begun."""

@@ -65,8 +65,8 @@ async def open_account(request: Event, step: Step[State]) -> None:
 
 
 def objection(pence: int, sender: Account | None, recipient: Account | None, is_same: bool) -> tuple[str, str] | None:
-    if pence == 0:
-        return "no_money", "0 pence move nothing"
+    if pence < 1:
+        return "no_money", f"{pence} pence move nothing"
     if is_same:
         return "self_transfer", "an account cannot pay itself"
     if not sender:

@@ -356,3 +356,18 @@ class KeptQueries(unittest.IsolatedAsyncioTestCase):
                 queries = Queries(f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}", None)
                 self.assertEqual(await queries.get("/", {}), b"{}" if response == whole else None)
                 queries.close()
+
+
+class Calls(unittest.IsolatedAsyncioTestCase):
+    async def test_dates_decimals_and_lists_of_plain_values_do_not_nest(self) -> None:
+        service = Service("shop", int)
+        service.outside("mail", "http://mail")
+        form = {"on": date(2027, 1, 2), "sum": Decimal("1.50"), "tag": ("a", 1), "no": None, "place": {"row": Decimal("2.0")}}
+        [event] = await Fixture(service).decide(lambda step: step.call("mail", "k", "/", form=form, query={"at": {"gte": 1}}, answer="Sent"))
+        request = event.data["call"]["request"]
+        self.assertEqual((request["path"], request["body"]), ("/?at%5Bgte%5D=1", "on=2027-01-02&sum=1.50&tag=a&tag=1&place%5Brow%5D=2.0"))
+
+    def test_names_of_headers_that_cannot_be_used_are_refused(self) -> None:
+        for words, names in {"cannot carry": {"key_header": "Host"}, "no name": {"response_headers": ["a b"]}, "fewer": {"response_headers": ["a"] * 9}}.items():
+            with self.assertRaisesRegex(ValueError, words):
+                Service("shop", int).outside("mail", "http://mail", **names)

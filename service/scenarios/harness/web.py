@@ -4,6 +4,7 @@ import contextlib
 import http.client
 import http.server
 import json
+import socket
 import time
 from dataclasses import dataclass
 from decimal import Decimal
@@ -47,6 +48,14 @@ class Server(http.server.ThreadingHTTPServer):
         super().__init__(("127.0.0.1", 0), Handler)
         self.answer, self.requests, self.address = answer, [], f"http://127.0.0.1:{self.server_port}"
         in_background(self.serve_forever, 0.05)
+
+    def accepted(self, connection: socket.socket) -> socket.socket:
+        """A scenario may replace this, to speak TLS. After an `OSError`, the connection is not served."""
+        return connection
+
+    def get_request(self) -> tuple[socket.socket, object]:
+        connection, address = super().get_request()
+        return self.accepted(connection), address
 
     def until(self, count):
         return until(lambda: len(self.requests) >= count and self.requests[:], f"{count} requests")

@@ -20,7 +20,10 @@ use super::{
     keyed_facts, lineages,
 };
 use crate::{
-    outside::keys::{self, Cause, Slot},
+    outside::{
+        KEY_HEADER,
+        keys::{self, Cause, Slot},
+    },
     service::Service,
 };
 
@@ -41,21 +44,25 @@ impl<S: Service> Instance<S> {
             }
         }
         for event in events {
-            self.note_key_lifetime(event);
+            self.note_outside(event);
         }
     }
 
-    /// Tells the simulator and `dacapo why` how long the outside of a call remembers its key.
-    fn note_key_lifetime(&self, event: &mut NewEvent) {
+    /// Tells the simulator and `dacapo why` how long the outside of a call remembers its key, and in which header it takes that.
+    fn note_outside(&self, event: &mut NewEvent) {
         let Some(courier) = event.event_type.as_str().strip_prefix(CALL_REQUESTED) else { return };
         let called = courier.strip_prefix(self.name.as_str()).and_then(|rest| rest.strip_prefix('.'));
-        if let Some(outside) = self.outsides.iter().find(|outside| Some(outside.as_str()) == called)
-            && let Some(lifetime) = self.service.key_lifetime(outside)
-        {
-            let milliseconds = u64::try_from(lifetime.as_millis()).unwrap_or(u64::MAX);
-            if let Ok(more) = event.attributes.clone().with(KEY_LIFETIME, &milliseconds.to_string()) {
+        let Some(outside) = self.outsides.iter().find(|outside| Some(outside.as_str()) == called) else { return };
+        let mut note = |attribute: &str, value: String| {
+            if let Ok(more) = event.attributes.clone().with(attribute, &value) {
                 event.attributes = more;
             }
+        };
+        if let Some(lifetime) = self.service.key_lifetime(outside) {
+            note(KEY_LIFETIME, u64::try_from(lifetime.as_millis()).unwrap_or(u64::MAX).to_string());
+        }
+        if let Some(name) = self.service.key_header(outside) {
+            note(KEY_HEADER, name.to_ascii_lowercase());
         }
     }
 }

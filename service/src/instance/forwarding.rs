@@ -21,6 +21,9 @@ macro_rules! forward_to {
     (@key_lifetime $f:ident) => {
         $crate::forward_to!(@asks $f.key_lifetime(outside: &dacapo_core::ServiceName) -> Option<std::time::Duration>);
     };
+    (@header_names $f:ident) => {
+        $crate::forward_to!(@asks $f.header_names(outside: &dacapo_core::ServiceName) -> $crate::outside::HeaderNames);
+    };
     (@incarnation $f:ident) => { $crate::forward_to!(@asks $f.incarnation() -> u64); };
     (@catching_up $f:ident) => { $crate::forward_to!(@asks $f.catching_up() -> Option<$crate::CatchingUp>); };
     (@logs_replaced $f:ident) => { $crate::forward_to!(@asks $f.logs_replaced() -> u64); };

@@ -106,6 +106,12 @@ pub trait Machine: Send {
         let _ = outside;
         None
     }
+    /// The headers that it names for this outside.
+    #[doc(hidden)]
+    fn header_names(&self, outside: &ServiceName) -> crate::outside::HeaderNames {
+        let _ = outside;
+        crate::outside::HeaderNames::default()
+    }
     /// Which life of the instance this is.
     fn incarnation(&self) -> u64;
     /// Its progress, while its view has not reached the end of the log.

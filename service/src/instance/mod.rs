@@ -545,6 +545,10 @@ impl<S: Service> Machine for Instance<S> {
         self.service.key_lifetime(outside)
     }
 
+    fn header_names(&self, outside: &ServiceName) -> crate::outside::HeaderNames {
+        crate::outside::HeaderNames::new(self.service.key_header(outside), self.service.response_headers(outside))
+    }
+
     fn incarnation(&self) -> u64 {
         self.config.incarnation
     }

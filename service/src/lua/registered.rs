@@ -71,6 +71,8 @@ pub(super) struct Registered {
     pub(super) outsides: BTreeMap<ServiceName, Option<Handler>>,
     /// How long those remember an idempotency key.
     pub(super) key_lifetimes: BTreeMap<ServiceName, std::time::Duration>,
+    /// The headers that a service names for them.
+    pub(super) header_names: BTreeMap<ServiceName, crate::outside::HeaderNames>,
     /// Of a workload: what must happen in some run.
     pub(super) situations: BTreeMap<String, Handler>,
     /// Of a workload: what must hold when a run is over.

@@ -540,6 +540,14 @@ impl Service for LuaService {
         self.vm.registered.key_lifetimes.get(outside).copied()
     }
 
+    fn key_header(&self, outside: &ServiceName) -> Option<String> {
+        self.vm.registered.header_names.get(outside)?.key.clone()
+    }
+
+    fn response_headers(&self, outside: &ServiceName) -> Vec<String> {
+        self.vm.registered.header_names.get(outside).map(|names| names.of_responses.clone()).unwrap_or_default()
+    }
+
     fn hears_of(&self, event_type: &EventType) -> bool {
         // An old script would send the same again, and overdraw; its route decides anew instead.
         !self.is_old && self.vm.registered.receipts.contains_key(event_type)

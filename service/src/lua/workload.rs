@@ -34,6 +34,7 @@ use super::{
 };
 use crate::{
     driver::routing::{method_name, nearest_method},
+    outside::MockResponse,
     service::Method,
 };
 
@@ -232,7 +233,13 @@ impl LuaWorkload {
 
     /// What one of them does with a request. An error of its function is an objection.
     pub fn serve(&self, outside: &ServiceName, request: &CallRequest) -> Served {
-        let Some(Some(handler)) = self.vm.registered.outsides.get(outside) else { return Served::Not };
+        self.respond(outside, request).served
+    }
+
+    /// [Serves](Self::serve) a request, and adds the headers that the function returns after status and body.
+    #[doc(hidden)]
+    pub fn respond(&self, outside: &ServiceName, request: &CallRequest) -> MockResponse {
+        let Some(Some(handler)) = self.vm.registered.outsides.get(outside) else { return Served::Not.into() };
         let mut shown = serde_json::json!(request);
         if let Ok(json) = request.json() {
             shown["json"] = json;
@@ -245,9 +252,16 @@ impl LuaWorkload {
             let body = returned.front().map(|body| value::of_lua(self.vm.lua(), body)).transpose();
             let body = body.map_err(|error| format!("{}: {}", handler.line, sentence(&error)))?;
             let text = |body: Value| body.as_str().map_or_else(|| body.to_string(), str::to_owned);
-            Ok(Served::Answered(status as u16, body.map(text).unwrap_or_default()))
+            let mut response = MockResponse::from(Served::Answered(status as u16, body.map(text).unwrap_or_default()));
+            // Any other third value is ignored, such as the count that `gsub` returns behind its text.
+            if let Some(Ok(Value::Object(headers))) = returned.get(1).map(|it| value::of_lua(self.vm.lua(), it)) {
+                for (name, value) in headers {
+                    response = response.with_header(&name, text(value));
+                }
+            }
+            Ok(response)
         });
-        answered.unwrap_or_else(Served::Objected)
+        answered.unwrap_or_else(|why| Served::Objected(why).into())
     }
 
     /// Types and paths that it leaves out on purpose (`bus:untested`).

@@ -1,6 +1,6 @@
 //! What is asked of an outside, and what comes of it: the data of the two events of a call.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use dacapo_core::{
@@ -16,7 +16,7 @@ use http::{
 };
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
-use super::Body;
+use super::{Body, form};
 
 /// The most bytes of an answer's body, and of what a call is [about](Call::about). Both fit into one event, however
 /// much has to be escaped.
@@ -146,6 +146,18 @@ impl Call {
         self.body("application/x-www-form-urlencoded", fields.into_iter().map(field).collect::<Vec<_>>().join("&"))
     }
 
+    /// Sends a struct or a map as a form whose fields nest in brackets: `metadata[order]=7`, `items[0][price]=p`.
+    /// A list of plain values at the top repeats its name, and `None` is left out.
+    ///
+    /// # Panics
+    /// If `fields` is no object in JSON.
+    #[track_caller]
+    pub fn nested_form<T: Serialize + ?Sized>(self, fields: &T) -> Self {
+        let Ok(object) = Data::of(fields).to() else { panic!("a form needs named fields; give a struct or a map") };
+        let fields = form::flattened(&object);
+        self.form(fields.iter().map(|(name, text)| (name.as_str(), text.as_str())))
+    }
+
     /// The `Idempotency-Key`. By default it derives from the step's cause, and the call's outside, key, method and path.
     /// Give the same to calls that ask for the same effect, and different ones to calls that differ only in their bodies.
     pub fn idempotency_key(mut self, key: impl Into<String>) -> Self {
@@ -269,13 +281,16 @@ pub struct Outcome {
     /// An attempt may have taken effect, although the status is no 2xx. Decide by [`effect`](Self::effect).
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub in_doubt: bool,
+    /// The headers of that answer which the service [has named](crate::Service::response_headers), in lower case.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub headers: BTreeMap<String, String>,
 }
 
 /// What a call has done at its outside. In a `match`, treat `_` as [`Unknown`](Self::Unknown).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Effect {
-    /// The status is a 2xx.
+    /// The status is a 2xx. That need not mean paid or sent: a provider may decline in the body.
     Done,
     /// The outside has refused it, and no earlier attempt is in doubt: nothing has happened.
     Refused,
@@ -314,7 +329,7 @@ impl Outcome {
             Body::Bytes(bytes, why) => (STANDARD.encode(bytes), true, why),
             Body::Missing(why) | Body::BrokenOff(why) => (String::new(), false, Some(why)),
         };
-        Self { status, body, base64, error, about, in_doubt: false }
+        Self { status, body, base64, error, about, in_doubt: false, headers: BTreeMap::new() }
     }
 
     pub(crate) fn unanswered(about: Data) -> Self {

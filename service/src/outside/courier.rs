@@ -31,7 +31,7 @@ use dacapo_core::{
 
 use self::leaving::Leaving;
 use super::{
-    Body, Heard, Reply, Transport,
+    Body, HeaderNames, Heard, Reply, Transport,
     broken::BrokenResponses,
     bus_clock::BusClock,
     call::{Outcome, Requested, type_of},
@@ -95,6 +95,7 @@ pub struct Courier<T> {
     transport: T,
     pace: Pace,
     holds_unauthorized: bool,
+    header_names: Arc<HeaderNames>,
     key_lifetime: Option<Duration>,
     /// The planted bug `call-outlives-key`.
     ignores_key_lifetime: bool,
@@ -133,6 +134,7 @@ impl<T: Transport> Courier<T> {
             transport,
             pace: Pace::default(),
             holds_unauthorized: false,
+            header_names: Arc::default(),
             key_lifetime: None,
             ignores_key_lifetime,
             clock: BusClock::default(),
@@ -152,6 +154,13 @@ impl<T: Transport> Courier<T> {
     #[must_use]
     pub fn with_key_lifetime(self, lifetime: Option<Duration>) -> Self {
         Self { key_lifetime: lifetime.filter(|_| !self.ignores_key_lifetime), ..self }
+    }
+
+    /// Sets the headers that its service names for the outside.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_header_names(self, names: HeaderNames) -> Self {
+        Self { header_names: Arc::new(names), ..self }
     }
 
     /// Judges ages by its own wall clock, and has the bus note nothing. Older plans of the simulator run so.
@@ -227,6 +236,11 @@ impl<T: Transport> Courier<T> {
                 Heard::NoHeaders(attempt) => {
                     let why = "the function for its headers failed".to_owned();
                     self.ended(now, attempt, Body::Missing(why), Sent::LacksHeaders);
+                }
+                Heard::Headers(attempt, headers) => {
+                    if let Some(open) = self.open.values_mut().find(|open| open.attempt == Some(attempt)) {
+                        open.headers = headers;
+                    }
                 }
                 Heard::Status(attempt, status, retry_after) => self.answered(attempt, (status, retry_after)),
                 Heard::Body(attempt, body) => self.ended(now, attempt, body, Sent::Perhaps),
@@ -420,7 +434,8 @@ impl<T: Transport> Courier<T> {
                 open.excuse(now.monotonic.since(open.due));
             }
             self.attempts += 1;
-            self.transport.send(now, open.begin(self.attempts, now.monotonic, hurries));
+            let attempt = open.begin(self.attempts, now.monotonic, hurries, Arc::clone(&self.header_names));
+            self.transport.send(now, attempt);
         }
     }
 }

@@ -64,8 +64,11 @@ impl<State: Clone + Default + Serialize + DeserializeOwned> Context<'_, State> {
     /// // For `Ordered` and `CheckoutAnswered`.
     /// fn handle(event: &Event, context: &mut Context<'_, ()>) -> Result<(), Interrupt> {
     ///     context.flow(event, EventType::of("CheckoutAnswered"), async |ordered, flow| {
-    ///         match flow.call(Call::post("payments", "/charges").json(&ordered.data)).await?.effect() {
-    ///             Effect::Done => {
+    ///         let outcome = flow.call(Call::post("payments", "/charges").json(&ordered.data)).await?;
+    ///         // Done only means a 2xx, which some providers also give for a declined card.
+    ///         let charge: serde_json::Value = outcome.json().unwrap_or_default();
+    ///         match outcome.effect() {
+    ///             Effect::Done if charge["status"] == "succeeded" => {
     ///                 flow.emit(EventType::of("Paid"), ordered.key.clone(), &());
     ///                 flow.call(Call::post("mail", "/receipts").json(&ordered.data)).await?;
     ///             }

@@ -16,7 +16,7 @@ use futures_util::{FutureExt as _, future::BoxFuture};
 use hyper::{
     HeaderMap, Uri,
     body::Body as _,
-    header::{CONTENT_LENGTH, DATE, HeaderValue, RETRY_AFTER, USER_AGENT},
+    header::{CONTENT_LENGTH, DATE, HeaderName, HeaderValue, RETRY_AFTER, USER_AGENT},
 };
 use tokio::{sync::Notify, time::timeout};
 
@@ -172,12 +172,12 @@ impl Shared {
     }
 
     /// Tells the status as soon as it is in, and returns how the attempt has ended.
-    async fn ask(&self, now: Now, Attempt { id, request, timeout, .. }: Attempt) -> Heard {
+    async fn ask(&self, now: Now, Attempt { id, request, timeout, header_names, .. }: Attempt) -> Heard {
         // A little sooner than the courier, so that a function or a head that never ends is told as that.
         let timeout = timeout.saturating_sub(timeout / 50);
         let headers = tokio::time::timeout(timeout, self.current_headers()).await;
         let headers = headers.unwrap_or_else(|_| Err("it took longer than the call's timeout".to_owned()));
-        let ask = match headers.map(|headers| self.as_sent(request, headers)) {
+        let ask = match headers.map(|headers| self.as_sent(request, headers, header_names.of_key())) {
             Ok(Ok(ask)) => ask,
             Ok(Err(why)) => return Heard::Unsent(id, why),
             Err(why) => {
@@ -198,7 +198,12 @@ impl Shared {
                 return Heard::Body(id, Body::Missing(format!("the head of the answer cannot be read: {why}")));
             }
         };
-        self.tell(Heard::Status(id, answer.response.status().as_u16(), retry_after(answer.response.headers(), now)));
+        let headers = answer.response.headers();
+        let kept = header_names.kept(headers.iter().map(|(name, value)| (name.as_str(), value.as_bytes())));
+        if !kept.is_empty() {
+            self.tell(Heard::Headers(id, kept));
+        }
+        self.tell(Heard::Status(id, answer.response.status().as_u16(), retry_after(headers, now)));
         Heard::Body(id, self.body_of(answer).await)
     }
 
@@ -221,13 +226,14 @@ impl Shared {
         body
     }
 
-    fn as_sent(&self, request: CallRequest, of_address: HeaderMap) -> Result<Ask, String> {
+    fn as_sent(&self, request: CallRequest, of_address: HeaderMap, key_header: &str) -> Result<Ask, String> {
         let own = request.headers.iter().map(|(name, value)| header(name, value));
         let mut headers: HeaderMap = own.collect::<Result<_, _>>()?;
         headers.extend(of_address);
         let agent = HeaderValue::try_from(format!("dacapo/{}", dacapo_core::RELEASE));
         headers.entry(USER_AGENT).or_insert(agent.expect("a version is ASCII"));
-        headers.insert("idempotency-key", request.idempotency_key.parse().map_err(|_| "invalid idempotency key")?);
+        let key_header: HeaderName = key_header.parse().map_err(|_| "invalid header for the idempotency key")?;
+        headers.insert(key_header, request.idempotency_key.parse().map_err(|_| "invalid idempotency key")?);
         // Some servers demand the length of an empty body, too.
         if matches!(request.method.as_str(), "POST" | "PUT" | "PATCH") {
             headers.insert(CONTENT_LENGTH, request.body.len().into());

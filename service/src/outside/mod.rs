@@ -13,8 +13,11 @@
 //!         let charge = Call::post("payments", "/charges").json(&event.data);
 //!         return context.call(key, charge, EventType::of("ChargeAnswered"));
 //!     }
-//!     match event.data.to::<Outcome>()?.effect() {
-//!         Effect::Done => context.emit(EventType::of("Paid"), key, &()),
+//!     let outcome: Outcome = event.data.to()?;
+//!     // Done only means a 2xx, which some providers also give for a declined card.
+//!     let charge: serde_json::Value = outcome.json().unwrap_or_default();
+//!     match outcome.effect() {
+//!         Effect::Done if charge["status"] == "succeeded" => context.emit(EventType::of("Paid"), key, &()),
 //!         Effect::Refused => context.emit(EventType::of("Declined"), key, &()),
 //!         _ => context.emit(EventType::of("PaymentInDoubt"), key, &()),
 //!     }
@@ -33,8 +36,10 @@ mod courier;
 mod doubt;
 mod earlier_calls;
 mod flow;
+pub(crate) mod form;
 #[cfg(feature = "net")]
 mod header_file;
+mod header_names;
 #[cfg(feature = "net")]
 mod http;
 pub(crate) mod keys;
@@ -47,11 +52,13 @@ mod used_keys;
 
 pub use dacapo_core::call::CallRequest;
 
-pub(crate) use self::call::Requested;
+#[doc(hidden)]
+pub use self::header_names::{HeaderNames, MockResponse, key_header_of};
 #[cfg(feature = "net")]
 pub use self::http::Address;
 #[cfg(feature = "net")]
 pub(crate) use self::http::OverHttp;
+pub(crate) use self::{call::Requested, header_names::KEY_HEADER};
 pub use self::{
     call::{BODY_BYTES_MAX, Call, Effect, Outcome},
     courier::{Courier, OutsideError, courier_name},

@@ -1,6 +1,6 @@
 //! One call that a courier is making: when it is attempted again, and when it ends.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use dacapo_core::{
     Event, Now, Timestamp,
@@ -10,7 +10,7 @@ use dacapo_core::{
 };
 
 use super::{
-    Attempt, Body,
+    Attempt, Body, HeaderNames,
     call::{Call, Outcome, Requested},
     earlier_calls::{Earlier, History},
     used_keys::Uses,
@@ -40,7 +40,9 @@ pub(super) struct Open {
     pub(super) attempt: Option<u64>,
     /// Its status and the pause that it asks for, once they are in.
     pub(super) status: Option<(u16, Duration)>,
-    /// When that is given up, or else when the next begins.
+    /// What is kept of the headers that came with that status.
+    pub(super) headers: BTreeMap<String, String>,
+    /// When that attempt is given up, or else when the next begins.
     pub(super) due: Timestamp,
     /// Its request names its idempotency key, so an earlier call may have the same.
     pub(super) names_its_key: bool,
@@ -121,6 +123,7 @@ impl Open {
             hurried_attempts: 0,
             attempt: None,
             status: None,
+            headers: BTreeMap::new(),
             due: now.monotonic,
             names_its_key,
             refusal: None,
@@ -165,13 +168,20 @@ impl Open {
         self.outcome(None, Body::Missing(why))
     }
 
-    pub(super) fn begin(&mut self, id: u64, now: Timestamp, is_hurried: bool) -> Attempt {
+    pub(super) fn begin(
+        &mut self,
+        id: u64,
+        now: Timestamp,
+        is_hurried: bool,
+        header_names: Arc<HeaderNames>,
+    ) -> Attempt {
+        self.headers.clear();
         self.progress.attempts = self.progress.attempts.saturating_add(1);
         self.hurried_attempts += u32::from(is_hurried);
         let timeout = Duration::from_millis(self.call.timeout_ms);
         (self.attempt, self.due) = (Some(id), now + timeout);
         let (event, request) = (Arc::clone(&self.event), self.call.request.clone());
-        Attempt { id, number: self.progress.attempts, event, request, timeout }
+        Attempt { id, number: self.progress.attempts, event, request, timeout, header_names }
     }
 
     /// Goes on from an earlier delivery. The bus has added to the deadline what the call has waited since.
@@ -246,7 +256,8 @@ impl Open {
     }
 
     pub(super) fn outcome(&self, status: Option<u16>, body: Body) -> Outcome {
-        Outcome::of(status, body, self.call.about.clone())
+        let headers = if status.is_some() { self.headers.clone() } else { BTreeMap::new() };
+        Outcome { headers, ..Outcome::of(status, body, self.call.about.clone()) }
     }
 }
 

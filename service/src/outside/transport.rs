@@ -1,8 +1,10 @@
 //! What a courier hands to the network, and what it hears from there.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use dacapo_core::{Event, Now, Timestamp, call::CallRequest, trace::What};
+
+use super::HeaderNames;
 
 /// How requests reach an outside: over HTTP, or in a simulation.
 pub trait Transport: Clone + Send + 'static {
@@ -38,6 +40,9 @@ pub struct Attempt {
     pub request: CallRequest,
     /// A later answer is not wanted.
     pub timeout: Duration,
+    /// Which header carries its key, and which of the response's are wanted.
+    #[doc(hidden)]
+    pub header_names: Arc<HeaderNames>,
 }
 
 /// What a [`Transport`] tells.
@@ -57,6 +62,9 @@ pub enum Heard {
     Unsent(u64, String),
     /// The attempt with this id was not sent, since the function for its headers has failed.
     NoHeaders(u64),
+    /// The outcome of the attempt with this id keeps these headers. They are told before it ends.
+    #[doc(hidden)]
+    Headers(u64, BTreeMap<String, String>),
 }
 
 /// What came behind a status.

@@ -30,6 +30,8 @@ pub(super) fn of(
         let wake = Arc::new(Notify::new());
         let error = |why: String| OutsideError::new(outside.as_str(), why);
         let address = addresses.remove(outside.as_str()).ok_or(missing).map_err(error)?;
+        let header_names = instance.header_names(outside);
+        header_names.check().map_err(error)?;
         let pace = Pace::new(address.rate, address.at_once).map_err(error)?;
         let credit = config.credit.max(address.at_once.unwrap_or(0));
         let holds = address.holds_unauthorized;
@@ -37,7 +39,8 @@ pub(super) fn of(
         // It has no states to rebuild or to compare.
         let config = InstanceConfig { credit, rebuild_at_start: false, reconcile_every: None, ..config.clone() };
         let courier = Courier::new(service, outside, transport, config).at_pace(pace).holding_unauthorized(holds);
-        let machine: Box<dyn Machine> = Box::new(courier.with_key_lifetime(instance.key_lifetime(outside)));
+        let courier = courier.with_key_lifetime(instance.key_lifetime(outside)).with_header_names(header_names);
+        let machine: Box<dyn Machine> = Box::new(courier);
         Ok((machine, wake))
     };
     outsides.iter().map(courier).collect()

@@ -4,13 +4,14 @@ use std::{collections::BTreeMap, time::Duration};
 
 use dacapo_core::{
     EventId, EventType, Key, Now, Position, ServiceName, Timestamp,
-    wire::{FromBus, Nack, Read, ToBus},
+    wire::{FromBus, Nack, Read, Start, ToBus},
 };
 
 use super::{
     dropped_types::DroppedTypes,
     notices::{Notices, REQUEST},
     old_events::OldEvents,
+    passed_over::PassedOver,
 };
 use crate::{
     instance::{CatchingUp, Input, Machine, Output},
@@ -39,6 +40,8 @@ struct Seen {
     notices: Option<Notices>,
     /// If the service makes calls.
     old_events: Option<OldEvents>,
+    /// If the service starts "now".
+    passed_over: Option<PassedOver>,
     /// If the service has states.
     dropped_types: Option<DroppedTypes>,
     /// The routes of the open requests, if their failures are logged here.
@@ -64,6 +67,9 @@ impl Logged {
 impl Seen {
     /// Logs a frame, and says whether it is for the machine.
     fn frame(&mut self, frame: &FromBus) -> bool {
+        if self.passed_over.as_mut().is_some_and(|passed_over| passed_over.hear(frame)) {
+            return false;
+        }
         if let (Some(old_events), Some(service)) = (&mut self.old_events, &self.service)
             && old_events.hear(service, frame)
         {
@@ -143,6 +149,12 @@ impl Seen {
             .or_else(|| self.dropped_types.as_mut()?.read_if_due(self.service.as_ref()?))
     }
 
+    /// The next frame that only the log needs, while there is a session.
+    fn frame_if_due(&mut self) -> Option<ToBus> {
+        self.notices.as_ref()?;
+        self.read_if_due().map(ToBus::from).or_else(|| self.passed_over.as_mut()?.poll_frame())
+    }
+
     fn end_request(&mut self, id: u64) -> Option<Route> {
         self.routes.as_mut()?.remove(&id)
     }
@@ -206,14 +218,17 @@ impl Machine for Logged {
 
     fn poll_output(&mut self) -> Option<Output> {
         let output = match self.machine.poll_output() {
-            None => return Some(Output::Send(self.seen.read_if_due()?.into())),
+            None => return Some(Output::Send(self.seen.frame_if_due()?)),
             Some(Output::Send(ToBus::Hello(hello))) if self.seen.dropped_types.is_some() => {
                 Output::Send(hello.with_list_types(true).into())
             }
             Some(output) => output,
         };
         match &output {
-            Output::Send(ToBus::Hello(hello)) => self.seen.service = Some(hello.service.clone()),
+            Output::Send(ToBus::Hello(hello)) => {
+                self.seen.service = Some(hello.service.clone());
+                self.seen.passed_over = (hello.start == Start::Now).then(|| PassedOver::new(hello));
+            }
             Output::Send(ToBus::Nack(nack)) => self.seen.nacked(nack),
             Output::Respond { id, response } => self.seen.responded(*id, response),
             Output::Close => self.seen.notices = None,

@@ -12,6 +12,7 @@
 //! # }
 //! #[tokio::main(flavor = "current_thread")]
 //! async fn main() -> Result<(), dacapo_service::RunError> {
+//!     // Install a subscriber of `tracing` here, such as that of `tracing-subscriber`. Otherwise no error is shown.
 //!     dacapo_service::ServiceRunner::new(Thanks, "ws://127.0.0.1:7171").listen("127.0.0.1:8080").run().await
 //! }
 //! ```
@@ -24,6 +25,7 @@ mod mount;
 pub mod names;
 mod notices;
 mod old_events;
+mod passed_over;
 
 use std::{collections::BTreeMap, future::Future, io, pin::Pin, sync::Arc};
 

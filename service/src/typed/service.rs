@@ -26,6 +26,7 @@ use crate::{
     Context, Contribution, Instead, Interrupt, Method, Request, Response, Route, Service, Tick, Timer,
     driver::routing::{Segment, placeholders, shape},
     known_types::KnownTypes,
+    outside::HeaderNames,
     read_model::{AnyReadModel, ReadModel, Storage},
 };
 
@@ -57,6 +58,7 @@ pub struct Typed<E, C = ()> {
     read_models: Vec<AnyReadModel>,
     /// Each has the lifetime of its idempotency keys.
     outsides: BTreeMap<ServiceName, Option<Duration>>,
+    header_names: BTreeMap<ServiceName, HeaderNames>,
     pub(super) personal: Vec<Rule>,
     /// The types and prefixes of which it has warned.
     pub(super) warned_of: Arc<Mutex<BTreeSet<String>>>,
@@ -100,6 +102,7 @@ impl<E: Entities, C: Clone + Send + Sync + 'static> Typed<E, C> {
             views: Vec::new(),
             read_models: Vec::new(),
             outsides: BTreeMap::new(),
+            header_names: BTreeMap::new(),
             personal: Vec::new(),
             warned_of: Arc::default(),
             statuses: Vec::new(),
@@ -206,6 +209,36 @@ impl<E: Entities, C: Clone + Send + Sync + 'static> Typed<E, C> {
     #[track_caller]
     pub fn outside(mut self, name: &str, key_lifetime: Option<Duration>) -> Self {
         self.outsides.insert(ServiceName::of(name), key_lifetime);
+        self
+    }
+
+    /// Names [the header](Service::key_header) in which an [outside](Self::outside) takes the idempotency key.
+    ///
+    /// # Panics
+    /// If it has no such outside yet, or that header cannot be sent.
+    #[track_caller]
+    pub fn key_header(self, outside: &str, name: &str) -> Self {
+        self.naming_headers(outside, |names| names.key = Some(name.to_ascii_lowercase()))
+    }
+
+    /// Names [the headers](Service::response_headers) of an [outside](Self::outside)'s responses that outcomes keep.
+    ///
+    /// # Panics
+    /// If it has no such outside yet, a name is invalid, or there are more than eight.
+    #[track_caller]
+    pub fn response_headers<'a>(self, outside: &str, headers: impl IntoIterator<Item = &'a str>) -> Self {
+        self.naming_headers(outside, |names| names.of_responses.extend(headers.into_iter().map(str::to_owned)))
+    }
+
+    #[track_caller]
+    fn naming_headers(mut self, outside: &str, change: impl FnOnce(&mut HeaderNames)) -> Self {
+        let name = ServiceName::of(outside);
+        assert!(self.outsides.contains_key(&name), "{outside} is no outside; name it by `outside` first");
+        let names = self.header_names.entry(name).or_default();
+        change(names);
+        if let Err(why) = names.check() {
+            panic!("the outside {outside}: {why}");
+        }
         self
     }
 
@@ -428,6 +461,14 @@ impl<E: Entities, C: Clone + Send + Sync + 'static> Service for Typed<E, C> {
 
     fn key_lifetime(&self, outside: &ServiceName) -> Option<Duration> {
         *self.outsides.get(outside)?
+    }
+
+    fn key_header(&self, outside: &ServiceName) -> Option<String> {
+        self.header_names.get(outside)?.key.clone()
+    }
+
+    fn response_headers(&self, outside: &ServiceName) -> Vec<String> {
+        self.header_names.get(outside).map(|names| names.of_responses.clone()).unwrap_or_default()
     }
 
     fn view_types(&self) -> Vec<EventType> {

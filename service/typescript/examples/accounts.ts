@@ -49,7 +49,7 @@ service.on("AccountCreationRequest", async ({ data: { user, account, name } }, s
 });
 
 function objection({ from, to, pence }: Order, sender?: Account, recipient?: Account): [string, string] | undefined {
-  if (pence === 0) return ["no_money", "0 pence move nothing"];
+  if (pence < 1) return ["no_money", `${pence} pence move nothing`];
   if (from === to) return ["self_transfer", "an account cannot pay itself"];
   if (!sender) return ["unknown_sender", "there is no such account to pay from"];
   if (!recipient) return ["unknown_recipient", "there is no such account to pay to"];

@@ -10,11 +10,15 @@ const TRACEPARENT = /^(?!ff|00.{54})[0-9a-f]{2}-(?!0{32})[0-9a-f]{32}-(?!0{16})[
 // What W3C Trace Context asks to be passed on. An outside may refuse a call with a much longer header.
 const SENDABLE_TRACE = /^[ -~]{1,512}$/;
 const RESERVED_HEADERS = ["host", "content-length", "transfer-encoding", "connection", "idempotency-key"];
-const TOKEN = /^[-!#$%&'*+.^_`|~0-9A-Za-z]+$/;
+export const TOKEN = /^[-!#$%&'*+.^_`|~0-9A-Za-z]+$/;
 const CONTROL = /[^\t -~\u0080-\uffff]/;
 
 type Field = string | number | bigint | boolean;
-type Fields = Readonly<Record<string, Field | readonly Field[] | undefined>>;
+/** A list of plain values repeats its name. Anything deeper nests in brackets, as `items[0][price]`. */
+interface Fields {
+  readonly [name: string]: Field | Fields | readonly (Field | Fields)[] | undefined;
+}
+type Pair = [name: string, value: unknown];
 
 /** An HTTP request that is to be made. All of it is in the log, so give secrets to `Service.outside`. */
 export interface Call<Answer extends string = string> {
@@ -58,9 +62,14 @@ export interface Outcome<About = unknown> {
   readonly about?: About;
   /** An attempt may have taken effect, although the status is no 2xx. Decide by `effectOf`. */
   readonly in_doubt?: boolean;
+  /** Those of the response that its outside names in `responseHeaders`, in lower case. */
+  readonly headers?: Readonly<Record<string, string>>;
 }
 
-/** `done` after a 2xx, `refused` if it is certain that nothing has happened, and else `unknown`. */
+/**
+ * `done` after a 2xx, `refused` if it is certain that nothing has happened, and else `unknown`.
+ * `done` need not mean paid or sent: a provider may decline in the body.
+ */
 export function effectOf({ status, in_doubt }: Outcome): "done" | "refused" | "unknown" {
   if (status && status >= 200 && status < 300) return "done";
   return !status || in_doubt ? "unknown" : "refused";
@@ -109,8 +118,8 @@ export function requested(to: string, given: Call): Requested {
 }
 
 /** The data of the answer to a call. */
-export function answered({ call }: Requested, { status, body, base64, error, in_doubt }: Outcome): Outcome {
-  return { status, body, base64, error, about: call.about ?? undefined, in_doubt: in_doubt || undefined };
+export function answered({ call }: Requested, { status, body, base64, error, in_doubt, headers }: Outcome): Outcome {
+  return { status, body, base64, error, about: call.about ?? undefined, in_doubt: in_doubt || undefined, ...(headers && { headers }) };
 }
 
 /** Throws unless a call can be sent as it is, and stays below the address of its outside. */
@@ -163,9 +172,25 @@ function contentOf({ json, form, body }: Call): [type?: string, body?: string] {
 }
 
 function fieldsOf(fields: Fields): string {
-  return Object.entries(fields).flatMap(([name, value]) => [value ?? []].flat().map((it) => `${encoded(name)}=${encoded(it)}`)).join("&");
+  const pairs = Object.entries(fields).flatMap(([name, value]) => {
+    const isPlainList = Array.isArray(value) && !value.some(isNested);
+    return isPlainList ? value.map((item): Pair => [name, item]) : flattened(name, value);
+  });
+  return pairs.map(([name, value]) => `${encoded(name)}=${encoded(value)}`).join("&");
 }
 
-function encoded(value: Field): string {
+function flattened(name: string, value: unknown): Pair[] {
+  if (isNested(value)) return Object.entries(value).flatMap(([member, item]) => flattened(`${name}[${member}]`, item));
+  return value === undefined || value === null ? [] : [[name, value]];
+}
+
+/** An object with a text of its own, such as a date or a decimal, is a plain value. */
+function isNested(value: unknown): value is object {
+  if (typeof value !== "object" || value === null) return false;
+  const { toString } = value as { toString?: unknown };
+  return Array.isArray(value) || typeof toString !== "function" || toString.call(value) === "[object Object]";
+}
+
+function encoded(value: unknown): string {
   return encodeURIComponent(String(value)).replace(/[!'()*]/g, (it) => `%${it.charCodeAt(0).toString(16).toUpperCase()}`);
 }

@@ -21,6 +21,7 @@ import { parentOf, withLineages } from "./lineages.js";
 import { type Settings, refusal } from "./link.js";
 import { OldEvents } from "./old-events.js";
 import { asStored, isPredictable } from "./own-events.js";
+import { tellOfPassedOver } from "./passed-over.js";
 import { Personal } from "./personal.js";
 import { explained } from "./schedule.js";
 import { Skips, States } from "./states.js";
@@ -47,6 +48,7 @@ export class Instance<State> extends Client {
   private readonly skips = new Skips(this);
   private readonly personal = new Personal(this);
   private readonly oldEvents = new OldEvents(this);
+  private welcomedAt = 0;
   protected readonly lanes: Lanes = new Lanes(this, (delivery) => this.handle(delivery));
   private readonly handlers: Handlers;
   private readonly incarnation = randomInt(2 ** 48 - 1);
@@ -148,6 +150,7 @@ export class Instance<State> extends Client {
     for (const rule of this.definition.personal) await this.personal.declare(rule);
     if (this.definition.outsides.size > 0) await this.oldEvents.readRegistration();
     const { handlers, folds, retired } = this.definition;
+    if (this.options.start === "now") await tellOfPassedOver(this, [...new Set([...handlers.keys(), ...folds.keys()])], this.welcomedAt);
     if (folds.size > 0 && !this.hasCheckedTypes) await warnOfDroppedTypes(this, [...handlers.keys(), ...folds.keys(), ...retired]);
     this.hasCheckedTypes = true;
     if (this.phase === "working") this.link.send({ kind: "ready" });
@@ -165,6 +168,7 @@ export class Instance<State> extends Client {
       case "rejected":
         return this.lanes.hear(frame);
       case "welcome":
+        this.welcomedAt = frame.position;
         return this.welcomed.open();
       case "events":
         return this.personal.isNewForgetting(frame) ? this.dropStates() : undefined;

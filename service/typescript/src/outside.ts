@@ -6,7 +6,8 @@ import { gunzipSync, inflateRawSync, inflateSync } from "node:zlib";
 
 import { BODY_BYTES_MAX, type Outcome, type Request, flawOfHeaders, inLowerCase } from "./calls.js";
 import { Connections } from "./connections.js";
-import { flawOfLifetime } from "./key-lifetime.js";
+import { HeaderNames, KEY_HEADER } from "./header-names.js";
+import { KEY_LIFETIME, flawOfLifetime } from "./key-lifetime.js";
 import { type PaceOptions, flawOfPace } from "./pace.js";
 import { timerMs, within } from "./waiting.js";
 
@@ -24,6 +25,10 @@ export interface OutsideOptions extends PaceOptions {
    * ends as unknown. With 0, a call takes effect at most once. By default it is sent however late.
    */
   keyLifetimeMs?: number;
+  /** The header that carries the idempotency key, such as `PayPal-Request-Id`. The default is `Idempotency-Key`. */
+  keyHeader?: string;
+  /** The headers of responses that an `Outcome` keeps, up to eight. By default it keeps none. */
+  responseHeaders?: readonly string[];
   /**
    * Calls that follow each other closely share a connection. That is faster, but if the other side closes one without saying so,
    * the call on it is in doubt.
@@ -46,6 +51,7 @@ export class Outside {
   readonly keyLifetimeMs?: number;
   private readonly url: URL;
   private readonly headers: Record<string, string>;
+  private readonly headerNames: HeaderNames;
   private readonly connections: Connections;
   private readonly headersFrom: OutsideOptions["headersFrom"];
   private readonly holdsUnauthorized: boolean;
@@ -56,13 +62,22 @@ export class Outside {
     [this.headersFrom, this.holdsUnauthorized] = [headersFrom, holdUnauthorized];
     this.pace = { rate, atOnce };
     this.keyLifetimeMs = keyLifetimeMs;
+    this.headerNames = new HeaderNames(options.keyHeader, options.responseHeaders);
     const isValid = URL.canParse(address) && /^https?:\/\/[^@/?]+(\/[^?]*)?$/i.test(address.trim());
     const why = isValid
-      ? (flawOfHeaders(headers) ?? flawOfPace(this.pace) ?? flawOfLifetime(keyLifetimeMs))
+      ? (flawOfHeaders(headers) ?? flawOfPace(this.pace) ?? flawOfLifetime(keyLifetimeMs) ?? this.headerNames.flaw())
       : "its address is not valid; write one like https://pay.example/v1, without a query or a password";
     if (why) throw new TypeError(`the outside ${name}: ${why}`);
     [this.url, this.headers] = [new URL(address), inLowerCase(Object.entries(headers))];
     this.connections = new Connections(this.url.protocol === "https:", keepConnections, ca);
+  }
+
+  /** What each of its calls tells the simulator and `dacapo why`, if anything. */
+  attributes(): Record<string, string> | undefined {
+    const attributes: Record<string, string> = {};
+    if (this.headerNames.key) attributes[KEY_HEADER] = this.headerNames.key;
+    if (this.keyLifetimeMs !== undefined) attributes[KEY_LIFETIME] = String(Math.round(this.keyLifetimeMs));
+    return Object.keys(attributes).length > 0 ? attributes : undefined;
   }
 
   /** Whether the call waits until the credentials work. */
@@ -81,7 +96,7 @@ export class Outside {
       warn(`the function for the headers of a call failed: ${String(error)}`);
       return { body: "", error: "the function for its headers failed", retryAfterMs: 0, sent: "lacks headers" };
     }
-    return this.exchange({ ...request, headers: { ...request.headers, ...headers } }, timeoutMs, endsAt);
+    return this.exchange({ ...request, headers: { ...request.headers, ...headers } }, timeoutMs, endsAt, warn);
   }
 
   /** Ends the attempts that are under way. */
@@ -96,13 +111,15 @@ export class Outside {
     return { ...this.headers, ...inLowerCase(Object.entries(given)) };
   }
 
-  private exchange(request: Request, timeoutMs: number, endsAt: number): Promise<Reply> {
-    const sent = (this.url.protocol === "https:" ? https : http).request(this.url, this.optionsOf(request));
+  private exchange(request: Request, timeoutMs: number, endsAt: number, warn: (text: string) => void): Promise<Reply> {
+    const isSecure = this.url.protocol === "https:";
+    const sent = (isSecure ? https : http).request(this.url, this.optionsOf(request));
     this.connections.noteRequest(sent);
     let isConnecting = false;
     sent.on("socket", (socket) => {
       isConnecting = socket.connecting;
-      if (isConnecting) socket.once("connect", () => (isConnecting = false));
+      // No byte of the request leaves before the handshake has ended, and the certificate is trusted.
+      if (isConnecting) socket.once(isSecure ? "secureConnect" : "connect", () => (isConnecting = false));
     });
     let [beginning, answer] = ["", undefined as IncomingMessage | undefined];
     const noteBeginning = (bytes: Buffer) => (beginning = (beginning + bytes.toString("latin1", 0, 16)).slice(0, 16));
@@ -110,7 +127,8 @@ export class Outside {
       const status = () => answer?.statusCode ?? (Number(/^HTTP\/1\.[01] ([2-9]\d\d)\s/.exec(beginning)?.[1]) || undefined);
       const end = (body: Outcome & Pick<Reply, "isBroken">) => {
         clearTimeout(late);
-        resolve({ ...body, status: status(), retryAfterMs: retryAfterMs(answer?.headers ?? {}), sent: isConnecting ? "no" : "perhaps" });
+        const headers = answer && this.headerNames.kept(answer, warn);
+        resolve({ ...body, status: status(), headers, retryAfterMs: retryAfterMs(answer?.headers ?? {}), sent: isConnecting ? "no" : "perhaps" });
         sent.socket?.off("data", noteBeginning);
         // After a whole response, the connection may already serve another request.
         if (!answer?.readableEnded || !sent.writableFinished) sent.destroy();
@@ -131,7 +149,7 @@ export class Outside {
 
   private optionsOf({ method, path, headers, idempotency_key: key = "", body }: Request): http.RequestOptions {
     const length = body && { "content-length": String(Buffer.byteLength(body)) };
-    const all = Object.entries({ "user-agent": "dacapo", ...headers, "idempotency-key": key, ...length });
+    const all = Object.entries({ "user-agent": "dacapo", ...headers, [this.headerNames.ofKey]: key, ...length });
     return {
       method,
       // The path `/` is the address itself, such as that of a webhook.

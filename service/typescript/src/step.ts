@@ -7,7 +7,6 @@ import type { AnyEvents, Event, NewEvent } from "./events.js";
 import { keepingNumbers } from "./exact.js";
 import { type Guards, Reach } from "./guards.js";
 import { CALL_REQUESTED } from "./ids.js";
-import { KEY_LIFETIME } from "./key-lifetime.js";
 import { marked } from "./large-numbers.js";
 import { OpenReads } from "./open-reads.js";
 import { CANCELLED, type Due, SET, cancelling, setting } from "./schedule.js";
@@ -107,8 +106,8 @@ export class OpenStep<State> implements HandlerStep<State>, SchedulingStep<State
     const { name, outsides } = this.definition;
     if (!outsides.has(outside)) throw new TypeError(`${name} calls "${outside}", which is none of its outsides; name it by \`Service.outside\``);
     this.emit(`${CALL_REQUESTED}${name}.${outside}`, key, requested(outside, call));
-    const [lifetimeMs, emitted] = [outsides.get(outside)?.keyLifetimeMs, this.events.at(-1)];
-    if (lifetimeMs !== undefined && emitted && !this.hasEnded) emitted.attributes = { [KEY_LIFETIME]: String(Math.round(lifetimeMs)) };
+    const [attributes, emitted] = [outsides.get(outside)?.attributes(), this.events.at(-1)];
+    if (attributes && emitted && !this.hasEnded) emitted.attributes = attributes;
   }
 
   /** Runs the user's function on this step, and waits for the reads that it has begun. */

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import type { Requested } from "../src/calls.js";
+import { type Requested, requested } from "../src/calls.js";
 import { stringify } from "../src/exact.js";
 import { canonical } from "../src/fold-report.js";
 import { digest } from "../src/ids.js";
@@ -200,4 +200,19 @@ await test("a step waits for its reads, and for nothing else", async () => {
   await late;
   assert.deepEqual([events.map(({ key }) => key), fixture.events.length], [["a", "b"], 2]);
   assert.match(warnings.join(), /^Taken of late is not published/);
+});
+
+await test("dates, decimals and lists of plain values do not nest", () => {
+  const on = new Date(0);
+  const form = { on, sum: new Decimal("1.50"), tag: ["a", 1], no: undefined, place: { row: 2n } } as unknown as Call["form"];
+  const { path, body } = requested("mail", { path: "/", form, query: { at: { gte: 1 } }, answer: "Sent" }).call.request;
+  assert.equal(path, "/?at%5Bgte%5D=1");
+  assert.deepEqual([...new URLSearchParams(body)], [["on", String(on)], ["sum", "1.50"], ["tag", "a"], ["tag", "1"], ["place[row]", "2"]]);
+});
+
+await test("names of headers that cannot be used are refused", () => {
+  const naming = (names: object) => () => new Service("shop", () => 0).outside("mail", "http://mail", names);
+  assert.throws(naming({ keyHeader: "Host" }), /cannot carry/);
+  assert.throws(naming({ responseHeaders: ["a b"] }), /no name/);
+  assert.throws(naming({ responseHeaders: Array<string>(9).fill("a") }), /fewer/);
 });

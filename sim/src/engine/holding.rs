@@ -30,8 +30,8 @@ struct Holding {
 
 impl Machine for Holding {
     dacapo_service::forward_to! {
-        machine: allow_early_deliveries, allow_narrow_guards, check_invariants, digest, failing_timers, incarnation,
-        key_lifetime, logs_replaced, outsides, routes, timers, trace_request, undeclared
+        machine: allow_early_deliveries, allow_narrow_guards, check_invariants, digest, failing_timers, header_names,
+        incarnation, key_lifetime, logs_replaced, outsides, routes, timers, trace_request, undeclared
     }
 
     fn handle_input(&mut self, now: Now, input: Input) {

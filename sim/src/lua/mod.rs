@@ -21,7 +21,7 @@ use dacapo_harness::{
 };
 use dacapo_properties::{
     Operation, Property, Scenario, ServiceSpec, handlers,
-    scenario::{Draw, StandIn},
+    scenario::{Draw, Mock, StandIn},
 };
 use dacapo_service::{
     InstanceConfig, Machine, Service as _,
@@ -303,9 +303,14 @@ impl Scenario for LuaScenario {
     }
 
     fn stand_in(&self, outside: &ServiceName) -> Option<StandIn> {
+        let mut mock = self.mock(outside)?;
+        Some(Box::new(move |request| mock(request).served))
+    }
+
+    fn mock(&self, outside: &ServiceName) -> Option<Mock> {
         let outside = self.workload.outsides().into_iter().find(|name| name == outside)?;
         let workload = self.workload.clone();
-        Some(Box::new(move |request| workload.serve(&outside, request)))
+        Some(Box::new(move |request| workload.respond(&outside, request)))
     }
 
     fn workload(&self, draw: &mut dyn Draw, customers: u32, operations: usize, duration_us: u64) -> Vec<Operation> {

@@ -10,7 +10,7 @@ use std::{collections::BTreeSet, sync::Arc};
 use dacapo_core::{Event, EventType, Key, ServiceName, trace::Record};
 use dacapo_properties::{
     Operation, Property, Scenario, ServiceSpec,
-    scenario::{Draw, StandIn},
+    scenario::{Draw, Mock, StandIn},
 };
 use dacapo_service::{
     InstanceConfig, Machine,
@@ -47,10 +47,13 @@ fn connect(mut services: Vec<ServiceSpec>, calls: &[(ServiceName, ServiceName)],
         let transport = Simulated::new(to.clone(), service.clone(), outside.clone());
         let behaviour = to.behaviour();
         // A sample is costly, and only the couriers of a run need it.
-        let key_lifetime = behaviour.and(caller).and_then(|spec| spec.sample().key_lifetime(&outside));
+        let sample = behaviour.and(caller).map(ServiceSpec::sample);
+        let key_lifetime = sample.as_ref().and_then(|sample| sample.key_lifetime(&outside));
+        let header_names = sample.map(|sample| sample.header_names(&outside)).unwrap_or_default();
         let make = move |config: InstanceConfig| -> Box<dyn Machine> {
-            let mut courier =
-                Courier::new(&service, &outside, transport.clone(), config).with_key_lifetime(key_lifetime);
+            let mut courier = Courier::new(&service, &outside, transport.clone(), config)
+                .with_key_lifetime(key_lifetime)
+                .with_header_names(header_names.clone());
             if behaviour.is_some_and(|it| !it.one_clock) {
                 courier = courier.by_own_clock();
             }
@@ -123,6 +126,7 @@ impl Scenario for Connected<'_> {
         has_programs_on_bus() -> bool;
         calls() -> Vec<(ServiceName, ServiceName)>;
         stand_in(outside: &ServiceName) -> Option<StandIn>;
+        mock(outside: &ServiceName) -> Option<Mock>;
         workload(draw: &mut dyn Draw, customers: u32, operations: usize, duration_us: u64) -> Vec<Operation>;
         inspections(operations: &[Operation], first_id: u64) -> Vec<Operation>;
         try_workload(draw: &mut dyn Draw, customers: u32, count: usize, lasting_us: u64) -> Result<Vec<Operation>, String>;

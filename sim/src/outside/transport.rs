@@ -11,9 +11,11 @@ use dacapo_core::{
     call::{Called, Served, delivered_at},
     trace::{Record, What},
 };
-use dacapo_harness::outside::{AttemptId, CallFaults, Decision, Fate, KeyMemory, Provider, Request, Returned, Sender};
-use dacapo_properties::{Scenario, scenario::StandIn};
-use dacapo_service::outside::{Attempt, Body, Heard, Reply, Transport};
+use dacapo_harness::outside::{
+    AttemptId, CallFaults, Decision, Fate, KeyMemory, Provider, Request, Returned, Sender, show_key_header,
+};
+use dacapo_properties::{Scenario, scenario::Mock};
+use dacapo_service::outside::{Attempt, Body, Heard, MockResponse, Reply, Transport};
 
 use crate::{
     engine::{Branch, chance::Chance},
@@ -29,7 +31,7 @@ const NEVER: Timestamp = Timestamp(u64::MAX);
 pub(super) struct Outsides(Arc<Mutex<Shared>>);
 
 struct Shared {
-    providers: BTreeMap<ServiceName, (Provider, StandIn)>,
+    providers: BTreeMap<ServiceName, (Provider, Mock)>,
     keys: KeyMemory,
     chance: Chance,
     latency_us: (u64, u64),
@@ -49,7 +51,7 @@ impl Outsides {
     }
 
     pub(super) fn of(scenario: &dyn Scenario, plan: &Plan, branch: Option<Branch>) -> Self {
-        let provider = |(_, name)| scenario.stand_in(&name).map(|mock| (name, (Provider::default(), mock)));
+        let provider = |(_, name)| scenario.mock(&name).map(|mock| (name, (Provider::default(), mock)));
         Self(Arc::new(Mutex::new(Shared {
             providers: scenario.calls().into_iter().filter_map(provider).collect(),
             keys: KeyMemory::of(plan),
@@ -125,13 +127,14 @@ impl Shared {
         }
     }
 
-    fn ask_mock(&mut self, outside: &ServiceName, request: &Request, decision: &Decision) -> Served {
+    fn ask_mock(&mut self, outside: &ServiceName, request: &Request, decision: &Decision) -> MockResponse {
         match self.providers.get_mut(outside) {
-            _ if !decision.reaches_mock => Served::Not,
+            _ if !decision.reaches_mock => Served::Not.into(),
             Some((_, mock)) => mock(&request.http),
             None => Served::Objected(
                 "nothing stands in for it; add `.outside(…)` to the simulation, or bus:outside to the workload".into(),
-            ),
+            )
+            .into(),
         }
     }
 }
@@ -176,9 +179,12 @@ impl Simulated {
         let mut shared = self.outsides.lock();
         let decision =
             if fate.reaches_provider() { shared.receive(&self.to, &request, attempt) } else { Decision::UNREACHED };
-        let served = shared.ask_mock(&self.to, &request, &decision);
+        let MockResponse { served, headers, .. } = shared.ask_mock(&self.to, &request, &decision);
         drop(shared);
         let (returned, mishap) = fate.settle(decision, &served, way * 2 > attempt.timeout);
+        let kept = attempt.header_names.kept(headers.iter().map(|(name, value)| (name.as_str(), value.as_bytes())));
+        let has_headers = !kept.is_empty() && matches!(returned, Returned::OfMock(_) | Returned::BrokenOff(_));
+        let headers = has_headers.then_some(Heard::Headers(attempt.id, kept));
         let (arrives, answer) = match returned {
             Returned::OfMock(reply) | Returned::OfFault(reply) => {
                 (now + way, vec![Heard::Ended(attempt.id, Ok(reply))])
@@ -190,7 +196,7 @@ impl Simulated {
             Returned::Lost => (NEVER, vec![Heard::Ended(attempt.id, Err("the connection broke".to_owned()))]),
             Returned::Nothing => (NEVER, Vec::new()),
         };
-        for heard in answer {
+        for heard in headers.into_iter().chain(answer) {
             self.put(if self.released.is_some() { now } else { arrives }, Travelling::Answer(heard));
         }
         self.called(request, served, mishap)
@@ -203,7 +209,7 @@ impl Simulated {
         let now = (!shared.is_healed).then_some(shared.now);
         let (provider, _) = shared.providers.get_mut(&self.to)?;
         let (request, decision) = provider.catch_up(now, &self.from)?;
-        let served = shared.ask_mock(&self.to, &request, &decision);
+        let served = shared.ask_mock(&self.to, &request, &decision).served;
         let (_, mishap) = Fate::Answered.settle(decision, &served, false);
         Some(self.called(request, served, mishap))
     }
@@ -218,6 +224,7 @@ impl Transport for Simulated {
         if let Some(delivered) = delivered_at(&attempt.event) {
             self.outsides.lock().keys.pass(&self.to, &attempt.event, delivered, &mut attempt.request);
         }
+        show_key_header(&attempt.event, &mut attempt.request);
         let (way, fates) = self.outsides.lock().draw(&self.to, &attempt);
         for fate in fates {
             self.put(now.monotonic + way, Travelling::Request { attempt: attempt.clone(), fate, way });

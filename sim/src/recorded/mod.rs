@@ -15,7 +15,7 @@ use dacapo_core::{
 };
 use dacapo_properties::{
     Operation, Property, Scenario, ServiceSpec, Violation,
-    scenario::{Draw, StandIn},
+    scenario::{Draw, Mock, StandIn},
 };
 use dacapo_service::past::PastError;
 
@@ -136,6 +136,7 @@ impl Scenario for Recorded {
         declarations() -> dacapo_service::invariants::Declarations;
         calls() -> Vec<(ServiceName, ServiceName)>;
         stand_in(outside: &ServiceName) -> Option<StandIn>;
+        mock(outside: &ServiceName) -> Option<Mock>;
         inspections(operations: &[Operation], first_id: u64) -> Vec<Operation>;
         try_inspections(operations: &[Operation], first_id: u64) -> Result<Vec<Operation>, String>;
         may_be_skipped() -> Vec<(ServiceName, EventType)>;

@@ -109,7 +109,7 @@ impl Simulation {
     /// Another system that the services call, made by [`outside`]. Faults make it slow, fail, lose answers and get
     /// requests twice. [`Promise::outside`] judges its state.
     pub fn outside<S: Clone + Send + Sync + 'static>(mut self, outside: Outside<S>) -> Self {
-        self.stand_ins.insert(outside.name().clone(), Arc::new(move || outside.stand_in()));
+        self.stand_ins.insert(outside.name().clone(), Arc::new(move || outside.mock()));
         self
     }
 

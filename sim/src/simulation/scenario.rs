@@ -6,14 +6,14 @@ use dacapo_core::{Event, Key, ServiceName};
 use dacapo_harness::simulation::{Definition, INSPECTIONS_FROM};
 use dacapo_properties::{
     Operation, Property, Scenario, ServiceSpec, handlers,
-    scenario::{Draw, StandIn},
+    scenario::{Draw, Mock, StandIn},
 };
 use dacapo_service::invariants::Declarations;
 
 use crate::outside;
 
 /// What makes each outside for a run.
-pub(super) type StandIns = BTreeMap<ServiceName, Arc<dyn Fn() -> StandIn + Send + Sync>>;
+pub(super) type StandIns = BTreeMap<ServiceName, Arc<dyn Fn() -> Mock + Send + Sync>>;
 
 type EventWords = Arc<dyn Fn(&Event) -> Option<String> + Send + Sync>;
 type StateWords = Arc<dyn Fn(&Key, &[&Event]) -> Option<String> + Send + Sync>;
@@ -57,6 +57,11 @@ impl Scenario for Composed {
     }
 
     fn stand_in(&self, outside: &ServiceName) -> Option<StandIn> {
+        let mut mock = self.mock(outside)?;
+        Some(Box::new(move |request| mock(request).served))
+    }
+
+    fn mock(&self, outside: &ServiceName) -> Option<Mock> {
         self.stand_ins.get(outside).map(|make| make())
     }
 

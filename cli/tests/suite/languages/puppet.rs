@@ -23,6 +23,9 @@ struct Settings {
     credentials: Option<String>,
     hold: bool,
     key_lifetime: Option<f64>,
+    key_header: Option<String>,
+    response_headers: Vec<String>,
+    outside_ca: Option<String>,
     rate: Option<f64>,
     at_once: Option<u32>,
     timer: Option<f64>,
@@ -80,6 +83,9 @@ fn runner(settings: &Settings, bus: &str) -> ServiceRunner {
         if let Some(file) = settings.credentials.clone() {
             let headers = |line: String| vec![("Authorization".to_owned(), line.replace("Authorization: ", ""))];
             address = address.headers_from(move || std::future::ready(std::fs::read_to_string(&file).map(headers)));
+        }
+        if let Some(ca) = &settings.outside_ca {
+            address = address.tls_ca(ca);
         }
         if settings.hold {
             address = address.hold_unauthorized();

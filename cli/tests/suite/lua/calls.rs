@@ -168,3 +168,31 @@ fn a_default_key_is_no_difference_in_a_rehearsal() {
     let rehearsed = run(directory, &["rehearse", "welcome.lua", "--db", "bus.db"]);
     assert_eq!(code(&rehearsed), 0, "{rehearsed:?}");
 }
+
+#[test]
+fn a_mock_gets_the_key_in_the_named_header_and_its_named_headers_are_kept() {
+    const MOCK: &str = r#"
+bus:outside("mail", function(request)
+  assert(request.headers["request-id"] == request.idempotency_key, "the key is in another header")
+  return HTTP_ACCEPTED, "", { ["X-Message-Id"] = "m-7", ["Set-Cookie"] = "secret" }
+end)
+bus:invariant("kept", function(event)
+  return event.type ~= "MailAnswered" or event.data.status ~= 202 or json.encode(event.data.headers) == '{"x-message-id":"m-7"}'
+end)
+bus:sometimes("welcomed", function(event) return event.type == "Welcomed" end)"#;
+    let scratch = Scratch::new("lua-calls-headers");
+    let (requests, _) = WORKLOAD.split_once("local sent").expect("has a mock");
+    fs::write(scratch.join("workload.lua"), [requests, MOCK].concat()).expect("can be written");
+    for (options, exit, words) in [
+        ("key_header = 'Request-Id', response_headers = { 'X-Message-Id' }", 0, "passed"),
+        ("response_headers = { 'X-Message-Id' }", 1, "the key is in another header"),
+        ("key_header = 'Request-Id', response_headers = {}", 1, "VIOLATED kept"),
+        ("key_header = 'Host'", 2, "cannot carry its idempotency key"),
+    ] {
+        let script = SCRIPT.replace("key_lifetime", &format!("{options}, key_lifetime"));
+        fs::write(scratch.join("welcome.lua"), script).expect("can be written");
+        let line = "sim --strict --services . --workload workload.lua --seeds 4 --engine event --no-shrink";
+        let output = run(scratch.path(), &line.split(' ').collect::<Vec<_>>());
+        assert!(code(&output) == exit && (stdout(&output) + &stderr(&output)).contains(words), "{options}: {output:?}");
+    }
+}

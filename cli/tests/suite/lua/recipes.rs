@@ -81,6 +81,19 @@ fn an_event_type_is_added_and_its_parked_key_retried_with_either_meaning() {
 }
 
 #[test]
+fn only_a_whole_amount_above_zero_is_taken() {
+    let scratch = Scratch::new("recipe-amount");
+    let directory = scratch.path();
+    save(directory, &[&recipe("Guard a balance")[0]]);
+    let bus = bus(directory);
+    let till = service(directory, &bus, "s.lua", &[]);
+    for body in [r#"{"pence":-500}"#, r#"{"pence":0}"#, r#"{"pence":0.5}"#, r#"{"pence":"1"}"#, "{}", ""] {
+        assert_eq!(till.ask("POST", "/take/ann", body).0, 400, "{body}");
+    }
+    assert_eq!(till.ask("POST", "/take/ann", r#"{"pence":1}"#).0, 409);
+}
+
+#[test]
 fn a_balance_is_guarded_unless_a_receipt_listener_sends_the_same_again() {
     const WORKLOAD: &str = "bus:publisher('bank')
 bus:workload(function(customers)
@@ -97,7 +110,7 @@ bus:sometimes('a_debit', function(event) return event.type == 'Moved' and event.
     fs::write(directory.join("w.lua"), WORKLOAD).expect("can be written");
     let receipts = recipe("What a receipt listener must not do");
     for (receipt, exit, words) in
-        [("", 0, "passed"), (&receipts[0], 1, "sent at s.lua:15"), (&receipts[1], 0, "passed")]
+        [("", 0, "passed"), (&receipts[0], 1, "sent at s.lua:16"), (&receipts[1], 0, "passed")]
     {
         save(directory, &[&recipe("Guard a balance")[0], receipt]);
         let simulated =

@@ -2,7 +2,7 @@
 
 import type { IncomingHttpHeaders, ServerResponse } from "node:http";
 
-import type { Event, Outcome, SchedulingStep, Service } from "dacapo";
+import type { Event, SchedulingStep, Service } from "dacapo";
 
 declare global {
   interface Events {
@@ -12,16 +12,11 @@ declare global {
     Placed: { items: string[] };
     RenewalDue: null;
     MinutePassed: number;
-    ChargeAnswered: Outcome;
-    Paid: null;
-    Declined: null;
-    PaymentInDoubt: null;
   }
 
   const service: Service<number, Events>;
   const step: SchedulingStep<number, Events>;
   const key: string;
-  const credentials: () => Record<string, string>;
 
   const body: { items: string[] };
   const user: string;

@@ -13,7 +13,7 @@ use crate::support::{
 };
 
 const GUIDE: &str = "docs/guides/python-and-typescript.md";
-const PAGES_WITH_EXAMPLES: [&str; 3] = [GUIDE, "docs/guides/timers.md", "docs/guides/calls.md"];
+const PAGES_WITH_EXAMPLES: [&str; 2] = [GUIDE, "docs/guides/timers.md"];
 const CHECK_OF_STATE: &str = r#"if ((await step.state(event.key)) === "Placed")"#;
 
 /// Makes a project with the settings of the template, and with the client that is already built.

@@ -1,7 +1,7 @@
 //! `bus:outside`, `bus:call` and `bus:effect`: calls to other systems.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::{Arc, Mutex, PoisonError},
     time::Duration,
 };
@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use super::{Host, fail, line, method, send_request};
 use crate::{
     lua::{caller::Caller, registered::Handler, run::Doing, value},
-    outside::{Call, Effect, courier_name},
+    outside::{Call, Effect, HeaderNames, courier_name, form::is_nested},
 };
 
 /// A call, as a script writes it.
@@ -65,9 +65,10 @@ pub(super) fn install(lua: &Lua, bus: &Table, host: &Host) -> mlua::Result<()> {
             }
             (LuaValue::Table(options), Some(service)) => {
                 courier_name(service, &name).or_else(|no| fail(lua, no))?;
-                let lifetime = key_lifetime(value::of_lua(lua, &LuaValue::Table(options))?)
+                let (lifetime, header_names) = read_options(value::of_lua(lua, &LuaValue::Table(options))?)
                     .or_else(|why| fail(lua, format!("the outside {name}: {why}")))?;
                 registered.key_lifetimes.extend(lifetime.map(|lifetime| (name.clone(), lifetime)));
+                registered.header_names.insert(name.clone(), header_names);
                 None
             }
             _ => {
@@ -86,7 +87,7 @@ pub(super) fn install(lua: &Lua, bus: &Table, host: &Host) -> mlua::Result<()> {
         };
         Ok(Effect::of(outcome.get("status")?, outcome.get("in_doubt")?).as_str())
     })?;
-    let at = host.clone();
+    let (at, warned_lines) = (host.clone(), Mutex::new(BTreeSet::new()));
     method(lua, bus, "bus:call(outside, key, request)", move |lua, arguments| {
         if !at.shared.lock().doing.may_send() {
             return fail(lua, "bus:call works in listeners, routes and timers only");
@@ -95,24 +96,51 @@ pub(super) fn install(lua: &Lua, bus: &Table, host: &Host) -> mlua::Result<()> {
         let Some((service, outsides)) = declared.lock().unwrap_or_else(PoisonError::into_inner).clone() else {
             return fail(lua, format!("this script has no outsides; write bus:outside({outside:?}) at its top"));
         };
+        if let Some((part, name)) = nested_field(&written)
+            && warned_lines.lock().unwrap_or_else(PoisonError::into_inner).insert(line(lua))
+        {
+            tracing::warn!(
+                target: "lua",
+                "{}: the field {name} of a call's {part} is a table, and is sent as JSON text; if the external service takes \
+                 nested fields, write their names with brackets, as in [\"{name}[key]\"] = value",
+                line(lua)
+            );
+        }
         let requested = read(&outside, written).and_then(|(call, answer)| call.requested(&service, &outsides, answer));
         send_request(lua, &at, arguments.usage, key, requested)
     })
 }
 
-/// Reads the options of `bus:outside`.
-fn key_lifetime(options: Value) -> Result<Option<Duration>, String> {
+/// Reads the options of `bus:outside`: the key lifetime, and the names of headers.
+fn read_options(mut options: Value) -> Result<(Option<Duration>, HeaderNames), String> {
     #[derive(Deserialize)]
     #[serde(deny_unknown_fields, expecting = "a table such as { key_lifetime = 86400 }")]
     struct Options {
         key_lifetime: Option<Value>,
+        key_header: Option<String>,
+        #[serde(default)]
+        response_headers: Vec<String>,
+    }
+    // An empty table is no list by itself.
+    if let Value::Object(fields) = &mut options {
+        fields.retain(|name, value| name != "response_headers" || *value != json!({}));
     }
     let options: Options = serde_json::from_value(options).map_err(|error| error.to_string())?;
-    let Some(seconds) = options.key_lifetime else { return Ok(None) };
+    let header_names = HeaderNames::new(options.key_header, options.response_headers);
+    header_names.check()?;
+    let Some(seconds) = options.key_lifetime else { return Ok((None, header_names)) };
     match seconds.as_f64().map(Duration::try_from_secs_f64) {
-        Some(Ok(lifetime)) => Ok(Some(lifetime)),
+        Some(Ok(lifetime)) => Ok((Some(lifetime), header_names)),
         _ => Err(format!("its key_lifetime is {seconds}; give the seconds, such as 86400 for a day")),
     }
+}
+
+/// Finds a table in the form or the query of a call. Returns that part, and the name of its field.
+fn nested_field(written: &Value) -> Option<(&'static str, &str)> {
+    ["form", "query"].into_iter().find_map(|part| {
+        let (name, _) = written[part].as_object()?.iter().find(|(_, value)| is_nested(value))?;
+        Some((part, name.as_str()))
+    })
 }
 
 fn read(outside: &str, mut written: Value) -> Result<(Call, EventType), String> {

@@ -7,11 +7,13 @@ mod key_memory;
 mod provider;
 mod way;
 
+use dacapo_core::{Event, call::CallRequest};
 use dacapo_properties::{
     Property,
     calls::CallsAreAnswered,
     refusal_is_certain::{self, RefusalIsCertain},
 };
+use dacapo_service::outside::key_header_of;
 
 pub use self::{
     key_memory::KeyMemory,
@@ -32,4 +34,11 @@ pub fn demanded_by(plan: &Plan, mut properties: Vec<Box<dyn Property>>) -> Vec<B
         properties.retain(|property| property.name() != refusal_is_certain::PROMISE.name);
     }
     properties
+}
+
+/// Shows a mock the idempotency key in the header that the caller has named for it, as the real provider would get it.
+pub fn show_key_header(call: &Event, request: &mut CallRequest) {
+    if let Some(name) = key_header_of(call) {
+        request.headers.insert(name.to_owned(), request.idempotency_key.clone());
+    }
 }

@@ -6,12 +6,13 @@ use dacapo_core::{
     Event, ServiceName,
     call::{CallRequest, Served},
 };
-use dacapo_properties::scenario::StandIn;
-use dacapo_service::Response;
+use dacapo_properties::scenario::{Mock, StandIn};
+use dacapo_service::{Response, outside::MockResponse};
 
 use super::{Always, Eventually, Observation, Promise};
 
 type Serve<S> = Arc<dyn Fn(&mut S, &CallRequest) -> Response + Send + Sync>;
+type HeaderValue<S> = Arc<dyn Fn(&S, &CallRequest) -> String + Send + Sync>;
 
 /// Another system in a simulation; made by [`outside`].
 #[derive(Clone)]
@@ -19,6 +20,7 @@ pub struct Outside<S> {
     name: ServiceName,
     start: S,
     serve: Serve<S>,
+    headers: Vec<(String, HeaderValue<S>)>,
 }
 
 /// A stand-in for another system: its name, its state when a run begins, and what it does with a request. The closure
@@ -32,7 +34,7 @@ pub fn outside<S>(
     start: S,
     serve: impl Fn(&mut S, &CallRequest) -> Response + Send + Sync + 'static,
 ) -> Outside<S> {
-    Outside { name: ServiceName::of(name), start, serve: Arc::new(serve) }
+    Outside { name: ServiceName::of(name), start, serve: Arc::new(serve), headers: Vec::new() }
 }
 
 impl<S: Clone + Send + 'static> Outside<S> {
@@ -41,12 +43,30 @@ impl<S: Clone + Send + 'static> Outside<S> {
         &self.name
     }
 
+    /// Adds a header to its responses. The closure sees its state after the request.
+    #[must_use]
+    pub fn header(mut self, name: &str, value: impl Fn(&S, &CallRequest) -> String + Send + Sync + 'static) -> Self {
+        self.headers.push((name.to_owned(), Arc::new(value)));
+        self
+    }
+
     /// It, for one run.
     pub fn stand_in(&self) -> StandIn {
-        let Self { start: mut state, serve, .. } = self.clone();
+        let mut mock = self.mock();
+        Box::new(move |request| mock(request).served)
+    }
+
+    /// It, for one run, with the headers of its responses.
+    #[doc(hidden)]
+    pub fn mock(&self) -> Mock {
+        let Self { start: mut state, serve, headers, .. } = self.clone();
         Box::new(move |request| {
             let Response { status, body, .. } = serve(&mut state, request);
-            Served::Answered(status, body)
+            let mut response = MockResponse::from(Served::Answered(status, body));
+            for (name, value) in &headers {
+                response = response.with_header(name, value(&state, request));
+            }
+            response
         })
     }
 

@@ -5,7 +5,8 @@ use std::{
     net::{TcpListener, TcpStream},
 };
 
-use dacapo_core::call::{CallRequest, Served};
+use dacapo_core::call::CallRequest;
+use dacapo_service::outside::MockResponse;
 
 use crate::{Program, observe::protocols::http::Parser, system::MockKind};
 
@@ -21,11 +22,12 @@ impl Program {
 
 /// Gives each request to the mock, until the run ends.
 #[doc(hidden)]
-pub fn serve_mock(mock: &dyn Fn(&CallRequest) -> Served) -> io::Result<()> {
+pub fn serve_mock<R: Into<MockResponse>>(mock: &dyn Fn(&CallRequest) -> R) -> io::Result<()> {
     let listener = TcpListener::bind(("0.0.0.0", 80))?;
     loop {
         let (mut stream, _) = listener.accept()?;
-        let body = serde_json::to_string(&mock(&read_request(&mut stream)?))?;
+        let response: MockResponse = mock(&read_request(&mut stream)?).into();
+        let body = serde_json::to_string(&response)?;
         stream.write_all(format!("HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n{body}", body.len()).as_bytes())?;
     }
 }

@@ -157,6 +157,14 @@ impl Service for Accounts {
         self.0.key_lifetime.map(Duration::from_secs_f64)
     }
 
+    fn key_header(&self, _: &ServiceName) -> Option<String> {
+        self.0.key_header.clone()
+    }
+
+    fn response_headers(&self, _: &ServiceName) -> Vec<String> {
+        self.0.response_headers.clone()
+    }
+
     fn personal(&self) -> Vec<Rule> {
         self.0.personal.then(|| Rule::new(EventType::of("Signed"), ["name"]).about("user")).into_iter().collect()
     }
@@ -221,7 +229,7 @@ fn call(asked: &Value) -> Call {
         "query" => pairs(value).fold(call, |call, (name, value)| call.query(name, value)),
         "headers" => pairs(value).fold(call, |call, (name, value)| call.header(name, value)),
         "json" => call.json(value),
-        "form" => call.form(pairs(value)),
+        "form" => call.nested_form(value),
         "body" => call.body("text/plain; charset=utf-8", text(value)),
         "idempotency_key" => call.idempotency_key(text(value)),
         "deadline" => call.deadline(seconds(value)),

@@ -2,7 +2,7 @@
 
 use std::{
     cmp::Reverse,
-    collections::{BTreeMap, VecDeque},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     sync::Arc,
     time::Duration,
 };
@@ -13,14 +13,19 @@ use dacapo_core::{
     call::{CallRequest, delivered_at},
 };
 use dacapo_properties::calls::requested_by;
+use dacapo_service::outside::key_header_of;
 use serde_json::Value;
 
 use crate::observe::protocols::http::Message;
+
+const IDEMPOTENCY_KEY: &str = "idempotency-key";
 
 /// The calls of all logs of a run, since a courier may go on with one that a restore has lost.
 #[derive(Default)]
 pub(super) struct Calls {
     by_idempotency_key: BTreeMap<String, Vec<Call>>,
+    /// The headers that those calls name for their keys.
+    key_headers: BTreeSet<String>,
     /// The calls that have no response, each with its place among those of its idempotency key.
     open: BTreeMap<EventId, usize>,
     /// When each call was delivered, less one delivery for each attempt that has arrived.
@@ -49,6 +54,7 @@ impl Calls {
             self.open.remove(cause);
         }
         let call = Call::of(event, now_us)?;
+        self.key_headers.insert(call.key_header().to_owned());
         let alike = self.by_idempotency_key.entry(call.request.idempotency_key.clone()).or_default();
         self.open.insert(event.id.clone(), alike.len());
         alike.push(call);
@@ -57,7 +63,9 @@ impl Calls {
 
     /// Counts a request to this mock as an attempt of its call, if it has one. A courier makes the oldest open call first.
     pub(super) fn count_attempt(&mut self, mock: &ServiceName, request: &Message) -> Option<Call> {
-        let alike = self.by_idempotency_key.get_mut(request.header("idempotency-key")?)?;
+        let mut keys = self.key_headers.iter().filter_map(|name| request.header(name));
+        let key = keys.find(|key| self.by_idempotency_key.contains_key(*key))?;
+        let alike = self.by_idempotency_key.get_mut(key)?;
         let fitting = alike.iter_mut().enumerate().filter(|(_, call)| call.has_target_of(request));
         let (_, call) = fitting.max_by_key(|(place, call)| {
             let age_if_open = (self.open.get(&call.event.id) == Some(place)).then_some(Reverse(*place));
@@ -102,6 +110,11 @@ impl Call {
             committed_us,
             attempts: 0,
         })
+    }
+
+    /// The header that carries its idempotency key.
+    pub(super) fn key_header(&self) -> &str {
+        key_header_of(&self.event).unwrap_or(IDEMPOTENCY_KEY)
     }
 
     /// The address of an external service may have a path of its own, which comes first.

@@ -25,7 +25,7 @@ use dacapo_core::{
     Event, Key, Position, ServiceName, Timestamp, Version, call::CallRequest, trace::Frame, wire::FromBus,
 };
 use dacapo_harness::{
-    outside::{AttemptId, CallFaults, Decision, Fate, KeyMemory, Provider, Request, Sender},
+    outside::{AttemptId, CallFaults, Decision, Fate, KeyMemory, Provider, Request, Sender, show_key_header},
     plan::Plan,
     simulation::planned::is_planned,
 };
@@ -143,7 +143,8 @@ impl Mocks {
         let mut call = self.calls.count_attempt(mock, request)?;
         let delivered = self.calls.take_delivery(&call);
         self.keys.pass(mock, &call.event, delivered, &mut call.request);
-        for (_, value) in request.headers.iter_mut().filter(|(name, _)| name == "idempotency-key") {
+        show_key_header(&call.event, &mut call.request);
+        for (_, value) in request.headers.iter_mut().filter(|(name, _)| name == call.key_header()) {
             value.clone_from(&call.request.idempotency_key);
         }
         Some(call)

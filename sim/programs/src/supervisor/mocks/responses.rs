@@ -3,7 +3,7 @@
 //! A courier repeats a failing call for ten minutes by default, and a run cannot wait that long. So after the faults, a call that
 //! keeps failing gets a `Retry-After` beyond its deadline. Its courier then ends it as it would have at the deadline.
 
-use std::{io, time::Duration};
+use std::{collections::BTreeMap, io, time::Duration};
 
 use dacapo_core::{
     call::{Called, Served},
@@ -14,7 +14,7 @@ use dacapo_harness::{
     cast,
     outside::{Fate, Returned},
 };
-use dacapo_service::outside::{BODY_BYTES_MAX, Reply};
+use dacapo_service::outside::{BODY_BYTES_MAX, MockResponse, Reply};
 use serde::de::IgnoredAny;
 
 use super::{Attempt, Job, Travelling, calls::Call};
@@ -33,8 +33,12 @@ impl Run<'_> {
         let served = match of_mock.clone() {
             None => Served::Not,
             Some(wrapped) if self.specs[attempt.route.mock].mock == Some(MockKind::Function) => {
-                of_mock = None;
-                serde_json::from_slice(&wrapped.body)?
+                let MockResponse { served, headers, .. } = serde_json::from_slice(&wrapped.body)?;
+                of_mock = match &served {
+                    Served::Answered(status, body) => Some(message_with(*status, body.clone(), headers)),
+                    Served::Not | Served::Objected(_) => None,
+                };
+                served
             }
             Some(mut response) => {
                 response.decompress(BODY_BYTES_MAX);
@@ -117,12 +121,12 @@ impl Run<'_> {
 }
 
 fn message_of(Reply { status, body, .. }: Reply) -> Message {
+    message_with(status, body, BTreeMap::new())
+}
+
+fn message_with(status: u16, body: String, mut headers: BTreeMap<String, String>) -> Message {
     let is_json = serde_json::from_str::<IgnoredAny>(&body).is_ok();
     let content_type = if is_json { "application/json" } else { "text/plain; charset=utf-8" };
-    Message {
-        status,
-        headers: vec![("content-type".into(), content_type.into())],
-        body: body.into(),
-        ..Message::default()
-    }
+    headers.entry("content-type".to_owned()).or_insert_with(|| content_type.to_owned());
+    Message { status, headers: headers.into_iter().collect(), body: body.into(), ..Message::default() }
 }

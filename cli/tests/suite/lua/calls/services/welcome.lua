@@ -1,4 +1,4 @@
-bus:register("welcome", { start = "now", retry_parked = true })
+bus:register("welcome", { retry_parked = true })
 bus:outside("mail", { key_lifetime = 86400 })
 
 bus:add_route("/guests/{name}", POST, function(method, route, args, data)
@@ -8,7 +8,7 @@ end)
 
 bus:add_event_listener("MailAnswered", function(event_type, key, correlation, outcome)
   local effect = bus:effect(outcome)
-  if effect == "done" then
+  if effect == "done" then -- Accepted, not yet delivered.
     bus:send("Welcomed", key, true, nil, { receipt = outcome.body })
   elseif effect == "refused" then
     bus:send("LetterRefused", key, true, nil, { status = outcome.status })
