@@ -44,7 +44,7 @@ def a_service_that_starts_now_makes_no_old_calls(world: World) -> None:
 
 @rule()
 def a_service_that_starts_now_says_what_it_has_passed_over(world: World) -> None:
-    """In the session that registers it, let such a service log how many earlier events have its types. Stop counting at 10,000."""
+    """In the session that registers it, let such a service log how many earlier events have its types."""
     world.serve(read_page_events=2)
     world.publish(*[told(f"k-{n}", emit=[event("Made", "made")]) for n in range(5)], event("Other", "other"))
     logs = []
@@ -60,6 +60,15 @@ def a_service_that_starts_now_says_what_it_has_passed_over(world: World) -> None
     world.dacapo("types", "accounts", "--from-beginning", "Told", "--bus", world.address)
     world.service(start="now")
     same(len(world.events(5, type="Made")), 5)
+
+
+@rule()
+def counting_earlier_events_has_a_limit(world: World) -> None:
+    """Stop counting them after the page that reaches 10,000, and say that there may be more."""
+    world.serve(read_page_events=500)
+    for _ in range(11):
+        world.publish(*[told("old")] * 1000)
+    world.service(start="now").logs(f"{PASSED_OVER} at least 10000 of")
 
 
 @rule()

@@ -70,7 +70,7 @@ bus:sometimes("a kept header", function(it) return it.type == "said" and it.text
     let service = CHARGES
         .replace(r#"/v1")"#, r#"/v1", key_header="Request-Id", response_headers=["Charge-Id"])"#)
         .replace("step: None if", "step: print(dacapo.Outcome.of(event).headers, flush=True) if");
-    let flags = ["--program", "shop=PYTHON shop.py", "--faults", "outside-throttles", "--strict"];
+    let flags = ["--program", "shop=PYTHON shop.py", "--faults", "restore,outside-busy", "--strict"];
     let Some(passed) = simulated(&Trial::of("bus-headers"), &service, WORKLOAD, &flags) else { return };
     assert_prints(&passed, 0, &["refusal_is_certain"]);
 }
