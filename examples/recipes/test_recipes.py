@@ -240,6 +240,8 @@ class Stripe(ThreadingHTTPServer):
         id, method = f"pi_{len(self.results)}", form["payment_method"]
         if method == "declined":
             return 402, {"error": {"type": "card_error", "code": "card_declined"}}
+        if method == "unknown":
+            return 400, {"error": {"type": "invalid_request_error"}}
         if method == "processing":
             return 200, {"id": id, "status": "processing"}
         self.ledger.append((form["metadata[order]"], id, int(form["amount"])))
@@ -256,6 +258,10 @@ class StripeHandler(BaseHTTPRequestHandler):
         status, body = self.server.result_of(self.headers["Idempotency-Key"], form)
         self.server.requests.append(method := form["payment_method"])
         count, content = self.server.requests.count(method), json.dumps(body).encode()
+        if method == "garbled":
+            content = b"<html>"
+        if method == "expired" and count == 1:
+            status = 401
         if method == "lost" and count == 1:
             return
         self.send_response_only(status)
@@ -274,6 +280,7 @@ class Payment(unittest.TestCase):
 
     def test_the_log_agrees_with_the_ledger(self) -> None:
         expected = {"good": "Paid", "lost": "Paid", "broken": "Paid", "declined": "Declined", "processing": "NeedsReview", "failing": "NeedsReview"}
+        expected |= {"unknown": "NeedsReview", "garbled": "NeedsReview", "expired": "Paid"}
         stripe = self.enterContext(Stripe())
         threading.Thread(target=stripe.serve_forever, args=[0.05]).start()
         self.addCleanup(stripe.shutdown)
@@ -283,8 +290,8 @@ class Payment(unittest.TestCase):
             until("each order has ended", lambda: all(map(self.ending, expected)))
         self.assertEqual({method: self.ending(method) for method in expected}, {method: [it] for method, it in expected.items()})
         paid = [(f"order-{method}", id, 500) for method in expected for id in data_of(f"order-{method}", "Paid")]
-        self.assertCountEqual([charge for charge in stripe.ledger if charge[0] != "order-failing"], paid)
-        self.assertEqual((len(stripe.ledger), stripe.requests.count("failing")), (4, 3))
+        self.assertCountEqual([charge for charge in stripe.ledger if charge[0] not in ("order-failing", "order-garbled")], paid)
+        self.assertEqual((len(stripe.ledger), stripe.requests.count("failing"), stripe.requests.count("processing")), (6, 3, 1))
 
 
 class Monthly(unittest.TestCase):

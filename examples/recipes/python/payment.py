@@ -10,7 +10,7 @@ STRIPE = os.environ["STRIPE"]
 CREDENTIALS = {"Authorization": f"Bearer {os.environ['STRIPE_KEY']}"}
 
 service = Service("billing", lambda: None)
-service.outside("stripe", STRIPE, headers=CREDENTIALS, key_lifetime=86400)
+service.outside("stripe", STRIPE, headers=CREDENTIALS, key_lifetime=86400, hold_unauthorized=True)
 
 
 def charge(step: Step[None], key: str, form: dict[str, Any], round: int) -> None:
@@ -25,13 +25,16 @@ def ordered(order: Event, step: Step[None]) -> None:
 @service.on("ChargeAnswered")
 def charged(answer: Event, step: Step[None]) -> None:
     outcome = Outcome.of(answer)
-    intent = outcome.json() if outcome.effect == "done" and outcome.body else {}
+    try:
+        intent = outcome.json() if outcome.effect == "done" else {}
+    except ValueError:  # The body is broken, or forgotten.
+        intent = {}
     form, round = outcome.about or ({}, 3)
     if intent.get("status") == "succeeded":
         step.emit("Paid", answer.key, intent["id"])
-    elif outcome.effect == "refused":
+    elif outcome.effect == "refused" and outcome.status == 402:
         step.emit("Declined", answer.key)
-    elif round < 3:
+    elif outcome.effect != "refused" and not intent and round < 3:
         charge(step, answer.key, form, round + 1)
     else:
         step.emit("NeedsReview", answer.key)

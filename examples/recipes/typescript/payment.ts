@@ -17,7 +17,7 @@ interface Events {
 }
 
 const service = new Service<null, Events>("billing", () => null);
-service.outside("stripe", STRIPE, { headers: CREDENTIALS, keyLifetimeMs: 86_400_000 });
+service.outside("stripe", STRIPE, { headers: CREDENTIALS, keyLifetimeMs: 86_400_000, holdUnauthorized: true });
 
 function charge(step: SchedulingStep<null, Events>, key: string, form: Call["form"], round: number) {
   step.call("stripe", key, { path: "/v1/payment_intents", form, answer: "ChargeAnswered", idempotencyKey: key, about: [form, round] });
@@ -26,11 +26,17 @@ function charge(step: SchedulingStep<null, Events>, key: string, form: Call["for
 service.on("Ordered", ({ key, data }, step) => charge(step, key, { ...data, confirm: true, off_session: true, metadata: { order: key } }, 1));
 
 service.on("ChargeAnswered", ({ key, data }, step) => {
-  const intent = effectOf(data) === "done" && data.body ? (JSON.parse(data.body) as Intent) : {};
+  const effect = effectOf(data);
+  let intent: Intent = {};
+  try {
+    if (effect === "done") intent = JSON.parse(data.body ?? "") as Intent;
+  } catch {
+    // The body is broken, or forgotten.
+  }
   const [form, round = 3] = data.about ?? [];
   if (intent.status === "succeeded" && intent.id) step.emit("Paid", key, intent.id);
-  else if (effectOf(data) === "refused") step.emit("Declined", key, null);
-  else if (round < 3) charge(step, key, form, round + 1);
+  else if (effect === "refused" && data.status === 402) step.emit("Declined", key, null);
+  else if (effect !== "refused" && !intent.status && round < 3) charge(step, key, form, round + 1);
   else step.emit("NeedsReview", key, null);
 });
 

@@ -25,8 +25,8 @@ async def tell_of_passed_over(client: Client, types: list[str], welcomed_at: int
         count, has_more = await _count(client, types, welcomed_at)
         if count:
             log.warning(
-                '%s starts "now", so it has passed over %s%d of the log\'s events; if its handlers need them, run '
-                "`dacapo types %s --from-beginning TYPE`",
+                '%s starts "now", so it has passed over %s%d of the log\'s events; its states have them, its handlers do not. '
+                "`dacapo types %s --from-beginning TYPE` runs those, and makes their calls",
                 client.source,
                 "at least " if has_more else "",
                 count,

@@ -77,8 +77,8 @@ impl PassedOver {
             let Self { service, count, .. } = self;
             let at_least = if has_more { "at least " } else { "" };
             tracing::warn!(
-                "{service} starts \"now\", so it has passed over {at_least}{count} of the log's events; if its handlers need \
-                 them, run `dacapo types {service} --from-beginning TYPE`"
+                "{service} starts \"now\", so it has passed over {at_least}{count} of the log's events; its states have \
+                 them, its handlers do not. `dacapo types {service} --from-beginning TYPE` runs those, and makes their calls"
             );
         }
     }

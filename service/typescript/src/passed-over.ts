@@ -23,7 +23,7 @@ export async function tellOfPassedOver(client: Client, types: readonly string[],
     if (count === 0) return;
     settings.warn(
       `${source} starts "now", so it has passed over ${hasMore ? "at least " : ""}${count} of the log's events; ` +
-        `if its handlers need them, run \`dacapo types ${source} --from-beginning TYPE\``,
+        `its states have them, its handlers do not. \`dacapo types ${source} --from-beginning TYPE\` runs those, and makes their calls`,
     );
   } catch (error) {
     // A token may not allow the reads, and no work waits for a bus that has no room for them.

@@ -33,8 +33,10 @@ fn charged(step: &mut Step<()>, order: &Id<OrderEvent>, outcome: &Outcome) -> Re
         (Effect::Done, _) if intent["status"] == "succeeded" => {
             step.emit(order, OrderEvent::Paid(intent["id"].clone()));
         }
-        (Effect::Refused, _) => step.emit(order, OrderEvent::Declined),
-        (_, Ok((form, round @ ..3_u32))) => charge(step, order, &form, round + 1)?,
+        (Effect::Refused, _) if outcome.status == Some(402) => step.emit(order, OrderEvent::Declined),
+        (Effect::Done | Effect::Unknown, Ok((form, round @ ..3_u32))) if !intent["status"].is_string() => {
+            charge(step, order, &form, round + 1)?;
+        }
         _ => step.emit(order, OrderEvent::NeedsReview),
     }
     Ok(())
@@ -63,7 +65,7 @@ pub(crate) fn serve_if_asked() {
         return;
     }
     let [bus, stripe, key] = ["DACAPO_BUS", "STRIPE", "STRIPE_KEY"].map(|name| env::var(name).expect("is set"));
-    let stripe = Address::new(&stripe).header("Authorization", format!("Bearer {key}"));
+    let stripe = Address::new(&stripe).header("Authorization", format!("Bearer {key}")).hold_unauthorized();
     let runner = ServiceRunner::new(billing(), &bus).outside("stripe", stripe);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("starts");
     runtime.block_on(runner.run()).expect("runs");
