@@ -42,9 +42,12 @@ pub struct Invocation {
     pub request: String,
     /// Where the function is defined or registered.
     pub stack: Stack,
-    /// The type that implements a service in Rust. Its functions are looked up by this name.
+    /// The type that implements a service or an entity in Rust. Its functions are looked up by this name.
     #[serde(skip)]
     pub rust_type: &'static str,
+    /// It is a listener of a script, which can have no effects but its events.
+    #[serde(skip)]
+    pub is_script: bool,
     pub reads: Vec<Read>,
     pub emits: Vec<Emit>,
     pub failure: Option<Failure>,
@@ -72,6 +75,8 @@ pub enum Kind {
     #[serde(rename = "applied")]
     Fold,
     ReadModel,
+    /// A service says that it starts later than the log. Only its line is noted.
+    Registration,
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]

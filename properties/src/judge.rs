@@ -11,15 +11,23 @@ use dacapo_service::invariants::Reading;
 use serde::Serialize;
 
 use crate::{
-    cluster,
+    always, cluster, eventually,
     kinds::Kinds,
     known::Known,
     observer::{Observer, bus_observers},
     of_programs,
     one_key_per_intent::OneKeyPerIntent,
-    property::{Property, Verdict, Violation},
+    property::{Promise, Property, Verdict, Violation},
     renewal::Renewal,
 };
+
+/// The promises that the code of a service can break.
+const OF_SERVICES: [&Promise; 4] = [
+    &always::rebuild_equals_live::PROMISE,
+    &always::cause_precedes_effect::PROMISE,
+    &eventually::everything_is_done::PROMISE,
+    &eventually::every_request_is_answered::PROMISE,
+];
 
 /// What is said of one property after a run.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -71,6 +79,14 @@ impl Judge {
     /// The promises of a bus with these limits, and the scenario's own properties.
     pub fn new(limits: &Limits, scenario: Vec<Box<dyn Property>>) -> Self {
         Self::of(bus_observers(limits), scenario)
+    }
+
+    /// The same for a run that trusts the bus: only those of its promises that the code of a service can break.
+    #[doc(hidden)]
+    pub fn of_services(limits: &Limits, scenario: Vec<Box<dyn Property>>) -> Self {
+        let mut observers = bus_observers(limits);
+        observers.retain(|observer| OF_SERVICES.iter().any(|promise| promise.name == observer.promise().name));
+        Self::of(observers, scenario)
     }
 
     /// The same for several buses on a replicated database, with the [promises of a cluster](cluster).

@@ -29,8 +29,7 @@ impl ServiceSpec {
     /// This service, with so many instances.
     pub fn of<S: Service>(service: S, instances: usize) -> Self {
         let name = service.name();
-        let make =
-            move |config: InstanceConfig| -> Box<dyn Machine> { Box::new(Instance::new(service.clone(), config)) };
+        let make = move |config: InstanceConfig| Instance::boxed(service.clone(), config);
         Self { name, instances, make: Arc::new(make) }
     }
 
@@ -83,6 +82,23 @@ impl dyn Draw + '_ {
     }
 }
 
+/// The operations of a run, and their actions.
+#[doc(hidden)]
+#[derive(Debug, Clone, Default)]
+#[non_exhaustive]
+pub struct DrawnWorkload {
+    pub operations: Vec<Operation>,
+    /// For each operation: the number of its action in the list, from 1; or 0. It is empty without actions.
+    pub actions: Vec<u16>,
+}
+
+/// Operations that are of no action.
+impl From<Vec<Operation>> for DrawnWorkload {
+    fn from(operations: Vec<Operation>) -> Self {
+        Self { operations, actions: Vec::new() }
+    }
+}
+
 /// What a run is made of.
 pub trait Scenario: Send + Sync {
     /// Its name on the command line.
@@ -126,6 +142,17 @@ pub trait Scenario: Send + Sync {
         duration_us: u64,
     ) -> Result<Vec<Operation>, String> {
         Ok(self.workload(draw, customers, operations, duration_us))
+    }
+    /// The same, and says which action each operation was drawn from.
+    #[doc(hidden)]
+    fn try_workload_by_action(
+        &self,
+        draw: &mut dyn Draw,
+        customers: u32,
+        operations: usize,
+        duration_us: u64,
+    ) -> Result<DrawnWorkload, String> {
+        self.try_workload(draw, customers, operations, duration_us).map(DrawnWorkload::from)
     }
     /// The same for [`inspections`](Self::inspections).
     #[doc(hidden)]

@@ -70,6 +70,11 @@ impl KnownTypes {
         dropped.into_iter().map(|event_type| dropped_in_words(service, event_type)).collect()
     }
 
+    /// The types that the service gets from the bus.
+    pub fn taken(&self) -> &BTreeSet<EventType> {
+        &self.taken
+    }
+
     /// Whether it refuses what may be a mistake.
     pub fn is_strict(&self) -> bool {
         self.is_strict

@@ -42,7 +42,7 @@ pub(crate) fn keep(
     let (runner, origin) = (subject.runner()?, || origin(info.provenance, subject));
     let added = saver.save(&*runner, plan.clone(), result.engine, (violated, result.finding().as_ref()), &origin)?;
     let kept = if saver.is_due(&added.bug) {
-        let story = || early::print(&terminal.on_stderr(), result, &plan, early::WHILE_SHRINKING);
+        let story = || early::print_glimpse(&terminal.on_stderr(), result);
         let first_run = |bug: &KnownBug| info.detailed.of(&*runner, &bug.plan, bug.engine, Depth::OneRun);
         // The story of programs does not wait for that run either.
         let took = if subject.is_programs() { Duration::MAX } else { first_run(&added.bug)?.took };

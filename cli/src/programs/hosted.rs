@@ -112,6 +112,7 @@ fn run() -> anyhow::Result<()> {
     let reporting = move |config| Reporting::new(make(InstanceConfig { record: true, ..config }), folds);
     let runner =
         ServiceRunner::of(service.name.clone(), move |config| Box::new(reporting(config)), &default_bus("http"));
+    let runner = runner.without_count_of_passed_over();
     let mut runner = runner.instance(rustix::system::uname().nodename().to_string_lossy()).listen("0.0.0.0:80");
     for (_, outside) in workload.calls().iter().filter(|(caller, _)| *caller == service.name) {
         runner = runner.outside(outside.as_str(), Address::new(&format!("http://{outside}")));

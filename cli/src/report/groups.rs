@@ -27,9 +27,7 @@ impl Entry {
         let (mut whole, mut routes) = (self.diagnosis.clone(), Vec::new());
         for other in &self.same_lines {
             for suspect in &other.diagnosis.suspects {
-                if !whole.suspects.contains(suspect) {
-                    whole.suspects.push(suspect.clone());
-                }
+                whole.suspect(suspect.clone());
             }
             let route = readable(other.about.as_deref().unwrap_or_default()).into_owned();
             if other.about != self.about && !routes.contains(&route) {

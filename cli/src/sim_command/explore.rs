@@ -478,7 +478,7 @@ impl Processes<'_> {
         tally: &mut Tally,
     ) -> anyhow::Result<CampaignEnd> {
         let (config, mut ended) = (self.config, CampaignEnd::SeedsDone);
-        for (place, round) in mix::making_up_for(seeds).into_iter().enumerate() {
+        for (place, round) in mix::making_up_for(self.alarm.scenario, seeds).into_iter().enumerate() {
             let verdict = Verdict::of_campaign(tally, ended, self.expected, Vec::new(), config.is_strict);
             let lacks_faults =
                 config.is_strict && missed_faults::lacks_faults(&profile::named(&config.profile)?, tally);

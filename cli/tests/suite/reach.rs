@@ -264,7 +264,7 @@ fn a_longer_list_gets_more_operations_unless_the_user_says_otherwise_and_stats_h
 }
 
 #[test]
-fn three_seeds_in_four_are_light_and_the_others_are_as_their_profile_says() {
+fn most_seeds_are_light_and_the_others_are_as_their_profile_says() {
     let scenario = scenario(&long_list("reach-mix", ""));
     let strict = Profile::swarm().with_new_faults(&scenario).unwrap();
     let mut light = Vec::new();
@@ -274,7 +274,7 @@ fn three_seeds_in_four_are_light_and_the_others_are_as_their_profile_says() {
         let plan = Mix::SizedByUser.draw(&scenario, seed, &strict, draw).unwrap();
         light.extend((plan != draw(&strict).unwrap()).then_some(plan));
     }
-    assert_eq!((light.len(), light[6].seed), (72, 9));
+    assert_eq!((light.len(), light[6].seed), (83, 9));
     let mut with_early_jumps = BTreeSet::new();
     for plan in &light {
         assert_eq!(plan.settings.store, StoreKind::Memory);
@@ -289,4 +289,72 @@ fn three_seeds_in_four_are_light_and_the_others_are_as_their_profile_says() {
         }
     }
     assert!((5..light.len() / 2).contains(&with_early_jumps.len()), "{with_early_jumps:?}");
+}
+
+/// Makes three calls in a row, and takes an unknown effect of the last for a success.
+const CARELESS: &str = r#"bus:register("shop", { START })
+bus:outside("bank")
+local function call(key, step) bus:call("bank", key, { path = "/" .. step, about = step, answer = "Answered" }) end
+bus:add_route("/orders/{id}", POST, function(_, _, args) bus:send("Placed", "order-" .. args.id, true, nil, {}) return 202 end)
+bus:add_event_listener("Placed", function(_, key) call(key, 1) end)
+bus:add_event_listener("Answered", function(_, key, _, outcome)
+  if outcome.about == 3 then return bus:send("Done", key, true, nil, { effect = bus:effect(outcome) }) end
+  if bus:effect(outcome) ~= "done" then return bus:send("Failed", key, true, nil, {}) end
+  call(key, outcome.about + 1)
+end)"#;
+
+const ORDERING: &str = r#"bus:actions({ service = "shop", { "POST /orders/{order}", makes = "order" } })
+bus:outside("bank", function() return 201, {} end)
+"#;
+
+#[test]
+fn a_short_campaign_leaves_the_effect_of_the_last_call_of_a_workflow_unknown() {
+    let known =
+        "bus:invariant('known', function(event) return event.type ~= 'Done' or event.data.effect ~= 'unknown' end)";
+    let shop = project("reach-unknown", &CARELESS.replace("START", ""), &[ORDERING, known].concat());
+    let text = printed(&shop, "sim --strict --seeds 20 --operations 10 --no-shrink --keep-going --json", 1);
+    assert!(text.matches(r#""property":"known""#).count() >= 3, "{text}");
+}
+
+#[test]
+fn a_service_that_first_registers_after_an_event_is_named_with_its_line() {
+    let workload = r#"bus:outside("bank", function() return 201, {} end)
+        bus:publisher("web")
+        bus:workload(function() return { { at = 0.5, service = "web", path = "/events", body = { type = "Placed", key = "order-1" } } } end)
+        bus:faults({ { at = 0, lasting = 2, pause = "shop-0" }, { at = 0, lasting = 2, pause = "shop-1" } })
+        bus:workflow("order", { begins = "Placed", ends = { "Done", "Failed" } })"#;
+    let shop = project("reach-now", &CARELESS.replace("START", "start = 'now'"), workload);
+    let text = printed(&shop, "sim --profile calm --seeds 1", 1);
+    assert!(text.contains("shop first registers for Placed") && !text.contains("No service takes"), "{text}");
+    assert!(text.contains("look at services/shop.lua:1, which lets the service start after the event"), "{text}");
+}
+
+#[test]
+fn stats_count_by_action_and_give_the_commonest_reason() {
+    let workload =
+        "bus:actions({ service = 'shop', { 'POST /orders/{order}', makes = 'order' }, 'POST /bills/none/file' })";
+    let text = printed(&project("reach-actions", BILLING, workload), "sim --seeds 1 --operations 20 --stats", 0);
+    let second = text.split(" 2. POST /bills/none/file 0 of ").nth(1).unwrap_or_else(|| panic!("{text}"));
+    assert!(second.contains(" refused with 400"), "{text}");
+}
+
+#[test]
+fn a_violation_in_a_light_seed_is_judged_and_saved_with_all_promises_of_the_bus() {
+    let workload = format!("{PAYING}bus:invariant('never', function(event) return event.type ~= 'Billed' end)");
+    let shop = project("reach-trust", BILLING, &workload);
+    let scenario = scenario(&shop);
+    let draw = |profile: &Profile| Plan::try_draw(&scenario, 5, profile);
+    assert!(Mix::SizedByActions.draw(&scenario, 5, &Profile::swarm(), draw).unwrap().details().trusts_bus);
+    printed(&shop, "sim --seed 5 --no-shrink", 1);
+    let bug = fs::read_dir(shop.join(".dacapo/bugs")).unwrap().next().expect("is saved").unwrap();
+    assert!(!fs::read_to_string(bug.path()).unwrap().contains("trusts_bus"));
+}
+
+#[test]
+fn checks_at_the_end_see_no_change_by_another() {
+    let check = "function(events) calls = (calls or 0) + 1
+        assert(calls == 1 and events[1].type == 'Placed' and not events[1].data.mark, 'another check has been here')
+        events[1].data.mark, events[1].type = true, 'Changed' table.remove(events) end";
+    let workload = format!("{PAYING}bus:at_the_end('one', {check}) bus:at_the_end('two', {check})");
+    printed(&project("reach-checks", BILLING, &workload), "sim --seeds 2 --operations 10 --profile calm", 0);
 }

@@ -17,6 +17,9 @@ use crate::{
     trace::{InProgram, Record, What},
 };
 
+/// A reader tries no more lines than these.
+const SUSPECTS_MAX: usize = 3;
+
 /// What a reader needs to fix a violation.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -25,7 +28,7 @@ pub struct Diagnosis {
     /// What went wrong and where. None if only the message of the property says that.
     pub title: Option<String>,
     pub comparisons: Vec<Comparison>,
-    /// The likeliest first.
+    /// The likeliest first, and at most three.
     pub suspects: Vec<Suspect>,
     /// The sources of all deciding steps, each once.
     pub sources: Vec<Source>,
@@ -82,6 +85,8 @@ pub enum Role {
     DecidingRead,
     Handler,
     StepBefore,
+    IdleHandler,
+    Registration,
 }
 
 impl Diagnosis {
@@ -105,7 +110,13 @@ impl Diagnosis {
         for line in story {
             diagnosis.add(line);
         }
-        diagnosis.suspects.sort_by_key(|suspect| suspect.role);
+        let mut likeliest_first: Vec<&Line> = story.iter().collect();
+        likeliest_first.sort_by_key(|line| (line.rank, line.role));
+        for line in likeliest_first {
+            if let (Some(role), Some(source)) = (line.role, line.source.as_deref()) {
+                diagnosis.suspect(Suspect { role, source: outermost(source).clone() });
+            }
+        }
         diagnosis.is_partial |= matches!(diagnosis.suspects[..], [Suspect { role: Role::StaleWrite, .. }]);
         let title = match (&diagnosis.mistake, finding) {
             (Some(mistake), Some(finding)) => Some(format!("{mistake} in {}", finding.route)),
@@ -129,6 +140,14 @@ impl Diagnosis {
         is_certain && (has_same_suspects || !self.sources.is_empty() && self.places() == other.places())
     }
 
+    /// Adds a less likely suspect, if it is new and there is room.
+    #[doc(hidden)]
+    pub fn suspect(&mut self, suspect: Suspect) {
+        if self.suspects.len() < SUSPECTS_MAX && !self.suspects.contains(&suspect) {
+            self.suspects.push(suspect);
+        }
+    }
+
     fn places(&self) -> BTreeSet<(&str, u32)> {
         self.sources.iter().map(outermost).map(|source| (source.path.as_str(), source.line)).collect()
     }
@@ -146,10 +165,6 @@ impl Diagnosis {
         };
         if line.is_deciding && !self.sources.contains(source) {
             self.sources.push(source.clone());
-        }
-        let suspect = line.role.map(|role| Suspect { role, source: outermost(source).clone() });
-        if let Some(suspect) = suspect.filter(|suspect| !self.suspects.contains(suspect)) {
-            self.suspects.push(suspect);
         }
     }
 }
@@ -187,6 +202,8 @@ impl Role {
             Self::DecidingRead => "reads the state that decides",
             Self::Handler => "begins the handler",
             Self::StepBefore => "emits the step before",
+            Self::IdleHandler => "runs, and emits nothing",
+            Self::Registration => "lets the service start after the event",
         }
     }
 }
@@ -223,6 +240,19 @@ mod tests {
         assert_eq!(race("a", [7, 9]).place().unwrap().to_string(), "app.py:7 in like");
         assert!(race("a", [7, 9]).has_lines_of(&race("b", [7, 9])));
         assert!(!race("a", [7, 9]).has_lines_of(&race("a", [7, 19])));
+    }
+
+    #[test]
+    fn the_three_lines_of_the_lowest_ranks_are_suspected() {
+        let line = |(rank, role): (u8, Role)| Line {
+            role: Some(role),
+            rank: Some(rank),
+            source: Some(Box::new(Source::new("shop.lua", rank.into(), "", ""))),
+            ..LineKind::Detail.line("")
+        };
+        let story = [(4, Role::Fold), (2, Role::Emit), (1, Role::IdleHandler), (3, Role::StepBefore)].map(line);
+        let lines: Vec<u32> = Diagnosis::of_story(&story, None).suspects.iter().map(|it| it.source.line).collect();
+        assert_eq!(lines, [1, 2, 3]);
     }
 
     #[test]

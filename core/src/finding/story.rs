@@ -23,6 +23,9 @@ pub struct Line {
     /// The part that its step has in the mistake.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub role: Option<Role>,
+    /// Of two lines with a role, that with the lower rank is the likelier mistake. Equal ranks go by their roles.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rank: Option<u8>,
     /// The values of a difference.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub comparison: Option<Box<Comparison>>,
@@ -66,6 +69,7 @@ impl LineKind {
             is_deciding: false,
             source: None,
             role: None,
+            rank: None,
             comparison: None,
             mistake: None,
             brief: None,

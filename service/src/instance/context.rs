@@ -5,7 +5,10 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    fmt,
     hash::{Hash, Hasher},
+    marker::PhantomData,
+    panic::{RefUnwindSafe, UnwindSafe},
     sync::Arc,
 };
 
@@ -16,14 +19,17 @@ use dacapo_core::{
 use serde::Serialize;
 
 use super::{
-    Instance, forms::Forms, invocations, narrowing::Narrowing, queries::Queries, read_models::ReadModels,
-    states::States, views::View,
+    AnyInstance,
+    erased::{self, AnyState},
+    forms::Forms,
+    invocations,
+    narrowing::Narrowing,
+    queries::Queries,
+    read_models::ReadModels,
+    states::States,
+    views::View,
 };
-use crate::{
-    form::Unreadable,
-    outside::Call,
-    service::{Interrupt, Service},
-};
+use crate::{form::Unreadable, outside::Call, service::Interrupt};
 
 /// An event that a run wants in the log.
 #[derive(Debug, Clone, PartialEq)]
@@ -104,24 +110,39 @@ impl HandlerRun {
 }
 
 /// What a handler or route may do.
-#[derive(Debug)]
 pub struct Context<'a, State> {
     name: &'a ServiceName,
     types: &'a [EventType],
     outsides: &'a [ServiceName],
-    pub(super) states: &'a States<State>,
+    pub(super) states: &'a States,
     pub(super) view: &'a View,
     pub(super) forms: &'a Forms,
     queries: &'a Queries,
     pub(super) read_models: &'a ReadModels,
     planted: Planted,
     now: Now,
-    pub(super) ran: HandlerRun,
+    pub(super) ran: &'a mut HandlerRun,
+    /// Gives a state its type.
+    typed: fn(&dyn AnyState) -> &State,
+    state: PhantomData<&'a State>,
 }
 
-impl<'a, State: Default> Context<'a, State> {
-    pub(super) fn new<S: Service<State = State>>(instance: &'a Instance<S>) -> Self {
-        let Instance { name, types, outsides, states, view, forms, queries, config, now, .. } = instance;
+// Only states of this type are reached through it, and what a handler has done is dropped if it panics.
+impl<State: RefUnwindSafe> UnwindSafe for Context<'_, State> {}
+impl<State: RefUnwindSafe> RefUnwindSafe for Context<'_, State> {}
+
+/// A context as the instance knows it. Its states have no type.
+pub(super) type AnyContext<'a> = Context<'a, ()>;
+
+impl<State> fmt::Debug for Context<'_, State> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Context").field("name", &self.name).field("ran", &self.ran).finish_non_exhaustive()
+    }
+}
+
+impl<'a> AnyContext<'a> {
+    pub(super) fn new(instance: &'a AnyInstance, ran: &'a mut HandlerRun) -> Self {
+        let AnyInstance { name, types, outsides, states, view, forms, queries, config, now, .. } = instance;
         Self {
             name,
             types,
@@ -133,8 +154,23 @@ impl<'a, State: Default> Context<'a, State> {
             read_models: &instance.read_models,
             planted: config.planted,
             now: *now,
-            ran: HandlerRun::default(),
+            ran,
+            typed: |_| &(),
+            state: PhantomData,
         }
+    }
+
+    /// The same context for the service, which knows the type of its states.
+    pub(super) fn typed<State: 'static>(&mut self) -> Context<'_, State> {
+        self.with_type(erased::typed)
+    }
+}
+
+impl<'a, State: Default> Context<'a, State> {
+    fn with_type<Other>(&mut self, typed: fn(&dyn AnyState) -> &Other) -> Context<'_, Other> {
+        let Self { name, types, outsides, states, view, forms, queries, read_models, planted, now, .. } = *self;
+        let (ran, state) = (&mut *self.ran, PhantomData);
+        Context { name, types, outsides, states, view, forms, queries, read_models, planted, now, ran, typed, state }
     }
 
     /// Whether the service takes events of this type.
@@ -142,17 +178,13 @@ impl<'a, State: Default> Context<'a, State> {
         self.types.contains(event_type)
     }
 
-    /// The handler has nothing to decide yet. Its delivery is kept until [`Instance::go_on`].
+    /// The handler has nothing to decide yet. Its delivery is kept until [`AnyInstance::go_on`].
     pub(crate) fn defer(&mut self) {
         self.ran.deferred = true;
     }
 
     pub(crate) fn drop_emitted(&mut self) {
         self.ran.emitted.clear();
-    }
-
-    pub(super) fn finish(self) -> HandlerRun {
-        self.ran
     }
 
     /// The state of a key, as of a version that becomes an expectation (if the handler emits to the key) or a guard.
@@ -166,7 +198,7 @@ impl<'a, State: Default> Context<'a, State> {
             self.ran.reads.insert(key.clone(), entry.version);
             invocations::note_read(key);
             self.lacks(&entry.unreadable)?;
-            Ok(&entry.state)
+            Ok((self.typed)(&*entry.state))
         } else {
             self.ran.missing.get_or_insert_with(|| key.clone());
             Err(Interrupt::Missing(key.clone()))

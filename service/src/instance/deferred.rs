@@ -4,10 +4,9 @@ use std::{sync::Arc, time::Duration};
 
 use dacapo_core::{Event, Position, wire::ToBus};
 
-use super::{Instance, Waiter, handling::nack_of, session::Link};
-use crate::service::Service;
+use super::{AnyInstance, Waiter, handling::nack_of, session::Link};
 
-impl<S: Service> Instance<S> {
+impl AnyInstance {
     /// Says whether its `hello` asks for pauses.
     pub(crate) fn ask_for_pauses(&mut self, wants_pauses: bool) {
         self.connection.wants_pauses = wants_pauses;
@@ -73,14 +72,5 @@ impl<S: Service> Instance<S> {
         self.runnable.push_back(Waiter::Delivery(position));
         self.work();
         self.forget_surplus_states();
-    }
-
-    pub(crate) fn service(&self) -> &S {
-        &self.service
-    }
-
-    /// The service, to be given what it waits for.
-    pub(crate) fn service_mut(&mut self) -> &mut S {
-        &mut self.service
     }
 }

@@ -11,11 +11,10 @@ use std::collections::BTreeSet;
 
 use dacapo_core::{Event, EventType, wire::Events};
 
-use super::{Instance, Purpose};
+use super::{AnyInstance, Purpose};
 use crate::{
     form::Unreadable,
     known_types::{DROPPED_ADVICE, KnownTypes, TakenTypes},
-    service::Service,
 };
 
 #[derive(Debug, Clone, Default)]
@@ -43,7 +42,7 @@ impl Dropped {
     }
 }
 
-impl<S: Service> Instance<S> {
+impl AnyInstance {
     /// Learns what the service has taken, if that is needed, and then goes on with the session.
     pub(super) fn read_taken_types(&mut self) {
         let Dropped { known, is_read, .. } = &self.dropped;

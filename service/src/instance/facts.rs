@@ -15,19 +15,16 @@ use dacapo_core::{
 };
 
 use super::{
-    Instance,
+    AnyInstance,
     ids::{hex, wide},
     keyed_facts, lineages,
 };
-use crate::{
-    outside::{
-        KEY_HEADER,
-        keys::{self, Cause, Slot},
-    },
-    service::Service,
+use crate::outside::{
+    KEY_HEADER,
+    keys::{self, Cause, Slot},
 };
 
-impl<S: Service> Instance<S> {
+impl AnyInstance {
     /// Gives facts, default keys and lineages to what a step has emitted.
     pub(super) fn name_emitted(&self, cause: Cause<'_>, events: &mut [NewEvent]) {
         if let Cause::Event(handled) = cause {

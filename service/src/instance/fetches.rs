@@ -11,8 +11,7 @@ use dacapo_core::{
     wire::{Events, Read, ReadWhat},
 };
 
-use super::{Instance, Purpose, states::Moment};
-use crate::service::Service;
+use super::{AnyInstance, Purpose, states::Moment};
 
 /// Reads of states that are asked of the bus at once; further ones wait their turn here. Enough to hide the way to the
 /// bus, little enough that an instance which comes back cold does not crowd out the others.
@@ -124,7 +123,7 @@ impl Fetches {
     }
 }
 
-impl<S: Service> Instance<S> {
+impl AnyInstance {
     /// Sends the reads whose turn it is.
     pub(super) fn ask_for_states(&mut self) {
         while self.connection.is_up()

@@ -13,8 +13,8 @@ use dacapo_core::{
 };
 use serde_json::{Value, json};
 
-use super::{Instance, Purpose, REQUEST_ANSWERED, ids};
-use crate::service::{Response, Service};
+use super::{AnyInstance, Purpose, REQUEST_ANSWERED, ids};
+use crate::service::Response;
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Personal {
@@ -34,7 +34,7 @@ impl Personal {
     }
 }
 
-impl<S: Service> Instance<S> {
+impl AnyInstance {
     /// Declares the service's personal fields from this rule on, before anything else is done in a session.
     pub(super) fn declare(&mut self, index: usize) {
         let rule = self.service.personal().into_iter().nth(index);

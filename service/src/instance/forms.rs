@@ -16,11 +16,8 @@ use dacapo_core::{
 };
 use serde::Deserialize;
 
-use super::{Context, Instance, Purpose, Waiter, context::HandlerRun};
-use crate::{
-    form::Unreadable,
-    service::{Interrupt, Service},
-};
+use super::{AnyInstance, Context, Purpose, Waiter, context::HandlerRun};
+use crate::{form::Unreadable, service::Interrupt};
 
 /// Events whose form is remembered: fold, view and handler take an event shortly after one another.
 const REMEMBERED_MAX: u64 = 1_024;
@@ -79,7 +76,7 @@ impl<State: Default> Context<'_, State> {
     }
 }
 
-impl<S: Service> Instance<S> {
+impl AnyInstance {
     /// The event as the service sees it.
     pub(super) fn formed<'e>(&mut self, event: &'e Event) -> Result<Cow<'e, Event>, Unreadable> {
         if is_bookkeeping(&event.event_type) {

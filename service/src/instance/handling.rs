@@ -12,12 +12,12 @@ use dacapo_core::{
 };
 
 use super::{
-    Instance, Waiter, context::HandlerRun, decision::Batch, deliveries::Delivery, ids, queues::Handler,
+    AnyInstance, Waiter, context::HandlerRun, decision::Batch, deliveries::Delivery, ids, queues::Handler,
     session::Session, states::Moment,
 };
 use crate::{
     outside::keys,
-    service::{HandlerFault, Interrupt, Service},
+    service::{HandlerFault, Interrupt},
 };
 
 /// Completions under way, as a multiple of the credit, beyond which handlers wait: the bus takes a completion's credit
@@ -31,7 +31,7 @@ pub(super) const OPEN_PER_CREDIT: usize = 2;
 /// A nack's reason is for people; more than this nobody reads.
 const REASON_CHARS_MAX: usize = 512;
 
-impl<S: Service> Instance<S> {
+impl AnyInstance {
     pub(super) fn delivered(&mut self, deliver: Deliver) {
         let position = deliver.event.position;
         // Tokens of different sessions are not compared: a log that was put back by hand counts its terms again.
@@ -298,7 +298,7 @@ impl<S: Service> Instance<S> {
         let Some(version) = self.states.version(&event.key) else { return };
         let taken = self.types.binary_search(&event.event_type).is_ok();
         if self.config.planted.is(Bug::DebitTwice) && taken {
-            return self.service.apply(&event.key, &mut self.states.ensure(&event.key).state, &event);
+            return self.service.apply(&event.key, &mut *self.states.ensure(&event.key).state, &event);
         }
         if version.next() != event.version {
             return;

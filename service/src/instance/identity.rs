@@ -20,10 +20,10 @@ use dacapo_core::{
 };
 
 use super::{
-    Instance, Purpose, deliveries::Deliveries, fetches::Fetches, queries::Queries, rebuild::Rebuild,
+    AnyInstance, Purpose, deliveries::Deliveries, fetches::Fetches, queries::Queries, rebuild::Rebuild,
     reconcile::Reconcile, states::States, views::View,
 };
-use crate::service::{Checkpoint, Service};
+use crate::service::Checkpoint;
 
 /// How much of the log a stream may have told without an event: a service that takes few of many events would go over
 /// all of that again after each reconnect.
@@ -94,7 +94,7 @@ impl Identity {
     }
 }
 
-impl<S: Service> Instance<S> {
+impl AnyInstance {
     /// Asks for the event that proves the log. Who has seen none has nothing that could be wrong.
     pub(super) fn identify(&mut self) {
         if self.config.planted.is(Bug::ForeignLogBelieved) {
@@ -169,7 +169,7 @@ impl<S: Service> Instance<S> {
         self.service.log_replaced();
         self.personal.kept = Position::ZERO;
         self.identity = Identity { witness: None, replaced: self.identity.replaced + 1 };
-        self.states = States::new();
+        self.states = States::new(self.service.new_state());
         self.fetches = Fetches::default();
         self.forms = super::Forms::default();
         self.queries = Queries::default();

@@ -5,19 +5,17 @@ use std::panic::Location;
 use dacapo_core::{
     Event, EventType, Key,
     invocation::{self, Failure, Kind, Stack},
+    wire::Start,
 };
 
-use super::{Instance, context::HandlerRun};
-use crate::{
-    backtrace::stack_of,
-    service::{Request, Service},
-};
+use super::{AnyInstance, context::HandlerRun};
+use crate::{backtrace::stack_of, service::Request};
 
-impl<S: Service> Instance<S> {
+impl AnyInstance {
     pub(super) fn begin_invocation(&self, kind: Kind, event: Option<&Event>) {
         invocation::begin(|begun| {
             (begun.host, begun.service) = (self.config.name.to_string(), self.name.to_string());
-            (begun.kind, begun.release, begun.rust_type) = (kind, self.service.code(), std::any::type_name::<S>());
+            (begun.kind, begun.release, begun.rust_type) = (kind, self.service.code(), self.service.type_name());
             if let Some(event) = event {
                 (begun.position, begun.key, begun.version) = (event.position, event.key.to_string(), event.version);
             }
@@ -35,6 +33,16 @@ impl<S: Service> Instance<S> {
         });
     }
 
+    /// Where the service begins in the log. A story names the line that lets it pass over events.
+    pub(super) fn noted_start(&self) -> Start {
+        self.begin_invocation(Kind::Registration, None);
+        let start = self.service.start();
+        if start != Start::Beginning {
+            invocation::end();
+        }
+        start
+    }
+
     /// Ends the invocation of a handler or route. The states that it has read have not changed since.
     pub(super) fn end_invocation(&self, ran: &HandlerRun, error: Option<&str>) {
         invocation::note(|open| {
@@ -42,7 +50,7 @@ impl<S: Service> Instance<S> {
                 let Some(read) = open.reads.iter_mut().find(|read| read.key == key.as_str()) else { continue };
                 read.version = Some(*version);
                 if read.state.is_none()
-                    && let Some(Ok(state)) = self.states.get(key).map(|entry| serde_json::to_string(&entry.state))
+                    && let Some(Ok(state)) = self.states.get(key).map(|entry| entry.state.to_json())
                 {
                     read.set_state(&state);
                 }

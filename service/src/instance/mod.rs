@@ -9,6 +9,7 @@
 //! | file | what lives there |
 //! |---|---|
 //! | `config`, `io` | how an instance is set up; its inputs, outputs and the [`Machine`] trait |
+//! | `public`, `erased` | the machine with the type of its service, and without it |
 //! | `session` | connect, `hello`, `welcome`, heartbeats, coming back |
 //! | `identity` | whether the log is still the same one, asked at the beginning of each session |
 //! | `forgetting` | declaring personal fields; folding anew when a person was forgotten |
@@ -38,6 +39,7 @@ mod decision;
 mod deferred;
 mod deliveries;
 mod dropped;
+mod erased;
 pub(crate) mod facts;
 mod fetches;
 mod forgetting;
@@ -55,6 +57,7 @@ mod narrowing;
 mod pages;
 mod panics;
 pub mod past;
+mod public;
 mod queries;
 mod questions;
 mod queues;
@@ -93,11 +96,13 @@ pub use self::{
     config::{HandlerFaults, InstanceConfig},
     context::Context,
     io::{CatchingUp, Input, Machine, Output},
+    public::Instance,
     requests::REQUEST_ANSWERED,
 };
 use self::{
-    context::HandlerRun,
+    context::{AnyContext, HandlerRun},
     deliveries::Deliveries,
+    erased::AnyService,
     fetches::{Fetches, Waiter},
     forms::Forms,
     identity::Identity,
@@ -115,18 +120,18 @@ use self::{
     views::View,
 };
 use crate::{
-    service::{Interrupt, Response, Route, Service},
+    service::{Interrupt, Response, Route},
     timer::Timer,
 };
 
 /// How many inputs pass between two looks at every state, in builds that look at all.
 const STATES_CHECKED_EVERY: u64 = 64;
 
-/// One process of the service `S`.
+/// One process of any service.
 #[derive(Clone)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
-pub struct Instance<S: Service> {
-    service: S,
+pub(crate) struct AnyInstance {
+    service: Box<dyn AnyService>,
     config: InstanceConfig,
     name: ServiceName,
     /// Sorted.
@@ -154,7 +159,7 @@ pub struct Instance<S: Service> {
     identity: Identity,
     personal: forgetting::Personal,
     questions: Questions,
-    states: States<S::State>,
+    states: States,
     fetches: Fetches,
     forms: Forms,
     dropped: dropped::Dropped,
@@ -172,12 +177,13 @@ pub struct Instance<S: Service> {
     sizes_told: SizesTold<4>,
 }
 
-impl<S: Service> Instance<S> {
-    /// An instance that has not started.
-    ///
-    /// # Panics
-    /// When the configuration cannot work: without credit, or without room for a state.
-    pub fn new(service: S, config: InstanceConfig) -> Self {
+impl AnyInstance {
+    #[inline(never)]
+    fn boxed(service: Box<dyn AnyService>, config: InstanceConfig) -> Box<dyn Machine> {
+        Box::new(Self::new(service, config))
+    }
+
+    fn new(service: Box<dyn AnyService>, config: InstanceConfig) -> Self {
         assert!(config.credit > 0, "an instance without credit gets no delivery");
         assert!(config.states_max > 0, "an instance needs room for a state");
         let mut view = View::default();
@@ -192,6 +198,7 @@ impl<S: Service> Instance<S> {
             outsides: service.outsides(),
             read_models: ReadModels::of(service.read_models()),
             dropped: dropped::Dropped::new(service.known_types()),
+            states: States::new(service.new_state()),
             service,
             records_times: !config.record,
             config,
@@ -205,7 +212,6 @@ impl<S: Service> Instance<S> {
             identity,
             personal: forgetting::Personal { kept: view.position, ..Default::default() },
             questions: Questions::default(),
-            states: States::new(),
             fetches: Fetches::default(),
             trusts_failures: false,
             trusts_responses: false,
@@ -258,14 +264,14 @@ impl<S: Service> Instance<S> {
     /// Runs a handler or route; nothing is changed by it.
     fn run<T>(
         &self,
-        body: impl FnOnce(&S, &mut Context<'_, S::State>) -> Result<T, Interrupt>,
+        body: impl FnOnce(&dyn AnyService, &mut AnyContext<'_>) -> Result<T, Interrupt>,
     ) -> (Result<T, Interrupt>, HandlerRun) {
-        let mut context = Context::new(self);
-        let result = self.panics.around(|| body(&self.service, &mut context)).unwrap_or_else(|panic| {
-            context.ran.emitted.clear();
+        let mut ran = HandlerRun::default();
+        let result = self.panics.around(|| body(&*self.service, &mut Context::new(self, &mut ran)));
+        let result = result.unwrap_or_else(|panic| {
+            ran.emitted.clear();
             Err(Interrupt::Failed(panic))
         });
-        let mut ran = context.finish();
         let Some(stopped) = &ran.stopped else { return (result, ran) };
         ran.emitted.clear();
         (Err(Interrupt::Failed(stopped.to_string())), ran)
@@ -278,7 +284,7 @@ impl<S: Service> Instance<S> {
         let Self { states, service, config, panics, .. } = self;
         let folded = underway::calling(
             || Doing::of(&config.name, "applies", event),
-            || states.fold(service, event, formed.as_deref(), *panics),
+            || states.fold(&**service, event, formed.as_deref(), *panics),
         );
         invocation::end();
         self.states.touch(&event.key);
@@ -466,7 +472,7 @@ impl<S: Service> Instance<S> {
     }
 }
 
-impl<S: Service> Machine for Instance<S> {
+impl Machine for AnyInstance {
     fn handle_input(&mut self, now: Now, input: Input) {
         debug_assert!(now.monotonic >= self.now.monotonic, "the monotonic clock went back");
         self.now = now;
@@ -654,7 +660,7 @@ impl<S: Service> Machine for Instance<S> {
     }
 }
 
-impl<S: Service> Instance<S> {
+impl AnyInstance {
     /// The rules of what is open, which is little.
     fn check_work(&self) {
         self.fetches.check_invariants();

@@ -8,8 +8,7 @@ use std::collections::BTreeSet;
 
 use dacapo_core::{EventId, EventType, Expectation, Guard, Key, NewEvent, Version, wire::Only};
 
-use super::{Instance, context::HandlerRun, decision::Batch};
-use crate::service::Service;
+use super::{AnyInstance, context::HandlerRun, decision::Batch};
 
 /// What a run has said about the reach of its demands.
 #[derive(Debug, Clone, Default)]
@@ -20,7 +19,7 @@ pub(super) struct Narrowing {
     folded: Option<Vec<EventType>>,
 }
 
-impl<S: Service> Instance<S> {
+impl AnyInstance {
     /// The batch of a run, or why no bus can take it.
     pub(super) fn batch_of(&self, ran: &HandlerRun, ids: impl IntoIterator<Item = EventId>) -> Result<Batch, String> {
         let batch = Batch::of(ran, ids, self.config.planted).that_fits()?;

@@ -7,8 +7,8 @@ use dacapo_core::{
     wire::{Events, Read, ReadWhat},
 };
 
-use super::{Instance, Purpose, Waiter};
-use crate::{form::Unreadable, service::Service};
+use super::{AnyInstance, Purpose, Waiter};
+use crate::form::Unreadable;
 
 /// Events of the service's types, in today's form.
 #[derive(Debug, Clone)]
@@ -55,7 +55,7 @@ impl<State: Default> super::Context<'_, State> {
     }
 }
 
-impl<S: Service> Instance<S> {
+impl AnyInstance {
     pub(super) fn ask_for_page(&mut self, key: Key, after: Version, delivery: Position) {
         let purpose = Purpose::Page { key: key.clone(), after, delivery };
         if self.questions.purposes().all(|asked| *asked != purpose) {

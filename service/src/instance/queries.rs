@@ -11,11 +11,8 @@ use dacapo_core::{
     wire::{Events, Read, ReadWhat},
 };
 
-use super::{Instance, Purpose, Waiter};
-use crate::{
-    form::Unreadable,
-    service::{Interrupt, Service},
-};
+use super::{AnyInstance, Purpose, Waiter};
+use crate::{form::Unreadable, service::Interrupt};
 
 /// Keys read at once; further ones wait their turn here.
 const QUERIES_OPEN_MAX: usize = 8;
@@ -84,7 +81,7 @@ impl Queries {
     }
 }
 
-impl<S: Service> Instance<S> {
+impl AnyInstance {
     /// Wants the events of a key read.
     pub(super) fn query(&mut self, key: &Key, waiter: Waiter) {
         let query = self

@@ -13,8 +13,7 @@ use dacapo_core::{
     wire::{Credit, Events, Rebuild as RebuildFrame},
 };
 
-use super::{Instance, Purpose, views::PAGES_AHEAD};
-use crate::service::Service;
+use super::{AnyInstance, Purpose, views::PAGES_AHEAD};
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Rebuild {
@@ -46,7 +45,7 @@ impl Rebuild {
     }
 }
 
-impl<S: Service> Instance<S> {
+impl AnyInstance {
     /// Whether a rebuild goes before `ready`.
     pub(super) fn rebuild_begins(&mut self) -> bool {
         let is_wanted = self.config.rebuild_at_start && !self.dropped.needs_whole_keys();

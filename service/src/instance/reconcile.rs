@@ -12,8 +12,7 @@ use dacapo_core::{
     wire::{Events, Head, Read, ReadWhat},
 };
 
-use super::{Instance, Purpose};
-use crate::service::Service;
+use super::{AnyInstance, Purpose};
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Reconcile {
@@ -40,7 +39,7 @@ impl Reconcile {
     }
 }
 
-impl<S: Service> Instance<S> {
+impl AnyInstance {
     /// Sets the time of the next walk, if it is not set.
     pub(super) fn reconcile_later(&mut self) {
         let every = self.config.reconcile_every.filter(|_| !self.config.planted.is(Bug::LastEventLost));

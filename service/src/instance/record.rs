@@ -8,8 +8,8 @@ use dacapo_core::{
 };
 use serde_json::Value;
 
-use super::{Instance, context::HandlerRun, former_numbers, ids};
-use crate::service::{Request, Response, Service};
+use super::{AnyInstance, context::HandlerRun, former_numbers, ids};
+use crate::service::{Request, Response};
 
 /// A larger body is left out: the log keeps it for ever, also of a request that was refused.
 const BODY_BYTES_MAX: usize = 16 << 10;
@@ -37,7 +37,7 @@ const SECRET_WORDS: [&str; 11] = ["pass", "pw", "pwd", "pin", "otp", "totp", "cv
 /// What stands in the place of a secret.
 const STAND_IN: &str = "(secret)";
 
-impl<S: Service> Instance<S> {
+impl AnyInstance {
     /// The digest of what a request asks, without its secrets: who reads the log could try them against it.
     pub(super) fn digest_without_secrets(&self, request: &Request) -> String {
         self.digest_with(request, former_numbers::parse)

@@ -32,7 +32,7 @@ use dacapo_core::{
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Instance, Output, Purpose, Waiter,
+    AnyInstance, Output, Purpose, Waiter,
     context::HandlerRun,
     decision::Batch,
     identity::rests_on,
@@ -41,7 +41,7 @@ use super::{
     states::Moment,
     torn::LastReads,
 };
-use crate::service::{Inconsistent, Interrupt, Method, Request, Response, Service};
+use crate::service::{Inconsistent, Interrupt, Method, Request, Response};
 
 /// Look-ups asked of the bus at once; further ones wait their turn here. With the reads of states they stay below what
 /// a bus lets one connection ask by default.
@@ -229,7 +229,7 @@ impl Requests {
     }
 }
 
-impl<S: Service> Instance<S> {
+impl AnyInstance {
     pub(super) fn requested(&mut self, id: u64, request: Request) {
         assert!(!self.requests.contains(id), "request {id} came twice");
         if self.requests_from_outside() >= self.config.requests_max {

@@ -17,8 +17,7 @@ use dacapo_core::{
     wire::{self, Bye, ErrorCode, FromBus, Hello, Ping, Ready, Welcome},
 };
 
-use super::{Instance, Output};
-use crate::service::Service;
+use super::{AnyInstance, Output};
 
 /// How long a bus may take to answer `hello`: as long as its default heartbeat deadline.
 const WELCOME_DEADLINE: Duration = Duration::from_secs(5);
@@ -132,7 +131,7 @@ impl Connection {
     }
 }
 
-impl<S: Service> Instance<S> {
+impl AnyInstance {
     pub(super) fn started(&mut self) {
         assert!(matches!(self.connection.link, Link::Idle), "an instance starts once");
         self.connect();
@@ -153,7 +152,7 @@ impl<S: Service> Instance<S> {
             instance: self.config.name.clone(),
             incarnation: self.config.incarnation,
             types: self.types.iter().cloned().chain(self.service.instead().iter().map(Instead::entry)).collect(),
-            start: self.service.start(),
+            start: self.noted_start(),
             credit: self.config.credit,
             bearer: self.config.bearer.clone(),
         };

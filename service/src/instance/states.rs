@@ -7,11 +7,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use dacapo_core::{Event, Key, Position, Timestamp, Version};
 
-use super::{pages::KeyPage, panics::Panics};
-use crate::{
-    form::{UNREADABLE_MAX, Unreadable},
-    service::Service,
+use super::{
+    erased::{AnyService, AnyState, NewState},
+    pages::KeyPage,
+    panics::Panics,
 };
+use crate::form::{UNREADABLE_MAX, Unreadable};
 
 /// A moment of an instance's life: of two in the same microsecond, the input's number tells which was first.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -21,9 +22,9 @@ pub(super) struct Moment {
 }
 
 /// One key's state.
-#[derive(Debug, Clone)]
-pub(super) struct Entry<State> {
-    pub(super) state: State,
+#[derive(Clone)]
+pub(super) struct Entry {
+    pub(super) state: Box<dyn AnyState>,
     /// Everything of the key up to here is in the state or passed over.
     pub(super) version: Version,
     /// The last event that went into the state.
@@ -43,10 +44,10 @@ pub(super) struct Entry<State> {
     used: u64,
 }
 
-impl<State: Default> Entry<State> {
-    fn empty(used: u64) -> Self {
+impl Entry {
+    fn empty(new_state: NewState, used: u64) -> Self {
         Self {
-            state: State::default(),
+            state: new_state(),
             version: Version::ZERO,
             folded: Version::ZERO,
             unreadable: Vec::new(),
@@ -60,32 +61,33 @@ impl<State: Default> Entry<State> {
     }
 
     /// Drops a state that a panic may have left half changed.
-    fn begin_again_without(&mut self, event: Unreadable) {
+    fn begin_again_without(&mut self, event: Unreadable, new_state: NewState) {
         let mut panicked = std::mem::take(&mut self.panicked);
         panicked.push(event);
-        *self = Self { panicked, ..Self::empty(self.used) };
+        *self = Self { panicked, ..Self::empty(new_state, self.used) };
     }
 }
 
 /// The states in memory, and the order in which they were used.
-#[derive(Debug, Clone)]
-pub(super) struct States<State> {
-    entries: BTreeMap<Key, Entry<State>>,
+#[derive(Clone)]
+pub(super) struct States {
+    new_state: NewState,
+    entries: BTreeMap<Key, Entry>,
     /// Least recently used first.
     order: BTreeMap<u64, Key>,
     uses: u64,
 }
 
-impl<State: Default> States<State> {
-    pub(super) fn new() -> Self {
-        Self { entries: BTreeMap::new(), order: BTreeMap::new(), uses: 0 }
+impl States {
+    pub(super) fn new(new_state: NewState) -> Self {
+        Self { new_state, entries: BTreeMap::new(), order: BTreeMap::new(), uses: 0 }
     }
 
     pub(super) fn len(&self) -> usize {
         self.entries.len()
     }
 
-    pub(super) fn get(&self, key: &Key) -> Option<&Entry<State>> {
+    pub(super) fn get(&self, key: &Key) -> Option<&Entry> {
         self.entries.get(key)
     }
 
@@ -104,7 +106,7 @@ impl<State: Default> States<State> {
         positions.len() == 1 && !positions.contains(&None)
     }
 
-    pub(super) fn iter(&self) -> impl Iterator<Item = (&Key, &Entry<State>)> {
+    pub(super) fn iter(&self) -> impl Iterator<Item = (&Key, &Entry)> {
         self.entries.iter()
     }
 
@@ -121,13 +123,13 @@ impl<State: Default> States<State> {
     }
 
     /// The key's entry; a fresh one if there is none.
-    pub(super) fn ensure(&mut self, key: &Key) -> &mut Entry<State> {
+    pub(super) fn ensure(&mut self, key: &Key) -> &mut Entry {
         let uses = &mut self.uses;
         let order = &mut self.order;
         self.entries.entry(key.clone()).or_insert_with(|| {
             *uses += 1;
             order.insert(*uses, key.clone());
-            Entry::empty(*uses)
+            Entry::empty(self.new_state, *uses)
         })
     }
 
@@ -138,15 +140,15 @@ impl<State: Default> States<State> {
     }
 
     /// Puts an entry back that was copied earlier.
-    pub(super) fn put(&mut self, key: &Key, copy: Entry<State>) {
+    pub(super) fn put(&mut self, key: &Key, copy: Entry) {
         let entry = self.ensure(key);
         *entry = Entry { used: entry.used, ..copy };
     }
 
     /// Folds one event into its key's state; returns the version that was folded before it, or none after a panic.
-    pub(super) fn fold<S: Service<State = State>>(
+    pub(super) fn fold(
         &mut self,
-        service: &S,
+        service: &dyn AnyService,
         event: &Event,
         formed: Result<&Event, &Unreadable>,
         panics: Panics,
@@ -158,8 +160,9 @@ impl<State: Default> States<State> {
             // Nothing can read this state any more, and each further panic would cost a fold of the whole key.
             Ok(_) if !entry.panicked.is_empty() && entry.unreadable.len() > UNREADABLE_MAX => {}
             Ok(formed) => {
-                if let Err(panic) = panics.around(|| service.apply(&event.key, &mut entry.state, formed)) {
-                    entry.begin_again_without(Unreadable::by_panic(&service.name(), event, &panic));
+                if let Err(panic) = panics.around(|| service.apply(&event.key, &mut *entry.state, formed)) {
+                    entry
+                        .begin_again_without(Unreadable::by_panic(&service.name(), event, &panic), service.new_state());
                     return None;
                 }
             }

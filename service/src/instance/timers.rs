@@ -14,9 +14,9 @@ use dacapo_core::{
     wire::Publish,
 };
 
-use super::{Instance, Purpose, ids, session::Link, tick_health::TickHealth};
+use super::{AnyInstance, Purpose, ids, session::Link, tick_health::TickHealth};
 use crate::{
-    service::{Method, Request, Response, Service},
+    service::{Method, Request, Response},
     timer::{Tick, Timer},
 };
 
@@ -146,7 +146,7 @@ impl Timers {
     }
 }
 
-impl<S: Service> Instance<S> {
+impl AnyInstance {
     pub(super) fn run_timers(&mut self) {
         while !matches!(self.connection.link, Link::Idle | Link::Ended)
             && !self.is_leaving

@@ -25,11 +25,11 @@ pub(super) struct LastReads {
 
 impl LastReads {
     /// Takes a failure at this input. Returns the keys that the bus has yet to confirm.
-    pub(super) fn unconfirmed<State: Default>(
+    pub(super) fn unconfirmed(
         &mut self,
         versions: BTreeMap<Key, Version>,
         input: u64,
-        states: &States<State>,
+        states: &States,
     ) -> BTreeSet<Key> {
         if versions != self.versions {
             *self = Self { versions, since_input: input, rounds: self.rounds.saturating_add(1) };
@@ -41,11 +41,11 @@ impl LastReads {
     }
 
     /// Takes a run that has a response at this input. Returns the keys that the bus has yet to confirm.
-    pub(super) fn unconfirmed_for_response<State: Default>(
+    pub(super) fn unconfirmed_for_response(
         &mut self,
         versions: BTreeMap<Key, Version>,
         input: u64,
-        states: &States<State>,
+        states: &States,
     ) -> BTreeSet<Key> {
         if versions.len() < 2 || states.are_of_one_position(versions.keys()) {
             return BTreeSet::new();
@@ -57,7 +57,7 @@ impl LastReads {
     }
 
     /// The keys that the bus was not asked about since the run.
-    fn awaited<State: Default>(&self, states: &States<State>) -> BTreeSet<Key> {
+    fn awaited(&self, states: &States) -> BTreeSet<Key> {
         let compared_at = |key: &Key| Some(states.get(key)?.compared?.input);
         self.versions.keys().filter(|key| compared_at(key) < Some(self.since_input)).cloned().collect()
     }
@@ -66,10 +66,14 @@ impl LastReads {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::{
+        instance::erased::{AnyService as _, Erased},
+        typed::Typed,
+    };
 
     #[test]
     fn a_failure_on_a_key_that_keeps_changing_counts_after_a_few_rounds() {
-        let (mut failed_on, states) = (LastReads::default(), States::<()>::new());
+        let (mut failed_on, states) = (LastReads::default(), States::new(Erased(Typed::<()>::new("shop")).new_state()));
         let doubted = (1..10).map(|round| {
             let versions = [(Key::of("calm"), Version(1)), (Key::of("busy"), Version(round))];
             failed_on.unconfirmed(versions.into(), round, &states).len()

@@ -11,14 +11,14 @@ use std::collections::BTreeSet;
 use dacapo_core::Key;
 
 use super::{
-    Instance, Waiter,
+    AnyInstance, Waiter,
     context::HandlerRun,
     decision::claims,
     queues::{Claim, Claims, Handler, Ticket},
 };
-use crate::service::{Interrupt, Service};
+use crate::service::Interrupt;
 
-impl<S: Service> Instance<S> {
+impl AnyInstance {
     /// Whether it is known beforehand that a run would be void. If so, the waiter is woken later.
     pub(super) fn waits_to_run(&mut self, waiter: Waiter) -> bool {
         // Events that were listed for a run would grow old while it waits, so it is made, and drops them.

@@ -16,8 +16,8 @@ use dacapo_core::{
     wire::{Credit, Events, Rebuild},
 };
 
-use super::{CatchingUp, Instance, Purpose, Waiter};
-use crate::{form::Unreadable, service::Service};
+use super::{AnyInstance, CatchingUp, Purpose, Waiter};
+use crate::form::Unreadable;
 
 /// Pages that the bus may send ahead: one is worked on while others are under way.
 pub(super) const PAGES_AHEAD: u32 = 4;
@@ -98,7 +98,7 @@ impl View {
     }
 }
 
-impl<S: Service> Instance<S> {
+impl AnyInstance {
     /// None once the view has reached the end of the log.
     pub(super) fn view_progress(&self) -> Option<CatchingUp> {
         if self.view_types.is_empty() || self.view.met_present {

@@ -80,6 +80,7 @@ impl LuaService {
         invocation::note(|open| match (doing, open.kind) {
             (Doing::Listening, Kind::Delivery) => {
                 (open.kind, open.stack) = (Kind::Handler, handler.caller.stack(self.script()));
+                open.is_script = true;
             }
             (Doing::Rebuilding, Kind::Fold) => open.stack = handler.caller.stack(self.script()),
             _ => {}

@@ -54,6 +54,8 @@ impl DeclaredActions {
 pub(super) struct Registered {
     pub(super) name: Option<ServiceName>,
     pub(super) start: Start,
+    /// Where `bus:register` was called.
+    pub(super) caller: super::caller::Caller,
     pub(super) retries_parked: bool,
     pub(super) listeners: BTreeMap<EventType, Handler>,
     pub(super) rebuilds: BTreeMap<EventType, Handler>,

@@ -513,6 +513,7 @@ impl Service for LuaService {
     }
 
     fn start(&self) -> crate::Start {
+        dacapo_core::invocation::note(|open| open.stack = self.vm.registered.caller.stack(self.script()));
         self.vm.registered.start
     }
 

@@ -129,6 +129,7 @@ impl Table<'_> {
 #[derive(Clone, Copy)]
 pub(super) enum Borrowed<'a> {
     Json(&'a serde_json::Value),
+    List(&'a [serde_json::Value]),
     Integer(i64),
     Text(&'a str),
     Object(&'a [(&'a str, Borrowed<'a>)]),
@@ -159,6 +160,7 @@ unsafe fn push_borrowed(state: *mut ffi::lua_State, value: Borrowed<'_>) {
     unsafe {
         match value {
             Borrowed::Json(json) => push(state, json),
+            Borrowed::List(items) => push_list(state, items),
             Borrowed::Integer(integer) => ffi::lua_pushinteger(state, integer),
             Borrowed::Text(text) => _ = ffi::lua_pushlstring(state, text.as_ptr().cast(), text.len()),
             Borrowed::Object(fields) => {
@@ -188,25 +190,7 @@ unsafe fn push(state: *mut ffi::lua_State, value: &serde_json::Value) {
                 None => ffi::lua_pushnumber(state, number.as_f64().unwrap_or(f64::INFINITY)),
             },
             Value::String(text) => _ = ffi::lua_pushlstring(state, text.as_ptr().cast(), text.len()),
-            Value::Array(items) => {
-                ffi::luaL_checkstack(state, 4, std::ptr::null());
-                ffi::lua_createtable(state, items.len() as c_int, 0);
-                for (index, item) in (1..).zip(items) {
-                    push(state, item);
-                    ffi::lua_rawseti(state, -2, index);
-                }
-                let values = items.iter().filter(|item| !item.is_null()).count();
-                if values == items.len() {
-                    ffi::lua_pushvalue(state, 1);
-                } else {
-                    ffi::lua_pushvalue(state, 2);
-                    ffi::lua_pushinteger(state, items.len() as i64);
-                    ffi::lua_pushinteger(state, values as i64);
-                    ffi::lua_call(state, 2, 1);
-                    ffi::luaL_checktype(state, -1, ffi::LUA_TTABLE);
-                }
-                ffi::lua_setmetatable(state, -2);
-            }
+            Value::Array(items) => push_list(state, items),
             Value::Object(fields) => {
                 ffi::luaL_checkstack(state, 3, std::ptr::null());
                 ffi::lua_createtable(state, 0, fields.len() as c_int);
@@ -217,6 +201,51 @@ unsafe fn push(state: *mut ffi::lua_State, value: &serde_json::Value) {
                 }
             }
         }
+    }
+}
+
+/// # Safety
+/// As for [`push`].
+unsafe fn push_list(state: *mut ffi::lua_State, items: &[serde_json::Value]) {
+    // SAFETY: the table makes room for what is put above it. An error of Lua jumps over this frame, which owns nothing.
+    unsafe {
+        ffi::luaL_checkstack(state, 4, std::ptr::null());
+        ffi::lua_createtable(state, items.len() as c_int, 0);
+        for (index, item) in (1..).zip(items) {
+            push(state, item);
+            ffi::lua_rawseti(state, -2, index);
+        }
+        let values = items.iter().filter(|item| !item.is_null()).count();
+        if values == items.len() {
+            ffi::lua_pushvalue(state, 1);
+        } else {
+            ffi::lua_pushvalue(state, 2);
+            ffi::lua_pushinteger(state, items.len() as i64);
+            ffi::lua_pushinteger(state, values as i64);
+            ffi::lua_call(state, 2, 1);
+            ffi::luaL_checktype(state, -1, ffi::LUA_TTABLE);
+        }
+        ffi::lua_setmetatable(state, -2);
+    }
+}
+
+/// Makes a plain list of keys. What is no key stands as nil.
+pub(super) fn list_of_keys(lua: &Lua, keys: &[Item<'_>]) -> mlua::Result<mlua::Table> {
+    // SAFETY: a protected call has room for the table and one item. An error of Lua jumps over this frame, which owns nothing.
+    unsafe {
+        lua.exec_raw((), |state| {
+            ffi::lua_createtable(state, keys.len() as c_int, 0);
+            for (index, key) in (1..).zip(keys) {
+                match *key {
+                    Item::Boolean(truth) => ffi::lua_pushboolean(state, c_int::from(truth)),
+                    Item::Integer(integer) => ffi::lua_pushinteger(state, integer),
+                    Item::Float(float) => ffi::lua_pushnumber(state, float),
+                    Item::Text(text) => _ = ffi::lua_pushlstring(state, text.as_ptr().cast(), text.len()),
+                    Item::Nil | Item::Table(_) | Item::Other(_) => ffi::lua_pushnil(state),
+                }
+                ffi::lua_rawseti(state, -2, index);
+            }
+        })
     }
 }
 

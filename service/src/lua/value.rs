@@ -90,6 +90,7 @@ impl From<Borrowed<'_>> for Value {
     fn from(value: Borrowed<'_>) -> Self {
         match value {
             Borrowed::Json(json) => json.clone(),
+            Borrowed::List(items) => items.into(),
             Borrowed::Integer(integer) => integer.into(),
             Borrowed::Text(text) => text.into(),
             Borrowed::Object(fields) => fields.iter().copied().collect(),

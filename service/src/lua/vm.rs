@@ -8,7 +8,10 @@ use std::sync::{
     atomic::{AtomicBool, Ordering},
 };
 
-use mlua::{Error, Function, HookTriggers, Lua, LuaOptions, MultiValue, StdLib, Table, VmState};
+use mlua::{
+    Error, Function, HookTriggers, Lua, LuaOptions, MultiValue, StdLib, Table, VmState,
+    state::{GcIncParams, GcMode},
+};
 use serde_json::Value;
 
 use super::{
@@ -76,6 +79,26 @@ pub(super) fn is_old(lua: &Lua) -> bool {
     lua.app_data_ref::<Old>().is_some()
 }
 
+/// Marks an interpreter that only judges a run.
+struct Judge;
+
+/// Whether the interpreter only judges, and so draws no requests.
+pub(super) fn is_judge(lua: &Lua) -> bool {
+    lua.app_data_ref::<Judge>().is_some()
+}
+
+/// A judge lives for one run, so its garbage may grow to so many percent of what it uses.
+const JUDGE_PAUSE_PERCENT: i32 = 500;
+
+/// An interpreter without a script.
+fn new_lua() -> Result<Lua, ScriptError> {
+    let libraries = StdLib::COROUTINE | StdLib::TABLE | StdLib::STRING | StdLib::UTF8 | StdLib::MATH;
+    let first_handle =
+        Lua::new_with(libraries, LuaOptions::default()).map_err(|error| ScriptError::Broken(sentence(&error)))?;
+    // The first handle collects all garbage twice before it closes the interpreter. A copy only closes it.
+    Ok(Lua::clone(&first_handle))
+}
+
 impl Vm {
     /// Loads the script, which registers what it does.
     pub(super) fn load(script: &Script, limits: &LuaLimits) -> Result<Self, ScriptError> {
@@ -84,12 +107,23 @@ impl Vm {
 
     /// The same with one of the two meanings.
     pub(super) fn load_as(script: &Script, limits: &LuaLimits, is_old: bool) -> Result<Self, ScriptError> {
-        let broken = |error: Error| ScriptError::Broken(sentence(&error));
-        let libraries = StdLib::COROUTINE | StdLib::TABLE | StdLib::STRING | StdLib::UTF8 | StdLib::MATH;
-        let lua = Lua::new_with(libraries, LuaOptions::default()).map_err(broken)?;
+        let lua = new_lua()?;
         if is_old {
             lua.set_app_data(Old);
         }
+        Self::load_into(lua, script, limits)
+    }
+
+    /// Loads a workload for its invariants or its mocks. Its actions are not read.
+    pub(super) fn load_as_judge(script: &Script, limits: &LuaLimits) -> Result<Self, ScriptError> {
+        let lua = new_lua()?;
+        lua.set_app_data(Judge);
+        lua.gc_set_mode(GcMode::Incremental(GcIncParams::default().pause(JUDGE_PAUSE_PERCENT)));
+        Self::load_into(lua, script, limits)
+    }
+
+    fn load_into(lua: Lua, script: &Script, limits: &LuaLimits) -> Result<Self, ScriptError> {
+        let broken = |error: Error| ScriptError::Broken(sentence(&error));
         let shared = Shared(Arc::new(Mutex::new(Run::idle())));
         let look = lua.create_table().map_err(broken)?;
         let finds_nothing = lua.create_function(|_, ()| Ok(true)).map_err(broken)?;

@@ -172,6 +172,16 @@ impl LuaWorkload {
         })
     }
 
+    /// A copy with variables of its own, for an invariant or a mock. It draws no requests.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn for_one_run(&self) -> Self {
+        let Self { script, settings, survey, .. } = self;
+        let vm = Vm::load_as_judge(script, &settings.limits).expect("a workload that was loaded once loads again");
+        let (script, settings, survey) = (script.clone(), settings.clone(), Arc::clone(survey));
+        Self { script, settings, vm, survey, position: Position::ZERO }
+    }
+
     fn with_requests(self) -> Result<Self, ScriptError> {
         let Self { script, vm, .. } = &self;
         if vm.registered.workload.is_none() && vm.registered.actions.is_none() {
@@ -413,8 +423,13 @@ impl LuaWorkload {
     /// Whether the function of `bus:at_the_end` with this name has a parameter for the responses.
     #[doc(hidden)]
     pub fn takes_responses(&self, name: &str) -> bool {
+        self.has_parameter(name, 2)
+    }
+
+    /// Whether the function of `bus:at_the_end` with this name can see its argument at this place, from 1.
+    pub(super) fn has_parameter(&self, name: &str, place: u8) -> bool {
         let signature = self.vm.registered.endings.get(name).map(|handler| handler.function.info());
-        signature.is_some_and(|signature| signature.num_params > 1 || signature.is_vararg)
+        signature.is_some_and(|signature| signature.num_params >= place || signature.is_vararg)
     }
 
     /// Calls a function with this seed for `math.random`, and returns its first result.

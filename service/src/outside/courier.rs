@@ -126,8 +126,8 @@ impl<T: Transport> Courier<T> {
         let answering = Answering { name, takes, outcomes: BTreeMap::new(), broken, doubts };
         let ignores_key_lifetime = config.planted.is(Bug::CallOutlivesKey);
         let mut instance = Instance::new(answering, config);
-        instance.ask_for_pauses(true);
-        instance.greet_as_courier(true);
+        instance.inner.ask_for_pauses(true);
+        instance.inner.greet_as_courier(true);
         let (open, paused) = (BTreeMap::new(), BTreeMap::new());
         Self {
             instance,
@@ -167,7 +167,7 @@ impl<T: Transport> Courier<T> {
     #[doc(hidden)]
     #[must_use]
     pub fn by_own_clock(mut self) -> Self {
-        self.instance.greet_as_courier(false);
+        self.instance.inner.greet_as_courier(false);
         self
     }
 
@@ -175,7 +175,7 @@ impl<T: Transport> Courier<T> {
     #[doc(hidden)]
     #[must_use]
     pub fn without_pauses(mut self) -> Self {
-        self.instance.ask_for_pauses(false);
+        self.instance.inner.ask_for_pauses(false);
         self
     }
 
@@ -204,12 +204,13 @@ impl<T: Transport> Courier<T> {
 
     /// Calls begin and end with their deliveries. An attempt under way is waited for, since its event may come again.
     fn follow_deliveries(&mut self, now: Now) {
-        let deferred: BTreeMap<Position, &Arc<Event>> = self.instance.deferred().map(|it| (it.position, it)).collect();
+        let deferred: BTreeMap<Position, &Arc<Event>> =
+            self.instance.inner.deferred().map(|it| (it.position, it)).collect();
         self.open.retain(|at, open| deferred.get(at).map_or(open.attempt.is_some(), |event| event.id == open.event.id));
         let mut too_early = Vec::new();
         for (position, event) in deferred {
             let Entry::Vacant(place) = self.open.entry(position) else { continue };
-            let open = place.insert(Open::of(event, self.instance.former_deliveries(position), now));
+            let open = place.insert(Open::of(event, self.instance.inner.former_deliveries(position), now));
             if let Some((_, progress)) = self.paused.remove(&position).filter(|(id, _)| *id == event.id) {
                 if progress.not_before > now.monotonic && !self.transport.hurries() {
                     open.due = progress.not_before;
@@ -299,7 +300,7 @@ impl<T: Transport> Courier<T> {
                 doubts.set_asked_again(&open.event, true);
                 (open.refusal, open.due) = (Some(body), now.monotonic + READ_DEADLINE);
                 let after = open.uses.insert(self.used_keys.take(&open.event.key)).read;
-                return self.instance.send_if_up(read_of_calls(&open.event, attempt, after));
+                return self.instance.inner.send_if_up(read_of_calls(&open.event, attempt, after));
             }
             if retry == Retry::Never
                 && let Some(status @ (409 | 422)) = status
@@ -333,12 +334,12 @@ impl<T: Transport> Courier<T> {
         let Some(open) = self.open.values_mut().find(|open| open.attempt == Some(attempt)) else { return };
         let Some(uses) = &mut open.uses else {
             let after = open.uses.insert(self.used_keys.take(&open.event.key)).read;
-            return self.instance.send_if_up(read_of_calls(&open.event, attempt, after));
+            return self.instance.inner.send_if_up(read_of_calls(&open.event, attempt, after));
         };
         uses.add(&page.events);
         let is_asked_again = uses.may_have(&open.call.request.idempotency_key, open.event.version);
         if !is_asked_again && page.more && uses.read < open.event.version {
-            return self.instance.send_if_up(read_of_calls(&open.event, attempt, uses.read));
+            return self.instance.inner.send_if_up(read_of_calls(&open.event, attempt, uses.read));
         }
         if let Some(doubts) = &mut self.instance.service_mut().doubts {
             doubts.set_asked_again(&open.event, is_asked_again);
@@ -369,7 +370,7 @@ impl<T: Transport> Courier<T> {
                 self.is_recalled = false;
                 if self.leaving.is_some() && !self.is_of_0_6 {
                     // A new session has the credit of its `hello`.
-                    self.instance.send_if_up(Credit { request: None, credit: 0 });
+                    self.instance.inner.send_if_up(Credit { request: None, credit: 0 });
                 }
                 self.clock.hear(now, &deliver.event);
             }
@@ -395,7 +396,7 @@ impl<T: Transport> Courier<T> {
         let pause = pause.min(self.transport.hurries_in().unwrap_or(Duration::MAX));
         let (event, answering) = (&open.get().event, self.instance.service());
         let is_untried = !self.is_of_0_6 && answering.doubts.as_ref().is_some_and(|doubts| doubts.is_untried(event));
-        if answering.broken.first_of(event).is_some() || !self.instance.pause(event, pause, reason, is_untried) {
+        if answering.broken.first_of(event).is_some() || !self.instance.inner.pause(event, pause, reason, is_untried) {
             return;
         }
         if self.paused.len() >= PAUSED_MAX {
@@ -414,7 +415,7 @@ impl<T: Transport> Courier<T> {
             outcomes.pop_first();
         }
         outcomes.insert(position, (open.event.id.clone(), outcome));
-        self.instance.go_on(position);
+        self.instance.inner.go_on(position);
     }
 
     fn begin_attempts(&mut self, now: Now) {
@@ -490,7 +491,7 @@ impl<T: Transport> Machine for Courier<T> {
     fn check_invariants(&self) {
         self.instance.check_invariants();
         let is_open = |event: &Arc<Event>| self.open.contains_key(&event.position);
-        assert!(self.leaving.is_some() || self.instance.deferred().all(is_open), "a delivery waits for no call");
+        assert!(self.leaving.is_some() || self.instance.inner.deferred().all(is_open), "a delivery waits for no call");
     }
 
     fn digest(&self) -> u64 {

@@ -40,7 +40,8 @@ struct Seen {
     notices: Option<Notices>,
     /// If the service makes calls.
     old_events: Option<OldEvents>,
-    /// If the service starts "now".
+    counts_passed_over: bool,
+    /// If so, and the service starts "now".
     passed_over: Option<PassedOver>,
     /// If the service has states.
     dropped_types: Option<DroppedTypes>,
@@ -52,7 +53,7 @@ struct Seen {
 }
 
 impl Logged {
-    pub(super) fn new(machine: Box<dyn Machine>, logs_failures: bool) -> Self {
+    pub(super) fn new(machine: Box<dyn Machine>, logs_failures: bool, counts_passed_over: bool) -> Self {
         let old_events = (!machine.outsides().is_empty()).then(OldEvents::default);
         let known = machine.known_types();
         for sentence in known.unforgettable() {
@@ -60,7 +61,7 @@ impl Logged {
         }
         let (dropped_types, routes) =
             (known.folds().then(|| DroppedTypes::new(known)), logs_failures.then(BTreeMap::new));
-        Self { machine, seen: Seen { old_events, dropped_types, routes, ..Seen::default() } }
+        Self { machine, seen: Seen { old_events, counts_passed_over, dropped_types, routes, ..Seen::default() } }
     }
 }
 
@@ -227,7 +228,8 @@ impl Machine for Logged {
         match &output {
             Output::Send(ToBus::Hello(hello)) => {
                 self.seen.service = Some(hello.service.clone());
-                self.seen.passed_over = (hello.start == Start::Now).then(|| PassedOver::new(hello));
+                let counts = self.seen.counts_passed_over && hello.start == Start::Now;
+                self.seen.passed_over = counts.then(|| PassedOver::new(hello));
             }
             Output::Send(ToBus::Nack(nack)) => self.seen.nacked(nack),
             Output::Respond { id, response } => self.seen.responded(*id, response),

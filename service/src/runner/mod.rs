@@ -132,6 +132,7 @@ pub struct ServiceRunner {
     configure: Vec<Box<dyn FnOnce(InstanceConfig) -> InstanceConfig + Send>>,
     shutdown: Option<Asked>,
     gives_up: bool,
+    counts_passed_over: bool,
     /// None if only the machine knows them.
     routes: Option<Vec<Route>>,
     requests: driver::Requests,
@@ -151,7 +152,7 @@ impl ServiceRunner {
     /// same. Several buses of one log are given with commas between them; the instance finds the one that leads.
     pub fn new<S: Service>(service: S, url: &str) -> Self {
         let routes = Some(service.routes());
-        Self { routes, ..Self::of(service.name(), move |config| Box::new(Instance::new(service, config)), url) }
+        Self { routes, ..Self::of(service.name(), move |config| Instance::boxed(service, config), url) }
     }
 
     /// For a [`Machine`] that is not a plain [`Instance`], such as that of a Lua script.
@@ -170,6 +171,7 @@ impl ServiceRunner {
             configure: Vec::new(),
             shutdown: None,
             gives_up: true,
+            counts_passed_over: true,
             routes: None,
             requests: driver::Requests::default(),
             data_directory: "read-models".into(),
@@ -257,6 +259,14 @@ impl ServiceRunner {
         self
     }
 
+    /// Makes no read to count what a start "now" has passed over. Saved plans of hosted scripts depend on each frame.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn without_count_of_passed_over(mut self) -> Self {
+        self.counts_passed_over = false;
+        self
+    }
+
     /// Runs the service until it is shut down, or until the bus [refuses](RunError::refusal) it for good.
     pub async fn run(self) -> Result<(), RunError> {
         let buses = &self.reach.buses()?;
@@ -290,7 +300,7 @@ impl ServiceRunner {
         // A script logs its own failures.
         let logs_failures = self.routes.is_some();
         let drivers = [(machine, Arc::default())].into_iter().chain(couriers).map(|(machine, wake)| {
-            let machine = Box::new(Logged::new(machine, logs_failures));
+            let machine = Box::new(Logged::new(machine, logs_failures, self.counts_passed_over));
             let (http, gives_up) = (std::mem::take(&mut http), self.gives_up);
             let (world, told) = (world.clone(), told.clone());
             async move {

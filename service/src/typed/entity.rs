@@ -6,7 +6,10 @@ use std::{
     hash::{Hash, Hasher},
 };
 
-use dacapo_core::{Data, Event, EventType};
+use dacapo_core::{
+    Data, Event, EventType,
+    invocation::{self, Kind},
+};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de, de::DeserializeOwned};
 
 use super::{Events, Seal, Subscriptions, naming};
@@ -60,6 +63,15 @@ pub(crate) fn short_name<T>() -> &'static str {
     if path.contains('<') { path } else { path.rsplit(':').next().unwrap_or(path) }
 }
 
+/// A story finds the line of a fold by the name of its entity.
+fn note_fold(entity: &'static str) {
+    invocation::note(|open| {
+        if open.kind == Kind::Fold {
+            open.rust_type = entity;
+        }
+    });
+}
+
 impl<E: Entity> AnyEntity for E {
     fn name(&self) -> &'static str {
         short_name::<E>()
@@ -78,7 +90,10 @@ impl<E: Entity> AnyEntity for E {
     }
 
     fn fold(&mut self, stored: &Event) -> Result<bool, String> {
-        Ok(E::Event::read(stored)?.map(|(_, event)| self.apply(event)).is_some())
+        let Some((_, event)) = E::Event::read(stored)? else { return Ok(false) };
+        note_fold(std::any::type_name::<E>());
+        self.apply(event);
+        Ok(true)
     }
 
     fn save(&self) -> serde_json::Result<Data> {

@@ -101,6 +101,13 @@ impl<'a> Content<'a> {
     pub(super) fn of(stored: &'a Event) -> Self {
         Self { event_type: &stored.event_type, data: &stored.data, forgotten: stored.attributes.get(FORGOTTEN) }
     }
+
+    /// The name of its variant as JSON, and the whole variant as serde writes it.
+    fn tagged(self) -> (Data, String) {
+        let name = Data::of(self.event_type);
+        let tagged = ["{", name.as_str(), ":", self.data.as_str(), "}"].concat();
+        (name, tagged)
+    }
 }
 
 #[track_caller]
@@ -112,22 +119,31 @@ pub(crate) fn encode<V: Events>(event: &V) -> (EventType, Data) {
 }
 
 pub(crate) fn try_encode<V: Events>(event: &V) -> Result<(EventType, Data), String> {
-    let tagged = serde_json::to_string(event).map_err(|error| why_no_json(event, &error))?;
+    let mut written = Vec::new();
+    let result = serde_json::to_writer(&mut written, event);
+    split(&written, result, probe::names::<V>(), std::any::type_name::<V>())
+}
+
+/// The type and the data of what serde has written for a variant of an enum with these names.
+fn split(
+    written: &[u8],
+    result: serde_json::Result<()>,
+    names: &[&str],
+    enum_name: &str,
+) -> Result<(EventType, Data), String> {
+    let tagged = String::from_utf8_lossy(written);
+    result.map_err(|error| why_no_json(&tagged, &error))?;
     let parts = if tagged.starts_with('"') {
         serde_json::from_str(&tagged).ok().map(|event_type| (event_type, Data::null()))
     } else {
         serde_json::from_str::<BTreeMap<EventType, Data>>(&tagged).ok().and_then(|mut only| only.pop_first())
     };
-    parts.filter(|(event_type, _)| probe::names::<V>().contains(&event_type.as_str())).ok_or_else(|| {
-        format!("{} writes a variant that it cannot read; give it one name for both", std::any::type_name::<V>())
-    })
+    let known = parts.filter(|(event_type, _)| names.contains(&event_type.as_str()));
+    known.ok_or_else(|| format!("{enum_name} writes a variant that it cannot read; give it one name for both"))
 }
 
 /// The text that was written before the error ends in the field that has caused it.
-fn why_no_json(event: &impl Serialize, error: &serde_json::Error) -> String {
-    let mut written = Vec::new();
-    let _ = serde_json::to_writer(&mut written, event);
-    let written = String::from_utf8_lossy(&written);
+fn why_no_json(written: &str, error: &serde_json::Error) -> String {
     let field = written.rsplit_once("\":").and_then(|(before, _)| before.rsplit('"').next()).unwrap_or_default();
     format!("the payload cannot be JSON: in `{field}`, {error}; give that field another type")
 }
@@ -166,8 +182,7 @@ fn id_of<V: Events>(stored: &Event) -> Option<Id<V>> {
 }
 
 fn decode<V: Events>(content: Content<'_>) -> Result<V, String> {
-    let name = Data::of(content.event_type);
-    let tagged = ["{", name.as_str(), ":", content.data.as_str(), "}"].concat();
+    let (name, tagged) = content.tagged();
     // The name alone is a variant without content.
     if let Ok(event) = serde_json::from_str(&tagged).or_else(|_| serde_json::from_str(name.as_str())) {
         return Ok(event);

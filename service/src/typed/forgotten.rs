@@ -22,7 +22,14 @@ const ATTEMPTS_MAX: usize = 1_000;
 
 /// Reads data whose forgotten fields are listed with commas between them.
 pub(super) fn read<T>(data: &Data, fields: &str, attempt: impl Fn(&str) -> Result<T, Flaw>) -> Option<T> {
-    Draft::of(data, &fields.split(',').collect::<Vec<_>>()).search(attempt)
+    let mut value = None;
+    try_drafts(data, fields, &mut |json| attempt(json).map(|read| value = Some(read)));
+    value
+}
+
+/// This is not generic, so the search is not compiled for each enum.
+fn try_drafts(data: &Data, fields: &str, attempt: &mut dyn FnMut(&str) -> Result<(), Flaw>) {
+    Draft::of(data, &fields.split(',').collect::<Vec<_>>()).search(attempt);
 }
 
 /// The data as it reads once these fields are forgotten.
@@ -102,7 +109,7 @@ impl Draft {
     }
 
     /// Tries the drafts with the fewest changes first.
-    fn search<T>(self, attempt: impl Fn(&str) -> Result<T, Flaw>) -> Option<T> {
+    fn search<T>(self, mut attempt: impl FnMut(&str) -> Result<T, Flaw>) -> Option<T> {
         let (mut open, mut seen) = (VecDeque::from([self]), BTreeSet::new());
         for _ in 0..ATTEMPTS_MAX {
             let draft = open.pop_front()?;

@@ -66,6 +66,7 @@ pub(crate) mod naming;
 pub(crate) mod origin;
 mod probe;
 mod route;
+mod schema;
 mod seal;
 mod service;
 mod step;

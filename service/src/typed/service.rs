@@ -1,26 +1,18 @@
 //! A service that is put together from functions. A mistake in that panics at once, before the service runs.
 
-use std::{
-    any::TypeId,
-    collections::{BTreeMap, BTreeSet},
-    error::Error,
-    fmt,
-    panic::Location,
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{any::TypeId, collections::BTreeMap, error::Error, fmt, panic::Location, sync::Arc, time::Duration};
 
 use dacapo_core::{
-    Data, Event, EventType, Key, ServiceName, WallTime, finding::Source, invocation, personal::Rule, wire::Start,
+    Data, Event, EventType, Key, ServiceName, WallTime,
+    finding::Source,
+    invocation::{self, Kind},
+    personal::Rule,
+    wire::Start,
 };
 
 use super::{
-    Entities, Events, Folded, Id, RouteFn, Seal, Step, Stop, Subscriptions, Variant, View,
-    events::Content,
-    step::Cause,
-    stop::StatusOf,
-    subscriptions::{AnyEnum, distinct},
-    view,
+    Entities, Events, Folded, Id, RouteFn, Seal, Step, Stop, Subscriptions, Variant, View, schema::Schema, step::Cause,
+    stop::StatusOf, view,
 };
 use crate::{
     Context, Contribution, Instead, Interrupt, Method, Request, Response, Route, Service, Tick, Timer,
@@ -47,25 +39,22 @@ pub(super) struct AnyView {
 pub struct Typed<E, C = ()> {
     pub(super) name: ServiceName,
     pub(super) settings: C,
-    pub(super) taken: Subscriptions,
-    /// What all its enums say of their keys.
-    pub(super) known: KnownTypes,
+    pub(super) schema: Schema,
     handlers: Vec<Function<E, C, Event, ()>>,
-    routes: Vec<(Route, Function<E, C, Request, Response>)>,
+    routes: Vec<Route>,
+    /// The function of each route.
+    responders: Vec<Function<E, C, Request, Response>>,
     ticks: Vec<(Timer, Function<E, C, WallTime, ()>)>,
-    viewed: Subscriptions,
     pub(super) views: Vec<AnyView>,
-    read_models: Vec<AnyReadModel>,
     /// Each has the lifetime of its idempotency keys.
     outsides: BTreeMap<ServiceName, Option<Duration>>,
     header_names: BTreeMap<ServiceName, HeaderNames>,
-    pub(super) personal: Vec<Rule>,
-    /// The types and prefixes of which it has warned.
-    pub(super) warned_of: Arc<Mutex<BTreeSet<String>>>,
     statuses: Vec<StatusOf>,
     secrets: Vec<String>,
     instead: Vec<Instead>,
     start: Start,
+    /// The line that has set the start.
+    start_set_at: Option<&'static Location<'static>>,
     retries_parked: bool,
     code: u32,
 }
@@ -84,31 +73,22 @@ impl<E: Entities, C: Clone + Send + Sync + 'static> Typed<E, C> {
     pub fn with_settings(name: &str, settings: C) -> Self {
         let mut taken = Subscriptions::default();
         E::default().each(&mut |_, entity| entity.subscribe(&mut taken));
-        let mut known = KnownTypes::default();
-        known.has_enums = true;
-        for folded in taken.enums() {
-            known.add(folded.prefix, (folded.types)());
-            known.add_folded(folded.prefix, (folded.types)());
-        }
         Self {
             name: ServiceName::of(name),
             settings,
-            taken,
-            known,
+            schema: Schema::folding(taken),
             handlers: Vec::new(),
             routes: Vec::new(),
+            responders: Vec::new(),
             ticks: Vec::new(),
-            viewed: Subscriptions::default(),
             views: Vec::new(),
-            read_models: Vec::new(),
             outsides: BTreeMap::new(),
             header_names: BTreeMap::new(),
-            personal: Vec::new(),
-            warned_of: Arc::default(),
             statuses: Vec::new(),
             secrets: Vec::new(),
             instead: Vec::new(),
             start: Start::Beginning,
+            start_set_at: None,
             retries_parked: false,
             code: 1,
         }
@@ -251,8 +231,8 @@ impl<E: Entities, C: Clone + Send + Sync + 'static> Typed<E, C> {
         let prefix = W::Event::PREFIX;
         let is_first = self.views.iter().all(|view| view.prefix != prefix);
         assert!(is_first, "{} has a view of the keys `{prefix}…` already; use a read model for more", self.name);
-        self.viewed.add::<W::Event>();
-        self.known.add(prefix, W::Event::types());
+        self.schema.viewed.add::<W::Event>();
+        self.schema.known.add(prefix, W::Event::types());
         self.views.push(AnyView { rows: TypeId::of::<W>(), prefix, contribute: view::contribute::<W> });
         self
     }
@@ -261,15 +241,15 @@ impl<E: Entities, C: Clone + Send + Sync + 'static> Typed<E, C> {
     pub fn read_model<T: Storage>(mut self, read_model: ReadModel<T>) -> Self {
         let read_model = AnyReadModel::from(read_model);
         for read in read_model.taken.enums() {
-            self.known.add(read.prefix, (read.types)());
+            self.schema.known.add(read.prefix, (read.types)());
         }
-        self.read_models.push(read_model);
+        self.schema.read_models.push(read_model);
         self
     }
 
     /// Declares personal fields, so that `dacapo forget` can delete them: `variant!(Registered).personal(["email"])`.
     pub fn personal(mut self, rules: impl IntoIterator<Item = Rule>) -> Self {
-        self.personal.extend(rules);
+        self.schema.personal.extend(rules);
         self
     }
 
@@ -283,7 +263,7 @@ impl<E: Entities, C: Clone + Send + Sync + 'static> Typed<E, C> {
     pub fn instead_of(mut self, new: impl Into<EventType>, old: impl Into<EventType>) -> Self {
         let old = old.into();
         self.instead.push(Instead::of(new.into().as_str(), old.as_str()));
-        self.known.retired.insert(old);
+        self.schema.known.retired.insert(old);
         self
     }
 
@@ -296,7 +276,7 @@ impl<E: Entities, C: Clone + Send + Sync + 'static> Typed<E, C> {
     /// | an id's key has the longer prefix of another enum | a step refuses the id, and the shorter prefix passes over such keys |
     /// | an enum that it only emits could not read its own event | that step fails |
     pub fn strict(mut self) -> Self {
-        self.known.is_strict = true;
+        self.schema.known.is_strict = true;
         self
     }
 
@@ -304,14 +284,15 @@ impl<E: Entities, C: Clone + Send + Sync + 'static> Typed<E, C> {
     #[track_caller]
     pub fn retired<'a>(mut self, types: impl IntoIterator<Item = &'a str>) -> Self {
         for event_type in types {
-            self.known.retired.insert(EventType::of(event_type));
+            self.schema.known.retired.insert(EventType::of(event_type));
         }
         self
     }
 
     /// Where in the log it begins when it first registers. The default is the oldest event.
+    #[track_caller]
     pub fn starting(self, start: Start) -> Self {
-        Self { start, ..self }
+        Self { start, start_set_at: Some(Location::caller()), ..self }
     }
 
     /// Has the bus [retry parked keys](Service::retries_parked) by itself.
@@ -331,8 +312,8 @@ impl<E: Entities, C: Clone + Send + Sync + 'static> Typed<E, C> {
         handler: impl Fn(&mut Step<'_, '_, E, C>, Id<V>, V) -> Result<(), Stop> + Send + Sync + 'static,
     ) -> Self {
         let added_at = Location::caller();
-        self.taken.add_some::<V>(types.clone());
-        self.known.add(V::PREFIX, V::types());
+        self.schema.taken.add_some::<V>(types.clone());
+        self.schema.known.add(V::PREFIX, V::types());
         self.handlers.push(Arc::new(move |step, stored| {
             if !types.contains(&stored.event_type) || !step.known().owns(V::PREFIX, stored.key.as_str()) {
                 return Ok(());
@@ -346,50 +327,45 @@ impl<E: Entities, C: Clone + Send + Sync + 'static> Typed<E, C> {
 
     #[track_caller]
     fn route<A, F: RouteFn<E, C, A>>(mut self, route: Route, function: F) -> Self {
-        let (method, path) = (route.method_name(), route.template());
-        let (has, takes) = (placeholders(path).count(), F::PLACEHOLDERS);
-        assert!(
-            takes == 0 || takes == has,
-            "{method} {path} has {has} `{{…}}`, and its function takes {takes}; give it an `Id` or a `Path` for each"
-        );
-        for (other, _) in &self.routes {
-            let is_same = other.method_name() == method && shape(other.template()) == shape(path);
-            assert!(!is_same, "{} has the route {method} {path} twice; remove one", self.name);
-        }
-        let added_at = Location::caller();
-        self.routes.push((
-            route,
+        let place = place_of(&self.name, &route, F::PLACEHOLDERS, &self.routes);
+        let (path, added_at) = (route.template(), Location::caller());
+        self.routes.insert(place, route);
+        self.responders.insert(
+            place,
             Arc::new(move |step, request| {
                 note_definition(added_at);
                 function.respond(step, request, &mut placeholders(path), Seal)
             }),
-        ));
-        // The first route that matches is taken. In this order, that is the one which axum takes.
-        self.routes
-            .sort_by_key(|(route, _)| shape(route.template()).into_iter().map(Segment::kind).collect::<Vec<_>>());
+        );
         self
     }
 }
 
-impl<E, C> Typed<E, C> {
-    /// The enums that have a type, each once.
-    pub(super) fn enums_with(&self, event_type: &EventType) -> Vec<AnyEnum> {
-        distinct(self.subscriptions().flat_map(|one| one.enums_with(event_type)).copied())
+/// Checks a new route, and returns its place. The first route that matches is taken. In this order, that is the one which axum takes.
+#[track_caller]
+fn place_of(service: &ServiceName, route: &Route, takes: usize, earlier: &[Route]) -> usize {
+    let (method, path) = (route.method_name(), route.template());
+    let has = placeholders(path).count();
+    assert!(
+        takes == 0 || takes == has,
+        "{method} {path} has {has} `{{…}}`, and its function takes {takes}; give it an `Id` or a `Path` for each"
+    );
+    for other in earlier {
+        let is_same = other.method_name() == method && shape(other.template()) == shape(path);
+        assert!(!is_same, "{service} has the route {method} {path} twice; remove one");
     }
-
-    /// The enums that read the events of a type on a key.
-    pub(super) fn readers(&self, event_type: &EventType, key: &Key) -> impl Iterator<Item = AnyEnum> {
-        self.enums_with(event_type).into_iter().filter(|reader| self.known.owns(reader.prefix, key.as_str()))
-    }
-
-    fn subscriptions(&self) -> impl Iterator<Item = &Subscriptions> {
-        [&self.taken, &self.viewed].into_iter().chain(self.read_models.iter().map(|read_model| &read_model.taken))
-    }
+    let kinds = |route: &Route| shape(route.template()).into_iter().map(Segment::kind).collect::<Vec<_>>();
+    earlier.partition_point(|other| kinds(other) <= kinds(route))
 }
 
 /// A function does not know its own line, so a story names the one that has added it.
 fn note_definition(added_at: &Location<'_>) {
-    invocation::note(|open| open.stack = vec![Source::new(added_at.file(), added_at.line(), "", "")]);
+    invocation::note(|open| {
+        open.stack = vec![Source::new(added_at.file(), added_at.line(), "", "")];
+        if open.kind == Kind::Delivery {
+            open.kind = Kind::Handler;
+        }
+    });
 }
 
 impl<E: Entities, C: Clone + Send + Sync + 'static> Service for Typed<E, C> {
@@ -400,21 +376,15 @@ impl<E: Entities, C: Clone + Send + Sync + 'static> Service for Typed<E, C> {
     }
 
     fn types(&self) -> Vec<EventType> {
-        self.taken.types()
+        self.schema.taken.types()
     }
 
     fn form(&self, event: &Event) -> Result<Data, String> {
-        let (mut readers, mut upgraded) = (0, None);
-        for reader in self.readers(&event.event_type, &event.key) {
-            readers += 1;
-            upgraded = (reader.check)(Content::of(event))?;
-        }
-        // One enum's form may lack fields of another's. Then each upgrades the stored data for itself.
-        Ok(upgraded.filter(|_| readers == 1).unwrap_or_else(|| event.data.clone()))
+        self.schema.form(event)
     }
 
     fn apply(&self, _: &Key, state: &mut Folded<E>, event: &Event) {
-        state.fold(event, &self.known);
+        state.fold(event, &self.schema.known);
     }
 
     fn handle(&self, event: &Event, context: &mut Context<'_, Folded<E>>) -> Result<(), Interrupt> {
@@ -424,15 +394,15 @@ impl<E: Entities, C: Clone + Send + Sync + 'static> Service for Typed<E, C> {
     }
 
     fn routes(&self) -> Vec<Route> {
-        self.routes.iter().map(|(route, _)| route.clone()).collect()
+        self.routes.clone()
     }
 
     fn request(&self, request: &Request, context: &mut Context<'_, Folded<E>>) -> Result<Response, Interrupt> {
-        let Some((_, function)) = self.routes.iter().find(|(route, _)| *route == request.routed()) else {
+        let Some(place) = self.routes.iter().position(|route| *route == request.routed()) else {
             return Ok(Response::error(404, "there is no such route"));
         };
         let mut step = Step::new(self, context, Cause::Request(request));
-        let result = match function(&mut step, request) {
+        let result = match self.responders[place](&mut step, request) {
             Ok(response) if response.status < 400 => step.finish().map(|()| response),
             refused => refused,
         };
@@ -472,21 +442,20 @@ impl<E: Entities, C: Clone + Send + Sync + 'static> Service for Typed<E, C> {
     }
 
     fn view_types(&self) -> Vec<EventType> {
-        self.viewed.types()
+        self.schema.viewed.types()
     }
 
     fn contribute(&self, event: &Event) -> Option<Contribution> {
-        let mut views = self.views.iter().filter(|view| self.known.owns(view.prefix, event.key.as_str()));
+        let mut views = self.views.iter().filter(|view| self.schema.known.owns(view.prefix, event.key.as_str()));
         views.find_map(|view| (view.contribute)(event))
     }
 
     fn read_models(&self) -> Vec<AnyReadModel> {
-        let known = Arc::new(self.known.clone());
-        self.read_models.iter().map(|read_model| read_model.clone().on_own_keys(&known)).collect()
+        self.schema.read_models_on_own_keys()
     }
 
     fn personal(&self) -> Vec<Rule> {
-        self.personal.clone()
+        self.schema.personal.clone()
     }
 
     fn secrets(&self) -> Vec<String> {
@@ -498,20 +467,15 @@ impl<E: Entities, C: Clone + Send + Sync + 'static> Service for Typed<E, C> {
     }
 
     fn retired(&self) -> Vec<EventType> {
-        self.known.retired.iter().cloned().collect()
+        self.schema.known.retired.iter().cloned().collect()
     }
 
-    /// Only here are all enums and rules known, so this is where a strict service refuses to start.
     fn known_types(&self) -> KnownTypes {
-        let mut known = self.known.clone();
-        known.taken.extend(self.types());
-        known.aliases = self.taken.enums().into_iter().map(|taken| taken.aliases).collect();
-        known.unforgettable = self.unforgettable_fields();
-        assert!(!known.is_strict || known.unforgettable.is_empty(), "{}", known.unforgettable.join("\n"));
-        known
+        self.schema.checked_types()
     }
 
     fn start(&self) -> Start {
+        self.start_set_at.inspect(|place| note_definition(place));
         self.start
     }
 

@@ -50,7 +50,7 @@ impl<'s, 'a, E: Entities, C> Step<'s, 'a, E, C> {
     }
 
     pub(super) fn known(&self) -> &'s crate::KnownTypes {
-        &self.service.known
+        &self.service.schema.known
     }
 
     /// The entity of an id. It has the handled event and perhaps later ones, but not what this step has emitted.

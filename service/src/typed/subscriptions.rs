@@ -54,10 +54,14 @@ impl Subscriptions {
     }
 
     pub(super) fn add_some<V: Events>(&mut self, types: Vec<EventType>) {
+        self.add_reader(AnyEnum::of::<V>(), types);
+    }
+
+    fn add_reader(&mut self, reader: AnyEnum, types: Vec<EventType>) {
         for event_type in types {
             let enums = self.0.entry(event_type).or_default();
-            if enums.iter().all(|known| known.id != TypeId::of::<V>()) {
-                enums.push(AnyEnum::of::<V>());
+            if enums.iter().all(|known| known.id != reader.id) {
+                enums.push(reader);
             }
         }
     }

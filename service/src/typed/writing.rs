@@ -8,7 +8,7 @@
 //! | is only emitted for others, and that its own enum cannot read back | if it is strict. Otherwise it warns, once for each type |
 //! | could not be read once its personal fields are forgotten | the same |
 
-use std::sync::PoisonError;
+use std::{fmt::Debug, sync::PoisonError};
 
 use dacapo_core::{Data, EventType, Key, personal::Rule};
 
@@ -16,6 +16,7 @@ use super::{
     Events, Id, InvalidId, Stop, Typed,
     events::{Content, try_encode},
     forgotten,
+    schema::Schema,
     subscriptions::AnyEnum,
 };
 
@@ -24,7 +25,19 @@ const UNFORGETTABLE_ADVICE: &str = "make it an `Option`, or give it a type that 
 impl<E, C> Typed<E, C> {
     /// The key of an id. A strict service refuses that of another entity.
     pub(super) fn key_of<'i, V: Events>(&self, id: &'i Id<V>) -> Result<&'i Key, InvalidId> {
-        let Some(longer) = self.known.longer_prefix(V::PREFIX, id.key().as_str()) else { return Ok(id.key()) };
+        self.schema.check_key(V::PREFIX, id.key(), id).map(|()| id.key())
+    }
+
+    /// The type and the data of an event that may be written.
+    pub(super) fn to_write<V: Events>(&self, id: &Id<V>, event: &V) -> Result<(EventType, Data), Stop> {
+        let key = self.key_of(id)?;
+        self.schema.check_event(AnyEnum::of::<V>(), key, try_encode(event))
+    }
+}
+
+impl Schema {
+    fn check_key(&self, prefix: &'static str, key: &Key, id: &dyn Debug) -> Result<(), InvalidId> {
+        let Some(longer) = self.known.longer_prefix(prefix, key.as_str()) else { return Ok(()) };
         let why = format!("{id:?} is one of the keys `{longer}…`");
         if self.known.is_strict {
             return Err(InvalidId(format!("{why}; choose another id")));
@@ -32,15 +45,17 @@ impl<E, C> Typed<E, C> {
         if self.warned_of.lock().unwrap_or_else(PoisonError::into_inner).insert(format!("{longer}…")) {
             tracing::warn!("{why}, which are another enum's; `Typed::strict` refuses such an id");
         }
-        Ok(id.key())
+        Ok(())
     }
 
-    /// The type and the data of an event that may be written.
-    pub(super) fn to_write<V: Events>(&self, id: &Id<V>, event: &V) -> Result<(EventType, Data), Stop> {
-        let key = self.key_of(id)?;
-        let (event_type, data) = try_encode(event)?;
+    fn check_event(
+        &self,
+        own: AnyEnum,
+        key: &Key,
+        encoded: Result<(EventType, Data), String>,
+    ) -> Result<(EventType, Data), Stop> {
+        let (event_type, data) = encoded?;
         let content = Content { event_type: &event_type, data: &data, forgotten: None };
-        let own = AnyEnum::of::<V>();
         if let Some(why) = self.why_unreadable(own, key, content) {
             let why = format!("it could not be read back: {why}; check the value, and serde's attributes of its field");
             if self.readers(&event_type, key).any(|reader| (reader.check)(content).is_err()) {

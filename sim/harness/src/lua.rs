@@ -1,6 +1,7 @@
 //! Workloads in Lua: their requests as operations of a plan, and the answers as they see them.
 
 mod actions;
+mod gathered;
 mod invariant;
 mod mocks;
 

@@ -410,17 +410,20 @@ impl Plan {
     #[doc(hidden)]
     pub fn draw_workload(scenario: &dyn Scenario, seed: u64, profile: &Profile) -> Result<Self, String> {
         let (mut stream, begun_within_us) = (Stream::new(seed, "workload"), profile.duration_us / 4 * 3);
-        let plan = Self {
+        let drawn =
+            scenario.try_workload_by_action(&mut stream, profile.customers, profile.operations, begun_within_us)?;
+        let mut plan = Self {
             version: VERSION,
             seed,
             scenario: scenario.name().to_owned(),
             profile: profile.name.clone(),
             settings: Settings::draw(&mut Stream::new(seed, "settings"), profile),
             mask: BTreeMap::new(),
-            operations: scenario.try_workload(&mut stream, profile.customers, profile.operations, begun_within_us)?,
+            operations: drawn.operations,
             faults: Vec::new(),
             bug: None,
         };
+        plan.set_details(&PlanDetails { actions: drawn.actions, ..plan.details() });
         Ok(plan.fitted_to_waits(scenario))
     }
 

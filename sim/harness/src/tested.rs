@@ -1,5 +1,6 @@
 //! What runs have tested at all. A campaign whose requests reach nothing passes every property.
 
+mod actions;
 mod clients;
 mod conflicts;
 mod exposure;
@@ -7,6 +8,7 @@ mod keys;
 mod known_types;
 #[doc(hidden)]
 pub mod ledger;
+mod never_called;
 mod parked;
 mod races;
 mod reach;
@@ -353,9 +355,12 @@ impl Tested {
 
     /// What was never called, in sentences.
     pub fn never_called(&self) -> Vec<String> {
-        let never = self.called.iter().filter(|(_, called)| !**called);
-        let never = never.map(|(name, _)| format!("{name} was never called"));
-        never.chain(self.traffic.waits.always_in_vain()).chain(self.routes.gaps()).collect()
+        let never = self.called.iter().filter(|(_, called)| !**called).map(|(name, _)| name.as_str());
+        never_called::sentences(never)
+            .into_iter()
+            .chain(self.traffic.waits.always_in_vain())
+            .chain(self.routes.gaps())
+            .collect()
     }
 }
 

@@ -2,7 +2,10 @@
 
 use dacapo_core::{Event, Key, ServiceName};
 use dacapo_harness::{intern, outside};
-use dacapo_properties::{Operation, Property, Scenario, ServiceSpec, scenario::Draw};
+use dacapo_properties::{
+    Operation, Property, Scenario, ServiceSpec,
+    scenario::{Draw, DrawnWorkload},
+};
 use dacapo_service::invariants::Declarations;
 use serde_json::Value;
 
@@ -117,6 +120,17 @@ impl Scenario for ProgramScenario {
         duration_us: u64,
     ) -> Result<Vec<Operation>, String> {
         self.workload.as_ref().map_or(Ok(Vec::new()), |it| it.try_workload(draw, customers, operations, duration_us))
+    }
+
+    fn try_workload_by_action(
+        &self,
+        draw: &mut dyn Draw,
+        customers: u32,
+        operations: usize,
+        duration_us: u64,
+    ) -> Result<DrawnWorkload, String> {
+        let Some(workload) = &self.workload else { return Ok(DrawnWorkload::default()) };
+        workload.try_workload_by_action(draw, customers, operations, duration_us)
     }
 
     fn try_inspections(&self, operations: &[Operation], first_id: u64) -> Result<Vec<Operation>, String> {

@@ -17,7 +17,10 @@ use dacapo_harness::{
         Sometimes, Which, planned,
     },
 };
-use dacapo_properties::{Operation, Property, Scenario, ServiceSpec, of_programs, scenario::Draw};
+use dacapo_properties::{
+    Operation, Property, Scenario, ServiceSpec, of_programs,
+    scenario::{Draw, DrawnWorkload},
+};
 use dacapo_service::invariants::Declarations;
 
 use crate::{
@@ -461,6 +464,16 @@ impl Scenario for Composed {
 
     fn workload(&self, draw: &mut dyn Draw, customers: u32, operations: usize, duration_us: u64) -> Vec<Operation> {
         self.0.definition.draw(draw, customers, operations, duration_us)
+    }
+
+    fn try_workload_by_action(
+        &self,
+        draw: &mut dyn Draw,
+        customers: u32,
+        operations: usize,
+        duration_us: u64,
+    ) -> Result<DrawnWorkload, String> {
+        Ok(self.0.definition.draw_by_action(draw, customers, operations, duration_us))
     }
 
     fn inspections(&self, operations: &[Operation], _: u64) -> Vec<Operation> {

@@ -21,7 +21,7 @@ use dacapo_harness::{
 };
 use dacapo_properties::{
     Operation, Property, Scenario, ServiceSpec, handlers,
-    scenario::{Draw, Mock, StandIn},
+    scenario::{Draw, DrawnWorkload, Mock, StandIn},
 };
 use dacapo_service::{
     InstanceConfig, Machine, Service as _,
@@ -234,7 +234,8 @@ impl LuaScenario {
         // What is wrong with the workload is told before a campaign begins.
         planned::check(&scenario.planned()).map_err(LuaScenarioError::Workload)?;
         let asked = scenario.operations(1, 2, 20, Duration::from_secs(10)).map_err(LuaScenarioError::Workload)?;
-        lua::inspections(&scenario.workload, &asked, &scenario.names()).map_err(LuaScenarioError::Workload)?;
+        lua::inspections(&scenario.workload, &asked.operations, &scenario.names())
+            .map_err(LuaScenarioError::Workload)?;
         Ok(scenario)
     }
 
@@ -244,7 +245,7 @@ impl LuaScenario {
         customers: u32,
         operations: usize,
         lasting: Duration,
-    ) -> Result<Vec<Operation>, String> {
+    ) -> Result<DrawnWorkload, String> {
         lua::draw(&self.workload, seed, Shape { customers, operations, lasting }, &self.names())
     }
 
@@ -309,7 +310,7 @@ impl Scenario for LuaScenario {
 
     fn mock(&self, outside: &ServiceName) -> Option<Mock> {
         let outside = self.workload.outsides().into_iter().find(|name| name == outside)?;
-        let workload = self.workload.clone();
+        let workload = self.workload.for_one_run();
         Some(Box::new(move |request| workload.respond(&outside, request)))
     }
 
@@ -324,6 +325,16 @@ impl Scenario for LuaScenario {
         operations: usize,
         duration_us: u64,
     ) -> Result<Vec<Operation>, String> {
+        Ok(self.try_workload_by_action(draw, customers, operations, duration_us)?.operations)
+    }
+
+    fn try_workload_by_action(
+        &self,
+        draw: &mut dyn Draw,
+        customers: u32,
+        operations: usize,
+        duration_us: u64,
+    ) -> Result<DrawnWorkload, String> {
         let drawn = self.operations(draw.below(1 << 53), customers, operations, Duration::from_micros(duration_us));
         drawn.map_err(|why| fails(self.workload.source_of_requests(), &why))
     }
@@ -351,7 +362,7 @@ impl Scenario for LuaScenario {
         self.settings.sent_from.clear();
         // The calls of handlers are not recorded where services run as programs.
         let of_handlers = if self.programs.is_empty() { handlers::properties() } else { Vec::new() };
-        let of_workload = self.invariants.iter().map(|invariant| invariant.property(&self.workload));
+        let of_workload = Invariant::properties(&self.invariants, &self.workload).into_iter();
         let of_workload = of_workload.chain(Invariant::of_types(&self.workload));
         let of_scripts =
             of_handlers.into_iter().chain(of_workload).chain(properties::of(&self.settings.sent_from, watches));

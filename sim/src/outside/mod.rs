@@ -10,7 +10,7 @@ use std::{collections::BTreeSet, sync::Arc};
 use dacapo_core::{Event, EventType, Key, ServiceName, trace::Record};
 use dacapo_properties::{
     Operation, Property, Scenario, ServiceSpec,
-    scenario::{Draw, Mock, StandIn},
+    scenario::{Draw, DrawnWorkload, Mock, StandIn},
 };
 use dacapo_service::{
     InstanceConfig, Machine,
@@ -130,6 +130,7 @@ impl Scenario for Connected<'_> {
         workload(draw: &mut dyn Draw, customers: u32, operations: usize, duration_us: u64) -> Vec<Operation>;
         inspections(operations: &[Operation], first_id: u64) -> Vec<Operation>;
         try_workload(draw: &mut dyn Draw, customers: u32, count: usize, lasting_us: u64) -> Result<Vec<Operation>, String>;
+        try_workload_by_action(draw: &mut dyn Draw, customers: u32, count: usize, lasting_us: u64) -> Result<DrawnWorkload, String>;
         try_inspections(operations: &[Operation], first_id: u64) -> Result<Vec<Operation>, String>;
         may_be_skipped() -> Vec<(ServiceName, EventType)>;
         leads_everywhere() -> bool;

@@ -101,6 +101,16 @@ impl Scenario for Recorded {
         Ok(self.workload(draw, customers, operations, duration_us))
     }
 
+    fn try_workload_by_action(
+        &self,
+        draw: &mut dyn Draw,
+        customers: u32,
+        operations: usize,
+        duration_us: u64,
+    ) -> Result<dacapo_properties::scenario::DrawnWorkload, String> {
+        Ok(self.workload(draw, customers, operations, duration_us).into())
+    }
+
     fn leads_everywhere(&self) -> bool {
         false
     }

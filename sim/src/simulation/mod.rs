@@ -7,8 +7,8 @@
 //! panics with a report, the seed and the file of the plan. `DACAPO_SEED=7 cargo test` runs one seed,
 //! `DACAPO_SEEDS=10000 cargo test` many.
 //!
-//! A check runs its seeds one after the other. Only one check runs at a time in a process, because SQLite's random
-//! numbers are global to it. Nothing is written but the plans of failures.
+//! A check runs its seeds one after the other, unless it is [parallel](Simulation::parallel). Only one check runs at a time in
+//! a process, because SQLite's random numbers are global to it. Nothing is written but the plans of failures.
 
 mod scenario;
 
@@ -268,6 +268,16 @@ impl Simulation {
     /// shrinking off.
     pub fn shrink_within(mut self, budget: Duration) -> Self {
         self.definition.shrink_within = budget;
+        self
+    }
+
+    /// Runs the seeds on all cores, in further processes. Verdict, report and fingerprint stay the same.
+    ///
+    /// Each process starts this test again, and ends within the check. So what the test does before the check happens in
+    /// each, and what closures count in its variables misses the seeds that ran elsewhere. Only the first check of a test
+    /// is parallel, and the test must build it alike in every process.
+    pub fn parallel(mut self) -> Self {
+        self.definition.demands.is_parallel = true;
         self
     }
 

@@ -6,7 +6,7 @@ use dacapo_core::{Event, Key, ServiceName};
 use dacapo_harness::simulation::{Definition, INSPECTIONS_FROM};
 use dacapo_properties::{
     Operation, Property, Scenario, ServiceSpec, handlers,
-    scenario::{Draw, Mock, StandIn},
+    scenario::{Draw, DrawnWorkload, Mock, StandIn},
 };
 use dacapo_service::invariants::Declarations;
 
@@ -67,6 +67,16 @@ impl Scenario for Composed {
 
     fn workload(&self, draw: &mut dyn Draw, customers: u32, operations: usize, duration_us: u64) -> Vec<Operation> {
         self.definition.draw(draw, customers, operations, duration_us)
+    }
+
+    fn try_workload_by_action(
+        &self,
+        draw: &mut dyn Draw,
+        customers: u32,
+        operations: usize,
+        duration_us: u64,
+    ) -> Result<DrawnWorkload, String> {
+        Ok(self.definition.draw_by_action(draw, customers, operations, duration_us))
     }
 
     fn inspections(&self, operations: &[Operation], first_id: u64) -> Vec<Operation> {

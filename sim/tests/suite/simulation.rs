@@ -21,14 +21,14 @@ use expect_test::{Expect, expect};
 
 /// Takes what is said on a board, once in a while twice.
 #[derive(Clone)]
-struct Boards {
+pub(crate) struct Boards {
     /// Says everything twice.
     echoes: bool,
     /// Numbers what is said over all lives and runs of this program: what no service may do.
     counts: Option<Arc<AtomicU64>>,
 }
 
-const BOARDS: Boards = Boards { echoes: false, counts: None };
+pub(crate) const BOARDS: Boards = Boards { echoes: false, counts: None };
 const ECHO: Boards = Boards { echoes: true, counts: None };
 
 impl Service for Boards {
@@ -66,7 +66,7 @@ impl Service for Boards {
 }
 
 /// Two boards, written on by two customers for a second.
-fn boards(boards: Boards) -> Simulation {
+pub(crate) fn boards(boards: Boards) -> Simulation {
     Simulation::of([service(boards, 2)])
         .workload(|draw, shape| {
             shape.operations(draw, |draw, _| Operation::post("boards", format!("/boards/{}", draw.below(2))))
@@ -288,20 +288,13 @@ fn a_broken_promise_panics_with_its_story() {
 
         board-9 has it twice: as 9 and as 9
         VIOLATED said_once: what is said once stands on its board once
-
           No fault is needed.
-          The requests, in order:
-              At 9.9s customer-9: POST /boards/9 → no response yet
+          At 9.9s boards-9 emits Said [9,"op-9"] on board-9, for POST /boards/9. [sim/tests/suite/simulation.rs:9]
           At 9.9s boards-9 emits Said [9,"op-9"] on board-9, for POST /boards/9.
                    sim/tests/suite/simulation.rs:9: context.emit(EventType::of("Said"), board.clone(), &(number, request.idempotency_key.as_deref()));
-          At 9.9s boards-9 emits Said [9,"op-9"] on board-9, for POST /boards/9. [sim/tests/suite/simulation.rs:9]
-              It reads board-9, which has no events: 9.
-                   sim/tests/suite/simulation.rs:9: let said = *context.state(&board)?;
+              It reads board-9, which has no events: 9. [sim/tests/suite/simulation.rs:9]
         look at    sim/tests/suite/simulation.rs:9, which emits the event
                    sim/tests/suite/simulation.rs:9, which reads the state that decides
-
-        board-9 has it twice: as 9 and as 9 (at step 9, 9.9s, of seed 9)
-          step …
 
         plan       9 operation, 9 faults; minimal, shrunk from 9 operations, 9 faults
 
@@ -315,7 +308,6 @@ fn a_broken_promise_panics_with_its_story() {
         message.contains("DACAPO_SEED=1 cargo test simulation::a_broken_promise_panics_with_its_story"),
         "{message}"
     );
-    assert!(message.contains("Said board-"), "the commit is told: {message}");
 }
 
 #[test]
@@ -457,4 +449,29 @@ fn more_seeds_keep_the_regressions_and_one_seed_says_that_it_does_not() {
 fn own_services_run_on_a_cluster() {
     let simulation = boards(BOARDS).always(said_once()).faults(Faults::cluster()).lasting(Duration::from_secs(4));
     simulation.planned([at(Duration::from_secs(1)).cut("bus-1", "database")]).check(seeds(2));
+}
+
+#[test]
+fn a_violation_that_a_light_seed_shows_only_once_is_no_pass() {
+    let (armed, drawn) = (Arc::new(AtomicU64::new(0)), Arc::new(AtomicU64::new(0)));
+    let failed = Arc::clone(&armed);
+    let once = promise("once", "it fails once").events((), move |(), _| {
+        let fails = failed.compare_exchange(1, 2, Ordering::Relaxed, Ordering::Relaxed).is_ok();
+        if fails { Err("it has failed".to_owned()) } else { Ok(()) }
+    });
+    // The first seed trusts no bus, so the second plan arms the promise.
+    let simulation = boards(BOARDS).always(once).workload(move |draw, shape| {
+        let number = draw.below(1 << 40) + 1;
+        if drawn.compare_exchange(0, number, Ordering::Relaxed, Ordering::Relaxed).is_err_and(|first| first != number) {
+            let _ = armed.compare_exchange(0, 1, Ordering::Relaxed, Ordering::Relaxed);
+        }
+        shape.operations(draw, |_, _| Operation::post("boards", "/boards/1"))
+    });
+    let error = simulation.try_check(dacapo_sim::simulation::Which::Seeds(vec![5, 6])).expect_err("it is no pass");
+    assert!(error.to_string().contains("two runs of seed 6 differ"), "{error}");
+}
+
+#[test]
+fn a_check_of_one_light_seed_counts_the_promises_of_the_bus() {
+    assert!(boards(BOARDS).check(seed(7)).checks["completes_once"] > 0);
 }

@@ -73,7 +73,8 @@ fn assert_has(story: &str, all: &[&str]) {
 fn an_event_that_comes_before_its_state_is_told_with_the_read() {
     let rule = r#"bus:followed_by("franked", "Labelled", "Franked", "Refused")"#;
     let expected = [
-        "label-1 has Labelled, and no Franked or Refused follows at post.lua:4",
+        "label-1 has Labelled, and no Franked or Refused follows at post.lua:3",
+        "post.lua:4: if not redis:get",
         "Weighed on parcel-1 is still on its way.",
         "post.lua:3: bus:add_event_listener",
         "It emits nothing.",
@@ -199,7 +200,7 @@ fn the_line_that_decides_is_named_behind_wrappers_in_a_shared_module() {
         let scenario = LuaScenario::of("lua:test", vec![Script::of("depot.lua", DEPOT), post], &workload).unwrap();
         let suspects = suspects_of(&scenario);
         assert_eq!(suspects[0], format!("post.lua:{line}, which emits the event"), "{handler}");
-        assert_eq!(suspects.last().unwrap(), "depot.lua:8, which emits the step before", "{handler}");
+        assert_eq!(suspects[1], "depot.lua:8, which emits the step before", "{handler}");
     }
 }
 
@@ -255,13 +256,17 @@ fn an_amount_in_a_message_is_no_id() {
 
 #[test]
 fn a_route_without_an_event_is_named_if_its_path_is_or_if_it_was_granted_in_vain() {
-    for (request, message, line) in [
-        (r#"method = "GET", path = "/payments/pay_3""#, "GET /payments/pay_3 has 0", 9),
-        (r#"path = "/webhooks/pay_3""#, "pay_3 is not heard", 10),
+    for (request, message, suspect) in [
+        (
+            r#"method = "GET", path = "/payments/pay_3""#,
+            "GET /payments/pay_3 has 0",
+            "shop.lua:9, which begins the handler",
+        ),
+        (r#"path = "/webhooks/pay_3""#, "pay_3 is not heard", "shop.lua:10, which runs, and emits nothing"),
     ] {
         let suspects =
             suspects_of(&payments("pay_", &format!(r#"{{ at = 3, service = "shop", {request} }}"#), message));
-        assert!(suspects.contains(&format!("shop.lua:{line}, which begins the handler")), "{suspects:?}");
+        assert!(suspects.iter().any(|it| it == suspect), "{suspects:?}");
     }
 }
 
@@ -408,8 +413,35 @@ fn a_test_in_rust_is_told_the_handler_that_emits_nothing() {
     let expected = [
         "order-1 has Ordered, and no Shipped follows\nVIOLATED orders_ship: each Ordered is followed by Shipped",
         "It reads order-1@1: false.",
-        ": if *context.state(&event.key)? {",
-        " in handle, which begins the handler",
+        " in handle, which runs, and emits nothing",
+        ", which reads the state that decides",
+        " in apply, which folds the event into the state",
     ];
     assert_has(&simulation.try_check(seeds(1)).expect_err("nothing is shipped").to_string(), &expected);
+}
+
+#[test]
+fn a_timer_that_fires_long_after_it_was_due_says_why() {
+    let post = r#"bus:register("post")
+        bus:add_event_listener("Booked", function(_, key) bus:schedule("Due", key, {}, { after = 3600 }) end)"#;
+    let rules = r#"bus:at_most_one("never", "Booked", "Due") bus:time_passes(3, 90000)"#;
+    assert_has(&told(post, rules), &["earlier, but the clocks have jumped past it."]);
+}
+
+#[test]
+fn a_handler_that_reads_a_later_change_of_another_workflow_is_told_so() {
+    let post = r#"bus:register("post")
+        bus:add_rebuild_handler("Closed", function(_, key) redis:set(key, true) end)
+        bus:add_event_listener("Labelled", function(_, key)
+          bus:guard("office")
+          if redis:get("office") == "open" then bus:send("Franked", key, false, nil, {}) end
+        end)"#;
+    let workload = r#"bus:followed_by("franked", "Labelled", "Franked")
+        bus:publisher("town")
+        bus:workload(function() return { { at = 2, service = "depot", path = "/parcels" },
+          { at = 2.3, service = "town", path = "/events", body = { type = "Closed", key = "office", data = {} } } } end)
+        bus:faults({ { at = 1.9, lasting = 1, pause = "post-0" }, { at = 1.9, lasting = 1, pause = "post-1" } })"#;
+    let scripts = vec![Script::of("depot.lua", DEPOT), Script::of("post.lua", post)];
+    let story = told_of(&LuaScenario::of("lua:test", scripts, &Script::of("workload.lua", workload)).unwrap());
+    assert_has(&story, &["post handles it only after Closed on office"]);
 }

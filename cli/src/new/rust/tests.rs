@@ -29,6 +29,7 @@ fn the_invariants_hold_under_faults() {
         .declare(only_collected_orders_keep_items())
         .declare(what_requests_get())
         .strict()
+        .parallel()
         .check(seeds(25));
 }
 

@@ -28,6 +28,7 @@ pub use self::{
     findings::{Accepted, Finding, Rehearsed, Verdict},
     state::{EachStep, StateAt, state_at},
 };
+use super::erased::Erased;
 use crate::service::{Context, Interrupt, Service};
 
 /// Why the past cannot be told.
@@ -58,7 +59,7 @@ impl From<MomentError> for PastError {
 #[derive(Clone)]
 pub struct Code {
     name: ServiceName,
-    service: Arc<dyn AnyService>,
+    service: Arc<dyn ShownService>,
     /// Whether events of other keys may change what a key holds.
     gathers: bool,
 }
@@ -111,7 +112,8 @@ impl fmt::Debug for Code {
 /// Reads what a key holds, as a route would.
 pub(crate) type Show<S, T> = fn(&S, &Key, &mut Context<'_, <S as Service>::State>) -> Result<T, Interrupt>;
 
-trait AnyService: Send + Sync {
+/// A service with the function that shows its keys.
+trait ShownService: Send + Sync {
     fn state(
         &self,
         log: &mut dyn Reader,
@@ -121,7 +123,7 @@ trait AnyService: Send + Sync {
     fn rehearse(&self, log: &mut dyn Reader, after: Position, accepted: &Accepted) -> Result<Rehearsed, PastError>;
 }
 
-impl<S: Service> AnyService for (S, Show<S, Arc<Value>>) {
+impl<S: Service> ShownService for (S, Show<S, Arc<Value>>) {
     fn state(
         &self,
         log: &mut dyn Reader,
@@ -132,6 +134,6 @@ impl<S: Service> AnyService for (S, Show<S, Arc<Value>>) {
     }
 
     fn rehearse(&self, log: &mut dyn Reader, after: Position, accepted: &Accepted) -> Result<Rehearsed, PastError> {
-        rehearsal::rehearse(self.0.clone(), log, after, accepted)
+        rehearsal::rehearse(Box::new(Erased(self.0.clone())), log, after, accepted)
     }
 }

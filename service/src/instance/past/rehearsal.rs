@@ -24,10 +24,10 @@ use super::{
 };
 use crate::{
     driver::routing::{find, nearest_method},
-    instance::{Instance, context::HandlerRun, queries::Queries, states::States},
+    instance::{AnyInstance, context::HandlerRun, erased::AnyService, queries::Queries, states::States},
     intern::intern,
     outside::keys,
-    service::{Interrupt, Request, Response, Service},
+    service::{Interrupt, Request, Response},
     timer::Tick,
 };
 
@@ -39,8 +39,8 @@ const VIEW: &str = "it reads a view, and the log does not say as of when";
 
 type Ran<T> = (Result<T, Interrupt>, HandlerRun);
 
-pub(super) fn rehearse<S: Service>(
-    service: S,
+pub(super) fn rehearse(
+    service: Box<dyn AnyService>,
     log: &mut dyn Reader,
     after: Position,
     accepted: &Accepted,
@@ -112,15 +112,16 @@ impl Case {
     }
 }
 
-impl<S: Service> Replay<'_, S> {
+impl Replay<'_> {
     /// Runs a handler or route until it has all that it reads. A key is read up to a position, and a version if any.
     fn decide<T>(
         &mut self,
         own: Option<&Key>,
         past: impl Fn(&Key) -> (Position, Option<Version>),
-        run: impl Fn(&mut Instance<S>) -> Ran<T>,
+        run: impl Fn(&mut AnyInstance) -> Ran<T>,
     ) -> Result<Ran<T>, StoreError> {
-        (self.instance.states, self.instance.queries) = (States::new(), Queries::default());
+        (self.instance.states, self.instance.queries) =
+            (States::new(self.instance.service.new_state()), Queries::default());
         let mut wanted = own.map(|key| (key.clone(), true));
         loop {
             if let Some((key, is_state)) = wanted {

@@ -13,12 +13,10 @@ use dacapo_core::{
     trace::How,
 };
 
-use crate::{
-    instance::{
-        Instance, InstanceConfig,
-        states::{Entry, Moment},
-    },
-    service::Service,
+use crate::instance::{
+    AnyInstance, InstanceConfig,
+    erased::AnyService,
+    states::{Entry, Moment},
 };
 
 /// Copies of states that are kept. Beyond it all are dropped, and keys are folded again.
@@ -33,19 +31,19 @@ pub(super) fn is_forgotten(event: &Event) -> bool {
 }
 
 #[derive(Default)]
-struct History<State> {
+struct History {
     /// Of each version, as far as they were read.
     positions: Vec<Position>,
     /// The key has no other events up to here.
     known_through: Position,
-    copies: BTreeMap<Version, Entry<State>>,
+    copies: BTreeMap<Version, Entry>,
     has_forgotten: bool,
 }
 
-pub(super) struct Replay<'a, S: Service> {
-    pub(super) instance: Instance<S>,
+pub(super) struct Replay<'a> {
+    pub(super) instance: AnyInstance,
     log: &'a mut dyn Reader,
-    histories: BTreeMap<Key, History<S::State>>,
+    histories: BTreeMap<Key, History>,
     copies: usize,
     /// Events for the view that were read ahead, and how far the log was read for them.
     ahead: (VecDeque<Arc<Event>>, Position),
@@ -54,10 +52,10 @@ pub(super) struct Replay<'a, S: Service> {
     pub(super) followed_forgotten: bool,
 }
 
-impl<'a, S: Service> Replay<'a, S> {
+impl<'a> Replay<'a> {
     /// What is skipped today counts at every moment, as today's code does.
-    pub(super) fn new(service: S, log: &'a mut dyn Reader) -> Result<Self, StoreError> {
-        let mut instance = Instance::new(service, InstanceConfig::new(InstanceName::of("past"), 1));
+    pub(super) fn new(service: Box<dyn AnyService>, log: &'a mut dyn Reader) -> Result<Self, StoreError> {
+        let mut instance = AnyInstance::new(service, InstanceConfig::new(InstanceName::of("past"), 1));
         instance.view.is_of_the_past = true;
         let (key, types) = (Some(service_key(&instance.name)), SKIPS.map(EventType::of).to_vec());
         let mut query = Query { key, types, cursor: Some(Position::ZERO), ..Query::default() };

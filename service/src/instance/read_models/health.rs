@@ -10,10 +10,7 @@ use dacapo_core::{
 use serde_json::json;
 
 use super::{Follower, ReadModels};
-use crate::{
-    instance::{Instance, ids},
-    service::Service,
-};
+use crate::instance::{AnyInstance, ids};
 
 /// A read model is behind if it has not met the end of the log for so long.
 const BEHIND_MAX: Duration = Duration::from_secs(10);
@@ -85,7 +82,7 @@ impl ReadModels {
     }
 }
 
-impl<S: Service> Instance<S> {
+impl AnyInstance {
     /// Tells `dacapo why` of trouble, and of its end. Nobody waits for the receipt, since trouble is reported again.
     pub(in crate::instance) fn report_read_models(&mut self) {
         if !self.connection.is_up() {

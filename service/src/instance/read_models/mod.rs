@@ -24,10 +24,9 @@ use dacapo_core::{
 use serde::{Deserialize, Serialize};
 
 use self::health::Health;
-use super::{Instance, Purpose, Waiter, ids, views::PAGES_AHEAD};
+use super::{AnyInstance, Purpose, Waiter, ids, views::PAGES_AHEAD};
 use crate::{
     read_model::{AnyReadModel, DataDirectory, Storage},
-    service::Service,
     typed::Stop,
 };
 
@@ -162,7 +161,7 @@ impl Follower {
     }
 }
 
-impl<S: Service> Instance<S> {
+impl AnyInstance {
     pub(super) fn start_read_models(&mut self) {
         for place in 0..self.read_models.all.len() {
             self.attempt(place, Self::begin_at_checkpoint);

@@ -12,9 +12,9 @@ use dacapo_core::{
 };
 
 use crate::{
-    instance::{Context, Instance, Purpose, Waiter, context::HandlerRun},
+    instance::{AnyInstance, Context, Purpose, Waiter, context::HandlerRun},
     read_model::Storage,
-    service::{Interrupt, Service},
+    service::Interrupt,
 };
 
 /// A read after this version has no events, and tells only where the log ends.
@@ -38,7 +38,7 @@ impl<State: Default> Context<'_, State> {
     }
 }
 
-impl<S: Service> Instance<S> {
+impl AnyInstance {
     /// Whether a run is void, since a read model was not current. Its waiter is then woken later, or refused.
     pub(in crate::instance) fn waits_for_read_model(&mut self, waiter: Waiter, ran: &HandlerRun) -> bool {
         let Some(place) = ran.stale_read_model else { return false };

@@ -7,16 +7,16 @@ use dacapo_core::{
 use super::{NEEDS_IDEMPOTENCY_KEY, Phase, REQUEST_ANSWERED, RequestAnswered};
 use crate::{
     instance::{
-        Instance, Waiter,
+        AnyInstance, Waiter,
         context::{Emitted, HandlerRun},
         decision::Batch,
         ids::RequestIdentity,
     },
     outside::keys,
-    service::{Response, Service},
+    service::Response,
 };
 
-impl<S: Service> Instance<S> {
+impl AnyInstance {
     pub(super) fn publish(&mut self, id: u64, mut ran: HandlerRun, response: Response) {
         if self.waits_its_turn(Waiter::Request(id), &ran, true) {
             return;

@@ -25,7 +25,7 @@ fn limited_after(act: Act) -> String {
     let (_, ran) = rig.instance.run(|_, context| {
         context.state(&Key::of("a"))?;
         context.state(&Key::of("b"))?;
-        act(context, Key::of("a"));
+        act(&mut context.typed(), Key::of("a"));
         Ok(())
     });
     let batch = rig.instance.batch_of(&ran, [EventId::of("e")]).expect("fits");

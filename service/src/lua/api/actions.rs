@@ -11,7 +11,7 @@ use crate::lua::{
     awaited,
     registered::{DeclaredActions, Handler, Registered},
     value,
-    vm::sentence,
+    vm::{is_judge, sentence},
 };
 
 const READER: &str = include_str!("actions.lua");
@@ -33,6 +33,9 @@ pub(super) fn actions(lua: &Lua, arguments: &mut Arguments<'_>, registered: &mut
         LuaValue::Table(list) => list,
         other => return arguments.wrong("a table", &other),
     };
+    if is_judge(lua) {
+        return Ok(());
+    }
     registered.actions = Some(read(lua, list).or_else(|why| fail(lua, why))?);
     Ok(())
 }

@@ -1,18 +1,25 @@
 //! The order in which `pairs` and `next` visit keys: numbers, then texts, then `false` and `true`.
 
-use std::cmp::Ordering;
+use std::{cmp::Ordering, ops::Range};
 
-use mlua::{Lua, Table, Value as LuaValue};
+use mlua::{Error, Lua, Table, Value as LuaValue};
 
 use super::fail;
+use crate::lua::stack::{self, Item, NoRoom};
 
-#[derive(PartialEq, PartialOrd)]
-enum Key {
-    /// Integers beyond 2⁵³ that are the same float differ by the second field.
-    Number(f64, i64, Kind),
-    Text(Vec<u8>),
-    Truth(bool),
+/// The keys of a table. All texts share one buffer, since every loop over a table makes these.
+#[derive(Default)]
+struct Keys {
+    numbers: Vec<Number>,
+    texts: Vec<Range<usize>>,
+    bytes: Vec<u8>,
+    truths: Vec<bool>,
+    has_other_kind: bool,
 }
+
+/// Integers beyond 2⁵³ that are the same float differ by the second field.
+#[derive(PartialEq, PartialOrd)]
+struct Number(f64, i64, Kind);
 
 #[derive(PartialEq, PartialOrd)]
 enum Kind {
@@ -21,30 +28,49 @@ enum Kind {
 }
 
 /// The keys of a table as a list, in order.
-pub(super) fn keys(lua: &Lua, table: &Table) -> mlua::Result<Table> {
-    let mut keys = Vec::new();
-    table.for_each(|key: LuaValue, _: LuaValue| {
-        keys.push(match key {
-            LuaValue::Integer(number) => Key::Number(number as f64, number, Kind::Integer),
-            LuaValue::Number(number) => Key::Number(number, number as i64, Kind::Float),
-            LuaValue::String(text) => Key::Text(text.as_bytes().to_vec()),
-            LuaValue::Boolean(truth) => Key::Truth(truth),
-            _ => {
-                let why = "a table whose keys are tables or functions has no order to walk it in";
-                return fail(lua, format!("{why}; use texts or numbers as keys"));
-            }
-        });
-        Ok(())
+pub(super) fn keys(lua: &Lua, table: Table) -> mlua::Result<Table> {
+    let mut keys = Keys::default();
+    let read = stack::read(lua, &LuaValue::Table(table), |item| {
+        let Item::Table(table) = item else { return Ok(()) };
+        table.each(|key, _| {
+            keys.add(key);
+            Ok(())
+        })
     })?;
-    keys.sort_by(|one, other| one.partial_cmp(other).unwrap_or(Ordering::Equal));
-    let list = lua.create_table_with_capacity(keys.len(), 0)?;
-    for (place, key) in (1..).zip(keys) {
+    read.map_err(|NoRoom| Error::MemoryError(String::new()))?;
+    if keys.has_other_kind {
+        let why = "a table whose keys are tables or functions has no order to walk it in";
+        return fail(lua, format!("{why}; use texts or numbers as keys"));
+    }
+    stack::list_of_keys(lua, &keys.sorted())
+}
+
+impl Keys {
+    fn add(&mut self, key: Item<'_>) {
         match key {
-            Key::Number(_, number, Kind::Integer) => list.raw_set(place, number)?,
-            Key::Number(number, _, Kind::Float) => list.raw_set(place, number)?,
-            Key::Text(bytes) => list.raw_set(place, lua.create_string(bytes)?)?,
-            Key::Truth(truth) => list.raw_set(place, truth)?,
+            Item::Integer(number) => self.numbers.push(Number(number as f64, number, Kind::Integer)),
+            Item::Float(number) => self.numbers.push(Number(number, number as i64, Kind::Float)),
+            Item::Text(text) => {
+                self.texts.push(self.bytes.len()..self.bytes.len() + text.len());
+                self.bytes.extend_from_slice(text);
+            }
+            Item::Boolean(truth) => self.truths.push(truth),
+            Item::Nil | Item::Table(_) | Item::Other(_) => self.has_other_kind = true,
         }
     }
-    Ok(list)
+
+    fn sorted(&mut self) -> Vec<Item<'_>> {
+        let Self { numbers, texts, bytes, truths, .. } = self;
+        numbers.sort_unstable_by(|one, other| one.partial_cmp(other).unwrap_or(Ordering::Equal));
+        texts.sort_unstable_by_key(|text| &bytes[text.clone()]);
+        truths.sort_unstable();
+        let mut sorted = Vec::with_capacity(numbers.len() + texts.len() + truths.len());
+        sorted.extend(numbers.iter().map(|Number(float, integer, kind)| match kind {
+            Kind::Integer => Item::Integer(*integer),
+            Kind::Float => Item::Float(*float),
+        }));
+        sorted.extend(texts.iter().map(|text| Item::Text(&bytes[text.clone()])));
+        sorted.extend(truths.iter().copied().map(Item::Boolean));
+        sorted
+    }
 }

@@ -5,7 +5,7 @@ use mlua::Lua;
 use serde::Deserialize;
 
 use super::{Arguments, fail};
-use crate::lua::registered::Registered;
+use crate::lua::{caller::Caller, registered::Registered};
 
 #[derive(Default, Deserialize)]
 #[serde(deny_unknown_fields, expecting = "options such as { start = \"now\" }")]
@@ -26,7 +26,7 @@ pub(super) fn register(lua: &Lua, arguments: &mut Arguments<'_>, registered: &mu
     }
     let options: Option<Options> = serde_json::from_value(arguments.json()?)
         .or_else(|error| fail(lua, format!("{}: {error}", arguments.usage)))?;
-    registered.name = Some(name);
+    (registered.name, registered.caller) = (Some(name), Caller::of(lua));
     let Options { start, retry_parked } = options.unwrap_or_default();
     (registered.start, registered.retries_parked) = (start, retry_parked);
     Ok(())

@@ -60,7 +60,7 @@ pub(super) fn sandbox(lua: &Lua, host: &Host) -> mlua::Result<Table> {
     table.set(
         "keys",
         lua.create_function(move |lua, table: Table| {
-            order::keys(lua, &table).inspect(|keys| shared.lock().instructions += keys.raw_len() as u64)
+            order::keys(lua, table).inspect(|keys| shared.lock().instructions += keys.raw_len() as u64)
         })?,
     )?;
     let most = host.limits.pattern_steps;

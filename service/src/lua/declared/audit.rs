@@ -27,6 +27,7 @@ use crate::{
         LuaLimits, LuaSettings, LuaWorkload, Script,
         judging::{Objection, ask},
         registered::Handler,
+        stack::Borrowed,
         value,
         vm::Vm,
     },
@@ -60,7 +61,7 @@ impl LuaWorkload {
     /// The function of `bus:invariant` or `bus:at_the_end` with this name, for one run.
     #[doc(hidden)]
     pub fn audited(&self, name: &str) -> AuditedFunction {
-        let (workload, survey) = (self.clone(), self.survey());
+        let (workload, survey) = (self.for_one_run(), self.survey());
         let variables = survey.watch_variables(&invariant(name), &workload.vm);
         let (fields, reading) = (FieldWatch::new(Arc::clone(&survey)), Reading::default());
         AuditedFunction { name: name.to_owned(), workload, survey, variables, fields, reading }
@@ -195,16 +196,13 @@ impl AuditedFunction {
         for event in events {
             self.note_type(event);
         }
+        let responses = if self.workload.has_parameter(&self.name, 2) { responses } else { &[] };
         let Self { name, workload: LuaWorkload { vm, .. }, fields, .. } = self;
         let Some(handler) = vm.registered.endings.get(name) else { return Ok(()) };
         ask(vm, handler, time, |lua: &Lua| {
-            let list = lua.create_table()?;
-            for event in events {
-                list.raw_push(fields.of(name, "").event(lua, event)?)?;
-            }
-            value::mark_as_list(lua, &list)?;
-            (list, value::to_lua(lua, &responses.into())?, fields.of(name, "mocks").mocks(lua, mocks)?)
-                .into_lua_multi(lua)
+            let events = fields.of(name, "").events(lua, events)?;
+            let responses = value::borrowed_to_lua(lua, Borrowed::List(responses))?;
+            (events, responses, fields.of(name, "mocks").mocks(lua, mocks)?).into_lua_multi(lua)
         })
     }
 

@@ -81,6 +81,16 @@ impl Root {
         Ok(table)
     }
 
+    /// Makes a list of such tables.
+    pub(super) fn events(&mut self, lua: &Lua, events: &[Value]) -> mlua::Result<LuaValue> {
+        let made = value::borrowed_to_lua(lua, Borrowed::List(events))?;
+        let list = made.as_table().expect("a list makes a table");
+        for (index, event) in (1_i64..).zip(events) {
+            self.place.watch(lua, &self.survey, event, &list.raw_get(index)?)?;
+        }
+        Ok(made)
+    }
+
     /// Makes the watched table of an event whose fields are the same at each call, but for those that hold JSON.
     /// It has only the `wanted` ones, if those are known.
     pub(super) fn fixed_fields(

@@ -111,7 +111,8 @@ impl Shared {
         if let Some(interpreter) = &mut *loaded {
             return call(interpreter);
         }
-        let vm = Vm::load(&self.script, &self.limits).map_err(|error| Objection::mistake(error.to_string()))?;
+        let vm =
+            Vm::load_as_judge(&self.script, &self.limits).map_err(|error| Objection::mistake(error.to_string()))?;
         let variables = self.survey.watch_variables(DECLARED, &vm);
         let partial = partial::is_possible(&self.survey.words).then(|| PartialTables::install(vm.lua())).transpose();
         let partial = partial.map_err(|error| Objection::mistake(sentence(&error)))?;

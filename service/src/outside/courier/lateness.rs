@@ -94,7 +94,7 @@ impl<T: Transport> Courier<T> {
         }
         let latest = self.clock.at_the_latest(own_now);
         let may_be_late = open.has_expired(latest) || self.is_key_forgotten(open, latest.wall);
-        (may_be_late && self.instance.may_pause()).then_some(Hindrance::ClocksDisagree)
+        (may_be_late && self.instance.inner.may_pause()).then_some(Hindrance::ClocksDisagree)
     }
 
     /// Whether a repeat of a call that is done takes no further effect, if it comes soon.
@@ -155,7 +155,7 @@ impl<T: Transport> Courier<T> {
         let open = self.open.get_mut(&position).expect("it is open");
         self.attempts += 1;
         let request = READS_FROM + self.attempts;
-        self.instance.send_if_up(Read { request, what: history.next_page() });
+        self.instance.inner.send_if_up(Read { request, what: history.next_page() });
         (open.reading, open.due) = (Some((request, history)), now.monotonic + READ_DEADLINE);
     }
 

@@ -39,14 +39,14 @@ impl Leaving {
 impl<T: Transport> Courier<T> {
     pub(super) fn begin_shutdown(&mut self, now: Now) {
         let doubts = self.instance.service().doubts.is_some();
-        let gives_back = !self.is_of_0_6 && self.instance.may_pause();
+        let gives_back = !self.is_of_0_6 && self.instance.inner.may_pause();
         self.leaving.get_or_insert(Leaving {
             ends_at: now.monotonic + if doubts { GRACE_PERIOD } else { GRACE_PERIOD_WITHOUT_DOUBT },
             last_delivery_by: gives_back.then(|| now.monotonic + LAST_DELIVERY_WITHIN),
         });
         if gives_back || (doubts && self.attempts_under_way() > 0) {
             // New keys go to other instances meanwhile.
-            self.instance.send_if_up(Credit { request: None, credit: 0 });
+            self.instance.inner.send_if_up(Credit { request: None, credit: 0 });
         }
     }
 
@@ -67,9 +67,9 @@ impl<T: Transport> Courier<T> {
         let Some(leaving) = &mut self.leaving else { return };
         let is_late = now.monotonic >= leaving.ends_at;
         leaving.last_delivery_by.take_if(|by| self.is_recalled || *by <= now.monotonic);
-        let awaits_bus = leaving.last_delivery_by.is_some() || self.instance.has_undeferred_deliveries();
+        let awaits_bus = leaving.last_delivery_by.is_some() || self.instance.inner.has_undeferred_deliveries();
         self.open.retain(|_, open| open.attempt.is_some() && !is_late);
-        if self.open.is_empty() && (is_late || self.is_of_0_6 || !awaits_bus || !self.instance.may_pause()) {
+        if self.open.is_empty() && (is_late || self.is_of_0_6 || !awaits_bus || !self.instance.inner.may_pause()) {
             self.leaving = None;
             self.instance.handle_input(now, Input::Shutdown);
         }

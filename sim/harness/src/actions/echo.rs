@@ -1,7 +1,8 @@
 //! Drawn values often repeat earlier ones of their sequence, as a refund of exactly what was paid.
 //!
 //! * No body is edited, so each value is one that its action could draw anyway.
-//! * A function in Rust is given earlier random numbers. `bus:int` is given the integers of earlier bodies, and may take one.
+//! * No chance changes: each number is as likely as it would be without an echo, and the numbers of one body are independent.
+//! * A function in Rust is given random numbers of earlier bodies. `bus:int` is given the integers of earlier bodies, and may take one.
 //! * What may be meant to be unique never repeats: a number of a wide range, a function in Lua, a strategy.
 
 use dacapo_properties::scenario::Draw;
@@ -21,7 +22,7 @@ const MANY: u64 = 1_000_000;
 /// What the bodies of one sequence have drawn.
 #[derive(Default)]
 pub(super) struct Echoes {
-    numbers: Vec<u64>,
+    numbers: Vec<Number>,
     integers: Vec<i64>,
 }
 
@@ -32,7 +33,7 @@ impl Echoes {
         place: usize,
         draw: &mut dyn Draw,
     ) -> Result<Draft, String> {
-        let mut echoing = Echoing { draw, numbers: &mut self.numbers };
+        let mut echoing = Echoing { draw, earlier: self.numbers.clone(), fresh: &mut self.numbers };
         let draft = catalogue.draft(place, &mut echoing, &self.integers)?;
         self.note(&draft.body);
         Ok(draft)
@@ -47,25 +48,35 @@ impl Echoes {
     }
 }
 
+/// A random number, and the bound below which it was drawn.
+#[derive(Clone, Copy)]
+struct Number {
+    value: u64,
+    bound: u64,
+}
+
+/// Draws the numbers of one body.
 struct Echoing<'a> {
     draw: &'a mut dyn Draw,
-    numbers: &'a mut Vec<u64>,
+    /// The numbers of earlier bodies that this one has not taken yet.
+    earlier: Vec<Number>,
+    fresh: &'a mut Vec<Number>,
 }
 
 impl Draw for Echoing<'_> {
     fn below(&mut self, n: u64) -> u64 {
+        let value = self.draw.below(n);
         if n <= FEW || n == u64::MAX {
-            return self.draw.below(n);
+            return value;
         }
-        let earlier = &mut *self.numbers;
-        if n <= MANY && !earlier.is_empty() && self.draw.chance(ECHO) {
-            let echo = *self.draw.pick(earlier);
-            if echo < n {
-                return echo;
+        if n <= MANY && !self.earlier.is_empty() && self.draw.chance(ECHO) {
+            let echo = self.earlier.swap_remove(self.draw.below(self.earlier.len() as u64) as usize);
+            // Both are uniform where their ranges overlap, so there one can stand for the other.
+            if echo.value < n && value < echo.bound {
+                return echo.value;
             }
         }
-        let fresh = self.draw.below(n);
-        earlier.push(fresh);
-        fresh
+        self.fresh.push(Number { value, bound: n });
+        value
     }
 }

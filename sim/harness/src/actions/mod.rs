@@ -1,7 +1,8 @@
 //! Workloads as lists of actions over small pools of ids. Each seed draws sequences, races and repeats from them.
 //!
 //! `{order}` in a path, a body or an awaited event stands for an id. `{order2}` is another id of the same pool, and `{n}`
-//! a number that no other request has. The manual's page "Write a workload as actions" has all rules.
+//! a number that no other request has. It rises within a sequence, as a revision does.
+//! The manual's page "Write a workload as actions" has all rules.
 
 mod catalogue;
 mod echo;
@@ -15,7 +16,10 @@ use std::{collections::BTreeMap, fmt, sync::Arc};
 
 pub use dacapo_core::details::AwaitedEvent;
 use dacapo_core::details::is_safe;
-use dacapo_properties::{Operation, scenario::Draw};
+use dacapo_properties::{
+    Operation,
+    scenario::{Draw, DrawnWorkload},
+};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -103,6 +107,10 @@ impl Actions {
     /// # Panics
     /// If the list has a mistake, such as an id that nothing defines.
     pub fn draw(&self, draw: &mut dyn Draw, shape: Shape) -> Vec<Operation> {
+        self.draw_by_action(draw, shape).operations
+    }
+
+    pub(crate) fn draw_by_action(&self, draw: &mut dyn Draw, shape: Shape) -> DrawnWorkload {
         let bodies = |place: usize, draw: &mut dyn Draw, _: &[i64]| match &self.list[place].body {
             Body::None => Ok(Value::Null),
             Body::Fixed(body) => Ok(body.clone()),
@@ -118,7 +126,7 @@ impl Actions {
         shape: Shape,
         first_id: u64,
         bodies: Bodies<'_>,
-    ) -> Result<Vec<Operation>, String> {
+    ) -> Result<DrawnWorkload, String> {
         let catalogue = Catalogue::checked(self, bodies, draw)?;
         sequence::draw_all(&catalogue, draw, shape, first_id)
     }

@@ -17,7 +17,10 @@ use std::{
 };
 
 use dacapo_core::details::{AwaitedEvent, AwaitedTimers};
-use dacapo_properties::{Operation, scenario::Draw};
+use dacapo_properties::{
+    Operation,
+    scenario::{Draw, DrawnWorkload},
+};
 use serde_json::Value;
 
 use super::{
@@ -57,8 +60,9 @@ pub(super) fn draw_all(
     draw: &mut dyn Draw,
     shape: Shape,
     first_id: u64,
-) -> Result<Vec<Operation>, String> {
-    let (mut operations, mut counters) = (Vec::new(), BTreeMap::new());
+) -> Result<DrawnWorkload, String> {
+    let (mut drawn, mut counters) = (DrawnWorkload::default(), BTreeMap::new());
+    let DrawnWorkload { operations, actions, .. } = &mut drawn;
     for _ in 0..shape.operations * TRIES {
         if operations.len() >= shape.operations {
             break;
@@ -80,9 +84,10 @@ pub(super) fn draw_all(
         };
         sequence.fill_pools();
         sequence.grow(shape.operations - operations.len())?;
+        actions.extend(sequence.steps.iter().map(|step| u16::try_from(step.action + 1).unwrap_or(0)));
         operations.extend(sequence.into_operations());
     }
-    Ok(operations)
+    Ok(drawn)
 }
 
 /// How one sequence draws. All figures are in percent.
@@ -195,7 +200,12 @@ impl Sequence<'_> {
     fn new_value(&mut self, pool: &str) -> Value {
         if let Some(Pool::Shared(values)) = self.catalogue.actions.pools.get(pool) {
             let mut unused = values.clone();
-            unused.retain(|value| !self.ids.iter().any(|id| id.pool == pool && id.value == *value));
+            // A value that is listed twice is used up twice, and so stays favoured.
+            for id in self.ids.iter().filter(|id| id.pool == pool) {
+                if let Some(place) = unused.iter().position(|value| *value == id.value) {
+                    unused.remove(place);
+                }
+            }
             return self.draw.pick(if unused.is_empty() { values } else { &unused }).clone();
         }
         let counter = self.counters.entry(pool.to_owned()).or_default();
@@ -296,7 +306,8 @@ impl Sequence<'_> {
         let pool = self.catalogue.pool_of(name);
         let mut candidates = Vec::new();
         for (place, id) in self.ids.iter().enumerate().filter(|(_, id)| id.pool == pool) {
-            let is_taken = bindings.values().any(|bound| *bound == place);
+            let is_taken =
+                bindings.values().any(|bound| self.ids[*bound].pool == pool && self.ids[*bound].value == id.value);
             let agrees = id.made_with.iter().all(|(other, its)| bindings.get(other).is_none_or(|bound| bound == its));
             if !is_taken && (agrees || name != pool) {
                 candidates.push(place);

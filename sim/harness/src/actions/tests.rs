@@ -186,3 +186,35 @@ fn a_mistake_in_the_list_is_named() {
         assert!(mistake.contains(words), "{mistake}");
     }
 }
+
+#[test]
+fn an_echo_changes_no_stated_chance() {
+    let small = Action::post("/small").body_with(|draw| draw.below(20));
+    let rare = Action::post("/rare").body_with(|draw| draw.below(1_000) < 50);
+    let actions = Actions::of("shop", [small, rare]);
+    let all: Vec<Operation> = (1..=200).flat_map(|seed| actions.draw(&mut Stream::new(seed, "test"), SHAPE)).collect();
+    let bodies: Vec<&str> = all.iter().filter(|it| it.target() == "/rare").map(|it| it.body.as_str()).collect();
+    let permille = bodies.iter().filter(|body| **body == "true").count() * 1_000 / bodies.len();
+    assert!((35..=65).contains(&permille), "{permille} of 1000, in {}", bodies.len());
+}
+
+#[test]
+fn a_value_that_is_listed_more_often_stays_favoured() {
+    let actions = Actions::of("shop", [Action::post("/{card}")]).ids_among("card", ["good", "good", "good", "bad"]);
+    let all = runs(&actions).concat();
+    let good = all.iter().filter(|operation| operation.target() == "/good").count();
+    assert!(good * 3 > all.len() * 2, "{good} of {}", all.len());
+}
+
+#[test]
+fn the_number_of_a_request_rises_for_each_id() {
+    let list = [Action::post("/{offer}").makes("offer"), Action::post("/{offer}/revise").body("{n}")];
+    for run in runs(&Actions::of("shop", list)) {
+        let (mut latest, mut seen) = (BTreeMap::new(), BTreeSet::new());
+        for operation in run.iter().filter(|operation| operation.target().ends_with("/revise")) {
+            let revision: u64 = operation.body.parse().expect("is a number");
+            let is_repeat = !seen.insert(revision);
+            assert!(is_repeat || latest.insert(operation.target(), revision) < Some(revision), "{operation:?}");
+        }
+    }
+}

@@ -68,7 +68,7 @@ impl Examination<'_> {
     }
 
     /// Runs the plan of a seed like [`run_explaining`](Self::run_explaining). If the simulator's handling of time may have
-    /// caused its violation, the result is that of [another plan](SeedResult::judged_plan).
+    /// caused its violation, or a bug of the bus that the plan trusts, the result is that of [another plan](SeedResult::judged_plan).
     pub(super) fn run_drawn(
         &self,
         runner: &dyn Runner,
@@ -76,15 +76,27 @@ impl Examination<'_> {
         options: &RunOptions,
         explains: &dyn Fn(&SeedResult) -> bool,
     ) -> Result<FinishedRun, PlanError> {
-        let (timing, with_timing) = TimingTap::on(options);
-        let first = self.first(runner, plan, &with_timing)?;
-        let mut timing = timing.take();
+        let timed = |plan: &Plan| {
+            let (timing, with_timing) = TimingTap::on(options);
+            self.first(runner, plan, &with_timing).map(|first| (first, timing))
+        };
+        let (mut first, mut timing) = timed(plan)?;
+        let mut doubting = None;
+        if first.run.outcome.violation.is_some() && plan.details().trusts_bus {
+            let with_all_promises = plan.clone().doubting_bus();
+            let again = timed(&with_all_promises)?;
+            // A violation that does not come again stays. It shows that a service is not deterministic.
+            if again.0.run.outcome.violation.is_some() {
+                ((first, timing), doubting) = (again, Some(with_all_promises));
+            }
+        }
+        let (plan, mut timing) = (doubting.as_ref().unwrap_or(plan), timing.take());
         let other = timing.other_plan(runner, plan, options.engine, &first.run.outcome)?;
         let mut run = match &other {
             Some(other) => self.run_without(&[], runner, other, options, explains)?,
             None => self.judge(first, &[], runner, plan, options, explains)?,
         };
-        (run.result.local.timing, run.result.local.other_plan) = (timing, other.map(Box::new));
+        (run.result.local.timing, run.result.local.other_plan) = (timing, other.or(doubting).map(Box::new));
         Ok(run)
     }
 

@@ -1,9 +1,12 @@
 //! Most seeds of a user's default campaign on a bus are *light*: they test the user's code, and not the bus.
 //!
-//! * The seed alone says whether it is light. About three in four are. Two of the first four are not.
+//! * The seed alone says whether it is light. Two of the first four are not, and seven of the first twenty. Of later seeds, about nine
+//!   in ten are; for programs, three in four.
+//! * It trusts the bus: only those promises are judged that a service can break. A violation is judged again with all.
 //! * A light seed has the store in memory, caches with room, and only the faults that services can notice.
 //! * It has more operations for a longer list of actions, unless the user has set their number.
 //! * Most of its faults of calls last for the whole run, and all spare the same calls. An outage would end a workflow at its first call.
+//! * Some light seeds leave the effects of those calls unknown. A plan with few requests has few calls, so it does that more often.
 //! * Mostly, time jumps only when few requests are left. A jump fires the timers of all workflows, and so ends them.
 //! * The other seeds have all faults, stores and engines. Planned faults stay as they are in every seed.
 //! * A campaign that would be inconclusive makes up for its light seeds, since what it lacks may need the other faults.
@@ -11,19 +14,31 @@
 use dacapo_properties::Scenario;
 
 use crate::{
-    Engines, Family, Fault, Plan, Profile, Settings, Trigger,
+    Engines, Family, Fault, Harm, Plan, Profile, Settings, Trigger,
     draw::Stream,
     engine::Engine,
     plan::{PlanDetails, rest::has_bus},
     simulation::planned::is_planned,
 };
 
-/// Of each 20 seeds, these are not light, besides those of the slower engines. With those, programs keep each style of run.
+/// Of the first 20 seeds, these are not light, besides those of the slower engines. For programs that holds of each 20, so that they
+/// keep each style of run.
 pub const TURNS: u64 = 20;
 const FULL_TURNS: [u64; 3] = [16, 18, 19];
 
+/// Of each 100 later seeds, this one is not light, since some faults need the event engine.
+const LATER_TURNS: u64 = 100;
+const LATER_FULL_TURN: u64 = 59;
+
 /// These are not light either, since a campaign of a few seeds would otherwise never disturb the bus.
 const EARLY_FULL_SEEDS: [u64; 2] = [2, 4];
+
+/// Up to this seed, light ones do not trust the bus, so that the shortest campaign judges every promise.
+const DOUBTING_SEEDS: u64 = 4;
+
+/// So many of a thousand light seeds leave effects unknown: this number divided by their requests, within these bounds.
+const UNKNOWN_EFFECTS: usize = 8_000;
+const UNKNOWN_EFFECTS_PERMILLE: (usize, usize) = (200, 700);
 
 /// How many seeds make up for light ones before the campaign is judged again.
 const ROUND: usize = 4;
@@ -66,7 +81,7 @@ impl Mix {
         profile: &Profile,
         draw: impl FnOnce(&Profile) -> Result<Plan, E>,
     ) -> Result<Plan, E> {
-        if !self.applies_to(scenario) || !has_light_turn(seed) {
+        if !self.applies_to(scenario) || !has_light_turn(scenario, seed) {
             return draw(profile);
         }
         if EARLY_FULL_SEEDS.contains(&seed) {
@@ -84,7 +99,12 @@ impl Mix {
         }
         let mut plan = draw(&light)?;
         make_room(&mut plan.settings);
+        if profile.families.contains_key(&Family::OutsideErrorStored) && !scenario.calls().is_empty() {
+            leave_effects_unknown(&mut plan);
+        }
         aim_at_calls(&mut plan);
+        let trusts_bus = seed > DOUBTING_SEEDS && !scenario.has_programs_on_bus();
+        plan.set_details(&PlanDetails { trusts_bus, ..plan.details() });
         if !Stream::new(seed, "early jumps").chance(EARLY_JUMPS_PERMILLE) {
             put_jumps_last(&mut plan);
         }
@@ -95,14 +115,14 @@ impl Mix {
 /// The further seeds that make up for the light ones among these: as many, with all faults. They come in rounds, so that a
 /// campaign can end when it has tested enough. A last round of light seeds makes up for the early full ones, which reach less
 /// of the user's code.
-pub fn making_up_for(seeds: &[u64]) -> Vec<Vec<u64>> {
+pub fn making_up_for(scenario: &dyn Scenario, seeds: &[u64]) -> Vec<Vec<u64>> {
     let [_, .., last] = seeds else { return Vec::new() };
     let further = || (1..).map(|place| last.wrapping_add(place)).filter(|seed| !seeds.contains(seed));
-    let count = seeds.iter().filter(|seed| has_light_turn(**seed)).count();
-    let full: Vec<u64> = further().filter(|seed| FULL_TURNS.contains(&(seed % TURNS))).take(count).collect();
+    let count = seeds.iter().filter(|seed| has_light_turn(scenario, **seed)).count();
+    let full: Vec<u64> = further().filter(|seed| has_full_turn(scenario, *seed)).take(count).collect();
     let mut rounds: Vec<Vec<u64>> = full.chunks(ROUND).map(<[u64]>::to_vec).collect();
     if seeds.iter().any(|seed| EARLY_FULL_SEEDS.contains(seed)) {
-        rounds.push(further().filter(|seed| is_light(*seed)).take(ROUND).collect());
+        rounds.push(further().filter(|seed| is_light(scenario, *seed)).take(ROUND).collect());
     }
     rounds
 }
@@ -113,12 +133,21 @@ pub fn is_of_light_seeds(kind: Family) -> bool {
     changes_outcomes(kind) || disturbs_services(kind)
 }
 
-fn is_light(seed: u64) -> bool {
-    has_light_turn(seed) && !EARLY_FULL_SEEDS.contains(&seed)
+fn is_light(scenario: &dyn Scenario, seed: u64) -> bool {
+    has_light_turn(scenario, seed) && !EARLY_FULL_SEEDS.contains(&seed)
 }
 
-fn has_light_turn(seed: u64) -> bool {
-    Engines::Both.of(seed) == Engine::Event && !FULL_TURNS.contains(&(seed % TURNS))
+fn has_light_turn(scenario: &dyn Scenario, seed: u64) -> bool {
+    Engines::Both.of(seed) == Engine::Event && !has_full_turn(scenario, seed)
+}
+
+/// Whether a seed of the event engine has all faults.
+fn has_full_turn(scenario: &dyn Scenario, seed: u64) -> bool {
+    if seed < TURNS || scenario.has_programs_on_bus() {
+        FULL_TURNS.contains(&(seed % TURNS))
+    } else {
+        seed % LATER_TURNS == LATER_FULL_TURN
+    }
 }
 
 fn changes_outcomes(kind: Family) -> bool {
@@ -145,6 +174,25 @@ fn make_room(settings: &mut Settings) {
 
 fn drawn_faults(faults: &mut [Fault]) -> impl Iterator<Item = &mut Fault> {
     faults.iter_mut().filter(|fault| !is_planned(fault))
+}
+
+/// Now and then, gives a plan one fault of providers in the place of all: every call that it meets ends with an unknown effect.
+///
+/// Drawn faults seldom get that far. They spare most calls, each is off in half of the seeds, and the first one hides the others.
+fn leave_effects_unknown(plan: &mut Plan) {
+    let (least, most) = UNKNOWN_EFFECTS_PERMILLE;
+    let permille = (UNKNOWN_EFFECTS / plan.operations.len().max(1)).clamp(least, most);
+    let mut stream = Stream::new(plan.seed, "unknown effects");
+    if !stream.chance(permille as u32) {
+        return;
+    }
+    plan.faults.retain(|fault| is_planned(fault) || !fault.family.is_of_providers());
+    plan.mask.retain(|kind, _| !kind.is_of_providers());
+    let family = Family::OutsideErrorStored;
+    let what = Harm::OutsideErrorStored { share_permille: 1_000, applied: stream.chance(500), status: None };
+    let (id, duration_us) = (family as u32 * 100 + 1, plan.settings.duration_us);
+    plan.faults.push(Fault { id, family, trigger: Trigger::At { us: 0 }, duration_us, what });
+    plan.mask.insert(family, 1);
 }
 
 fn aim_at_calls(plan: &mut Plan) {

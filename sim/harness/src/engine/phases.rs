@@ -25,7 +25,9 @@ pub fn judge(scenario: &dyn Scenario, plan: &Plan) -> Judge {
         return Judge::of_cluster(&plan.settings.limits, properties()).judging_pauses(plan.pauses_service());
     }
     let spares = (0..plan.restores()).map(|_| properties()).collect();
-    let (judge, details) = (Judge::new(&plan.settings.limits, properties()).renewing(spares), plan.details());
+    let details = plan.details();
+    let new = if details.trusts_bus && plan.bug.is_none() { Judge::of_services } else { Judge::new };
+    let judge = new(&plan.settings.limits, properties()).renewing(spares);
     let has_follower = plan.faults.iter().any(|fault| fault.what.follower_crashes().is_some());
     let judge = if has_follower { judge.judging_follower() } else { judge };
     policy::judging_keys(judge.judging_pauses(plan.pauses_service()), &details)

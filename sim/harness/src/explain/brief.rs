@@ -2,21 +2,28 @@
 //!
 //! * Each fact is told once. So a request that stands beside its event is not listed, and only the likeliest lines have their code.
 //! * A request that has succeeded, and of which no told event has come, only **sets things up**. All those share a line.
+//! * A GET that has succeeded has changed nothing. It is left out, unless the violation names it.
 //! * Whoever makes a line knows whether it repeats another one, and says so in [`Line::brief`].
 
 use std::collections::BTreeSet;
 
 use dacapo_core::{
     Event,
-    finding::{Line, Role, as_text},
+    finding::{Diagnosis, Line, Role, as_text, outermost},
 };
-use dacapo_picture::words::count;
+use dacapo_picture::words::{clipped, count};
 
 use super::origins::Origins;
 use crate::report::within;
 
 /// The routes that set things up are named within this length.
-const SET_UP_CHARS_MAX: usize = 150;
+const SET_UP_CHARS_MAX: usize = 60;
+
+/// The width of a screen.
+const COLUMNS: usize = 100;
+
+/// A value is cut at this length: in a line that has a role or tells a state, and in any other.
+const VALUE_CHARS_MAX: (usize, usize) = (160, 80);
 
 /// The events that a brief story tells.
 #[derive(Default)]
@@ -31,6 +38,8 @@ pub(super) struct Listed {
     pub(super) operation: u64,
     /// Its first attempt has succeeded or is still open, and the violation does not name it.
     pub(super) is_plain: bool,
+    /// It is a GET that has succeeded, and the violation does not name it.
+    pub(super) is_harmless: bool,
     /// Such as `POST /orders/3`.
     pub(super) target: String,
     /// Its brief text is without its customer.
@@ -42,14 +51,46 @@ pub(crate) fn text(story: &[Line]) -> Vec<String> {
     if story.iter().all(|line| line.brief.is_none()) {
         return Vec::new();
     }
-    let likeliest = story.iter().filter_map(|line| line.role).min();
+    let likeliest = story.iter().filter_map(|line| Some((line.rank, line.role?))).min();
     let mut lines = Vec::new();
     for mut line in story.iter().filter(|line| line.brief.as_deref() != Some("")).cloned() {
         line.text = line.brief.take().unwrap_or(line.text);
-        line.is_deciding &= line.role.is_some() && (line.role == likeliest || line.role == Some(Role::StepBefore));
+        let is_likeliest = line.role.is_some_and(|role| Some((line.rank, role)) == likeliest);
+        line.is_deciding &= is_likeliest || (line.role == Some(Role::StepBefore) && !is_outranked(&line, story));
         lines.push(line);
     }
     as_text(&lines)
+}
+
+/// Whether `look at` has no room for a line.
+fn is_outranked(line: &Line, story: &[Line]) -> bool {
+    let suspects = Diagnosis::of_story(story, None).suspects;
+    line.source.as_deref().is_none_or(|source| suspects.iter().all(|suspect| suspect.source != *outermost(source)))
+}
+
+/// About how many rows of a screen a line takes in a brief story.
+pub(super) fn rows(line: &Line) -> usize {
+    let text = line.brief.as_ref().unwrap_or(&line.text);
+    if text.is_empty() {
+        return 0;
+    }
+    let place = line.source.as_deref().map_or(0, |source| outermost(source).path.len() + " [:000]".len());
+    (text.chars().count() + place + "      ".len()).div_ceil(COLUMNS)
+}
+
+/// Cuts the JSON in the brief text of a line.
+pub(super) fn shorten_value(line: &mut Line) {
+    let text = line.brief.as_ref().unwrap_or(&line.text);
+    let Some((first, last)) = text.find("{\"").zip(text.rfind(['}', '…'])).filter(|(first, last)| first < last)
+    else {
+        return;
+    };
+    let end = last + text[last..].chars().next().map_or(0, char::len_utf8);
+    let is_telling = line.role.is_some() || end + ".".len() >= text.len();
+    let chars_max = if is_telling { VALUE_CHARS_MAX.0 } else { VALUE_CHARS_MAX.1 };
+    if text[first..end].chars().count() > chars_max {
+        line.brief = Some([&text[..first], &clipped(&text[first..end], chars_max), &text[end..]].concat());
+    }
 }
 
 /// Marks a line that only a replay and a page have.
@@ -72,8 +113,8 @@ pub(super) fn requests(
     // A story that is not about an id does not know which requests matter.
     let sets_up = |operation| !told.all.is_empty() && !leading.contains(&operation) && origins.has_events(operation);
     let (mut lines, mut set_up) = (Vec::new(), Vec::new());
-    for Listed { operation, is_plain, target, line } in listed {
-        if is_plain && beside_event.contains(&operation) {
+    for Listed { operation, is_plain, is_harmless, target, line } in listed {
+        if (is_plain && beside_event.contains(&operation)) || (is_harmless && !told.all.is_empty()) {
             lines.push(left_out(line));
         } else if is_plain && sets_up(operation) {
             set_up.push(target);

@@ -1,7 +1,7 @@
 //! The id that a violation is about, and the events of it that its invariant saw.
 //!
 //! A declared workflow or invariant names both. For any other property, the id is the first key in its message,
-//! or else [an id](super::named_id) in it.
+//! or else [an id](super::named_id) in it. If that message names the type of one of its events, the story leads to that event.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,6 +16,8 @@ pub(super) struct Subject<'a> {
     pub(super) events: Vec<&'a Event>,
     /// The last event that counts for the violation.
     pub(super) last: &'a Event,
+    /// The message names its type. Later events of the id may follow it.
+    pub(super) is_last_named: bool,
     pub(super) ending: Ending,
     /// If a step of a workflow violates: the step before it. Either may be the wrong one.
     pub(super) step_before: Option<&'a Event>,
@@ -55,7 +57,18 @@ impl<'a> Subject<'a> {
     /// Events that no declaration explains.
     fn of_events(id: String, events: Vec<&'a Event>, last: &'a Event) -> Self {
         let (ending, states) = (Ending::Precedes, BTreeMap::new());
-        Self { id, events, last, ending, step_before: None, is_workflow: false, states, line: None, is_of_rule: false }
+        Self {
+            id,
+            events,
+            last,
+            is_last_named: false,
+            ending,
+            step_before: None,
+            is_workflow: false,
+            states,
+            line: None,
+            is_of_rule: false,
+        }
     }
 
     pub(super) fn keys(&self) -> BTreeSet<&'a str> {
@@ -84,7 +97,18 @@ impl<'a> Subject<'a> {
         let is_out_of_order = ending == Ending::Violates && is_workflow;
         let step_before = earlier.last().copied().filter(|_| is_out_of_order);
         let (line, is_of_rule) = (Some(breach.line), breach.rule.is_some());
-        Some(Self { id: breach.id, events, last, ending, step_before, is_workflow, states, line, is_of_rule })
+        Some(Self {
+            id: breach.id,
+            events,
+            last,
+            is_last_named: false,
+            ending,
+            step_before,
+            is_workflow,
+            states,
+            line,
+            is_of_rule,
+        })
     }
 
     fn of_message(past: &'a Past<'a>) -> Option<Self> {
@@ -97,14 +121,25 @@ impl<'a> Subject<'a> {
             (subject.last, subject.ending) = (event, Ending::Violates);
         } else if let Some((event, types)) = subject.without_follower(past) {
             (subject.last, subject.ending) = (event, Ending::Stuck(types));
+        } else {
+            subject.end_at_named_event(past);
         }
         Some(subject)
+    }
+
+    fn end_at_named_event(&mut self, past: &Past<'a>) {
+        let is_named = |event: &&&Event| past.names(event.event_type.as_str());
+        if let Some(event) = self.events.iter().rfind(is_named).filter(|_| past.is_of_invariant()) {
+            (self.last, self.is_last_named) = (event, true);
+        }
     }
 
     fn of_named_id(past: &Past<'a>) -> Option<Self> {
         let (id, events) = named_id::of(past).filter(|_| past.is_of_invariant())?;
         let last = *events.last()?;
-        Some(Self::of_events(id, events, last))
+        let mut subject = Self::of_events(id, events, last);
+        subject.end_at_named_event(past);
+        Some(subject)
     }
 
     /// The event that violates a `followed_by`, and the types of that rule.

@@ -276,12 +276,13 @@ impl Request<'_> {
             [Record { what: What::OperationAnswered { status: status @ 200..300, .. }, .. }] => Some(status),
             _ => None,
         };
+        let is_harmless = success.is_some() && self.method == "GET" && !past.names(self.path);
         let success = success.filter(|_| self.method != "GET" && !past.names(self.path));
         let outcomes = success.map_or_else(|| self.outcomes(), ToString::to_string);
         let mut line = LineKind::Detail.line(self.line(past, past.scenario.cast().len() > 1).text);
         line.brief = Some(format!("At {} {target}{} → {outcomes}", self.sent.at, spaced(self.body)));
         let is_plain = success.is_some() || (self.outcomes.is_empty() && !past.names(self.path));
-        Listed { operation: self.operation, is_plain, target, line }
+        Listed { operation: self.operation, is_plain, is_harmless, target, line }
     }
 
     fn outcomes(&self) -> String {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use dacapo_core::ServiceName;
-use dacapo_properties::{Operation, scenario::Draw};
+use dacapo_properties::scenario::{Draw, DrawnWorkload};
 use dacapo_service::lua::{DeclaredActions, LuaWorkload};
 use serde::Deserialize as _;
 
@@ -20,16 +20,19 @@ pub fn draw(
     seed: u64,
     shape: Shape,
     services: &[&ServiceName],
-) -> Result<Vec<Operation>, String> {
+) -> Result<DrawnWorkload, String> {
     let asked = workload.draw(seed, shape.customers, shape.operations, shape.lasting.as_secs_f64())?;
-    let mut all = operations(asked, 1, services, shape.customers)?;
+    let mut all = DrawnWorkload::from(operations(asked, 1, services, shape.customers)?);
     if let Some(declared) = workload.actions() {
         let with_line = |why: String| format!("{}: {why}", declared.line());
         let actions = read(declared, services).map_err(with_line)?;
         let bodies =
             |place, draw: &mut dyn Draw, earlier: &[i64]| workload.body_of_action(place, draw.below(u64::MAX), earlier);
-        let drawn = actions.draw_with(&mut Stream::new(seed, "actions"), shape, all.len() as u64 + 1, &bodies);
-        all.extend(drawn.map_err(with_line)?);
+        let own = all.operations.len();
+        let drawn =
+            actions.draw_with(&mut Stream::new(seed, "actions"), shape, own as u64 + 1, &bodies).map_err(with_line)?;
+        all.operations.extend(drawn.operations);
+        all.actions = [vec![0; own], drawn.actions].concat();
     }
     Ok(all)
 }

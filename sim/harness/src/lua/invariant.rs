@@ -4,14 +4,14 @@ use std::collections::BTreeSet;
 
 use dacapo_core::{Event, EventType, Position, WallTime, trace::Record};
 use dacapo_picture::words::clipped;
-use dacapo_properties::{Property, Verdict, Violation};
+use dacapo_properties::{Property, Verdict, Violation, kinds::Kinds};
 use dacapo_service::{
     invariants::Reading,
     lua::{AuditedFunction, LuaWorkload, Objection, SentFrom, TypeRule},
 };
 use serde_json::{Value, json};
 
-use super::mocks::MockCalls;
+use super::gathered::{self, SharedGathering};
 use crate::{
     engine::EPOCH_US,
     intern,
@@ -77,20 +77,20 @@ impl Invariant {
 
     /// Its property for one run, which has variables of its own.
     pub fn property(&self, workload: &LuaWorkload) -> Box<dyn Property> {
-        let (eye, events, others, position, time) = Default::default();
-        let (invariant, function, mocks) = (self.clone(), workload.audited(self.name), MockCalls::of(workload));
-        Box::new(Judging {
-            invariant,
-            function,
-            mocks,
-            eye,
-            events,
-            others,
-            position,
-            time,
-            checks: 0,
-            had_subject: false,
-        })
+        self.sharing(workload, &SharedGathering::new(workload, self.has_bus))
+    }
+
+    /// The properties of all these for one run. The checks at the end share what is gathered for them.
+    pub fn properties(all: &[Self], workload: &LuaWorkload) -> Vec<Box<dyn Property>> {
+        let gathering = SharedGathering::new(workload, all.iter().any(|invariant| invariant.has_bus));
+        all.iter().map(|invariant| invariant.sharing(workload, &gathering)).collect()
+    }
+
+    fn sharing(&self, workload: &LuaWorkload, gathering: &SharedGathering) -> Box<dyn Property> {
+        let (eye, position, time) = Default::default();
+        let (invariant, function) = (self.clone(), workload.audited(self.name));
+        let gathering = (self.asked == Asked::InTheEnd).then(|| gathering.clone());
+        Box::new(Judging { invariant, function, eye, gathering, position, time, checks: 0, had_subject: false })
     }
 
     /// Whether its function can object to a response.
@@ -161,10 +161,8 @@ struct Judging {
     invariant: Invariant,
     function: AuditedFunction,
     eye: Eye,
-    /// What is gathered for the end.
-    events: Vec<Value>,
-    others: Vec<Value>,
-    mocks: MockCalls,
+    /// Only a check at the end has it, and then looks at nothing itself.
+    gathering: Option<SharedGathering>,
     /// Of the last event.
     position: Position,
     /// What `os.time()` is at the end.
@@ -178,22 +176,12 @@ impl Judging {
     fn see(&mut self, observation: Observation<'_>, exchange: Option<&Exchange>, now: WallTime) -> Verdict {
         let seen = match (observation, exchange) {
             (Observation::Event(event), _) => return self.see_event(event),
-            (Observation::Called(called), _) if self.invariant.asked == Asked::InTheEnd => {
-                self.mocks.note(called);
-                return Ok(());
-            }
-            (_, Some(exchange)) if self.takes("answer") => super::exchange(exchange),
-            (Observation::Said(host, text), _) if self.takes("said") => {
-                json!({ "type": "said", "host": host, "text": text })
-            }
-            (Observation::Message(from, to, text), _) if self.takes("message") => {
-                json!({ "type": "message", "from": from, "to": to, "text": text })
-            }
-            _ => return Ok(()),
+            (_, Some(exchange)) if self.takes("answer") => Some(super::exchange(exchange)),
+            (Observation::Said(..), _) if self.takes("said") => gathered::of_program(observation),
+            (Observation::Message(..), _) if self.takes("message") => gathered::of_program(observation),
+            _ => None,
         };
-        self.ask(&seen, now)?;
-        self.others.extend((self.invariant.asked == Asked::InTheEnd).then_some(seen));
-        Ok(())
+        seen.map_or(Ok(()), |seen| self.ask(&seen, now))
     }
 
     fn see_event(&mut self, event: &Event) -> Verdict {
@@ -210,14 +198,21 @@ impl Judging {
                 violation.message = SentFrom::default().told(event, message);
             }
             violation
-        })?;
-        self.events.extend((self.invariant.asked == Asked::InTheEnd).then_some(seen));
-        Ok(())
+        })
     }
 
     fn takes(&self, kind: &str) -> bool {
-        let Invariant { has_bus, about, asked, .. } = &self.invariant;
-        !has_bus || about.contains(&kind) || (*asked == Asked::InTheEnd && kind == "answer")
+        !self.invariant.has_bus || self.invariant.about.contains(&kind)
+    }
+
+    fn ask_at_the_end(&mut self, gathering: &SharedGathering) -> Result<(), Objection> {
+        let gathered = gathering.gathered();
+        self.had_subject = !gathered.events.is_empty() || !gathered.others.is_empty();
+        if self.invariant.has_bus {
+            self.function.ask_at_the_end(&gathered.events, &gathered.others, &gathered.mocks.table(), gathered.time)
+        } else {
+            self.function.workload().ask_at_the_end(self.invariant.name, &[&gathered.others], self.time)
+        }
     }
 
     fn ask(&mut self, seen: &Value, time: WallTime) -> Verdict {
@@ -255,10 +250,21 @@ impl Property for Judging {
         "the workload"
     }
 
+    fn looks_at(&self) -> Kinds {
+        let of_requests = Kinds::OPERATION_SENT.and(Kinds::OPERATION_ANSWERED).and(Kinds::OPERATION_UNKNOWN);
+        let observed = of_requests.and(Kinds::COMMIT_DURABLE).and(Kinds::CALLED).and(Kinds::PROGRAM);
+        // Without a bus, each record tells the time.
+        if self.invariant.has_bus { observed } else { Kinds::ALL }
+    }
+
     fn observe(&mut self, record: &Record) -> Verdict {
         let now = WallTime(EPOCH_US + record.at.0);
         if !self.invariant.has_bus {
             self.time = now;
+        }
+        if let Some(gathering) = &mut self.gathering {
+            gathering.observe(record);
+            return Ok(());
         }
         let (mut eye, mut verdict) = (std::mem::take(&mut self.eye), Ok(()));
         let looked = eye.look_closely(record, &mut |observation, exchange| {
@@ -274,18 +280,15 @@ impl Property for Judging {
     }
 
     fn finish(&mut self) -> Verdict {
-        let (Invariant { name, asked, has_bus, .. }, end) = (&self.invariant, json!({ "type": "end" }));
-        let judged = match asked {
-            Asked::OfEach if self.takes("end") => self.function.ask(&end, self.time),
-            Asked::InTheEnd if *has_bus => {
-                self.function.ask_at_the_end(&self.events, &self.others, &self.mocks.table(), self.time)
-            }
-            Asked::InTheEnd => self.function.workload().ask_at_the_end(name, &[&self.others], self.time),
-            Asked::OfEach | Asked::Sometimes => return Ok(()),
+        let (asked, end) = (self.invariant.asked, json!({ "type": "end" }));
+        let judged = match self.gathering.clone() {
+            Some(gathering) => self.ask_at_the_end(&gathering),
+            None if asked == Asked::OfEach && self.takes("end") => self.function.ask(&end, self.time),
+            None => return Ok(()),
         };
         self.checks += 1;
         self.had_subject |= judged.is_err();
-        judged.map_err(|objection| self.invariant.objects(objection, (*asked == Asked::OfEach).then_some(&end)))
+        judged.map_err(|objection| self.invariant.objects(objection, (asked == Asked::OfEach).then_some(&end)))
     }
 
     fn checks(&self) -> u64 {

@@ -112,6 +112,14 @@ pub struct PlanDetails {
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub aims_at_calls: bool,
+    /// Only those promises of the bus are judged that the code of a service can break. A violation is judged again without this.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub trusts_bus: bool,
+    /// For each operation, by its id from 1: the number of its action in the list, from 1; or 0. It only serves the statistics.
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub actions: Vec<u16>,
     /// Varies `math.random` and the new ids of services.
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "is_zero")]
@@ -182,6 +190,20 @@ impl Plan {
         if (details.strict_keys, details.strict_own_keys) != (strict_keys, strict_keys) {
             self.set_details(&PlanDetails { strict_keys, strict_own_keys: strict_keys, ..details });
         }
+        self
+    }
+
+    /// The same plan, for which all promises of the bus are judged.
+    #[must_use]
+    pub(crate) fn doubting_bus(mut self) -> Self {
+        self.set_details(&PlanDetails { trusts_bus: false, ..self.details() });
+        self
+    }
+
+    /// The same plan without the numbers of its actions.
+    #[must_use]
+    pub(crate) fn without_actions(mut self) -> Self {
+        self.set_details(&PlanDetails { actions: Vec::new(), ..self.details() });
         self
     }
 

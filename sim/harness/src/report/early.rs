@@ -2,6 +2,7 @@
 //!
 //! * That of programs is told before any further run.
 //! * Any other is held back for a moment, so that a quick failure is told once.
+//! * If the report of a shrunk plan follows, it is only a glimpse.
 
 use std::{
     sync::mpsc::{self, RecvTimeoutError},
@@ -9,13 +10,20 @@ use std::{
     time::Duration,
 };
 
-use super::{FailureReport, Layout, Printer};
+use dacapo_core::finding::{as_text, reworded, whole_sentences};
+use dacapo_picture::words::{clipped, says_more};
+
+use super::{FailureReport, Layout, Printer, Style};
 use crate::{campaign::result::SeedResult, plan::Plan};
 
 const MOMENT: Duration = Duration::from_secs(2);
 
 /// Hardly any plan is shrunk for less than the cost of so many runs of it.
 const SHRINKING_RUNS_LEAST: u32 = 4;
+
+/// A glimpse has at most so many lines, and none is wider than this.
+const GLIMPSE_LINES_MAX: usize = 12;
+const COLUMNS: usize = 98;
 
 /// How long the story of this plan waits for its report. One run has taken so long.
 pub fn patience(plan: &Plan, took: Duration) -> Duration {
@@ -53,8 +61,56 @@ pub fn print(out: &dyn Printer, result: &SeedResult, plan: &Plan, next: &str) {
     out.print(Layout::Sentence, next);
 }
 
+/// Prints a glimpse of a violation whose plan is being shrunk: what is violated, the lines nearest to it, and where to look.
+pub fn print_glimpse(out: &dyn Printer, result: &SeedResult) {
+    const LABEL: &str = "look at     ";
+    let Some(violated) = result.violated() else { return };
+    let (finding, diagnosis) = (result.finding(), result.diagnosis());
+    let message = finding.as_ref().map_or_else(|| violated.message.clone(), |it| reworded(&it.to_string()));
+    let is_sentence_told = says_more(&violated.sentence, &violated.property);
+    let title = diagnosis.title.filter(|title| !message.starts_with(title.trim_end_matches('…')));
+    let headline = if is_sentence_told && finding.is_some() { reworded(&violated.sentence) } else { message };
+    let headline = format!("{}: {}", violated.property, headline.lines().next().unwrap_or_default());
+
+    // The blank line, the headline and the last sentence are always there.
+    let room = GLIMPSE_LINES_MAX - 3 - usize::from(title.is_some()) - diagnosis.suspects.len();
+    // The story of a trial begins with what went wrong. Any other ends with it.
+    let story = match (finding.filter(|it| !it.story.is_empty()), result.brief_story()) {
+        (Some(finding), _) => as_text(&whole_sentences(&finding.story)).into_iter().take(room).collect(),
+        (None, []) => last_sentences(&violated.told, &violated.property, room),
+        (None, brief) => last_sentences(brief, &violated.property, room),
+    };
+
+    out.blank();
+    if let Some(title) = title {
+        out.print(Layout::Sentence, &out.styled(Style::Strong, &clipped(&title, COLUMNS)));
+    }
+    let headline = clipped(&headline, COLUMNS - "VIOLATED ".len());
+    out.print(Layout::Sentence, &format!("{} {headline}", out.styled(Style::Bad, &"VIOLATED")));
+    for sentence in story {
+        out.print(Layout::Item, &clipped(&format!("  {sentence}"), COLUMNS));
+    }
+    for (place, suspect) in diagnosis.suspects.iter().enumerate() {
+        let label = if place == 0 { LABEL.trim_end() } else { "" };
+        out.print(Layout::Status(label), &clipped(&suspect.to_string(), COLUMNS - LABEL.len()));
+    }
+    out.print(Layout::Sentence, WHILE_SHRINKING);
+}
+
+/// At most so many lines of the sentences that lead to the failure of a property. The earliest may lose its first details.
+fn last_sentences(story: &[String], property: &str, lines_max: usize) -> Vec<String> {
+    let failure = story.iter().rposition(|line| line.starts_with(property)).unwrap_or(story.len());
+    let told: Vec<&String> = story[..failure].iter().filter(|line| !line.starts_with("(Not listed")).collect();
+    let first = told.len().saturating_sub(lines_max);
+    let mut last: Vec<String> = told[first..].iter().map(|line| (*line).clone()).collect();
+    if let Some(sentence) = told.iter().take(first + 1).rfind(|line| !line.starts_with(' ')) {
+        last[0].clone_from(sentence);
+    }
+    last
+}
+
 /// What follows the story of a plan that is being shrunk.
-pub const WHILE_SHRINKING: &str = "That is the run as it was found. A shorter one follows when it is shrunk.";
+const WHILE_SHRINKING: &str = "That is the run as it was found. A shorter one follows when it is shrunk.";
 
 #[cfg(test)]
 mod tests {
@@ -68,5 +124,14 @@ mod tests {
         unless_done(Duration::from_millis(1), &tell, || told.recv().unwrap());
         unless_done(Duration::from_secs(86_400), &tell, || ());
         assert!(told.try_recv().is_err());
+    }
+
+    #[test]
+    fn a_glimpse_has_the_sentences_before_the_failure() {
+        let story = ["A.", "B.", " one", " two", " three", "(Not listed: 2 other steps.)", "paid fails.", "Later."];
+        let story = story.map(str::to_owned);
+        assert_eq!(last_sentences(&story, "paid", 3), ["B.", " two", " three"]);
+        assert_eq!(last_sentences(&story, "paid", 9), story[..5]);
+        assert_eq!(last_sentences(&[], "paid", 3), [""; 0]);
     }
 }

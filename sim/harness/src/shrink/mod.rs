@@ -243,6 +243,7 @@ fn shrink_until(
     limits: &mut Limits,
     watch: Watch<'_>,
 ) -> Result<(Shrunk, Option<Plan>), ShrinkError> {
+    let plan = &plan.clone().without_actions();
     let plain_run = RunOptions { keep: Keep::None, until: None, branch: None, ..options.run.clone() };
     let Some(violation) = first.violation.as_deref() else { return Err(ShrinkError::Passes) };
     let records = &first.records;

@@ -30,7 +30,7 @@ pub struct Checked {
     pub skipped: u64,
     /// Faults that began, by family.
     pub faults: BTreeMap<Family, u64>,
-    /// How often each property was checked, those of the bus included.
+    /// How often each property was checked, those of the bus included. Most light seeds leave most of those out.
     pub checks: BTreeMap<&'static str, u64>,
     /// How often each situation and each mark of the simulator was met.
     pub met: Reached,

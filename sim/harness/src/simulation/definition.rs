@@ -3,7 +3,10 @@
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
 use dacapo_core::ServiceName;
-use dacapo_properties::{Operation, scenario::Draw};
+use dacapo_properties::{
+    Operation,
+    scenario::{Draw, DrawnWorkload},
+};
 
 use super::{
     check::Check, demands::Demands, error::SetupError, faults::Faults, planned::Planned, seen::INSPECTIONS_FROM,
@@ -119,6 +122,21 @@ impl Definition {
             operation.id = id;
         }
         drawn
+    }
+
+    /// The same, with the action of each operation.
+    pub fn draw_by_action(
+        &self,
+        draw: &mut dyn Draw,
+        customers: u32,
+        operations: usize,
+        duration_us: u64,
+    ) -> DrawnWorkload {
+        let shape = Shape { customers, operations, lasting: Duration::from_micros(duration_us) };
+        match &self.actions {
+            Some(actions) => actions.draw_by_action(draw, shape),
+            None => self.draw(draw, customers, operations, duration_us).into(),
+        }
     }
 
     /// The requests at the end of a run, for [`Scenario::inspections`](dacapo_properties::Scenario::inspections).

@@ -28,6 +28,9 @@ pub struct Demands {
     /// Whether most seeds are light.
     #[doc(hidden)]
     pub mix: crate::campaign::mix::Mix,
+    /// Whether further processes run seeds.
+    #[doc(hidden)]
+    pub is_parallel: bool,
     pub(super) is_strict: bool,
     pub(super) accepted: Vec<Acceptance>,
 }
@@ -88,6 +91,11 @@ impl Demands {
             Some(unknown) => Err(SetupError::NoSuchMark { name: unknown.name.to_owned(), known: known.join(", ") }),
             None => Ok(()),
         }
+    }
+
+    /// Whether a mark of the simulator must be met. The promises of the bus count many of those.
+    pub(super) fn awaits_marks(&self) -> bool {
+        self.situations.iter().any(|situation| situation.make.is_none())
     }
 
     /// The names of the test's own properties.

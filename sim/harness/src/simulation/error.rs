@@ -127,9 +127,13 @@ pub enum CheckError {
     },
 }
 
+/// More reasons than these each get a line.
+const IN_ONE_LINE_MAX: usize = 3;
+
 fn with_advice(missed: &[String]) -> String {
     let advice = "; run more seeds, or change the workload so that it happens more often";
-    missed.join(", ") + if missed.iter().all(|reason| has_remedy(reason)) { "" } else { advice }
+    missed.join(if missed.len() > IN_ONE_LINE_MAX { ",\n  " } else { ", " })
+        + if missed.iter().all(|reason| has_remedy(reason)) { "" } else { advice }
 }
 
 impl CheckError {

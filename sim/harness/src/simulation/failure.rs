@@ -1,6 +1,7 @@
 //! A violated property as a test sees it, and the commands that close its report.
 
 use std::{
+    collections::BTreeSet,
     fmt,
     path::{Path, PathBuf},
 };
@@ -17,10 +18,8 @@ use crate::{
 };
 
 /// A crate does not inherit the optimization that its dependencies choose for themselves.
-const DEBUG_BUILD: &[&str] = &[
-    "this is a debug build; shrinking gets further with --release, or",
-    "with opt-level = 2 under [profile.dev.package.\"*\"] in Cargo.toml",
-];
+const DEBUG_BUILD: &[&str] =
+    &["this is a debug build; shrinking gets further with --release, or", "with --profile campaign of the template"];
 
 /// A violated property.
 #[derive(Debug, Clone)]
@@ -65,6 +64,8 @@ pub struct Failure {
     pub(super) test: Option<String>,
     /// The requests and faults of the run, unless `told` has them.
     pub(super) timeline: Vec<String>,
+    /// What its report tells in the place of `told`. It is empty if the report is whole.
+    pub(super) brief: Vec<String>,
     /// Its title and its lines.
     pub(super) diagnosis: Diagnosis,
     /// What would accept it; none for a promise of the bus.
@@ -88,17 +89,17 @@ impl fmt::Display for Failure {
             shrunk: self.minimality.map(|minimality| (&self.drawn, minimality)),
             shrink_further: if cfg!(debug_assertions) { DEBUG_BUILD } else { &[] },
             commands: self.commands(),
-            facts: self
-                .also_violated
-                .iter()
-                .map(|(name, message)| ("also broken", format!("{name}: {message}")))
-                .collect(),
+            facts: self.further_violations(),
             otherwise: self.otherwise.as_ref().map(|(message, file)| (message.as_str(), place(file))),
             picture: Some(self.picture.as_deref().map_err(String::as_str)),
             ..FailureReport::of(&violated, &self.plan)
         };
         let plain = Plain::default();
-        report.print_with(&plain, report.finding_by_words().as_ref(), &self.diagnosis);
+        if self.brief.is_empty() {
+            report.print_with(&plain, report.finding_by_words().as_ref(), &self.diagnosis);
+        } else {
+            report.print_abridged(&plain, &self.brief, &self.diagnosis);
+        }
         f.write_str(&plain.text())
     }
 }
@@ -108,6 +109,16 @@ impl Failure {
     pub(super) fn repeat(&self) -> Option<String> {
         let test = self.test.as_deref().map(|test| format!(" {test}")).unwrap_or_default();
         self.regression.is_none().then(|| format!("DACAPO_SEED={} cargo test{test}", self.seed))
+    }
+
+    /// A brief report names each property once.
+    fn further_violations(&self) -> Vec<(&'static str, String)> {
+        let mut violations = self.also_violated.clone();
+        if !self.brief.is_empty() {
+            let mut named = BTreeSet::new();
+            violations.retain(|(property, _)| named.insert(property.clone()));
+        }
+        violations.iter().map(|(property, message)| ("also broken", format!("{property}: {message}"))).collect()
     }
 
     fn commands(&self) -> Vec<(&'static str, String)> {

@@ -4,7 +4,8 @@
 //!
 //! | module | content |
 //! |---|---|
-//! | `check` | running saved plans, then seeds |
+//! | `check`, `runs` | running saved plans, then seeds |
+//! | `workers` | further processes for a parallel check |
 //! | `alarm` | telling and saving a violation before it is examined |
 //! | `definition` | what the builders named `Simulation` share |
 //! | `demands` | what must hold, and what must happen |
@@ -34,12 +35,14 @@ mod part;
 mod picture;
 pub mod planned;
 mod promise;
+mod runs;
 mod save;
 mod seen;
 mod shape;
 mod situation;
 mod type_rules;
 mod which;
+mod workers;
 mod workflows;
 
 pub use self::{

@@ -19,7 +19,7 @@ use dacapo_properties::{Judged, Scenario, one_key_per_intent::OneKeyPerIntent};
 use dacapo_service::{Method, Route, driver::routing::find};
 
 use super::{
-    Tested,
+    Tested, actions,
     clients::Judges,
     conflicts::OpenEvents,
     exposure::ExposureFinder,
@@ -38,6 +38,7 @@ pub struct Tester(Arc<Mutex<Watched>>);
 #[derive(Debug, Default)]
 struct Watched {
     routes: BTreeMap<ServiceName, Vec<Route>>,
+    action_paths: Vec<String>,
     /// The segments of those routes, and of the paths of actions.
     segments: BTreeSet<String>,
     /// See [`Scenario::untested`].
@@ -81,6 +82,7 @@ impl Tester {
         paths.extend(routes.values().flatten().map(|route| route.template().to_owned()));
         let watched = Watched {
             segments: paths.iter().flat_map(|path| path.split(['/', '?'])).map(str::to_owned).collect(),
+            action_paths: scenario.action_paths(),
             clients: clients.instances().into_iter().collect(),
             routes,
             exempt: [scenario.untested(), known_types::aliases(scenario)].concat(),
@@ -97,8 +99,9 @@ impl Tester {
     /// Says which plan runs next. Records do not tell what its requests wait for, nor the routes of those that are not sent.
     #[doc(hidden)]
     pub fn prepare_for(&self, plan: &crate::Plan) {
-        let Watched { routes, counter, .. } = &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let Watched { routes, action_paths, counter, .. } = &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner);
         counter.awaited = waits::awaited_types(plan);
+        counter.actions = actions::of_operations(plan, action_paths);
         counter.planned.clear();
         for operation in &plan.operations {
             let (method, path) = (operation.method_name(), operation.target().split('?').next().unwrap_or_default());
@@ -129,6 +132,7 @@ impl Tester {
         let keys = watched.keys.is_some().then(OneKeyPerIntent::with_own_keys);
         let Watched {
             routes,
+            action_paths,
             segments,
             exempt,
             doubted_types,
@@ -153,9 +157,7 @@ impl Tester {
         for (service, types) in types {
             let types =
                 types.into_iter().filter(|(taken, _)| !taken.is_reserved() && !is_exempt(&exempt, taken.as_str()));
-            tested
-                .called
-                .extend(types.map(|(taken, called)| (format!("the handler of {service} for {taken}"), called)));
+            tested.called.extend(types.map(|(taken, called)| (super::never_called::handler(&service, &taken), called)));
         }
         for (service, routes) in &routes {
             for route in
@@ -168,6 +170,7 @@ impl Tester {
         }
         *watched = Watched {
             routes,
+            action_paths,
             segments,
             exempt,
             doubted_types,

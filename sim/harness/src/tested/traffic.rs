@@ -13,7 +13,11 @@ use dacapo_core::{
 use dacapo_picture::words::{clipped, count, grouped};
 use serde::{Deserialize, Serialize};
 
-use super::{reach, waits::Waits};
+use super::{
+    actions::{ActionCounts, reason_of},
+    reach,
+    waits::Waits,
+};
 use crate::{
     engine::{asking, fill::unfilled_event_field},
     report::{Layout, Printer, within},
@@ -52,6 +56,9 @@ pub(super) struct Traffic {
     /// The requests of workloads, by route and by [what has become of them](reach).
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     planned: BTreeMap<String, Counts>,
+    /// The same by action, with the reasons of their refusals.
+    #[serde(skip_serializing_if = "ActionCounts::is_empty")]
+    actions: ActionCounts,
     /// The segments of known routes and actions, which are no ids.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub(super) segments: BTreeSet<String>,
@@ -91,6 +98,7 @@ impl Traffic {
                 *table = folded(table, &self.segments);
             }
         }
+        self.actions.add(&other.actions);
         add(&mut self.unfilled, &other.unfilled);
         add(&mut self.refused_calls, &other.refused_calls);
         add(&mut self.exits, &other.exits);
@@ -222,6 +230,7 @@ impl Traffic {
             format!("{route:<width$}  {}", statuses.join(" · "))
         };
         print(out, "responses", rows.iter().map(row));
+        self.actions.print(out);
         self.waits.print(out);
         if self.requests > 0 {
             let requests = count(self.requests, "request", "requests");
@@ -308,6 +317,10 @@ pub(super) struct Counter {
     routes: BTreeMap<u64, String>,
     /// The same for the plan's operations, by their paths as they are written.
     pub(super) planned: BTreeMap<u64, String>,
+    /// The number and the name of each operation's action.
+    pub(super) actions: BTreeMap<u64, (u16, String)>,
+    /// The reason of the last refusal of each such operation.
+    reasons: BTreeMap<u64, String>,
     /// The operations of clients that are under way, by client and process. They are numbered from the top down.
     of_clients: BTreeMap<(NodeName, String), u64>,
     /// The type of the event that each operation waits for.
@@ -347,7 +360,10 @@ impl Counter {
                 }
                 self.begun(*operation);
             }
-            What::OperationAnswered { operation, status, .. } => {
+            What::OperationAnswered { operation, status, body, .. } => {
+                if *status >= 400 && self.actions.contains_key(operation) {
+                    self.reasons.insert(*operation, reason_of(*status, body));
+                }
                 self.fates.insert(*operation, if *status < 400 { reach::SUCCEEDED } else { reach::REFUSED });
                 self.ended(*operation, status.to_string());
             }
@@ -432,6 +448,11 @@ impl Counter {
         for (operation, route) in self.planned {
             if let Some(fate) = self.fates.get(&operation) {
                 *self.traffic.planned.entry(route).or_default().entry((*fate).to_owned()).or_default() += 1;
+            }
+        }
+        for (operation, (number, name)) in &self.actions {
+            if let Some(fate) = self.fates.get(operation) {
+                self.traffic.actions.count(*number, name, fate, self.reasons.get(operation).map(String::as_str));
             }
         }
         Traffic { overlapped: self.overlapped.len() as u64, had_several: self.traffic.requests > 1, ..self.traffic }

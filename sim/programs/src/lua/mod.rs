@@ -14,7 +14,10 @@ use dacapo_harness::{
     lua::{Invariant, draw, fails, inspections, intern},
     simulation::{Shape, planned},
 };
-use dacapo_properties::{Operation, Property, Scenario, ServiceSpec, scenario::Draw};
+use dacapo_properties::{
+    Operation, Property, Scenario, ServiceSpec,
+    scenario::{Draw, DrawnWorkload},
+};
 use dacapo_service::invariants::Declarations;
 use dacapo_service::lua::{LuaSettings, LuaWorkload, Script, ScriptError};
 use serde_json::Value;
@@ -60,7 +63,7 @@ impl LuaScenario {
         // What is wrong with the workload is told before a campaign begins.
         planned::check(&scenario.planned()).map_err(LuaError::Workload)?;
         let asked = scenario.operations(1, 2, 20, Duration::from_secs(10)).map_err(LuaError::Workload)?;
-        scenario.asked_at_the_end(&asked).map_err(LuaError::Workload)?;
+        scenario.asked_at_the_end(&asked.operations).map_err(LuaError::Workload)?;
         Ok(scenario)
     }
 
@@ -68,9 +71,11 @@ impl LuaScenario {
         self.cast.iter().map(|(name, _)| self.renamed.written(name)).collect()
     }
 
-    fn operations(&self, seed: u64, customers: u32, count: usize, lasting: Duration) -> Result<Vec<Operation>, String> {
+    fn operations(&self, seed: u64, customers: u32, count: usize, lasting: Duration) -> Result<DrawnWorkload, String> {
         let shape = Shape { customers, operations: count, lasting };
-        Ok(self.renamed.for_plan(draw(&self.workload, seed, shape, &self.names())?))
+        let mut drawn = draw(&self.workload, seed, shape, &self.names())?;
+        drawn.operations = self.renamed.for_plan(drawn.operations);
+        Ok(drawn)
     }
 
     fn asked_at_the_end(&self, operations: &[Operation]) -> Result<Vec<Operation>, String> {
@@ -106,6 +111,16 @@ impl Scenario for LuaScenario {
         operations: usize,
         duration_us: u64,
     ) -> Result<Vec<Operation>, String> {
+        Ok(self.try_workload_by_action(draw, customers, operations, duration_us)?.operations)
+    }
+
+    fn try_workload_by_action(
+        &self,
+        draw: &mut dyn Draw,
+        customers: u32,
+        operations: usize,
+        duration_us: u64,
+    ) -> Result<DrawnWorkload, String> {
         let drawn = self.operations(draw.below(1 << 53), customers, operations, Duration::from_micros(duration_us));
         drawn.map_err(|why| fails(self.workload.source_of_requests(), &why))
     }
@@ -123,7 +138,8 @@ impl Scenario for LuaScenario {
     }
 
     fn properties(&self) -> Vec<Box<dyn Property>> {
-        self.invariants.iter().map(|invariant| self.renamed.around(invariant.property(&self.workload))).collect()
+        let properties = Invariant::properties(&self.invariants, &self.workload).into_iter();
+        properties.map(|property| self.renamed.around(property)).collect()
     }
 
     fn action_paths(&self) -> Vec<String> {

@@ -44,7 +44,7 @@ fn scenario(text: &str) -> Result<LuaScenario, String> {
 #[test]
 fn customers_read_in_the_end_what_the_script_names() {
     let scenario = scenario(WORKLOAD).expect("it is right");
-    let asked = scenario.operations(1, 1, 1, std::time::Duration::from_secs(1)).expect("it is right");
+    let asked = scenario.operations(1, 1, 1, std::time::Duration::from_secs(1)).expect("it is right").operations;
     assert_eq!((asked[0].method, asked[0].body.as_str()), (Method::Put, "7"));
     let read = scenario.inspections(&asked, 0);
     assert_eq!((read[0].method, read[0].path.as_str(), read[0].body.as_str()), (Method::Get, "/notes/1", ""));

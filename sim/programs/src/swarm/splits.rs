@@ -107,7 +107,10 @@ pub(super) fn spread_work(plan: &mut Plan, scenario: &dyn Scenario, profile: &Pr
         plan.set_details(&details);
     }
     let mut stream = Stream::new(plan.seed, "workload");
-    plan.operations = scenario.try_workload(&mut stream, profile.customers, profile.operations, run_us)?;
+    let (drawn, mut details) =
+        (scenario.try_workload_by_action(&mut stream, profile.customers, profile.operations, run_us)?, plan.details());
+    (plan.operations, details.actions) = (drawn.operations, drawn.actions);
+    plan.set_details(&details);
     Ok(())
 }
 

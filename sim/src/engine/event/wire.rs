@@ -1,4 +1,5 @@
-//! In one of eight runs, depending on the plan's seed, every frame is encoded and decoded, and must not change.
+//! In one of eight runs, depending on the plan's seed, every frame is encoded and decoded, and must not change. A run that
+//! trusts the bus leaves that out.
 
 use dacapo_core::{
     hashed::Hashed,
@@ -13,7 +14,7 @@ pub const ENCODED_ONE_IN: u64 = 8;
 
 /// Whether the frames of this plan's run go through their encoding.
 pub(super) fn encodes(plan: &Plan) -> bool {
-    stateless(plan.seed, "wire encoding", &()).is_multiple_of(ENCODED_ONE_IN)
+    stateless(plan.seed, "wire encoding", &()).is_multiple_of(ENCODED_ONE_IN) && !plan.details().trusts_bus
 }
 
 impl RunState {

@@ -23,7 +23,7 @@ impl<'a> Handlings<'a> {
         for record in past.records {
             gathering.take_record(record);
             while let Some(run) = pending.next_if(|run| run.step <= record.step) {
-                if !matches!(run.kind, Kind::Fold | Kind::Decision) {
+                if !matches!(run.kind, Kind::Fold | Kind::Decision | Kind::Registration) {
                     gathering.take_attempt(run.clone());
                 }
             }
@@ -40,7 +40,10 @@ impl<'a> Handlings<'a> {
     fn of_handlers(&self, mut handlings: Vec<Handling<'a>>) -> Vec<Handling<'a>> {
         let mut handled = BTreeSet::new();
         for handling in &handlings {
-            let is_at_work = |it: &Attempt| it.run.kind == Kind::Handler || !it.run.reads.is_empty();
+            // A delivery has a line only if its service in Rust has a method `handle`.
+            let has_method = |run: &Invocation| !run.rust_type.is_empty() && !run.stack.is_empty();
+            let is_at_work =
+                |it: &Attempt| it.run.kind == Kind::Handler || has_method(&it.run) || !it.run.reads.is_empty();
             let is_outcome = self.cause_of(handling.event).is_some_and(is_call);
             if is_outcome || !handling.emitted.is_empty() || handling.attempts.iter().any(is_at_work) {
                 handled.insert((handling.service().to_owned(), &handling.event.event_type));

@@ -8,6 +8,8 @@
 //! | `gather` | makes the handlings of records and invocations |
 //! | `order` | which event came late, and which too early |
 //! | `signs` | which handlings decide a violation, and when a mistake is named |
+//! | `suspicion` | which lines to look at first, where no mistake is named |
+//! | `premises` | late handlers, timers and services, and restores; who takes an event |
 //! | `story`, `scenes`, `words` | what is told, and in which sentences |
 //! | `unpublished` | an event that a program has never got into the log |
 //! | `sources` | the text of lines in Rust and Lua |
@@ -17,11 +19,13 @@
 pub(crate) mod callers;
 mod gather;
 mod order;
+mod premises;
 mod requests;
 mod scenes;
 mod signs;
 pub(crate) mod sources;
 pub(super) mod story;
+mod suspicion;
 mod unpublished;
 mod words;
 
@@ -94,6 +98,13 @@ impl Handling<'_> {
     /// Whether it was completed, and nothing can follow from it.
     fn is_silent(&self) -> bool {
         self.completed.is_some() && self.emitted.iter().all(|event| event.event_type.as_str() == timer::CANCELLED)
+    }
+
+    /// Whether a handler in Rust has neither read nor emitted. It gets whole enums, so that is usual.
+    fn falls_through(&self) -> bool {
+        let run = self.deciding();
+        let is_in_rust = !run.rust_type.is_empty() && !run.is_script;
+        is_in_rust && self.emitted.is_empty() && run.reads.is_empty() && self.failure().is_none()
     }
 
     fn is_of_read_model(&self) -> bool {

@@ -17,6 +17,7 @@ use dacapo_core::{
 
 use super::{
     Handlings,
+    suspicion::Rank,
     words::{DEEDS_MAX, deciding},
 };
 use crate::explain::subject::{Ending, Subject};
@@ -48,9 +49,11 @@ impl<'a> Handlings<'a> {
         Some(self.request_lines(self.silent_requests().iter().rfind(|it| it.is_named)?))
     }
 
-    pub(super) fn request_lines(&self, SilentRequest { run, status, .. }: &SilentRequest<'_>) -> Vec<Line> {
+    pub(super) fn request_lines(&self, SilentRequest { run, status, is_named, .. }: &SilentRequest<'_>) -> Vec<Line> {
         let head = format!("At {} {} answers {} with {status}, and emits nothing.", run.at, run.host, run.request);
-        let mut lines = vec![deciding(LineKind::Sentence.line(head), run.stack.first(), Some(Role::Handler))];
+        let role = if *is_named { Role::Handler } else { Role::IdleHandler };
+        let head = deciding(LineKind::Sentence.line(head), run.stack.first(), Some(role));
+        let mut lines = vec![Rank::Request.given_to(head)];
         lines.extend(run.reads.iter().take(DEEDS_MAX).map(|read| self.read_line(run, read, None)));
         lines
     }

@@ -4,22 +4,24 @@
 //! * Its *context* is what shares a key or a correlation with those, or what their handlers have read. A shrunk plan needs all its
 //!   requests, so in a small plan everything is context.
 //! * A long story keeps the id's first and last scenes. Of the context it keeps what is rare, and then what is near the last event.
-//! * A [brief] story keeps fewer of both, and no context from before the id's first scene that it keeps.
+//! * A [brief] story keeps fewer of both, as far as its rows last, and no context from before the id's first scene that it keeps.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use dacapo_core::{
     CorrelationId, Event,
-    finding::{Line, LineKind, Role},
+    finding::{Line, LineKind, Role, outermost},
+    invocation::Invocation,
     trace::{Record, What},
 };
 use dacapo_picture::words::{clipped, count, day_and_clock};
-use dacapo_properties::Operation;
+use dacapo_properties::{Known, Operation};
 
 use super::{
     Handling, Handlings, is_of_timer,
     requests::SilentRequest,
     signs::{Sign, Suspect},
+    suspicion::Rank,
     words::{DEEDS_MAX, VALUE_CHARS_MAX, deciding, head, is_told},
 };
 use crate::{
@@ -28,7 +30,7 @@ use crate::{
         brief::{self, ToldEvents},
         calls,
         origins::Origins,
-        subject::Subject,
+        subject::{Ending, Subject},
         timeline::IN_ORDER_MAX,
     },
     plan::{Plan, time_jump},
@@ -40,6 +42,11 @@ const OWN_MAX: (usize, usize) = (4, 12);
 const CONTEXT_MAX: (usize, usize) = (18, 6);
 /// A brief story has so many last scenes of the id, and so many of context.
 const BRIEF_MAX: (usize, usize) = (5, 3);
+/// Its scenes take so many rows of a screen, unless the needed ones and so many of the id take more.
+const BRIEF_ROWS_MAX: usize = 24;
+const BRIEF_OWN_MIN: usize = 2;
+/// So many of the latest scenes are kept for a [premise](super::premises).
+const PREMISES_MAX: usize = 2;
 /// Context of one kind is told so often.
 const ALIKE_MAX: usize = 4;
 /// So many last events of the id are told with their code, and with what was read for them.
@@ -66,6 +73,14 @@ struct Scene<'a> {
     /// The first event that it writes.
     event: Option<&'a Event>,
     lines: Vec<Line>,
+    /// It tells that a handler or a timer of the id has come late.
+    has_premise: bool,
+}
+
+impl<'a> Scene<'a> {
+    const fn new(step: u64, weight: Weight, event: Option<&'a Event>, lines: Vec<Line>) -> Self {
+        Self { step, weight, event, lines, has_premise: false }
+    }
 }
 
 #[derive(PartialEq, Eq)]
@@ -94,20 +109,33 @@ impl<'h, 'a> Scenes<'h, 'a> {
         Self { handlings, plan, subject, suspects, step_before, request, origins, keys, correlations }
     }
 
-    pub(super) fn told(&self, told: &mut ToldEvents<'a>) -> Vec<Line> {
+    /// The handlings that every story tells.
+    pub(super) fn suspected(&self) -> Vec<&'h Handling<'a>> {
+        self.suspects.iter().map(|suspect| suspect.handling).collect()
+    }
+
+    pub(super) fn told(&self, known: &Known, told: &mut ToldEvents<'a>) -> Vec<Line> {
         let mut scenes = self.of_records();
         for handling in &self.handlings.all {
             scenes.extend(self.of_handling(handling));
         }
         if let Some(request) = &self.request {
-            let lines = self.handlings.request_lines(request);
-            scenes.push(Scene { step: request.run.step, weight: Weight::Needed, event: None, lines });
+            let mut lines = self.handlings.request_lines(request);
+            lines.extend(self.fold_line(request.run).filter(|_| request.is_named));
+            scenes.push(Scene::new(request.run.step, Weight::Needed, None, lines));
+        }
+        for (step, line) in self.handlings.late_services(known, self.subject) {
+            scenes.push(Scene::new(step, Weight::Needed, None, vec![line]));
         }
         scenes.sort_by_key(|scene| scene.step);
+        for scene in scenes.iter_mut().rev().filter(|scene| scene.has_premise).take(PREMISES_MAX) {
+            scene.weight = Weight::Needed;
+        }
         let (all, left_out) = (scenes.len(), self.left_out(&scenes));
         let mut scenes: Vec<Scene<'a>> =
             scenes.into_iter().enumerate().filter(|(place, _)| !left_out.contains(place)).map(|it| it.1).collect();
         self.add_dates(&mut scenes);
+        scenes.iter_mut().flat_map(|scene| &mut scene.lines).for_each(brief::shorten_value);
         let (mut story, in_brief) = (Vec::new(), in_brief(&scenes));
         for (place, Scene { event, lines, .. }) in scenes.into_iter().enumerate() {
             if in_brief.contains(&place) {
@@ -168,6 +196,12 @@ impl<'h, 'a> Scenes<'h, 'a> {
         left_out
     }
 
+    /// The fold behind a run's decision. A sign has a cause of its own.
+    fn fold_line(&self, run: &Invocation) -> Option<Line> {
+        let has_sign = self.suspects.iter().any(|suspect| suspect.sign != Sign::None);
+        self.handlings.fold_line(run, &self.subject.keys()).filter(|_| !has_sign)
+    }
+
     fn is_small(&self) -> bool {
         (1..=IN_ORDER_MAX).contains(&self.plan.operations.len())
     }
@@ -189,7 +223,7 @@ impl<'h, 'a> Scenes<'h, 'a> {
             Weight::Needed
         } else if emitted.iter().any(|it| self.subject.has(it)) {
             Weight::Own
-        } else if emitted.iter().chain([event]).any(|it| self.is_context(it)) {
+        } else if emitted.iter().chain([event]).any(|it| self.is_context(it)) && !handling.falls_through() {
             let result = emitted.first().map_or("", |it| it.event_type.as_str());
             Weight::Context(format!("{} {} {result}", handling.service(), event.event_type))
         } else {
@@ -199,9 +233,17 @@ impl<'h, 'a> Scenes<'h, 'a> {
         let failed = handling.failure().filter(|_| suspect.is_some_and(|it| it.sign == Sign::Failed));
         let run = failed.map_or_else(|| handling.deciding(), |(run, _)| run);
         let head = LineKind::Sentence.line(format!("{}.", head(handling, run)));
-        let mut lines = vec![deciding(head, run.stack.first(), suspect.map(|_| Role::Handler))];
+        let mut lines = vec![match suspect.and_then(|it| it.idle) {
+            Some(rank) => rank.given_to(deciding(head, run.stack.first(), Some(Role::IdleHandler))),
+            None => deciding(head, run.stack.first(), suspect.map(|_| Role::Handler)),
+        }];
+        let is_of_id = self.subject.has(event) || !matches!(weight, Weight::Context(_));
+        let may_decide = suspect.map_or(is_of_id && !handling.is_silent(), |it| it.sign == Sign::None);
+        let late_read = may_decide.then(|| self.handlings.change_read_late(handling)).flatten();
+        let has_premise = late_read.is_some();
+        lines.extend(late_read);
         if let Some(suspect) = suspect {
-            lines.extend(self.handlings.ground(suspect, run));
+            lines.extend(self.grounds(suspect, run));
         } else if handling.is_silent() || emitted.iter().any(|it| self.is_detailed(it)) {
             let reads = run.reads.iter().take(DEEDS_MAX).map(|read| self.handlings.read_line(run, read, None));
             lines.extend(reads.map(brief::left_out));
@@ -210,20 +252,33 @@ impl<'h, 'a> Scenes<'h, 'a> {
             Some(mishap) => lines.push(mishap),
             None => lines.extend(self.results(handling, suspect)),
         }
-        if lines[1..].iter().any(|line| line.role.is_some() && line.source == lines[0].source) {
-            lines[0].role = None;
-        }
+        name_each_line_once(&mut lines);
 
         let mut scenes = Vec::new();
         for (step, lines) in self.handlings.beside(handling, run, suspect.map(|it| it.sign)) {
             let weight = if suspect.is_some() { Weight::Needed } else { Weight::Context("attempt".to_owned()) };
-            scenes.push(Scene { step, weight, event: None, lines });
+            scenes.push(Scene::new(step, weight, None, lines));
         }
         // The invariant sees events in the order of their commits.
         let commit = emitted.first().filter(|_| failed.is_none()).and_then(|it| self.handlings.commit_of(it));
         let step = commit.map_or(run.step, |commit| commit.step);
-        scenes.push(Scene { step, weight, event: emitted.first().copied(), lines });
+        scenes.push(Scene { has_premise, ..Scene::new(step, weight, emitted.first().copied(), lines) });
         scenes
+    }
+
+    /// What a suspect was given, and the fold that has made it.
+    fn grounds(&self, suspect: Suspect<'_, 'a>, run: &Invocation) -> Vec<Line> {
+        let mut lines = self.handlings.ground(suspect, run);
+        match suspect.idle {
+            Some(Rank::OtherIdle) => lines = lines.into_iter().map(brief::left_out).collect(),
+            Some(_) => lines = lines.into_iter().map(|line| Rank::ReadOfIdle.given_to(line)).collect(),
+            None => {}
+        }
+        if suspect.wrong.is_some() && self.subject.ending == Ending::Violates || suspect.idle == Some(Rank::IdleAtRest)
+        {
+            lines.extend(self.fold_line(run));
+        }
+        lines
     }
 
     fn results(&self, handling: &Handling<'a>, suspect: Option<Suspect<'_, 'a>>) -> Vec<Line> {
@@ -320,6 +375,8 @@ impl<'h, 'a> Scenes<'h, 'a> {
         }
         let role = if is_wrong { Some(Role::Emit) } else { self.role_as_step_before(event) };
         let mut lines = vec![self.with_source(head, asked, role)];
+        lines.extend(handlings.late_timer(event));
+        let has_premise = lines.len() > 1 && self.keys.contains(event.key.as_str());
         if is_wrong && let Some(run) = handlings.emitter_of(event) {
             for read in run.reads.iter().take(DEEDS_MAX) {
                 lines.push(handlings.read_line(
@@ -328,12 +385,13 @@ impl<'h, 'a> Scenes<'h, 'a> {
                     (read.key == event.key.as_str()).then_some(Role::DecidingRead),
                 ));
             }
+            lines.extend(self.fold_line(run));
         }
         if is_wrong && handlings.past.writes.sending(event).is_some_and(|sending| sending.demanded.is_none()) {
             lines.push(LineKind::Detail.line(format!("It demands no version of {}.", event.key)));
         }
         lines.extend(self.state_after(event));
-        Some(Scene { step: commit.step, weight, event: Some(event), lines })
+        Some(Scene { has_premise, ..Scene::new(commit.step, weight, Some(event), lines) })
     }
 
     /// The faults, jumps and calls, and the events that no handler has emitted.
@@ -355,7 +413,7 @@ impl<'h, 'a> Scenes<'h, 'a> {
                 What::Said { .. } if at.0 < self.plan.settings.duration_us => time_jump::recorded(record)
                     .filter(|jump| jump.split([' ', ',']).any(|word| self.keys.contains(word)))
                     .map(|jump| format!("the simulator {jump}")),
-                What::LogReplaced { position, .. } => Some(format!("a backup with {position} events replaces the log")),
+                What::LogReplaced { position, .. } => Some(self.handlings.restore(record, *position, &self.keys)),
                 What::Called { called } if self.is_small() || self.keys.contains(called.key.as_str()) => {
                     if *step != past.violation.step {
                         let is_repeat = last_call == Some(&**called);
@@ -376,11 +434,24 @@ impl<'h, 'a> Scenes<'h, 'a> {
                     last_fault = Some((at, scenes.len()));
                 }
                 let lines = vec![LineKind::Sentence.line(format!("At {at} {words}."))];
-                scenes.push(Scene { step: *step, weight, event: None, lines });
+                scenes.push(Scene::new(*step, weight, None, lines));
                 last_words = words;
             }
         }
         scenes
+    }
+}
+
+/// The beginning of a handler may share its line with what it reads or emits. Only an idle handler keeps its own role then.
+fn name_each_line_once(lines: &mut [Line]) {
+    let place = |line: &Line| line.source.as_deref().map(outermost).map(|it| (it.path.clone(), it.line));
+    let Some((head, details)) = lines.split_first_mut() else { return };
+    for detail in details.iter_mut().filter(|it| it.role.is_some()) {
+        if place(detail) != place(head) {
+            continue;
+        }
+        let repeating = if head.role == Some(Role::IdleHandler) { &mut *detail } else { &mut *head };
+        repeating.role = None;
     }
 }
 
@@ -392,12 +463,24 @@ fn is_found(commit: &Record) -> bool {
 /// The places of the scenes that a brief story has.
 fn in_brief(scenes: &[Scene<'_>]) -> BTreeSet<usize> {
     let latest_first = || (0..scenes.len()).rev();
-    let mut kept: BTreeSet<usize> =
-        latest_first().filter(|it| scenes[*it].weight == Weight::Own).take(BRIEF_MAX.0).collect();
-    kept.extend(latest_first().filter(|it| scenes[*it].weight == Weight::Needed));
+    let mut kept: BTreeSet<usize> = latest_first().filter(|it| scenes[*it].weight == Weight::Needed).collect();
+    let has_room = |kept: &BTreeSet<usize>, further: usize| {
+        let lines = kept.iter().chain([&further]).flat_map(|place| &scenes[*place].lines);
+        lines.map(brief::rows).sum::<usize>() <= BRIEF_ROWS_MAX
+    };
+    for (later, place) in latest_first().filter(|it| scenes[*it].weight == Weight::Own).take(BRIEF_MAX.0).enumerate() {
+        if later >= BRIEF_OWN_MIN && !has_room(&kept, place) {
+            break;
+        }
+        kept.insert(place);
+    }
     let first = kept.iter().copied().find(|it| scenes[*it].event.is_some()).unwrap_or(0);
     let is_context = |place: &usize| matches!(scenes[*place].weight, Weight::Context(_)) && *place > first;
-    kept.extend(latest_first().filter(is_context).take(BRIEF_MAX.1));
+    for place in latest_first().filter(is_context).take(BRIEF_MAX.1) {
+        if has_room(&kept, place) {
+            kept.insert(place);
+        }
+    }
     kept
 }
 

@@ -5,18 +5,21 @@
 //!   nothing has followed.
 //! * A [`Sign`] stands only if the plan needs it: the run without its few faults passes, and lacks that sign.
 //! * A timer that finds nothing to do is the usual case, so its silence is no sign.
+//! * Without a sign, [suspicion](super::suspicion) chooses among the handlers that have done nothing.
 
 use dacapo_core::{
     Event, Key,
     call::{CallRequest, Served},
     finding::{Line, LineKind},
-    invocation::Kind,
     trace::{Record, What},
 };
 use dacapo_properties::Violation;
 use dacapo_service::outside::Outcome;
 
-use super::{Attempt, Handling, Handlings, Loss, is_of_timer};
+use super::{
+    Attempt, Handling, Handlings, Loss, is_of_timer,
+    suspicion::{Rank, is_dead_end},
+};
 use crate::explain::{
     Needs, Past,
     calls::{is_call, request_of},
@@ -53,6 +56,14 @@ pub(super) struct Suspect<'h, 'a> {
     pub(super) sign: Sign,
     /// The event of it that has led to the violation.
     pub(super) wrong: Option<&'a Event>,
+    /// Its place among the lines to look at, if it is suspected for having done nothing.
+    pub(super) idle: Option<Rank>,
+}
+
+impl<'h, 'a> Suspect<'h, 'a> {
+    const fn new(handling: &'h Handling<'a>, sign: Sign) -> Self {
+        Self { handling, sign, wrong: None, idle: None }
+    }
 }
 
 impl<'a> Handlings<'a> {
@@ -65,9 +76,9 @@ impl<'a> Handlings<'a> {
         let mut suspects = Vec::new();
         for handling in &self.all {
             if handling.failure().is_some_and(|(_, failure)| is_quoted(&failure.error)) {
-                suspects.push(Suspect { handling, sign: Sign::Failed, wrong: None });
+                suspects.push(Suspect::new(handling, Sign::Failed));
             } else if handling.deciding().flaw.as_ref().is_some_and(|flaw| is_quoted(&flaw.error)) {
-                suspects.push(Suspect { handling, sign: Sign::Flawed, wrong: None });
+                suspects.push(Suspect::new(handling, Sign::Flawed));
             }
         }
         suspects.iter().find(|it| self.past.names(it.handling.event.key.as_str())).or(suspects.first()).copied()
@@ -82,23 +93,31 @@ impl<'a> Handlings<'a> {
             };
             handling.is_of_read_model() && run.has_ended && !self.past.records.iter().any(is_restart)
         };
-        self.all.iter().rfind(is_dead).map(|handling| Suspect { handling, sign: Sign::Failed, wrong: None })
+        self.all.iter().rfind(is_dead).map(|handling| Suspect::new(handling, Sign::Failed))
     }
 
     /// The handlings that decide, the nearest to the violation first. Only that one can have a sign.
     pub(super) fn suspects(&self, subject: &Subject<'a>, needs: &Needs) -> Vec<Suspect<'_, 'a>> {
-        let plain = |handling| Suspect { handling, sign: Sign::None, wrong: None };
+        let plain = |handling| Suspect::new(handling, Sign::None);
         let mut suspects: Vec<_> = self.all.iter().filter(|it| self.is_pointed_at(it)).take(1).map(plain).collect();
-        if suspects.is_empty() && subject.ending != Ending::Violates {
+        let is_pointed_at = !suspects.is_empty();
+        if !is_pointed_at && subject.ending != Ending::Violates {
             suspects.extend(self.dead_ends(subject).into_iter().map(plain));
         }
+        let wrong = self.asked_for(subject.last);
+        let producer = self.producer_of(wrong).map(|it| Suspect { wrong: Some(wrong), ..plain(it) });
         if suspects.is_empty() || subject.ending == Ending::Precedes {
-            let wrong = self.asked_for(subject.last);
-            suspects.extend(self.producer_of(wrong).map(|it| Suspect { wrong: Some(wrong), ..plain(it) }));
+            suspects.extend(producer);
         }
         if let Some(first) = suspects.first_mut() {
             first.sign = self.needed_sign(first.handling, subject, needs).unwrap_or(Sign::None);
         }
+        if is_pointed_at || suspects.first().is_some_and(|first| first.sign != Sign::None) {
+            return suspects;
+        }
+        suspects.retain(|suspect| !suspect.handling.is_silent());
+        let idle = self.idle_handlers(subject).into_iter();
+        suspects.extend(idle.map(|(handling, rank)| Suspect { idle: Some(rank), ..plain(handling) }));
         suspects
     }
 
@@ -127,11 +146,11 @@ impl<'a> Handlings<'a> {
 
     /// The latest is first, but those of timers come last.
     fn dead_ends(&self, subject: &Subject<'a>) -> Vec<&Handling<'a>> {
-        let (last, mut ends) = (subject.last, Vec::new());
-        for handling in self.all.iter().rev().filter(|it| it.event.position >= last.position) {
-            let is_of_id = handling.event.key == last.key || handling.event.correlation == last.correlation;
+        let mut ends = Vec::new();
+        for handling in self.all.iter().rev().filter(|it| is_dead_end(it, subject)) {
             let has_failed = handling.completed.is_none() && handling.failure().is_some();
-            if is_of_id && (handling.is_silent() || has_failed) {
+            let may_have_sign = !handling.falls_through() || self.asked_for(handling.event).id != handling.event.id;
+            if (handling.is_silent() && may_have_sign) || has_failed {
                 ends.push(handling);
             }
         }
@@ -217,9 +236,8 @@ impl<'a> Handlings<'a> {
 
     /// A listener of a script has no effects but its events. Conflicts are common, so they count only with an effect that was seen.
     pub(super) fn may_repeat_effects(&self, handling: &Handling<'_>) -> bool {
-        let is_of_script = !is_of_program(handling) && handling.deciding().kind == Kind::Handler;
         let counts = |it: &&Attempt| it.loss != Some(Loss::Conflict) || self.side_effect(it).is_some();
-        !is_of_script && handling.attempts.iter().filter(counts).count() > 1
+        !handling.deciding().is_script && handling.attempts.iter().filter(counts).count() > 1
     }
 
     fn is_failed_call(&self, event: &Event) -> bool {

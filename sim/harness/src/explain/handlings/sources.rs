@@ -2,8 +2,8 @@
 //!
 //! * A script brings its text. A file in Rust is looked for from the working directory upwards, since the compiler names it from the
 //!   workspace's root. If it is not found, its lines are only named.
-//! * A function in Rust does not know its own line. So `handle` and `apply` are looked for in the implementation of `Service`, within
-//!   the files in which that service has read or emitted.
+//! * A function in Rust does not know its own line. So `handle`, `apply` and `start` are looked for in the implementation of `Service`
+//!   or `Entity`: in the files in which that service has read or emitted, and in the file of the type's module beside them.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -22,23 +22,46 @@ use crate::secrets;
 /// Gives each line its text, without secrets, and a path from the working directory.
 pub(crate) fn complete(invocations: &mut [Invocation]) {
     let mut files = Files { directory: std::env::current_dir().unwrap_or_default(), ..Files::default() };
-    let mut paths: BTreeMap<&str, BTreeSet<String>> = BTreeMap::new();
+    let mut paths: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     for run in &mut *invocations {
-        let own = paths.entry(run.rust_type).or_default();
+        let own = paths.entry(run.service.clone()).or_default();
         own.extend(run.stacks_mut().into_iter().flatten().filter(|it| it.line > 0).map(|source| source.path.clone()));
     }
     let mut methods = BTreeMap::new();
     for run in invocations {
-        if run.stack.is_empty() && matches!(run.kind, Kind::Delivery | Kind::Fold) {
-            let method = if run.kind == Kind::Fold { "apply" } else { "handle" };
-            let find = || paths[run.rust_type].iter().find_map(|path| files.method(path, run.rust_type, method));
-            let found = methods.entry((run.rust_type, method)).or_insert_with(find).clone();
+        if let Some(method) = method_of(run.kind).filter(|_| run.stack.is_empty()) {
+            let candidates = || files_of_type(run.rust_type, &paths[&run.service]);
+            let find = || candidates().iter().find_map(|path| files.method(path, run.rust_type, method));
+            let found = methods.entry((run.service.clone(), run.rust_type, method)).or_insert_with(find).clone();
             run.stack.extend(found);
         }
         for source in run.stacks_mut().into_iter().flatten() {
             *source = files.shown(source);
         }
     }
+}
+
+const fn method_of(kind: Kind) -> Option<&'static str> {
+    match kind {
+        Kind::Delivery => Some("handle"),
+        Kind::Fold => Some("apply"),
+        Kind::Registration => Some("start"),
+        _ => None,
+    }
+}
+
+/// The files that may implement a type, the likeliest first. `known` are those of its service.
+fn files_of_type(rust_type: &str, known: &BTreeSet<String>) -> Vec<String> {
+    let module = rust_type.split('<').next().and_then(|path| path.rsplit("::").nth(1)).unwrap_or_default();
+    let folders: BTreeSet<&Path> = known.iter().flat_map(|path| Path::new(path).ancestors().skip(1).take(2)).collect();
+    let mut files = Vec::new();
+    for folder in folders {
+        files.extend(
+            [format!("{module}.rs"), format!("{module}/mod.rs")].map(|name| folder.join(name).display().to_string()),
+        );
+    }
+    files.extend(known.iter().cloned());
+    files
 }
 
 #[derive(Default)]
@@ -58,7 +81,8 @@ impl Files {
     fn method(&mut self, path: &str, rust_type: &str, method: &str) -> Option<Source> {
         let name = rust_type.split('<').next()?.rsplit("::").next()?;
         let implements = |line: &str| {
-            line.split_once("Service for ").is_some_and(|(_, rest)| rest.split([' ', '<']).next() == Some(name))
+            let split = line.split_once("Service for ").or_else(|| line.split_once("Entity for "));
+            split.is_some_and(|(_, rest)| rest.split([' ', '<']).next() == Some(name))
         };
         let mut lines = (1..).zip(self.text(path).lines());
         let (_, head) = lines.find(|(_, line)| implements(line))?;

@@ -15,6 +15,7 @@ use super::{
     Handlings,
     scenes::Scenes,
     signs::{Sign, Suspect, conclude},
+    suspicion::rank_by_roles,
     unpublished,
     words::{deciding, placed},
 };
@@ -121,7 +122,10 @@ impl<'a> Handlings<'a> {
         suspects: &[Suspect<'_, 'a>],
         told: &mut ToldEvents<'a>,
     ) -> Vec<Line> {
-        let mut story = Scenes::new(self, plan, subject, suspects).told(told);
+        let mut known = Known::default();
+        self.past.records.iter().for_each(|record| known.observe(record));
+        let scenes = Scenes::new(self, plan, subject, suspects);
+        let mut story = scenes.told(&known, told);
         let Subject { id, last, .. } = subject;
         let mut sentences = Vec::new();
         if let Some(race) = History::until(self.past, last).filter(History::is_race).and_then(|it| it.race())
@@ -137,7 +141,7 @@ impl<'a> Handlings<'a> {
         let is_unsatisfied = line.is_some() && subject.ending == Ending::Precedes;
         if is_unsatisfied || matches!(subject.ending, Ending::Stuck(_)) {
             story.push(LineKind::Sentence.line(format!("The last step of {id} is {}.", self.named(last))));
-            story.extend(self.takers(last));
+            story.extend(self.takers(&known, last, &scenes.suspected()));
         }
         if let Some(line) = line {
             let when = if subject.ending == Ending::Violates { last.event_type.as_str() } else { "rest" };
@@ -146,29 +150,9 @@ impl<'a> Handlings<'a> {
         }
         if let Some(pattern) = suspects.first().and_then(|suspect| self.pattern(*suspect)) {
             conclude(&mut story, pattern);
+        } else {
+            rank_by_roles(&mut story, subject);
         }
         story
-    }
-
-    /// What each service has done with an event, or that none takes it.
-    fn takers(&self, event: &Event) -> Vec<Line> {
-        let (mut known, mut lines) = (Known::default(), Vec::new());
-        for record in self.past.records {
-            known.observe(record);
-        }
-        for (service, log) in known.log().services().filter(|(_, log)| log.takes(event)) {
-            let handling = self.all.iter().find(|it| it.event.id == event.id && it.service() == service.as_str());
-            let deeds = match handling {
-                Some(handling) => format!("handles it: it {}", self.deeds(handling)),
-                None if log.done(event.position).is_some() => "takes it, but reads and emits nothing".to_owned(),
-                None => "has not got to it".to_owned(),
-            };
-            let line = LineKind::Detail.line(format!("{service} {deeds}."));
-            lines.push(placed(line, handling.and_then(|it| it.deciding().stack.first())));
-        }
-        if lines.is_empty() {
-            lines.push(LineKind::Detail.line(format!("No service takes {}.", event.event_type)));
-        }
-        lines
     }
 }

@@ -1,5 +1,7 @@
 //! Handlings in sentences, with their lines.
 
+use std::collections::BTreeSet;
+
 use dacapo_core::{
     Event, Version,
     bookkeeping::is_bookkeeping,
@@ -111,6 +113,15 @@ impl<'a> Handlings<'a> {
         deciding(line, read.stack.first(), role)
     }
 
+    /// The fold that has made a state which a run has read: that of the first of these keys, or else of its first read.
+    pub(super) fn fold_line(&self, run: &Invocation, keys: &BTreeSet<&str>) -> Option<Line> {
+        let read = run.reads.iter().find(|read| keys.contains(read.key.as_str())).or(run.reads.first())?;
+        let fold = self.folds_behind(run, read).into_iter().find(|fold| !fold.stack.is_empty())?;
+        let (event, _) = self.log.get(&fold.position)?;
+        let line = LineKind::Detail.line(format!("It has last folded {}.", self.named(event)));
+        Some(deciding(line, fold.stack.first(), Some(Role::Fold)))
+    }
+
     /// What the deciding attempt was given.
     pub(super) fn ground(&self, Suspect { handling, sign, .. }: Suspect<'_, 'a>, run: &Invocation) -> Vec<Line> {
         let (overtaker, missed) = (self.overtaker(handling), self.missed(handling));
@@ -124,7 +135,8 @@ impl<'a> Handlings<'a> {
         let mut reads: Vec<&Read> = run.reads.iter().collect();
         reads.sort_by_key(|read| Some(read.key.as_str()) != changed);
         for read in reads.into_iter().take(DEEDS_MAX) {
-            let decides = Some(read.key.as_str()) == changed || (changed.is_none() && handling.is_silent());
+            let is_first = lines.iter().all(|line| line.role.is_none());
+            let decides = Some(read.key.as_str()) == changed || (changed.is_none() && handling.is_silent() && is_first);
             lines.push(self.read_line(run, read, decides.then_some(Role::DecidingRead)));
         }
         if run.reads.is_empty() && run.failure.is_none() && !run.stack.is_empty() {

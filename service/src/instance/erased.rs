@@ -1,0 +1,179 @@
+//! A service and its states without their types.
+//!
+//! The instance machine knows only these, so it is compiled once, in this crate and with its optimisation. The crate of a
+//! service holds its own functions, and the calls below that lead to them.
+
+use std::{
+    any::Any,
+    hash::{Hash, Hasher},
+    time::Duration,
+};
+
+use dacapo_core::{Data, Event, EventType, Key, Position, ServiceName, personal::Rule, wire::Start};
+use serde::{Serialize, Serializer, ser::Error as _};
+
+use super::context::AnyContext;
+use crate::{
+    Checkpoint, Contribution, Inconsistent, Instead, Interrupt, KnownTypes, Request, Response, Route, Service, Tick,
+    Timer, form::Unreadable, read_model::AnyReadModel,
+};
+
+/// The [state](Service::State) of any service.
+pub(super) trait AnyState: Any + Send + Sync {
+    fn boxed_clone(&self) -> Box<dyn AnyState>;
+    fn feed(&self, hasher: &mut dyn Hasher);
+    fn to_json(&self) -> serde_json::Result<String>;
+}
+
+/// Wraps a state, so that its box is not taken for a state too.
+struct Typed<State>(State);
+
+impl<State: Clone + Hash + Serialize + Send + Sync + 'static> AnyState for Typed<State> {
+    fn boxed_clone(&self) -> Box<dyn AnyState> {
+        Box::new(Self(self.0.clone()))
+    }
+
+    fn feed(&self, mut hasher: &mut dyn Hasher) {
+        self.0.hash(&mut hasher);
+    }
+
+    fn to_json(&self) -> serde_json::Result<String> {
+        serde_json::to_string(&self.0)
+    }
+}
+
+const OF_ITS_SERVICE: &str = "an instance has only states of its own service";
+
+/// A state with its type.
+pub(super) fn typed<State: 'static>(state: &dyn AnyState) -> &State {
+    &(state as &dyn Any).downcast_ref::<Typed<State>>().expect(OF_ITS_SERVICE).0
+}
+
+impl Clone for Box<dyn AnyState> {
+    fn clone(&self) -> Self {
+        self.boxed_clone()
+    }
+}
+
+/// The hash is that of the state itself, since fingerprints depend on it.
+impl Hash for dyn AnyState {
+    fn hash<H: Hasher>(&self, hasher: &mut H) {
+        self.feed(hasher);
+    }
+}
+
+impl Serialize for dyn AnyState {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        self.to_json().and_then(Data::from_text).map_err(S::Error::custom)?.serialize(serializer)
+    }
+}
+
+/// Makes the state of a key without events.
+pub(super) type NewState = fn() -> Box<dyn AnyState>;
+
+/// Wraps a service, so that it does not have each method twice.
+pub(super) struct Erased<S>(pub(super) S);
+
+/// Declares the trait. Each of these methods calls the method of [`Service`] that has its name.
+macro_rules! any_service {
+    ($(fn $method:ident($($name:ident: $type:ty),*) $(-> $result:ty)?;)+) => {
+        /// Any [`Service`].
+        pub(super) trait AnyService: Any + Send + Sync {
+            $(fn $method(&self, $($name: $type),*) $(-> $result)?;)+
+            fn apply(&self, key: &Key, state: &mut dyn AnyState, event: &Event);
+            fn handle(&self, event: &Event, context: &mut AnyContext<'_>) -> Result<(), Interrupt>;
+            fn request(&self, request: &Request, context: &mut AnyContext<'_>) -> Result<Response, Interrupt>;
+            fn tick(&self, tick: &Tick<'_>, context: &mut AnyContext<'_>) -> Result<(), Interrupt>;
+            fn inconsistent(&self, refused: &Inconsistent<'_>, context: &mut AnyContext<'_>) -> Result<(), Interrupt>;
+            fn new_state(&self) -> NewState;
+            fn type_name(&self) -> &'static str;
+            fn boxed_clone(&self) -> Box<dyn AnyService>;
+        }
+
+        impl<S: Service> AnyService for Erased<S> {
+            $(fn $method(&self, $($name: $type),*) $(-> $result)? { self.0.$method($($name),*) })+
+
+            fn apply(&self, key: &Key, state: &mut dyn AnyState, event: &Event) {
+                let Typed(state) = (state as &mut dyn Any).downcast_mut().expect(OF_ITS_SERVICE);
+                self.0.apply(key, state, event);
+            }
+
+            fn handle(&self, event: &Event, context: &mut AnyContext<'_>) -> Result<(), Interrupt> {
+                self.0.handle(event, &mut context.typed())
+            }
+
+            fn request(&self, request: &Request, context: &mut AnyContext<'_>) -> Result<Response, Interrupt> {
+                self.0.request(request, &mut context.typed())
+            }
+
+            fn tick(&self, tick: &Tick<'_>, context: &mut AnyContext<'_>) -> Result<(), Interrupt> {
+                self.0.tick(tick, &mut context.typed())
+            }
+
+            fn inconsistent(&self, refused: &Inconsistent<'_>, context: &mut AnyContext<'_>) -> Result<(), Interrupt> {
+                self.0.inconsistent(refused, &mut context.typed())
+            }
+
+            fn new_state(&self) -> NewState {
+                || Box::new(Typed(S::State::default()))
+            }
+
+            fn type_name(&self) -> &'static str {
+                std::any::type_name::<S>()
+            }
+
+            fn boxed_clone(&self) -> Box<dyn AnyService> {
+                Box::new(Self(self.0.clone()))
+            }
+        }
+    };
+}
+
+any_service! {
+    fn name() -> ServiceName;
+    fn types() -> Vec<EventType>;
+    fn form(event: &Event) -> Result<Data, String>;
+    fn routes() -> Vec<Route>;
+    fn secrets() -> Vec<String>;
+    fn timers() -> Vec<Timer>;
+    fn outsides() -> Vec<ServiceName>;
+    fn key_lifetime(outside: &ServiceName) -> Option<Duration>;
+    fn key_header(outside: &ServiceName) -> Option<String>;
+    fn response_headers(outside: &ServiceName) -> Vec<String>;
+    fn personal() -> Vec<Rule>;
+    fn view_types() -> Vec<EventType>;
+    fn contribute(event: &Event) -> Option<Contribution>;
+    fn read_models() -> Vec<AnyReadModel>;
+    fn hears_of(event_type: &EventType) -> bool;
+    fn instead() -> Vec<Instead>;
+    fn known_types() -> KnownTypes;
+    fn start() -> Start;
+    fn retries_parked() -> bool;
+    fn code() -> u32;
+    fn follow_stored(event: &Event, stored: &Event) -> Option<u64>;
+    fn applies_when_followed(event_type: &EventType) -> bool;
+    fn cannot_follow(event: &Event, why: &Unreadable);
+    fn followed() -> Position;
+    fn checkpoint() -> Option<Checkpoint>;
+    fn caught_up(position: Position);
+    fn log_replaced();
+    fn values_forgotten();
+    fn settled(position: Position);
+}
+
+impl Clone for Box<dyn AnyService> {
+    fn clone(&self) -> Self {
+        self.boxed_clone()
+    }
+}
+
+impl dyn AnyService {
+    /// The service with its type.
+    pub(super) fn typed<S: Service>(&self) -> &S {
+        &(self as &dyn Any).downcast_ref::<Erased<S>>().expect("it was made of this type").0
+    }
+
+    pub(super) fn typed_mut<S: Service>(&mut self) -> &mut S {
+        &mut (self as &mut dyn Any).downcast_mut::<Erased<S>>().expect("it was made of this type").0
+    }
+}

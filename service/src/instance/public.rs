@@ -1,0 +1,67 @@
+//! The instance as users know it: with the type of its service.
+
+use std::{
+    marker::PhantomData,
+    panic::{RefUnwindSafe, UnwindSafe},
+};
+
+use dacapo_core::Now;
+
+use super::{AnyInstance, Input, InstanceConfig, Machine, Output, erased::Erased};
+use crate::{Service, forward_to};
+
+/// One process of the service `S`.
+#[derive(Clone)]
+pub struct Instance<S: Service> {
+    pub(crate) inner: AnyInstance,
+    service: PhantomData<S>,
+}
+
+// It holds no other service and no other states than these.
+impl<S: Service<State: UnwindSafe + RefUnwindSafe> + UnwindSafe> UnwindSafe for Instance<S> {}
+impl<S: Service<State: RefUnwindSafe> + RefUnwindSafe> RefUnwindSafe for Instance<S> {}
+
+impl<S: Service> Instance<S> {
+    /// An instance that has not started.
+    ///
+    /// # Panics
+    /// When the configuration cannot work: without credit, or without room for a state.
+    pub fn new(service: S, config: InstanceConfig) -> Self {
+        Self { inner: AnyInstance::new(Box::new(Erased(service)), config), service: PhantomData }
+    }
+
+    /// The same as a machine, of which the caller's crate compiles nothing but the calls of its service.
+    #[doc(hidden)]
+    pub fn boxed(service: S, config: InstanceConfig) -> Box<dyn Machine> {
+        AnyInstance::boxed(Box::new(Erased(service)), config)
+    }
+
+    pub(crate) fn service(&self) -> &S {
+        self.inner.service.typed()
+    }
+
+    /// The service, to be given what it waits for.
+    pub(crate) fn service_mut(&mut self) -> &mut S {
+        self.inner.service.typed_mut()
+    }
+}
+
+impl<S: Service> Machine for Instance<S> {
+    forward_to!(inner: poll_timeout, routes, timers, outsides, key_lifetime, header_names, incarnation, catching_up);
+    forward_to!(inner: logs_replaced, undeclared, failing_timers, known_types);
+    forward_to!(inner: has_read_models, stale_read_model, has_failing_read_model);
+    forward_to!(inner: keep_data_in, allow_early_deliveries, allow_narrow_guards, wake_for_each_state, trust_failures);
+    forward_to!(inner: trust_responses, behave_as_0_6, record_times, catch_panics, trace_request, check_invariants, digest);
+
+    fn handle_input(&mut self, now: Now, input: Input) {
+        self.inner.handle_input(now, input);
+    }
+
+    fn poll_output(&mut self) -> Option<Output> {
+        self.inner.poll_output()
+    }
+
+    fn boxed_clone(&self) -> Box<dyn Machine> {
+        self.inner.boxed_clone()
+    }
+}

@@ -1,0 +1,496 @@
+//! The runs of a check: saved plans and seeds, and what is found out about a failure.
+
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    sync::Once,
+    time::Duration,
+};
+
+use dacapo_core::{
+    Timestamp, digest::digest_of, finding::Diagnosis, hooks::Clock as _, system::SystemClock, text_file,
+    trace::history::History,
+};
+
+use super::{
+    alarm::Alarm,
+    check::{Check, tell, test},
+    checked::Checked,
+    error::{CheckError, SetupError},
+    failure::Failure,
+    picture, save,
+    which::Environment,
+    workers::{self, Pool},
+};
+use crate::{
+    acceptance::Acceptance,
+    campaign::{
+        detailed::{Depth, DetailedRun},
+        examination::Examination,
+        mix,
+        pulse::Pulse,
+        result::{FinishedRun, SeedFailure, SeedResult},
+        schedule::{Schedule, Workers},
+        seed::SeedRuns,
+        tally::Tally,
+        verdict::Verdict,
+    },
+    engine::phases::BEYOND_LIMITS,
+    explain,
+    logs::logged,
+    neighbours::Nearby,
+    partition::{Partition, share::Share},
+    plan::{Plan, PlanError},
+    recorder::Keep,
+    recording,
+    report::{self, Plain, Telling, Violated, early},
+    run::{Outcome, RunOptions, Runner},
+    shrink::{ShrinkError, ShrinkOptions, Shrunk, Watch, budget_for, shrink_run},
+    tested::Tester,
+    verify::{Audited, Compared, Difference, verify},
+    workflows::CommonBaselines,
+};
+
+/// Records that are told with a failure.
+const STORY_LINES_MAX: usize = 16;
+
+/// Regressions of up to so many operations and faults are run with other timings, too.
+const RETIMED_ITEMS_MAX: usize = 16;
+
+/// A run says in this interval how far it is.
+const PULSE_EVERY: Duration = Duration::from_secs(30);
+
+/// A check in a debug build says after this time how it can be faster.
+const SLOW_AFTER: Duration = Duration::from_secs(20);
+
+pub(super) fn read(file: &Path) -> Result<Plan, SetupError> {
+    let text = fs::read(file).and_then(|bytes| Ok(text_file::decode(&bytes)?));
+    let text = text.map_err(|error| SetupError::File { path: file.to_owned(), error })?;
+    Plan::from_json(&text).map_err(|error| SetupError::Plan { whose: file.display().to_string(), error })
+}
+
+/// The digest of a seed's plan and of the names of the properties. It cannot show what closures have captured.
+fn digest_of_plan(check: &Check<'_>, seed: u64) -> Option<u64> {
+    let names: Vec<&str> = check.runner.scenario().properties().iter().map(|it| it.name()).collect();
+    Some(digest_of(0, &(check.draw(seed).ok()?.to_json(), names)))
+}
+
+/// Where a plan comes from.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Origin<'a> {
+    /// It was drawn.
+    Seed,
+    /// The test names its file.
+    File(&'a Path),
+    /// It lies in the folder of the regressions.
+    Regression(&'a Path),
+    /// It is such a regression with another timing.
+    Retimed(&'a Path),
+}
+
+impl Origin<'_> {
+    fn whose(self, plan: &Plan) -> String {
+        match self {
+            Self::Seed => format!("the plan of seed {}", plan.seed),
+            Self::File(file) | Self::Regression(file) | Self::Retimed(file) => file.display().to_string(),
+        }
+    }
+}
+
+/// The runs of a check. Without workers they are made on the test's thread, which has its name and captures its output. A failure is
+/// examined at once, and ends the campaign as an error.
+pub(super) struct Runs<'a> {
+    check: &'a Check<'a>,
+    environment: Environment,
+    tester: Tester,
+    pub(super) alarm: Alarm,
+    workers: Option<Pool>,
+    began: (SystemClock, Timestamp),
+    baselines: CommonBaselines,
+    /// The runs that decide nothing, in sentences.
+    pub(super) undecided: Vec<String>,
+    /// The first plan, and its run with all records.
+    first: Option<(Plan, Audited)>,
+    /// The result that the campaign has not taken yet.
+    latest: Option<SeedResult>,
+    /// The seeds that have passed.
+    pub(super) seeds: Vec<u64>,
+    /// How many saved plans have passed.
+    pub(super) regressions: usize,
+}
+
+impl Workers<CheckError> for Runs<'_> {
+    fn jobs(&self) -> usize {
+        1
+    }
+
+    fn start(&mut self, seed: u64) -> Result<(), CheckError> {
+        self.advise_if_slow();
+        // The first plan is run twice, and again in the end.
+        self.latest = self.workers.as_ref().filter(|_| self.first.is_some()).and_then(|workers| workers.passed(seed));
+        if self.latest.is_some() {
+            return Ok(());
+        }
+        let mut plan = self.check.draw(seed)?;
+        // So every check counts every promise of the bus.
+        if self.first.is_none() && plan.details().trusts_bus {
+            plan = plan.doubting_bus();
+        }
+        if self.environment.names_one() {
+            self.show(&plan, self.environment.wants_trace());
+        }
+        self.latest = Some(SeedResult { seed, ..self.one(&plan, Origin::Seed)? });
+        Ok(())
+    }
+
+    fn wait(&mut self, _: &Tally) -> Result<Option<SeedResult>, CheckError> {
+        Ok(self.latest.take())
+    }
+
+    fn counted(&mut self, result: &SeedResult) {
+        if result.has_passed() {
+            self.seeds.push(result.seed);
+        }
+    }
+}
+
+impl<'a> Runs<'a> {
+    pub(super) fn new(check: &'a Check<'a>, environment: Environment) -> Self {
+        let (alarm, workers, baselines, undecided, first, latest, seeds, regressions) = Default::default();
+        let (tester, clock) = (Tester::of(check.runner.scenario()), SystemClock::new());
+        let now = clock.now().monotonic;
+        let began = (clock, now);
+        Self {
+            check,
+            environment,
+            tester,
+            alarm,
+            workers,
+            began,
+            baselines,
+            undecided,
+            first,
+            latest,
+            seeds,
+            regressions,
+        }
+    }
+
+    /// In a worker of a parallel check, this does not return.
+    pub(super) fn serve_if_worker(&mut self) {
+        let check = self.check;
+        workers::serve_if_worker(&|seed| digest_of_plan(check, seed), &mut |seed| {
+            let plan = check.draw(seed).ok()?;
+            let run = self.examined(&plan, Origin::Seed, false, &|_| {}).ok()?;
+            run.result.failure.is_none().then_some(SeedResult { seed, ..run.result })
+        });
+    }
+
+    pub(super) fn start_workers(&mut self, seeds: &[u64]) {
+        let sample = seeds.first().and_then(|seed| Some((*seed, digest_of_plan(self.check, *seed)?)));
+        self.workers = sample.and_then(|sample| Pool::start(seeds.len(), sample));
+    }
+
+    pub(super) fn end_workers(&mut self) {
+        self.workers = None;
+    }
+
+    fn offer(&self, seeds: &[u64], partition: Partition) {
+        if let Some(workers) = &self.workers {
+            let own = partition.deal(seeds.iter().copied(), self.check.engine_of).map(|(_, seed)| seed);
+            workers.offer(own.skip(usize::from(self.first.is_none())));
+        }
+    }
+
+    /// No build knows how far it is optimised, but cargo names the folder of its default profile.
+    fn advise_if_slow(&self) {
+        static ADVISED: Once = Once::new();
+        let (clock, began) = &self.began;
+        let is_debug_build = || std::env::current_exe().is_ok_and(|program| program.iter().any(|it| it == "debug"));
+        if clock.now().monotonic.since(*began) > SLOW_AFTER && is_debug_build() {
+            ADVISED.call_once(|| {
+                tell("note: seeds are slow in a debug build; use `--profile campaign` of the template, or `--release`");
+            });
+        }
+    }
+
+    pub(super) fn seeds(
+        &mut self,
+        seeds: Vec<u64>,
+        share: Option<&mut Share>,
+        tally: &mut Tally,
+    ) -> Result<(), CheckError> {
+        self.offer(&seeds, share.as_deref().map_or(Partition::WHOLE, Share::partition));
+        let (seeds, engine_of) = (&mut seeds.into_iter(), self.check.engine_of);
+        Schedule { seeds, engine_of, keep_going: false, until_covered: None, share }.run(self, tally)?;
+        self.first_again(tally)
+    }
+
+    pub(super) fn make_up_for_light_seeds(&mut self, seeds: &[u64], tally: &mut Tally) -> Result<(), CheckError> {
+        let Check { demands, runner, engine_of, .. } = *self.check;
+        if !demands.mix.applies_to(runner.scenario()) {
+            return Ok(());
+        }
+        for round in mix::making_up_for(runner.scenario(), seeds) {
+            let missed = demands.missed(&Checked::of(tally, self.seeds.clone(), self.regressions));
+            if Verdict::of_check(tally, Some(missed), demands.is_strict).untested.is_empty() {
+                break;
+            }
+            self.offer(&round, Partition::WHOLE);
+            let seeds = &mut round.into_iter();
+            Schedule { seeds, engine_of, keep_going: false, until_covered: None, share: None }.run(self, tally)?;
+        }
+        Ok(())
+    }
+
+    /// Runs the first plan once more when all are done: a clock in whole seconds, a file that was written or a variable
+    /// of the process may show only later.
+    fn first_again(&self, tally: &mut Tally) -> Result<(), CheckError> {
+        let Some((plan, first)) = self.first.as_ref().filter(|_| self.seeds.len() > 1) else { return Ok(()) };
+        let wrong = |error| SetupError::Plan { whose: Origin::Seed.whose(plan), error };
+        let runner = self.check.runner;
+        let again = Audited::run(runner, plan, &self.keeping(plan)).map_err(wrong)?;
+        let traces = Difference::between(&first.outcome, &again.outcome);
+        if traces.is_none() && tally.tested.calls_differ.is_some() {
+            return Ok(());
+        }
+        let calls = first.differing_calls(&again, runner, plan, &self.options(plan)).map_err(wrong)?;
+        match Compared::of(plan, traces, calls) {
+            Compared::Equal => {}
+            Compared::Calls(warning) => tally.tested.calls_differ = Some(warning),
+            Compared::Traces(difference) => return Err(CheckError::NotDeterministic(difference)),
+        }
+        Ok(())
+    }
+
+    /// Prints what is logged in a run of a plan. What is wrong with the plan is told when it is judged.
+    #[expect(clippy::print_stderr, reason = "whoever asks for one seed wants to see it")]
+    fn show(&self, plan: &Plan, with_trace: bool) {
+        if let (Ok((outcome, detail)), logged) =
+            logged(|| recording::observed(self.check.runner, plan, self.options(plan).engine))
+        {
+            for (line, record) in logged.among(&outcome.records, with_trace) {
+                eprintln!("{line}");
+                if with_trace && record.is_some() {
+                    detail.lines_after(line.step).for_each(|(line, _)| eprintln!("{line}"));
+                }
+            }
+        }
+    }
+
+    fn keeping(&self, plan: &Plan) -> RunOptions {
+        RunOptions { keep: Keep::All, ..self.options(plan) }
+    }
+
+    fn options(&self, plan: &Plan) -> RunOptions {
+        RunOptions { engine: (self.check.engine_of)(plan.seed).for_plan(plan), ..RunOptions::default() }
+    }
+
+    pub(super) fn regressions(&mut self, folder: &Path, tally: &mut Tally) -> Result<(), CheckError> {
+        let unreadable = |error| SetupError::File { path: folder.to_owned(), error };
+        let mut files: Vec<PathBuf> = Vec::new();
+        for entry in fs::read_dir(folder).map_err(unreadable)? {
+            files.push(entry.map_err(unreadable)?.path());
+        }
+        files.retain(|file| file.extension().is_some_and(|extension| extension == "json"));
+        files.sort();
+        for file in files {
+            let plan = read(&file)?;
+            self.saved(&plan, Origin::Regression(&file), tally)?;
+            if plan.operations.len() + plan.faults.len() <= RETIMED_ITEMS_MAX {
+                self.retimed(&plan, Origin::Retimed(&file))?;
+            }
+            self.regressions += 1;
+        }
+        Ok(())
+    }
+
+    /// Runs a saved plan. It has a purpose, which it misses if an accepted finding cuts it short.
+    pub(super) fn saved(&mut self, plan: &Plan, origin: Origin<'_>, tally: &mut Tally) -> Result<(), CheckError> {
+        let mut result = self.one(plan, origin)?;
+        // Its own marks decide, however strict the check is.
+        result.tested.changed_keys.excuse();
+        if let Some(Acceptance { reason, .. }) = &result.accepted {
+            let whose = origin.whose(plan);
+            self.undecided
+                .push(format!("an accepted finding cut {whose} short ({reason}); remove the plan or the acceptance"));
+        }
+        tally.add_run(&result);
+        Ok(())
+    }
+
+    /// A plan may pass only because a change of the code has moved its timing.
+    fn retimed(&mut self, plan: &Plan, origin: Origin<'_>) -> Result<(), CheckError> {
+        let nearby = Nearby::of(self.check.runner, plan, &|other| self.options(other).engine, None);
+        let Nearby::Fails { plan: other, outcome, message } = nearby else { return Ok(()) };
+        let property = outcome.violation.as_deref().expect("it has failed").property;
+        // Only a run that is examined has the finding of a trial, which an acceptance is matched with.
+        let may_fit =
+            |it: &Acceptance| (other.has_trial() && it.property == property) || it.fits(&other, property, &message);
+        if property == BEYOND_LIMITS || self.check.demands.accepted.iter().any(may_fit) {
+            return self.one(&other, origin).map(drop);
+        }
+        self.alarm.raise(self.check.plans, &other, property, &message);
+        let wrong = |error| SetupError::Plan { whose: origin.whose(plan), error };
+        Err(self.broken(&other, &outcome, origin).map_err(wrong)?)
+    }
+
+    /// Runs one plan, which must violate nothing but what is accepted.
+    fn one(&mut self, plan: &Plan, origin: Origin<'_>) -> Result<SeedResult, CheckError> {
+        let wrong = |error| SetupError::Plan { whose: origin.whose(plan), error };
+        let plan_of = |result: &SeedResult| {
+            let violating = result.violated().and_then(|violated| Plan::from_json(&violated.plan).ok());
+            violating.unwrap_or_else(|| plan.clone())
+        };
+        let (alarm, plans) = (std::mem::take(&mut self.alarm), self.check.plans);
+        let ran = self.examined(plan, origin, self.first.is_none(), &|result| {
+            if let Some(Violated { property, message, .. }) = result.violated() {
+                alarm.raise(plans, &plan_of(result), property, message);
+            }
+        });
+        self.alarm = alarm;
+        let FinishedRun { result, outcome, difference, calls } = ran.map_err(wrong)?;
+        if let Some(difference) = difference {
+            return Err(CheckError::NotDeterministic(difference));
+        }
+        if result.violated().is_some() {
+            self.end_workers();
+            return Err(self.broken(&plan_of(&result), &outcome, origin).map_err(wrong)?);
+        }
+        if let Some(SeedFailure::Undecided(why) | SeedFailure::Differs(why)) = &result.failure {
+            let sentence = format!("{}: {why}", origin.whose(plan));
+            tell(&format!("undecided: {sentence}"));
+            self.undecided.push(sentence);
+        } else {
+            self.first.get_or_insert_with(|| (result.judged_plan(plan).clone(), Audited { outcome, calls }));
+        }
+        Ok(result)
+    }
+
+    /// Makes all runs of a plan. `seen` gets a violation at once.
+    fn examined(
+        &mut self,
+        plan: &Plan,
+        origin: Origin<'_>,
+        is_first: bool,
+        seen: &dyn Fn(&SeedResult),
+    ) -> Result<FinishedRun, PlanError> {
+        let options = if is_first { self.keeping(plan) } else { self.options(plan) };
+        let (twice, accepted) = (self.check.twice || is_first, &self.check.demands.accepted);
+        let examination = Examination { twice, telling: Telling::Brief, accepted, seen };
+        let run = |runner: &dyn Runner| {
+            if !matches!(origin, Origin::Seed) {
+                self.tester.prepare_for(plan);
+                let run = examination.run(runner, plan, &self.tester.watching(options))?;
+                return Ok(FinishedRun { result: run.result.watched_by(&self.tester), ..run });
+            }
+            let runs = SeedRuns {
+                runner,
+                policy: &self.check.policy(),
+                profile: self.check.profile,
+                draw: &|seed, from| self.check.draw_from(seed, from).map_err(|it| PlanError::Malformed(it.to_string())),
+                tester: &self.tester,
+                examination,
+                explains: &|_| true,
+                repeat_strictly: Some(&|| format!("DACAPO_SEED={}, with `.strict()` in the test", plan.seed)),
+            };
+            runs.run(plan, &options, &mut self.baselines)
+        };
+        Pulse::during_runs(plan.seed, self.check.runner, (PULSE_EVERY, &|it| tell(&it.to_string())), run)
+    }
+
+    /// What there is to tell of a plan that breaks a promise.
+    fn broken(&self, drawn: &Plan, failed: &Outcome, origin: Origin<'_>) -> Result<CheckError, PlanError> {
+        let seen = failed.violation.as_deref().expect("it has failed");
+        let (runner, engine) = (self.check.runner, self.options(drawn).engine);
+        let shrinks = matches!(origin, Origin::Seed) && !self.check.shrink_within.is_zero();
+        let detailed = |plan: &Plan, depth| {
+            let (run, logged) = logged(|| DetailedRun::of(runner, plan, engine, depth));
+            run.map(|run| (run, logged))
+        };
+        let (mut run, mut logged) = detailed(drawn, if shrinks { Depth::OneRun } else { Depth::Needs })?;
+        if let Some(difference) = Difference::between(failed, &run.outcome) {
+            // Two runs that have their records show more of it.
+            let in_records = verify(runner, drawn, &self.options(drawn))?.difference;
+            return Ok(CheckError::NotDeterministic(in_records.unwrap_or(difference)));
+        }
+        let (mut minimality, mut otherwise) = (None, None);
+        if shrinks {
+            let (shrunk, other) = self.smaller(&run, seen.property)?;
+            (minimality, otherwise) = (Some(shrunk.minimality), other);
+            (run, logged) = detailed(&shrunk.plan, Depth::Needs)?;
+        }
+        let DetailedRun { plan, outcome, detail, .. } = run;
+        let violation = outcome.violation.as_deref().expect("this very plan was seen to break a promise");
+        let (violated, lines) =
+            Violated::with_story(self.check.runner.scenario(), &plan, &outcome, violation, (&outcome.records, &detail));
+        let acceptance = Acceptance::suggested(&violated, &plan, minimality.is_some());
+        let Violated { property, sentence, step, at_us, message, told, timeline, .. } = violated;
+        let steps = explain::steps(violation, &outcome.records);
+        let save = |plan: &Plan, what: &str| save::plan(self.check.plans, plan, what);
+        let otherwise = otherwise.map(|other| {
+            let saved = save(&other.plan, &format!("{}-otherwise", violation.property));
+            (other.violation.message, saved)
+        });
+        // Whoever asks for one seed or one plan gets the whole story, as from a replay.
+        let is_whole = self.environment.names_one() || matches!(origin, Origin::File(_)) || logged.backtrace.is_some();
+        let mut failure = Failure {
+            brief: if is_whole { Vec::new() } else { explain::brief_text(&lines) },
+            property,
+            sentence,
+            message,
+            seed: drawn.seed,
+            step,
+            at: Timestamp(at_us),
+            told,
+            diagnosis: Diagnosis::of_run(&outcome.records, &lines),
+            story: report::story(&steps, &outcome.records, STORY_LINES_MAX),
+            saved: match origin {
+                Origin::Seed | Origin::Retimed(_) => save(&plan, violation.property),
+                Origin::File(file) | Origin::Regression(file) => Ok(file.to_owned()),
+            },
+            picture: Err(String::new()),
+            regression: match origin {
+                Origin::Regression(file) | Origin::Retimed(file) => Some(file.to_owned()),
+                Origin::Seed | Origin::File(_) => None,
+            },
+            engine,
+            drawn: drawn.clone(),
+            plan,
+            minimality,
+            otherwise,
+            backtrace: logged.backtrace,
+            fingerprint: outcome.fingerprint,
+            test: test(),
+            timeline,
+            acceptance,
+            also_violated: failed.reached.invariants.also_violated(drawn, &self.check.demands.accepted),
+        };
+        if failure.saved.is_ok() {
+            self.alarm.clear();
+        }
+        save::beside(self.check.plans, &failure, History::of(&outcome.records).files(&violation.steps));
+        save::beside(self.check.plans, &failure, crate::host_logs::files(&outcome.records));
+        let page = picture::draw(self.check.runner.scenario(), &failure, steps, outcome, &detail);
+        failure.picture = save::picture(self.check.plans, &failure, &page);
+        Ok(CheckError::Broken(Box::new(failure)))
+    }
+
+    /// The smallest plan that breaks the same promise, as far as there is time.
+    fn smaller(&self, run: &DetailedRun, property: &str) -> Result<(Shrunk, Option<Shrunk>), PlanError> {
+        let Check { runner, jobs, plans, shrink_within, .. } = *self.check;
+        let file = save::unfinished(plans, &run.plan, property);
+        let budget = if shrink_within == Duration::MAX { budget_for(run.took) } else { shrink_within };
+        let note = |note: String| tell(&format!("{note}; the smallest plan so far is in {}", file.display()));
+        let watch = Watch { note: &note, smaller: &|smaller| save::so_far(&file, smaller) };
+        let story = Plain::default();
+        early::print_glimpse(&story, &run.result);
+        let (story, options) = (story.text(), ShrinkOptions::within(budget, run.result.engine, jobs));
+        let shrink = || shrink_run(runner, run, &options, None, watch);
+        match early::unless_done(early::patience(&run.plan, run.took), &|| tell(&story), shrink) {
+            Ok(shrunk) => Ok(shrunk),
+            Err(ShrinkError::Plan(error)) => Err(error),
+            Err(ShrinkError::Passes) => unreachable!("this very plan was seen to break a promise"),
+        }
+    }
+}

@@ -1,0 +1,224 @@
+//! Further processes that run the seeds of a parallel check ahead of it.
+//!
+//! * A **worker** is the test's own program, started again for this test alone. It runs the test up to the first check on the test's
+//!   thread, serves that, and ends there. So only the first check of a test has workers, and nothing behind it runs twice.
+//! * The check still takes its seeds in order. It uses a worker's result only if that seed has passed, and runs any other seed
+//!   itself. So verdict, report and fingerprint are those of one process, whatever becomes of the workers.
+//! * A worker's standard input is a socket to the check. It ends when that closes, also in the midst of a seed.
+
+use std::{
+    cell::Cell,
+    collections::{BTreeMap, VecDeque},
+    env,
+    io::{self, BufRead as _, BufReader, Write as _},
+    num::NonZero,
+    os::{
+        fd::{AsFd as _, OwnedFd},
+        unix::net::UnixStream,
+    },
+    process::{self, Child, Command, Stdio},
+    sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError, mpsc},
+    thread,
+};
+
+use dacapo_properties::Judged;
+use serde::{Deserialize, Serialize};
+
+use crate::{campaign::result::SeedResult, fault::Family, intern};
+
+/// It makes a process a worker. Its value is a [sample](Sample), and the name of the test's thread.
+const VARIABLE: &str = "DACAPO_WORKER_OF_CHECK";
+
+/// Fewer seeds are not worth the start of processes.
+const SEEDS_MIN: usize = 4;
+
+/// What a worker recognises its check by: one of its seeds, and a digest.
+pub(super) type Sample = (u64, u64);
+
+thread_local! {
+    static HAS_CHECKED: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Whether this is the first check of its test. Each check calls it once.
+pub(super) fn is_first_check() -> bool {
+    !HAS_CHECKED.replace(true)
+}
+
+/// The workers of one check. Dropping it ends them.
+pub(super) struct Pool {
+    board: Arc<Board>,
+    processes: Vec<Child>,
+}
+
+#[derive(Default)]
+struct Board {
+    seeds: Mutex<Seeds>,
+    changed: Condvar,
+}
+
+#[derive(Default)]
+struct Seeds {
+    waiting: VecDeque<u64>,
+    /// The seeds that workers have taken.
+    taken: BTreeMap<u64, Progress>,
+    is_closed: bool,
+}
+
+enum Progress {
+    Running,
+    Passed(Box<SeedResult>),
+    /// It has failed, or its worker has ended.
+    Other,
+}
+
+impl Pool {
+    /// Starts one worker for each core. There are none where that cannot help, or where the test cannot be named.
+    pub(super) fn start(seeds: usize, (seed, digest): Sample) -> Option<Self> {
+        let cores = thread::available_parallelism().map_or(1, NonZero::get);
+        // A worker starts no workers.
+        if cores == 1 || env::var_os(VARIABLE).is_some() || seeds < SEEDS_MIN {
+            return None;
+        }
+        let mut pool = Self { board: Arc::default(), processes: Vec::new() };
+        for _ in 0..cores.min(seeds) {
+            let (mut command, (own_end, other_end)) = (this_test()?, UnixStream::pair().ok()?);
+            command.env(VARIABLE, format!("{seed} {digest} {}", thread::current().name()?));
+            command.stdin(OwnedFd::from(other_end)).stdout(Stdio::null());
+            pool.processes.push(command.spawn().ok()?);
+            let board = Arc::clone(&pool.board);
+            thread::Builder::new().spawn(move || board.feed(&own_end)).ok()?;
+        }
+        Some(pool)
+    }
+
+    /// Lets the workers run these seeds, in this order.
+    pub(super) fn offer(&self, seeds: impl IntoIterator<Item = u64>) {
+        self.board.seeds().waiting.extend(seeds);
+        self.board.changed.notify_all();
+    }
+
+    /// The result of a seed that has passed in a worker. It waits for one that is running. Otherwise the caller runs the seed.
+    pub(super) fn passed(&self, seed: u64) -> Option<SeedResult> {
+        let mut seeds = self.board.seeds();
+        seeds.waiting.retain(|waiting| *waiting != seed);
+        let is_running = |seeds: &mut Seeds| matches!(seeds.taken.get(&seed), Some(Progress::Running));
+        seeds = self.board.changed.wait_while(seeds, is_running).unwrap_or_else(PoisonError::into_inner);
+        if let Progress::Passed(result) = seeds.taken.remove(&seed)? { Some(*result) } else { None }
+    }
+}
+
+impl Drop for Pool {
+    fn drop(&mut self) {
+        self.board.seeds().is_closed = true;
+        self.board.changed.notify_all();
+        for process in &mut self.processes {
+            // It may have ended already.
+            let _ = process.kill().and_then(|()| process.wait());
+        }
+    }
+}
+
+impl Board {
+    fn seeds(&self) -> MutexGuard<'_, Seeds> {
+        self.seeds.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Gives one worker seeds, from its greeting until either side ends.
+    fn feed(&self, mut socket: &UnixStream) {
+        let mut lines = BufReader::new(socket).lines();
+        let mut is_alive = matches!(lines.next(), Some(Ok(_)));
+        while is_alive && let Some(seed) = self.take() {
+            let reply = writeln!(socket, "{seed}").ok().and_then(|()| lines.next()?.ok());
+            is_alive = reply.is_some();
+            let passed = reply.and_then(|line| serde_json::from_str::<Option<Passed>>(&line).ok()?);
+            let progress = passed.map_or(Progress::Other, |passed| Progress::Passed(Box::new(passed.into())));
+            self.seeds().taken.insert(seed, progress);
+            self.changed.notify_all();
+        }
+    }
+
+    fn take(&self) -> Option<u64> {
+        let is_idle = |seeds: &mut Seeds| seeds.waiting.is_empty() && !seeds.is_closed;
+        let mut seeds = self.changed.wait_while(self.seeds(), is_idle).unwrap_or_else(PoisonError::into_inner);
+        let seed = seeds.waiting.pop_front().filter(|_| !seeds.is_closed)?;
+        seeds.taken.insert(seed, Progress::Running);
+        Some(seed)
+    }
+}
+
+/// The command that runs the present test alone. A test has a thread of its name, unless it is a `main` of its own.
+fn this_test() -> Option<Command> {
+    let mut command = Command::new(env::current_exe().ok()?);
+    match thread::current().name()? {
+        "main" => command.args(env::args_os().skip(1)),
+        test => command.args([test, "--exact", "--include-ignored"]),
+    };
+    Some(command)
+}
+
+/// Returns at once, unless this process is a worker. Then it runs the seeds that it is sent, and ends the process.
+/// `digest` is that of a seed's plan, and `run` returns the result of a seed that passes.
+pub(super) fn serve_if_worker(digest: &dyn Fn(u64) -> Option<u64>, run: &mut dyn FnMut(u64) -> Option<SeedResult>) {
+    let Some((seed, expected)) = sample_for_this_thread() else { return };
+    if digest(seed) != Some(expected) {
+        process::exit(1)
+    }
+    // An error means that the check has ended.
+    let _ = serve(run);
+    process::exit(0)
+}
+
+fn sample_for_this_thread() -> Option<Sample> {
+    let value = env::var(VARIABLE).ok()?;
+    let mut words = value.splitn(3, ' ');
+    let sample = (words.next()?.parse().ok()?, words.next()?.parse().ok()?);
+    (words.next()? == thread::current().name()?).then_some(sample)
+}
+
+fn serve(run: &mut dyn FnMut(u64) -> Option<SeedResult>) -> io::Result<()> {
+    let mut socket = UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?);
+    let (incoming, (sender, seeds)) = (BufReader::new(socket.try_clone()?), mpsc::channel());
+    thread::Builder::new().spawn(move || {
+        let sent = incoming.lines().map_while(|line| line.ok()?.parse::<u64>().ok());
+        sent.for_each(|seed| _ = sender.send(seed));
+        process::exit(0)
+    })?;
+    writeln!(socket, "ready")?;
+    for seed in seeds {
+        socket.write_all((serde_json::to_string(&run(seed).map(Passed::from))? + "\n").as_bytes())?;
+    }
+    Ok(())
+}
+
+/// A result with the counts that usually stay in the process of its run.
+#[derive(Serialize, Deserialize)]
+struct Passed {
+    result: SeedResult,
+    answers: (u64, u64, u64),
+    families: Vec<(Family, (u64, u64))>,
+    /// The name of each property, and how often it was checked.
+    checks: Vec<(String, u64)>,
+}
+
+impl From<SeedResult> for Passed {
+    fn from(mut result: SeedResult) -> Self {
+        let local = std::mem::take(&mut result.local);
+        let checks = local.judged.iter().map(|judged| (judged.name.to_owned(), judged.checks)).collect();
+        Self { result, answers: local.answers, families: local.families.into_iter().collect(), checks }
+    }
+}
+
+impl From<Passed> for SeedResult {
+    fn from(Passed { mut result, answers, families, checks }: Passed) -> Self {
+        let judged = |(name, checks): (String, u64)| Judged {
+            name: intern(&name),
+            sentence: "",
+            source: "",
+            checks,
+            sometimes: Vec::new(),
+        };
+        (result.local.answers, result.local.families) = (answers, families.into_iter().collect());
+        result.local.judged = checks.into_iter().map(judged).collect();
+        result
+    }
+}
