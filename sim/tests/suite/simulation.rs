@@ -297,7 +297,6 @@ fn a_broken_promise_panics_with_its_story() {
                    sim/tests/suite/simulation.rs:9, which reads the state that decides
 
         plan       9 operation, 9 faults; minimal, shrunk from 9 operations, 9 faults
-
         repeat     DACAPO_SEED=9 cargo test simulation::a_broken_promise_panics_with_its_story
                    .check(plan("FOLDER/echo-said_once-seed-9.json"))
         keep       copy this file into the directory of `.regressions(…)`, to test it from now on
