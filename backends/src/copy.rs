@@ -44,7 +44,8 @@ pub struct Copied {
 pub fn copy(from: &Path, to: &Path, go_on: &mut dyn FnMut(Position, Position) -> bool) -> Result<Copied, StoreError> {
     let mut source = Source::open(from)?;
     let (standing, head) = (source.standing().clone(), source.head());
-    let mut target = Target::with_mode(to, standing.term, location::mode(from))?;
+    // The original may go on, so the copy passes over a term. That voids the records of untried calls.
+    let mut target = Target::with_mode(to, standing.term.next(), location::mode(from))?;
     let mut completions = 0;
     thread::scope(|scope| {
         let (read, commits) = mpsc::sync_channel(1);

@@ -46,6 +46,8 @@ pub mod location;
 #[doc(hidden)]
 pub mod lost;
 pub mod memory;
+#[doc(hidden)]
+pub mod offline;
 pub mod overview;
 mod page;
 pub mod personal;

@@ -11,7 +11,8 @@ use std::{future::Future, io, pin::Pin, sync::Arc};
 
 use axum::body::Bytes;
 use dacapo_core::{
-    names::{Position, Term},
+    names::{Key, Position, Term},
+    personal::AffectedKeys,
     store::{
         BackedUp, Cleaning, Commit, Completion, Found, LookUp, Page, Query, QueryPage, Read, Recovered, StoreError,
     },
@@ -62,6 +63,12 @@ pub trait StorePort: Send + Sync + 'static {
     fn completions(&self, positions: Vec<Position>) -> Pending<Vec<Completion>>;
     /// The newest term that was handed out.
     fn current_term(&self) -> Pending<Term>;
+    /// The keys whose events have values of these persons; none if the store cannot tell.
+    #[doc(hidden)]
+    fn keys_about(&self, persons: Vec<Key>) -> Pending<Option<AffectedKeys>> {
+        drop(persons);
+        Box::pin(std::future::ready(Ok(None)))
+    }
     /// Answers the request of a following backup.
     #[doc(hidden)]
     fn changes(&self, request: String) -> Pending<Vec<u8>> {

@@ -6,6 +6,7 @@
 use dacapo_core::{
     hooks::World,
     names::{Position, Term},
+    personal::AffectedKeys,
     store::{
         Cleaning, Commit, Completion, Found, LaneChange, LookUp, Page, Query, QueryPage, Read, Reader, Recovered,
         Store, StoreError,
@@ -73,6 +74,9 @@ impl<S: Store> Reader for RecordingStore<S> {
     }
     fn current_term(&mut self) -> Result<Term, StoreError> {
         self.inner.current_term()
+    }
+    fn keys_about(&mut self, persons: &[dacapo_core::Key]) -> Result<Option<AffectedKeys>, StoreError> {
+        self.inner.keys_about(persons)
     }
 }
 

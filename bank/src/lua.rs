@@ -154,6 +154,10 @@ impl Scenario for LuaBank {
         Bank.may_be_skipped()
     }
 
+    fn personal_fields(&self) -> Vec<dacapo_core::personal::Rule> {
+        Bank.personal_fields()
+    }
+
     fn tell(&self, event: &Event, together: &[&Event]) -> Option<String> {
         Bank.tell(event, together)
     }

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use dacapo_core::{Event, EventType, Key, ServiceName};
+use dacapo_core::{Event, EventType, Key, ServiceName, personal::Rule};
 use dacapo_properties::{Operation, Property, Scenario, ServiceSpec, scenario::Draw};
 use dacapo_service::{Instance, InstanceConfig, Machine, Method, Service};
 use serde_json::Value;
@@ -81,6 +81,15 @@ impl Scenario for Bank {
 
     fn leads_everywhere(&self) -> bool {
         true
+    }
+
+    fn personal_fields(&self) -> Vec<Rule> {
+        let name_in = |event_type| Rule::new(EventType::of(event_type), ["name"]);
+        vec![
+            name_in("UserCreated"),
+            name_in("AccountCreationRequest").about("user"),
+            name_in("AccountCreated").about("user"),
+        ]
     }
 
     fn tell(&self, event: &Event, together: &[&Event]) -> Option<String> {

@@ -106,6 +106,10 @@ impl Service for Users {
         Some(Contribution { gather: created.user.key(), value })
     }
 
+    fn begin_refolding(&self, _: &std::collections::BTreeSet<Key>) -> bool {
+        true
+    }
+
     fn routes(&self) -> Vec<Route> {
         vec![
             Route { method: Method::Post, path: USERS },

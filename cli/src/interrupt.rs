@@ -13,7 +13,10 @@ use std::{
 
 use dacapo_backends::clock::SystemClock;
 use dacapo_core::{Now, Timestamp, hooks::Clock};
-use tokio::sync::Notify;
+use tokio::{
+    signal::unix::{Signal, SignalKind, signal},
+    sync::Notify,
+};
 
 use crate::exit::Exit;
 
@@ -53,6 +56,29 @@ impl Interrupt {
     pub(crate) async fn wait(&self) {
         if !self.asked() {
             self.notify.notified().await;
+        }
+    }
+}
+
+/// Tells which signal has interrupted the process.
+pub(crate) struct Signals([Signal; 3]);
+
+impl Signals {
+    /// It must be called in a runtime, after [`Interrupt::listen`].
+    pub(crate) fn listen() -> std::io::Result<Self> {
+        Ok(Self([signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?, signal(SignalKind::hangup())?]))
+    }
+
+    /// Returns the signal that has just come, in words.
+    pub(crate) async fn received(&mut self) -> &'static str {
+        let [terminate, interrupt, hangup] = &mut self.0;
+        tokio::select! {
+            biased;
+            _ = terminate.recv() => "SIGTERM",
+            _ = interrupt.recv() => "SIGINT",
+            _ = hangup.recv() => "SIGHUP; its terminal was closed, or somebody meant to reload it, which it cannot",
+            // It came before these were listened for.
+            () = tokio::time::sleep(std::time::Duration::from_millis(100)) => "a signal",
         }
     }
 }

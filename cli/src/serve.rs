@@ -13,7 +13,7 @@ use serde::Serialize;
 use crate::{
     arguments::ServeArguments,
     exit::{Exit, StoreGone, Usage},
-    interrupt::Interrupt,
+    interrupt::{Interrupt, Signals},
     logging, production,
     settings::{self, Settings},
     terminal::{Terminal, strong},
@@ -63,6 +63,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ServeArguments) -> anyhow::Re
         _ => anyhow::Error::msg(error.to_string()),
     };
     runtime.block_on(async {
+        let mut signals = Signals::listen()?;
         let listener = match listener {
             Some(listener) => listener,
             None => production::listen(settings.listen).await?,
@@ -105,6 +106,7 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ServeArguments) -> anyhow::Re
             biased;
             result = &mut serving => result.map_err(failed)?,
             () = interrupt.wait() => {
+                tracing::info!("the bus is shutting down, since it got {}", signals.received().await);
                 trigger.pull();
                 serving.await.map_err(failed)?;
             }

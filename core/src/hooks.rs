@@ -110,6 +110,12 @@ pub trait Hooks: Send + Sync + 'static {
         true
     }
 
+    /// Whether a bus does all that [`Bus::without_routines`](crate::bus::Bus::without_routines) leaves out for older plans.
+    #[doc(hidden)]
+    fn allows_routines(&self) -> bool {
+        true
+    }
+
     /// Whether instances limit their guards to the types that they fold. In the runs of older plans they do not.
     #[doc(hidden)]
     fn allows_narrow_guards(&self) -> bool {

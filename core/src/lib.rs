@@ -107,6 +107,8 @@ pub mod timer;
 pub mod trace;
 pub mod underway;
 pub mod unordered;
+#[doc(hidden)]
+pub mod untried;
 pub mod uri;
 pub mod why;
 pub mod wire;

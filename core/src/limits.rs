@@ -75,6 +75,10 @@ pub const PERSONS_OF_EVENT_MAX: usize = 1_000;
 /// Persons that are forgotten in one commit: one event names them all.
 pub const PERSONS_AT_ONCE_MAX: usize = 1_000;
 
+/// Keys that a forgetting names. With more, instances fold all keys again.
+#[doc(hidden)]
+pub const FORGETTING_KEYS_MAX: usize = 1_000;
+
 /// Persons that were ever forgotten: a bus has their keys in memory, and reads them when it starts.
 pub const FORGOTTEN_PERSONS_MAX: usize = 1_000_000;
 

@@ -138,6 +138,9 @@ fn words(what: &What) -> String {
             Some(key) => format!("{service} forgets the state of {key}"),
             None => format!("{service} forgets all states"),
         },
+        What::ForgettingObeyed { service, position, .. } => {
+            format!("{service} drops what was forgotten up to {position}")
+        }
         What::Viewed { service, position, .. } => format!("{service} takes {position} into its view"),
         What::RebuildBegun { after, .. } => format!("rebuild begins after {after}"),
         What::RebuildEnded { position, .. } => format!("rebuild has caught up at {position}"),

@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use crate::{
-    bus::PROBED_BY,
+    bus::{PAUSED_FOR_DOUBT, PROBED_BY},
     event::Event,
     pause::{PAUSED, RESUMED},
 };
@@ -45,6 +45,12 @@ impl Notice {
                  cause and run `dacapo retry {lane}`, or pass the event over with `dacapo skip {lane}`",
                 field("failures"),
                 field("reason")
+            ),
+            PAUSED if data["by"] == PAUSED_FOR_DOUBT => format!(
+                "the calls of {service} are paused, since the log's rows were inserted anew while no bus ran; after \
+                 maintenance such as pg_repack, run `dacapo pause --resume {}`; after a restore of data, first follow \
+                 \"Check calls before they are sent\" in docs/reference/restores.md",
+                quoted(&service)
             ),
             PAUSED => format!(
                 "an operator has paused {service}, so it gets no events until `dacapo pause --resume {}`",

@@ -81,6 +81,9 @@ bugs! {
     FollowerSkipsLateCompletions = "follower-skips-late-completions": "a following backup takes no completions of events that it already has";
     CallOutlivesKey = "call-outlives-key": "a courier repeats a call after its external service has forgotten the idempotency key";
     PauseLostAtStart = "pause-lost-at-start": "a bus that starts delivers to a service that an operator has paused";
+    UntriedRecordOutlivesTerm = "untried-record-outlives-term": "a bus believes a record of untried calls, although another bus has led since";
+    ForgettingOmitsKey = "forgetting-omits-key": "a forgetting does not name one of the keys that had values of its person";
+    EarlierForgettingMissed = "earlier-forgetting-missed": "an instance that was away during two forgettings obeys only the later one";
 }
 
 impl std::fmt::Display for Bug {

@@ -19,6 +19,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     event::{Data, Event, Expectation},
     names::{CorrelationId, EventId, EventType, InstanceName, Key, Position, ServiceName, Source, Term, Version},
+    personal::AffectedKeys,
     system_types::wildcard_for,
     time::WallTime,
     wire::Produced,
@@ -523,6 +524,12 @@ pub trait Reader: Send {
     ) -> Result<BackedUp, StoreError> {
         let _ = go_on;
         self.back_up(to, bytes_per_second)
+    }
+    /// The keys whose events have values of these persons; none if the store cannot tell.
+    #[doc(hidden)]
+    fn keys_about(&mut self, persons: &[Key]) -> Result<Option<AffectedKeys>, StoreError> {
+        let _ = persons;
+        Ok(None)
     }
     /// Answers the request of a following backup. Request and reply have formats of the store's own.
     #[doc(hidden)]

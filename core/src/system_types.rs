@@ -13,6 +13,7 @@ pub const EVERY: &str = "$$*";
 /// The system types of this release, sorted.
 pub const ALL: &[&str] = &[
     "$CallUnknown",
+    "$CallsUntried",
     "$Fenced",
     "$ForgettingLifted",
     "$Forgotten",

@@ -413,6 +413,17 @@ pub enum What {
         /// What the clock showed to it.
         time: WallTime,
     },
+    /// An instance has dropped all that it had folded from the values of forgotten persons.
+    ForgettingObeyed {
+        /// Whose instance.
+        service: ServiceName,
+        /// Which instance.
+        instance: InstanceName,
+        /// Which life of it.
+        incarnation: u64,
+        /// The latest forgetting.
+        position: Position,
+    },
 }
 
 /// What a follower says of its backup.

@@ -19,8 +19,8 @@ spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
       securityContext: { runAsNonRoot: true, runAsUser: 65532 }
-      # Open requests are finished, and open attempts of calls have 20 s.
-      terminationGracePeriodSeconds: 40
+      # Traffic drains for 5 s. Then open requests are finished, and open attempts of calls have 20 s.
+      terminationGracePeriodSeconds: 45
       containers:
         - name: service
           image: dacapo
@@ -40,6 +40,10 @@ spec:
           # There is no liveness probe, since a restart ends no outage.
           readinessProbe:
             httpGet: { path: /readyz, port: http }
+          # Proxies go on sending requests until they have heard that the pod is ending.
+          lifecycle:
+            preStop:
+              exec: { command: [sleep, "5"] }
           resources:
             requests: { cpu: 100m, memory: 128Mi }
           securityContext:

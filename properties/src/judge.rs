@@ -145,9 +145,27 @@ impl Judge {
     /// Also judges [the pauses of services](crate::pause_is_obeyed), if the run has any.
     #[doc(hidden)]
     #[must_use]
-    pub fn judging_pauses(mut self, has_pauses: bool) -> Self {
-        if has_pauses {
-            self.observers.push(Box::<crate::pause_is_obeyed::PauseIsObeyed>::default());
+    pub fn judging_pauses(self, has_pauses: bool) -> Self {
+        self.with_observer_if::<crate::pause_is_obeyed::PauseIsObeyed>(has_pauses)
+    }
+
+    /// Also judges [what a bus says of untried calls](crate::untried_calls), if it records them.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn judging_untried_calls(self, are_recorded: bool) -> Self {
+        self.with_observer_if::<crate::untried_calls::UntriedCallsAreKnown>(are_recorded)
+    }
+
+    /// Also judges [forgettings](crate::forgetting_is_obeyed), if the run has any.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn judging_forgettings(self, has_forgettings: bool) -> Self {
+        self.with_observer_if::<crate::forgetting_is_obeyed::ForgettingIsObeyed>(has_forgettings)
+    }
+
+    fn with_observer_if<O: Observer + Default + 'static>(mut self, is_wanted: bool) -> Self {
+        if is_wanted {
+            self.observers.push(Box::<O>::default());
             self.lookers = Lookers::of(&self.observers, &self.properties);
         }
         self

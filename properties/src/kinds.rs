@@ -54,7 +54,7 @@ kinds! {
     HANDLER,
     /// [`What::Applied`]
     APPLIED,
-    /// [`What::Forgotten`]
+    /// [`What::Forgotten`] and [`What::ForgettingObeyed`]
     FORGOTTEN,
     /// [`What::Viewed`]
     VIEWED,
@@ -199,7 +199,7 @@ impl Kinds {
             What::HandlerBegun { .. } | What::HandlerEnded { .. } => Self::HANDLER,
             What::HandlerChecked { .. } => Self::CHECKED,
             What::Applied { .. } => Self::APPLIED,
-            What::Forgotten { .. } => Self::FORGOTTEN,
+            What::Forgotten { .. } | What::ForgettingObeyed { .. } => Self::FORGOTTEN,
             What::Viewed { .. } => Self::VIEWED,
             What::RebuildBegun { .. } | What::RebuildEnded { .. } => Self::REBUILD_AT_INSTANCE,
             What::Sizes { .. } => Self::SIZES,

@@ -19,6 +19,8 @@ pub mod connections;
 mod cursors;
 pub mod eventually;
 pub mod follower_holds_a_commit;
+#[doc(hidden)]
+pub mod forgetting_is_obeyed;
 pub mod handlers;
 pub mod judge;
 pub mod kinds;
@@ -43,6 +45,8 @@ pub mod sometimes;
 mod streams;
 #[cfg(test)]
 mod testing;
+#[doc(hidden)]
+pub mod untried_calls;
 
 pub use judge::{Judge, Judged};
 pub use kinds::Kinds;

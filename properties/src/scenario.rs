@@ -169,6 +169,12 @@ pub trait Scenario: Send + Sync {
     fn leads_everywhere(&self) -> bool {
         false
     }
+
+    /// Personal fields that its services do not declare. With some, the swarm has the fault `person-forgotten`.
+    #[doc(hidden)]
+    fn personal_fields(&self) -> Vec<dacapo_core::personal::Rule> {
+        Vec::new()
+    }
     /// Situations that a campaign must meet, as the scenario's own properties count them
     /// ([`Property::sometimes`]).
     fn situations(&self) -> Vec<&'static str> {

@@ -58,6 +58,21 @@ def no_running_instance_has_a_forgotten_value(world):
 
 
 @rule()
+def a_forgetting_drops_only_the_keys_that_it_names(world):
+    """If it has the attribute `dacapokeys`, and you have missed no earlier one, keep the states of all other keys."""
+    world.serve()
+    world.declare_names()
+    service = world.service(says_folds=True)
+    world.handled(world.publish(signed(), signed("bob", "Robert Sample")))
+    same([service.state(person, "name") for person in ("bob", "ann")], ["Robert Sample", NAME])
+    world.forget("ann")
+    same([service.state(person, "name") for person in ("bob", "ann")], ["Robert Sample", STAND_IN])
+    service.stop()
+    folds = service.all("folds")
+    assert folds.count("bob") < folds.count("ann"), folds
+
+
+@rule()
 def a_read_that_was_under_way_does_not_bring_a_value_back(world):
     """Drop also what a `read` has brought just before the notice."""
     begin(world).stop()

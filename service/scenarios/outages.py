@@ -159,6 +159,18 @@ def a_release_loses_no_call_that_is_made_at_most_once(world):
 
 
 @rule()
+def a_restart_of_the_bus_loses_no_call_that_is_made_at_most_once(world):
+    """A bus that ends asks for the calls too. `dacapountried` also counts for a call that was in the log when its bus started."""
+    service, outside, answered = hold_calls(world, "ab", key_lifetime=0)
+    world.bus.terminate()
+    service.relay.until("nack", 2, **GIVEN_BACK)
+    answered.set()
+    world.bus.wait()
+    world.serve()
+    same(([heard(world, key) for key in ("first", "a", "b")], len(outside.requests)), ([[(200, "done")]] * 3, 3))
+
+
+@rule()
 def a_courier_that_ends_gives_back_what_still_comes(world):
     """After SIGTERM, answer each further `deliver` with `credit` 0, and give its call back. Wait at most a second for the bus to ask for
     the calls, since one up to 0.6.0 never does."""
@@ -228,3 +240,20 @@ def a_request_that_took_effect_gets_its_response_at_a_stop(world):
     service.relay.cut()
     until(lambda: n in service.all("n"), "the response")
     same((service.answer(n)[0], service.ended(), world.decided()), ("Done", 0, [("Withdrawn", 0)]))
+
+
+@rule()
+def a_service_that_waits_for_a_call_refuses_requests(world):
+    """Go on refusing them until the last attempt of a call has ended."""
+    service, _, answered = hold_calls(world, "")
+    service.process.terminate()
+    service.relay.until("bye")
+    for _ in range(5):
+        time.sleep(0.05)
+        same(service.health(), 503)
+        if service.has_routes:
+            same(ask(service.port, "POST", "/decide", {"account": "ann", "amount": 0}, {"Idempotency-Key": "new"})[0], 503)
+        else:
+            same(service.request("new", 0), ("Unanswered", None))
+    answered.set()
+    same(service.ended(), 0)

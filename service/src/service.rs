@@ -263,6 +263,28 @@ pub trait Service: Clone + Send + Sync + 'static {
         self.log_replaced();
     }
 
+    /// Whether it is enough after a forgetting to take these keys again. Their events up to the view's position then go to
+    /// [`refold`](Self::refold) and [`contribute`](Self::contribute). If this method or one of the next two returns false,
+    /// [`values_forgotten`](Self::values_forgotten) follows.
+    #[doc(hidden)]
+    fn begin_refolding(&self, keys: &std::collections::BTreeSet<Key>) -> bool {
+        let _ = keys;
+        false
+    }
+
+    /// Takes the next event of one of those keys, in today's form and as it is stored.
+    #[doc(hidden)]
+    fn refold(&self, event: &Event, stored: &Event) -> bool {
+        let _ = (event, stored);
+        true
+    }
+
+    /// All their events were taken.
+    #[doc(hidden)]
+    fn end_refolding(&self) -> bool {
+        true
+    }
+
     /// The completion of a handled event is committed.
     fn settled(&self, position: Position) {
         let _ = position;

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use dacapo_core::{
-    Position, Term, WallTime,
+    Key, Position, Term, WallTime,
+    personal::AffectedKeys,
     store::{Commit, Completion, Found, LookUp, Page, Query, QueryPage, Read, Recovered},
 };
 use serde::Serialize;
@@ -47,6 +48,23 @@ pub trait Database: Send + Sync + 'static {
     /// The primary's wall clock; none if this kind of database tells no time. Timers wait for it, too.
     fn time(&self) -> Pending<Option<WallTime>> {
         Box::pin(std::future::ready(Ok(None)))
+    }
+    /// The keys whose events have values of these persons, on the primary; none if this kind of database cannot tell.
+    #[doc(hidden)]
+    fn keys_about(&self, persons: Vec<Key>) -> Pending<Option<AffectedKeys>> {
+        drop(persons);
+        Box::pin(std::future::ready(Ok(None)))
+    }
+    /// Whether the rows were inserted anew while this process was not watching: by maintenance, or by a restore of data.
+    #[doc(hidden)]
+    fn may_be_restored(&self) -> Pending<bool> {
+        Box::pin(std::future::ready(Ok(false)))
+    }
+    /// Ends that doubt for all processes, if the log has come at least as far as this row of its leader.
+    #[doc(hidden)]
+    fn vouch_for(&self, row: Row) -> Pending<()> {
+        drop(row);
+        Box::pin(std::future::ready(Ok(())))
     }
     /// Whether a write within a tenure also takes the row for `seen` if only [`Row::writes`] has grown, and is still below
     /// that of `next`. Then a leader can give signs of life while a large commit is on its way.

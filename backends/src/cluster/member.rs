@@ -3,13 +3,14 @@
 use std::{
     fmt,
     future::ready,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex, PoisonError, atomic::AtomicU64},
     time::Duration,
 };
 
 use dacapo_core::{
-    Position, Term,
+    Key, Position, Term,
     hooks::World,
+    personal::AffectedKeys,
     planted::Planted,
     store::{BackedUp, Commit, Completion, Found, LookUp, Page, Query, QueryPage, Read, Recovered, StoreError},
     time::Timestamp,
@@ -29,7 +30,7 @@ use crate::{
 /// The default of `heartbeat_deadline` in a cluster: after so long, instances give up on a paused leader.
 pub const HEARTBEAT_DEADLINE: Duration = Duration::from_millis(1_500);
 
-/// How often a member asks how the database replicates.
+/// How often a member asks how the database replicates, and looks for [maintenance](super::maintenance).
 const REPLICATION_INTERVAL: Duration = Duration::from_secs(5);
 
 /// How a member behaves.
@@ -162,6 +163,7 @@ pub(crate) struct Node {
     /// None while the database does not tell.
     pub(crate) replication: FairWatch<Option<Replication>>,
     pub(super) database_clock: FairWatch<DatabaseClock>,
+    pub(super) commits_at_takeover: AtomicU64,
 }
 
 impl Member {
@@ -176,6 +178,7 @@ impl Member {
             losses: FairWatch::new(0),
             replication: FairWatch::new(None),
             database_clock: FairWatch::new(DatabaseClock::Unread),
+            commits_at_takeover: AtomicU64::new(0),
         };
         let (orders, ordered) = mpsc::unbounded_channel();
         Self { node: Arc::new(node), orders, ordered: Mutex::new(Some(ordered)) }
@@ -197,6 +200,9 @@ impl Member {
 
     /// Frees the lead, so that a standby takes over at once. If that fails, the lease runs out instead.
     pub(crate) async fn give_up(&self) {
+        if matches!(self.node.role.get(), Role::Leader(_)) {
+            self.node.watch_for_maintenance().await;
+        }
         let _ = timeout(self.node.config.call_deadline, self.order(Order::GiveUp)).await;
     }
 
@@ -216,6 +222,7 @@ impl Node {
             match order {
                 Order::Lead(reply) => match self.stand_by(holder, || !reply.is_closed()).await {
                     Ok(Some((row, recovered))) => {
+                        self.note_takeover(&row);
                         self.role.set(Role::Leader(row.tenure));
                         // A server that does not wait any more is ending, and gives up next.
                         let _ = reply.send(Ok(recovered));
@@ -243,6 +250,7 @@ impl Node {
             }
             told = concern;
             self.replication.set(replication);
+            self.watch_for_maintenance().await;
             sleep(REPLICATION_INTERVAL).await;
         }
     }
@@ -345,6 +353,11 @@ impl StorePort for Member {
 
     fn completions(&self, of: Vec<Position>) -> Pending<Vec<Completion>> {
         self.node.ask(self.node.config.read_deadline, move |database, sight| database.completions(sight, of.clone()))
+    }
+
+    fn keys_about(&self, persons: Vec<Key>) -> Pending<Option<AffectedKeys>> {
+        let node = Arc::clone(&self.node);
+        Box::pin(async move { node.call_within(node.config.read_deadline, |it| it.keys_about(persons)).await })
     }
 
     /// The database is not asked: a beat finds a takeover sooner.

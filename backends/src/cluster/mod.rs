@@ -18,6 +18,7 @@ mod clocks;
 mod database;
 mod leader;
 mod loss;
+mod maintenance;
 mod member;
 mod planted;
 mod reads;

@@ -6,10 +6,14 @@
 mod log;
 mod read;
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::{
+    collections::BTreeSet,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+};
 
 use dacapo_core::{
-    Position, Term,
+    Key, Position, Term,
+    personal::AffectedKeys,
     store::{
         Cleaning, Commit, Completion, Found, LookUp, Page, Query, QueryPage, Read, Reader, Recovered, Store,
         StoreError, service_key,
@@ -66,6 +70,13 @@ impl Reader for MemoryStore {
 
     fn current_term(&mut self) -> Result<Term, StoreError> {
         Ok(self.lock().term)
+    }
+
+    fn keys_about(&mut self, persons: &[Key]) -> Result<Option<AffectedKeys>, StoreError> {
+        let log = self.lock();
+        let mut affected = AffectedKeys::new(BTreeSet::new(), log.end());
+        log.events.iter().for_each(|event| affected.add(event, persons));
+        Ok(Some(affected))
     }
 }
 

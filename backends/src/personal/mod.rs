@@ -4,10 +4,11 @@ pub mod list;
 
 use std::sync::Arc;
 
+pub(crate) use dacapo_core::personal::ALL_VALUES;
 use dacapo_core::{
     EventId, NewEvent, Position, Source, WallTime,
     personal::{self, Change, Findings, Salts},
-    store::{Cleaning, Commit, Store, StoreError, SystemEvent},
+    store::{Cleaning, Store, StoreError, SystemEvent},
 };
 use serde::{Deserialize, Serialize};
 
@@ -32,9 +33,6 @@ pub struct Outcome {
 pub const NEVER_REACHED: &str = "earlier backups, forks, exports, logs of programs, mails and other systems; copies that \
                                  a handler has shortened or encoded, and those made before a declaration";
 
-/// What a restore forgets when it does without all values. It has the form of a handle, so no release takes it for a person.
-pub(crate) const ALL_VALUES: &str = "$copy/all";
-
 /// Salts that nobody can foresee.
 pub fn salts() -> Salts {
     let mut random = [0; 32];
@@ -55,13 +53,19 @@ pub fn write(
 ) -> Result<Position, StoreError> {
     let recovered = store.recover()?;
     let head = recovered.service_heads.iter().find(|(key, _)| key.as_str() == personal::KEY);
-    let (mut position, mut version) = (recovered.position, head.map(|(_, head)| head.version).unwrap_or_default());
-    let mut commit = Commit { sequence: 1, term: recovered.term, ..Commit::default() };
+    let mut commit = crate::offline::first_commit(store, &recovered)?;
+    let mut position = commit.events.last().map_or(recovered.position, |event| event.position);
+    let mut version = head.map(|(_, head)| head.version).unwrap_or_default();
     for (time, change) in changes {
         (position, version) = (position.next(), version.next());
         let SystemEvent { key, event_type, data, .. } = change.event(Some(by));
         let id = EventId::of(format!("$bus/{}/{}", commit.term, commit.events.len() + 1));
-        let event = NewEvent::new(id, event_type, key, data).with_source(Source::of("$bus"));
+        let mut event = NewEvent::new(id, event_type, key, data).with_source(Source::of("$bus"));
+        if let Change::Forgotten(persons) = &change
+            && let Some(affected) = store.keys_about(persons)?
+        {
+            event.attributes = affected.attributes(persons);
+        }
         commit.events.push(Arc::new(event.accepted(position, version, time)));
     }
     store.commit(&commit).map(|()| position)

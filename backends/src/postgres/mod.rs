@@ -43,7 +43,8 @@ use std::{
 };
 
 use dacapo_core::{
-    Position, Term, WallTime,
+    Key, Position, Term, WallTime,
+    personal::AffectedKeys,
     store::{Commit, Completion, Found, LookUp, Page, Query, QueryPage, Read, Recovered, StoreError},
 };
 
@@ -74,6 +75,8 @@ struct Log {
     has_current_functions: AtomicBool,
     /// The primary was seen to have the table of timers.
     has_timers: AtomicBool,
+    /// This process has found the [witness](restored) in its place.
+    has_seen_witness: AtomicBool,
 }
 
 impl Postgres {
@@ -152,6 +155,7 @@ impl Log {
             is_copying,
             has_current_functions,
             has_timers: AtomicBool::new(false),
+            has_seen_witness: AtomicBool::new(false),
         })
     }
 
@@ -222,6 +226,18 @@ impl Database for Postgres {
 
     fn time(&self) -> Pending<Option<WallTime>> {
         self.pending(|log| async move { log.time().await.map(Some) })
+    }
+
+    fn keys_about(&self, persons: Vec<Key>) -> Pending<Option<AffectedKeys>> {
+        self.pending(|log| async move { log.keys_about(&persons).await.map(Some) })
+    }
+
+    fn may_be_restored(&self) -> Pending<bool> {
+        self.pending(|log| async move { log.may_be_restored().await })
+    }
+
+    fn vouch_for(&self, row: Row) -> Pending<()> {
+        self.pending(|log| async move { log.vouch_for(&row).await })
     }
 
     fn lets_beats_pass(&self) -> bool {

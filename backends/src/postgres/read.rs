@@ -3,7 +3,9 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use dacapo_core::{
-    Event, EventType, Key, Position, ServiceName, Term, personal,
+    Event, EventType, Key, Position, ServiceName, Term,
+    limits::FORGETTING_KEYS_MAX,
+    personal::{self, AffectedKeys},
     store::{
         Completion, EVERY_TYPE, Found, KeyHead, LookUp, Page, Query, QueryPage, Read, Recovered, StoreError, Taken,
         UnhandledEvent,
@@ -11,6 +13,7 @@ use dacapo_core::{
     system_types,
     timer::{self, NextTimers},
 };
+use tokio_postgres::types::Type;
 
 use super::{
     Log, Postgres, Purpose,
@@ -220,6 +223,21 @@ impl Log {
             &(most(*limit) + 1),
         ];
         self.ask(sight, Purpose::Query, &reads::QUERY, arguments).await
+    }
+
+    pub(super) async fn keys_about(&self, persons: &[Key]) -> Result<AffectedKeys, StoreError> {
+        let schema = self.address.schema();
+        let sql = format!(
+            "SELECT position, ARRAY(SELECT DISTINCT e.key FROM {schema}.personal_about a JOIN {schema}.events e USING (position)
+                WHERE a.person = ANY($1) LIMIT {}) FROM {schema}.lead",
+            FORGETTING_KEYS_MAX + 1
+        );
+        let arguments: &[(Argument<'_>, Type)] = &[(&distinct(persons), Type::TEXT_ARRAY)];
+        let rows =
+            Box::pin(self.hosts.send(Sight::End, Purpose::Query, Request::Statement(&sql, arguments))).await?.rows;
+        let keys: Result<_, _> = column::<Vec<&str>>(rows.first(), 1)?.into_iter().map(Key::new).collect();
+        let keys = keys.map_err(|error| StoreError::Damaged(format!("a key is invalid: {error}")))?;
+        Ok(AffectedKeys::new(keys, Position(column::<i64>(rows.first(), 0)? as u64)))
     }
 
     /// Only those that the first so many commits have brought.

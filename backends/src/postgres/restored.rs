@@ -1,14 +1,19 @@
 //! Noticing that a log has come out of a dump. It then gets the term of a restore, as a file does: at least the time in
 //! milliseconds, from which buses know what may be handled again.
 //!
-//! * The *witness* is a row that holds the ids of its own transaction and table. Loading a dump gives it other ids.
-//!   Replicas, `VACUUM FULL` and `pg_upgrade` keep both, and so does a physical backup, whose restore is not noticed.
+//! * The *witness* is a row that holds the ids of its own transaction and table. Loading a dump mostly gives it other ids, and
+//!   `pg_repack` gives it another transaction. Replicas, `VACUUM FULL` and `pg_upgrade` keep both, and so does a physical backup,
+//!   whose restore is not noticed.
 //! * It stands in `terms`, under a number that no bus asks for. A new table would need new rights for whoever makes the dumps.
+//! * The empty type `after_tables` is made after the tables, and a dump makes it before them. That tells of a dump whose ids have
+//!   come out as before. A role that may not make it does without.
+//! * A dump loads its rows before it adds the keys. So a witness that is newer than its table's key has not come with one: it was
+//!   [inserted anew](crate::cluster), by maintenance or by a restore of data alone.
 //! * A log of release 0.6.0 or before has no witness. It counts as restored if its tables were made in the order of a dump,
 //!   and nothing was written since the dump added their keys.
 //! * Term and witness change in one transaction. For a bus of any release, that is a takeover.
 
-use std::time::Duration;
+use std::{sync::atomic::Ordering, time::Duration};
 
 use dacapo_core::{
     Term, duration,
@@ -23,13 +28,23 @@ use super::{
 };
 use crate::{
     clock::SystemClock,
-    cluster::{Blocking, Sight},
+    cluster::{Blocking, Row, Sight},
     unfinished::{RestoreMark as _, UnfinishedRestore},
 };
 
 /// Whether the witness has other ids than it holds; null if there is none.
 const WITNESS_HAS_MOVED: &str =
     "(SELECT numbers <> ARRAY[xmin::text::bigint, tableoid::bigint] FROM @.terms WHERE term = -1)";
+
+/// Null if there is no such type.
+const TYPE_IS_BEFORE_TABLES: &str = "(to_regtype('@.after_tables')::oid < '@.terms'::regclass::oid)";
+
+/// Null if there is no witness, and also while a dump has yet to add the keys.
+const WITNESS_PRECEDES_KEY: &str = "
+    (SELECT age(w.xmin) >= age(c.xmin)
+     FROM @.terms w JOIN pg_constraint c ON c.conrelid = w.tableoid AND c.contype = 'p' WHERE w.term = -1)";
+
+const WITNESS_IS_IN_OTHER_TABLE: &str = "(SELECT numbers[2] <> tableoid::bigint FROM @.terms WHERE term = -1)";
 
 /// A bus makes `versions` before `lead`, and a dump goes by the alphabet.
 const IS_UNTOUCHED_DUMP: &str = "
@@ -43,10 +58,10 @@ const WRITE_WITNESS: &str = "
 const SETTINGS: &str = "SET LOCAL lock_timeout = '1s'; SET LOCAL synchronous_commit = on";
 
 impl Postgres {
-    /// Gives the log the term of a restore if it has come out of a dump. [`open`](Self::open) does that too.
+    /// Gives the log the term of a restore if it may have come out of a dump. It is for a log that is known to have lost writes.
     #[doc(hidden)]
     pub async fn notice_restore(&self) -> Result<(), StoreError> {
-        self.0.notice_restore().await
+        self.0.notice_restore_if(&possible_restore()).await
     }
 }
 
@@ -63,10 +78,56 @@ impl Blocking<Postgres> {
 }
 
 impl Log {
-    /// Only reads if the witness is in its place.
+    /// Only reads if the witness and the type are in their places.
     pub(super) async fn notice_restore(&self) -> Result<(), StoreError> {
-        if self.is_restored().await? {
-            self.raise_term_if(&restored_condition()).await?;
+        self.notice_restore_if(&certain_restore()).await?;
+        if self.holds(&format!("{TYPE_IS_BEFORE_TABLES} IS NOT FALSE")).await? {
+            self.make_type().await?;
+        }
+        self.may_be_restored().await.map(drop)
+    }
+
+    /// Whether the witness has moved, and this process has never seen it in its place.
+    pub(super) async fn may_be_restored(&self) -> Result<bool, StoreError> {
+        if self.has_seen_witness.load(Ordering::Relaxed) {
+            return Ok(false);
+        }
+        let has_moved = self.holds(WITNESS_HAS_MOVED).await?;
+        self.has_seen_witness.fetch_or(!has_moved, Ordering::Relaxed);
+        Ok(has_moved)
+    }
+
+    /// Writes a witness anew that has moved, if the log continues this row.
+    pub(super) async fn vouch_for(&self, row: &Row) -> Result<(), StoreError> {
+        let (term, holder, writes) = (row.tenure.term, row.tenure.holder.cast_signed(), row.writes);
+        let script = format!(
+            "{SETTINGS};
+             DO $$ BEGIN
+                IF {WITNESS_HAS_MOVED}
+                    AND (SELECT term = {term} AND holder = {holder} AND writes >= {writes} AND lost IS NULL FROM @.lead)
+                THEN {WRITE_WITNESS}; END IF;
+             END $$"
+        );
+        self.script(Sight::End, Purpose::Query, &script).await.map(drop)
+    }
+
+    /// It waits for no replica, since a lost type is made again. Where the ids of objects have wrapped around, there is none.
+    async fn make_type(&self) -> Result<(), StoreError> {
+        let script = format!(
+            "SET LOCAL lock_timeout = '1s'; SET LOCAL synchronous_commit = local; SET LOCAL client_min_messages = error;
+             DO $$ BEGIN
+                DROP TYPE IF EXISTS @.after_tables;
+                CREATE TYPE @.after_tables AS ENUM ();
+                IF {TYPE_IS_BEFORE_TABLES} THEN DROP TYPE @.after_tables; END IF;
+             EXCEPTION WHEN insufficient_privilege OR duplicate_object OR unique_violation OR lock_not_available THEN NULL;
+             END $$"
+        );
+        self.script(Sight::End, Purpose::Lead, &script).await.map(drop)
+    }
+
+    async fn notice_restore_if(&self, condition: &str) -> Result<(), StoreError> {
+        if self.holds(condition).await? {
+            self.raise_term_if(condition).await?;
             self.warn_of_restore().await?;
         } else if self.holds(&format!("{WITNESS_HAS_MOVED} IS NULL")).await? {
             self.script(Sight::End, Purpose::Lead, &format!("{SETTINGS}; {WRITE_WITNESS}")).await?;
@@ -74,9 +135,9 @@ impl Log {
         Ok(())
     }
 
-    /// Whether the log has come out of a dump, and lacks the term for that.
+    /// Whether the log may have come out of a dump, and lacks the term for that.
     pub(super) async fn is_restored(&self) -> Result<bool, StoreError> {
-        self.holds(&restored_condition()).await
+        self.holds(&possible_restore()).await
     }
 
     /// The condition is judged under the row's lock, so one of several buses raises the term.
@@ -126,6 +187,12 @@ pub(super) fn term_of_restore() -> Term {
     Term(SystemClock::new().now().wall.0 / 1_000)
 }
 
-fn restored_condition() -> String {
-    format!("coalesce({WITNESS_HAS_MOVED}, {IS_UNTOUCHED_DUMP})")
+fn certain_restore() -> String {
+    let has_sign = format!("({WITNESS_HAS_MOVED} OR {TYPE_IS_BEFORE_TABLES} IS TRUE)");
+    let is_loaded = format!("({WITNESS_IS_IN_OTHER_TABLE} OR {has_sign} AND {WITNESS_PRECEDES_KEY} IS NOT FALSE)");
+    format!("(CASE WHEN {WITNESS_HAS_MOVED} IS NULL THEN {IS_UNTOUCHED_DUMP} ELSE {is_loaded} END)")
+}
+
+fn possible_restore() -> String {
+    format!("({WITNESS_HAS_MOVED} IS TRUE OR {})", certain_restore())
 }

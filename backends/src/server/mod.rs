@@ -252,27 +252,22 @@ async fn live(parts: Parts<Accept>, old_clients: Option<OldClients>) -> Result<(
                 break Ok(());
             }
         }
+        let may_be_restored = match shared.node() {
+            Some(node) => node.may_be_restored().await,
+            None => Ok(false),
+        };
+        let Ok(may_be_restored) = may_be_restored.inspect_err(|error| tracing::warn!(%error, "the bus tries again"))
+        else {
+            continue;
+        };
         tracing::info!(term = %recovered.term, position = %recovered.position, "the bus has recovered");
         shared.world.record(What::Recovered { recovered: Box::new(recovered.clone()) });
         shared.position.set(recovered.position);
         let term = recovered.term;
         let began = shared.world.clock.now();
-        let mut bus = Bus::new(shared.bus_config(), recovered, began);
-        // A simulation must write the same bytes each time.
-        if !shared.world.hooks.recording() {
-            bus = bus.with_salts(crate::personal::salts());
-        }
-        if shared.world.hooks.allows_commit_wait() {
-            bus = bus.with_commit_wait();
-        }
-        if !shared.world.hooks.allows_least_commit_wait() {
-            bus = bus.without_least_commit_wait();
-        }
-        if !shared.world.hooks.allows_call_history() {
-            bus = bus.without_call_history();
-        }
-        if shared.access.holds_timers() {
-            bus = bus.with_timers_held();
+        let mut bus = new_bus(&shared, recovered, began);
+        if may_be_restored {
+            bus = bus.with_couriers_paused();
         }
         shared.expect_follower();
         shared.phase.set(Phase::Ready { term });
@@ -321,6 +316,30 @@ async fn live(parts: Parts<Accept>, old_clients: Option<OldClients>) -> Result<(
         shared.world.record(What::Stopped { reason });
     }
     result
+}
+
+fn new_bus(shared: &Shared, recovered: Recovered, now: dacapo_core::Now) -> Bus {
+    let (mut bus, hooks) = (Bus::new(shared.bus_config(), recovered, now), &shared.world.hooks);
+    // A simulation must write the same bytes each time.
+    if !hooks.recording() {
+        bus = bus.with_salts(crate::personal::salts());
+    }
+    if hooks.allows_commit_wait() {
+        bus = bus.with_commit_wait();
+    }
+    if !hooks.allows_least_commit_wait() {
+        bus = bus.without_least_commit_wait();
+    }
+    if !hooks.allows_call_history() {
+        bus = bus.without_call_history();
+    }
+    if !hooks.allows_routines() {
+        bus = bus.without_routines();
+    }
+    if shared.access.holds_timers() {
+        bus = bus.with_timers_held();
+    }
+    bus
 }
 
 /// A server that is there. Dropped with it, however it ends: then nothing of it may act or speak any more.

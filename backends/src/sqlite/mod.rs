@@ -77,7 +77,8 @@ use std::{
 };
 
 use dacapo_core::{
-    Position, Term,
+    Key, Position, Term,
+    personal::AffectedKeys,
     store::{
         BackedUp, Cleaning, Commit, Completion, Found, GoOn, LookUp, Page, Query, QueryPage, QuickLookUp, Read, Reader,
         Recovered, Store, StoreError,
@@ -496,6 +497,10 @@ macro_rules! reads {
                 let Some(mut reading) = self.ids.as_ref().and_then(|ids| ids.reading()) else { return Ok(()) };
                 while go_on() && self.db.lock().snapshot(|snapshot| reading.go_on(snapshot))? {}
                 Ok(())
+            }
+
+            fn keys_about(&mut self, persons: &[Key]) -> Result<Option<AffectedKeys>, StoreError> {
+                self.db.lock().snapshot(|snapshot| personal::keys_about(snapshot.connection, persons)).map(Some)
             }
 
             fn changes(&mut self, request: &str) -> Result<Vec<u8>, StoreError> {

@@ -267,7 +267,7 @@ fn check_log(backup: &Path, without_log: bool) -> Result<(), StoreError> {
 /// At least the time in milliseconds, from which later buses know what may be handled again. A lost store may have come from the
 /// same backup, so a fixed step alone would repeat its terms. That time grows faster than terms do, and is exact in JavaScript.
 fn term_of_restore(known: u64) -> u64 {
-    known.max(SystemClock::new().now().wall.0 / 1_000)
+    known.saturating_add(1).max(SystemClock::new().now().wall.0 / 1_000)
 }
 
 /// What the tables of every schema tell of a log.

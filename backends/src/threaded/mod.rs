@@ -22,7 +22,9 @@ use std::{
 
 use axum::body::Bytes;
 use dacapo_core::{
+    Key,
     names::{Position, Term},
+    personal::AffectedKeys,
     store::{
         BackedUp, Cleaning, Commit, Completion, Found, GoOn, LookUp, Page, Query, QueryPage, QuickLookUp, Read, Reader,
         Recovered, Store, StoreError,
@@ -139,6 +141,10 @@ impl StorePort for ThreadedStore {
 
     fn current_term(&self) -> Pending<Term> {
         self.inside.ask(Reader::current_term)
+    }
+
+    fn keys_about(&self, persons: Vec<Key>) -> Pending<Option<AffectedKeys>> {
+        self.outside.ask(move |reader| reader.keys_about(&persons))
     }
 
     fn changes(&self, request: String) -> Pending<Vec<u8>> {

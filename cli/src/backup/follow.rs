@@ -50,19 +50,20 @@ pub(super) fn run(terminal: &Terminal, bus: &Client, to: &Path, rate: Option<u64
         quiet_since,
         scrub_at: quiet_since + SCRUB_PAUSE_MIN,
     };
-    tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {
+    let refusal = tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {
         tokio::select! {
             biased;
-            () = interrupt.wait() => {
-                driver.follower.level_twins().map_err(|error| told(to, error))?;
-                Ok(Exit::Passed)
-            }
-            refusal = driver.follow() => {
-                terminal.error(&anyhow::anyhow!(refusal?));
-                Ok(Exit::Refused)
-            }
+            () = interrupt.wait() => None,
+            refusal = driver.follow() => Some(refusal),
         }
-    })
+    });
+    if let Some(refusal) = refusal {
+        terminal.error(&anyhow::anyhow!(refusal?));
+        return Ok(Exit::Refused);
+    }
+    driver.follower.level_twins().map_err(|error| told(to, error))?;
+    driver.follower.note_clean_stop();
+    Ok(Exit::Passed)
 }
 
 /// What was printed last.
@@ -96,10 +97,12 @@ impl Driver<'_> {
     /// Returns why the bus cannot be followed.
     async fn follow(&mut self) -> anyhow::Result<String> {
         let name = std::path::absolute(self.to)?.display().to_string();
-        if self.to.exists() {
-            self.terminal.line(format_args!("{} {}: checking its files", strong("backup"), self.to.display()));
+        if !self.follower.take_clean_stop().map_err(|error| told(self.to, error))? {
+            if self.to.exists() {
+                self.terminal.line(format_args!("{} {}: checking its files", strong("backup"), self.to.display()));
+            }
+            self.check()?;
         }
-        self.check()?;
         let mut due = self.now();
         loop {
             tokio::time::sleep(due.since(self.now())).await;

@@ -81,7 +81,7 @@ impl Machine for Reporting {
         machine: allow_early_deliveries, allow_narrow_guards, behave_as_0_6, catching_up, check_invariants, digest,
         failing_timers, has_failing_read_model, has_read_models, header_names, incarnation, keep_data_in, key_lifetime,
         known_types, logs_replaced, outsides, poll_timeout, record_times, routes, stale_read_model, timers,
-        trace_request, trust_failures, trust_responses, undeclared, wake_for_each_state
+        record_forgettings, trace_request, trust_failures, trust_responses, undeclared, wake_for_each_state
     }
 
     fn handle_input(&mut self, now: Now, input: Input) {

@@ -38,7 +38,9 @@ pub(crate) fn faults() -> Vec<Item> {
 fn applies_to(family: Family) -> &'static [&'static str] {
     match family {
         _ if family.is_of_programs() => &["programs"],
-        _ if programs::can_meet(family) || family == Family::RollingUpdate => &["bus", "programs"],
+        _ if programs::can_meet(family) || matches!(family, Family::RollingUpdate | Family::PersonForgotten) => {
+            &["bus", "programs"]
+        }
         _ => &["bus"],
     }
 }

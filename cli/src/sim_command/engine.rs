@@ -99,8 +99,10 @@ impl CampaignConfig {
         let mut policy = Policy::new(self.is_strict, &self.profile, scenario);
         // Trials have no new kinds of faults, and these planted bugs need them.
         policy.draws_new_faults &= !self.subject.has_test();
-        policy.draws_new_faults |=
-            matches!(self.bug, Some(Bug::ConflictIsFinal | Bug::CallOutlivesKey | Bug::PauseLostAtStart));
+        policy.draws_new_faults |= matches!(
+            self.bug,
+            Some(Bug::ConflictIsFinal | Bug::CallOutlivesKey | Bug::PauseLostAtStart | Bug::UntriedRecordOutlivesTerm)
+        );
         policy
     }
 

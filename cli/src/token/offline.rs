@@ -3,10 +3,11 @@
 use std::{path::Path, sync::Arc};
 
 use dacapo_backends::{
-    SqliteStore, StoreReader, clock::SystemClock, cluster::Blocking, location, postgres::Postgres, sqlite::Options,
+    SqliteStore, StoreReader, clock::SystemClock, cluster::Blocking, location, offline, postgres::Postgres,
+    sqlite::Options,
 };
 use dacapo_core::{
-    CorrelationId, Event, EventId, Expectation, Source, Term, TokenName, WallTime,
+    CorrelationId, Event, EventId, Expectation, Source, TokenName, WallTime,
     access::{self, Grant, SecretHash, TokenBook},
     hooks::Clock as _,
     names::{Position, Version},
@@ -22,7 +23,8 @@ const BY: &str = "$file";
 /// A store that no bus is using.
 pub(super) struct Offline {
     store: Writer,
-    term: Term,
+    /// The last commit of this term.
+    committed: Commit,
     position: Position,
     book: TokenBook,
 }
@@ -30,6 +32,23 @@ pub(super) struct Offline {
 enum Writer {
     File(SqliteStore),
     Postgres(Blocking<Postgres>),
+}
+
+impl Writer {
+    fn reader(&mut self) -> &mut dyn Reader {
+        match self {
+            Self::File(store) => store,
+            Self::Postgres(store) => store,
+        }
+    }
+
+    fn commit(&mut self, commit: &Commit) -> anyhow::Result<()> {
+        match self {
+            Self::File(store) => store.commit(commit),
+            Self::Postgres(store) => store.commit(commit).and_then(|()| store.show()),
+        }
+        .map_err(told)
+    }
 }
 
 impl Offline {
@@ -48,7 +67,7 @@ impl Offline {
     /// Creates a store that is missing.
     pub(super) fn open(path: &Path) -> anyhow::Result<Self> {
         // The new term fences any bus that believes that it still owns the store.
-        let (recovered, book, store) = if let Some(address) = location::address(path).map_err(told)? {
+        let (recovered, book, mut store) = if let Some(address) = location::address(path).map_err(told)? {
             let mut store = Blocking::open(async move { Postgres::open(&address).await }).map_err(told)?;
             (store.recover_alone().map_err(told)?, read(&mut store)?, Writer::Postgres(store))
         } else {
@@ -56,7 +75,12 @@ impl Offline {
             let mut store = SqliteStore::open_with(path, options).map_err(told)?;
             (store.recover()?, read(&mut store)?, Writer::File(store))
         };
-        Ok(Self { store, term: recovered.term, position: recovered.position, book })
+        let first = offline::first_commit(store.reader(), &recovered)?;
+        let Some(position) = first.events.last().map(|event| event.position) else {
+            return Ok(Self { store, committed: Commit { sequence: 0, ..first }, position: recovered.position, book });
+        };
+        store.commit(&first)?;
+        Ok(Self { store, committed: first, position, book })
     }
 
     pub(super) fn make(
@@ -86,7 +110,8 @@ impl Offline {
         let Expectation::Version(head) = expectation else {
             anyhow::bail!("an event about a token demands a version");
         };
-        let id = EventId::of(format!("$bus/{}/1", self.term));
+        let Commit { sequence, term, events, .. } = &self.committed;
+        let id = EventId::of(format!("$bus/{term}/{}", events.len() + 1));
         let event = Event {
             position: self.position.next(),
             correlation: CorrelationId::of(id.as_str().to_owned()),
@@ -101,12 +126,8 @@ impl Offline {
             attributes: dacapo_core::Attributes::default(),
         };
         self.position = event.position;
-        let commit = Commit { sequence: 1, term: self.term, events: vec![Arc::new(event)], ..Commit::default() };
-        match &mut self.store {
-            Writer::File(store) => store.commit(&commit),
-            Writer::Postgres(store) => store.commit(&commit).and_then(|()| store.show()),
-        }
-        .map_err(told)
+        let commit = Commit { sequence: sequence + 1, term: *term, events: vec![Arc::new(event)], ..Commit::default() };
+        self.store.commit(&commit)
     }
 }
 

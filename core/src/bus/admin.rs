@@ -16,6 +16,7 @@ use crate::{
     limits::PAGE_EVENTS_MAX,
     marks::bus as marks,
     names::{InstanceName, Key, ServiceName, TokenName, Version},
+    personal::Change,
     store::{LaneChange, Page, Read, UnhandledEvent},
     wire::{Error, ErrorCode, Produced},
 };
@@ -71,7 +72,11 @@ impl Bus {
             Admin::ChangeTypes { service, types, start } => self.change_types(&service, types, start, by.as_ref()),
             Admin::Types { service } => self.types_status(&service),
             Admin::EditTypes { service, edit } => self.edit_types(&service, &edit, by.as_ref()),
-            Admin::Audit(event) => return self.audit(conn, event),
+            Admin::Audit(event) => return self.audit(conn, event, None),
+            Admin::Forget { persons, affected } => {
+                let event = Change::Forgotten(persons).event(by.as_ref().map(TokenName::as_str));
+                return self.audit(conn, event, affected);
+            }
         };
         self.answer(conn, answer);
     }

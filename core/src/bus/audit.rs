@@ -13,13 +13,14 @@ use crate::{
     attributes::Attributes,
     event::NewEvent,
     names::{Source, TokenName},
+    personal::AffectedKeys,
     store::SystemEvent,
     wire::{ErrorCode, Publish},
 };
 
 impl Bus {
     /// Tells of an act outside of the machine. It is judged in turn with what publishers send, since it demands a head.
-    pub(super) fn audit(&mut self, conn: ConnId, event: SystemEvent) {
+    pub(super) fn audit(&mut self, conn: ConnId, event: SystemEvent, affected: Option<AffectedKeys>) {
         let SystemEvent { key, event_type, expectation, data } = event;
         debug_assert!(key.is_reserved() && event_type.is_reserved(), "{event_type} on {key} is the bus's own");
         let event = NewEvent {
@@ -35,10 +36,19 @@ impl Bus {
         };
         let bytes = event.data.as_str().len();
         let publish = Publish { request: 0, events: vec![event], guards: Vec::new() };
-        self.wait_for_judgement(conn, Message::Audit { publish }, bytes);
+        self.wait_for_judgement(conn, Message::Audit { publish, affected }, bytes);
     }
 
-    pub(super) fn judge_audit(&mut self, conn: ConnId, publish: &Publish, facts: &Facts) {
+    pub(super) fn judge_audit(
+        &mut self,
+        conn: ConnId,
+        mut publish: Publish,
+        affected: Option<AffectedKeys>,
+        facts: &Facts,
+    ) {
+        if let Some(affected) = affected {
+            self.name_keys(&mut publish.events[0], affected);
+        }
         let origin = Origin { service: None, cause: None, handled: None, is_bus: true };
         let answer = match self.admit_batch(&publish.events, &publish.guards, facts, &origin) {
             Outcome::Accepted(produced) | Outcome::Known(produced) => match produced.first() {

@@ -6,7 +6,8 @@
 //! * **A courier may say that no attempt so far can have taken effect.** The next delivery says so too, whoever gets it. Any
 //!   delivery that ends without those words leaves the call in doubt.
 //!
-//! Neither is durable. To a bus that has just started, a call has waited since its commit, and is in doubt.
+//! To a bus that has just started, a call has waited since its commit. It is in doubt, unless the former bus has
+//! [recorded it as untried](super::untried_calls).
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -39,11 +40,18 @@ type Fields<'a> = BTreeMap<String, &'a RawValue>;
 
 impl Bus {
     /// Lets a call's copy say what this bus knows of it, and notes the delivery.
-    pub(super) fn tell_history(&mut self, name: &ServiceName, deliver: &mut Deliver, is_first_of_lane: bool) {
+    pub(super) fn tell_history(
+        &mut self,
+        name: &ServiceName,
+        deliver: &mut Deliver,
+        is_first_of_lane: bool,
+        is_untried: bool,
+    ) {
         if !self.accounts_for_calls || !is_call_of(&deliver.event.event_type, name) {
             return;
         }
         let (now, mut behind_first) = (self.now.wall, CallHistory::default());
+        let is_inherited = deliver.event.position <= self.inherited;
         let Some(lane) = self.lane_mut(name, &deliver.event.key) else { return };
         let history = if is_first_of_lane { &mut lane.call } else { &mut behind_first };
         let since = history.counted_until.replace(now).unwrap_or(deliver.event.time);
@@ -55,7 +63,12 @@ impl Bus {
             Arc::make_mut(&mut deliver.event).data = data;
         }
         let attempt = deliver.token.attempt;
+        if is_untried {
+            history.untried_through = Some(attempt - 1);
+        }
+        // A courier knows by itself that the first delivery of a new call is untried.
         if history.untried_through == Some(attempt - 1)
+            && (attempt > 1 || is_inherited)
             && let Ok(attributes) = deliver.event.attributes.clone().with(UNTRIED, &attempt.to_string())
         {
             Arc::make_mut(&mut deliver.event).attributes = attributes;

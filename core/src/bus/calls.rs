@@ -107,9 +107,13 @@ impl Bus {
         self.withdraw(name, key, Lost::Returned);
         let Some(lane) = self.lane_mut(name, key) else { return };
         lane.call.untried_through = nack.is_untried().then_some(nack.token.attempt);
+        if nack.is_untried() {
+            self.note_untried(name, nack.position);
+        }
         if gives_back {
             return self.enqueue(name, key);
         }
+        let Some(lane) = self.lane_mut(name, key) else { return };
         let reason = lane.pending.front().map(|first| crate::personal::redacted(nack.text(), &first.event));
         lane.paused = reason.map(|reason| reason.chars().take(PAUSE_REASON_CHARS_MAX).collect());
         lane.disconnects = 0;
@@ -267,7 +271,7 @@ fn is_unserved(service: &Service) -> bool {
     service.instances.is_empty() || service.is_paused
 }
 
-fn makes_calls(service: &Service) -> bool {
+pub(super) fn makes_calls(service: &Service) -> bool {
     service.types.iter().any(|taken| is_call_of(&taken.event_type, &service.name))
 }
 

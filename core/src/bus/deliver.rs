@@ -114,7 +114,7 @@ impl Bus {
 
     /// Delivers what can be delivered.
     pub(super) fn deliver_ready(&mut self, name: &ServiceName) {
-        if self.draining || self.services.existing(name).is_some_and(|service| service.is_paused) {
+        if self.draining || self.services.existing(name).is_some_and(|it| it.is_paused || it.in_doubt.awaits_record) {
             return;
         }
         if self.config.planted.is(Bug::BackoffBlocksOthers)
@@ -232,12 +232,13 @@ impl Bus {
             if again {
                 self.mark(marks::REDELIVERED);
             }
+            let is_untried = self.hand_out(name, &frame.event) && self.knows_routines;
             let mut frame = self.presentable(frame.into());
             // A courier up to 0.5.0 would take a changed copy for the sign of another log.
             if let FromBus::Deliver(deliver) = &mut frame
                 && self.conns.get(&conn).is_some_and(|state| state.is_courier)
             {
-                self.tell_history(name, deliver, index == 0);
+                self.tell_history(name, deliver, index == 0, is_untried);
             }
             let output = Output::Send { conn, frame };
             if held_by.is_some() {
@@ -335,6 +336,8 @@ impl Bus {
                 self.outbox.take_back(pending.event.position, open.token);
             }
         }
+        let first = lane.pending.front().filter(|_| !is_sent(&open[0]));
+        let untried = first.filter(|it| lane.call.untried_through == Some(it.attempts)).map(|it| it.event.position);
         let went_with_it = lost == Lost::Disconnected && open.front().is_some_and(is_sent);
         let was_suspect = lane.is_suspect(window);
         if went_with_it {
@@ -351,6 +354,9 @@ impl Bus {
         self.dirty.insert(name.clone()); // Credit came back: others may be delivered.
         let too_many = lane.disconnects >= self.config.limits.disconnects_max;
         self.arm_deadline(name, key, None);
+        if let Some(call) = untried {
+            self.note_untried(name, call);
+        }
         if went_with_it && was_suspect {
             self.clear_suspects(name);
         }
@@ -532,6 +538,8 @@ impl Bus {
         let probed = self.lane_mut(name, key).filter(|lane| lane.probe.is_under_way());
         if let Some(event) = probed.and_then(|lane| Some(std::sync::Arc::clone(&lane.pending.front()?.event))) {
             self.probe_succeeded(name, key, Some(&event));
+        } else if ending.ended == Ended::Completed {
+            self.note_success(name);
         }
         let Some(service) = self.services.existing_mut(name) else { return };
         let Some(lane) = service.lanes.existing_mut(key) else { return };
@@ -539,6 +547,7 @@ impl Bus {
         assert_eq!(first.event.position, position, "a lane's events end in order");
         service.pending -= 1;
         service.outstanding.remove(&position);
+        service.in_doubt.remove(position);
         lane.next_version = first.event.version.next();
         lane.failures = 0;
         lane.disconnects = 0;

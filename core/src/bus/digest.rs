@@ -59,6 +59,8 @@ impl Bus {
             stopped,
             draining,
             accounts_for_calls: _, // It never changes.
+            knows_routines: _,     // Nor does this.
+            records_due,
             outbox,
             gather,
             commit_wait,
@@ -89,7 +91,7 @@ impl Bus {
         };
         let mut hasher = StableHasher::new(0);
         let to = &mut hasher;
-        (term, stopped, draining, session, system_events, throttled, dirty, apart).hash(to);
+        (term, stopped, draining, session, system_events, throttled, dirty, apart, records_due).hash(to);
         (personal.book.version(), &personal.waiting).hash(to);
         moves.hash(to);
         key_timers.digest(base.sequence, to);
@@ -232,14 +234,15 @@ fn service_digest(service: &Service, base: &Base<'_>, to: &mut StableHasher) {
         epoch,
         is_paused,
         probing,
+        in_doubt,
         system_events_skipped: _,
         sizes_told: _, // For people.
     } = service;
     (name, types, head, frontier, loaded, outstanding, pending, turn, unowned.ranked_in(unowned), suspects, epoch)
         .hash(to);
-    (last_change, widened_at, wanted, is_paused).hash(to);
-    let Probing { next_at, news_at, parkings: _ } = probing;
-    next_at.map(|at| (base.until(at), base.now.since(*news_at))).hash(to);
+    (last_change, widened_at, wanted, is_paused, in_doubt).hash(to);
+    let Probing { next_at, news_at, parkings: _, has_success, sweep_from } = probing;
+    next_at.map(|at| (base.until(at), base.now.since(*news_at), has_success, base.until(*sweep_from))).hash(to);
     reading.as_ref().map(|(read, arriving)| (base.rank(*read), arriving)).hash(to);
     for (key, lane) in lanes.sorted() {
         key.hash(to);

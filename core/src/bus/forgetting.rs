@@ -8,7 +8,8 @@ use super::{Bus, ConnId, batch::Facts, deliver::Lost, moves::UNMATCHED, reads::P
 use crate::{
     event::{Event, NewEvent, Refusal},
     names::{Key, Version},
-    personal::{self, Book, Change, NOTICE, Rule, Salts},
+    personal::{self, AffectedKeys, Book, Change, NOTICE, Rule, Salts},
+    planted::Bug,
     store::{LaneChange, LaneRecord, Page, Read},
     wire::{Events, Fenced, FromBus},
 };
@@ -68,6 +69,23 @@ impl Bus {
             return Err((Refusal::DataTooLarge, "the declaration is too large; name fewer fields at once".to_owned()));
         }
         self.personal.book.check(&change).map(|()| true).map_err(|why| (Refusal::Reserved, why))
+    }
+
+    /// Lets a forgetting name its keys: those that the store has found, and those of the events that were decided since. It names
+    /// none if some of these events are not in memory any more.
+    pub(super) fn name_keys(&self, forgetting: &mut NewEvent, mut affected: AffectedKeys) {
+        let change = Change::read(&forgetting.key, &forgetting.event_type, &forgetting.data);
+        let (Some(Change::Forgotten(persons)), Some(later)) = (change, self.knowledge.events_after(affected.read_at))
+        else {
+            return;
+        };
+        later.for_each(|event| affected.add(event, &persons));
+        if self.config.planted.is(Bug::ForgettingOmitsKey) {
+            affected.keys.pop_first();
+        }
+        if self.knows_routines {
+            forgetting.attributes = affected.attributes(&persons);
+        }
     }
 
     /// Puts a lane on the durable list.

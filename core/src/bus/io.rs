@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     names::{EventType, InstanceName, Key, Position, ServiceName, Term, TokenName, Version},
+    personal::AffectedKeys,
     store::{Commit, Found, LookUp, Page, Read, StoreError, SystemEvent, Taken},
     trace::What,
     why::{LaneFacts, OpenCall, Outlook, ServiceFacts},
@@ -124,6 +125,14 @@ pub enum Admin {
         service: ServiceName,
         /// The lane's key.
         key: Key,
+    },
+    /// Forget persons. Audited.
+    #[doc(hidden)]
+    Forget {
+        /// Who.
+        persons: Vec<Key>,
+        /// What the store has just said of them.
+        affected: Option<AffectedKeys>,
     },
 }
 

@@ -20,6 +20,7 @@ use crate::{
     limits::{Limits, PUBLISHES_RESERVE_SHARE},
     marks::bus as marks,
     names::{InstanceName, ServiceName, Version},
+    personal::AffectedKeys,
     planted::Bug,
     store::{Found, LookUp},
     wire::{Complete, Only, Produced, Publish, Receipts},
@@ -54,8 +55,8 @@ pub(super) struct Waiting {
 pub(super) enum Message {
     /// With the service that spoke when it came; none for a publisher that is none.
     Publish { speaker: Option<ServiceName>, publish: Publish },
-    /// An event of the bus's own, as a batch of one.
-    Audit { publish: Publish },
+    /// An event of the bus's own, as a batch of one. A forgetting may come with its keys.
+    Audit { publish: Publish, affected: Option<AffectedKeys> },
     Complete {
         service: ServiceName,
         instance: InstanceName,
@@ -72,7 +73,9 @@ pub(super) enum Message {
 impl Message {
     fn batch(&self) -> (&[NewEvent], &[Guard]) {
         match self {
-            Self::Publish { publish, .. } | Self::Audit { publish } => (&publish.events, Only::guards(&publish.guards)),
+            Self::Publish { publish, .. } | Self::Audit { publish, .. } => {
+                (&publish.events, Only::guards(&publish.guards))
+            }
             Self::Complete { complete, .. } => (&complete.events, Only::guards(&complete.guards)),
             Self::Fire(firing) => (std::slice::from_ref(&firing.event), &[]),
             Self::GiveUp(giving_up) => (std::slice::from_ref(&giving_up.response), &[]),
@@ -240,7 +243,7 @@ impl Bus {
                 Message::Publish { speaker, publish } => self.judge_publish(conn, speaker.as_ref(), &publish, &facts),
                 Message::Fire(firing) => self.judge_firing(*firing, &facts),
                 Message::GiveUp(giving_up) => self.judge_giving_up(conn, *giving_up, &facts),
-                Message::Audit { publish } => self.judge_audit(conn, &publish, &facts),
+                Message::Audit { publish, affected } => self.judge_audit(conn, publish, affected, &facts),
                 Message::Complete { service, instance, complete, was_open } => {
                     self.judge_complete(conn, &service, instance, &complete, was_open, &facts);
                 }

@@ -49,6 +49,13 @@ impl Knowledge {
         self.ids.get(id)
     }
 
+    /// All events that were decided after a position, if they are still known.
+    pub(super) fn events_after(&self, position: Position) -> Option<impl Iterator<Item = &Arc<Event>>> {
+        let count = usize::try_from(self.position.0.checked_sub(position.0)?).ok()?;
+        let first = self.recent.len().checked_sub(count)?;
+        Some(self.recent.range(first..).filter_map(|(_, id)| self.event(id)))
+    }
+
     pub(super) fn done(&self, service: &ServiceName, position: Position) -> Option<&Arc<[Produced]>> {
         self.done.get(&(service.clone(), position))
     }

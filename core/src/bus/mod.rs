@@ -17,8 +17,9 @@
 //! instances, `reads` reads and replays the log, `sessions` keeps connections and instances, `admin` answers
 //! administrators, `types` changes what a service takes, `takers` moves lanes between releases, `moves` lets it
 //! take one type instead of another, `key_timers` fires timers, `calls` pauses calls and gives them up, `call_history`
-//! tells couriers how long a call has waited, `paired_calls` and `reruns` tell which calls repeat others, `pauses` stops a
-//! service for an operator, `probes` lets parked lanes heal, and `knowledge` caches a bounded part of what the store knows.
+//! tells couriers how long a call has waited, `untried_calls` hands that on to the next bus, `paired_calls` and `reruns` tell which
+//! calls repeat others, `pauses` stops a service for an operator, `probes` lets parked lanes heal, and `knowledge` caches a bounded
+//! part of what the store knows.
 
 mod admin;
 mod answers;
@@ -53,6 +54,7 @@ mod suspects;
 mod takers;
 mod timers;
 mod types;
+mod untried_calls;
 mod why;
 
 use std::{
@@ -66,6 +68,7 @@ pub use io::{
     Admin, AdminAnswer, ConnId, Input, InstanceStatus, LaneStatus, Output, ServiceStatus, TypeStatus, TypesEdit,
     TypesStatus,
 };
+pub(crate) use pauses::PAUSED_FOR_DOUBT;
 pub(crate) use probes::PROBED_BY;
 
 use crate::{
@@ -109,6 +112,7 @@ pub struct Config {
 
 /// The machine. Its contract is the module's.
 #[derive(Debug, Clone)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a fact of its own")]
 pub struct Bus {
     config: Config,
     term: Term,
@@ -118,6 +122,10 @@ pub struct Bus {
     draining: bool,
     /// False only in the runs of older plans; see [`call_history`].
     accounts_for_calls: bool,
+    /// False only in the runs of older plans; see [`Bus::without_routines`].
+    knows_routines: bool,
+    /// The couriers whose [record of untried calls](untried_calls) is to be written.
+    records_due: BTreeSet<ServiceName>,
     /// As of the current input.
     now: Now,
     /// It has said [`Output::Stop`]; nothing is taken any more.
@@ -173,6 +181,8 @@ impl Bus {
             stopped: false,
             draining: false,
             accounts_for_calls: true,
+            knows_routines: true,
+            records_due: BTreeSet::new(),
             outbox: Outbox::default(),
             gather: GroupCommit::new(recovered.term),
             commit_wait: None,
@@ -208,6 +218,7 @@ impl Bus {
         }
         bus.read_last_changes();
         bus.read_moves();
+        bus.read_untried_calls();
         bus.run_until_idle();
         bus
     }
@@ -217,6 +228,14 @@ impl Bus {
     #[must_use]
     pub fn without_call_history(self) -> Self {
         Self { accounts_for_calls: false, ..self }
+    }
+
+    /// The same bus, which records no untried calls, names no keys in a forgetting, and does not probe after an ordinary
+    /// success: for the runs of older plans.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn without_routines(self) -> Self {
+        Self { knows_routines: false, ..self }
     }
 
     /// Takes one input. Drain [`poll_output`](Self::poll_output) afterwards.
@@ -241,10 +260,11 @@ impl Bus {
             Input::ReadDone { id, page: Ok(page) } => self.read_done(id, page),
             Input::ReadDone { id, page: Err(error) } => self.read_failed(id, &error),
             Input::TermIs { term } => self.term_is(term),
-            Input::Drain => self.draining = true,
+            Input::Drain => self.drain(),
             Input::Timeout => self.timeout(),
         }
         if !self.stopped {
+            self.write_due_records();
             self.run_until_idle();
         }
         if cfg!(debug_assertions) {
@@ -432,6 +452,10 @@ impl Bus {
             Some(reads::Purpose::LastChange(name)) if damaged => {
                 self.reads.remove(&id);
                 return self.last_change_read(&name, None);
+            }
+            Some(reads::Purpose::UntriedCalls(name)) if damaged => {
+                self.reads.remove(&id);
+                return self.untried_calls_read(&name, None);
             }
             _ => return self.stop(&format!("a read failed: {error}")),
         };

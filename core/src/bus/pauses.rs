@@ -4,15 +4,31 @@
 //! * A courier holds calls that wait for their turn, so it is asked to give those back.
 //! * The calls of a paused courier can be skipped, and a parked lane can be retried or skipped. A retry waits for the resume.
 //! * Pausing or resuming twice is harmless, and is audited twice.
+//! * A bus that cannot tell whether its log was restored pauses all couriers, so that a person decides on their calls.
 
-use super::{AdminAnswer, Bus, ConnId, admin::no_such_service, audit::say_who, existing::Existing};
+use super::{AdminAnswer, Bus, ConnId, admin::no_such_service, audit::say_who, calls::makes_calls, existing::Existing};
 use crate::{
     names::{ServiceName, TokenName},
     pause::{PAUSED, RESUMED},
     wire::{Events, GIVE_BACK},
 };
 
+/// Stands for the operator in the pauses of a bus that cannot tell whether its log was restored.
+pub(crate) const PAUSED_FOR_DOUBT: &str = "$possible-restore";
+
 impl Bus {
+    /// The same bus with all couriers paused by its first commit, since its log may have been restored.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_couriers_paused(mut self) -> Self {
+        let couriers = self.services.values().filter(|service| makes_calls(service));
+        for name in couriers.map(|courier| courier.name.clone()).collect::<Vec<_>>() {
+            self.set_paused(&name, true, Some(&TokenName::of(PAUSED_FOR_DOUBT)));
+        }
+        self.run_until_idle();
+        self
+    }
+
     pub(super) fn set_paused(&mut self, name: &ServiceName, is_paused: bool, by: Option<&TokenName>) -> AdminAnswer {
         let Some(service) = self.services.get_mut(name) else { return no_such_service(name) };
         service.is_paused = is_paused;
@@ -25,10 +41,11 @@ impl Bus {
             self.probe_soon(name);
             self.dirty.insert(name.clone());
         }
+        self.plan_record(name);
         AdminAnswer::Done(position)
     }
 
-    fn recall_calls(&mut self, name: &ServiceName) {
+    pub(super) fn recall_calls(&mut self, name: &ServiceName) {
         let Some(service) = self.services.existing(name) else { return };
         let conns: Vec<ConnId> = service.instances.values().filter_map(|instance| instance.conn).collect();
         for conn in conns {

@@ -5,6 +5,8 @@
 //! * One lane of a service is probed at a time: of those with the fewest failed probes, the one that was parked last.
 //! * If its event completes, the cause may be gone. So all other lanes get a probe at once, which is a *sweep*.
 //! * The gap between two probes grows with the time since the last news: a parking, a success, a new instance or a resume.
+//! * An ordinary success also leads to a sweep, since lanes that always fail would keep the others waiting for their turn. The next
+//!   such sweep waits for a gap, and the longer the more lanes there were.
 //! * Only failures of a handler are probed. A lane that crashes or a move have parked waits for a person.
 
 use std::{cmp::Reverse, time::Duration};
@@ -29,6 +31,9 @@ pub(crate) const PROBED_BY: &str = "$probe";
 /// The gap is this part of the time since the last news.
 const GAPS_IN_QUIET_TIME: u32 = 10;
 
+/// On average, the sweeps after ordinary successes make at most so many probes in the shortest gap.
+const SWEPT_PER_GAP: u32 = 10;
+
 /// The probes of one lane.
 #[derive(Debug, Clone, Default, Hash)]
 pub(super) struct Probe {
@@ -50,6 +55,10 @@ pub(super) struct Probing {
     pub(super) next_at: Option<Timestamp>,
     pub(super) news_at: Timestamp,
     pub(super) parkings: u64,
+    /// An event has completed that was no probe, and no sweep has followed yet.
+    pub(super) has_success: bool,
+    /// The earliest time of that sweep.
+    pub(super) sweep_from: Timestamp,
 }
 
 impl Probe {
@@ -104,10 +113,23 @@ impl Bus {
         self.arm_probe(name);
     }
 
+    /// An event has completed that was no probe.
+    pub(super) fn note_success(&mut self, name: &ServiceName) {
+        let Some(Service { probing, .. }) = self.services.existing_mut(name) else { return };
+        if probing.next_at.is_some() && !probing.has_success && self.knows_routines {
+            probing.has_success = true;
+            self.arm_probe(name);
+        }
+    }
+
     /// A probe that is due sooner keeps its time.
     fn arm_probe(&mut self, name: &ServiceName) {
         let Some(Service { probing, .. }) = self.services.existing_mut(name) else { return };
-        let at = self.now.monotonic + gap(&self.config.limits, self.now.monotonic.since(probing.news_at));
+        let (now, limits) = (self.now.monotonic, &self.config.limits);
+        let mut at = now + gap(limits, now.since(probing.news_at));
+        if probing.has_success {
+            at = at.min(probing.sweep_from.max(now + gap(limits, Duration::ZERO)));
+        }
         if probing.next_at.is_some_and(|armed| armed <= at) {
             return;
         }
@@ -124,7 +146,15 @@ impl Bus {
         service.probing.next_at = None;
         let parked = service.lanes.sorted_where(|_, lane| lane.may_be_probed(limits));
         if parked.is_empty() || !service.takes_probes() {
+            service.probing.has_success = false;
             return;
+        }
+        let now = self.now.monotonic;
+        if service.probing.has_success && service.probing.sweep_from <= now {
+            let for_lanes = (gap(limits, Duration::ZERO) / SWEPT_PER_GAP).saturating_mul(parked.len() as u32);
+            service.probing.sweep_from = now + for_lanes.max(gap(limits, now.since(service.probing.news_at)));
+            self.sweep(name);
+            return self.arm_probe(name);
         }
         let idle = parked.into_iter().filter(|(_, lane)| !lane.probe.is_under_way());
         let chosen = idle.min_by_key(|(_, lane)| (lane.probe.failures, Reverse(lane.probe.parking)));
@@ -163,17 +193,18 @@ impl Bus {
         self.system_event(name, "$Retried", cause, &data);
         if kind == Kind::Single {
             self.sweep(name);
+            self.probe_soon(name);
         }
     }
 
     fn sweep(&mut self, name: &ServiceName) {
         let limits = &self.config.limits;
-        let Some(service) = self.services.existing(name) else { return };
+        let Some(service) = self.services.existing_mut(name) else { return };
+        service.probing.has_success = false;
         let idle = service.lanes.sorted_where(|_, lane| lane.may_be_probed(limits) && !lane.probe.is_under_way());
         for key in idle.into_iter().map(|(key, _)| key.clone()).collect::<Vec<_>>() {
             self.begin_probe(name, &key, Kind::Sweep);
         }
-        self.probe_soon(name);
     }
 
     /// Ends the probe of a lane for an administrator, so that it holds nothing and stands in no line.

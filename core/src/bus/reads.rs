@@ -39,6 +39,8 @@ pub(super) enum Purpose {
     FirstCall { conn: ConnId, service: ServiceName, key: Key, named: Option<Position>, by: Option<TokenName> },
     /// The last change of a service's types, when the bus starts.
     LastChange(ServiceName),
+    /// A courier's record of untried calls, when the bus starts.
+    UntriedCalls(ServiceName),
     /// A service's moves, when the bus starts.
     Moves(ServiceName),
     /// The events that a service wants to move between.
@@ -107,6 +109,7 @@ impl Bus {
             Purpose::Book => self.book_read(page),
             Purpose::Service(name) => self.service_read(&name, id, page),
             Purpose::LastChange(name) => self.last_change_read(&name, Some(page)),
+            Purpose::UntriedCalls(name) => self.untried_calls_read(&name, Some(&page)),
             Purpose::Moves(name) => self.moves_read(&name, page),
             Purpose::MoveCheck(name) => self.check_read(&name, page),
             Purpose::Lane(name, key) => self.lane_read(&name, &key, id, page),

@@ -22,6 +22,7 @@ use super::{
     probes::{Probe, Probing},
     takers::Wanted,
     types::LastChange,
+    untried_calls::CallsInDoubt,
 };
 use crate::{
     event::Event,
@@ -77,6 +78,8 @@ pub(super) struct Service {
     /// By an operator; see [`pauses`](super::pauses).
     pub(super) is_paused: bool,
     pub(super) probing: Probing,
+    /// Of a courier.
+    pub(super) in_doubt: CallsInDoubt,
     pub(super) system_events_skipped: u64,
     pub(super) sizes_told: SizesTold<2>,
 }
@@ -91,6 +94,7 @@ impl Service {
             wanted: BTreeMap::new(),
             is_paused: crate::pause::of_head(&head).is_some(),
             probing: Probing::default(),
+            in_doubt: CallsInDoubt::default(),
             head,
             frontier: record.frontier,
             loaded: record.frontier,

@@ -147,6 +147,12 @@ impl Book {
         persons.filter(|person| !copies::is_handle(person))
     }
 
+    /// The persons of an event's declared fields.
+    #[doc(hidden)]
+    pub fn persons_of(&self, event: &Event) -> impl Iterator<Item = Key> {
+        self.fields_of(event).into_iter().filter_map(|(_, names)| names.into_iter().next())
+    }
+
     /// The latest event that forgot somebody.
     pub fn last_forgetting(&self) -> Option<&Arc<Event>> {
         self.last_forgetting.as_ref()

@@ -13,6 +13,7 @@
 //! | tells a bus that there is something to know | the head of [`key`] among the heads that it recovers |
 //! | removes what is left of deleted values | [`Store::clean`](crate::store::Store::clean) |
 
+mod affected;
 mod book;
 mod change;
 mod copies;
@@ -22,12 +23,16 @@ mod parts;
 mod search;
 mod words;
 
+#[doc(hidden)]
+pub use affected::{ALL_VALUES, AffectedKeys};
 pub use book::Book;
 pub use change::{Change, Rule};
 pub use copies::is_handle;
 pub use leave_out::LeaveOut;
+#[doc(hidden)]
+pub use parts::is_repeated;
 pub use parts::{Part, Salts, Value, has_parts, parts, shown, stored, stored_attributes, values, without};
-pub(crate) use parts::{Separated, is_repeated, redacted};
+pub(crate) use parts::{Separated, redacted};
 pub use search::{Findings, Place, Search};
 
 use crate::names::Key;

@@ -194,7 +194,7 @@ pub(super) fn separated(event: &Event, wanted: &[(&str, Vec<Key>)], salts: &mut 
 }
 
 /// Whether data that is sent again is that of this event. Forgotten fields are left out of the comparison.
-pub(crate) fn is_repeated(known: &Event, sent: &Data) -> bool {
+pub fn is_repeated(known: &Event, sent: &Data) -> bool {
     let mut text = Cow::Borrowed(sent.as_str());
     for part in parts(known).iter().filter(|part| part.salted.is_none()) {
         text = fields::replaced(text.into_owned(), &part.field, |_| part.kind.stand_in()).into();

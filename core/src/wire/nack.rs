@@ -20,7 +20,7 @@ const UNTRIED: &str = ",untried";
 pub const PAUSES_GRANTED: u64 = crate::personal::NOTICE - 1;
 
 /// The `request` of the empty `events` frame by which a bus asks a courier to give back the calls that it is not attempting.
-/// It follows all deliveries, when the courier has set its credit to 0 or an operator has paused it.
+/// It follows all deliveries, when the courier has set its credit to 0, an operator has paused it, or the bus is ending.
 pub const GIVE_BACK: u64 = crate::personal::NOTICE - 2;
 
 /// The handling failed; the event comes again after a back-off. Withdraws later open deliveries of the lane.

@@ -12,6 +12,7 @@ use dacapo_core::{
     trace::{Record, What},
 };
 
+use crate::log::is_shown_by;
 use crate::{
     kinds::Kinds,
     known::Known,
@@ -126,7 +127,7 @@ pub(crate) fn differs(
         return Some(format!("holds {} events", events.len()));
     }
     let Some(log) = log.get(..end) else { return Some(format!("is ahead of the log, which has {}", log.len())) };
-    if let Some((found, durable)) = events.iter().zip(log).find(|(found, durable)| found != *durable) {
+    if let Some((found, durable)) = events.iter().zip(log).find(|(found, durable)| !is_shown_by(durable, found)) {
         return Some(format!("holds {} where {} is durable", found.id, durable.id));
     }
     let (mut beside, mut reached, mut last) = (Beside::default(), 0, Some("log"));

@@ -356,7 +356,10 @@ impl Batch {
             if new.id != event.id {
                 return Err(format!("event {} should follow in the same commit, not {}", new.id, event.id));
             }
-            if new.event_type != event.event_type || new.key != event.key || new.data != event.data {
+            if new.event_type != event.event_type
+                || new.key != event.key
+                || !dacapo_core::personal::is_repeated(event, &new.data)
+            {
                 return Err(format!("event {} was sent with another type, key or payload", new.id));
             }
             let head = event.version.0.saturating_sub(1);

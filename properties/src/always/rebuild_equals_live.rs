@@ -1,6 +1,8 @@
 //! Promise 9: a state depends only on its events, not on how they arrived.
 //!
-//! For that a rebuild must deliver the same events as the live stream, so its pages are compared with the log, too.
+//! A forgetting changes events. So instances are compared only if the same one is the latest that they have obeyed.
+//!
+//! A rebuild must deliver the same events as the live stream, so its pages are compared with the log, too.
 
 use std::{
     collections::{BTreeMap, btree_map::Entry},
@@ -38,8 +40,8 @@ pub const PROMISE: Promise = Promise {
 /// Of a state in a message.
 const VALUE_CHARS_MAX: usize = 150;
 
-/// A service, and whether it is its former release.
-type Release = (ServiceName, bool);
+/// A service, whether it is its former release, and the latest forgetting that it has obeyed.
+type Release = (ServiceName, bool, Position);
 
 /// A digest, and where it was seen.
 #[derive(Debug, Clone)]
@@ -57,6 +59,7 @@ struct Seen {
 pub struct RebuildEqualsLive {
     states: BTreeMap<(Release, u32), Unordered<Key, BTreeMap<Version, Seen>>>,
     views: BTreeMap<Release, BTreeMap<Position, Seen>>,
+    obeyed: BTreeMap<(InstanceName, u64), Position>,
     streams: Streams,
     rebuilds: u64,
     checks: u64,
@@ -71,6 +74,7 @@ impl Observer for RebuildEqualsLive {
         Streams::KINDS
             .and(Kinds::APPLIED)
             .and(Kinds::VIEWED)
+            .and(Kinds::FORGOTTEN)
             .and(Kinds::REBUILD_AT_INSTANCE)
             .and(Kinds::CHECKED)
             .and(Kinds::LOG_REPLACED)
@@ -92,7 +96,7 @@ impl Observer for RebuildEqualsLive {
             What::Applied { service, instance, incarnation, code, key, version, digest, how, .. } => {
                 let how = Some(*how);
                 let now = Seen { digest: *digest, instance: instance.clone(), incarnation: *incarnation, how, when };
-                let states = self.states.entry(((service.clone(), is_former(*incarnation)), *code)).or_default();
+                let states = self.states.entry((self.release(service, &now), *code)).or_default();
                 match states.entry(key.clone()).or_default().entry(*version) {
                     Entry::Occupied(first) => {
                         self.checks += 1;
@@ -107,7 +111,7 @@ impl Observer for RebuildEqualsLive {
             What::Viewed { service, instance, incarnation, position, digest } => {
                 let now =
                     Seen { digest: *digest, instance: instance.clone(), incarnation: *incarnation, how: None, when };
-                match self.views.entry((service.clone(), is_former(*incarnation))).or_default().entry(*position) {
+                match self.views.entry(self.release(service, &now)).or_default().entry(*position) {
                     Entry::Occupied(first) => {
                         self.checks += 1;
                         same(record, || format!("the view at position {position}"), service, first.get(), &now)
@@ -124,6 +128,10 @@ impl Observer for RebuildEqualsLive {
                     Some(flaw) => PROMISE.broken(record, flaw.clone(), &[]),
                     None => Ok(()),
                 }
+            }
+            What::ForgettingObeyed { instance, incarnation, position, .. } => {
+                self.obeyed.insert((instance.clone(), *incarnation), *position);
+                Ok(())
             }
             What::RebuildEnded { .. } => {
                 self.rebuilds += 1;
@@ -161,6 +169,11 @@ impl Observer for RebuildEqualsLive {
 }
 
 impl RebuildEqualsLive {
+    fn release(&self, service: &ServiceName, seen: &Seen) -> Release {
+        let obeyed = self.obeyed.get(&(seen.instance.clone(), seen.incarnation));
+        (service.clone(), is_former(seen.incarnation), obeyed.copied().unwrap_or_default())
+    }
+
     /// The log is another one: behind its end, versions and positions will be of other events.
     fn begin_anew(&mut self, log: &Log) {
         for states in self.states.values_mut() {

@@ -19,6 +19,7 @@ pub(super) const CASES: &[Case] = &[
     ("forgetting_leaves_stand_ins_and_the_stored_form", forgetting_leaves_stand_ins_and_the_stored_form),
     ("forgetting_takes_what_is_before_it_in_its_commit", forgetting_takes_what_is_before_it_in_its_commit),
     ("pages_miss_nothing_behind_large_values_that_are_gone", pages_miss_nothing_behind_large_values_that_are_gone),
+    ("the_keys_of_a_person_are_all_named_or_none", the_keys_of_a_person_are_all_named_or_none),
     ("a_refused_commit_forgets_nobody", a_refused_commit_forgets_nobody),
     ("a_bus_is_told_that_something_is_personal", a_bus_is_told_that_something_is_personal),
 ];
@@ -51,6 +52,17 @@ fn forgetting_leaves_stand_ins_and_the_stored_form(fixture: &mut Fixture) {
         assert_eq!(read.attributes.get(personal::FORGOTTEN), Some(fields));
         assert_eq!(personal::stored(&read), personal::stored(&theirs));
         assert!(matches!(fixture.store.clean(), Ok(Cleaning::Done(_))));
+    }
+}
+
+fn the_keys_of_a_person_are_all_named_or_none(fixture: &mut Fixture) {
+    let (book, mut draft) = declared(fixture);
+    let last = ["user-7", "user-70", "user-7"].map(|key| paid(&book, &mut draft, key))[2].position;
+    fixture.accept(draft);
+    for (person, keys) in [("user-7", &["user-7"][..]), ("to-8", &["user-7", "user-70"]), ("nobody", &[])] {
+        let expected = personal::AffectedKeys::new(keys.iter().copied().map(Key::of).collect(), last);
+        let found = fixture.store.keys_about(&[Key::of(person)]).expect("is read");
+        assert!(found.as_ref().is_none_or(|found| *found == expected), "{person}: {found:?}");
     }
 }
 

@@ -42,6 +42,7 @@ impl Model {
             | Admin::Resume { .. }
             | Admin::Types { .. }
             | Admin::SkipUnreadable { .. }
+            | Admin::Forget { .. }
             | Admin::Audit(_) => {}
         }
     }

@@ -50,6 +50,8 @@ class Client:
         self._resumed = asyncio.Event()
         self._reads = asyncio.Semaphore(READS_OPEN_MAX)
         self._pid, self._is_stopping = 0, False
+        # Whether its service is stopping, and may outlast this connection.
+        self._awaits_couriers = False
         self._openers: dict[bool, urllib.request.OpenerDirector] = {}
         self._queries: Queries | None = None
 
@@ -93,6 +95,12 @@ class Client:
             if not limit.expired():
                 raise
             raise Unanswered(f"no response from the bus at {self.link.address} in {seconds} s: {self.link.trouble}") from None
+        except BusError as error:
+            if error is not self.link.failure or not (self.link.was_closed and self._awaits_couriers):
+                raise
+            # A caller that tries again at once must not keep the couriers from ending.
+            await asyncio.sleep(0.01)
+            raise Unanswered(f"{self.source} is stopping; repeat the request") from None
 
     async def repeated(self, attempt: Callable[[], Awaitable[T]]) -> T:
         """Makes an attempt over each connection, until one is answered."""

@@ -6,7 +6,8 @@ A refusal is certain only if the courier can account for all earlier attempts. A
 * the bus has counted a delivery that this courier has not seen. Its receiver may have crashed, or may still be calling;
 * it was in the log when the bus started, since the counts of deliveries are not durable.
 
-A delivery does not count if the bus says that the former courier gave the call back *untried*: with no attempt that may have acted.
+The last two do not count if the bus says that the call is *untried*: no courier has had it, or each gave it back with no attempt
+that may have acted.
 
 A call is *asked again* if an earlier call of its key has the same idempotency key, or if a restore may have lost such a call.
 Its refusals are in doubt too, except 402: that is the result of the payment under this idempotency key.
@@ -88,12 +89,12 @@ class Doubt:
     def note_delivery(self, delivery: Delivery, bus: BusPast) -> None:
         token, last = delivery.token, self.last_token
         self.last_token = token
-        is_next = token["attempt"] == (last["attempt"] if last else 0) + 1
-        has_missed_one = not is_next and delivery.event.attributes.get(UNTRIED) != str(token["attempt"])
+        is_untried = delivery.event.attributes.get(UNTRIED) == str(token["attempt"])
         if last:
-            self.may_have_acted |= has_missed_one or token["term"] != last["term"]
+            is_next = token["term"] == last["term"] and token["attempt"] == last["attempt"] + 1
+            self.may_have_acted |= not is_next and not is_untried
             return
-        self.may_have_acted = has_missed_one or delivery.event.position <= bus.inherited
+        self.may_have_acted = (token["attempt"] > 1 or delivery.event.position <= bus.inherited) and not is_untried
         self.follows_new_bus = time.monotonic() < bus.new_until
         if time.monotonic() < bus.restored_until:
             self.is_asked_again = True

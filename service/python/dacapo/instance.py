@@ -169,7 +169,8 @@ class Instance(Client, Generic[S]):
                 self._welcomed.set()
             case {"kind": "events"}:
                 if self._personal.is_new_forgetting(frame):
-                    self._drop_states()
+                    # The first notice of a connection may stand for several forgettings.
+                    self._drop_states(self._personal.keys if self.link.is_usable else None)
             case {"kind": "error", "code": "instance_alive"} if not self.options.instance or self.options.pid != os.getpid():
                 # Nobody chose the name for this very process.
                 taken, self._name = self._name, f"{self._name.encode()[:55].decode(errors='ignore')}-{secrets.token_hex(4)}"
@@ -189,10 +190,11 @@ class Instance(Client, Generic[S]):
         self._personal.lose()
         self._lanes.drop_all()
 
-    def _drop_states(self) -> None:
-        self._personal.drop_samples()
+    def _drop_states(self, keys: list[str] | None = None) -> None:
+        if keys is None:
+            self._personal.drop_samples()
         for states in (self.states, self._states_at_events):
-            states.clear(self._personal.forgetting)
+            states.clear(self._personal.forgetting, keys)
 
     async def _handle(self, delivery: Delivery) -> None:
         event = delivery.event

@@ -1,5 +1,7 @@
 """Personal fields: declaring them, and hearing of forgettings."""
 
+import json
+
 from . import exact, ids
 from .changes import FORGOTTEN
 from .client import Client
@@ -7,6 +9,8 @@ from .errors import Lost, Refused
 from .events import Event, Frame
 
 DECLARED = "$PersonalDeclared"
+# The attribute of a forgetting that lists the keys whose events it has changed.
+KEYS = "dacapokeys"
 
 
 class Personal:
@@ -15,6 +19,8 @@ class Personal:
         self.declared: set[tuple[str, str | None, str]] = set()
         # The position and the time of the latest forgetting.
         self.forgetting = self._forgotten_at = 0
+        # Its keys; none if it may have changed any.
+        self.keys: list[str] | None = None
         # Whether a former connection has told of it, and the present one has not.
         self.is_forgetting_in_doubt = False
         # Of each declared type, the latest event that was seen with a value: its position, key and version.
@@ -29,6 +35,7 @@ class Personal:
                 self.declared |= _fields(event["data"]["declared"])
             elif event["type"] == FORGOTTEN:
                 self.forgetting, self._forgotten_at = event["position"], event["time"]
+                self.keys = json.loads(event.get("attributes", {}).get(KEYS, "null"))
                 self.is_forgetting_in_doubt = False
         return before != (self.forgetting, self._forgotten_at)
 

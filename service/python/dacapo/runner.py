@@ -60,9 +60,11 @@ class Runner(Instance[S]):
             return
         for timer in self._timers:
             timer.cancel()
+        self._awaits_couriers = True
         try:
             await asyncio.gather(super().stop(), *(courier.stop() for courier in self._couriers))
         finally:
+            self._awaits_couriers = False
             if self._server:
                 self._server.close()
             await self._stop_following()

@@ -50,7 +50,7 @@ class Skips:
 
 class States(Generic[S]):
     def __init__(self, definition: Definition[S], client: Client, skips: Skips) -> None:
-        # It grows whenever all states are dropped or doubted. What was read before that must not be used.
+        # It grows at each forgetting, and whenever all states are dropped or doubted. What was read before that must not be used.
         self.generation = 0
         self.report: FoldReport | None = None
         self._definition, self._client, self._skips = definition, client, skips
@@ -116,11 +116,15 @@ class States(Generic[S]):
             entry.version = entry.head = entry.changed = entry.seen
             entry.asked, entry.is_doubted = 0, True
 
-    def clear(self, forgetting: int) -> None:
-        """Drops all states. `forgetting` is the position of the latest one that new states will obey."""
-        if self.report and self._entries:
-            self.report.dropped(None)
-        self._entries.clear()
+    def clear(self, forgetting: int, keys: list[str] | None = None) -> None:
+        """Drops the states of these keys, or all. `forgetting` is the position of the latest one that new states will obey."""
+        if keys is None:
+            if self.report and self._entries:
+                self.report.dropped(None)
+            self._entries.clear()
+        for key in keys or ():
+            if key in self._entries:
+                self._drop(key)
         self.generation, self._forgetting = self.generation + 1, forgetting
 
     async def rebuild(self) -> None:

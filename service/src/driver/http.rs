@@ -83,12 +83,13 @@ pub(crate) struct HttpState {
 
 impl HttpState {
     /// The router of the instance's own port. One fallback takes everything: the machine's routes are data.
-    pub(super) fn router(self: &Arc<Self>, routes: Vec<Route>) -> Router {
+    pub(super) fn router(self: &Arc<Self>, routes: Vec<Route>, falls_silent: bool) -> Router {
         let (state, routes) = (Arc::clone(self), Arc::new(routes));
         Router::new().fallback(move |http: axum::http::Request<Body>| async move {
             match probe_of(&routes, http.method().as_str(), http.uri().path()) {
                 Some(probe) => state.respond_to_probe(probe),
-                None => respond(&state, &routes, http, pending()).await,
+                None if falls_silent => respond(&state, &routes, http, pending()).await,
+                None => respond(&state, &routes, http, async { ended() }).await,
             }
         })
     }

@@ -48,7 +48,12 @@ pub use self::{
     run::{DriverError, run, run_among},
 };
 #[cfg(feature = "net")]
-pub(crate) use self::{connect::NO_HTTP, http::Requests, roles::ANY_ROLE, run::run_woken};
+pub(crate) use self::{
+    connect::NO_HTTP,
+    http::Requests,
+    roles::ANY_ROLE,
+    run::{Served, run_woken},
+};
 
 /// How long connecting may take, the WebSocket's greeting included: a host that swallows packets never says no.
 pub const CONNECT_DEADLINE: Duration = Duration::from_secs(5);

@@ -102,30 +102,27 @@ where
     L: Listener,
     L::Addr: Debug,
 {
-    run_woken(machine, &Buses::new(buses), (http, Requests::default()), world, shutdown, &Notify::new(), false)
-        .await
-        .map(drop)
+    let requests = Requests::default();
+    let served = http.map(|listener| Served::start(listener, &requests, &*machine, &world));
+    run_woken(machine, &Buses::new(buses), requests, world, shutdown, &Notify::new(), false).await?;
+    if let Some(served) = served {
+        served.finish().await;
+    }
+    Ok(())
 }
 
 /// The same for a machine that waits for other tasks, too. It gets [`Input::Timeout`] when one of them wakes it.
 /// If it `gives_up`, it also ends when the bus refuses the instance for good, and returns why.
-pub(crate) async fn run_woken<C, L>(
+pub(crate) async fn run_woken<C: Connect>(
     machine: Box<dyn Machine>,
     buses: &Buses<C>,
-    (http, requests): (Option<L>, Requests),
+    requests: Requests,
     world: World,
     mut shutdown: watch::Receiver<bool>,
     wake: &Notify,
     gives_up: bool,
-) -> Result<Option<Refusal>, DriverError>
-where
-    C: Connect,
-    L: Listener,
-    L::Addr: Debug,
-{
+) -> Result<Option<Refusal>, DriverError> {
     let Requests { state: http_state, inbox } = requests;
-    let served =
-        http.map(|listener| Served::start(listener, http_state.router(machine.routes()), !world.hooks.recording()));
     let mut driver = Driver {
         machine,
         buses,
@@ -157,31 +154,31 @@ where
         Err(error) => error.to_string(),
     };
     driver.world.record(What::Stopped { reason });
-    if let (Ok(_), Some(served)) = (&ended, served) {
-        served.finish().await;
-    }
     ended
 }
 
-/// axum's accepting task; it ends with the driver, however that ends.
-struct Served {
+/// axum's accepting task. It ends when this is dropped.
+pub(crate) struct Served {
     task: JoinHandle<()>,
     stop: Arc<FairWatch<bool>>,
 }
 
 impl Served {
-    fn start<L>(listener: L, router: Router, dated: bool) -> Self
+    pub(crate) fn start<L>(listener: L, requests: &Requests, machine: &dyn Machine, world: &World) -> Self
     where
         L: Listener,
         L::Addr: Debug,
     {
         let stop = Arc::new(FairWatch::new(false));
+        // The callers of a simulated process that has died get no response.
+        let (router, dated) =
+            (requests.state.router(machine.routes(), world.hooks.recording()), !world.hooks.recording());
         let task = tokio::spawn(serve(listener, router, Arc::clone(&stop), dated));
         Self { task, stop }
     }
 
     /// Lets answers that are under way leave.
-    async fn finish(mut self) {
+    pub(crate) async fn finish(mut self) {
         self.stop.set(true);
         let _ = timeout(FAREWELL_DEADLINE, &mut self.task).await;
     }

@@ -5,6 +5,7 @@
 
 use std::{
     any::Any,
+    collections::BTreeSet,
     hash::{Hash, Hasher},
     time::Duration,
 };
@@ -158,6 +159,9 @@ any_service! {
     fn caught_up(position: Position);
     fn log_replaced();
     fn values_forgotten();
+    fn begin_refolding(keys: &BTreeSet<Key>) -> bool;
+    fn refold(event: &Event, stored: &Event) -> bool;
+    fn end_refolding() -> bool;
     fn settled(position: Position);
 }
 

@@ -2,19 +2,30 @@
 //!
 //! The bus tells of its latest forgetting after `welcome` and whenever there is a new one, ahead of every later event. So
 //! what was kept up to a position behind a forgetting holds none of its values.
+//!
+//! * Only the keys that a forgetting names are folded anew. If it names none, all are.
+//! * An instance that was away may have missed several. It reads them before it resumes its work.
 
 use std::collections::BTreeSet;
 
 use dacapo_core::{
-    Event, EventType, NewEvent, Position, Receipt,
-    personal::{Book, Change, FORGOTTEN, Rule},
+    Event, EventType, Key, NewEvent, Position, Receipt, Version,
+    personal::{self, AffectedKeys, Book, Change, FORGOTTEN, Rule},
+    planted::Bug,
     store::{EVERY_TYPE, SystemEvent},
-    wire::{Events, Publish},
+    trace::What,
+    wire::{Events, Publish, Read, ReadWhat},
 };
 use serde_json::{Value, json};
 
 use super::{AnyInstance, Purpose, REQUEST_ANSWERED, ids};
 use crate::service::Response;
+
+/// An instance looks for missed forgettings among so many of the latest changes.
+const CHANGES_READ_MAX: u64 = 1_000;
+
+/// With more missed keys, it is faster to fold all.
+const MISSED_KEYS_MAX: usize = 10_000;
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Personal {
@@ -24,6 +35,18 @@ pub(super) struct Personal {
     pub(super) kept: Position,
     /// Which declaration is awaited, or why it was refused, as a sentence.
     pub(super) undeclared: Option<String>,
+    pub(super) missed: Option<MissedForgettings>,
+    /// See [`Machine::record_forgettings`](super::Machine::record_forgettings).
+    pub(super) is_recorded: bool,
+}
+
+/// Forgettings that have happened while the instance had no session, and that it has yet to obey.
+#[derive(Debug, Clone)]
+pub(super) struct MissedForgettings {
+    /// Those up to here are obeyed.
+    after: Position,
+    /// Of those that are known so far.
+    keys: BTreeSet<Key>,
 }
 
 impl Personal {
@@ -72,21 +95,94 @@ impl AnyInstance {
         if former.last_forgetting().map_or(latest.position <= self.personal.kept, |known| known == latest) {
             return;
         }
+        let keys = AffectedKeys::named_in(latest);
         self.forms.forget_data();
         // A handler can list events of any type, so this concerns every service.
         self.drop_queries();
         self.deliveries.note_forgetting();
         self.requests.note_forgetting();
+        let may_have_missed = self.connection.is_identifying() && !self.config.planted.is(Bug::EarlierForgettingMissed);
+        match keys {
+            Some(keys) if may_have_missed && self.identity.position() > Position::ZERO => {
+                let obeyed = former.last_forgetting().map_or(self.personal.kept, |known| known.position);
+                let none_yet = MissedForgettings { after: obeyed.min(self.identity.position()), keys: BTreeSet::new() };
+                self.personal.missed.get_or_insert(none_yet).keys.extend(keys);
+            }
+            _ if may_have_missed => self.obey(None),
+            keys => self.obey(keys.as_ref()),
+        }
+    }
+
+    /// Whether the session must wait for the forgettings that were missed.
+    pub(super) fn reads_missed_forgettings(&mut self) -> bool {
+        let Some(latest) = self.personal.missed.as_ref().and(self.personal.book.last_forgetting()) else {
+            return false;
+        };
+        self.read_forgettings(Version(latest.version.0.saturating_sub(CHANGES_READ_MAX)), true);
+        true
+    }
+
+    fn read_forgettings(&mut self, after: Version, is_first: bool) {
+        let request = self.questions.ask(Purpose::Forgettings { is_first }, self.now.monotonic);
+        self.send(Read { request, what: ReadWhat::Key { key: personal::key(), after, types: Vec::new() } });
+    }
+
+    /// There is no page if the bus has refused the read.
+    pub(super) fn forgettings_read(&mut self, page: Option<&Events>, is_first: bool) {
+        if let Some(mut missed) = self.personal.missed.take() {
+            let known = page.filter(|page| missed.add(&page.events, is_first));
+            if let Some(last) = known.filter(|page| page.more).and_then(|page| page.events.last()) {
+                self.personal.missed = Some(missed);
+                return self.read_forgettings(last.version, false);
+            }
+            self.obey(known.map(|_| &missed.keys));
+        }
+        self.resume();
+    }
+
+    /// Drops what was folded from these keys, or from all.
+    fn obey(&mut self, keys: Option<&BTreeSet<Key>>) {
+        self.personal.missed = None;
         // The answers to calls may hold copies, and can be of any type.
         let may_lack = |event_type| !self.outsides.is_empty() || self.personal.may_lack_values(event_type);
         let [states, view] = [&self.types, &self.view_types].map(|types| types.iter().any(may_lack));
-        if states {
-            self.drop_states(0, &BTreeSet::new());
+        match keys {
+            _ if !states => {}
+            Some(keys) => {
+                let dropped = keys.iter().filter(|key| self.states.remove(key)).cloned().collect();
+                self.note_dropped(dropped);
+            }
+            None => self.drop_states(0, &BTreeSet::new()),
         }
-        if view {
-            self.service.values_forgotten();
-            self.follow_view_anew();
+        match keys {
+            _ if !view => {}
+            Some(keys) => self.refold_view(keys),
+            None => self.forget_view(),
         }
+        if let Some(latest) = self.personal.book.last_forgetting().filter(|_| self.personal.is_recorded) {
+            self.record(What::ForgettingObeyed {
+                service: self.name.clone(),
+                instance: self.config.name.clone(),
+                incarnation: self.config.incarnation,
+                position: latest.position,
+            });
+        }
+    }
+}
+
+impl MissedForgettings {
+    /// Takes a page of the changes. Returns whether all keys are still known.
+    fn add(&mut self, changes: &[std::sync::Arc<Event>], is_first: bool) -> bool {
+        if is_first && changes.first().is_none_or(|first| first.version > Version(1) && first.position > self.after) {
+            return false;
+        }
+        for event in changes.iter().filter(|event| event.position > self.after) {
+            if let Some(Change::Forgotten(_)) = Change::of(event) {
+                let Some(keys) = AffectedKeys::named_in(event) else { return false };
+                self.keys.extend(keys);
+            }
+        }
+        self.keys.len() <= MISSED_KEYS_MAX
     }
 }
 

@@ -167,7 +167,7 @@ impl AnyInstance {
             key: None,
         });
         self.service.log_replaced();
-        self.personal.kept = Position::ZERO;
+        (self.personal.kept, self.personal.missed) = (Position::ZERO, None);
         self.identity = Identity { witness: None, replaced: self.identity.replaced + 1 };
         self.states = States::new(self.service.new_state());
         self.fetches = Fetches::default();

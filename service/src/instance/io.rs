@@ -170,6 +170,9 @@ pub trait Machine: Send {
     /// Lets a GET show states of different times, as in 0.7.0. The simulator calls this for older plans.
     #[doc(hidden)]
     fn trust_responses(&mut self) {}
+    /// Lets it record when it has obeyed a forgetting. The simulator calls this for plans that forget persons.
+    #[doc(hidden)]
+    fn record_forgettings(&mut self) {}
     /// Lets it end at once, and treat calls as 0.6.0 did. The simulator calls this for older plans.
     #[doc(hidden)]
     fn behave_as_0_6(&mut self) {}

@@ -12,7 +12,7 @@
 //! | `public`, `erased` | the machine with the type of its service, and without it |
 //! | `session` | connect, `hello`, `welcome`, heartbeats, coming back |
 //! | `identity` | whether the log is still the same one, asked at the beginning of each session |
-//! | `forgetting` | declaring personal fields; folding anew when a person was forgotten |
+//! | `forgetting`, `refolding` | declaring personal fields; folding states and the view anew when a person was forgotten |
 //! | `questions` | what was asked of the bus under a number |
 //! | `states`, `fetches` | the states in memory; bringing one up to its head |
 //! | `forms` | events in today's form; keys that an unreadable event stops |
@@ -65,6 +65,7 @@ mod read_models;
 mod rebuild;
 mod reconcile;
 mod record;
+mod refolding;
 mod requests;
 mod session;
 mod states;
@@ -390,6 +391,8 @@ impl AnyInstance {
             Purpose::Checkpoint(place) => self.checkpoint_read(place, &page),
             Purpose::EndOfLog(asked_at) => self.end_of_log_read(asked_at, page.position),
             Purpose::Heads => self.heads_page(page),
+            Purpose::Forgettings { is_first } => self.forgettings_read(Some(&page), is_first),
+            Purpose::Refolding => self.refolding_page(&page),
             Purpose::Proof => self.proved(&page),
             Purpose::Identity
             | Purpose::TakenTypes
@@ -454,7 +457,12 @@ impl AnyInstance {
     }
 
     fn drop_states(&mut self, down_to: usize, except: &BTreeSet<Key>) {
-        for key in self.states.shrink(down_to, except) {
+        let dropped = self.states.shrink(down_to, except);
+        self.note_dropped(dropped);
+    }
+
+    fn note_dropped(&mut self, keys: Vec<Key>) {
+        for key in keys {
             self.rebuild.forget(&key);
             self.record(What::Forgotten {
                 service: self.name.clone(),
@@ -577,6 +585,10 @@ impl Machine for AnyInstance {
 
     fn trust_responses(&mut self) {
         self.trusts_responses = true;
+    }
+
+    fn record_forgettings(&mut self) {
+        self.personal.is_recorded = true;
     }
 
     fn record_times(&mut self) {

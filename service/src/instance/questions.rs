@@ -28,6 +28,10 @@ pub(super) enum Purpose {
     Skips(u64),
     /// The service's personal fields, by the place of their rule.
     Declaration(usize),
+    /// A page of the forgettings that were missed.
+    Forgettings { is_first: bool },
+    /// A page of a key that the view folds again.
+    Refolding,
     /// The types that the releases of the service have taken.
     TakenTypes,
     /// The report of a failed tick, by the place of its timer.

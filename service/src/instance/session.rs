@@ -235,6 +235,9 @@ impl AnyInstance {
 
     /// Goes on with everything: the log is known.
     pub(super) fn resume(&mut self) {
+        if self.reads_missed_forgettings() {
+            return;
+        }
         if let Link::Up(session) = &mut self.connection.link {
             session.resumed = true;
         }
@@ -268,6 +271,11 @@ impl AnyInstance {
                 self.questions.end(number);
                 self.timers.report_answered(timer, passing);
             }
+            Some((number, Some(super::Purpose::Forgettings { is_first }))) if !passing => {
+                self.questions.end(number);
+                self.forgettings_read(None, is_first);
+            }
+            Some((_, Some(super::Purpose::Refolding))) if !passing => self.forget_view(),
             Some((number, Some(super::Purpose::Publish(id)))) if !passing => {
                 self.questions.end(number);
                 self.answer_refusal(id, &format!("the bus did not take the events: {}; {}", error.message, error.help));

@@ -192,6 +192,11 @@ impl States {
         }
     }
 
+    /// Returns whether there was such a state.
+    pub(super) fn remove(&mut self, key: &Key) -> bool {
+        self.entries.remove(key).and_then(|entry| self.order.remove(&entry.used)).is_some()
+    }
+
     /// Drops the least recently used states that nobody needs until `states_max` are left; returns their keys.
     pub(super) fn shrink(&mut self, states_max: usize, needed: &BTreeSet<Key>) -> Vec<Key> {
         let surplus = self.entries.len().saturating_sub(states_max);

@@ -16,7 +16,7 @@ use dacapo_core::{
     wire::{Credit, Events, Rebuild},
 };
 
-use super::{AnyInstance, CatchingUp, Purpose, Waiter};
+use super::{AnyInstance, CatchingUp, Purpose, Waiter, refolding::Refolding};
 use crate::form::Unreadable;
 
 /// Pages that the bus may send ahead: one is worked on while others are under way.
@@ -49,6 +49,7 @@ pub(super) struct View {
     waiters: BTreeSet<(Position, Waiter)>,
     /// Pages whose credit has not been given back.
     taken: u32,
+    pub(super) refolding: Refolding,
 }
 
 impl View {
@@ -62,8 +63,15 @@ impl View {
     }
 
     pub(super) fn place(&mut self, source: &Key, gather: Key, value: String) {
-        if let Some(former) = self.placed.insert(source.clone(), gather.clone())
-            && former != gather
+        if self.placed.get(source) != Some(&gather) {
+            self.remove(source);
+            self.placed.insert(source.clone(), gather.clone());
+        }
+        self.gathered.entry(gather).or_default().insert(source.clone(), value);
+    }
+
+    pub(super) fn remove(&mut self, source: &Key) {
+        if let Some(former) = self.placed.remove(source)
             && let Some(sources) = self.gathered.get_mut(&former)
         {
             sources.remove(source);
@@ -71,7 +79,15 @@ impl View {
                 self.gathered.remove(&former);
             }
         }
-        self.gathered.entry(gather).or_default().insert(source.clone(), value);
+    }
+
+    /// Whether it lacks no event.
+    pub(super) fn is_whole(&self) -> bool {
+        self.unreadable.is_empty()
+    }
+
+    fn is_usable(&self) -> bool {
+        self.met_present && !self.refolding.is_under_way()
     }
 
     fn leave_out(&mut self, event: Unreadable) {
@@ -111,22 +127,34 @@ impl AnyInstance {
 
     /// Opens the stream, after what was seen last.
     pub(super) fn follow_view(&mut self) {
-        if !self.view_types.is_empty() {
+        if self.view.refolding.is_under_way() {
+            self.begin_refolding();
+        } else if !self.view_types.is_empty() {
             self.ask_for_view(Purpose::View);
         }
     }
 
-    /// Empties the view and follows the log again. Whoever waits goes on waiting.
-    pub(super) fn follow_view_anew(&mut self) {
+    /// Empties the view after a forgetting, and follows the log again. Whoever waits goes on waiting.
+    pub(super) fn forget_view(&mut self) {
+        self.service.values_forgotten();
         let is_repeat = self.view.is_repeat || self.view.met_present;
         let View { waiters, probe_at, .. } = std::mem::take(&mut self.view);
         self.view = View { position: self.service.followed(), is_repeat, waiters, probe_at, ..View::default() };
+        self.stop_following();
+        if self.connection.is_up() {
+            self.follow_view();
+        }
+    }
+
+    /// Ends all streams and reads that feed the view.
+    pub(super) fn stop_following(&mut self) {
+        self.view.probe = None;
         for request in self.questions.numbers_of(&[Purpose::View, Purpose::Probe]) {
             self.questions.end(request);
             self.send(Credit { request: Some(request), credit: 0 });
         }
-        if self.connection.is_up() {
-            self.follow_view();
+        for request in self.questions.numbers_of(&[Purpose::Refolding]) {
+            self.questions.end(request);
         }
     }
 
@@ -191,18 +219,22 @@ impl AnyInstance {
         if let Some(digest) = self.service.follow_stored(event, stored) {
             self.record_viewed(event, digest);
         }
-        let doing = || Doing::of(&self.config.name, "views", event);
-        let contribution = match self.panics.around(|| underway::calling(doing, || self.service.contribute(event))) {
-            Ok(Some(contribution)) => contribution,
-            Ok(None) => return,
-            Err(panic) => return self.view.leave_out(Unreadable::by_panic(&self.name, event, &panic)),
-        };
-        let gather = contribution.gather;
-        self.view.place(&event.key, gather.clone(), contribution.value);
-        if self.config.record {
+        if let Some(gather) = self.place_in_view(event).filter(|_| self.config.record) {
             let gathered = self.view.gathered.get(&gather);
             self.record_viewed(event, underway::digest_with_value(StableHasher::digest(0, &gathered), &gathered));
         }
+    }
+
+    /// Returns the key under which the event's contribution is gathered, if it makes one.
+    pub(super) fn place_in_view(&mut self, event: &Event) -> Option<Key> {
+        let doing = || Doing::of(&self.config.name, "views", event);
+        let made = self.panics.around(|| underway::calling(doing, || self.service.contribute(event)));
+        let contribution = made.unwrap_or_else(|panic| {
+            self.view.leave_out(Unreadable::by_panic(&self.name, event, &panic));
+            None
+        })?;
+        self.view.place(&event.key, contribution.gather.clone(), contribution.value);
+        Some(contribution.gather)
     }
 
     fn record_viewed(&mut self, event: &Event, digest: u64) {
@@ -215,10 +247,10 @@ impl AnyInstance {
         });
     }
 
-    fn view_reached(&mut self, position: Position) {
+    pub(super) fn view_reached(&mut self, position: Position) {
         self.view.position = self.view.position.max(position);
         self.prove(self.view.position);
-        while self.view.met_present
+        while self.view.is_usable()
             && let Some((at_least, _)) = self.view.waiters.first()
             && *at_least <= self.view.position
         {
@@ -252,7 +284,7 @@ impl AnyInstance {
 
     /// Whether the view is good for somebody who has read it and wants `at_least`; if not, they are woken later.
     pub(super) fn view_suffices(&mut self, waiter: Waiter, at_least: Position) -> bool {
-        if self.view_types.is_empty() || (self.view.met_present && self.view.position >= at_least) {
+        if self.view_types.is_empty() || (self.view.is_usable() && self.view.position >= at_least) {
             return true;
         }
         self.view.waiters.insert((at_least, waiter));
@@ -277,7 +309,7 @@ impl AnyInstance {
         });
         let wanted = !self.view.waiters.is_empty();
         self.view.probe_at = wanted.then(|| self.now.monotonic + PROBE_EVERY);
-        if wanted && self.view.met_present && self.view.probe.is_none() && self.connection.is_up() {
+        if wanted && self.view.is_usable() && self.view.probe.is_none() && self.connection.is_up() {
             self.view.probe = Some((self.ask_for_view(Purpose::Probe), self.input));
         }
     }

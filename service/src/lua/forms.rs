@@ -75,7 +75,10 @@ impl LuaService {
             (hidden("lacks", name), Some(Arc::new(json!(list))))
         };
         let stops = names.iter().map(stop).collect();
-        self.gathered().take_values(event, stops)
+        let mut gathered = self.gathered();
+        let mut change = gathered.take_values(event, stops);
+        gathered.link(event.key.as_str(), &mut change);
+        change
     }
 
     /// Fails if a gathered value lacks an event that was not skipped.

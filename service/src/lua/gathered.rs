@@ -43,6 +43,9 @@ pub(super) fn is_hidden(name: &str) -> bool {
     name.starts_with('\u{2}')
 }
 
+/// The hidden value that says up to which position [linked keys](super::refolding) are marked.
+const MARKED_UNTIL: &str = "\u{2}marked until";
+
 fn name_of_found(position: Position) -> String {
     hidden("found", &format!("{:020}", position.0))
 }
@@ -78,6 +81,8 @@ pub(super) struct Gathered {
     found: BTreeSet<String>,
     /// The latest events whose rebuild handlers have failed.
     failed: BTreeSet<Position>,
+    /// A part of the log was followed without marking linked keys.
+    lacks_marks: bool,
 }
 
 impl Gathered {
@@ -85,13 +90,20 @@ impl Gathered {
         let Snapshot { position, values, foreign, versions, live } = snapshot;
         let tables = Tables::of(values, foreign, versions);
         let found = tables.names(&hidden("found", ""));
-        Self { tables, position, live, found, ..Self::default() }
+        let mut gathered = Self { tables, position, live, found, ..Self::default() };
+        gathered.check_marks();
+        gathered
+    }
+
+    fn check_marks(&mut self) {
+        self.lacks_marks = self.value(MARKED_UNTIL).and_then(|until| until.as_u64()).unwrap_or(0) != self.position.0;
     }
 
     /// Lets the store hold what memory has no room for. If `is_partial`, the snapshot has left that out.
     pub(super) fn back_by(&mut self, saved: Saved, is_partial: bool) {
         self.tables.back_by(saved, is_partial);
         self.found = self.tables.names(&hidden("found", ""));
+        self.check_marks();
     }
 
     /// What is left of a snapshot if all that the log can tell is made again from it.
@@ -197,7 +209,34 @@ impl Gathered {
         }
         self.tables.set_version(event.key.clone(), event.version);
         self.position = event.position;
+        if !self.lacks_marks {
+            change.values.push((MARKED_UNTIL.to_owned(), Some(Arc::new(event.position.0.into()))));
+        }
         change
+    }
+
+    /// Marks a name as linked.
+    pub(super) fn link(&mut self, name: &str, change: &mut Change) {
+        let mark = hidden("linked", name);
+        if !self.lacks_marks && !self.tables.is_in_memory(&mark) {
+            let value = Some(Arc::new(Value::Bool(true)));
+            self.tables.set(mark.clone(), value.clone());
+            change.values.push((mark, value));
+        }
+    }
+
+    /// Whether a key's value comes from its own events alone, and nothing else comes from those.
+    pub(super) fn stands_alone(&self, key: &Key) -> bool {
+        !self.lacks_marks && !self.is_foreign(key.as_str()) && self.value(&hidden("linked", key.as_str())).is_none()
+    }
+
+    /// Replaces the values of keys that stand alone, and drops what is remembered of their events.
+    pub(super) fn replace(&mut self, values: Writes) -> Change {
+        self.recent.retain(|recent| !values.contains_key(recent.event.key.as_str()));
+        for (key, value) in &values {
+            self.tables.set(key.clone(), value.clone());
+        }
+        Change { position: self.position, values: values.into_iter().collect(), ..Change::default() }
     }
 
     /// From now on, reads of this key are answered from here.

@@ -52,6 +52,7 @@ mod machine;
 mod memo;
 mod numbers;
 mod old;
+mod refolding;
 mod registered;
 mod run;
 mod script;

@@ -31,6 +31,7 @@ use super::{
     limits::LuaLimits,
     memo::{After, Memo},
     old::{self, Journal, Meaning},
+    refolding::Refolding,
     run::{Doing, Run},
     script::{Script, ScriptError},
     sent_from::SentFrom,
@@ -68,12 +69,13 @@ pub struct LuaService {
     pub(super) warned: Mutex<Warned>,
     pub(super) gathered: Mutex<Gathered>,
     pub(super) memo: Mutex<Memo>,
+    pub(super) refolding: Mutex<Refolding>,
     /// The types whose late listeners have needed the state without their event.
     pub(super) stateful_listeners: Mutex<BTreeSet<EventType>>,
     pub(super) read_failure: ReadFailure,
     /// What listeners wrote that nothing rebuilds, until their completion is committed.
     pending: Mutex<BTreeMap<Position, BTreeMap<String, Live>>>,
-    store: Option<Arc<dyn StateStore>>,
+    pub(super) store: Option<Arc<dyn StateStore>>,
     /// Of what the store had when this life began.
     checkpoint: Option<Checkpoint>,
 }
@@ -112,6 +114,7 @@ impl LuaService {
             warned: Mutex::default(),
             gathered: Mutex::default(),
             memo: Mutex::default(),
+            refolding: Mutex::default(),
             stateful_listeners: Mutex::default(),
             read_failure: ReadFailure::default(),
             pending: Mutex::default(),
@@ -467,10 +470,23 @@ impl Service for LuaService {
     fn values_forgotten(&self) {
         self.memo.lock().unwrap_or_else(PoisonError::into_inner).forget();
         *self.journal() = Journal::default();
+        *self.refolding() = Refolding::default();
         self.gathered().follow_again();
         if let Some(store) = &self.store {
             store.clear();
         }
+    }
+
+    fn begin_refolding(&self, keys: &BTreeSet<Key>) -> bool {
+        self.begin_to_refold(keys)
+    }
+
+    fn refold(&self, event: &Event, stored: &Event) -> bool {
+        self.refold_event(event, stored)
+    }
+
+    fn end_refolding(&self) -> bool {
+        self.save_refolded()
     }
 
     fn personal(&self) -> Vec<dacapo_core::personal::Rule> {

@@ -56,6 +56,10 @@ impl Tables {
         }
     }
 
+    pub(super) fn is_in_memory(&self, name: &str) -> bool {
+        self.values.contains_key(name)
+    }
+
     pub(super) fn set(&mut self, name: String, value: Option<Arc<Value>>) {
         if value.is_some() || self.is_partial {
             self.values.insert(name, value);

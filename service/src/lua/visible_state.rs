@@ -179,11 +179,16 @@ impl LuaService {
             let written = Written { value, line: String::new() };
             return self.gathered().take(event, [(event.key.as_str().to_owned(), written)].into(), is_asked_for);
         }
-        let mut looked_elsewhere = false;
+        let mut linked = Vec::new();
         let called = self.rebuild(event, &mut |asked| {
-            looked_elsewhere |= asked != event.key.as_str();
+            linked.extend((asked != event.key.as_str()).then(|| asked.to_owned()));
             Ok(self.gathered().value(asked))
         });
+        let looked_elsewhere = !linked.is_empty();
+        if looked_elsewhere || called.as_ref().is_some_and(|it| it.result.is_err() || it.run.writes_beside(&event.key))
+        {
+            linked.push(event.key.to_string());
+        }
         if let Some(called) = &called {
             self.remember(event, own.as_ref(), called, looked_elsewhere);
         }
@@ -208,6 +213,9 @@ impl LuaService {
         let (changed, registered) = (run.changed(&event.key), &self.vm.registered);
         let mut gathered = self.gathered();
         let mut change = gathered.take(event, run.writes, is_asked_for);
+        for name in linked {
+            gathered.link(&name, &mut change);
+        }
         if holds_a_number {
             gathered.make_foreign(&event.key, &mut change);
         }

@@ -6,8 +6,8 @@
 //! * the bus has counted a delivery that this courier has not seen. Its receiver may have crashed, or may still be calling;
 //! * it was in the log when the bus started, since the counts of deliveries are not durable.
 //!
-//! A delivery does not count if the bus says that the former courier gave the call back *untried*: with no attempt that may
-//! have acted.
+//! The last two do not count if the bus says that the call is *untried*: no courier has had it, or each gave it back with no
+//! attempt that may have acted.
 //!
 //! A call is *asked again* if an earlier call of its key has the same idempotency key, or if a restore may have lost such a
 //! call. Its refusals are in doubt too, except 402: that is the result of the payment under this idempotency key. So a
@@ -154,14 +154,14 @@ impl Doubts {
         let is_untried = event.attributes.get(UNTRIED).is_some_and(|attempt| attempt.parse() == Ok(token.attempt));
         if let Some(doubt) = self.get_mut(event) {
             let last = std::mem::replace(&mut doubt.last_delivery, *token);
-            let has_missed_one = token.attempt != last.attempt.saturating_add(1) && !is_untried;
-            doubt.may_have_acted |= token.term != last.term || has_missed_one;
+            let is_next = token.term == last.term && token.attempt == last.attempt.saturating_add(1);
+            doubt.may_have_acted |= !is_next && !is_untried;
             return;
         }
         if self.calls.len() >= CALLS_MAX {
             self.calls.pop_first();
         }
-        let may_have_acted = (token.attempt > 1 && !is_untried) || event.position <= self.inherited;
+        let may_have_acted = (token.attempt > 1 || event.position <= self.inherited) && !is_untried;
         let mut doubt = Doubt {
             call: event.id.clone(),
             last_delivery: *token,

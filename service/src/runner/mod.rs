@@ -295,8 +295,10 @@ impl ServiceRunner {
         // Answers are small, so they are sent without delay. If a socket refuses that, it is only slower.
         let listener = listener.map(|listener| listener.tap_io(|stream| drop(stream.set_nodelay(true))));
         let (shutdown, told) = watch::channel(false);
-        // The first one serves HTTP.
-        let mut http = (listener, self.requests);
+        // The port stays open until the couriers have ended too, so that no caller finds it closed while the process lives.
+        let served = listener.map(|listener| driver::Served::start(listener, &self.requests, &*machine, &world));
+        // The first one takes the requests.
+        let mut http = self.requests;
         // A script logs its own failures.
         let logs_failures = self.routes.is_some();
         let drivers = [(machine, Arc::default())].into_iter().chain(couriers).map(|(machine, wake)| {
@@ -311,12 +313,21 @@ impl ServiceRunner {
         let mut running = try_join_all(drivers);
         tokio::select! {
             biased;
-            ended = &mut running => return ended.map(drop),
+            ended = &mut running => {
+                if let Some(served) = served {
+                    served.finish().await;
+                }
+                return ended.map(drop);
+            }
             () = asked => {}
         }
         tracing::info!(service = %self.service, "the service is shutting down");
         shutdown.send_replace(true);
-        running.await.map(drop)
+        running.await?;
+        if let Some(served) = served {
+            served.finish().await;
+        }
+        Ok(())
     }
 }
 

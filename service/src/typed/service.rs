@@ -450,6 +450,10 @@ impl<E: Entities, C: Clone + Send + Sync + 'static> Service for Typed<E, C> {
         views.find_map(|view| (view.contribute)(event))
     }
 
+    fn begin_refolding(&self, _: &std::collections::BTreeSet<Key>) -> bool {
+        true
+    }
+
     fn read_models(&self) -> Vec<AnyReadModel> {
         self.schema.read_models_on_own_keys()
     }

@@ -1,4 +1,4 @@
-//! What a script's state comes to when the log is replaced, while the service runs and between two lives, and what
+//! What a script's state comes to when the log is replaced or a person forgotten, while the service runs and between two lives, and what
 //! becomes of state files of earlier versions.
 #![cfg(feature = "lua")]
 
@@ -14,6 +14,8 @@ use dacapo_service::{
     lua::{LuaMachine, LuaService, LuaSettings, Script, StateAt},
 };
 use serde_json::{Value, json};
+
+mod forgetting;
 
 /// The script whose state an earlier version has kept.
 const PURSES: &str = include_str!("released/purses.lua");
@@ -47,12 +49,15 @@ struct Played {
     /// After which positions the log was followed.
     followed: Vec<u64>,
     answers: BTreeMap<u64, Value>,
+    /// It is told before the first answer of a session.
+    owes_notice: bool,
 }
 
 impl Played {
     fn new(service: LuaService, log: Vec<Arc<Event>>) -> Self {
         let machine = LuaMachine::new(service, InstanceConfig::new(InstanceName::of("purses-1"), 7));
-        let mut played = Self { machine, log, at: 0, asked: 0, followed: Vec::new(), answers: BTreeMap::new() };
+        let mut played =
+            Self { machine, log, at: 0, asked: 0, followed: Vec::new(), answers: BTreeMap::new(), owes_notice: false };
         played.tell(Input::Started);
         played
     }
@@ -79,6 +84,9 @@ impl Played {
 
     fn answer(&mut self, frame: ToBus) {
         let position = Position(self.log.len() as u64);
+        if std::mem::replace(&mut self.owes_notice, matches!(frame, ToBus::Hello(_))) {
+            self.notify();
+        }
         match frame {
             ToBus::Hello(_) => self.say(Welcome {
                 term: Term(1),

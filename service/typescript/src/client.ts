@@ -40,6 +40,8 @@ export class Client {
   replacements = 0;
   /** How many calls the program has made. Each may have brought it values. */
   calls = 0;
+  /** Whether its service is stopping, and may outlast this connection. */
+  protected awaitsCouriers = false;
   private readonly reads = new Semaphore(READS_OPEN_MAX);
   private latest?: Mark;
   private resumed = new Latch();
@@ -67,7 +69,14 @@ export class Client {
     const [{ link }, { timeoutMs }] = [this, this.settings];
     if (!this.running) throw new BusError("this client was not started; call `start`");
     this.calls++;
-    return within(timeoutMs, () => new Unanswered(`no response from the bus at ${link.address} in ${timeoutMs} ms: ${link.trouble}`), work);
+    try {
+      return await within(timeoutMs, () => new Unanswered(`no response from the bus at ${link.address} in ${timeoutMs} ms: ${link.trouble}`), work);
+    } catch (error) {
+      if (error !== link.failure || !(link.wasClosed && this.awaitsCouriers)) throw error;
+      // A caller that tries again at once must not keep the couriers from ending.
+      await new Promise((resolve) => setTimeout(resolve, 10));
+      throw new Unanswered(`${this.source} is stopping; repeat the request`);
+    }
   }
 
   /** Makes an attempt over each connection, until one is answered. */

@@ -7,7 +7,8 @@
  * - the bus has counted a delivery that this courier has not seen. Its receiver may have crashed, or may still be calling;
  * - it was in the log when the bus started, since the counts of deliveries are not durable.
  *
- * A delivery does not count if the bus says that the former courier gave the call back *untried*: with no attempt that may have acted.
+ * The last two do not count if the bus says that the call is *untried*: no courier has had it, or each gave it back with no attempt
+ * that may have acted.
  *
  * A call is *asked again* if an earlier call of its key has the same idempotency key, or if a restore may have lost such a call.
  * Its refusals are in doubt too, except 402: that is the result of the payment under this idempotency key.
@@ -83,13 +84,13 @@ export class Doubt {
   noteDelivery({ token, event, previous }: Delivery, bus: BusPast): void {
     const last = this.lastToken;
     this.lastToken = token;
-    const isNext = token.attempt === (last?.attempt ?? 0) + 1;
-    const hasMissedOne = !isNext && event.attributes?.[UNTRIED] !== String(token.attempt);
+    const isUntried = event.attributes?.[UNTRIED] === String(token.attempt);
     if (last) {
-      this.mayHaveActed ||= hasMissedOne || token.term !== last.term;
+      const isNext = token.term === last.term && token.attempt === last.attempt + 1;
+      this.mayHaveActed ||= !isNext && !isUntried;
       return;
     }
-    this.mayHaveActed = hasMissedOne || event.position <= bus.inherited;
+    this.mayHaveActed = (token.attempt > 1 || event.position <= bus.inherited) && !isUntried;
     this.followsNewBus = performance.now() < bus.newUntil;
     if (performance.now() < bus.restoredUntil) this.isAskedAgain = true;
     else if (previous === 0) this.isAskedAgain = false;

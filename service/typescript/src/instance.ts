@@ -171,7 +171,9 @@ export class Instance<State> extends Client {
         this.welcomedAt = frame.position;
         return this.welcomed.open();
       case "events":
-        return this.personal.isNewForgetting(frame) ? this.dropStates() : undefined;
+        if (!this.personal.isNewForgetting(frame)) return;
+        // The first notice of a connection may stand for several forgettings.
+        return this.dropStates(this.link.isUsable ? this.personal.keys : undefined);
       case "error":
         if (frame.position !== undefined) return this.lanes.hear(frame);
         // Nobody chose the name for this very process.
@@ -253,9 +255,9 @@ export class Instance<State> extends Client {
     throw new Lost(`another instance is called ${taken}, so this one goes on as ${this.name}`);
   }
 
-  private dropStates(): void {
-    this.personal.samples.clear();
-    for (const states of [this.states, this.statesAtEvents]) states.clear(this.personal.forgetting.position);
+  private dropStates(keys?: readonly string[]): void {
+    if (!keys) this.personal.samples.clear();
+    for (const states of [this.states, this.statesAtEvents]) states.clear(this.personal.forgetting.position, keys);
   }
 
   private async fold({ event, previous, generation }: Delivery): Promise<void> {

@@ -9,12 +9,16 @@ import type { Page, Receipts } from "./frames.js";
 import { digest } from "./ids.js";
 
 const DECLARED = "$PersonalDeclared";
+/** The attribute of a forgetting that lists the keys whose events it has changed. */
+const KEYS = "dacapokeys";
 
 export class Personal {
   /** What the log declares. */
   declared: Rule[] = [];
   /** The latest forgetting. */
   forgetting = { position: 0, time: 0 };
+  /** Its keys; undefined if it may have changed any. */
+  keys?: string[];
   /** Whether a former connection has told of it, and the present one has not. */
   isForgettingInDoubt = false;
   /** Of each declared type, the latest event that was seen with a value. */
@@ -28,6 +32,8 @@ export class Personal {
     const told = events.find(({ type }) => type === FORGOTTEN);
     const { position, time } = told ?? before;
     if (told) this.isForgettingInDoubt = false;
+    const keys = told?.attributes?.[KEYS];
+    this.keys = keys === undefined ? undefined : (JSON.parse(keys) as string[]);
     this.declared = events.filter(({ type }) => type === DECLARED).map(({ data }) => (data as { declared: Rule }).declared);
     this.forgetting = { position, time };
     return position !== before.position || time !== before.time;

@@ -67,7 +67,9 @@ export class Runner<State> extends Instance<State> {
   }
 
   private async stopAll(): Promise<void> {
+    this.awaitsCouriers = true;
     await Promise.all([super.stop(), ...this.couriers.map((it) => it.stop())]);
+    this.awaitsCouriers = false;
     await Promise.all([...this.followers.values()].map((it) => it.stop()));
     this.stopped.abort();
   }

@@ -38,7 +38,7 @@ export class Skips {
 }
 
 export class States<State> {
-  /** It grows whenever all states are dropped or doubted. What was read before that must not be used. */
+  /** It grows at each forgetting, and whenever all states are dropped or doubted. What was read before that must not be used. */
   generation = 0;
   report?: FoldReport;
   private readonly entries = new RecentlyUsed<Entry<State>>(KEYS_MAX);
@@ -114,10 +114,14 @@ export class States<State> {
     }
   }
 
-  /** Drops all states. `forgetting` is the position of the latest one that new states will obey. */
-  clear(forgetting: number): void {
-    if (this.entries.size > 0) this.report?.dropped();
-    this.entries.clear();
+  /** Drops the states of these keys, or all. `forgetting` is the position of the latest one that new states will obey. */
+  clear(forgetting: number, keys?: readonly string[]): void {
+    if (keys) {
+      for (const key of keys) if (this.entries.get(key)) this.drop(key);
+    } else {
+      if (this.entries.size > 0) this.report?.dropped();
+      this.entries.clear();
+    }
     [this.generation, this.forgetting] = [this.generation + 1, forgetting];
   }
 

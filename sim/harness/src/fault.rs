@@ -507,6 +507,8 @@ pub enum Harm {
         /// Which share of the calls, in thousandths.
         share_permille: u32,
     },
+    /// An administrator forgets some of the persons whom the log has values of.
+    PersonForgotten {},
 }
 
 impl Harm {
@@ -600,6 +602,7 @@ impl Harm {
             | Self::TimerFirst { .. }
             | Self::ServicePaused { .. }
             | Self::OutsideBreaksOff { .. }
+            | Self::PersonForgotten {}
             | Self::Restore { .. } => Vec::new(),
         }
     }

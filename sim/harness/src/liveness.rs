@@ -62,6 +62,8 @@ pub struct LogProgress {
     /// The bound has been extended for the lanes that are parked now.
     awaits_probes: bool,
     pub(crate) timers: WaitingTimers,
+    /// Only in a run that forgets some.
+    pub(crate) persons: Option<crate::engine::forgettings::Persons>,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -119,6 +121,9 @@ impl LogProgress {
     pub fn observe(&mut self, commit: &Commit) {
         for event in &commit.events {
             self.add(event);
+            if let Some(persons) = &mut self.persons {
+                persons.observe(event);
+            }
         }
         for record in &commit.services {
             let work = self.services.entry(record.name.clone()).or_default();
@@ -171,6 +176,12 @@ impl LogProgress {
             let keys = &mut self.services.entry(service).or_default().probed;
             _ = if probed { keys.insert(key) } else { keys.remove(&key) };
         }
+    }
+
+    /// What the store would say of these persons; none unless the run forgets some.
+    #[doc(hidden)]
+    pub fn keys_about(&self, persons: &[Key]) -> Option<dacapo_core::personal::AffectedKeys> {
+        Some(self.persons.as_ref()?.keys_about(persons, self.position))
     }
 
     /// The registered services, each with whether it is paused.

@@ -47,6 +47,7 @@ pub use self::{
 use crate::{
     cast::Cast,
     draw::Stream,
+    engine::forgettings,
     fault::{Family, Fault, Harm, Trigger, points::Message},
     profile::{Profile, Sizes},
     simulation::{Planned, planned},
@@ -382,7 +383,7 @@ impl Plan {
         // A stream of its own: no other draw depends on it.
         let on_disk = Stream::new(seed, "store").chance(profile.disk_permille);
         settings.store = if on_disk { StoreKind::Disk } else { StoreKind::Memory };
-        let mut mask = swarm::mask(seed, profile);
+        let mut mask = swarm::mask(seed, forgettings::widened(profile, scenario).as_ref().unwrap_or(profile));
         mask.retain(|family, _| on_disk || !family.is_of_disk());
         mask.retain(|family, _| !family.is_of_outsides() || !scenario.calls().is_empty());
         let must_migrate = profile.family_permille >= 1_000 && mask.contains_key(&Family::MigrationCutShort);
@@ -401,6 +402,7 @@ impl Plan {
             ..plan.details()
         });
         crate::engine::releases::fit(&mut plan, scenario);
+        forgettings::fit(&mut plan);
         plan.name_waiting_outsides(scenario);
         plan.add_planned(scenario);
         Ok(plan)

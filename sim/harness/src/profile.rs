@@ -80,7 +80,7 @@ impl Profile {
             families: Family::ALL
                 .iter()
                 .filter(|family| !family.is_destructive() && !family.is_of_programs() && !family.is_of_cluster())
-                .filter(|family| !family.is_new() && **family != Family::Follower)
+                .filter(|family| !family.is_new() && !matches!(family, Family::Follower | Family::PersonForgotten))
                 .map(|family| (*family, Strength { count_min: 1, count_max: 2 }))
                 .collect(),
         }

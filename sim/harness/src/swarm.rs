@@ -458,6 +458,7 @@ impl Drawing<'_> {
             Family::OutsideBreaksOff => {
                 (trigger, self.outage(), Harm::OutsideBreaksOff { share_permille: self.of_calls() })
             }
+            Family::PersonForgotten => (trigger, self.ms(200, 600), Harm::PersonForgotten {}),
             Family::HostileClient => (trigger, self.ms(1_000, 6_000), Harm::Hostile {}),
             Family::Follower => {
                 let run_ms = self.settings.duration_us / MS;

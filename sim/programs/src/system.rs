@@ -25,6 +25,8 @@ pub(crate) const TERM_VARIABLE: &str = "DACAPO_USED_TERM";
 pub(crate) const COMMIT_WAIT_VARIABLE: &str = "DACAPO_COMMIT_WAIT";
 /// It is set if the bus tells couriers what it knows of a call's earlier deliveries.
 pub(crate) const CALL_HISTORY_VARIABLE: &str = "DACAPO_CALL_HISTORY";
+/// It is set if the bus has its [routines](dacapo_harness::plan::Behaviour::bus_routines).
+pub(crate) const ROUTINES_VARIABLE: &str = "DACAPO_ROUTINES";
 /// The services that have asked a former life of the bus to retry their parked keys, as a list in JSON.
 pub(crate) const PROBED_VARIABLE: &str = "DACAPO_PROBED";
 

@@ -113,6 +113,9 @@ pub(crate) struct RunStore {
     brings_back: Option<BringsBack>,
     /// The term of the last bus that has recovered.
     term: Term,
+    /// A restore passes over a term, as the real one does, if a record of untried calls may depend on that.
+    terms_per_restore: u8,
+    terms_to_pass: u8,
     /// What was committed, where that may have to be done again: a store in memory has no file to copy.
     made: Option<Vec<Commit>>,
     /// None until the first life of the bus opens it, and between the lives of a bus on a disk. Before the disk, so
@@ -190,6 +193,8 @@ impl RunStore {
             kind: plan.settings.store,
             brings_back: plan.details().brings_back,
             term: Term::default(),
+            terms_per_restore: u8::from(plan.behaviour().bus_routines && plan.details().couriers_doubt),
+            terms_to_pass: 0,
             made: (disk.is_none() && plan.restores() > 0).then(Vec::new),
             store: None,
             reader: None,
@@ -382,6 +387,7 @@ impl RunStore {
         }
         (self.expected, self.older, self.term) = (expected, older, term);
         self.stored_term = Term::default();
+        self.terms_to_pass = self.terms_per_restore;
         self.doubtful = None;
         self.proved.clear();
         let (Some((mut former, how)), Some(store)) = (former, &mut self.store) else { return Ok(Vec::new()) };
@@ -410,7 +416,11 @@ impl RunStore {
     pub(crate) fn recover(&mut self) -> Result<Recovered, StoreError> {
         self.calls += 1;
         self.begin(digest_of(self.life, &("recover", self.calls)));
-        let recovered = self.open().and_then(Store::recover);
+        let mut recovered = self.open().and_then(Store::recover);
+        while recovered.is_ok() && self.terms_to_pass > 0 {
+            self.terms_to_pass -= 1;
+            recovered = self.open().and_then(Store::recover);
+        }
         if self.older.is_some() && self.disk.as_ref().is_some_and(Disk::is_frozen) {
             self.marks.push(crate::marks::MIGRATION_CUT);
         }

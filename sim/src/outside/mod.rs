@@ -120,6 +120,7 @@ impl Scenario for Connected<'_> {
         describe() -> &'static str;
         cast() -> Vec<(ServiceName, usize)>;
         clients() -> Vec<ServiceName>;
+        personal_fields() -> Vec<dacapo_core::personal::Rule>;
         spared() -> Vec<ServiceName>;
         demands_baseline_endings() -> bool;
         declarations() -> dacapo_service::invariants::Declarations;

@@ -111,6 +111,10 @@ impl Scenario for Recorded {
         Ok(self.workload(draw, customers, operations, duration_us).into())
     }
 
+    fn personal_fields(&self) -> Vec<dacapo_core::personal::Rule> {
+        Vec::new()
+    }
+
     fn leads_everywhere(&self) -> bool {
         false
     }

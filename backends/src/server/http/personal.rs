@@ -129,8 +129,12 @@ async fn checked(shared: &Shared, change: &Change) -> Result<Book, HttpError> {
 }
 
 async fn commit(shared: &Arc<Shared>, permit: Permit, change: &Change) -> Result<Outcome, HttpError> {
-    let event = change.event(permit.speaker.name().map(TokenName::as_str));
-    let position = match shared.admin(permit, Admin::Audit(event)).await? {
+    let admin = if let Change::Forgotten(persons) = change {
+        Admin::Forget { persons: persons.clone(), affected: shared.port.keys_about(persons.clone()).await? }
+    } else {
+        Admin::Audit(change.event(permit.speaker.name().map(TokenName::as_str)))
+    };
+    let position = match shared.admin(permit, admin).await? {
         AdminAnswer::Done(position) => position,
         AdminAnswer::Error(error) => return Err(error.into()),
         _ => return Err(HttpError::unavailable("the bus answered with something else than was asked")),

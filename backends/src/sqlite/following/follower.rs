@@ -68,6 +68,8 @@ pub struct Follower {
     pub(super) values: Twins,
     pub(super) options: Options,
     pub(super) scrub: Scrub,
+    /// All files were checked whole, by this process or by one before it that has stopped cleanly.
+    pub(super) is_checked: bool,
     /// What a damaged backup holds, while it is copied from the bus again.
     pub(super) replaces: Option<Cursor>,
     /// Set during that copy, if the backup has a sound twin.
@@ -105,6 +107,7 @@ impl Follower {
             backup: Twins::recover(path, &options)?,
             options,
             scrub: Scrub::default(),
+            is_checked: false,
             replaces: None,
             retreat: None,
             kept_aside: None,

@@ -47,6 +47,7 @@ impl Follower {
                 found.push(format!("{damage}; it is made again"));
             }
         }
+        self.is_checked = true;
         Ok(found)
     }
 

@@ -20,10 +20,12 @@
 //! | `twins` | two copies of a file that take turns |
 //! | `readers` | whether another process still reads a copy |
 //! | `damage`, `mending` | whether a file is sound; checking and mending all files |
+//! | `clean_stop` | starting without that check |
 //! | `scrub`, `walk` | comparing the copies in the background; reading a table in slices |
 //! | `fallback`, `retreat` | restoring from a twin; following the bus that was restored from it |
 
 mod apply;
+mod clean_stop;
 pub(super) mod damage;
 pub(super) mod fallback;
 mod follower;

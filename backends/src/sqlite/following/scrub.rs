@@ -1,7 +1,7 @@
 //! The check in the background: both copies are read and compared, a slice at a time, between two steps.
 //!
 //! A whole check needs a file that stays as it is, and so would stop the follower or take a third copy. But both copies
-//! were checked whole at the start, and a twin that has caught up has the same rows as the named file. So damage shows
+//! were checked whole at a start, and a twin that has caught up has the same rows as the named file. So damage shows
 //! as an error or as a difference. Events and personal values are also checked by themselves, since a new twin inherits
 //! the damage of the file that it is copied from.
 

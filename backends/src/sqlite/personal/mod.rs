@@ -6,14 +6,17 @@
 pub(super) mod backup;
 pub(super) mod cleaning;
 
+use std::collections::BTreeSet;
+
 use dacapo_core::{
-    Event, Position,
-    personal::{self, Change},
+    Event, Key, Position,
+    limits::FORGETTING_KEYS_MAX,
+    personal::{self, AffectedKeys, Change},
     store::StoreError,
 };
 use rusqlite::Connection;
 
-use super::{error, schema};
+use super::{error, rows::row, schema};
 
 pub(super) const TABLES: &str = "
 -- The id is 65536 times the event's position, plus the number of the value in it. Zeros fill up salt and value.
@@ -57,6 +60,29 @@ pub(super) fn shown(connection: &Connection, stored: Event) -> Result<Event, Sto
     let values =
         rows.iter().map(|(id, row)| (*id as u16, String::from_utf8_lossy(row).trim_end_matches('\0').to_owned()));
     personal::shown(stored, values.filter(|(_, salted)| !salted.is_empty()))
+}
+
+/// The keys whose events have values of these persons.
+pub(super) fn keys_about(connection: &Connection, persons: &[Key]) -> Result<AffectedKeys, StoreError> {
+    let mut affected = AffectedKeys::new(BTreeSet::new(), row::end(connection)?);
+    if !has_tables(connection)? {
+        return Ok(affected);
+    }
+    let sql = "SELECT DISTINCT k.key FROM personal_about a JOIN events e ON e.position = a.id >> 16 JOIN keys k ON k.id = e.key
+               WHERE a.person = ?1 LIMIT ?2";
+    let mut statement = connection.prepare_cached(sql).map_err(error::map)?;
+    for person in persons {
+        let found =
+            statement.query_map((person.as_str(), FORGETTING_KEYS_MAX as i64 + 1), |row| row.get::<_, String>(0));
+        for key in found.map_err(error::map)? {
+            let key = Key::new(key.map_err(error::map)?);
+            affected.keys.insert(key.map_err(|error| StoreError::Damaged(format!("a key is invalid: {error}")))?);
+        }
+        if affected.keys.len() > FORGETTING_KEYS_MAX {
+            break;
+        }
+    }
+    Ok(affected)
 }
 
 fn write_rows(connection: &Connection, event: &Event, change: Option<&Change>) -> rusqlite::Result<()> {

@@ -28,6 +28,7 @@ fn a_person_is_forgotten_in_a_database_and_copies_carry_hashes_and_values_along(
     let said = ends(0, here, &format!("forget user-1 --bus {} --list list", bus.url));
     assert!(said.contains("1 value to delete") && said.contains("dead rows"), "{said}");
     assert_eq!(bus.events("user-1")[0]["data"]["name"], "(forgotten)");
+    assert_eq!(bus.events("$personal")[1]["attributes"]["dacapokeys"], r#"["user-1"]"#);
     assert_eq!((values("first").trim(), holders(here, "user-1").concat().as_str()), (r#""Hopper""Noether""#, "list"));
     server.wait_for("SELECT shown_position = position FROM dacapo_first.lead");
     let verified = ends(0, here, &format!("verify --db {store}first"));

@@ -62,6 +62,29 @@ fn a_bus_that_stops_without_its_follower_says_what_the_backup_lacks() {
 }
 
 #[test]
+fn after_a_clean_stop_a_follower_checks_its_files_first_only_if_they_have_changed() {
+    let mut site = Site::new("follower-goes-on");
+    assert_eq!(site.follower.end(), Some(0));
+    let path = site.scratch.join("current.db");
+    let first_line = || {
+        let log = site.scratch.join("said");
+        let mut command = dacapo(&site.scratch);
+        command.args(["backup", "--follow", "--bus", &site.url, "-o", "current.db"]);
+        let mut follower = command.stdout(fs::File::create(&log).expect("is made")).spawn().expect("starts");
+        let said = || fs::read_to_string(&log).expect("can be read");
+        until("it follows", || said().contains("and following"));
+        rustix::process::kill_process(rustix::process::Pid::from_child(&follower), rustix::process::Signal::TERM)
+            .expect("runs");
+        assert!(follower.wait().expect("ends").success());
+        said().lines().next().unwrap_or_default().to_owned()
+    };
+    assert!(first_line().contains("and following"));
+    fs::File::open(path).and_then(|file| file.set_modified(std::time::UNIX_EPOCH)).expect("is changed");
+    assert!(first_line().contains("checking its files"));
+    assert!(site.stop().contains("since it got SIGTERM"));
+}
+
+#[test]
 fn a_follower_tells_of_damage_before_it_is_current_again() {
     let mut site = Site::new("follower-mends");
     assert!(

@@ -10,8 +10,9 @@ use super::store::{events, open};
 use crate::{
     operate::restore::ends,
     support::{
-        Scratch, free_port,
+        Running, Scratch, free_port,
         postgres::{Replicates, Server},
+        process,
     },
 };
 
@@ -62,6 +63,47 @@ fn maintenance_a_failover_and_an_upgrade_are_no_restore() {
         server.sql("VACUUM (FULL, FREEZE) dacapo_main.lead, dacapo_main.terms, dacapo_main.versions");
         assert_eq!(term(&server.url()), Term(1));
     }
+}
+
+#[test]
+fn a_dump_whose_witness_seems_to_be_in_its_place_is_a_restore() {
+    let Some(server) = server_with_log() else { return };
+    let url = server.restored_dump("again", "--single-transaction");
+    let as_before = "BEGIN; ALTER TABLE dacapo_main.terms DROP CONSTRAINT terms_pkey;
+        UPDATE dacapo_main.terms SET numbers = ARRAY[txid_current(), tableoid::bigint] WHERE term = -1;
+        ALTER TABLE dacapo_main.terms ADD PRIMARY KEY (term); COMMIT";
+    server.sql_at(&url, as_before);
+    assert!(term(&url) > RESTORED);
+}
+
+#[test]
+fn rows_that_were_inserted_anew_pause_the_couriers_unless_a_bus_has_watched() {
+    // So does pg_repack, and a restore of data alone.
+    const REINSERT: &str = "UPDATE dacapo_main.terms SET term = term";
+    let Some(server) = Server::start() else { return };
+    let scratch = Scratch::new("noticed-repack");
+    let serve =
+        || process::ready(Running::start(&scratch, &["serve", "--store", &server.url(), "--listen", "127.0.0.1:0"]));
+    let mut bus = serve();
+    let script = r#"bus:register("shop") bus:outside("mail") bus:add_event_listener("Paid", function() end)"#;
+    std::fs::write(scratch.join("shop.lua"), script).expect("is written");
+    let _service = process::service(&scratch, &bus, "shop.lua", &["--outside", "mail=http://127.0.0.1:9"]);
+    bus.until("$service/shop.mail", |events| !events.is_empty());
+    let pauses =
+        |bus: &process::Bus| bus.events("$service/shop.mail").into_iter().filter(|it| it["type"] == "$Paused").count();
+
+    server.sql(REINSERT);
+    assert_eq!(bus.running.end(), Some(0));
+    let mut bus = serve();
+    assert_eq!(pauses(&bus), 0);
+
+    assert_eq!(bus.running.end(), Some(0));
+    server.sql(REINSERT);
+    let mut bus = serve();
+    bus.until("$service/shop.mail", |events| events.iter().any(|it| it["data"]["by"] == "$possible-restore"));
+    assert_eq!(bus.running.end(), Some(0));
+    assert_eq!(pauses(&serve()), 1, "it is decided once");
+    assert!(term(&server.url()) < RESTORED);
 }
 
 #[test]

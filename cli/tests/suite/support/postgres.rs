@@ -90,6 +90,11 @@ impl Server {
         succeed(self.psql().args(["-c", sql]))
     }
 
+    /// The same in another database.
+    pub(crate) fn sql_at(&self, url: &str, sql: &str) -> String {
+        succeed(self.psql().args(["-d", url, "-c", sql]))
+    }
+
     /// Waits until the statement answers `true`.
     pub(crate) fn wait_for(&self, sql: &str) {
         until(sql, || self.sql(sql) == "t");

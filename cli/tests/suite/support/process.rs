@@ -18,7 +18,7 @@ const LOOKS: usize = 1_200;
 
 /// A bus on a file.
 pub(crate) struct Bus {
-    _running: Running,
+    pub(crate) running: Running,
     pub(crate) url: String,
 }
 
@@ -44,7 +44,7 @@ pub(crate) fn bus_at(directory: &Path, listen: &str, more: &[&str]) -> Bus {
 /// Waits until a bus is ready.
 pub(crate) fn ready(mut running: Running) -> Bus {
     let url = running.line()["bus"].as_str().expect("says where").to_owned();
-    let bus = Bus { _running: running, url };
+    let bus = Bus { running, url };
     for _ in (0..LOOKS).take_while(|_| bus.ask("GET", "/readyz", "").0 != 200) {
         thread::park_timeout(LOOK_EVERY);
     }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use dacapo_core::{
     Data, EventType, InstanceName, Key, NewEvent, ServiceName,
-    bus::{Admin, AdminAnswer, ConnId},
+    bus::{Admin, AdminAnswer, ConnId, Input},
     call::UNTRIED,
     wire::{Bye, Deliver, FromBus, GIVE_BACK, Hello, Nack, Ready, Start},
 };
@@ -38,9 +38,13 @@ fn courier(world: &mut World) -> ConnId {
 }
 
 fn call(world: &mut World) {
+    call_on(world, "ann");
+}
+
+fn call_on(world: &mut World, key: &str) {
     let call = json!({ "deadline_ms": DEADLINE_SECONDS * 1_000, "timeout_ms": 5_000 });
     let data = Data::of(&json!({ "call": call, "answer": "Answered" }));
-    world.publish(vec![NewEvent { event_type: EventType::of(CALL), data, ..event("call", "ann") }]);
+    world.publish(vec![NewEvent { event_type: EventType::of(CALL), data, ..event(key, key) }]);
 }
 
 fn seconds_added(deliver: &Deliver) -> u64 {
@@ -108,4 +112,62 @@ fn a_paused_courier_is_asked_for_its_calls_which_can_then_be_skipped() {
     assert!(matches!(skipped, AdminAnswer::Done(_)), "{skipped:?}");
     world.admin(Admin::Resume { service: name() });
     assert_eq!(world.delivered(conn), []);
+}
+
+/// The keys whose calls a new courier is told to be untried.
+fn untried(world: &mut World) -> Vec<String> {
+    let conn = courier(world);
+    let untried = world.delivered(conn).into_iter().filter(|it| it.event.attributes.get(UNTRIED).is_some());
+    untried.map(|it| it.event.key.to_string()).collect()
+}
+
+/// The bus ends in order. One call is under way, one is given back, and one comes after that.
+fn drained() -> World {
+    let mut world = World::new();
+    let conn = courier(&mut world);
+    call_on(&mut world, "begun");
+    call_on(&mut world, "held");
+    let held = world.delivered(conn).remove(1);
+    world.input(Input::Drain);
+    assert!(matches!(&world.heard(conn)[..], [FromBus::Events(it)] if it.request == GIVE_BACK));
+    world.say(conn, pause(&held, "", 0).untried());
+    call_on(&mut world, "late");
+    world
+}
+
+#[test]
+fn calls_that_were_not_begun_stay_untried_through_an_orderly_restart() {
+    let mut world = drained();
+    world.restart();
+    assert_eq!(untried(&mut world), ["held", "late"]);
+    world.input(Input::Drain);
+    world.restart();
+    assert_eq!(untried(&mut world), [""; 0], "they were handed out since");
+}
+
+#[test]
+fn the_record_is_void_if_another_bus_has_led_since() {
+    let mut world = drained();
+    world.restart();
+    world.restart();
+    assert_eq!(untried(&mut world), [""; 0]);
+}
+
+#[test]
+fn the_calls_of_a_paused_courier_stay_untried_through_any_number_of_crashes() {
+    for is_resumed_before_crash in [false, true] {
+        let mut world = World::new();
+        courier(&mut world);
+        call_on(&mut world, "begun");
+        world.admin(Admin::Pause { service: name() });
+        call_on(&mut world, "paused");
+        world.restart();
+        world.restart();
+        if is_resumed_before_crash {
+            world.admin(Admin::Resume { service: name() });
+        }
+        world.restart();
+        world.admin(Admin::Resume { service: name() });
+        assert_eq!(untried(&mut world), Vec::from_iter((!is_resumed_before_crash).then_some("paused")));
+    }
 }

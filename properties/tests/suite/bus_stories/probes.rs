@@ -131,3 +131,28 @@ fn another_bus_goes_on_probing_but_not_while_the_service_is_paused() {
     assert_eq!(work(&mut world, conn, "").len(), 1);
     assert_eq!(parked_count(&mut world), 0);
 }
+
+#[test]
+fn an_ordinary_success_frees_a_good_key_among_poison_and_probes_stay_rare() {
+    let poison: Vec<String> = (0..30).map(|n| format!("poison-{n}")).collect();
+    let keys: Vec<&str> = ["good"].into_iter().chain(poison.iter().map(String::as_str)).collect();
+    let (mut world, conn) = parked(&keys, true);
+    let (mut healed_at, mut probes) = (None, 0);
+    for second in 0..600 {
+        world.note(&format!("new-{second}"), "new");
+        world.pass_seconds(1, &[conn]);
+        let mut open = world.delivered(conn);
+        while let Some(deliver) = open.pop() {
+            healed_at = healed_at.or((deliver.event.key.as_str() == "good").then_some(second));
+            if deliver.event.key.as_str().starts_with("poison") {
+                probes += 1;
+                world.nack(conn, &deliver);
+            } else {
+                world.complete(conn, &deliver, Vec::new());
+            }
+            open.extend(world.delivered(conn));
+        }
+    }
+    assert!(healed_at.is_some_and(|second| second < 15), "{healed_at:?}");
+    assert!(probes < 1_200, "{probes} probes in ten minutes");
+}

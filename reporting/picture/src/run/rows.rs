@@ -373,6 +373,7 @@ fn loud(what: &What) -> bool {
         | What::Mark { .. }
         | What::Viewed { .. }
         | What::Forgotten { .. }
+        | What::ForgettingObeyed { .. }
         | What::FaultNeverFired { .. }
         | What::HandlerBegun { .. }
         | What::HandlerEnded { .. }
@@ -395,7 +396,7 @@ fn quiet_name(what: &What) -> &'static str {
         What::Cluster(_) => "write or read",
         What::Mark { .. } => "mark",
         What::Viewed { .. } => "view updated",
-        What::Forgotten { .. } => "state forgotten",
+        What::Forgotten { .. } | What::ForgettingObeyed { .. } => "state forgotten",
         What::HandlerBegun { .. } | What::HandlerEnded { .. } | What::HandlerChecked { .. } => "handler",
         What::CommitSubmitted { .. } => "commit submitted",
         What::CommitDurable { .. } => "empty commit",
@@ -432,7 +433,9 @@ fn kind(what: &What) -> RowKind {
         What::HandlerBegun { .. } | What::HandlerEnded { .. } | What::HandlerChecked { .. } | What::RouteRan { .. } => {
             RowKind::Handler
         }
-        What::Applied { .. } | What::Forgotten { .. } | What::Viewed { .. } => RowKind::State,
+        What::Applied { .. } | What::Forgotten { .. } | What::ForgettingObeyed { .. } | What::Viewed { .. } => {
+            RowKind::State
+        }
         What::RebuildBegun { .. } | What::RebuildEnded { .. } => RowKind::Rebuild,
         What::FaultBegun { .. } | What::FaultEnded { .. } | What::FaultNeverFired { .. } | What::Healed { .. } => {
             RowKind::Fault

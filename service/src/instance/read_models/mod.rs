@@ -17,7 +17,7 @@ use std::{
 
 use dacapo_core::{
     Data, Event, EventId, EventType, Key, Position, Timestamp, Version, WallTime,
-    personal::Change,
+    personal::{ALL_VALUES, Change},
     trace::{Check, What},
     wire::{Credit, Events, Read, ReadWhat, Rebuild},
 };
@@ -38,9 +38,6 @@ const PAUSE_MIN: Duration = Duration::from_millis(100);
 const PAUSE_MAX: Duration = Duration::from_secs(5);
 
 const FORGOTTEN: &str = "$Forgotten";
-
-/// What a restore without personal values forgets.
-const ALL_VALUES: &str = "$copy/all";
 
 #[derive(Clone, Default)]
 pub(super) struct ReadModels {

@@ -122,6 +122,14 @@ pub trait StateStore: Send + Sync {
 
     /// Everything is made again from the log: throws away all but what no rebuild handler rebuilds.
     fn clear(&self) {}
+
+    /// Saves a change, and erases all traces of the values that it replaces. Returns whether the store can do that. With an event, the
+    /// checkpoint is made anew of that.
+    #[doc(hidden)]
+    fn overwrite(&self, change: Change, event: Option<&Event>) -> bool {
+        let _ = (change, event);
+        false
+    }
 }
 
 /// Where a state is kept, as the command line says it. It is shown without a password.

@@ -252,7 +252,13 @@ impl Keeper for File {
         }
         transaction.execute("UPDATE about SET position = 0", [])?;
         transaction.commit()?;
-        // Free pages and the write-ahead log may hold values that were forgotten.
+        drop(connection);
+        self.scrub()
+    }
+
+    /// Free pages and the write-ahead log may hold values that were forgotten.
+    fn scrub(&mut self) -> Result<(), StoreError> {
+        let connection = self.connection.lock().unwrap_or_else(PoisonError::into_inner);
         connection.execute_batch("VACUUM")?;
         connection.query_row("PRAGMA wal_checkpoint(TRUNCATE)", [], |_| Ok(()))?;
         Ok(())

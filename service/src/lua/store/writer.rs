@@ -43,6 +43,11 @@ pub(super) trait Keeper: Send + 'static {
     /// Throws everything away, in one transaction, but what no rebuild handler rebuilds.
     fn clear(&mut self) -> Result<(), StoreError>;
 
+    /// Erases what is left of replaced values.
+    fn scrub(&mut self) -> Result<(), StoreError> {
+        Ok(())
+    }
+
     /// Writes what it has taken and put off. It is called whenever nothing waits.
     fn catch_up(&mut self) -> Result<(), StoreError> {
         Ok(())
@@ -53,6 +58,7 @@ pub(super) trait Keeper: Send + 'static {
 enum Message {
     Change(Change, Option<Checkpoint>),
     Clear,
+    Scrub,
     /// Is answered when all before it is written.
     Flush(Sender<()>),
 }
@@ -118,6 +124,12 @@ impl StateStore for Writer {
     fn clear(&self) {
         self.tell(Message::Clear);
     }
+
+    fn overwrite(&self, change: Change, event: Option<&Event>) -> bool {
+        self.tell(Message::Change(change, event.map(Checkpoint::of)));
+        self.tell(Message::Scrub);
+        true
+    }
 }
 
 impl Drop for Writer {
@@ -152,6 +164,8 @@ impl<K: Keeper> Work<K> {
             self.take_what_came();
             let done = match first {
                 Message::Clear => self.until_done(Keeper::clear),
+                Message::Scrub if self.waiting.iter().any(|later| matches!(later, Message::Scrub)) => true,
+                Message::Scrub => self.until_done(Keeper::scrub),
                 Message::Flush(written) => {
                     // Whoever asked may have given up.
                     let _ = written.send(());

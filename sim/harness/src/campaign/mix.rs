@@ -151,7 +151,7 @@ fn has_full_turn(scenario: &dyn Scenario, seed: u64) -> bool {
 }
 
 fn changes_outcomes(kind: Family) -> bool {
-    kind.is_of_outsides() || kind.is_of_deadlines() || kind == Family::RollingUpdate
+    kind.is_of_outsides() || kind.is_of_deadlines() || matches!(kind, Family::RollingUpdate | Family::PersonForgotten)
 }
 
 /// To a service, most other kinds are only a longer wait.

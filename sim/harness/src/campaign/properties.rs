@@ -6,8 +6,8 @@ use std::sync::LazyLock;
 
 use dacapo_core::finding::Verdict;
 use dacapo_properties::{
-    PROMISES, Promise, Property, cluster, follower_holds_a_commit, handlers, of_programs, one_key_per_intent,
-    pause_is_obeyed,
+    PROMISES, Promise, Property, cluster, follower_holds_a_commit, forgetting_is_obeyed, handlers, of_programs,
+    one_key_per_intent, pause_is_obeyed, untried_calls,
 };
 
 use super::policy::{Demand, Needs};
@@ -89,6 +89,7 @@ fn table() -> Vec<Row> {
         ("services", Needs::BASELINES, vec![(frozen_comparison::PROPERTY, frozen_comparison::SENTENCE)]),
         ("Lua, Rust", Needs::NOTHING, promises(of_engines)),
         ("Lua, Rust", Needs::NOTHING, promises([cluster::PROMISES, &[&follower_holds_a_commit::PROMISE]].concat())),
+        ("Lua, Rust", Needs::NOTHING, promises(vec![&untried_calls::PROMISE, &forgetting_is_obeyed::PROMISE])),
         ("Lua, Rust", Needs::NOTHING, of_stores),
         ("Lua, Rust", Needs::STRICT, vec![UPDATE_PARKS_NO_KEY]),
         ("Lua", Needs::NOTHING, words(&handlers::properties())),

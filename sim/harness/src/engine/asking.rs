@@ -43,6 +43,7 @@ pub fn back_off_us(settings: &Settings, chance: &Chance, operation: u64, attempt
 /// What the administrator asks of the bus now.
 pub fn administering(chance: &Chance, faults: &FaultTable, progress: &LogProgress) -> Vec<Admin> {
     let mut requests = if faults.pauses_services() { pauses::requests(faults, progress.pauses()) } else { Vec::new() };
+    requests.extend(progress.persons.iter().flat_map(|persons| persons.requests(faults)));
     if faults.is_healed() {
         requests.extend(mending(chance, progress));
     }

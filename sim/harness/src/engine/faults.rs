@@ -519,6 +519,18 @@ impl FaultTable {
         self.pauses_services
     }
 
+    /// Whether a fault of the run is the work of an administrator.
+    #[doc(hidden)]
+    pub fn wants_administrator(&self) -> bool {
+        self.pauses_services || self.faults.iter().any(|fault| matches!(fault.what, Harm::PersonForgotten {}))
+    }
+
+    /// Whether persons are being forgotten now.
+    #[doc(hidden)]
+    pub fn is_forgetting(&self) -> bool {
+        self.active().any(|(fault, _)| matches!(fault.what, Harm::PersonForgotten {}))
+    }
+
     /// A number that belongs to a fault, for a choice that only the run can make.
     pub(super) fn number_of(&self, fault: &Fault) -> u64 {
         self.chance.number("choice of a fault", &fault.id)

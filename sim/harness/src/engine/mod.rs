@@ -27,6 +27,8 @@ pub mod deadlines;
 pub mod disk_faults;
 pub mod faults;
 pub(crate) mod fill;
+#[doc(hidden)]
+pub mod forgettings;
 pub mod identity;
 pub mod panics;
 pub mod pauses;

@@ -21,16 +21,22 @@ pub fn simulator() -> NodeName {
 /// Who judges a run of this plan: the promises of the bus, and the properties of the scenario.
 pub fn judge(scenario: &dyn Scenario, plan: &Plan) -> Judge {
     let properties = || policy::demanded_of_services(plan, scenario.properties());
+    let details = plan.details();
+    let trusts_bus = details.trusts_bus && plan.bug.is_none();
+    let records_calls = !trusts_bus && details.couriers_doubt && plan.behaviour_with(&details).bus_routines;
+    let with_operators = |judge: Judge| {
+        let judge = judge.judging_pauses(plan.pauses_service());
+        judge.judging_untried_calls(records_calls).judging_forgettings(plan.forgets_persons())
+    };
     if plan.is_of_cluster() {
-        return Judge::of_cluster(&plan.settings.limits, properties()).judging_pauses(plan.pauses_service());
+        return with_operators(Judge::of_cluster(&plan.settings.limits, properties()));
     }
     let spares = (0..plan.restores()).map(|_| properties()).collect();
-    let details = plan.details();
-    let new = if details.trusts_bus && plan.bug.is_none() { Judge::of_services } else { Judge::new };
+    let new = if trusts_bus { Judge::of_services } else { Judge::new };
     let judge = new(&plan.settings.limits, properties()).renewing(spares);
     let has_follower = plan.faults.iter().any(|fault| fault.what.follower_crashes().is_some());
     let judge = if has_follower { judge.judging_follower() } else { judge };
-    policy::judging_keys(judge.judging_pauses(plan.pauses_service()), &details)
+    policy::judging_keys(with_operators(judge), &details)
 }
 
 /// Where a run is.

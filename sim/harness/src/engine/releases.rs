@@ -10,6 +10,7 @@ use dacapo_core::{
 use dacapo_properties::{Scenario, ServiceSpec, releases::of_former_release};
 use dacapo_service::{Input, InstanceConfig, Machine, Output, read_model::DataDirectory};
 
+use super::forgettings::Persons;
 use crate::{
     cast::Cast,
     fault::{Family, Fault, Harm, Trigger},
@@ -33,6 +34,7 @@ pub struct Releases {
     is_of_0_6: bool,
     /// Rules can ask for the time that a route saw.
     has_rules: bool,
+    forgets_persons: bool,
 }
 
 impl Releases {
@@ -50,6 +52,7 @@ impl Releases {
             trusts_failures: !plan.behaviour().doubts_failures,
             trusts_responses: !plan.behaviour().doubts_responses,
             is_of_0_6: !plan.behaviour().survives_waits,
+            forgets_persons: plan.forgets_persons(),
             has_rules: scenario.declarations().rules().next().is_some(),
             ..Self::default()
         }
@@ -75,6 +78,9 @@ impl Releases {
         if self.has_rules {
             machine.record_times();
         }
+        if self.forgets_persons {
+            machine.record_forgettings();
+        }
         if self.is_of_0_6 {
             machine.behave_as_0_6();
         }
@@ -87,6 +93,7 @@ impl Releases {
     /// The progress of an empty log, which knows what the administrator has to do after the update.
     pub fn progress(&self, scenario: &dyn Scenario) -> LogProgress {
         let mut progress = LogProgress::new(scenario.may_be_skipped()).giving_up(self.obsolete(scenario));
+        progress.persons = self.forgets_persons.then(|| Persons::new(scenario.personal_fields()));
         for former in self.former.iter().filter(|former| retries_parked(former)) {
             if !scenario.services().iter().any(|present| present.name == former.name && retries_parked(present)) {
                 progress.stop_probing.insert(former.name.clone());

@@ -35,7 +35,7 @@ pub fn wanted(faults: &FaultTable, survivors: Survivors, kind: Kind, name: &Node
     match kind {
         Kind::Instance { extra: true, .. } if !faults.is_wanted(name) => Some(Down::Leaving),
         Kind::Instance { first: false, .. } if survivors_one => Some(Down::Killed),
-        Kind::Administrator if !faults.is_healed() && !faults.pauses_services() => Some(Down::Killed),
+        Kind::Administrator if !faults.is_healed() && !faults.wants_administrator() => Some(Down::Killed),
         Kind::Operator if !faults.wants_backup() && !faults.fills_disk() => Some(Down::Killed),
         Kind::Stranger if !faults.wants_stranger() => Some(Down::Killed),
         // It has nobody to take leave of.

@@ -201,6 +201,8 @@ families! {
     ServicePaused = "service-paused",
     /// Other systems do what was asked, and the body of their 2xx breaks off.
     OutsideBreaksOff = "outside-breaks-off",
+    /// An administrator forgets persons, and instances fold their keys again. It needs personal fields, and comes only on request.
+    PersonForgotten = "person-forgotten",
 }
 
 impl Family {

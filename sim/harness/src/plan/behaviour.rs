@@ -8,7 +8,7 @@ use super::Plan;
 pub const REVISION: u32 = 3;
 
 /// The [revision](super::PlanDetails::bus_revision) of the plans with a bus that are drawn today.
-pub(super) const BUS_REVISION: u32 = 2;
+pub(super) const BUS_REVISION: u32 = 3;
 
 /// What holds in the runs of a plan. For a plan of programs that is drawn today, all that concerns them does.
 #[doc(hidden)]
@@ -95,6 +95,8 @@ pub struct Behaviour {
     pub doubts_failures: bool,
     /// A route in Rust or Lua that commits nothing runs again if the states that it guards were not current together.
     pub doubts_responses: bool,
+    /// The bus records untried calls, names the keys of a forgetting, and probes parked keys after an ordinary success.
+    pub bus_routines: bool,
     /// Commits of the bus wait for publishers from syncs of 1 ms on.
     pub least_commit_wait: bool,
 
@@ -180,6 +182,7 @@ impl Plan {
             states_together: details.states_together,
             doubts_failures: details.bus_revision >= 1,
             doubts_responses: details.bus_revision >= 2,
+            bus_routines: details.bus_revision >= 3,
             least_commit_wait: self.version >= 6,
             health_times: revision_2,
             single_start: revision_2,

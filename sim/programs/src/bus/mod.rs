@@ -44,7 +44,7 @@ use crate::{
     program,
     system::{
         BUG_VARIABLE, CALL_HISTORY_VARIABLE, COMMIT_WAIT_VARIABLE, DOUBT_VARIABLE, FOLDER_VARIABLE, PROBED_VARIABLE,
-        STORE_FOLDER, TERM_VARIABLE, note_hello,
+        ROUTINES_VARIABLE, STORE_FOLDER, TERM_VARIABLE, note_hello,
     },
 };
 
@@ -164,6 +164,10 @@ impl Hooks for Printing {
 
     fn allows_call_history(&self) -> bool {
         std::env::var_os(CALL_HISTORY_VARIABLE).is_some()
+    }
+
+    fn allows_routines(&self) -> bool {
+        std::env::var_os(ROUTINES_VARIABLE).is_some()
     }
 
     fn allows_commit_wait(&self) -> bool {

@@ -145,6 +145,10 @@ impl StorePort for Witnessed {
         self.0.store.current_term()
     }
 
+    fn keys_about(&self, persons: Vec<dacapo_core::Key>) -> Pending<Option<dacapo_core::personal::AffectedKeys>> {
+        self.0.store.keys_about(persons)
+    }
+
     fn clean(&self) -> Pending<Cleaning> {
         self.0.store.clean()
     }

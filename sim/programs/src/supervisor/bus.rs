@@ -31,7 +31,7 @@ use crate::{
     run_request::{Ending, RunRequest},
     system::{
         BUG_VARIABLE, BUS_ADDRESS, CALL_HISTORY_VARIABLE, COMMIT_WAIT_VARIABLE, DOUBT_VARIABLE, PROBED_VARIABLE,
-        note_hello,
+        ROUTINES_VARIABLE, note_hello,
     },
 };
 
@@ -127,6 +127,7 @@ impl Run<'_> {
             let kind = if self.request.plan.behaviour().least_commit_wait { "least" } else { "1" };
             spec.variables.extend(waits.then(|| (COMMIT_WAIT_VARIABLE.into(), kind.into())));
             spec.variables.extend(self.behaviour.survives_waits.then(|| (CALL_HISTORY_VARIABLE.into(), "1".into())));
+            spec.variables.extend(self.behaviour.bus_routines.then(|| (ROUTINES_VARIABLE.into(), "1".into())));
             if !bus.probed.is_empty() {
                 spec.variables.push((PROBED_VARIABLE.into(), serde_json::json!(bus.probed).to_string()));
             }

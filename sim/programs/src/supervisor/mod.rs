@@ -368,7 +368,7 @@ impl<'a> Run<'a> {
         self.change_faults()?;
         self.make_backups()?;
         self.roll_update()?;
-        self.pause_services()?;
+        self.administer()?;
         self.move_hosts()?;
         self.release_if_due()?;
         self.end_round_if_due();

@@ -32,7 +32,7 @@ const EFFECTS_US: u64 = 1_000 * MS;
 pub(crate) fn is_met(family: Family, scenario: &dyn Scenario, hosts: &[HostSpec], profile: &Profile) -> bool {
     let is_named = family.is_named_in(&profile.name);
     match family {
-        Family::Restore => is_named && scenario.has_programs_on_bus(),
+        Family::Restore | Family::PersonForgotten => is_named && scenario.has_programs_on_bus(),
         Family::RollingUpdate => {
             let is_implied = !profile.families.is_empty() && !names_kinds(profile);
             (is_named || is_implied) && !updated_hosts(hosts).is_empty()
@@ -79,6 +79,7 @@ pub(super) fn add(plan: &mut Plan, scenario: &dyn Scenario, hosts: &[HostSpec], 
         }
     }
     plan.name_waiting_outsides(scenario);
+    dacapo_harness::engine::forgettings::fit(plan);
 }
 
 /// Whether the user has listed the kinds of faults, at the command line or in Rust.

@@ -1,4 +1,4 @@
-//! The administrator: pauses and resumes services as the faults want. After the faults have ended, retries the lanes that were
+//! The administrator: pauses services and forgets persons as the faults want. After the faults have ended, retries the lanes that were
 //! parked, or skips their first event.
 
 use std::collections::VecDeque;

@@ -312,6 +312,7 @@ impl BusProcess {
         let behaviour = run_state.plan.behaviour();
         let bus = if behaviour.commit_wait { bus.with_commit_wait() } else { bus };
         let bus = if behaviour.survives_waits { bus } else { bus.without_call_history() };
+        let bus = if behaviour.bus_routines { bus } else { bus.without_routines() };
         self.bus = Some(if behaviour.least_commit_wait { bus } else { bus.without_least_commit_wait() });
         self.state = State::Runs;
     }
@@ -368,7 +369,10 @@ impl BusProcess {
                     let error = denied.to_frame(None);
                     run_state.respond(connection, Response::error(status_of(error.code), &error.message));
                 }
-                (Knock::Ask(_, admin), Some(Ok(speaker))) => {
+                (Knock::Ask(_, mut admin), Some(Ok(speaker))) => {
+                    if let Admin::Forget { persons, affected } = &mut admin {
+                        *affected = run_state.progress.keys_about(persons);
+                    }
                     let until_us = run_state.now_us + self.config.request_deadline.as_micros() as u64;
                     self.clients.ask(connection, speaker, admin, until_us);
                 }

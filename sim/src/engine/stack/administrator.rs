@@ -1,9 +1,10 @@
-//! The administrator: pauses and resumes services as the faults want. After the faults have ended, retries the lanes that were
+//! The administrator: pauses services and forgets persons as the faults want. After the faults have ended, retries the lanes that were
 //! parked, or skips their first event. Otherwise, requests that wait for a parked event would never be answered.
 
 use std::{sync::Arc, time::Duration};
 
 use dacapo_core::{bus::Admin, uri::encoded};
+use dacapo_harness::engine::forgettings;
 use tokio::time::{sleep, timeout};
 
 use super::{
@@ -30,10 +31,11 @@ pub(crate) async fn run(run_state: Arc<RunState>, life: Arc<Incarnation>) {
             continue;
         }
         for admin in &mending {
-            let Some(path) = path(admin) else { continue };
-            let body = match admin {
-                Admin::EditTypes { edit, .. } => serde_json::json!(edit).to_string(),
-                _ => String::new(),
+            let (path, body) = match (admin, path(admin), forgettings::posted(admin)) {
+                (_, _, Some((path, body))) => (path.to_owned(), body),
+                (Admin::EditTypes { edit, .. }, Some(path), _) => (path, serde_json::json!(edit).to_string()),
+                (_, Some(path), _) => (path, String::new()),
+                (_, None, None) => continue,
             };
             let asking = Asking {
                 to: &cast::bus(),

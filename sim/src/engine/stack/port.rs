@@ -10,8 +10,12 @@ use bytes::Bytes;
 use dacapo_backends::port::{Pending, Pieces, StorePort};
 use dacapo_core::{
     hooks::{Identity, Point},
-    names::{Position, Term},
-    store::{BackedUp, Commit, Completion, Found, LookUp, Page, Query, QueryPage, Read, Reader, Recovered, StoreError},
+    names::{Key, Position, Term},
+    personal::AffectedKeys,
+    store::{
+        BackedUp, Cleaning, Commit, Completion, Found, LookUp, Page, Query, QueryPage, Read, Reader, Recovered,
+        StoreError,
+    },
     trace::What,
 };
 use futures_util::stream;
@@ -138,6 +142,15 @@ impl StorePort for SimPort {
         let pieces = copy.ok_or_else(|| io::Error::new(io::ErrorKind::NotFound, "the backup is not there any more"))?;
         let pieces: Vec<_> = pieces.chunks(PIECE_BYTES).map(|piece| Ok(Bytes::copy_from_slice(piece))).collect();
         Ok(Box::pin(stream::iter(pieces)))
+    }
+
+    fn keys_about(&self, persons: Vec<Key>) -> Pending<Option<AffectedKeys>> {
+        self.ask(self.read_us("keys about", &persons), |store| store.keys_about(&persons))
+    }
+
+    /// No run looks into the free pages of its files. [`crate::disk`] has tests of its own for that.
+    fn clean(&self) -> Pending<Cleaning> {
+        self.answer(0, Ok(Cleaning::Done(Vec::new())))
     }
 
     fn current_term(&self) -> Pending<Term> {

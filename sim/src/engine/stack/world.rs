@@ -110,6 +110,10 @@ impl Hooks for SimHooks {
         self.run_state.plan.behaviour().survives_waits
     }
 
+    fn allows_routines(&self) -> bool {
+        self.run_state.plan.behaviour().bus_routines
+    }
+
     fn allows_commit_wait(&self) -> bool {
         self.run_state.plan.behaviour().commit_wait
     }

@@ -1,0 +1,74 @@
+//! The record of a courier's calls that no attempt can have carried out.
+//!
+//! * A bus writes it on the courier's reserved key while it delivers nothing to that courier: during a pause, and while it ends.
+//! * It names the calls that are in doubt, and covers all others, also those that are asked for later.
+//! * It counts only for the very next term. A bus in between may have delivered without writing anything, and every restore, copy
+//!   and accepted loss passes over a term.
+//! * A later `$Resumed` makes it void.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    names::{Key, Position, ServiceName, Term, Version},
+    pause::RESUMED,
+    store::{KeyHead, Page, Read},
+};
+
+/// The type of its event.
+pub const CALLS_UNTRIED: &str = "$CallsUntried";
+
+/// Calls that a record names. Beyond that, the oldest calls all count as in doubt.
+const EXCEPTIONS_MAX: usize = 10_000;
+
+/// Which calls of a courier are untried.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct UntriedCalls {
+    /// The courier.
+    pub service: ServiceName,
+    /// The term in which it was written.
+    pub term: Term,
+    /// Calls up to here are in doubt.
+    pub after: Position,
+    /// So are these later ones.
+    pub except: BTreeSet<Position>,
+}
+
+impl UntriedCalls {
+    pub(crate) fn new(service: ServiceName, term: Term, after: Position, in_doubt: &BTreeSet<Position>) -> Self {
+        let after = in_doubt.iter().nth_back(EXCEPTIONS_MAX).map_or(after, |unnamed| after.max(*unnamed));
+        Self { service, term, after, except: in_doubt.range(after.next()..).copied().collect() }
+    }
+
+    /// The read of the last record on a courier's key; none if there is none, or the courier was resumed since.
+    pub fn read(key: &Key, head: &KeyHead) -> Option<Read> {
+        let last = |name: &str| head.by_type.iter().find(|(it, _)| it.as_str() == name).map(|(_, version)| *version);
+        let version = last(CALLS_UNTRIED).filter(|record| Some(*record) > last(RESUMED))?;
+        Some(Read::Key { key: key.clone(), after: Version(version.0 - 1), types: Vec::new(), limit: 1 })
+    }
+
+    /// The record in the answer to that read, if it counts in this term.
+    pub fn valid_in(page: &Page, term: Term) -> Option<Self> {
+        Self::in_page(page).filter(|record| record.term.next() == term)
+    }
+
+    pub(crate) fn in_page(page: &Page) -> Option<Self> {
+        let Page::Key { events, .. } = page else { return None };
+        events.first()?.data.to().ok()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn beyond_the_limit_the_oldest_calls_are_all_in_doubt() {
+        let in_doubt: BTreeSet<Position> = (1..=EXCEPTIONS_MAX as u64 + 2).map(|n| Position(10 * n)).collect();
+        let record = UntriedCalls::new(ServiceName::of("shop.mail"), Term(1), Position(5), &in_doubt);
+        assert_eq!((record.after, record.except.len()), (Position(20), EXCEPTIONS_MAX));
+        assert_eq!(record.except.first(), Some(&Position(30)));
+    }
+}

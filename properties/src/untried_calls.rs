@@ -1,0 +1,127 @@
+//! Promise 32: a bus calls a call untried only if it is, and that outlasts a pause or an orderly restart.
+//!
+//! * A call is untried if it was never delivered, or its last delivery was given back as untried.
+//! * A call that was asked for after a bus had stopped delivering, and had recorded that, is untried for the very next bus.
+
+use std::collections::BTreeMap;
+
+use dacapo_core::{
+    Position, ServiceName, Term, Timestamp,
+    bookkeeping::CALL_REQUESTED,
+    call::UNTRIED,
+    digest::StableHasher,
+    store::service_key,
+    trace::{Frame, Record, What},
+    untried::CALLS_UNTRIED,
+    wire::{Deliver, FromBus, ToBus, Token},
+};
+
+use crate::{
+    kinds::Kinds,
+    known::Known,
+    log::Log,
+    observer::Observer,
+    property::{Moment, Promise, Verdict},
+};
+
+/// What is promised.
+pub const PROMISE: Promise = Promise {
+    name: "untried_calls_are_known",
+    sentence: "a call that no courier has had stays untried through a pause or an orderly restart of the bus; no other call \
+               counts as untried",
+    source: "ARCHITECTURE.md, promise 32",
+};
+
+/// Judges [`PROMISE`].
+#[derive(Debug, Clone, Default)]
+pub(crate) struct UntriedCallsAreKnown {
+    /// The last delivery of each call; none if it was given back as untried.
+    deliveries: BTreeMap<Position, Option<(Token, Moment)>>,
+    /// Where the log ended when the last bus started.
+    inherited: Position,
+    checks: u64,
+}
+
+impl Observer for UntriedCallsAreKnown {
+    fn promise(&self) -> &'static Promise {
+        &PROMISE
+    }
+
+    fn looks_at(&self) -> Kinds {
+        Kinds::DELIVER.and(Kinds::NACK).and(Kinds::RECOVERED).and(Kinds::LOG_REPLACED)
+    }
+
+    fn observe(&mut self, known: &Known, record: &Record) -> Verdict {
+        match &record.what {
+            What::Recovered { recovered } => self.inherited = recovered.position,
+            What::LogReplaced { position, .. } => drop(self.deliveries.split_off(&position.next())),
+            What::FrameReceived { frame: Frame::ToBus(frame), .. } => {
+                if let ToBus::Nack(nack) = &**frame
+                    && let Some(last) = self.deliveries.get_mut(&nack.position).filter(|_| nack.is_untried())
+                {
+                    last.take_if(|(token, _)| *token == nack.token);
+                }
+            }
+            What::FrameSent { connection, frame: Frame::FromBus(frame) } if !known.has_lost_writes() => {
+                let receiver = known.connections().introduced(&record.node, *connection);
+                if let (FromBus::Deliver(deliver), Some(receiver)) = (&**frame, receiver)
+                    && deliver.event.event_type.as_str().starts_with(CALL_REQUESTED)
+                {
+                    return self.delivered(known.log(), record, &receiver.service, deliver);
+                }
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn memory(&self, _known: &Known, _now: Timestamp, _to: &mut StableHasher) {} // No search has calls.
+
+    fn checks(&self) -> u64 {
+        self.checks
+    }
+}
+
+impl UntriedCallsAreKnown {
+    fn delivered(&mut self, log: &Log, record: &Record, courier: &ServiceName, deliver: &Deliver) -> Verdict {
+        let (call, token) = (deliver.event.position, deliver.token);
+        let is_called_untried = deliver.event.attributes.get(UNTRIED).is_some();
+        self.checks += 1;
+        match self.deliveries.insert(call, Some((token, record.into()))) {
+            Some(Some((_, before))) if is_called_untried => {
+                let message = format!(
+                    "{} says that the call at position {call} is untried, but it was delivered ({before})",
+                    record.node
+                );
+                PROMISE.broken(record, message, &[before])
+            }
+            None if !is_called_untried && call <= self.inherited => match first_record(log, courier, token.term) {
+                Some((position, durable)) if position < call => {
+                    let message = format!(
+                        "{} leaves the call at position {call} in doubt, although nothing was delivered to {courier} since before it \
+                         ({durable})",
+                        record.node
+                    );
+                    PROMISE.broken(record, message, &[durable])
+                }
+                _ => Ok(()),
+            },
+            _ => Ok(()),
+        }
+    }
+}
+
+/// The record from which on the bus before this term has delivered nothing to a courier.
+fn first_record(log: &Log, courier: &ServiceName, term: Term) -> Option<(Position, Moment)> {
+    let of_former_bus = format!("$bus/{}/", term.0.saturating_sub(1));
+    let entries = log.positions_of(&service_key(courier)).iter().filter_map(|position| log.at(*position));
+    let mut first = None;
+    for entry in entries.filter(|entry| entry.event.id.as_str().starts_with(&of_former_bus)) {
+        match entry.event.event_type.as_str() {
+            CALLS_UNTRIED => first = first.or(Some((entry.event.position, entry.durable))),
+            "$Resumed" => first = None,
+            _ => {}
+        }
+    }
+    first
+}

@@ -1,0 +1,110 @@
+//! The fault `person-forgotten`, for all engines.
+//!
+//! * While it lasts, the administrator forgets a few of the persons whom the log has values of, at each look.
+//! * A scenario that [lists personal fields](Scenario::personal_fields) gets it with the swarm, and the administrator declares those
+//!   fields. Any other gets it only by name.
+//! * It is left out of runs in which the store is copied, damaged or replicated. Their properties compare whole events.
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use dacapo_core::{
+    Event, Key, Position,
+    bus::Admin,
+    personal::{self, AffectedKeys, Book, Change, Rule},
+};
+use dacapo_properties::Scenario;
+use serde_json::{Value, json};
+
+use super::faults::FaultTable;
+use crate::{Family, Harm, Plan, Profile};
+
+/// Each has a forgetting of its own, so that an instance which is away misses several.
+const PERSONS_PER_LOOK: u64 = 2;
+
+impl Plan {
+    /// Whether an administrator will forget persons.
+    #[doc(hidden)]
+    pub fn forgets_persons(&self) -> bool {
+        self.faults.iter().any(|fault| matches!(fault.what, Harm::PersonForgotten {}))
+    }
+}
+
+/// The profile with this fault, if a scenario gets it without asking.
+pub(crate) fn widened(profile: &Profile, scenario: &dyn Scenario) -> Option<Profile> {
+    let is_named = [Family::PersonForgotten, Family::RollingUpdate].iter().any(|kind| kind.is_named_in(&profile.name));
+    let strength = profile.families.get(&Family::RollingUpdate).filter(|_| !is_named)?;
+    let mut wider = (!scenario.personal_fields().is_empty()).then(|| profile.clone())?;
+    wider.families.insert(Family::PersonForgotten, *strength);
+    Some(wider)
+}
+
+/// Takes the fault out of a drawn plan that cannot have it.
+#[doc(hidden)]
+pub fn fit(plan: &mut Plan) {
+    use Family as F;
+    let copies = [F::Restore, F::Follower, F::Backup, F::BackupCutShort, F::Cluster];
+    if plan.settings.older.is_some() || plan.mask.keys().any(|kind| copies.contains(kind) || kind.is_destructive()) {
+        plan.mask.remove(&F::PersonForgotten);
+        plan.faults.retain(|fault| fault.family != F::PersonForgotten);
+    }
+}
+
+/// The persons of a log.
+#[derive(Debug, Clone, Default)]
+pub struct Persons {
+    to_declare: Vec<Rule>,
+    book: Book,
+    remembered: BTreeSet<Key>,
+    with_values: Vec<Arc<Event>>,
+}
+
+impl Persons {
+    pub(crate) fn new(to_declare: Vec<Rule>) -> Self {
+        Self { to_declare, ..Self::default() }
+    }
+
+    /// Takes the next event of the log.
+    pub fn observe(&mut self, event: &Arc<Event>) {
+        self.book.apply(event);
+        self.remembered.extend(self.book.persons_of(event));
+        self.with_values.extend(personal::values(event).next().map(|_| Arc::clone(event)));
+    }
+
+    pub(crate) fn keys_about(&self, persons: &[Key], end: Position) -> AffectedKeys {
+        let mut affected = AffectedKeys::new(BTreeSet::new(), end);
+        for event in &self.with_values {
+            affected.add(event, persons);
+        }
+        affected
+    }
+
+    /// What to ask of the bus now.
+    pub fn requests(&self, faults: &FaultTable) -> Vec<Admin> {
+        let undeclared = self.to_declare.iter().filter(|rule| !self.book.covers(rule));
+        let mut requests: Vec<_> =
+            undeclared.map(|rule| Admin::Audit(Change::Declared(rule.clone()).event(None))).collect();
+        let Some((fault, _)) = faults.active().find(|(fault, _)| matches!(fault.what, Harm::PersonForgotten {})) else {
+            return requests;
+        };
+        let forgotten: BTreeSet<&Key> = self.book.forgotten().collect();
+        let mut others: Vec<&Key> = self.remembered.iter().filter(|person| !forgotten.contains(person)).collect();
+        for _ in 0..PERSONS_PER_LOOK.min(others.len() as u64) {
+            let person = others.swap_remove((faults.number_of(fault) % others.len() as u64) as usize);
+            requests.push(Admin::Forget { persons: vec![person.clone()], affected: None });
+        }
+        requests
+    }
+}
+
+/// The path and the body by which one of those requests is posted.
+pub fn posted(admin: &Admin) -> Option<(&'static str, String)> {
+    match admin {
+        Admin::Forget { persons, .. } => {
+            Some(("/v1/forgotten", json!({ "persons": persons, "search": false }).to_string()))
+        }
+        Admin::Audit(declaration) => {
+            Some(("/v1/personal", declaration.data.to::<Value>().ok()?["declared"].to_string()))
+        }
+        _ => None,
+    }
+}
