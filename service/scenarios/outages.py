@@ -245,7 +245,7 @@ def a_request_that_took_effect_gets_its_response_at_a_stop(world):
 @rule()
 def a_service_that_waits_for_a_call_refuses_requests(world):
     """Go on refusing them until the last attempt of a call has ended."""
-    service, _, answered = hold_calls(world, "")
+    service, _, answered = hold_calls(world, "a")
     service.process.terminate()
     service.relay.until("bye")
     for _ in range(5):

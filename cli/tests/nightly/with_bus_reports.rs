@@ -47,7 +47,7 @@ asyncio.run(service.run())"#;
         "handles Asked on k0 again (attempt 2)",
         "VIOLATED once",
         "It reads k0@1: 41.",
-        "counts.py:4 in count, which begins the handler",
+        "counts.py:7 in count, which has its effect in every attempt",
         "counts.py:10 in count, which emits the event",
     ];
     assert_prints(&failed, 1, &words);

@@ -44,7 +44,10 @@ pub(super) fn is_hidden(name: &str) -> bool {
 }
 
 /// The hidden value that says up to which position [linked keys](super::refolding) are marked.
-const MARKED_UNTIL: &str = "\u{2}marked until";
+pub(super) const MARKED_UNTIL: &str = "\u{2}marked until";
+
+/// How the name of such a mark begins.
+pub(super) const LINKED: &str = "\u{2}linked ";
 
 fn name_of_found(position: Position) -> String {
     hidden("found", &format!("{:020}", position.0))
@@ -217,7 +220,7 @@ impl Gathered {
 
     /// Marks a name as linked.
     pub(super) fn link(&mut self, name: &str, change: &mut Change) {
-        let mark = hidden("linked", name);
+        let mark = [LINKED, name].concat();
         if !self.lacks_marks && !self.tables.is_in_memory(&mark) {
             let value = Some(Arc::new(Value::Bool(true)));
             self.tables.set(mark.clone(), value.clone());
@@ -227,7 +230,7 @@ impl Gathered {
 
     /// Whether a key's value comes from its own events alone, and nothing else comes from those.
     pub(super) fn stands_alone(&self, key: &Key) -> bool {
-        !self.lacks_marks && !self.is_foreign(key.as_str()) && self.value(&hidden("linked", key.as_str())).is_none()
+        !self.lacks_marks && !self.is_foreign(key.as_str()) && self.value(&[LINKED, key.as_str()].concat()).is_none()
     }
 
     /// Replaces the values of keys that stand alone, and drops what is remembered of their events.

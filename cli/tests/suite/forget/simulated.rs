@@ -22,7 +22,6 @@ fn a_service_with_personal_fields_keeps_every_promise() {
     let text = fs::read_to_string(&script).expect("is there") + "bus:personal(\"Added\", { \"count\" })\n";
     fs::write(script, text).expect("can be written");
     ends(0, &here.join("stock"), "sim --services services --workload workload.lua --seeds 12 --strict");
-    let forgetting =
-        "sim --services services --workload workload.lua --seeds 4 --faults person-forgotten,isolate --stats";
-    assert!(ends(0, &here.join("stock"), forgetting).contains("forgetting_is_obeyed"));
+    let forgetting = "sim --services services --workload workload.lua --seeds 4 --faults person-forgotten --no-shrink";
+    assert!(ends(1, &here.join("stock"), forgetting).contains("`count` is missing"), "its form refuses the stand-in");
 }

@@ -285,3 +285,31 @@ fn a_password_is_in_no_output() {
     said += &site.log();
     assert!(!said.contains("sesame"), "{said}");
 }
+
+#[test]
+fn after_a_restart_a_forgetting_replaces_one_value_unless_the_marks_are_lost() {
+    const NAMES: &str = r#"bus:register("guests") bus:personal("Named", { "name" })
+        bus:add_rebuild_handler("Named", function(_, key, _, data) redis:set(key, data.name) end)
+        bus:add_rebuild_handler("Copied", function(_, key) redis:set(key, redis:get("cy")) end)"#;
+    let Some(mut site) = Site::new("redis-forgetting") else { return };
+    fs::write(site.scratch.path().join("guests.lua"), NAMES).expect("writes");
+    site.start_redis("");
+    let mut service = site.service();
+    site.bus.until("$personal", |declared| !declared.is_empty());
+    site.bus.publish("Named", &["ann", "bob", "cy"], &json!({ "name": "Erika" }));
+    site.bus.publish("Copied", &["copy"], &json!({}));
+    site.until("GET @:state:copy", r#""Erika""#);
+    for (loss, person, changed) in [("PING", "ann", "ann"), ("DEL @:linked", "cy", "copy")] {
+        assert_eq!(service.running.end(), Some(0));
+        site.ask(loss);
+        service = site.service();
+        site.ask("CONFIG RESETSTAT");
+        assert_eq!(site.bus.ask("POST", "/v1/forgotten", &json!({ "persons": [person] }).to_string()).0, 200);
+        site.until(&format!("GET @:state:{changed}"), r#""(forgotten)""#);
+        assert_eq!(
+            site.ask("INFO commandstats").contains("cmdstat_unlink"),
+            loss != "PING",
+            "whether all is written again"
+        );
+    }
+}

@@ -46,8 +46,13 @@ pub(crate) fn doctor(url: &str) -> String {
     objects(&printed).filter_map(line).collect()
 }
 
+/// Without the term, which each copy raises.
 fn contents(source: Source) -> (Standing, String, Vec<Commit>) {
-    (source.standing().clone(), source.head().to_string(), source.collect::<Result<_, _>>().expect("is read"))
+    let mut standing = source.standing().clone();
+    standing.term = dacapo_core::Term(1);
+    let head = source.head().to_string();
+    let commits = source.map(|commit| Commit { term: standing.term, ..commit.expect("is read") }).collect();
+    (standing, head, commits)
 }
 
 fn contents_at(location: impl AsRef<Path>) -> (Standing, String, Vec<Commit>) {

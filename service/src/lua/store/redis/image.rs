@@ -6,7 +6,10 @@ use dacapo_core::{Key, Position, Version, digest::digest_of};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::lua::store::{Change, Live, Snapshot};
+use crate::lua::{
+    gathered::{LINKED, MARKED_UNTIL},
+    store::{Change, Live, Snapshot},
+};
 
 /// The parts of a [`Snapshot`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -15,11 +18,15 @@ pub(super) enum Part {
     Foreign,
     Versions,
     Live,
+    /// The [marks](crate::lua::refolding) among the values. They stand apart, since other programs read the values.
+    Linked,
 }
 
 impl Part {
     /// Those that the log can tell again.
-    pub(super) const FOLDED: [Self; 3] = [Self::Values, Self::Foreign, Self::Versions];
+    pub(super) const FOLDED: [Self; 4] = [Self::Values, Self::Foreign, Self::Versions, Self::Linked];
+    /// Those of them that the seal covers, as in releases without marks.
+    const SEALED: [Self; 3] = [Self::Values, Self::Foreign, Self::Versions];
 }
 
 /// Written with every transaction.
@@ -46,7 +53,9 @@ pub(super) struct Image {
     pub(super) position: Position,
     /// As JSON.
     pub(super) checkpoint: Option<String>,
-    parts: [Texts; 4],
+    /// Whether the marks are complete.
+    pub(super) has_marks: bool,
+    parts: [Texts; 5],
 }
 
 impl Image {
@@ -78,8 +87,20 @@ impl Image {
 
     pub(super) fn seal(&self) -> Seal {
         let about = digest_of(u64::from(self.code), self.checkpoint.as_deref().unwrap_or_default());
-        let folded = Part::FOLDED.iter().fold(about, |hash, part| digest_of(hash, &self.parts[*part as usize].sum));
+        let folded = Part::SEALED.iter().fold(about, |hash, part| digest_of(hash, &self.parts[*part as usize].sum));
         Seal { position: self.position, folded, live: self.parts[Part::Live as usize].sum }
+    }
+
+    /// Shows whether the marks that were read are those that were written.
+    pub(super) fn hash_of_marks(&self) -> String {
+        self.parts[Part::Linked as usize].sum.to_string()
+    }
+
+    /// Takes the position of a change, and whether the marks are complete there.
+    pub(super) fn advance(&mut self, change: &Change) {
+        if std::mem::replace(&mut self.position, change.position) != change.position {
+            self.has_marks = change.values.iter().any(|(name, _)| name == MARKED_UNTIL);
+        }
     }
 
     /// None if a text is not what its part holds.
@@ -87,6 +108,10 @@ impl Image {
         let mut snapshot = Snapshot { position: self.position, ..Snapshot::default() };
         for (key, text) in self.texts(Part::Values) {
             snapshot.values.insert(key.clone(), Arc::new(serde_json::from_str(text).ok()?));
+        }
+        if self.has_marks {
+            snapshot.values.insert(MARKED_UNTIL.to_owned(), Arc::new(self.position.0.into()));
+            snapshot.values.extend(self.texts(Part::Linked).keys().map(|mark| (mark.clone(), Arc::new(true.into()))));
         }
         snapshot.foreign = self.texts(Part::Foreign).keys().cloned().collect();
         for (key, text) in self.texts(Part::Versions) {
@@ -103,7 +128,12 @@ impl Image {
 /// The entries that a change sets or removes.
 pub(super) fn entries(change: &Change) -> impl Iterator<Item = (Part, &str, Option<String>)> {
     let text_of = |live: &Live| live.value().unwrap_or_default().to_string();
-    let values = change.values.iter().map(|(key, it)| (Part::Values, key.as_str(), it.as_ref().map(Arc::to_string)));
+    let values = change.values.iter().filter(|(name, _)| name != MARKED_UNTIL).map(|(name, value)| {
+        if name.starts_with(LINKED) {
+            return (Part::Linked, name.as_str(), Some(String::new()));
+        }
+        (Part::Values, name.as_str(), value.as_ref().map(Arc::to_string))
+    });
     let foreign = change.foreign.iter().map(|key| (Part::Foreign, key.as_str(), Some(String::new())));
     let version = change.version.iter().map(|(key, it)| (Part::Versions, key.as_str(), Some(it.to_string())));
     let live = change.live.iter().map(move |(key, it)| (Part::Live, key.as_str(), it.as_ref().map(text_of)));

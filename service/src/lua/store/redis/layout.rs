@@ -38,9 +38,12 @@ impl Layout {
                 image.put(Part::Values, key, text.and_then(|text| String::from_utf8(text).ok()));
             }
         }
-        for key in self.scan::<String>(connection, "SSCAN", Part::Foreign)? {
-            image.put(Part::Foreign, &key, Some(String::new()));
+        for part in [Part::Foreign, Part::Linked] {
+            for key in self.scan::<String>(connection, "SSCAN", part)? {
+                image.put(part, &key, Some(String::new()));
+            }
         }
+        image.has_marks = about.get("marks") == Some(&image.hash_of_marks());
         for part in [Part::Versions, Part::Live] {
             for (key, text) in self.scan::<(String, String)>(connection, "HSCAN", part)? {
                 image.put(part, &key, Some(text));
@@ -79,8 +82,8 @@ impl Layout {
         match (part, text) {
             (Part::Values, Some(text)) => commands.sadd(name, key).ignore().set(self.value(key), text),
             (Part::Values, None) => commands.del(self.value(key)).ignore().srem(name, key),
-            (Part::Foreign, Some(_)) => commands.sadd(name, key),
-            (Part::Foreign, None) => commands.srem(name, key),
+            (Part::Foreign | Part::Linked, Some(_)) => commands.sadd(name, key),
+            (Part::Foreign | Part::Linked, None) => commands.srem(name, key),
             (Part::Versions | Part::Live, Some(text)) => commands.hset(name, key, text),
             (Part::Versions | Part::Live, None) => commands.hdel(name, key),
         }
@@ -100,6 +103,7 @@ impl Layout {
             ("seal", serde_json::json!(image.seal()).to_string()),
         ];
         fields.extend(image.checkpoint.clone().map(|text| ("checkpoint", text)));
+        fields.extend(image.has_marks.then(|| ("marks", image.hash_of_marks())));
         let about = self.about();
         commands.atomic().hget(&about, "seal").del(&about).ignore().hset_multiple(&about, &fields).ignore();
         let (former,): (Option<String>,) = commands.query(connection)?;
@@ -129,6 +133,7 @@ impl Layout {
             Part::Foreign => "gathered",
             Part::Versions => "versions",
             Part::Live => "live",
+            Part::Linked => "linked",
         };
         format!("{}:{name}", self.prefix)
     }

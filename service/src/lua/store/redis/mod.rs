@@ -101,7 +101,7 @@ impl Keeper for Server {
                 self.layout.put(&mut commands, part, key, text.as_deref());
                 self.image.put(part, key, text);
             }
-            self.image.position = change.position;
+            self.image.advance(change);
         }
         let Some(mut connection) = self.connection.take() else { return Ok(()) };
         match self.layout.commit(&mut connection, commands, &self.image) {
