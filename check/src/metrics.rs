@@ -5,16 +5,23 @@
 use std::{
     collections::BTreeMap,
     fmt::Display,
+    future::pending,
     sync::{Arc, PoisonError},
+    time::Duration,
 };
 
 use axum::{Router, http::StatusCode, routing::get};
 use dacapo_backends::clock::SystemClock;
 use dacapo_core::{EventType, Position, WallTime, hooks::Clock as _};
-use dacapo_http::MetricsPage;
+use dacapo_http::{Deadlines, MetricsPage};
+use hyper_util::service::TowerToHyperService;
 use tokio::net::TcpListener;
 
 use crate::{Error, Monitor, Row, Snapshot};
+
+/// Further connections are closed at once. A scraper needs one.
+const CONNECTIONS_MAX: usize = 256;
+const DEADLINES: Deadlines = Deadlines { headers: Duration::from_secs(10), reading: Some(Duration::from_secs(30)) };
 
 type Gauge = (&'static str, &'static str, fn(&Row) -> u64);
 
@@ -43,7 +50,15 @@ impl Monitor {
     pub async fn serve_metrics(self: Arc<Self>, listener: TcpListener) -> std::io::Result<()> {
         let failed = |error: Error| (StatusCode::INTERNAL_SERVER_ERROR, error.to_string());
         let page = move || std::future::ready(self.metrics().map_err(failed));
-        axum::serve(listener, Router::new().route("/metrics", get(page))).await
+        let routes = Router::new().route("/metrics", get(page));
+        let serving = dacapo_http::accept(listener, pending(), |io, connections| {
+            if connections.len() < CONNECTIONS_MAX {
+                let service = TowerToHyperService::new(routes.clone());
+                connections.spawn(dacapo_http::serve_connection(io, service, DEADLINES, true, pending()));
+            }
+        });
+        serving.await;
+        Ok(())
     }
 
     #[doc(hidden)]

@@ -423,6 +423,9 @@ pub(crate) struct ViewArguments {
     /// Accept requests for this host name, besides localhost and IP addresses; repeatable
     #[arg(long, value_name = "NAME")]
     pub(crate) host: Vec<String>,
+    /// Show pages only to those who sign in with a token of the store that may read all events
+    #[arg(long)]
+    pub(crate) auth: bool,
     /// Show the states of keys, computed by the Lua scripts in this directory; `bank:` for the demonstration bank
     #[arg(long, value_name = "DIR")]
     pub(crate) services: Option<PathBuf>,

@@ -5,6 +5,7 @@
 
 use std::{
     convert::Infallible,
+    future::pending,
     io,
     panic::{AssertUnwindSafe, catch_unwind},
     sync::{Arc, Mutex, PoisonError, mpsc},
@@ -24,7 +25,9 @@ use axum::{
 use dacapo_backends::server::names;
 use dacapo_check::Monitor;
 use dacapo_core::{Position, store::StoreError};
+use dacapo_http::Deadlines;
 use futures_util::stream;
+use hyper_util::service::TowerToHyperService;
 pub use names::is_own_page;
 use tokio::{
     net::TcpListener,
@@ -46,6 +49,9 @@ const THREADS: usize = 2;
 const STACK_BYTES: usize = 16 << 20;
 /// How many pages may show live events; each reads the store twice per second.
 const FOLLOWERS_MAX: usize = 64;
+/// Further connections are closed at once. A browser opens six.
+const CONNECTIONS_MAX: usize = 512;
+const DEADLINES: Deadlines = Deadlines { headers: Duration::from_secs(10), reading: Some(Duration::from_secs(30)) };
 /// How often the store is checked for new events.
 const LIVE_EVERY: Duration = Duration::from_millis(500);
 /// Nothing from other origins, nothing inline, no frames.
@@ -140,7 +146,13 @@ pub fn router_with_monitor(
 
 /// Serves until the future is dropped.
 pub async fn serve(listener: TcpListener, routes: Router) -> Result<(), ViewError> {
-    axum::serve(listener, routes).await?;
+    let serving = dacapo_http::accept(listener, pending(), |io, connections| {
+        if connections.len() < CONNECTIONS_MAX {
+            let service = TowerToHyperService::new(routes.clone());
+            connections.spawn(dacapo_http::serve_connection(io, service, DEADLINES, true, pending()));
+        }
+    });
+    serving.await;
     Ok(())
 }
 

@@ -6,6 +6,7 @@ pub(crate) mod diff;
 pub(crate) mod export;
 mod money;
 pub(crate) mod record;
+mod sign_in;
 
 use std::{
     net::SocketAddr,
@@ -14,6 +15,7 @@ use std::{
 };
 
 use anyhow::Context as _;
+use axum::Router;
 use dacapo_backends::location;
 use dacapo_check::{Follow, Monitor};
 use dacapo_core::workflow::ReachedVariants;
@@ -77,6 +79,14 @@ struct Extras {
     monitor: Option<Arc<Monitor>>,
 }
 
+/// Where the viewer listens, and whom it answers.
+struct Access {
+    listen: SocketAddr,
+    hosts: Vec<String>,
+    /// The store whose tokens are demanded.
+    tokens: Option<PathBuf>,
+}
+
 /// Shows it until Ctrl-C.
 pub(crate) fn run(terminal: &Terminal, arguments: &ViewArguments) -> anyhow::Result<Exit> {
     let declared = declared(arguments.money.as_deref())?;
@@ -93,6 +103,11 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ViewArguments) -> anyhow::Res
     if !arguments.variants.is_empty() && shown.store.is_none() {
         return Err(Usage::error("--variants needs a store to compare with; name its file or address"));
     }
+    if arguments.auth && shown.store.is_none() {
+        return Err(Usage::error("--auth needs the tokens of a store; name its file or address"));
+    }
+    let tokens = shown.store.clone().filter(|_| arguments.auth);
+    let access = Access { listen: arguments.listen, hosts: arguments.host.clone(), tokens };
     let campaigns = campaigns(terminal, &arguments.variants)?;
     let check = invariants(terminal, arguments.invariants.as_deref(), shown.store.as_deref())?;
     let monitor = match check.map(Check::follow).transpose() {
@@ -103,13 +118,13 @@ pub(crate) fn run(terminal: &Terminal, arguments: &ViewArguments) -> anyhow::Res
         monitor => monitor?.map(Arc::new),
     };
     let monitor = monitor.or_else(|| bank_invariants::after_demo(terminal, shown.store.as_deref()?));
-    serve(terminal, shown, Extras { services, bus, campaigns, monitor }, &of, arguments.listen, arguments.host.clone())
+    serve(terminal, shown, Extras { services, bus, campaigns, monitor }, &of, access)
 }
 
 /// Shows a recorded run until Ctrl-C.
 pub(crate) fn show_run(terminal: &Terminal, path: &Path) -> anyhow::Result<Exit> {
     let (shown, of) = shown(Some(path), bank())?;
-    serve(terminal, shown, Extras::default(), &of, LISTEN, Vec::new())
+    serve(terminal, shown, Extras::default(), &of, Access { listen: LISTEN, hosts: Vec::new(), tokens: None })
 }
 
 fn serve(
@@ -117,8 +132,7 @@ fn serve(
     shown: Shown,
     Extras { services, bus, campaigns, monitor }: Extras,
     of: &str,
-    listen: SocketAddr,
-    hosts: Vec<String>,
+    Access { listen, hosts, tokens }: Access,
 ) -> anyhow::Result<Exit> {
     let interrupt = Interrupt::listen()?;
     production::runtime()?.block_on(async {
@@ -129,6 +143,7 @@ fn serve(
         });
         let routes = server::router_with_monitor(shown, &services, bus.as_ref(), campaigns, monitor.as_ref(), hosts)
             .map_err(told)?;
+        let routes = guard(terminal, routes, address, tokens.as_deref())?;
         terminal.object("viewing", &Viewing { viewer: format!("http://{address}/"), of });
         terminal.line(format_args!("{} http://{address}/  shows {of}  (Ctrl-C stops it)", strong("viewer")));
         tokio::select! {
@@ -138,6 +153,25 @@ fn serve(
         }
         Ok(Exit::Passed)
     })
+}
+
+/// Demands the tokens of a store, if one is given. It warns if everybody is let in, or nobody.
+fn guard(terminal: &Terminal, routes: Router, address: SocketAddr, tokens: Option<&Path>) -> anyhow::Result<Router> {
+    let Some(store) = tokens else {
+        if !address.ip().is_loopback() {
+            terminal.aside(format_args!(
+                "warning: anybody who reaches {address} can read all events, also their personal values; add --auth to \
+                 demand a token"
+            ));
+        }
+        return Ok(routes);
+    };
+    let guard = sign_in::Guard::open(store, address.port()).map_err(store::told)?;
+    if !guard.admits_anybody().map_err(store::told)? {
+        terminal
+            .aside("warning: no token may read all events, so nobody can sign in; run `dacapo token new NAME --read`");
+    }
+    Ok(guard.protect(routes))
 }
 
 /// Serves the viewer for the store of this process, in the background. If the port is in use, a free one is taken: the

@@ -83,6 +83,7 @@ mod timers;
 mod timers_of_types;
 mod verdicts;
 mod viewer;
+mod viewer_access;
 mod why;
 mod with_bus;
 mod with_bus_operations;

@@ -26,7 +26,7 @@ const DEPENDENCIES: &[(&str, &[&str])] = &[
     ("sim/harness", &["core", "sim/disk", "reporting/picture", "service", "properties"]),
     ("sim", &["core", "sim/disk", "service", "backends", "properties", "sim/harness"]),
     ("check", &["core", "reporting/picture", "service", "backends", "backends/http"]),
-    ("reporting", &["core", "reporting/picture", "service", "backends", "check"]),
+    ("reporting", &["core", "reporting/picture", "service", "backends", "backends/http", "check"]),
     ("bank/web", &["core", "service", "backends", "properties", "bank", "reporting"]),
     (
         "cli",
